@@ -11,11 +11,10 @@ import { shown } from './options.js';
  */
 const secondsMin = 1e9;
 const secondsMax = 1e11;
-/**
- * A number of at least this size is probably in microseconds or nanoseconds. In milliseconds, it would be after the
- * year 5138.
- */
-const microsecondsMin = 1e14;
+/** The end of the year 9999 in UTC. People write a time on that day for "never". */
+const latestMs = 253_402_300_799_999;
+/** A number of at least this size is after the year 9999 in every zone. It is probably in microseconds. */
+const microsecondsMin = latestMs + 86_400_000;
 
 /** A `Date`, including one from another realm (`node:vm`). */
 export interface DateLike {
@@ -68,9 +67,9 @@ export function instantMs(value: unknown, what: string): number {
     throw invalid(`${what} is ${ms}, which looks like seconds: give milliseconds since 1970, ${ms} * 1000, or a Date`);
   }
   if (ms >= microsecondsMin) {
-    throw invalid(`${what} is ${ms}, which is too large for milliseconds since 1970: are these microseconds?`);
+    throw invalid(`${what} is ${ms}, which is after the year 9999 in milliseconds since 1970: are these microseconds?`);
   }
-  return ms;
+  return Math.min(ms, latestMs);
 }
 
 /** Like `instantMs`, for the time at which something is due. Also refuses a number that is probably a delay. */
@@ -79,6 +78,14 @@ export function dueInstantMs(value: unknown, what: string): number {
     throw invalid(`${what} is ${value}, which is a time in January 1970: for a delay, use delayMs`);
   }
   return instantMs(value, what);
+}
+
+/**
+ * Returns the `endMs` of a job that ends at the time `ms`. An `endMs` of 0 means "no end", so the very start of 1970
+ * becomes 1 ms later.
+ */
+export function jobEndMs(ms: number): number {
+  return ms === 0 ? 1 : ms;
 }
 
 export function isCount(value: unknown): value is number {

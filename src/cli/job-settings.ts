@@ -5,6 +5,7 @@
  */
 import { InvalidArgumentError } from 'commander';
 import { newNameProblem } from '../base/name-rules.js';
+import { jobEndMs } from '../base/option-values.js';
 import { attemptsMax, priorityMax, retryDelayMsMax, timeoutMsMax } from '../client/job-definition.js';
 import { type JobReference, missedNames, overlapNames, type Rate } from '../client/policy.js';
 import {
@@ -281,7 +282,9 @@ export function optionName(name: string): string {
 export function withInstants<T extends object>(values: T, zone: JobZone, label: (name: string) => string): T {
   const instants = ['start', 'end'].flatMap((name) => {
     const time = Reflect.get(values, name) as JobTime | 'none' | undefined;
-    return typeof time === 'object' ? [[name, jobInstant(label(name), time, zone)]] : [];
+    if (typeof time !== 'object') return [];
+    const ms = jobInstant(label(name), time, zone);
+    return [[name, name === 'end' ? jobEndMs(ms) : ms]];
   });
   return { ...values, ...Object.fromEntries(instants) };
 }

@@ -1,7 +1,7 @@
 /** Optional settings that control the timing, routing and concurrency of jobs and runs. See docs/jobs.md. */
 
 import { ErrorCode, TaskdError } from '../base/errors.js';
-import { checkBoolean, checkInteger, instantMs } from '../base/option-values.js';
+import { checkBoolean, checkInteger, instantMs, jobEndMs } from '../base/option-values.js';
 import { checkOptions, type OptionNames, shown } from '../base/options.js';
 import { taskd } from '../wire/generated/messages.js';
 import {
@@ -155,6 +155,8 @@ const choice = (names: readonly string[]): Setting => ({
 });
 
 const instant: Setting = { encode: (value, name) => Math.ceil(instantMs(value, name)) };
+/** The number 0 means "no end", but a `Date` is always an end. */
+const end: Setting = { encode: (value, name) => (value === 0 ? 0 : jobEndMs(Math.ceil(instantMs(value, name)))) };
 
 const rate: Setting = {
   encode(value, name) {
@@ -213,7 +215,7 @@ const jobSettings: Readonly<Record<keyof JobPolicy, Setting>> = {
   everyMs: integer(everyMsMin, periodMsMax),
   afterEndMs: integer(1, periodMsMax),
   startMs: instant,
-  endMs: instant,
+  endMs: end,
   jitterMs: integer(0, jitterMsMax),
   calendars: listOf(text),
   after: listOf(reference),

@@ -95,6 +95,29 @@ t.test('wrong requests are answered with the cause', async (t) => {
   t.equal((await ask('GET', '/apps')).status, 200, 'the server continues');
 });
 
+t.test('a body that a request cannot use is refused, and nothing is done', async (t) => {
+  const { ask } = await openHttpServer(t);
+  await ask('PUT', '/apps/a/jobs/j', { body: { processor: 'p' } });
+  const body = '{"dryRun":true}';
+  for (const request of ['POST /apps/a/dead/replay', 'DELETE /apps/a', 'DELETE /topics/t']) {
+    const [method, path] = request.split(' ') as [string, string];
+    const answer = await ask(method, path, { body, headers: { 'content-length': String(body.length) } });
+    t.match(answer, { status: 400, text: /doesn't take the field dryRun/ }, request);
+  }
+  t.equal((await ask('GET', '/apps/a/jobs/j')).status, 200);
+  t.ok((await ask('POST', '/apps/a/dead/replay', { body: {} })).status < 300);
+  const records = [{ value: { id: 1 } }];
+  t.match(await ask('POST', '/topics/t/records', { body: { records } }), { status: 400, text: /send it as text/ });
+});
+
+t.test('the first and the last date are ends of a job like any other', async (t) => {
+  const { ask } = await openHttpServer(t);
+  const put = (end: string) => ask('PUT', '/apps/a/jobs/j', { body: { processor: 'p', cron: '0 9 * * *', end } });
+  t.match(await put('9999-12-31T23:59:59Z'), { status: 200, body: { end: /^9999-12-31T23:59:59/ } });
+  t.match(await put('9999-12-31T23:59:59-05:00'), { status: 200, body: { end: /^9999-12-31T23:59:59/ } });
+  t.match(await put('1970-01-01T00:00:00Z'), { status: 200, body: { end: /^1970-01-01/ } });
+});
+
 t.test('names and arguments arrive unchanged', async (t) => {
   const { ask } = await openHttpServer(t);
   for (const name of ['a/b c?d#e%f&g', '..', '.', 'Zürich 時刻', '<b>&amp;</b>', '__proto__']) {

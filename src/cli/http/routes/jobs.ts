@@ -1,4 +1,5 @@
 import { z } from 'zod';
+import { jobEndMs } from '../../../base/option-values.js';
 import { planCron } from '../../../timer/cron-plan.js';
 import { jobJson } from '../../job-views.js';
 import { instant } from '../instant-shape.js';
@@ -24,13 +25,14 @@ const periodShape = {
 };
 
 const msOf = (time: string | null | undefined): number | null | undefined => (time == null ? time : Date.parse(time));
+const endMsOf: typeof msOf = (time) => (time == null ? time : jobEndMs(Date.parse(time)));
 const isoOf = (ms: number): string => new Date(ms).toISOString();
 
 /** Converts a PATCH body to a job change. Null values, which reset a setting, are passed through. */
 function changeOf({ arguments: args, attemptsMax, delaysMs, start, end, ...rest }: JobChangeBody) {
   const retry = given({ attemptsMax, delaysMs: delaysMs?.length === 0 ? null : delaysMs });
   return {
-    ...given({ ...rest, startMs: msOf(start), endMs: msOf(end) }),
+    ...given({ ...rest, startMs: msOf(start), endMs: endMsOf(end) }),
     ...(args === undefined ? {} : { arguments: args === null ? null : jsonBytes(args) }),
     ...(Object.keys(retry).length === 0 ? {} : { retry }),
   };
@@ -72,7 +74,7 @@ export const jobRoutes: readonly Route[] = [
     status: 200,
     answer: job,
     handle: async ({ client, path, body: { processor, start, end, ...rest } }) => {
-      const settings = workOf({ ...rest, startMs: msOf(start), endMs: msOf(end) });
+      const settings = workOf({ ...rest, startMs: msOf(start), endMs: endMsOf(end) });
       return jobJson(await client.jobs.put(path['app']!, path['job']!, { ...settings, processor }));
     },
   }),
