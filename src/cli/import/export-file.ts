@@ -1,5 +1,6 @@
 /** Recognizes the format of another scheduler's export: SQL, JSON or XML. */
 import { InvalidArgumentError } from 'commander';
+import { foreignValue } from '../json.js';
 import { decodeText, encodingOf } from '../text-file.js';
 import { isObject, Row } from './row.js';
 import type { SqlDialect, Tables } from './sql-dialect.js';
@@ -62,7 +63,7 @@ function readOneFile({ name: file, bytes }: InputFile, sqlDialect: SqlDialect | 
   const first = /\S/.exec(text)?.[0];
   if (first === undefined) throw new InvalidArgumentError(`${file} is empty: export the jobs again`);
   if (!'<[{'.includes(first))
-    return { format: 'SQL', tables: readDump(text.replace(/\r\n?/g, '\n'), file, wanted, sqlDialect) };
+    return { format: 'SQL', tables: readDump(withOriginalLineBreaks(text), file, wanted, sqlDialect) };
   if (utf8.length > documentBytesMax) {
     throw new InvalidArgumentError(`${file} is too large: the limit for JSON and XML is ${documentBytesMax} bytes`);
   }
@@ -70,13 +71,22 @@ function readOneFile({ name: file, bytes }: InputFile, sqlDialect: SqlDialect | 
   return first === '<' ? { format: 'XML', root: readXml(decoded, file) } : readJson(decoded, file);
 }
 
+/**
+ * If all line breaks of a dump are CRLF, or all are CR, a Windows shell or an editor has converted them, also inside
+ * values. This function undoes that. In any other dump, a CR inside a value is data.
+ */
+function withOriginalLineBreaks(text: string): string {
+  if (!text.includes(';\r') || /(?<!\r)\n/.test(text)) return text;
+  return text.replaceAll(text.includes('\n') ? '\r\n' : '\r', '\n');
+}
+
 /** Accepts one job, an array of jobs, or an admin API response that has either of these in its `data` field. */
 function readJson(text: string, file: string): ExportFile {
   try {
-    let value: unknown = JSON.parse(text);
+    let value = foreignValue(text);
     let total = 0;
     while (isObject(value) && 'data' in value) {
-      total = Number(value['recordsFiltered'] ?? value['total'] ?? value['totalItems'] ?? total);
+      total = Number(String(value['recordsFiltered'] ?? value['total'] ?? value['totalItems'] ?? total));
       value = value['data'];
     }
     const jobs: unknown[] = Array.isArray(value) ? value : [value];

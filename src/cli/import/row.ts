@@ -1,5 +1,6 @@
 /** The input of an import, as rows. A row comes from a table in an SQL dump, or from an object in a JSON export. */
-import { utf8Text } from '../json.js';
+import { isLosslessNumber, stringify } from 'lossless-json';
+import { foreignValue, utf8Text } from '../json.js';
 
 /** Thrown if one job can't be imported. The import continues with the other jobs. */
 export class Refusal extends Error {
@@ -29,7 +30,6 @@ export class Row {
 
   /** Makes a row from a JSON object. Nested objects and arrays become JSON text, as they would be in an SQL dump. */
   static ofJson(value: object): Row {
-    const cellOf = (each: unknown): Cell => (each === null || typeof each === 'string' ? each : JSON.stringify(each));
     return new Row(Object.entries(value).map(([column, each]) => [column, cellOf(each)]));
   }
 
@@ -88,15 +88,22 @@ export class Row {
 
   #json(column: string): unknown {
     try {
-      return JSON.parse(this.word(column) || 'null');
+      return foreignValue(this.word(column) || 'null');
     } catch {
       throw new Refusal(`${column} is not JSON`, 'correct it');
     }
   }
 }
 
+function cellOf(value: unknown): Cell {
+  if (value === null || typeof value === 'string') return value;
+  const text = stringify(value) ?? '';
+  // Some tools write the whole number of a column as 3.0 or 1e3.
+  return isLosslessNumber(value) && Number.isSafeInteger(Number(text)) ? String(Number(text)) : text;
+}
+
 export function isObject(value: unknown): value is Record<string, unknown> {
-  return typeof value === 'object' && value !== null && !Array.isArray(value);
+  return typeof value === 'object' && value !== null && !Array.isArray(value) && !isLosslessNumber(value);
 }
 
 /** Quotes a value from the file for an error message, and truncates it if it is long. */

@@ -13,7 +13,8 @@ export interface Token {
   readonly isDoubleQuoted?: boolean;
 }
 
-const space = /[ \t\n\f\v]*/y;
+const space = /[ \t\r\n\f\v]*/y;
+const restOfLine = /[^\r\n]*/y;
 /**
  * The UTF-8 bytes of a no-break space, which is common in text copied from a web page. It is skipped like a space. The
  * pattern `word` never matches the byte 0xC2, so a no-break space ends a word.
@@ -49,7 +50,7 @@ export class SqlScanner {
   readonly #file: string;
   #at = 0;
 
-  /** `text` is the dump decoded as Latin-1, with `\n` as its only line break. `file` is used in error messages. */
+  /** `text` is the dump decoded as Latin-1. `file` is used in error messages. */
   constructor(text: string, file: string, dialect: SqlDialect) {
     this.#text = text;
     this.#file = file;
@@ -97,9 +98,8 @@ export class SqlScanner {
   /** Returns the rest of the line, or undefined at the end of the file. */
   line(): string | undefined {
     if (this.#at >= this.#text.length) return undefined;
-    const end = this.#text.indexOf('\n', this.#at);
-    const line = this.#text.slice(this.#at, end === -1 ? undefined : end);
-    this.#at += line.length + 1;
+    const line = this.#match(restOfLine);
+    this.#at += this.#text.startsWith('\r\n', this.#at) ? 2 : 1;
     return line;
   }
 

@@ -2,7 +2,7 @@ import { gzipSync } from 'node:zlib';
 import { InvalidArgumentError } from 'commander';
 import fc from 'fast-check';
 import t from 'tap';
-import { documentBytesMax } from '../../../src/cli/import/export-file.js';
+import { documentBytesMax, readExport } from '../../../src/cli/import/export-file.js';
 import type { System } from '../../../src/cli/import/plan.js';
 import { readJobData } from '../../../src/cli/import/quartz-data.js';
 import { readDump, rowsMax } from '../../../src/cli/import/sql-dump.js';
@@ -143,4 +143,22 @@ t.test('a damaged file is converted or refused, and causes no other error', asyn
     });
     t.doesNotThrow(() => fc.assert(property, { seed: 1, numRuns: 200 }), name);
   }
+});
+
+t.test('a CR inside a value of a dump is kept', async (t) => {
+  const columns = 'id,job_desc,schedule_type,executor_handler,executor_param,glue_type';
+  const dump = `-- jobs\nINSERT INTO public.xxl_job_info (${columns}) VALUES (1,'x','NONE','h','a\r\nb\rc','BEAN');\n`;
+  for (const text of [dump, dump.replaceAll('\n', '\r\n'), dump.replace(';\n', '\r\n;\r\n')]) {
+    t.equal(Object.values(convert('xxl-job', text, { app: 'a' }).jobs)[0]!['arguments'], 'a\r\nb\rc');
+  }
+});
+
+t.test('numbers in a JSON export are not rounded', async (t) => {
+  const params = '{"id":1234567890123456789,"price":10.0}';
+  const json = `{"id":1234567890123456789,"n":3.0,"n":4.0,"params":${params},"text":${JSON.stringify(params)}}`;
+  const read = readExport([{ name: 'f', bytes: Buffer.from(json) }], { file: 'f' }, /t/);
+  const row = (read.format === 'JSON' ? read.rows : [])[0]!;
+  t.same([row.word('id'), row.integer('n'), row.text('params')], ['1234567890123456789', 4, params]);
+  t.equal(row.object('text').word('id'), '1234567890123456789');
+  t.throws(() => row.object('n'), /not a JSON object/);
 });
