@@ -10,6 +10,10 @@ const strange: readonly (readonly [form: RegExp, problem: string])[] = [
   [/\$\{?[A-Za-z_]|\$\(|`|%\w+%/, 'it contains a variable, which is not expanded here: write the full path.'],
   [/^(?!file:)[a-z][a-z\d+.-]+:\/\//i, 'it is a URL, not a path: give a local file or folder.'],
   [
+    /^(?:[\w.-]+@[\w.-]+:|[\w.-]{2,}:(?:[/~]|$))/,
+    'it looks like a path on another host: give a path on this host, or begin a local name with ./ instead.',
+  ],
+  [
     /(?![\u200c\u200d])[\p{Cf}\p{Zl}\p{Zp}]/u,
     'it contains an invisible character, probably because it was copied: type it again.',
   ],
@@ -55,4 +59,10 @@ export function parsePath(text: string): string {
     throw new InvalidArgumentError("it is in another user's home folder: write the full path.");
   }
   return text;
+}
+
+/** Parses the path of a folder that a command creates. */
+export function parseNewFolder(text: string): string {
+  if (text === '-') throw new InvalidArgumentError("a folder can't be written to standard output: give its path.");
+  return parsePath(text);
 }

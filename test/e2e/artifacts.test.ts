@@ -179,6 +179,7 @@ t.test('get keeps kinds, modes and the working directory, and renews the lease',
   for (const name of ['empty', 'here', 'target']) fs.mkdirSync(at(name));
   const file = await client.artifacts.putBytes('shop', Buffer.alloc(0));
   t.not((await client.artifacts.put('shop', at('empty'))).digest, file.digest);
+  await t.rejects(client.artifacts.get('shop', file.digest, `${at('out')}/`), { message: /add a file name/ });
   fs.writeFileSync(at('secret'), 'old', { mode: 0o600 });
   const { keepUntilMs } = await client.artifacts.get('shop', file.digest, at('secret'));
   t.match(fs.statSync(at('secret')), { size: 0, mode: 0o100600 });

@@ -1,9 +1,10 @@
 import { resolve } from 'node:path';
 import type { Command } from 'commander';
+import { checkBackupPlace } from '../backup-place.js';
 import type { BrokerHealth, ClusterHealth } from '../broker-manager.js';
 import { ExitCode } from '../exit-codes.js';
 import type { Column } from '../output.js';
-import { parsePath } from '../paths.js';
+import { parseNewFolder } from '../paths.js';
 import { counted, parseCount } from '../quantities.js';
 import type { WithNameServers } from './registry-session.js';
 
@@ -52,13 +53,15 @@ export function addBrokers(program: Command, withNameServers: WithNameServers): 
   cluster
     .command('backup')
     .description('store a consistent copy of all data in a folder on this host, while the servers keep running')
-    .argument('<folder>', 'a new or empty folder', parsePath)
+    .argument('<folder>', 'a new or empty folder', parseNewFolder)
     .addHelpText('after', '\nExamples:\n  taskctl cluster backup /backups/taskd-2027-01-31')
     .action((path: string) =>
       withNameServers(async ({ names, output, onStop }) => {
         const stop = new AbortController();
         onStop(() => stop.abort());
         const folder = resolve(path);
+        const misplaced = checkBackupPlace(folder);
+        if (misplaced !== undefined) output.note(misplaced);
         const { files, bytes, warnings } = await names.backup(folder, stop.signal);
         for (const warning of warnings) output.note(warning);
         const size = `${counted(files, 'file')}, ${(bytes / 1024 ** 2).toFixed(1)} MiB`;

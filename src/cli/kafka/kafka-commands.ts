@@ -9,7 +9,7 @@ import { ExitCode, exitCodeOf } from '../exit-codes.js';
 import { checkFlags } from '../flag-rules.js';
 import { openLog } from '../logs.js';
 import { writeError } from '../output.js';
-import { parsePath } from '../paths.js';
+import { parseNewFolder, parsePath } from '../paths.js';
 import { parsePeriod } from '../quantities.js';
 import { type KafkaUrl, parseKafkaUrl, withoutPassword } from './kafka-url.js';
 import { kafkaCluster } from './open-kafka.js';
@@ -87,7 +87,7 @@ function keysCommand(): Command {
     .description(
       'Creates the private keys of a cluster on Kafka. Copy the folder to each server, and pass its path to --keys.',
     )
-    .argument('<dir>', 'a new or empty folder', parsePath)
+    .argument('<dir>', 'a new or empty folder', parseNewFolder)
     .requiredOption('--log <url>', 'the Kafka URL that the servers get as --log', parseKafkaUrl)
     .option('--replace', "replace the cluster's keys; its servers exit, and all tokens become invalid")
     .action((dir: string, { log, replace = false }: { log: KafkaUrl; replace?: boolean }) =>

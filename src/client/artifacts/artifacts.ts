@@ -156,6 +156,9 @@ export class Artifacts {
     checkOptions(options, 'artifacts.get', cacheNames);
     const root = realPath(checkedPath(path, 'for bytes, use artifacts.read'));
     const info = await this.#stat(app, digest, true);
+    if (!info.isFolder && /\/\.?$/.test(path)) {
+      throw invalid(`${path} names a folder, but the artifact is a file without a name: add a file name to the path`);
+    }
     if (await this.#isThere(root, info, options)) return artifactOf(info);
     const staged = new Staged(root);
     try {
