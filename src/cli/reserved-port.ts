@@ -41,7 +41,7 @@ export async function reservePort(net: Net, wanted: Address, identity?: ServerId
         accept = callback;
         return Promise.resolve(listener);
       },
-      dial: (to, timeoutMs, trust) => net.dial(to, timeoutMs, trust),
+      dial: (...parameters) => net.dial(...parameters),
       regions: net.regions,
     },
     async release() {

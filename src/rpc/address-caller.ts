@@ -56,6 +56,8 @@ export class AddressCaller implements Caller {
   /** Until this monotonic time, new calls fail immediately (see `abandon`). */
   #abandonedUntilMs = Number.NEGATIVE_INFINITY;
   #retry: Timer | undefined;
+  /** Ends the dial that is under way. */
+  #dial: AbortController | undefined;
   #sweep: Timer | undefined;
   #sweepDueMs = Number.POSITIVE_INFINITY;
 
@@ -142,6 +144,7 @@ export class AddressCaller implements Caller {
   close(): void {
     this.#state = 'closed';
     this.#retry?.cancel();
+    this.#dial?.abort();
     this.#sweep?.cancel();
     for (const connection of [...this.#alive]) connection.close();
     this.#failAll(new Error('closed by this side'));
@@ -162,13 +165,15 @@ export class AddressCaller implements Caller {
   connect(): void {
     if (this.#state !== 'idle') return;
     this.#state = 'dialling';
-    dial(this.#runtime, this.#address, this.#self, dialTimeoutMs, this.#share).then(
+    this.#dial = new AbortController();
+    dial(this.#runtime, this.#address, this.#self, dialTimeoutMs, this.#share, this.#dial.signal).then(
       (connection) => this.#dialled(connection),
       (error: Error) => this.#failed(this.#met.dialError(error)),
     );
   }
 
   #dialled(connection: RpcConnection): void {
+    this.#dial = undefined;
     const check = this.#met.check(this.#address, connection.server.nodeId);
     if (check === undefined) {
       this.#connected(connection);
@@ -220,6 +225,7 @@ export class AddressCaller implements Caller {
   }
 
   #failed(error: Error): void {
+    this.#dial = undefined;
     if (this.#state === 'closed') return;
     this.#runtime.logger.debug({ server: this.#address, error: error.message }, 'could not connect');
     this.#dialError = error;

@@ -226,7 +226,8 @@ export interface DialShare {
 
 /**
  * Connects and exchanges the hello. Rejects with NOT_SENT if the server is unreachable or doesn't answer within
- * `timeoutMs`. Rejects with the server's error if the server refuses the hello.
+ * `timeoutMs`. Rejects with the server's error if the server refuses the hello. Aborting `signal` ends
+ * the attempt, so that it no longer keeps the process alive. Don't abort it after this function has resolved.
  */
 export async function dial(
   runtime: Runtime,
@@ -234,10 +235,11 @@ export async function dial(
   self: ClientIdentity,
   timeoutMs = 5_000,
   share: DialShare = { ticker: new Ticker(runtime.clock), stats: new RpcStats() },
+  signal?: AbortSignal,
 ): Promise<RpcConnection> {
   const { clock } = runtime;
   const beganMs = clock.monotonicMs();
-  const socket = await runtime.net.dial(address, timeoutMs, self.credentials).catch((error: Error) => {
+  const socket = await runtime.net.dial(address, timeoutMs, self.credentials, signal).catch((error: Error) => {
     throw notSent(address, error);
   });
   return new Promise((resolve, reject) => {
@@ -264,6 +266,10 @@ export async function dial(
     const timeout = clock.timer(Math.max(0, timeoutMs - (clock.monotonicMs() - beganMs)), () => {
       refused(new Error(`the server did not answer the hello within ${timeoutMs} ms`));
       channel.close('reset', 'no answer to the hello');
+    });
+    signal?.addEventListener('abort', () => {
+      refused(new Error('closed by this side'));
+      channel.close('reset', 'closed before the answer to the hello');
     });
     share.ticker.add(channel);
     channel.onInactive = () => share.ticker.remove(channel);

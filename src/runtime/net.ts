@@ -127,9 +127,10 @@ export interface Net {
   listen(address: Address, accept: (connection: Connection) => void, identity?: ServerIdentity): Promise<Listener>;
   /**
    * Connects within `timeoutMs`. With `trust`, the connection uses TLS, and `dial` rejects with a `TaskdError`
-   * UNAUTHENTICATED if the server has the wrong certificate.
+   * UNAUTHENTICATED if the server has the wrong certificate. Aborting `signal` ends the attempt. Abort it only while
+   * the connection is not in use yet.
    */
-  dial(address: Address, timeoutMs: number, trust?: TlsTrust): Promise<Connection>;
+  dial(address: Address, timeoutMs: number, trust?: TlsTrust, signal?: AbortSignal): Promise<Connection>;
   readonly regions: RegionStats;
 }
 

@@ -1,4 +1,6 @@
+import { once } from 'node:events';
 import { readFileSync } from 'node:fs';
+import { type AddressInfo, createServer } from 'node:net';
 import t from 'tap';
 import { ErrorCode, isTaskdError } from '../../src/base/errors.js';
 import { drainMs } from '../../src/base/limits.js';
@@ -220,4 +222,18 @@ t.test('a connection made by `dial` is not shared and not reopened, and closes w
   t.notOk(leaving.isOpen);
   await drained;
   await t.rejects(new Connections(runtime, tester).dial(address, 1_000), { code: ErrorCode.NOT_SENT });
+});
+
+t.test('closing ends a dial that is under way, so that the process can exit', async (t) => {
+  const silent = createServer().listen(0, '127.0.0.1');
+  await once(silent, 'listening');
+  t.teardown(() => silent.close());
+  const address = { host: '127.0.0.1', port: (silent.address() as AddressInfo).port };
+  // With this clock, the dial's own time limit never passes.
+  const connections = new Connections({ ...nodeRuntime(new MemoryLogger()), clock: new ManualClock() }, tester);
+  const call = t.rejects(connections.to(address).call(getRun, {}), { code: ErrorCode.NOT_SENT });
+  const [socket] = await once(silent, 'connection');
+  const closed = new Promise((resolve) => socket.on('error', () => {}).on('close', resolve));
+  socket.resume();
+  await Promise.all([connections.close(), call, closed]);
 });

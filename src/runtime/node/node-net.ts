@@ -103,18 +103,25 @@ export class NodeNet implements Net {
     });
   }
 
-  async dial(address: Address, timeoutMs: number, trust?: TlsTrust): Promise<Connection> {
+  async dial(address: Address, timeoutMs: number, trust?: TlsTrust, signal?: AbortSignal): Promise<Connection> {
     if (trust !== undefined) {
-      const socket = await connectTls(address, trust, () => connect(address, timeoutMs), timeoutMs);
+      const socket = await connectTls(address, trust, () => connect(address, timeoutMs, signal), timeoutMs);
       return new NodeConnection(socket, this.#sender);
     }
     const { onread, connection } = this.#readBuffer.reader();
-    return connection(await connect(address, timeoutMs, onread));
+    return connection(await connect(address, timeoutMs, signal, onread));
   }
 }
 
-function connect(address: Address, timeoutMs: number, onread?: net.OnReadOpts): Promise<net.Socket> {
+function connect(
+  address: Address,
+  timeoutMs: number,
+  signal?: AbortSignal,
+  onread?: net.OnReadOpts,
+): Promise<net.Socket> {
   const what = `connect to ${address.host}:${address.port}`;
+  const aborted = (): NetError => new NetError('ECONNRESET', `${what}: closed by this side`);
+  if (signal?.aborted) return Promise.reject(aborted());
   return new Promise((resolve, reject) => {
     const options = {
       host: address.host,
@@ -138,6 +145,12 @@ function connect(address: Address, timeoutMs: number, onread?: net.OnReadOpts): 
       reject(toNetError(what, error));
     };
     socket.once('error', failed);
+    // This also ends a TLS handshake on the socket.
+    signal?.addEventListener('abort', () => {
+      socket.destroy();
+      clearTimeout(timeout);
+      reject(aborted());
+    });
     socket.once('connect', () => {
       clearTimeout(timeout);
       socket.off('error', failed);

@@ -152,8 +152,14 @@ function handshake(
       clearTimeout(timeout);
       reject(explain(address, error, options.ca !== undefined && options.servername !== clusterServerName));
     });
+    const closed = (): void => {
+      clearTimeout(timeout);
+      reject(handshakeFailed(address, 'did not finish the TLS handshake before the connection was closed'));
+    };
+    secured.once('close', closed);
     secured.once('secureConnect', () => {
       clearTimeout(timeout);
+      secured.off('close', closed);
       secured.removeAllListeners('error');
       secured.pause();
       resolve(secured);

@@ -30,15 +30,19 @@ export class SimNet implements Net {
     });
   }
 
-  dial(address: Address, timeoutMs: number): Promise<Connection> {
+  dial(address: Address, timeoutMs: number, _trust?: unknown, signal?: AbortSignal): Promise<Connection> {
     return new Promise((resolve, reject) => {
       if (!this.#owner.mayOperate()) return;
       let isSettled = false;
-      const timeout = this.#loop.at(timeoutMs, this.#owner, () => {
+      const giveUp = (code: 'ETIMEDOUT' | 'ECONNRESET', reason: string): void => {
         isSettled = true;
-        const what = `connect to ${address.host}:${address.port}`;
-        reject(new NetError('ETIMEDOUT', `${what}: no answer within ${timeoutMs} ms`));
-      });
+        timeout.cancel();
+        reject(new NetError(code, `connect to ${address.host}:${address.port}: ${reason}`));
+      };
+      const timeout = this.#loop.at(timeoutMs, this.#owner, () =>
+        giveUp('ETIMEDOUT', `no answer within ${timeoutMs} ms`),
+      );
+      signal?.addEventListener('abort', () => giveUp('ECONNRESET', 'closed by this side'));
       this.#network.connect(this.#owner, address, (result) => {
         this.#loop.at(0, this.#owner, () => {
           if (isSettled) {
