@@ -263,7 +263,7 @@ function brokerBesideKafka(): TaskdError {
 function sameId(nodeId: string, address: Address): TaskdError {
   return new TaskdError(
     ErrorCode.CONFLICT,
-    `the server at ${formatAddress(address)} also has the node id ${nodeId}, which is made from the host name and the ` +
-      'port by default: give this server a different id with --node-id',
+    `the server at ${formatAddress(address)} also has the node id ${nodeId}: give this server a different id with ` +
+      '--node-id. Without that flag, the id is made from the host name and the port',
   );
 }

@@ -6,6 +6,7 @@ import { hasBit } from './entries.js';
 import type { BrokerList, Peers } from './peers.js';
 import type { Replica } from './replica.js';
 import type { ReplicaSet } from './replica-set.js';
+import type { Stalls } from './stalls.js';
 import type { Terms } from './terms.js';
 
 type Health = taskd.ClusterHealthResponse.$Properties;
@@ -17,6 +18,7 @@ export function healthOf(
   set: ReplicaSet | undefined,
   isServing: boolean,
   missingFiles: number,
+  stalls: Stalls,
 ): Health {
   const isAwaited = (each: number): boolean => peers.isAwaited(each) && !hasBit(set?.voters ?? 0, each);
   const links = peers.links.filter((link) => !isAwaited(link.id));
@@ -40,7 +42,7 @@ export function healthOf(
   return {
     ...{ ...health, isServing, missingFiles },
     underReplicated: replicas.filter(isUnderReplicated).length,
-    unavailable: replicas.filter(({ isLeading }) => !isLeading).length,
+    unavailable: replicas.filter((replica) => !replica.isLeading || stalls.has(replica)).length,
   };
 }
 

@@ -54,7 +54,8 @@ export function planJoining(id: number, hasData: boolean, answers: readonly task
     const text = `this broker and broker ${rival.id} both have data in their folders, and they can't be merged`;
     throw new TaskdError(
       ErrorCode.CONFLICT,
-      `${text}: keep the folder with the right data, and start the others with empty ones`,
+      `${text}: stop all brokers, keep the folder with the right data, and empty all the others. That includes folders ` +
+        'that were empty at their last start, because they may have copied the wrong data since',
     );
   }
   const [member] = members;

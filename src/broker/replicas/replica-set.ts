@@ -401,10 +401,10 @@ export class ReplicaSet implements ReplicaHost, SharedLogs {
       if (count++ === 0) first = `partition ${partition} of topic ${topicId} ${problem}`;
     }
     if (count > 1) first += `, and ${count - 1} more have problems`;
-    if (count === 0 && this.store.space.isLow) first = 'its disk is almost full';
+    if (this.store.space.isLow) first = count === 0 ? 'its disk is almost full' : `its disk is almost full: ${first}`;
     if (first === '') first = this.#clockProblem();
     if (this.store.hangWatch.isHanging) first = 'its disk completes no writes';
-    if (first.startsWith('its ') && first !== this.problem)
+    if (first.startsWith('its ') && first.split(':')[0] !== this.problem.split(':')[0])
       this.logger.warn({ problem: first }, 'this broker avoids leading');
     this.problem = this.isLeaving ? 'it is stopping' : first;
     for (const link of this.#links) link.check();

@@ -29,6 +29,7 @@ import { adoptLogs, assertCopyable, createReplicas, type Plan, planJoining } fro
 import type { Link } from './link.js';
 import { type BrokerList, Peers } from './peers.js';
 import { ReplicaSet } from './replica-set.js';
+import { Stalls } from './stalls.js';
 import { canLead, Terms, type TermsServer } from './terms.js';
 
 const { BrokerFolder } = taskd;
@@ -62,6 +63,7 @@ export class ReplicatedBroker {
   readonly #options: ReplicatedBrokerOptions;
   readonly #peers: Peers;
   readonly #terms: Terms;
+  readonly #stalls: Stalls;
   readonly #mirror: FileMirror;
   #store: LogStore | undefined;
   #stamps: Stamps | undefined;
@@ -84,6 +86,7 @@ export class ReplicatedBroker {
     options: ReplicatedBrokerOptions,
   ) {
     this.#runtime = runtime;
+    this.#stalls = new Stalls(runtime);
     this.#options = options;
     const { brokers, client } = options;
     this.#peers = new Peers(runtime, services, client, brokers);
@@ -318,6 +321,7 @@ export class ReplicatedBroker {
     const set = this.#set!;
     const stamps = this.#stamps!;
     this.#terms.check(this.#peers.links);
+    this.#stalls.check(set.isLeading ? set.all() : [], this.#peers.links);
     const nowMs = this.#runtime.clock.monotonicMs();
     // Save the stamps only while another broker is up. Otherwise a broker with an outdated folder could keep raising
     // its stamp while it is alone, until the stamp no longer looks outdated to the others.
@@ -332,7 +336,7 @@ export class ReplicatedBroker {
 
   #health(): taskd.ClusterHealthResponse.$Properties {
     const { brokers, hasKeys } = this.#options;
-    const health = healthOf(brokers, this.#peers, this.#set, this.#terms.isServing, this.#mirror.missing);
+    const health = healthOf(brokers, this.#peers, this.#set, this.#terms.isServing, this.#mirror.missing, this.#stalls);
     return { ...health, hasKeys: hasKeys?.() ?? false };
   }
 

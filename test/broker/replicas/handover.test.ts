@@ -2,7 +2,8 @@ import t from 'tap';
 import { ErrorCode } from '../../../src/base/errors.js';
 import { BatchClass } from '../../../src/batch/header.js';
 import { Producer } from '../../../src/client/producer.js';
-import { checkMarks, describeTopics, moveLeader } from '../../../src/wire/methods.js';
+import { checkMarks, clusterHealth, describeTopics, moveLeader } from '../../../src/wire/methods.js';
+import { fillDisk } from '../../sim/fault-plan.js';
 import type { SimBroker } from '../../sim/replicas/brokers.js';
 import { ClusterRig } from './cluster-rig.js';
 
@@ -123,4 +124,24 @@ await t.test('a follower that is asked to move the leader names the leader', asy
       .catch((error: unknown) => error),
   );
   t.match(refusal, { code: ErrorCode.NOT_LEADER, hint: `${leader.address.host}:${leader.address.port}` });
+});
+
+await t.test('a leader whose followers have full disks reports that writes are waiting', async (t) => {
+  const rig = await ClusterRig.start();
+  await rig.send('first');
+  const { leader, followers } = rig;
+  const health = () =>
+    rig.call(async ({ callers }) => (await callers.to(leader.address).call(clusterHealth, {})).message);
+  for (const { process } of followers) fillDisk(rig.world, process.disk, 0, 20_000);
+  await rig.call(async ({ runtime, callers, topics }) => {
+    const record = { value: Buffer.alloc(900_000) };
+    new Producer(runtime, callers, topics, {}).send(rig.topicId, 0, record, BatchClass.CLIENT).catch(() => {});
+    await new Promise<void>((resolve) => runtime.clock.timer(8_000, resolve));
+  });
+  const stalled = await health();
+  t.equal(stalled.unavailable, 1);
+  t.match(stalled.brokers[followers[0].id - 1]!.problem, /full/);
+  await rig.pass(20_000);
+  t.equal((await health()).unavailable, 0);
+  t.equal(rig.world.log.lines.filter((line) => /writes are (waiting|stored again)/.test(line)).length, 2);
 });

@@ -83,7 +83,10 @@ await t.test('two folders with data are not merged', async (t) => {
   await runAlone(rig, second);
   for (const broker of rig.brokers) broker.start();
   await rig.until(() => (second.error ?? third.error) !== undefined);
-  t.match((second.error ?? third.error)!.message, /they can't be merged: keep the folder with the right data/);
+  t.match(
+    (second.error ?? third.error)!.message,
+    /they can't be merged: stop all brokers, keep the folder with the right data/,
+  );
   t.equal(first.brokersFile, undefined);
   third.replaceFolder();
   await rig.heal();
