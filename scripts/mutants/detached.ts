@@ -29,7 +29,7 @@ export const detachedMutants: MutantList = {
     },
     {
       name: 'a repeated report blocks the timeout',
-      edits: [['scheduler/core/owner.js', ' && !this.#state.detached.has(row)', '']],
+      edits: [['scheduler/core/owner.js', 'isLeased && !detached.has(row)', 'isLeased']],
     },
     {
       name: 'an owner that acquires the shard again forgets the timeouts',
