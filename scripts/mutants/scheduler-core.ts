@@ -99,7 +99,7 @@ export const schedulerCoreMutants: MutantList = {
       coveredBy: 'nothing starts without an answered ping, and the answer of a stale owner moves no leases',
       edits: [freshClaim],
     },
-    { name: 'a claim is answered after the owner has read the acknowledged offset', edits: [barrier] },
+    { name: 'a claim is answered after the owner has read the acknowledged offset', seeds: 3_000, edits: [barrier] },
     {
       name: 'a claim is answered after a later check of the log and after the acknowledged offset',
       seeds: 600,

@@ -14,6 +14,7 @@ export const takeoverMutants: MutantList = {
     },
     {
       name: 'after a failed append, an owner acquires its shard again',
+      seeds: 200,
       edits: [
         [
           'scheduler/shard-driver.js',
