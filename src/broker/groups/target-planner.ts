@@ -81,6 +81,8 @@ export class TargetPlanner {
     this.#host.write(targetChanged({ group: group.name, moves })).then(
       () => {
         this.#writing.delete(group);
+        // Replay skips a move to a member that was replaced meanwhile, and a replacement leaves the epoch unchanged.
+        if (moves.some(({ memberId }) => memberId && !group.members.has(memberId))) this.#due.add(group);
         this.planSoon();
       },
       () => {

@@ -374,3 +374,25 @@ t.test('a write that is under way when the coordinator stops has an unknown outc
   rig.coordinator.close();
   await t.rejects(written, { code: ErrorCode.OUTCOME_UNKNOWN, retry: Retry.OTHER });
 });
+
+t.test('free partitions are assigned although their target was replaced before the plan was written', async (t) => {
+  const rig = new CoordinatorRig();
+  await rig.start();
+  await rig.join({ memberId: 'leaver' });
+  await rig.join({ memberId: 'old', instanceId: 'host' });
+  const append = rig.log.append.bind(rig.log);
+  const held: (() => void)[] = [];
+  rig.log.append = (...args) => new Promise<void>((resolve) => held.push(resolve)).then(() => append(...args));
+  const left = rig.coordinator.leave(
+    taskd.LeaveGroupRequest.create({ group: 'g', memberId: 'leaver' }) as taskd.LeaveGroupRequest,
+  );
+  await rig.clock.settle();
+  const successor = await rig.join({ memberId: 'new', instanceId: 'host' });
+  // The plan is made after the leave is read back, and is written after the join.
+  while (held.length > 0) {
+    held.shift()!();
+    await rig.clock.settle();
+  }
+  await left;
+  t.same(successor.last.assigned?.[0]?.partitions?.toSorted(), [0, 1, 2, 3]);
+});
