@@ -205,8 +205,9 @@ export class Cluster {
         // Cancel a run with a start time at about that time, to provoke a race.
         if (isTimed) await elapse(clock, delayMs * (0.97 + random.unit() * 0.03));
         else if (random.below(2) === 0) await elapse(clock, random.unit() ** 2 * 2_000);
+        const askedMs = this.#world.nowMs;
         const run = await client.runs.cancel(id);
-        if (isMine()) this.#saw(run);
+        if (isMine()) this.#saw(run, askedMs);
       }
     } catch (error) {
       this.#expectPassing(error);
@@ -238,9 +239,10 @@ export class Cluster {
 
   async #ask(client: TaskdClient, id: string, isMine: () => boolean): Promise<boolean> {
     try {
+      const askedMs = this.#world.nowMs;
       const run = await client.runs.get(id);
       if (!isMine()) return false;
-      return this.#saw(run);
+      return this.#saw(run, askedMs);
     } catch (error) {
       if (isTaskdError(error, ErrorCode.NOT_FOUND)) this.ends.isMissing(id);
       else this.#expectPassing(error);
@@ -249,8 +251,8 @@ export class Cluster {
   }
 
   /** A scheduler has returned this run. Returns true if the run has ended. */
-  #saw(run: Run): boolean {
-    const isOver = this.ends.saw(run, this.#world.nowMs);
+  #saw(run: Run, askedMs: number): boolean {
+    const isOver = this.ends.saw(run, this.#world.nowMs, askedMs);
     if (!isOver) return false;
     this.onPromise(false);
     this.starts.isOver(run.id, run.state, this.#world.nowMs);

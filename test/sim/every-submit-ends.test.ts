@@ -33,6 +33,7 @@ await t.test('the checker detects each violation', async (t) => {
       (c) => ['SUCCEEDED', 'READY'].map((s) => c.saw(run(s), 2)),
       /was SUCCEEDED and has gone back to READY/,
     ],
+    ['an overlapping call', true, (c) => [c.saw(run('SUCCEEDED'), 3), c.saw(run('RUNNING'), 4, 2)], undefined],
     ['another end', false, (c) => ['CANCELLED', 'DEAD'].map((s) => c.saw(run(s), 2)), /was CANCELLED and became DEAD/],
     ['dead', true, (c) => c.saw(run('DEAD'), 2), /should have succeeded/],
     ['dead by losses', true, (c) => c.saw(run('DEAD', { lost: 6 }), 2), undefined],

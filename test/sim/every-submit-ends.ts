@@ -16,6 +16,7 @@ const finalStates: ReadonlySet<string> = new Set(['SUCCEEDED', 'CANCELLED', 'TIM
 
 export class EverySubmitEnds {
   readonly #submitted = new Map<string, Submitted>();
+  readonly #endSeenMs = new Map<string, number>();
   readonly #ends = new Map<string, string>();
   readonly #fail: (error: Error) => void;
 
@@ -63,18 +64,24 @@ export class EverySubmitEnds {
     this.#submitted.set(run, submitted);
   }
 
-  /** A client has received this run. Returns true if the run has ended. */
-  saw(run: Run, atMs: number): boolean {
+  /**
+   * A client has received this run. Returns true if the run has ended. `askedMs` is when the call began: a call that
+   * began before the end was first seen may still return an earlier state.
+   */
+  saw(run: Run, atMs: number, askedMs: number = atMs): boolean {
     const submitted = this.#submitted.get(run.id);
     if (submitted === undefined) return finalStates.has(run.state);
     const end = this.#ends.get(run.id);
     if (!finalStates.has(run.state)) {
-      if (end !== undefined) this.#fail(new Error(`run ${run.id} was ${end} and has gone back to ${run.state}`));
+      if (end !== undefined && askedMs >= this.#endSeenMs.get(run.id)!) {
+        this.#fail(new Error(`run ${run.id} was ${end} and has gone back to ${run.state}`));
+      }
       return false;
     }
     if (end === run.state) return true;
     if (end !== undefined) this.#fail(new Error(`run ${run.id} was ${end} and became ${run.state}`));
     this.#ends.set(run.id, run.state);
+    this.#endSeenMs.set(run.id, atMs);
     if (run.state === 'SUCCEEDED') this.#checkResult(run, submitted);
     // A run becomes DEAD after more than five lost leases. Faults may cause this, so it isn't a violation.
     else if (submitted.mustSucceed && !(run.state === 'DEAD' && run.lost > 5)) {
