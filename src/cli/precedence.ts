@@ -19,8 +19,11 @@
  * - They agree on which is newer, because they compare the same two start times.
  * - The older broker stops only after the newer one has published a stage at which it replaces the older one.
  * - At that stage, the newer broker doesn't stop for the older one. And it never returns to an earlier stage.
+ *
+ * Replicated brokers have no stages, and never stop for a broker without `--brokers`. So that broker always stops for
+ * them, whatever its age and stage (see `isReplica`).
  */
-import type { Instance } from '../discovery/instance.js';
+import { brokersKey, type Instance } from '../discovery/instance.js';
 import type { ServerInfo } from '../rpc/connection.js';
 
 export type Stage = 'starting' | 'registered' | 'settled';
@@ -49,6 +52,14 @@ export function stageOf(server: Server, listed: Instance): Stage | undefined {
   if (listed.metadata['started'] === undefined) return undefined;
   if (!isEntryOf(server, listed)) return 'starting';
   return listed.metadata['stage'] === 'settled' ? 'settled' : 'registered';
+}
+
+/**
+ * True if `server`, which answers at the address in the registry entry `listed`, is a member of a replicated cluster.
+ * A broker that still waits to join is not: it has no cluster id, and `listed` is from an earlier process.
+ */
+export function isReplica(server: Server, listed: Instance): boolean {
+  return listed.metadata[brokersKey] !== undefined && server.clusterId !== '';
 }
 
 export function isOlder(a: Server, b: Server): boolean {

@@ -24,7 +24,7 @@ import type { NodeIdentity } from '../rpc/server.js';
 import { type Address, formatAddress } from '../runtime/net.js';
 import type { Runtime } from '../runtime/runtime.js';
 import { plainAddress } from './broker-list.js';
-import { givesWay, isEntryOf, isOlder, type Stage, stageMetadata, stageOf } from './precedence.js';
+import { givesWay, isEntryOf, isOlder, isReplica, type Stage, stageMetadata, stageOf } from './precedence.js';
 
 const dialMs = 2_000;
 /** Time limit for connecting to a name server. It is short, because a live one answers within milliseconds. */
@@ -109,6 +109,7 @@ export class Rivals {
       if (address === undefined || isEntryOf(self, each)) continue;
       const server = await this.#answering(address, dialMs);
       if (server?.nodeId !== each.instanceId || this.#isSelf(server)) continue;
+      if (isReplica(server, each)) throw besideReplicas(each, address);
       if (givesWay(self, stage(), server, stageOf(server, each))) {
         throw isOlder(self, server) ? replaced(service, each, address) : this.#conflict(service, each, address);
       }
@@ -237,6 +238,16 @@ function replaced(service: string, { instanceId }: Instance, address: Address): 
     ErrorCode.CONFLICT,
     `${instanceId} at ${formatAddress(address)} has replaced this ${role} during an outage, so this data folder is ` +
       'outdated: disable this server, and do not start it with this folder again (see docs/storage.md)',
+  );
+}
+
+function besideReplicas({ instanceId }: Instance, address: Address): TaskdError {
+  return new TaskdError(
+    ErrorCode.CONFLICT,
+    `this broker runs without --brokers, but the cluster has replicated brokers, such as ${instanceId} at ` +
+      `${formatAddress(address)}: disable this server, or, if it is one of them, start it with their --brokers and ` +
+      'an empty folder. Keep its present folder: it may hold records, jobs and runs that were acknowledged while the ' +
+      'replicated brokers were away, and that they lack. If this broker is meant to replace them, stop them all first',
   );
 }
 

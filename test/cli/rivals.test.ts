@@ -1,12 +1,15 @@
 import { once } from 'node:events';
 import { mkdtempSync, rmSync } from 'node:fs';
-import { type AddressInfo, createServer } from 'node:net';
+import { type AddressInfo, connect, createServer } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+import { pipeline } from 'node:stream';
+import { setTimeout as sleep } from 'node:timers/promises';
 import t from 'tap';
 import { freePort } from '../../scripts/programs.js';
 import { MetricSet } from '../../src/base/counters.js';
 import { ErrorCode } from '../../src/base/errors.js';
+import { ExitCode } from '../../src/cli/exit-codes.js';
 import { type RolesOptions, type RunningRoles, startRoles } from '../../src/cli/roles.js';
 import type { Role } from '../../src/cli/settings.js';
 import { Discovery } from '../../src/discovery/discovery.js';
@@ -131,4 +134,45 @@ t.test('a broker waits while another one may only be paused', async (t) => {
   t.same(await listed(brokerService), [port]);
   await instance.close();
   t.match((await broker).states(), { broker: 'ready' });
+});
+
+t.test('a broker without --brokers stops for replicated brokers, but not for ones that wait to join', async (t) => {
+  for (const each of [...running].reverse()) await stop(each);
+  await start('nameserver', 'n1', { listen: names });
+  const brokers: Address[] = [];
+  while (brokers.length < 3) brokers.push({ host: '127.0.0.1', port: await freePort() });
+  const replica = (i: number, more: Partial<RolesOptions> = {}) =>
+    start('broker', `r${i}`, { nodeId: `r${i}`, listen: brokers[i]!, brokers, ...more });
+  const logged = async (text: RegExp) => {
+    for (;;) {
+      const line = log.lines.find(({ message }) => text.test(message));
+      if (line !== undefined) return line;
+      await sleep(10);
+    }
+  };
+  const exited = new Promise((resolve) => (onExit = resolve));
+
+  const single = await start('broker', 'r0', { nodeId: 'r0', listen: brokers[0]! });
+  log.lines.length = 0;
+  const joining = [replica(1), replica(2)];
+  await logged(/refused the connection/);
+  t.same(await listed(brokerService), [single.address.port], 'brokers that wait to join are not registered');
+  await stop(single);
+  for (const each of await Promise.all([replica(0), ...joining])) await stop(each);
+
+  // This replica is cut off from the name server until the relay listens.
+  const relayed = { host: '127.0.0.1', port: await freePort() };
+  const relay = createServer((socket) => pipeline(socket, connect(names), socket, () => {}));
+  t.teardown(() => relay.close());
+  log.lines.length = 0;
+  const returning = replica(1, { nameServers: [relayed], discoveryCacheFile: join(folder, 'no-cache') });
+  await logged(/waiting for a name server/);
+  await start('broker', 'empty', { nodeId: 'r0', listen: brokers[0]! });
+  relay.listen(relayed);
+  const returned = await returning;
+  const { message, fields } = await logged(/must stop/);
+  t.equal(message, 'this server must stop');
+  t.match(fields['reason'], /without --brokers.* r1 at .*disable this server.*may hold records/);
+  if (message === 'this server must stop') t.equal(await exited, ExitCode.DATA);
+  t.ok((await listed(brokerService)).includes(returned.address.port));
 });
