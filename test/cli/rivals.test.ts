@@ -4,7 +4,6 @@ import { type AddressInfo, connect, createServer } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { pipeline } from 'node:stream';
-import { setTimeout as sleep } from 'node:timers/promises';
 import t from 'tap';
 import { freePort } from '../../scripts/programs.js';
 import { MetricSet } from '../../src/base/counters.js';
@@ -147,7 +146,7 @@ t.test('a broker without --brokers stops for replicated brokers, but not for one
     for (;;) {
       const line = log.lines.find(({ message }) => text.test(message));
       if (line !== undefined) return line;
-      await sleep(10);
+      await new Promise(setImmediate);
     }
   };
   const exited = new Promise((resolve) => (onExit = resolve));
@@ -160,19 +159,31 @@ t.test('a broker without --brokers stops for replicated brokers, but not for one
   await stop(single);
   for (const each of await Promise.all([replica(0), ...joining])) await stop(each);
 
-  // This replica is cut off from the name server until the relay listens.
+  // Until the relays listen, the replica reaches neither the name server nor the empty broker, which is older.
+  const relay = (from: Address, to: Address) => {
+    const server = createServer((socket) => pipeline(socket, connect(to), socket, () => {})).listen(from);
+    t.teardown(() => server.close());
+  };
+  const listen = { host: '127.0.0.1', port: await freePort() };
   const relayed = { host: '127.0.0.1', port: await freePort() };
-  const relay = createServer((socket) => pipeline(socket, connect(names), socket, () => {}));
-  t.teardown(() => relay.close());
+  const empty = await start('broker', 'empty', { nodeId: 'r0', listen, advertise: brokers[0]! });
   log.lines.length = 0;
   const returning = replica(1, { nameServers: [relayed], discoveryCacheFile: join(folder, 'no-cache') });
   await logged(/waiting for a name server/);
-  await start('broker', 'empty', { nodeId: 'r0', listen: brokers[0]! });
-  relay.listen(relayed);
+  relay(brokers[0]!, listen);
+  relay(relayed, names);
   const returned = await returning;
   const { message, fields } = await logged(/must stop/);
   t.equal(message, 'this server must stop');
   t.match(fields['reason'], /without --brokers.* r1 at .*disable this server.*may hold records/);
   if (message === 'this server must stop') t.equal(await exited, ExitCode.DATA);
   t.ok((await listed(brokerService)).includes(returned.address.port));
+
+  for (const each of [returned, empty]) await stop(each);
+  await start('broker', 'empty', { nodeId: 'r0', listen, advertise: brokers[0]! });
+  log.lines.length = 0;
+  const first = replica(1);
+  await logged(/refused the connection/);
+  await t.resolves(Promise.all([first, replica(2)]), 'a replica that it refuses waits for a second one');
+  t.match((await logged(/must stop/)).fields['reason'], /without --brokers/);
 });

@@ -190,11 +190,15 @@ export class ReplicatedBroker {
       outdated = error;
     };
     peers.attach(stamps, set);
-    await this.#until(() => peers.links.every(({ wasTried }) => wasTried));
+    const isAccepted = (): boolean =>
+      peers.links.some(({ answer }) => answer?.receiver?.folder === BrokerFolder.FOLDER_MEMBER);
+    // If only brokers without --brokers refuse, wait for another member. They stop once this broker has registered.
+    const mustWait = (): boolean =>
+      outdated === undefined && !isAccepted() && peers.refusals.length > 0 && peers.refusals.every(isFromSingle);
+    await this.#until(() => peers.links.every(({ wasTried }) => wasTried) && !mustWait());
     // If any member has accepted this broker, a broker that refuses it is the faulty one, so ignore the refusal. The
     // exception is a report that this broker's folder is outdated, which always ends the start.
-    const isAccepted = peers.links.some(({ answer }) => answer?.receiver?.folder === BrokerFolder.FOLDER_MEMBER);
-    const refusal = outdated ?? (isAccepted ? undefined : peers.refusals[0]);
+    const refusal = outdated ?? (isAccepted() ? undefined : peers.refusals[0]);
     if (refusal !== undefined) throw refusal;
     peers.onOutdated = this.#options.onOutdated;
     set.start();
@@ -277,9 +281,8 @@ export class ReplicatedBroker {
     let logAtMs = clock.monotonicMs() + waitingLogMs;
     peers.connect();
     await this.#until(() => {
-      // Keep waiting if a broker answers UNKNOWN_METHOD. Such a broker runs without --brokers, and may be about to
-      // restart with that flag.
-      const refusal = peers.refusals.find(({ cause }) => (cause as TaskdError).code !== ErrorCode.UNKNOWN_METHOD);
+      // Keep waiting for a broker that runs without --brokers. It may be about to restart with that flag.
+      const refusal = peers.refusals.find((each) => !isFromSingle(each));
       if (refusal !== undefined) throw refusal;
       const missing = peers.links.filter(({ answer }) => answer === undefined);
       if (missing.length === 0) {
@@ -359,4 +362,9 @@ export class ReplicatedBroker {
     if ((await this.#terms.handOver(to)) || set.leader === to.id) return set.leader!;
     throw new TaskdError(ErrorCode.CONFLICT, `broker ${to.id} did not take over in time; try again`);
   }
+}
+
+/** True if the refusal comes from a broker that runs without --brokers. Such a broker answers UNKNOWN_METHOD. */
+function isFromSingle({ cause }: TaskdError): boolean {
+  return (cause as TaskdError).code === ErrorCode.UNKNOWN_METHOD;
 }
