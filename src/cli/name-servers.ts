@@ -1,5 +1,6 @@
 import { ErrorCode, isTaskdError, Retry, TaskdError } from '../base/errors.js';
 import { silentLogger } from '../base/logger.js';
+import { isUnverifiedServer } from '../base/unverified.js';
 import type { ClusterEntry } from '../discovery/connection-string.js';
 import {
   artifactsService,
@@ -317,7 +318,8 @@ export class NameServerClient implements NameServers {
 
   /**
    * Tries the name servers in order and returns the first answer. An answer from a frozen server (one that is cut off
-   * from most peers) is used only as a last resort. Rejects with the first error if no name server answers.
+   * from most peers) is used only as a last resort. If no name server answers, rejects with the first failed
+   * verification of a certificate, or else with the first error.
    */
   #first<T extends object>(ask: (address: Address) => Promise<T>): Promise<T> {
     return this.#patience(() => this.#tryEach(ask));
@@ -326,18 +328,20 @@ export class NameServerClient implements NameServers {
   async #tryEach<T extends object>(ask: (address: Address) => Promise<T>): Promise<T> {
     let frozen: T | undefined;
     let failure: unknown;
+    let unverified: unknown;
     for (const address of this.#servers) {
       try {
         const answer = await ask(address);
         if (!('isFrozen' in answer) || answer.isFrozen !== true) return answer;
         frozen ??= answer;
       } catch (error) {
-        if (!shouldTryNextServer(error)) throw error;
+        if (isUnverifiedServer(error)) unverified ??= error;
+        else if (!shouldTryNextServer(error)) throw error;
         failure ??= error;
       }
     }
     if (frozen !== undefined) return frozen;
-    throw failure;
+    throw unverified ?? failure;
   }
 
   async #call<Q, A, QIn, AIn>(address: Address, method: Method<Q, A, QIn, AIn>, request: QIn): Promise<A> {

@@ -1,5 +1,6 @@
 /** Issues, lists and revokes tokens for taskctl. Only a server with the cluster's keys can do this. */
 import { ErrorCode, isTaskdError, Retry, TaskdError } from '../base/errors.js';
+import { isUnverifiedServer } from '../base/unverified.js';
 import { type ClusterEntry, formatConnectionString } from '../discovery/connection-string.js';
 import { type Address, formatAddress } from '../runtime/net.js';
 import type { taskd } from '../wire/generated/messages.js';
@@ -92,7 +93,7 @@ export class TokenClient implements TokenManager {
     // Prefer to report a timeout or lost connection, because that request may have taken effect.
     const lost = others.find((error) => isTaskdError(error, ErrorCode.DEADLINE, ErrorCode.CONNECTION_LOST));
     if (lost !== undefined) return lost;
-    const refusal = others.find(isUnable);
+    const refusal = others.find(isUnable) ?? others.find(isUnverifiedServer);
     if (refusal !== undefined) return refusal;
     if (others.length === failures.length) return failures[0]!;
     const where = asked.join(', ');
@@ -111,6 +112,7 @@ export class TokenClient implements TokenManager {
 
 /** True if another server may be able to answer. */
 function shouldTryNextServer(error: TaskdError): boolean {
+  if (isUnverifiedServer(error)) return true;
   const { UNKNOWN_METHOD, NOT_SENT, CONNECTION_LOST, DEADLINE, DRAINING } = ErrorCode;
   return isTaskdError(error, UNKNOWN_METHOD, NOT_SENT, CONNECTION_LOST, DEADLINE, DRAINING) || isUnable(error);
 }

@@ -10,8 +10,8 @@
  * restored from a backup.
  */
 
-import { ErrorCode, errorCodeName, isTaskdError } from '../base/errors.js';
-import { isTokenRefused } from '../base/unverified.js';
+import { ErrorCode, errorCodeName, isTaskdError, mayRepeat } from '../base/errors.js';
+import { isTokenRefused, isUnverifiedServer } from '../base/unverified.js';
 import { confirmMarks } from '../client/log-mark.js';
 import { appFields } from '../client/schedulers.js';
 import { pauseLimitMs } from '../rpc/backoff.js';
@@ -236,11 +236,12 @@ export class OwnerSession {
 
   #connectLater(error: unknown): void {
     if (this.#isClosed || this.#isResting || this.#retry !== undefined) return;
-    // If the worker has never had a session, authentication errors are fatal. That includes a failure to verify the
-    // server's identity, which on a first connection probably means that the connection string is wrong.
-    const failsStart = isTaskdError(error, ErrorCode.FORBIDDEN, ErrorCode.UNAUTHENTICATED);
+    // If the worker has never had a session, authentication errors are fatal. That includes a failure to verify a
+    // server's identity, unless another server has been verified, which shows that the connection string is right.
+    const hasVerified = this.#location !== undefined || mayRepeat(error);
+    const failsStart = isTokenRefused(error) || (isUnverifiedServer(error) && !hasVerified);
     if (failsStart && !this.#hasHadSession && this.#events.refused !== undefined) {
-      this.#events.refused(error);
+      this.#events.refused(error as Error);
       return;
     }
     const isRefused = isTokenRefused(error);

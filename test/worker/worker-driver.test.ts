@@ -263,6 +263,19 @@ t.test('a worker whose token is refused does not start', async (t) => {
   t.equal(clock.timersPending, 0, 'there is no other try');
 });
 
+t.test('a new worker that has found its app waits for a scheduler that it can verify', async (t) => {
+  const { clock, owner, worker } = newRig({ work: () => 1 });
+  const { dial } = owner;
+  owner.dial = () => Promise.reject(unverifiedServer('its certificate has expired'));
+  const started = worker.start();
+  await clock.advance(100);
+  owner.dial = dial;
+  await clock.advance(1_000);
+  await started;
+  t.equal(worker.state, 'working');
+  await worker.stop();
+});
+
 t.test('a worker whose token is revoked emits an error for each try, and tries seldom', async (t) => {
   const { clock, owner, worker } = await rig({ work: () => 1 });
   const errors: Error[] = [];

@@ -121,6 +121,21 @@ export function isRenewalDue(pem: string, nowMs: number): boolean {
   return leftDays <= renewDays || leftDays > serverDays + 1;
 }
 
+/**
+ * True if the certificate has more time left than a new one would have, and has no other fault. Either the issuer's
+ * clock was ahead, or `nowMs` is behind. In the second case, clients would refuse a replacement as expired.
+ */
+export function isOnlyTooLong(pem: string, nowMs: number): boolean {
+  // Certificates of earlier releases can have a start time in the future, which is another fault.
+  const hasBegun = Date.parse(new X509Certificate(pem).validFrom) <= Math.max(nowMs, authorityFromMs);
+  return hasBegun && issuedMs(pem) > nowMs + dayMs;
+}
+
+/** Returns the time on the issuer's clock when it issued the first certificate in `pem`. */
+export function issuedMs(pem: string): number {
+  return validToMs(pem) - serverDays * dayMs;
+}
+
 function importPublic(spki: Uint8Array): Promise<webcrypto.CryptoKey> {
   return webcrypto.subtle.importKey('spki', spki, algorithm, true, ['verify']);
 }

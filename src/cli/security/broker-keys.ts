@@ -82,7 +82,8 @@ export class BrokerKeys {
    * since the last call, by a renewal or because this broker became a keeper. Otherwise returns undefined.
    */
   async renewed(): Promise<TlsIdentity | undefined> {
-    await this.#inTurn(() => this.#cluster.renewed());
+    const isRightTime = async (nowMs: number): Promise<boolean> => (await this.#exchange?.isRightTime(nowMs)) ?? false;
+    await (this.#keeper?.renewed(isRightTime) ?? this.#inTurn(() => this.#cluster.renewed(isRightTime)));
     if (this.identity === this.#cluster.identity) return undefined;
     this.identity = this.#cluster.identity;
     return this.identity;
@@ -132,11 +133,12 @@ export class BrokerKeys {
   async #compare(digest: Uint8Array): Promise<taskd.CompareTokensResponse.$Properties> {
     const brokersMin = await this.#brokersMin();
     const tokens = this.#keeper?.tokens;
-    if (tokens === undefined) return { hasKeys: false, brokersMin };
+    const wallMs = this.#runtime.clock.wallMs();
+    if (tokens === undefined) return { hasKeys: false, brokersMin, wallMs };
     const { all } = tokens;
     await tokens.saved();
     const isSame = digestOf(all).equals(digest);
-    return { hasKeys: true, isSame, tokens: isSame ? [] : writeCopies(all), brokersMin };
+    return { hasKeys: true, isSame, tokens: isSame ? [] : writeCopies(all), brokersMin, wallMs };
   }
 
   /** The length of the shortest `--brokers` with which this broker can start. */

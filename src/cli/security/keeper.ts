@@ -14,7 +14,15 @@ import type { ServerCall, ServiceRegistry } from '../../rpc/service.js';
 import type { Address, Credentials, TlsIdentity } from '../../runtime/net.js';
 import type { taskd } from '../../wire/generated/messages.js';
 import { issueToken, joinCluster, listRevocations, listTokens, revokeToken } from '../../wire/methods.js';
-import { authorityHash, createAuthority, isRenewalDue, issueCertificate, newServerKey } from './authority.js';
+import {
+  authorityHash,
+  createAuthority,
+  isOnlyTooLong,
+  isRenewalDue,
+  issueCertificate,
+  issuedMs,
+  newServerKey,
+} from './authority.js';
 import { type IssuedToken, IssuedTokens, TokenFile, type TokenStore } from './issued-tokens.js';
 import { identityIn, optionalWrite, SecurityFolder, textOfIdentity } from './security-folder.js';
 import { viewOf } from './token-copies.js';
@@ -151,14 +159,21 @@ export class ClusterKeeper {
       logger,
       access,
     });
-    await keeper.renewed();
+    // Nothing confirms the clock yet. A certificate that is valid for too long is left to the periodic renewal.
+    await keeper.renewed(async () => false);
     return keeper;
   }
 
-  /** Replaces this server's certificate if it expires soon, and returns the new one. */
-  async renewed(): Promise<TlsIdentity | undefined> {
-    if (!isRenewalDue(this.identity.certificate, this.#now())) return undefined;
-    const identity = await newIdentity(this.#authority, this.#now());
+  /**
+   * Replaces this server's certificate if it expires soon, and returns the new one. Also replaces a certificate that is
+   * valid for too long, unless `isRightTime` resolves with false for the time on this server's clock.
+   */
+  async renewed(isRightTime?: (nowMs: number) => Promise<boolean>): Promise<TlsIdentity | undefined> {
+    const { certificate } = this.identity;
+    const nowMs = this.#now();
+    if (!isRenewalDue(certificate, nowMs)) return undefined;
+    if (isOnlyTooLong(certificate, nowMs) && (await isRightTime?.(nowMs)) === false) return undefined;
+    const identity = await newIdentity(this.#authority, nowMs);
     await optionalWrite(this.#logger, this.#folder.write('server.pem', textOfIdentity(identity)));
     this.identity = identity;
     return this.identity;
@@ -235,7 +250,9 @@ export class ClusterKeeper {
 
   async #join(nodeId: string, publicKey: Uint8Array): Promise<taskd.JoinResponse.$Properties> {
     checkName(nodeId);
-    const certificate = await issueCertificate(this.#authority, nodeId, publicKey, this.#now());
+    // If this clock is behind, the new certificate must still last as long as the one that the caller has verified.
+    const nowMs = Math.max(this.#now(), issuedMs(this.identity.certificate));
+    const certificate = await issueCertificate(this.#authority, nodeId, publicKey, nowMs);
     return { certificate, tokenKey: this.#tokenKey, cluster: this.#cluster };
   }
 

@@ -21,6 +21,9 @@ import type { ClusterKeeper, TokenCopies } from './keeper.js';
 import type { KeyCopy } from './key-copy.js';
 import { digestOf, newerTokens, readCopies, writeCopies } from './token-copies.js';
 
+/** Clocks that differ by less than this are close enough to date a certificate. */
+const clockErrorMsMax = 86_400_000;
+
 export interface OtherBroker {
   /** Used in error messages. */
   readonly address: string;
@@ -89,6 +92,20 @@ export class TokenExchange implements TokenCopies {
     }
     const refusal = outcomes.find((outcome) => isFailure(outcome) && !isDown(outcome));
     if (refusal !== undefined) throw refusal;
+  }
+
+  /** True if the clocks of a majority of the brokers, counting this one, are close to `nowMs`. */
+  async isRightTime(nowMs: number): Promise<boolean> {
+    const digest = digestOf(this.#keeper.tokens.all);
+    const agree = await Promise.all(
+      this.#others.map(({ caller }) =>
+        caller.call(compareTokens, { digest }).then(
+          ({ message: { wallMs } }) => wallMs !== 0 && Math.abs(wallMs - nowMs) < clockErrorMsMax,
+          () => false,
+        ),
+      ),
+    );
+    return agree.filter(Boolean).length >= this.#others.length / 2;
   }
 
   /**

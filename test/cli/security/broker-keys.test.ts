@@ -4,7 +4,7 @@ import { freePort } from '../../../scripts/programs.js';
 import { ErrorCode } from '../../../src/base/errors.js';
 import { silentLogger } from '../../../src/base/logger.js';
 import { reservePort } from '../../../src/cli/reserved-port.js';
-import { isRenewalDue } from '../../../src/cli/security/authority.js';
+import { isRenewalDue, validToMs } from '../../../src/cli/security/authority.js';
 import { BrokerKeys } from '../../../src/cli/security/broker-keys.js';
 import { hasClusterKeys } from '../../../src/cli/security/creator.js';
 import { ClusterKeeper } from '../../../src/cli/security/keeper.js';
@@ -203,6 +203,28 @@ t.test('without the first server, a broker revokes a token that it has missed, a
 
   brokers.aheadMs = 70 * 86_400_000;
   t.notOk(isRenewalDue((await brokers.keys[2]!.renewed())!.certificate, Date.now() + brokers.aheadMs));
+});
+
+t.test('a broker shortens the life of its certificate only if other brokers confirm its clock', async (t) => {
+  const dayMs = 86_400_000;
+  const daysLeft = ({ certificate }: { certificate: string }): number =>
+    Math.round((validToMs(certificate) - Date.now()) / dayMs);
+  const brokers = await Brokers.shared(t);
+  brokers.stop(0);
+  brokers.aheadMs = -100 * dayMs;
+  await brokers.start(0);
+  const keys = brokers.keys[0]!;
+  await keys.renewed();
+  t.equal(daysLeft(keys.identity), 90, 'a clock that is behind changes nothing');
+  const member = await ClusterMember.join(runtime, brokers.join, 'scheduler', undefined);
+  t.equal(daysLeft(member.identity), 90, 'it issues valid certificates');
+
+  brokers.aheadMs = 730 * dayMs;
+  await keys.renewed();
+  t.equal(daysLeft(keys.identity), 820);
+  brokers.aheadMs = 0;
+  await keys.renewed();
+  t.equal(daysLeft(keys.identity), 90, 'a certificate from a clock that was ahead is replaced');
 });
 
 t.test('a member keeps its revocations when it asks a broker that lacks them', async (t) => {
