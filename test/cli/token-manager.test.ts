@@ -3,6 +3,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import t from 'tap';
 import { ErrorCode, TaskdError } from '../../src/base/errors.js';
+import { unverifiedServer } from '../../src/base/unverified.js';
 import { ClusterKeeper } from '../../src/cli/security/keeper.js';
 import { type AskServer, TokenClient } from '../../src/cli/token-manager.js';
 import { parseConnectionString } from '../../src/discovery/connection-string.js';
@@ -74,4 +75,15 @@ t.test('if the creator of the cluster can not be asked, the error gives the reas
     const cluster = { servers: [local!], credentials: isOpen ? credentials : undefined };
     await t.rejects(new TokenClient(cluster, ask, async () => (isOpen ? [joined!] : [local!])).list(), expected);
   }
+});
+
+t.test("a server that can't be verified is skipped, and is reported if no other server has the keys", async (t) => {
+  const { ask } = await openKeeper();
+  const expired = unverifiedServer('its certificate has expired');
+  const verifying: AskServer = (address, method, request) =>
+    address === local ? Promise.reject(expired) : ask(address, method, request);
+  const listAt = (other: typeof local) =>
+    new TokenClient({ servers: [local!, other!], credentials }, verifying, async () => []).list();
+  await t.resolves(listAt(creator));
+  await t.rejects(listAt(joined), expired);
 });
