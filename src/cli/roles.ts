@@ -324,7 +324,12 @@ class RolesProcess implements RunningRoles {
     this.#membership = membership;
 
     const known: Promise<void>[] = [];
-    if (this.#has('nameserver')) known.push(membership.register(this.#instance(nameServerService)));
+    const awaitLater = (registration: Promise<void>): void => {
+      // If a later step fails, the stop rejects this promise, and nothing awaits it.
+      registration.catch(() => {});
+      known.push(registration);
+    };
+    if (this.#has('nameserver')) awaitLater(membership.register(this.#instance(nameServerService)));
     if (this.#has('broker')) await membership.check(brokerService);
     if (this.#has('artifacts')) await membership.check(artifactsService);
     if (this.#has('scheduler')) await membership.check(schedulerService);
@@ -335,8 +340,8 @@ class RolesProcess implements RunningRoles {
       const metadata = { [brokersKey]: brokers.map(formatAddress).join() };
       // Don't wait: the name servers may be down. A rejection means that this server is stopping.
       membership.register(this.#instance(brokerService, metadata)).catch(() => {});
-    } else if (this.#has('broker')) known.push(membership.enter(this.#instance(brokerService)));
-    if (this.#has('artifacts')) known.push(membership.enter(this.#instance(artifactsService)));
+    } else if (this.#has('broker')) awaitLater(membership.enter(this.#instance(brokerService)));
+    if (this.#has('artifacts')) awaitLater(membership.enter(this.#instance(artifactsService)));
     if (starting !== undefined) {
       this.#scheduler = await starting;
       if ((this.#broker === undefined || this.#has('artifacts')) && !this.#isStopping) {
@@ -350,7 +355,7 @@ class RolesProcess implements RunningRoles {
       }
       this.#scheduler.addMetrics(metrics);
       const metadata = { shards: 'all', [replayRulesKey]: String(replayRulesNewest) };
-      known.push(membership.enter(this.#instance(schedulerService, metadata)));
+      awaitLater(membership.enter(this.#instance(schedulerService, metadata)));
       // Don't wait: the name servers may be down. A rejection means that this server is stopping.
       if (this.#options.kafka !== undefined) membership.register(this.#instance(brokerService)).catch(() => {});
     }
