@@ -77,7 +77,7 @@ export class TlsAcceptor {
       this.#settle.get(peerOf(socket))?.();
       if ((socket as tls.TLSSocket & { servername?: string }).servername === refusedServerName) {
         const reason =
-          "the client doesn't trust this server's certificate: check ca=… at the end of the client's connection string";
+          "the client doesn't trust this server's certificate: check ca=… at the end of the client's connection string, and the clocks of both machines";
         this.#warn('a client refused this server', socket.remoteAddress, reason);
         socket.destroy();
         return;
