@@ -1,5 +1,5 @@
 import type { MetricSet } from '../base/counters.js';
-import { ErrorCode, Retry, TaskdError } from '../base/errors.js';
+import { ErrorCode, TaskdError } from '../base/errors.js';
 import { groupsTopic, groupsTopicPartitions } from '../base/group-partition.js';
 import { historyTopicName } from '../base/history-limits.js';
 import { partitionKey } from '../base/partition-key.js';
@@ -19,6 +19,7 @@ import {
   alterTopic,
   cancelDelayed,
   checkMarks,
+  clusterHealth,
   createTopic,
   deleteTopic,
   describeTopics,
@@ -53,10 +54,12 @@ import { Maintenance } from './maintenance.js';
 import { answerMarks } from './mark-check.js';
 
 import type { MirrorTerm } from './mirror/mirror-term.js';
+import { brokerStarting, brokerStopping } from './partition-errors.js';
 import { PartitionTaskLog } from './partition-task-log.js';
 import { Partitions, type SharedLogs } from './partitions.js';
 import { ProduceService } from './produce-service.js';
 import { Scrub } from './scrub.js';
+import { singleHealthOf } from './single-health.js';
 import { TopicRights } from './topic-rights.js';
 import { TopicService } from './topic-service.js';
 
@@ -147,6 +150,9 @@ export class Broker {
     options: BrokerOptions,
   ): Promise<Broker> {
     const broker = new Broker(runtime, services, identity, address, options);
+    broker.#serve(services, clusterHealth, (parts, _, call) =>
+      call.reply(singleHealthOf(parts.store, parts.partitions)),
+    );
     try {
       await broker.#openOwn();
     } catch (error) {
@@ -457,7 +463,7 @@ export class Broker {
     const { backups } = this.#options;
     if (backups === undefined) return;
     services.onStream(sendBackup, (_request, stream) => {
-      if (!this.#isServing) return stream.end(this.#isStopped ? stopped() : starting());
+      if (!this.#isServing) return stream.end(this.#isStopped ? brokerStopping() : brokerStarting());
       const checks = { isStopped: () => this.#isStopped, artifacts: () => this.#artifacts!.store };
       void backups.send(stream, { ...this.#needParts(), ...checks });
     });
@@ -470,29 +476,20 @@ export class Broker {
   ): void {
     services.onCall(method, (request, call) => {
       if (this.#parts !== undefined && this.#isServing) handler(this.#parts, request, call);
-      else call.fail(this.#isStopped ? stopped() : starting());
+      else call.fail(this.#isStopped ? brokerStopping() : brokerStarting());
     });
   }
 
   #assertRunning(): void {
-    if (this.#isStopped) throw stopped();
+    if (this.#isStopped) throw brokerStopping();
   }
 
   #needParts(): Parts {
-    if (this.#parts === undefined) throw starting();
+    if (this.#parts === undefined) throw brokerStarting();
     return this.#parts;
   }
 }
 
 function settle<A>(call: ServerCall<A>, answer: Promise<A>): void {
   answer.then((message) => call.reply(message)).catch((error: unknown) => call.fail(error));
-}
-
-function starting(): TaskdError {
-  const message = 'this broker is starting; try again in a moment';
-  return new TaskdError(ErrorCode.NOT_READY, message, { retry: Retry.AFTER, retryAfterMs: 100 });
-}
-
-function stopped(): TaskdError {
-  return new TaskdError(ErrorCode.DRAINING, 'this broker is stopping; ask another one', { retry: Retry.OTHER });
 }

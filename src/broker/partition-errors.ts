@@ -38,3 +38,12 @@ export function notLeading(): TaskdError {
     retry: Retry.OTHER,
   });
 }
+
+export function brokerStarting(): TaskdError {
+  const message = 'this broker is starting; try again in a moment';
+  return new TaskdError(ErrorCode.NOT_READY, message, { retry: Retry.AFTER, retryAfterMs: 100 });
+}
+
+export function brokerStopping(): TaskdError {
+  return new TaskdError(ErrorCode.DRAINING, 'this broker is stopping; ask another one', { retry: Retry.OTHER });
+}

@@ -1,9 +1,9 @@
-/** The requests behind `taskctl cluster`: checking the brokers' health, and making another broker the leader. */
+/** The requests behind `taskctl cluster`: checking the brokers' health, moving the leader, and draining a broker. */
 import { ErrorCode, isTaskdError, TaskdError } from '../base/errors.js';
 import { kafkaKey, listedBrokers } from '../discovery/instance.js';
 import { type Address, formatAddress } from '../runtime/net.js';
 import type { taskd } from '../wire/generated/messages.js';
-import { clusterHealth, moveLeader } from '../wire/methods.js';
+import { clusterHealth, drainBroker, moveLeader } from '../wire/methods.js';
 import type { RegisteredInstance } from './name-server-views.js';
 import type { AskServer } from './token-manager.js';
 
@@ -16,6 +16,7 @@ export interface BrokerHealth {
   readonly problem: string;
   /** True if the broker was added to the list, and has not joined yet. */
   readonly isAwaited: boolean;
+  readonly isDrained: boolean;
 }
 
 export interface ClusterHealth {
@@ -25,7 +26,7 @@ export interface ClusterHealth {
   readonly partitions: number | undefined;
   /** One sentence for each reason why the cluster is not healthy. */
   readonly problems: readonly string[];
-  /** While the cluster grows: one sentence for each step that is left. */
+  /** What the operator has yet to do, for example while the cluster grows. One sentence for each step. */
   readonly steps: readonly string[];
 }
 
@@ -37,9 +38,11 @@ export interface BrokerManager {
    * id of the new leader.
    */
   moveLeader(to: number): Promise<number>;
+  /** Drains broker `id`, or ends that. */
+  drain(id: number, isDrained: boolean): Promise<void>;
 }
 
-type Registered = Pick<RegisteredInstance, 'addresses' | 'metadata'>;
+type Registered = Pick<RegisteredInstance, 'addresses' | 'metadata' | 'zone'>;
 
 interface Report {
   readonly address: Address;
@@ -58,28 +61,71 @@ export class BrokerClient implements BrokerManager {
   async health(): Promise<ClusterHealth> {
     const registered = await this.#registered();
     const addresses = listedBrokers(registered);
-    if (addresses.length === 0) return withoutReplicas(registered);
+    if (addresses.length === 0) return this.#withoutReplicas(registered);
     const asked = this.#askAll(addresses);
     const { health } = await bestReport(addresses, asked);
     // Don't wait for brokers that are known to be down.
     const up = asked.filter((_, i) => health.brokers[i]?.isUp);
     const answers = await Promise.all(up.map((each) => each.catch(() => undefined)));
     const reports = answers.flatMap((each) => each?.health ?? []);
-    return { ...judge(health, withoutKeys(reports)), steps: growthSteps([health, ...reports]) };
+    const steps = [...growthSteps([health, ...reports]), ...zoneSteps(registered, addresses.length)];
+    return { ...judge(health, withoutKeys(reports)), steps };
   }
 
   async moveLeader(to: number): Promise<number> {
-    const addresses = listedBrokers(await this.#registered());
-    if (addresses.length === 0) {
-      throw new TaskdError(ErrorCode.INVALID, 'there is no leader to move: no registered broker runs with --brokers');
-    }
+    const addresses = await this.#replicated('leader to move');
     const { address, health } = await bestReport(addresses, this.#askAll(addresses));
     if (health.leader === health.id) return (await this.#ask(address, moveLeader, { to })).leader;
     throw new TaskdError(ErrorCode.NOT_LEADER, 'no leader answers; see "taskctl cluster health"');
   }
 
+  async drain(id: number, isDrained: boolean): Promise<void> {
+    const addresses = await this.#replicated('broker to drain or resume');
+    const address = addresses[id - 1];
+    if (address === undefined)
+      throw new TaskdError(ErrorCode.INVALID, `there is no broker ${id}: the ids are 1 to ${addresses.length}`);
+    await this.#ask(address, drainBroker, { isDrained }).catch((cause: unknown) => {
+      if (!isTaskdError(cause, ErrorCode.NOT_SENT, ErrorCode.UNKNOWN_METHOD)) throw cause;
+      const why = cause.code === ErrorCode.NOT_SENT ? 'does not answer: start it' : 'runs an older release: upgrade it';
+      throw new TaskdError(cause.code, `broker ${id} at ${formatAddress(address)} ${why} first`, { cause });
+    });
+  }
+
+  /** Returns the addresses in `--brokers`. `needed` is for the error if the cluster has no replicas. */
+  async #replicated(needed: string): Promise<readonly Address[]> {
+    const addresses = listedBrokers(await this.#registered());
+    if (addresses.length > 0) return addresses;
+    throw new TaskdError(ErrorCode.INVALID, `there is no ${needed}: no registered broker runs with --brokers`);
+  }
+
   #askAll(addresses: readonly Address[]): Promise<Report>[] {
-    return addresses.map(async (address) => ({ address, health: await this.#ask(address, clusterHealth, {}) }));
+    return addresses.map(async (address) => {
+      const health = await this.#ask(address, clusterHealth, {});
+      if (health.brokers.length > 1) return { address, health };
+      throw new TaskdError(ErrorCode.CONFLICT, `the broker at ${formatAddress(address)} runs without --brokers`);
+    });
+  }
+
+  async #withoutReplicas(registered: readonly Registered[]): Promise<ClusterHealth> {
+    if (registered.some(({ metadata }) => metadata[kafkaKey] !== undefined)) {
+      return { kind: 'kafka', brokers: [], partitions: undefined, problems: [], steps: [] };
+    }
+    const brokers: BrokerHealth[] = [];
+    const problems = registered.length === 0 ? ['no broker is registered'] : [];
+    for (const { addresses } of registered) {
+      const address = addresses.map(formatAddress).join(' ');
+      const answer = await this.#ask(addresses[0]!, clusterHealth, {}).catch((error: TaskdError) => error);
+      if (isTaskdError(answer, ErrorCode.FORBIDDEN, ErrorCode.UNAUTHENTICATED)) throw answer;
+      // A broker of an older release doesn't know the method.
+      const isUp = !(answer instanceof Error) || isTaskdError(answer, ErrorCode.UNKNOWN_METHOD);
+      const health = answer instanceof Error ? undefined : answer;
+      const problem = health?.brokers[0]?.problem ?? '';
+      brokers.push({ id: 1, address, role: 'leader', isUp, problem, isAwaited: false, isDrained: false });
+      if (!isUp) problems.push(`the broker at ${address} is registered, but is down or cut off`);
+      if (problem !== '') problems.push(`the broker at ${address}: ${problem}`);
+      if (health !== undefined) problems.push(...unavailableIn(health));
+    }
+    return { kind: 'single', brokers, partitions: undefined, problems, steps: [] };
   }
 }
 
@@ -128,37 +174,33 @@ function growthSteps(reports: readonly taskd.ClusterHealthResponse[]): string[] 
   return steps.length > 0 ? steps : awaited.map(({ id }) => `wait until broker ${id} has joined`);
 }
 
-function withoutReplicas(registered: readonly Registered[]): ClusterHealth {
-  if (registered.some(({ metadata }) => metadata[kafkaKey] !== undefined)) {
-    return { kind: 'kafka', brokers: [], partitions: undefined, problems: [], steps: [] };
-  }
-  const brokers = registered.map(
-    ({ addresses }): BrokerHealth => ({
-      id: 1,
-      address: addresses.map(formatAddress).join(' '),
-      role: 'leader',
-      isUp: true,
-      problem: '',
-      isAwaited: false,
-    }),
-  );
-  const problems = brokers.length === 0 ? ['no broker is registered'] : [];
-  return { kind: 'single', brokers, partitions: undefined, problems, steps: [] };
+/** If the brokers are in several zones, but one zone has a majority of all `count` brokers, says so. */
+function zoneSteps(registered: readonly Registered[], count: number): string[] {
+  const zones = registered.flatMap(({ zone }) => zone || []);
+  return [...new Set(zones)].flatMap((zone) => {
+    const { length } = zones.filter((each) => each === zone);
+    if (length <= count / 2 || length === zones.length) return [];
+    return `spread the brokers over three zones: ${zone} has ${length} of ${count}, so its loss stops the cluster`;
+  });
 }
+
+const unavailableIn = ({ unavailable, partitions }: taskd.ClusterHealthResponse): string[] =>
+  unavailable > 0 ? [`unavailable partitions: ${unavailable} of ${partitions}`] : [];
 
 function judge(health: taskd.ClusterHealthResponse, keyless: readonly number[]): Omit<ClusterHealth, 'steps'> {
   const brokers = (health.brokers as taskd.BrokerHealth[]).map(
-    ({ id, address, isUp, problem, isAwaited }): BrokerHealth => ({
+    ({ id, address, isUp, problem, isAwaited, isDrained }): BrokerHealth => ({
       id,
       address: textOf(address),
       role: id === health.leader ? 'leader' : 'follower',
       isUp,
       problem,
       isAwaited,
+      isDrained,
     }),
   );
   const problems: string[] = [];
-  const { id, leader, isServing, unavailable, underReplicated, missingFiles, partitions } = health;
+  const { id, leader, isServing, underReplicated, missingFiles, partitions } = health;
   const emptied = brokers.filter(({ isUp, problem }) => isUp && problem.includes('is catching up'));
   if (leader === 0 && emptied.length > brokers.length / 2) {
     const remedy =
@@ -173,7 +215,7 @@ function judge(health: taskd.ClusterHealthResponse, keyless: readonly number[]):
   }
   for (const each of keyless.filter((id) => !brokers[id - 1]?.isAwaited))
     problems.push(`broker ${each} lacks the cluster's keys; it gets them once all brokers are running`);
-  if (unavailable > 0) problems.push(`unavailable partitions: ${unavailable} of ${partitions}`);
+  problems.push(...unavailableIn(health));
   if (underReplicated > 0)
     problems.push(`partitions that are not fully replicated: ${underReplicated} of ${partitions}`);
   if (missingFiles > 0) problems.push(`artifacts and history files that are not fully replicated: ${missingFiles}`);

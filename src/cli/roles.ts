@@ -424,6 +424,8 @@ class RolesProcess implements RunningRoles {
     this.#assignment = new ProbedAssignment(this.#runtime, create, {
       answers,
       own: isIndirect ? this.address : undefined,
+      hostProblem: () =>
+        this.#replicated?.hostProblem || (this.#options.protection?.hasExpired ? 'its certificate has expired' : ''),
     });
     return this.#assignment;
   }

@@ -30,3 +30,10 @@ export const moveLeader: MethodOf<typeof taskd.MoveLeaderRequest, typeof taskd.M
   taskd.MoveLeaderResponse,
   { role: 'admin' },
 );
+export const drainBroker: MethodOf<typeof taskd.DrainBrokerRequest, typeof taskd.Empty> = method(
+  0x0a05,
+  'replicas.drain',
+  taskd.DrainBrokerRequest,
+  taskd.Empty,
+  { role: 'admin', idempotent: true },
+);

@@ -33,7 +33,7 @@ async function taskctl(argv: string, metadata: Record<string, string> | undefine
     return method === moveLeader ? { leader: to || (port % 3) + 1 } : new taskd.ClusterHealthResponse(found);
   };
   const names = new FakeNameServers();
-  const registered = metadata === undefined ? [] : [{ addresses: [{ host: 'h', port: 1 }], metadata }];
+  const registered = metadata === undefined ? [] : [{ addresses: [{ host: 'h', port: 1 }], metadata, zone: '' }];
   names.brokers = new BrokerClient(ask as AskServer, async () => registered);
   const ended = { code: -1, out: '', err: '' };
   ended.code = await control(['cluster', ...argv.split(' ')], {
@@ -97,7 +97,12 @@ t.test('cluster health falls back to what another broker knows', async (t) => {
 });
 
 t.test('cluster health without replicas', async (t) => {
-  t.match(await taskctl('health', {}), { code: 0, out: /a single broker .* no replicas/ });
+  const single = (problem: string, unavailable = 0) => ({ id: 1, brokers: [{ problem }], partitions: 7, unavailable });
+  t.match(await taskctl('health', {}, single('')), { code: 0, out: /a single broker .* no replicas/ });
+  t.match(await taskctl('health', {}, single('its disk is almost full')), { code: 1, out: /h:1: its disk/ });
+  t.match(await taskctl('health', {}, single('', 2)), { code: 1, out: /unavailable partitions: 2 of 7/ });
+  t.match(await taskctl('health', {}), { code: 1, out: /is down or cut off/ });
+  t.match(await taskctl('health', three, single(''), report(3, 0)), { out: /broker 3 knows no leader/ });
   t.match(await taskctl('health', { kafka: 'x' }), { code: 0, out: /Kafka's tools/ });
   t.match(await taskctl('health', undefined), { code: 1, out: /no broker is registered/ });
 });
@@ -108,4 +113,27 @@ t.test('cluster move-leader asks the leader', async (t) => {
   t.match(await taskctl('move-leader 0', three), { code: 2 });
   t.match(await taskctl('move-leader', three, report(1, 0)), { err: /no leader answers/ });
   t.match(await taskctl('move-leader', {}), { err: /no leader to move/ });
+});
+
+t.test('cluster drain and resume ask the named broker', async (t) => {
+  t.match(await taskctl('drain 2', three, report(2, 1)), { code: 0, out: 'broker 2 is drained' });
+  t.match(await taskctl('resume 2', three, report(2, 1)), { code: 0, out: 'broker 2 is no longer drained' });
+  t.match(await taskctl('drain 3', three, report(2, 1)), { code: 4, err: /broker 3 at h:3 does not answer/ });
+  t.match(await taskctl('drain 4', three), { err: /the ids are 1 to 3/ });
+  t.match(await taskctl('drain 1', {}), { err: /no registered broker runs with --brokers/ });
+  const brokers = report(1, 1).brokers!.map((each) => ({ ...each, isDrained: each.id === 2 }));
+  t.match(await taskctl('health', three, report(1, 1, [], { brokers })), {
+    code: 0,
+    out: /h:2 +follower +up, drained/,
+  });
+});
+
+t.test('cluster health names a zone whose loss would stop the cluster', async (t) => {
+  const ask = async () => new taskd.ClusterHealthResponse(report(1, 1));
+  const stepsFor = async (...zones: string[]) => {
+    const registered = zones.map((zone) => ({ addresses: [], metadata: three, zone }));
+    return (await new BrokerClient(ask as AskServer, async () => registered).health()).steps;
+  };
+  t.match(await stepsFor('a', 'b', 'a'), [/a has 2 of 3/]);
+  for (const zones of ['a,b,c', 'a,a,a', ',,a', 'a,b']) t.same(await stepsFor(...zones.split(',')), [], zones);
 });

@@ -35,6 +35,8 @@ export interface BrokersFile {
   readonly stamp: number;
   /** The highest stamp seen from each broker. The index is the broker's id minus 1. */
   readonly seen: readonly number[];
+  /** Set by `taskctl cluster drain`. */
+  readonly isDrained?: boolean;
 }
 
 export const firstCountOf = ({ count, firstCount }: BrokersFile): number => firstCount ?? count;
@@ -94,15 +96,15 @@ export class Stamps {
   }
 
   /**
-   * Raises this broker's stamp by `step`, which can be 0. Writes it to the file, with the stamps seen from others. If
-   * the cluster grows, pass its new number of brokers as `grownCount`.
+   * Raises this broker's stamp by `step`, which can be 0. Writes it to the file, with the stamps seen from others and
+   * with `changes`.
    */
-  save(step: number, grownCount?: number): Promise<void> {
+  save(step: number, changes: Partial<Pick<BrokersFile, 'count' | 'isDrained'>> = {}): Promise<void> {
     const saved = this.#saving.then(async () => {
       const stored = this.#stored;
-      const count = grownCount ?? stored.count;
+      const count = changes.count ?? stored.count;
       const seen = Array.from({ length: count }, (_, i) => this.seenOf(i + 1));
-      const file = { ...stored, count, firstCount: firstCountOf(stored), stamp: stored.stamp + step, seen };
+      const file = { ...stored, ...changes, firstCount: firstCountOf(stored), stamp: stored.stamp + step, seen };
       await replaceFile(this.#files, this.#path, Buffer.from(`${JSON.stringify(file)}\n`)).catch((error: unknown) => {
         throw storageFailed(
           `${this.#path} could not be written`,

@@ -4,6 +4,7 @@ import type { LogStore } from '../../log/log-store.js';
 import type { taskd } from '../../wire/generated/messages.js';
 import { hasBit } from './entries.js';
 import type { BrokerList, Peers } from './peers.js';
+import { drained } from './problems.js';
 import type { Replica } from './replica.js';
 import type { ReplicaSet } from './replica-set.js';
 import type { Stalls } from './stalls.js';
@@ -27,7 +28,8 @@ export function healthOf(
     // A broker sends no frames before it has joined, but it answers.
     if (isAwaited(i + 1)) return { id: i + 1, address, isUp: link!.answer !== undefined, problem: '', isAwaited: true };
     const { isUp, problem } = link ?? { isUp: true, problem: set?.problem ?? 'it has not joined yet' };
-    return { id: i + 1, address, isUp, problem: isUp ? problem : '' };
+    const isDrained = problem === drained;
+    return { id: i + 1, address, isUp, problem: isUp && !isDrained ? problem : '', isDrained };
   });
   const replicas = [...(set?.all() ?? [])];
   const health = { id, leader: set?.leader ?? 0, brokers, partitions: replicas.length };
@@ -36,8 +38,8 @@ export function healthOf(
   // connected. Lag alone doesn't count, because under load one follower is always a little behind.
   const isUnderReplicated = ({ raft }: Replica): boolean =>
     links.some(
-      ({ id, isUp, isNew, problem }) =>
-        !isUp || ((problem !== '' || isNew) && (raft?.matchedEnd(id) ?? 0) < (raft?.log.end ?? 1)),
+      ({ id, isUp, isNew }) =>
+        !isUp || ((brokers[id - 1]!.problem !== '' || isNew) && (raft?.matchedEnd(id) ?? 0) < (raft?.log.end ?? 1)),
     );
   return {
     ...{ ...health, isServing, missingFiles },

@@ -174,7 +174,7 @@ export class Peers implements LinkHost {
       throw notYet();
     }
     // Raise the stamp, so that a copy of the folder from before this change is recognized as an older one.
-    await stamps.save(1, length);
+    await stamps.save(1, { count: length });
   }
 
   async #admit(stamps: Stamps, link: Link, sender: taskd.BrokerIdentity, peer: Peer): Promise<void> {

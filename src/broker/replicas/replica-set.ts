@@ -25,6 +25,7 @@ import { type Members, membershipOf } from './entries.js';
 import { firstVotersOf } from './growth.js';
 import { LeaderContact } from './leader-contact.js';
 import type { Link } from './link.js';
+import { clockProblemOf, drained } from './problems.js';
 import type { Outgoing } from './raft-wire.js';
 import { onFullDisk, Replica, type ReplicaHost } from './replica.js';
 import { busy, idleFollower, idleLeader, type Pace, recentMs, Ticks } from './ticks.js';
@@ -51,11 +52,6 @@ const problemWaitMs = 2_000;
 const readsPerTick = 4;
 const congestedBytes = 16 * 1024 * 1024;
 const openingMax = 16;
-/**
- * A broker avoids leading if its clock differs from the majority's by more than this. The leader's clock decides when
- * delayed records are due, and when records expire.
- */
-const clockErrorMsMax = 30_000;
 
 export interface ReplicaSetEvents {
   /** Called when the leading broker has changed, or when this broker has committed the first record of its term. */
@@ -79,6 +75,9 @@ export class ReplicaSet implements ReplicaHost, SharedLogs {
   peersUp: readonly number[] = [];
   /** Why this broker should not lead, or empty. */
   problem = '';
+  /** Empty unless this broker's clock differed from the others' at the last check. */
+  clockProblem = '';
+  isDrained = false;
   /** True if none of this broker's replicas was damaged or catching up at the last check. */
   isComplete = false;
   /** True while the broker is stopping. */
@@ -402,21 +401,14 @@ export class ReplicaSet implements ReplicaHost, SharedLogs {
     }
     if (count > 1) first += `, and ${count - 1} more have problems`;
     if (this.store.space.isLow) first = count === 0 ? 'its disk is almost full' : `its disk is almost full: ${first}`;
-    if (first === '') first = this.#clockProblem();
+    this.clockProblem = clockProblemOf(this.#links, membershipOf(this.members, this.voters).voters.length);
+    first ||= this.clockProblem || (this.isDrained ? drained : '');
     if (this.store.hangWatch.isHanging) first = 'its disk completes no writes';
     if (first.startsWith('its ') && first.split(':')[0] !== this.problem.split(':')[0])
       this.logger.warn({ problem: first }, 'this broker avoids leading');
     this.problem = this.isLeaving ? 'it is stopping' : first;
     for (const link of this.#links) link.check();
     this.#events.checked();
-  }
-
-  #clockProblem(): string {
-    const offsets = this.#links.flatMap(({ isUp, clockAheadMs }) => (isUp ? [clockAheadMs] : []));
-    const { length } = membershipOf(this.members, this.voters).voters;
-    const isMost = (sign: number): boolean => offsets.filter((ms) => sign * ms > clockErrorMsMax).length > length / 2;
-    if (!isMost(1) && !isMost(-1)) return '';
-    return `its clock is more than ${clockErrorMsMax / 1_000} s ${isMost(1) ? 'behind' : 'ahead of'} the others`;
   }
 
   #maintain(): void {

@@ -15,7 +15,7 @@ import type { NodeIdentity } from '../../rpc/server.js';
 import { type Address, formatAddress } from '../../runtime/net.js';
 import type { Runtime } from '../../runtime/runtime.js';
 import { taskd } from '../../wire/generated/messages.js';
-import { clusterHealth, moveLeader } from '../../wire/methods.js';
+import { clusterHealth, drainBroker, moveLeader } from '../../wire/methods.js';
 import { Broker } from '../broker.js';
 import { type BrokerOptions, openStore } from '../broker-options.js';
 import { FileMirror } from '../mirror/file-mirror.js';
@@ -28,9 +28,10 @@ import { addReplicaMetrics, healthOf } from './health.js';
 import { adoptLogs, assertCopyable, createReplicas, type Plan, planJoining } from './joining.js';
 import type { Link } from './link.js';
 import { type BrokerList, Peers } from './peers.js';
+import { canLead, drained, successorOf } from './problems.js';
 import { ReplicaSet } from './replica-set.js';
 import { Stalls } from './stalls.js';
-import { canLead, Terms, type TermsServer } from './terms.js';
+import { Terms, type TermsServer } from './terms.js';
 
 const { BrokerFolder } = taskd;
 
@@ -121,6 +122,17 @@ export class ReplicatedBroker {
         (error: unknown) => call.fail(error),
       );
     });
+    services.onCall(drainBroker, ({ isDrained }, call) => {
+      this.#drain(isDrained).then(
+        () => call.reply({}),
+        (error: unknown) => call.fail(error),
+      );
+    });
+  }
+
+  /** Why a scheduler in this process should own no shards, or empty. */
+  get hostProblem(): string {
+    return this.#set?.clockProblem || (this.#stamps?.file.isDrained ? drained : '');
   }
 
   get clusterId(): string {
@@ -180,6 +192,7 @@ export class ReplicatedBroker {
       checked: () => this.#checked(),
       wasDeleted: (topicId) => this.#terms.wasDeleted(topicId),
     });
+    set.isDrained = stamps.file.isDrained === true;
     await set.open();
     this.#assertRunning();
     this.#set = set;
@@ -218,7 +231,7 @@ export class ReplicatedBroker {
     const set = this.#set;
     if (set === undefined) return;
     const { links } = this.#peers;
-    const successor = (): Link | undefined => links.find(canLead) ?? links.find(({ isUp }) => isUp);
+    const successor = (): Link | undefined => successorOf(links, '') ?? links.find(({ isUp }) => isUp);
     const planned = set.isLeading ? successor() : undefined;
     if (planned !== undefined) await this.#terms.announce(planned);
     set.isLeaving = true;
@@ -341,6 +354,17 @@ export class ReplicatedBroker {
     const { brokers, hasKeys } = this.#options;
     const health = healthOf(brokers, this.#peers, this.#set, this.#terms.isServing, this.#mirror.missing, this.#stalls);
     return { ...health, hasKeys: hasKeys?.() ?? false };
+  }
+
+  /** Resolves when the change is on disk. A leader first hands over, and stays undrained if that fails. */
+  async #drain(isDrained: boolean): Promise<void> {
+    const set = this.#set;
+    if (set === undefined) throw new TaskdError(ErrorCode.NOT_READY, 'this broker has not joined yet: try again later');
+    if (isDrained && set.isLeading) await this.#moveLeader(0);
+    this.#assertRunning();
+    await this.#stamps!.save(0, { isDrained });
+    set.isDrained = isDrained;
+    this.#runtime.logger.info({}, isDrained ? 'this broker is drained' : 'this broker is no longer drained');
   }
 
   async #moveLeader(id: number): Promise<number> {

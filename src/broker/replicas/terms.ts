@@ -19,6 +19,7 @@ import { type Address, formatAddress } from '../../runtime/net.js';
 import type { Runtime } from '../../runtime/runtime.js';
 import type { Broker, SharedStore } from '../broker.js';
 import type { Link } from './link.js';
+import { successorOf } from './problems.js';
 import type { ReplicaSet } from './replica-set.js';
 import { SwitchedServices } from './switched-services.js';
 
@@ -146,7 +147,7 @@ export class Terms {
     const isStuck = this.#state === 'stopping' && nowMs - this.#stopBeganMs > stopMsMax;
     const problem = isStuck ? 'the services of its previous time as the leader have not stopped' : logs.problem;
     if (!logs.isLeading || problem === '' || nowMs - this.#handedOverMs < handOverPauseMs) return;
-    const to = links.find(canLead);
+    const to = successorOf(links, problem);
     if (to === undefined || this.#isHandingOver) return;
     logger.warn({ to: to.id, problem }, 'this broker has a problem, so it hands over to another one');
     void this.handOver(to);
@@ -288,5 +289,3 @@ export class Terms {
     return new TaskdError(ErrorCode.NOT_LEADER, message, { retry: Retry.OTHER, hint });
   }
 }
-
-export const canLead = ({ isUp, problem }: Link): boolean => isUp && problem === '';

@@ -28,7 +28,12 @@ export function addBrokers(program: Command, withNameServers: WithNameServers): 
         const { kind, brokers, partitions = null, problems, steps } = health;
         const healthy = problems.length === 0;
         if (output.isJson) {
-          const rows = brokers.map(({ isUp, isAwaited, ...broker }) => ({ ...broker, up: isUp, awaited: isAwaited }));
+          const rows = brokers.map(({ isUp, isAwaited, isDrained, ...broker }) => ({
+            ...broker,
+            up: isUp,
+            awaited: isAwaited,
+            drained: isDrained,
+          }));
           output.one({ healthy, kind, partitions, brokers: rows, problems, steps });
         } else {
           if (brokers.length > 0) output.list(brokers, columns, (broker) => broker, '');
@@ -50,6 +55,23 @@ export function addBrokers(program: Command, withNameServers: WithNameServers): 
         return undefined;
       }),
     );
+  for (const [name, isDrained, description] of [
+    ['drain', true, "move a server's leadership and shards to the others, until it is resumed; it keeps its replicas"],
+    ['resume', false, 'let a drained server lead and own shards again'],
+  ] as const) {
+    cluster
+      .command(name)
+      .description(description)
+      .argument('<id>', "the broker's position in --brokers, from 1", parseCount(1, 5))
+      .addHelpText('after', `\nExamples:\n  taskctl cluster ${name} 2`)
+      .action((id: number) =>
+        withNameServers(async ({ names, output }) => {
+          await names.brokers.drain(id, isDrained);
+          output.done(`broker ${id} is ${isDrained ? 'drained' : 'no longer drained'}`, { id, drained: isDrained });
+          return undefined;
+        }),
+      );
+  }
   cluster
     .command('backup')
     .description('store a consistent copy of all data in a folder on this host, while the servers keep running')
@@ -71,8 +93,9 @@ export function addBrokers(program: Command, withNameServers: WithNameServers): 
     );
 }
 
-function stateOf({ isUp, problem, isAwaited }: BrokerHealth): string {
+function stateOf({ isUp, problem, isAwaited, isDrained }: BrokerHealth): string {
   if (isAwaited) return isUp ? 'waits to join' : 'not started';
+  if (isUp && isDrained) return 'up, drained';
   return isUp ? (problem === '' ? 'up' : 'up, with a problem') : 'down';
 }
 

@@ -65,6 +65,11 @@ export class Protection {
     return this.#cluster.access.outOfService !== undefined;
   }
 
+  /** True if the certificate from the cluster's authority has expired, by this server's clock. */
+  get hasExpired(): boolean {
+    return this.#remainingMs() < 0;
+  }
+
   /** True if this server has the cluster's private keys. */
   get hasKeys(): boolean {
     return this.#cluster instanceof BrokerKeys ? this.#cluster.hasKeys : this.#cluster instanceof ClusterKeeper;

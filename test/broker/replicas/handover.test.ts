@@ -2,7 +2,7 @@ import t from 'tap';
 import { ErrorCode } from '../../../src/base/errors.js';
 import { BatchClass } from '../../../src/batch/header.js';
 import { Producer } from '../../../src/client/producer.js';
-import { checkMarks, clusterHealth, describeTopics, moveLeader } from '../../../src/wire/methods.js';
+import { checkMarks, clusterHealth, describeTopics, drainBroker, moveLeader } from '../../../src/wire/methods.js';
 import { fillDisk } from '../../sim/fault-plan.js';
 import type { SimBroker } from '../../sim/replicas/brokers.js';
 import { ClusterRig } from './cluster-rig.js';
@@ -144,4 +144,47 @@ await t.test('a leader whose followers have full disks reports that writes are w
   await rig.pass(20_000);
   t.equal((await health()).unavailable, 0);
   t.equal(rig.world.log.lines.filter((line) => /writes are (waiting|stored again)/.test(line)).length, 2);
+});
+
+const drain = (rig: ClusterRig, { address }: SimBroker, isDrained: boolean): Promise<unknown> =>
+  rig.call(({ callers }) =>
+    callers
+      .to(address)
+      .call(drainBroker, { isDrained })
+      .catch((error: unknown) => error),
+  );
+
+await t.test('a drained broker does not lead until it is resumed, even after a restart', async (t) => {
+  const rig = await ClusterRig.start();
+  const drained = rig.leader;
+  await drain(rig, drained, true);
+  t.not(rig.leader?.id, drained.id);
+  drained.process.kill({ powerLoss: true });
+  await rig.heal();
+  for (let round = 0; round < 6; round++) {
+    await rig.pass(1_000);
+    rig.leader.process.kill();
+    await rig.send('stored with the help of the drained broker');
+    t.not(rig.leader.id, drained.id);
+    await rig.heal();
+  }
+  t.match(await move(rig, drained), { code: ErrorCode.CONFLICT, message: /it is drained/ });
+  await drain(rig, drained, false);
+  await rig.pass(1_000);
+  t.match(await move(rig, drained), { message: { leader: drained.id } });
+});
+
+await t.test('a drained broker leads if no other one can', async (t) => {
+  const rig = await ClusterRig.start();
+  const { leader, followers } = rig;
+  for (const follower of followers) await drain(rig, follower, true);
+  await rig.pass(1_000);
+  t.match(await drain(rig, leader, true), { code: ErrorCode.CONFLICT, message: /no other broker can lead/ });
+  leader.process.kill();
+  await rig.send('second');
+  t.same(await rig.read(), ['first', 'second']);
+  await rig.heal();
+  await rig.until(() => rig.leader === leader);
+  leader.process.stepWall(60_000);
+  await rig.until(() => followers.includes(rig.leader));
 });

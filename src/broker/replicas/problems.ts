@@ -1,0 +1,23 @@
+/** Reasons why a broker should not lead. Brokers send them to each other as text: see `ReplicaSet.problem`. */
+import type { Link } from './link.js';
+
+/** The problem of a broker that an operator has drained, if it has no other problem. Part of the protocol. */
+export const drained = 'it is drained';
+
+/** The leader's clock decides when delayed records are due, and when records expire. */
+const clockErrorMsMax = 30_000;
+
+/** Says how this broker's clock differs from those of most of the `voters`. Empty if it doesn't. */
+export function clockProblemOf(links: readonly Link[], voters: number): string {
+  const offsets = links.flatMap(({ isUp, clockAheadMs }) => (isUp ? [clockAheadMs] : []));
+  const isMost = (sign: number): boolean => offsets.filter((ms) => sign * ms > clockErrorMsMax).length > voters / 2;
+  if (!isMost(1) && !isMost(-1)) return '';
+  return `its clock is more than ${clockErrorMsMax / 1_000} s ${isMost(1) ? 'behind' : 'ahead of'} the others`;
+}
+
+export const canLead = ({ isUp, problem }: Link): boolean => isUp && problem === '';
+
+/** Chooses the successor of a leader that has `problem`. A drained broker is a better leader than a faulty one. */
+export function successorOf(links: readonly Link[], problem: string): Link | undefined {
+  return links.find(canLead) ?? links.find((link) => link.isUp && link.problem === drained && problem !== drained);
+}
