@@ -38,6 +38,7 @@ import {
 import { Registry } from '../discovery/registry.js';
 import type { KafkaCluster } from '../kafka/kafka-cluster.js';
 import type { SpaceOptions } from '../log/disk-space.js';
+import { gateMs } from '../nameserver/core/readiness.js';
 import type { InstanceClaim } from '../nameserver/instance.js';
 import { NameServer } from '../nameserver/name-server.js';
 import type { ClientIdentity } from '../rpc/connection.js';
@@ -143,6 +144,7 @@ const services: Readonly<Record<Role, string>> = {
  */
 const releaseMsMax = 2_000;
 const probeMsMax = 2_000;
+const readyPollMs = 20;
 
 /**
  * Starts the roles. Resolves once all of them are ready and registered with the name servers; there is no time limit.
@@ -360,6 +362,10 @@ class RolesProcess implements RunningRoles {
       if (this.#options.kafka !== undefined) membership.register(this.#instance(brokerService)).catch(() => {});
     }
     await Promise.all(known);
+    // The registrations may have gone to another name server, while this one is still catching up.
+    const endMs = runtime.clock.monotonicMs() + gateMs;
+    while (this.#nameServer?.isReady === false && runtime.clock.monotonicMs() < endMs)
+      await new Promise<void>((resolve) => runtime.clock.timer(readyPollMs, resolve));
     this.#isUp = true;
   }
 

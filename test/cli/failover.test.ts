@@ -9,10 +9,12 @@ import { Connections } from '../../src/rpc/connections.js';
 import type { Address } from '../../src/runtime/net.js';
 import type { Runtime } from '../../src/runtime/runtime.js';
 import { SimWorld } from '../../src/runtime/sim/sim-world.js';
-import { fetch, resolveApp } from '../../src/wire/methods.js';
+import { clusterHealth, drainBroker, fetch, resolveApp } from '../../src/wire/methods.js';
+import { fillDisk } from '../sim/fault-plan.js';
 import { addressesOf } from '../sim/replicas/brokers.js';
 
 const shards = 3;
+const space = { minFreeBytes: 1_000, reserveBytesMax: 0 };
 const self = { clientId: 'client', kind: 'client' };
 
 /** One or three servers with all roles. */
@@ -32,7 +34,7 @@ class Servers {
       const metrics = new MetricSet();
       const options = { roles: roleNames, listen, dataFolder: '/data', nameServers: addresses, brokers, shards };
       this.world.process(`server${i}`).start(async (runtime) => {
-        const roles = await startRoles(runtime, { ...options, nodeId: `server${i}` }, metrics);
+        const roles = await startRoles(runtime, { ...options, space, nodeId: `server${i}` }, metrics);
         runtime.process.onStop(() => void roles.stop().then(() => runtime.process.exit(0)));
       });
       return metrics;
@@ -141,4 +143,61 @@ await t.test('a client remembers the only scheduler while that restarts', async 
     return network.schedulers();
   });
   t.same(known, servers.addresses);
+});
+
+await t.test('a server owns no shards while it is drained, or its clock is wrong', async (t) => {
+  const servers = new Servers(3);
+  const owned = async (): Promise<number> => {
+    await servers.pass(5_000);
+    const all = [0, 1, 2].map((i) => servers.metric(i, 'scheduler_shards_owned'));
+    t.equal(all[0]! + all[1]! + all[2]!, shards);
+    return all[0]!;
+  };
+  t.equal(await owned(), 1);
+  for (const isDrained of [true, false]) {
+    await servers.call((runtime) =>
+      new Connections(runtime, self).to(servers.addresses[0]!).call(drainBroker, { isDrained }),
+    );
+    servers.world.process('client').kill();
+    t.equal(await owned(), isDrained ? 0 : 1);
+  }
+  for (const stepMs of [-3_600_000, 3_600_000]) {
+    servers.world.process('server0').stepWall(stepMs);
+    t.equal(await owned(), stepMs < 0 ? 0 : 1);
+  }
+});
+
+await t.test('a broker without replicas reports its full disk', async (t) => {
+  const servers = new Servers(1);
+  await servers.pass(2_000);
+  fillDisk(servers.world, servers.world.process('server0').disk, 0, 60_000);
+  await servers.pass(15_000);
+  const { message } = await servers.call((runtime) =>
+    new Connections(runtime, self).to(servers.addresses[0]!).call(clusterHealth, {}),
+  );
+  t.match(message, { brokers: [{ problem: 'its disk is almost full' }], unavailable: 0 });
+});
+
+await t.test('a server has not started until its own name server is ready', async (t) => {
+  const brokers = addressesOf(3);
+  const options = {
+    roles: ['nameserver', 'broker'] as const,
+    dataFolder: '/data',
+    nameServers: brokers,
+    brokers,
+    shards,
+  };
+  for (let seed = 1; seed <= 8; seed++) {
+    const world = new SimWorld(seed, { network: { typicalMs: 0.2, slowMs: 0, slowChance: 0 } });
+    const states: unknown[] = [];
+    for (const [i, listen] of brokers.entries()) {
+      world.process(`server${i}`).start(async (runtime) => {
+        const roles = await startRoles(runtime, { ...options, listen, nodeId: `server${i}` }, new MetricSet());
+        states.push(roles.states()['nameserver']);
+      });
+      if (i === 0) await world.run({ untilMs: 1_500 });
+    }
+    await world.run({ untilMs: 20_000, until: () => states.length === 3 });
+    t.same(states, ['ready', 'ready', 'ready']);
+  }
 });

@@ -10,7 +10,7 @@ import type { OwnerPosition } from './view-state.js';
  */
 export const coldMs: number = 2 * removalMs;
 /** If this node hasn't caught up with its peers after this long, its gate opens anyway (see `Readiness`). */
-const gateMs = 10_000;
+export const gateMs = 10_000;
 
 /**
  * Decides whether this node answers clients, and whether its answers are complete. If an instance is missing from a
