@@ -29,7 +29,7 @@ const classMax = 2;
  */
 export class ProduceService {
   readonly #partitions: Partitions;
-  readonly #topics: Pick<ClusterShard, 'topic' | 'hasProducerId'>;
+  readonly #topics: Pick<ClusterShard, 'topic' | 'hasProducerId' | 'wasDeleted'>;
   readonly #delay: Pick<DelayLevels, 'admission'>;
   readonly #quota: ClientQuota;
   readonly #clock: Clock;
@@ -46,7 +46,7 @@ export class ProduceService {
 
   constructor(
     partitions: Partitions,
-    topics: Pick<ClusterShard, 'topic' | 'hasProducerId'>,
+    topics: Pick<ClusterShard, 'topic' | 'hasProducerId' | 'wasDeleted'>,
     delay: Pick<DelayLevels, 'admission'>,
     quota: ClientQuota,
     clock: Clock,
@@ -117,6 +117,7 @@ export class ProduceService {
     const isEarly = partition.flushIntervalMs > 0 && !appended.duplicate;
     const delayMs = this.#quota.take(clientId, bytes, nowMs);
     const waiter = new ProduceWaiter(this, call, appended, isEarly, bytes, delayMs === 0 ? 0 : nowMs + delayMs);
+    waiter.deletedTargets = destination.deletedTargets;
     this.waitingBytes += bytes;
     this.#peerBytes.set(peerId, peerBytes + bytes);
     if (isEarly) partition.whenWritten(waiter);
@@ -127,10 +128,17 @@ export class ProduceService {
     { topicId, partition, internal }: Partition,
     batchClass: BatchClass,
     principal: Principal | undefined,
-  ): Destination {
+  ): Destination & { readonly deletedTargets?: ReadonlySet<number> } {
     if (!internal) return { batchClass, internal };
-    const admit = this.#delay.admission(topicId, partition, principal);
-    if (admit !== undefined) return { batchClass: BatchClass.CLIENT, internal, admit };
+    const check = this.#delay.admission(topicId, partition, principal);
+    if (check !== undefined) {
+      const deletedTargets = new Set<number>();
+      const admit: typeof check = (record, header) => {
+        check(record, header);
+        if (this.#topics.wasDeleted(record.targetTopicId)) deletedTargets.add(record.targetTopicId);
+      };
+      return { batchClass: BatchClass.CLIENT, internal, admit, deletedTargets };
+    }
     const name = this.#topics.topic(topicId)?.name ?? '';
     if (isBrokersName(name)) throw writtenByBrokers(name);
     return { batchClass, internal };
@@ -178,6 +186,7 @@ class ProduceWaiter implements CommitWaiter {
   readonly peerId: number;
   /** Monotonic time before which the request must not be answered; 0: no delay. */
   readonly dueMs: number;
+  deletedTargets: ReadonlySet<number> | undefined;
   readonly #service: ProduceService;
   readonly #call: ProduceCall;
   readonly #appended: Appended;
@@ -219,6 +228,7 @@ class ProduceWaiter implements CommitWaiter {
       return;
     }
     const offsets = baseOffset === undefined ? {} : { baseOffset };
-    this.#call.reply({ appendTimestampMs: appendTimestamp, duplicate, flushedLater: this.#flushedLater, ...offsets });
+    const answer = { appendTimestampMs: appendTimestamp, duplicate, flushedLater: this.#flushedLater, ...offsets };
+    this.#call.reply(this.deletedTargets?.size ? { ...answer, deletedTargets: [...this.deletedTargets] } : answer);
   }
 }

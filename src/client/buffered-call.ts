@@ -33,6 +33,8 @@ export class BufferedCall {
   readonly offsets: number[];
   /** The latest append time of these records. */
   appendTimestampMs = 0;
+  /** See `ProduceResponse.deleted_targets`. Undefined if there are none. */
+  deletedTargets: readonly number[] | undefined;
   error: TaskdError | undefined;
   private left: number;
   private isStored = false;

@@ -67,7 +67,8 @@ function levelMs(level: string | number): number {
  * cancelled with the returned `delayedId`.
  *
  * The producer's delivery timeout, which limits the time for storing the record, starts at `sinceMs`. Rejects with the
- * errors of `Producer.send`, and with NOT_FOUND if the target topic does not exist.
+ * errors of `Producer.send`, and with NOT_FOUND if the target topic never existed. The result has `deletedTargets` only
+ * if the target was deleted.
  * @internal
  */
 export async function sendDelayed(
@@ -83,12 +84,14 @@ export async function sendDelayed(
   const through = delayPartition(topicId, partition, metadata.partitions);
   const delayed = { ...record, deliverAtMs, targetTopicId: topicId, targetPartition: partition };
   const sent = producer.send(metadata.topicId, through, delayed, BatchClass.CLIENT, sinceMs);
-  const { offset, appendTimestampMs } = await sent;
+  const { offset, appendTimestampMs, deletedTargets } = await sent;
+  const delayedId = delayedIdText({ partition: through, level, offset, deliverAtMs, targetTopicId: topicId });
   return {
     partition,
     offset,
     appendTimestampMs,
-    delayedId: delayedIdText({ partition: through, level, offset, deliverAtMs, targetTopicId: topicId }),
+    delayedId,
+    ...(deletedTargets?.includes(topicId) && { deletedTargets }),
   };
 }
 

@@ -25,6 +25,8 @@ export interface Delivered {
   readonly appendTimestampMs: number;
   /** Set for delayed records: pass it to `cancelDelayed` to cancel the delivery. */
   readonly delayedId?: string;
+  /** The deleted topics among the targets of the delayed records in this record's batch, if any. @internal */
+  readonly deletedTargets?: readonly number[];
 }
 
 interface QueueState {
@@ -119,8 +121,9 @@ export class Producer {
         batchClass,
         sinceMs,
         mark,
-        ({ offsets, appendTimestampMs, error }) => {
-          if (error === undefined) resolve({ partition, offset: offsets[0]!, appendTimestampMs });
+        ({ offsets, appendTimestampMs, deletedTargets, error }) => {
+          const delivered = { partition, offset: offsets[0]!, appendTimestampMs };
+          if (error === undefined) resolve(deletedTargets === undefined ? delivered : { ...delivered, deletedTargets });
           else reject(error);
         },
       );
@@ -327,6 +330,8 @@ export class Producer {
       this.#fail([{ batch, error: offsetsUnknown() }]);
       return;
     }
+    if (answer.deletedTargets.length > 0)
+      for (const { owner } of batch.parts) owner.deletedTargets = answer.deletedTargets;
     let offset = baseOffset ?? 0;
     for (const { owner, from, count } of batch.parts) {
       if (owner.stored(from, count, offset, appendTimestampMs)) this.#buffer.leave(owner);

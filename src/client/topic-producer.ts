@@ -42,6 +42,8 @@ interface Wanted {
   readonly delay: Delay | undefined;
   /** When `send` was called. */
   readonly since: Moment;
+  /** True if a delayed record is sent for the second time, after a new lookup of its topic. */
+  readonly isResent?: boolean;
 }
 
 interface Pending {
@@ -281,7 +283,17 @@ export class TopicProducer {
     }
     const { topicId } = metadata;
     if (delay === undefined) return this.#producer.send(topicId, partition, made, BatchClass.CLIENT, since.monoMs);
-    return this.#delay({ topicId, partition }, made, delay, since);
+    // NOT_FOUND can concern this record's topic, its delay level, or the topic of another record in its batch. So look
+    // the topic up, and try once more.
+    const sent = this.#delay({ topicId, partition }, made, delay, since).catch((error: unknown) => {
+      if (!isTaskdError(error, ErrorCode.NOT_FOUND)) throw error;
+      this.#network.topics.forget(topicId);
+      if (wanted.isResent) throw error;
+      const again = { ...wanted, isResent: true };
+      return this.#whenFound(target, made, since.monoMs, (found) => this.#sendTo(target, found, again));
+    });
+    this.#delayed.add(sent);
+    return sent.finally(() => this.#delayed.delete(sent));
   }
 
   /**
@@ -299,14 +311,14 @@ export class TopicProducer {
     const aheadMs = (): number => clock.delayFrom(since) - since.wallMs;
     const beforeMs = aheadMs();
     const sent = this.#storeInLevel(target, made, delay, since);
-    const again = sent.catch(async (error: unknown) => {
+    const delivered = await sent.catch(async (error: unknown) => {
       if (!isTaskdError(error, ErrorCode.INVALID)) throw error;
       await this.#network.topics.find(delayTopicName(lastDelayLevel));
       if (Math.abs(aheadMs() - beforeMs) < clockChangeMs) throw error;
       return this.#storeInLevel(target, made, delay, since);
     });
-    this.#delayed.add(again);
-    return again.finally(() => this.#delayed.delete(again));
+    if (delivered.deletedTargets === undefined) return delivered;
+    throw new TaskdError(ErrorCode.NOT_FOUND, 'the topic of a delayed record was deleted: create it again');
   }
 
   async #storeInLevel(

@@ -23,7 +23,7 @@ t.test('the bytes that wait for the disk are limited, per connection and in tota
   };
   const service = new ProduceService(
     { get: () => partition } as unknown as Partitions,
-    { topic: () => undefined, hasProducerId: () => true },
+    { topic: () => undefined, hasProducerId: () => true, wasDeleted: () => false },
     { admission: () => undefined },
     new ClientQuota(noQuota, 'produce quota'),
     clock,

@@ -4,7 +4,7 @@
  *
  * A record's *target* is the topic to which it is delivered when it is due. A batch may contain records for several
  * targets. If one of these topics never existed, the whole batch is refused. A deleted target is accepted: its records
- * go to `dlq.delay` when they are due.
+ * go to `dlq.delay` when they are due, and the answer tells the producer.
  */
 import { delayMsMax, lastDelayLevel } from '../../base/delay-level.js';
 import { ErrorCode, invalid, Retry, TaskdError } from '../../base/errors.js';
