@@ -2,7 +2,11 @@
  * Reads every batch of a backup that was just written. The broker sends the bytes of its logs unchecked, so this finds
  * damage that the broker hasn't noticed. Such a backup must fail: after a success, people delete their older backups.
  */
+
+import { hexOf, newHasher } from '../base/digest.js';
 import { ErrorCode, TaskdError } from '../base/errors.js';
+import { hashFile } from '../broker/artifacts/artifact-files.js';
+import { artifactsRoot } from '../broker/backup/artifact-list.js';
 import { examineLog, type Fault } from '../log/examination.js';
 import { readJournal } from '../log/journal-scan.js';
 import { decodeMeta } from '../log/meta-file.js';
@@ -32,6 +36,24 @@ export async function checkBackup(
       `the broker's log ${replicaFolder(state)} is damaged (${cause}): ${remedy}`,
     );
   }
+}
+
+/** Returns a warning if files of artifacts don't match the digests in their names. */
+export async function checkArtifacts(files: Files, folder: string, stop: AbortSignal): Promise<string[]> {
+  const root = `${folder}/${artifactsRoot}`;
+  const damaged: string[] = [];
+  for (const subfolder of (await files.exists(root)) ? await files.list(root) : []) {
+    for (const { name } of await files.list(`${root}/${subfolder.name}`)) {
+      stop.throwIfAborted();
+      const hasher = newHasher();
+      const handle = await files.open(`${root}/${subfolder.name}/${name}`, 'read');
+      await hashFile(handle, hasher).finally(() => handle.close());
+      if (!name.startsWith(hexOf(hasher.digest()))) damaged.push(`sha256:${name.split('.')[0]}`);
+    }
+  }
+  if (damaged.length === 0) return [];
+  const text = `the backup has damaged artifacts (${damaged.length}, such as ${damaged[0]})`;
+  return [`${text}: keep your older backups, run "taskctl artifacts verify" for each app, and make another backup`];
 }
 
 function isHarmless({ gap, isRecorded }: Fault, state: ReplicaState, known: readonly taskd.BackupGap[]): boolean {

@@ -8,7 +8,7 @@ import { type Address, formatAddress } from '../runtime/net.js';
 import type { Runtime } from '../runtime/runtime.js';
 import type { taskd } from '../wire/generated/messages.js';
 import { sendBackup } from '../wire/methods.js';
-import { checkBackup } from './backup-check.js';
+import { checkArtifacts, checkBackup } from './backup-check.js';
 import { BackupFolder } from './backup-folder.js';
 
 const dialMs = 2_000;
@@ -53,11 +53,13 @@ export async function downloadBackup(job: BackupJob): Promise<BackupReport> {
     const end = await receiveFromAny(job, target);
     const { files, bytes, meta, warnings } = end;
     if (files !== target.totals.files || bytes !== target.totals.bytes) throw damaged('the list of files');
-    await checkBackup(job.runtime.files, job.folder, end, job.stop).catch((error: unknown) => {
-      throw job.stop.aborted ? interrupted() : error;
-    });
+    const damage = await checkBackup(job.runtime.files, job.folder, end, job.stop)
+      .then(() => checkArtifacts(job.runtime.files, job.folder, job.stop))
+      .catch((error: unknown) => {
+        throw job.stop.aborted ? interrupted() : error;
+      });
     await target.finish(Buffer.from(meta));
-    return { files, bytes, warnings };
+    return { files, bytes, warnings: [...warnings, ...damage] };
   } catch (error) {
     // If this fails too, the folder stays marked as incomplete.
     await target?.discard().catch(() => {});

@@ -104,9 +104,12 @@ export class ArtifactMirror {
 
   /** Replaces this broker's missing or damaged file. Returns false if no broker has an intact copy. */
   async restore(file: ArtifactFile): Promise<boolean> {
-    const { downloads, lifetime } = this.#mirrorTerm;
-    const failure = await downloads.download(lifetime, artifactName(file), { isBackground: false });
+    const { downloads, lifetime, runtime } = this.#mirrorTerm;
+    const name = artifactName(file);
+    const failure = await downloads.download(lifetime, name, { isBackground: false });
     if (failure === 'unreachable') throw unreachableCopy();
+    if (failure === undefined)
+      runtime.logger.warn({ name }, 'a missing or damaged artifact was copied from another broker');
     return failure === undefined;
   }
 

@@ -115,7 +115,7 @@ export class ClusterMember {
         if (logged.add(error.message))
           runtime.logger.warn(
             { servers, error: error.message },
-            "waiting for a server with the cluster's keys, to get a certificate: is it running?",
+            "waiting for a server with the cluster's keys, to get a certificate: is it running? If the keys are lost, start one server without TASKD_JOIN and --join",
           );
         await new Promise<void>((resolve) => runtime.clock.timer(retryMs, resolve));
       }

@@ -346,3 +346,13 @@ await t.test('a path from the broker stays inside the target', async (t) => {
   });
   t.same(codes, Array(5).fill(ErrorCode.MALFORMED));
 });
+
+await t.test('a backup warns of an artifact whose content is damaged', async (t) => {
+  const rig = new BackupRig(1);
+  await rig.boot();
+  await putArtifact(rig);
+  const { disk } = rig.serving.process;
+  const firstIn = (folder: string): string => `${folder}/${disk.list(folder)[0]!.name}`;
+  disk.file(firstIn(firstIn(`${dataFolder}/artifacts/files`))).write(Uint8Array.of(0xee), 0);
+  t.match(await warningsOf(rig, rig.begin()), [/damaged artifacts \(1, such as sha256:\w{64}\)/]);
+});
