@@ -161,6 +161,7 @@ export class Rivals {
       const server = await this.#answering(address, dialMs);
       if (server === undefined && service === brokerService && (await this.#isOpen(address))) paused = each;
       if (server?.nodeId !== each.instanceId || this.#isSelf(server) || !isRival(server, each)) continue;
+      if (this.#brokers.length === 0 && isReplica(server, each)) throw besideReplicas(each, address);
       throw this.#conflict(service, each, address);
     }
     return paused;

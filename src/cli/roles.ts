@@ -7,7 +7,7 @@
  * 2. Start the broker and the name server, then accept connections.
  *    A replicated broker is the exception. It starts after connections are accepted, because the brokers need each
  *    other to start.
- * 3. Check that no other server has the same node id.
+ * 3. Check for rivals (see rivals.ts). Until then, the scheduler and a broker without replicas serve no clients.
  * 4. Wait until the scheduler has started, and register with the name servers.
  *
  * To stop:
@@ -24,7 +24,9 @@ import { Backups } from '../broker/backup/backups.js';
 import { Broker } from '../broker/broker.js';
 import { noQuota, type QuotaRates } from '../broker/client-quota.js';
 import { type HistoryOptions, historyDefaults } from '../broker/history/history-store.js';
+import { brokerStarting } from '../broker/partition-errors.js';
 import { ReplicatedBroker } from '../broker/replicas/replicated-broker.js';
+import { SwitchedServices } from '../broker/replicas/switched-services.js';
 import { Schedulers } from '../client/schedulers.js';
 import {
   artifactsService,
@@ -253,6 +255,7 @@ class RolesProcess implements RunningRoles {
       schedulers: this.#schedulers,
       isArtifactsOnly: this.#has('artifacts'),
     };
+    let isChecked = false;
     if (brokers !== undefined) {
       this.#replicated = new ReplicatedBroker(backups.runtime, server, identity, address, {
         ...brokerOptions,
@@ -267,7 +270,9 @@ class RolesProcess implements RunningRoles {
       });
       await this.#replicated.checkFolder();
     } else if (this.#has('broker') || this.#has('artifacts')) {
-      this.#broker = await Broker.start(backups.runtime, server, identity, address, brokerOptions);
+      // Clients may know this address. They must store nothing here until the check for rivals has passed.
+      const checked = new SwitchedServices(server, () => (isChecked ? undefined : brokerStarting()));
+      this.#broker = await Broker.start(backups.runtime, checked, identity, address, brokerOptions);
       identity.clusterId = this.#broker.clusterId;
       this.#broker.registerMetrics(metrics);
     }
@@ -335,8 +340,9 @@ class RolesProcess implements RunningRoles {
     if (this.#has('broker')) await membership.check(brokerService);
     if (this.#has('artifacts')) await membership.check(artifactsService);
     if (this.#has('scheduler')) await membership.check(schedulerService);
-    // Let the scheduler discover brokers only after these checks, so that a scheduler with a duplicate node id never
+    // Let the scheduler use a broker only after these checks, so that a scheduler with a duplicate node id never
     // takes shards from the running scheduler.
+    isChecked = true;
     found(registry);
     if (brokers !== undefined) {
       const metadata = { [brokersKey]: brokers.map(formatAddress).join() };
@@ -401,7 +407,7 @@ class RolesProcess implements RunningRoles {
   #openLogs(discovery: Promise<Registry>): SchedulerLogs | Promise<SchedulerLogs> {
     const { kafka, dataFolder, shards, history = historyDefaults } = this.#options;
     if (this.#has('broker') && this.#replicated === undefined)
-      return localLogs(this.#runtime, this.#connections, this.#broker!, this.#listen);
+      return localLogs(this.#runtime, this.#connections, this.#broker!, this.#listen, discovery);
     if (kafka === undefined) return remoteLogs(this.#runtime, this.#connections, discovery);
     const { nodeId, address } = this;
     const options = { nodeId, address, dataFolder, shards, history, services: this.#server, discovery };

@@ -24,12 +24,20 @@ export interface SchedulerLogs extends SchedulerDeps {
 /**
  * Uses the logs of the in-process broker. Requests that still need a connection go to `listen`, the address on which
  * this process listens. The broker's advertised address is not used, because it may be unreachable from this machine.
+ * `checked` resolves once this process has found no rival. The scheduler's start waits for it.
  */
-export function localLogs(runtime: Runtime, connections: Connections, broker: Broker, listen: Address): SchedulerLogs {
+export function localLogs(
+  runtime: Runtime,
+  connections: Connections,
+  broker: Broker,
+  listen: Address,
+  checked: Promise<unknown>,
+): SchedulerLogs {
   const callers: CallerSource = { to: (_advertised, kind) => connections.to(listen, kind) };
   const topics = new TopicDirectory(runtime, callers, fixedBrokers(listen));
   return {
     async ensureTopic(name, partitions, config) {
+      await checked;
       const known = broker.topics.find((topic) => topic.name === name);
       const count = known?.partitions ?? partitions;
       // Call `ensureTopic` even if the topic exists. The call creates any missing partitions, and rejects if that

@@ -9,7 +9,7 @@ import { Connections } from '../../src/rpc/connections.js';
 import type { Address } from '../../src/runtime/net.js';
 import type { Runtime } from '../../src/runtime/runtime.js';
 import { SimWorld } from '../../src/runtime/sim/sim-world.js';
-import { clusterHealth, drainBroker, fetch, resolveApp } from '../../src/wire/methods.js';
+import { clusterHealth, createTopic, drainBroker, fetch, resolveApp } from '../../src/wire/methods.js';
 import { fillDisk } from '../sim/fault-plan.js';
 import { addressesOf } from '../sim/replicas/brokers.js';
 
@@ -200,4 +200,30 @@ await t.test('a server has not started until its own name server is ready', asyn
     await world.run({ untilMs: 20_000, until: () => states.length === 3 });
     t.same(states, ['ready', 'ready', 'ready']);
   }
+});
+
+await t.test('a broker without --brokers stores nothing before it is refused', async (t) => {
+  const servers = new Servers(3);
+  await servers.pass(5_000);
+  const listen = { host: '127.0.0.1', port: 9 };
+  // The check for rivals takes a while, because it waits for this server.
+  servers.world.process('server0').pause(10_000);
+  let refusal: unknown;
+  servers.world.process('stray').start(async (runtime) => {
+    const options = { listen, dataFolder: '/data', nameServers: servers.addresses, shards, nodeId: 'stray' };
+    refusal = await startRoles(runtime, { ...options, roles: ['broker', 'scheduler'] }, new MetricSet()).catch(
+      (e) => e,
+    );
+  });
+  const outcomes = await servers.call(async (runtime) => {
+    await elapse(runtime, 500);
+    const caller = new Connections(runtime, self).to(listen);
+    return Promise.allSettled([
+      caller.call(createTopic, { name: 't', partitions: 1 }),
+      caller.call(resolveApp, { app: 'a', create: true }),
+    ]);
+  });
+  for (const outcome of outcomes) t.match(outcome, { reason: { code: ErrorCode.NOT_READY } });
+  await servers.pass(8_000);
+  t.match(refusal, { code: ErrorCode.CONFLICT, message: /runs without --brokers/ });
 });

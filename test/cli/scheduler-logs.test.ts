@@ -29,7 +29,7 @@ t.test('if the partitions of a known topic can not be created, the error gives t
   } as unknown as Broker;
   const runtime = nodeRuntime(silentLogger);
   const connections = new Connections(runtime, { clientId: 'test', kind: 'scheduler' });
-  const logs = localLogs(runtime, connections, broker, { host: '127.0.0.1', port: 1 });
+  const logs = localLogs(runtime, connections, broker, { host: '127.0.0.1', port: 1 }, Promise.resolve());
   await t.rejects(logs.ensureTopic('taskd.jobs', 4), { code: ErrorCode.STORAGE_FULL });
   isFull = false;
   t.same(await logs.ensureTopic('taskd.jobs', 4), { topicId: 2, partitions: 8 }, 'the number is kept');

@@ -18,7 +18,11 @@ export class SwitchedServices implements ServiceRegistry {
    * `refusal` is called for each call and stream. It returns an error to refuse the request, or undefined to serve it.
    * `hold` gets each `describeTopics`, with which clients search for the leader. It must call `answer`, now or soon.
    */
-  constructor(server: ServiceRegistry, refusal: () => Error | undefined, hold: (answer: () => void) => void) {
+  constructor(
+    server: ServiceRegistry,
+    refusal: () => Error | undefined,
+    hold: (answer: () => void) => void = (answer) => answer(),
+  ) {
     this.#hold = hold;
     this.#server = server;
     this.#refusal = refusal;
