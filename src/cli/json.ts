@@ -4,8 +4,9 @@
  * as they are stored.
  */
 import { InvalidArgumentError } from 'commander';
-import { parse, stringify } from 'lossless-json';
+import { parse } from 'lossless-json';
 import { payloadBytesMax } from '../base/artifact-limits.js';
+import { spelledText, withSpelling, withSpellingAndUniqueKeys } from './json-numbers.js';
 import { parsePath } from './paths.js';
 import { readTextFile } from './text-file.js';
 import { undamaged } from './typed-text.js';
@@ -18,26 +19,28 @@ const unsafe: RegExp = /[\u007f-\u009f\u061c\u200e\u200f\u2028-\u202e\u2066-\u20
 
 /** Writes `value` as JSON. `value` may contain numbers from `losslessValue`. */
 export function jsonText(value: unknown, indent?: number): string {
-  const text = stringify(value, null, indent) ?? 'null';
+  const text = spelledText(value, indent) ?? 'null';
   return text.replace(unsafe, (character) => `\\u${character.charCodeAt(0).toString(16).padStart(4, '0')}`);
 }
 
-/** Parses JSON and keeps numbers exactly as written. Throws a `SyntaxError` with the position. */
+/** Parses JSON and keeps numbers exactly as written. Throws a `SyntaxError`, also for a key with two values. */
 export function losslessValue(text: string): unknown {
-  // The lossless parser is slow. It isn't needed if the native one restores the text exactly.
-  try {
-    const value: unknown = JSON.parse(text);
-    // Leave deep nesting to the lossless parser. It refuses what is too deep for `jsonText`.
-    if (JSON.stringify(value) === text && text.split(/[[{]/, 1_000).length < 1_000) return value;
-  } catch {
-    // The lossless parser throws the error with the position.
-  }
-  return parse(text);
+  return withSpellingAndUniqueKeys(text, JSON.parse(text));
 }
 
 /** Like `losslessValue`, for JSON from other programs. As in `JSON.parse`, the last of two equal keys wins. */
 export function foreignValue(text: string): unknown {
-  return parse(text, null, { onDuplicateKey: ({ newValue }) => newValue });
+  return withSpelling(text, parseOrExplain(text));
+}
+
+/** Like `JSON.parse`, but its `SyntaxError` always has the position. Finding that position is slow. */
+function parseOrExplain(text: string): unknown {
+  try {
+    return JSON.parse(text);
+  } catch (error) {
+    parse(text, null, { onDuplicateKey: () => undefined });
+    throw error;
+  }
 }
 
 /**
@@ -84,7 +87,7 @@ export function checkedJson(text: string, where: string): Uint8Array {
   const json = text.trim();
   if (json === '') throw new InvalidArgumentError(`${where}it is empty.`);
   try {
-    losslessValue(json);
+    withSpellingAndUniqueKeys(json, parseOrExplain(json));
   } catch (error) {
     const message = (error as Error).message.replace(/ at position \d+$/, '');
     const position = Number(/at position (\d+)$/.exec((error as Error).message)?.[1] ?? json.length);

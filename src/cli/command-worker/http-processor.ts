@@ -7,7 +7,7 @@ import { payloadText } from '../../client/payload.js';
 import type { BytesProcessor, RunContext } from '../../worker/processor.js';
 import { detached, ReportedFailure } from '../../worker/report.js';
 import type { AttemptStopped } from '../../worker/run-error.js';
-import { foreignValue } from '../json.js';
+import { withSpelling } from '../json-numbers.js';
 import { version } from '../version.js';
 import { type AllowedHosts, type Headers, headerProblem, lowerCased } from './allowed-hosts.js';
 import type { Callbacks } from './callbacks.js';
@@ -138,7 +138,7 @@ function requestOf(args: Arguments, json: string, hosts: AllowedHosts, ownHeader
   const url = new URL(args.url);
   const headers = lowerCased(args.headers);
   const type = { ...headers, ...hosts.headersFor(url) }['content-type'];
-  const body = args.body == null ? undefined : encodeBody((foreignValue(json) as Arguments).body, type);
+  const body = args.body == null ? undefined : encodeBody(withSpelling(json, { body: args.body }).body, type);
   if (typeof body === 'string') throw finalFailure(`the arguments are invalid (${body})`);
   return {
     url,

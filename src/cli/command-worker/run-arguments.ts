@@ -4,7 +4,7 @@ import { parsePayload } from '../../client/payload.js';
 import { taskd } from '../../wire/generated/messages.js';
 import { ReportedFailure } from '../../worker/report.js';
 import { errorTextMax } from '../../worker/run-error.js';
-import { foreignValue } from '../json.js';
+import { withSpelling } from '../json-numbers.js';
 
 /**
  * Returns an error that fails the attempt. `text` becomes the run's error, without a stack trace. If the run has
@@ -47,13 +47,13 @@ export function parseRunArguments(json: string, textFields: readonly string[]): 
   } catch {
     throw finalFailure('the arguments are not JSON: submit them as a JSON object');
   }
-  let written: Fields | undefined;
   for (const name of textFields) {
-    const field = value?.[name] ?? {};
-    for (const key of Object.keys(field).filter((each) => Number.isSafeInteger(field[each]))) {
-      written ??= foreignValue(json) as Fields;
-      field[key] = String(written[name]![key]);
-    }
+    const field = value?.[name];
+    if (typeof field !== 'object' || field === null) continue;
+    const keys = Object.keys(field).filter((key) => Number.isSafeInteger(field[key]));
+    if (keys.length === 0) continue;
+    const written = withSpelling(json, { [name]: Array.isArray(field) ? [...field] : { ...field } }) as Fields;
+    for (const key of keys) field[key] = String(written[name]![key]);
   }
   return value;
 }
