@@ -31,7 +31,7 @@ async function listen(): Promise<string> {
   t.teardown(() => server.close().closeAllConnections());
   return `http://127.0.0.1:${(server.address() as AddressInfo).port}`;
 }
-const [shop, other, forbidden] = [await listen(), await listen(), await listen()];
+const [shop, other, third, forbidden] = [await listen(), await listen(), await listen(), await listen()];
 
 const folder = temporaryFolder(t);
 const servers = `127.0.0.1:${await freePort()}`;
@@ -41,7 +41,7 @@ let server = await startServer();
 const client = new TaskdClient({ servers });
 fs.writeFileSync(join(folder, 'headers.yaml'), `${shop}:\n  Authorization: { env: SHOP_TOKEN }\n`);
 const flags = [
-  ...['--allow-host', shop, '--allow-host', other, '--headers', join(folder, 'headers.yaml')],
+  ...['--allow-host', shop, '--allow-host', other, '--allow-host', third, '--headers', join(folder, 'headers.yaml')],
   ...['--callback-listen', `127.0.0.1:${await freePort()}`, '--callback-key', join(folder, 'key')],
 ];
 const startWorker = () => startCommandWorker(servers, 'web', flags, { SHOP_TOKEN: 'Bearer top/secret-of-the-shop' });
@@ -128,6 +128,17 @@ t.test('redirects stay among the allowed hosts, and take no secrets along', asyn
   ];
   for (const [args, error] of cases) t.match(await run(args), { state: 'DEAD', attempt: 1, error }, String(error));
   t.notOk(seen.some(({ origin }) => origin === forbidden));
+});
+
+t.test("a URL's credentials follow redirects only within its origin", async (t) => {
+  const sent = async (location: string) => {
+    const before = seen.length;
+    await run({ url: `${other.replace('//', '//u:p%40@')}/?status=301&location=${encodeURIComponent(location)}` });
+    return seen.slice(before + 1).map(({ headers }) => headers.authorization);
+  };
+  for (const to of ['/next', `${other}/next`]) t.strictSame(await sent(to), [`Basic ${btoa('u:p@')}`], to);
+  t.strictSame(await sent(other.replace('//', '//v:q@')), [`Basic ${btoa('v:q')}`]);
+  t.strictSame(await sent(`${third}/?status=302&location=${other}`), [undefined, undefined]);
 });
 
 t.test('a service that never answers makes the run time out', async (t) => {

@@ -88,7 +88,13 @@ export async function call(
     }
     response.destroy();
     const target = new URL(location, url);
-    next = { ...next, url: target, headers: target.origin === url.origin ? next.headers : {} };
+    const isSameOrigin = target.origin === url.origin;
+    // A relative location inherits the URL's credentials, but an absolute one doesn't.
+    if (isSameOrigin && target.username === '' && target.password === '') {
+      target.username = url.username;
+      target.password = url.password;
+    }
+    next = { ...next, url: target, headers: isSameOrigin ? next.headers : {} };
     // Switch to GET in the same cases as browsers and `curl -L`.
     if (status === 303 ? method !== 'HEAD' : status < 303 && method === 'POST') {
       next = { ...next, method: 'GET', body: undefined };
