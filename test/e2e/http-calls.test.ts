@@ -4,6 +4,7 @@ import { createServer, type IncomingHttpHeaders, type RequestListener } from 'no
 import type { AddressInfo } from 'node:net';
 import { join } from 'node:path';
 import { text } from 'node:stream/consumers';
+import { gzipSync } from 'node:zlib';
 import t from 'tap';
 import { startCommandWorker } from '../../scripts/command-worker.js';
 import { freePort, startTaskd } from '../../scripts/programs.js';
@@ -151,8 +152,8 @@ async function detachedAttempt(id: string, attempt = 1) {
   let now = await client.runs.get(id);
   while (now.attempt !== attempt || !/callback/.test(now.waitsFor)) now = await client.runs.get(id);
   const url = seen.findLast(({ headers }) => headers['taskd-run'] === id)!.headers['taskd-callback'] as string;
-  return async (body: string, change = (same: string) => same) =>
-    (await fetch(change(url), { method: 'POST', body })).status;
+  return async (body: string | Buffer<ArrayBuffer>, change = (same: string) => same, headers = {}) =>
+    (await fetch(change(url), { method: 'POST', body, headers })).status;
 }
 // The status alone counts, whatever happens to the body.
 const longWork = { url: `${shop}/endless?status=202`, callback: true };
@@ -171,6 +172,18 @@ t.test('an attempt stays open for its callback while the worker and the server r
   t.match(await client.runs.result(id), { state: 'SUCCEEDED', attempt: 1, lost: 0, value: { rows: 7 } });
   t.equal(await callBack('{"error":"again"}'), 409);
   t.equal(seen.filter(({ headers }) => headers['taskd-run'] === id).length, 1);
+});
+
+t.test('a callback is decoded by its charset, or refused', async (t) => {
+  const id = await submit(longWork, { timeoutMs: 600_000 });
+  const callBack = await detachedAttempt(id);
+  const body = Buffer.from('{"result":"größe"}', 'latin1');
+  const type = (charset: string) => ({ 'content-type': `application/json; charset=${charset}` });
+  t.equal(await callBack(body), 400);
+  t.equal(await callBack(body, undefined, type('unknown')), 415);
+  t.equal(await callBack(Buffer.from(gzipSync('{}')), undefined, { 'content-encoding': 'gzip' }), 415);
+  t.equal(await callBack(body, undefined, type('ISO-8859-1')), 204);
+  t.equal((await client.runs.result(id)).value, 'größe');
 });
 
 t.test('each attempt has its own callback', async (t) => {

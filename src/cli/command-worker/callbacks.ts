@@ -6,6 +6,7 @@
  * a restart, and so does any other worker of the app with that key. Whether the attempt has already ended is recorded
  * in the shard's log, so the worker needn't remember that either.
  */
+import { isUtf8 } from 'node:buffer';
 import { createHmac, randomBytes, timingSafeEqual } from 'node:crypto';
 import { closeSync, existsSync, fsyncSync, linkSync, openSync, rmSync, writeFileSync } from 'node:fs';
 import { createServer, type IncomingMessage, type Server, type ServerResponse } from 'node:http';
@@ -24,6 +25,7 @@ import type { Report } from '../../worker/report.js';
 import { errorTextMax } from '../../worker/run-error.js';
 import { jsonText, losslessValue } from '../json.js';
 import { readTextFile } from '../text-file.js';
+import { charsetOf } from './http-body.js';
 import { checkFields, must } from './run-arguments.js';
 
 const keyLengthMin = 32;
@@ -41,6 +43,8 @@ const schema = z.strictObject({
 });
 
 type Answer = readonly [status: number, message: string];
+
+const tooLarge: Answer = [413, `the body has more than ${runArgumentsBytesMax} bytes: send a shorter result`];
 
 /** Returns the key in the file. Creates the file, with a random key, if it doesn't exist. */
 export function callbackKey(path: string): string {
@@ -142,15 +146,35 @@ export class Callbacks {
       bytes += chunk.length;
       if (bytes <= runArgumentsBytesMax) chunks.push(chunk);
     }
-    const report = bytes > runArgumentsBytesMax ? undefined : reportOf(Buffer.concat(chunks).toString().trim() || '{}');
+    if (bytes > runArgumentsBytesMax) return tooLarge;
+    const text = bodyText(Buffer.concat(chunks), request);
+    if (typeof text !== 'string') return text;
+    const report = reportOf(text.trim() || '{}');
     if (typeof report === 'string') return [400, `the body is invalid (${report}): send {"result":…} or {"error":"…"}`];
-    if (report === undefined || (report.result?.length ?? 0) > runArgumentsBytesMax) {
-      return [413, `the body has more than ${runArgumentsBytesMax} bytes: send a shorter result`];
-    }
+    if ((report.result?.length ?? 0) > runArgumentsBytesMax) return tooLarge;
     const isAccepted = await this.#reports.report(lease, report);
     const fields = { run: formatRunId(lease.shard, lease.run), isSuccess: report.error === undefined };
     this.#logger.info(fields, isAccepted ? 'a callback has ended an attempt' : 'a callback came too late');
     return isAccepted ? [204, ''] : [409, 'the attempt has ended already: do not repeat the call'];
+  }
+}
+
+/** Decodes a callback's body, or returns the answer that refuses it. */
+function bodyText(body: Buffer, { headers }: IncomingMessage): string | Answer {
+  if (body.length === 0) return '';
+  const encoding = headers['content-encoding'] || 'identity';
+  // Some clients put "UTF-8" into this header, and send a plain body.
+  if (!/^(?:identity|utf-?8)$/i.test(encoding)) {
+    return [415, `the Content-Encoding ${encoding} is not supported: send the body without it`];
+  }
+  const charset = charsetOf(headers['content-type']);
+  try {
+    return new TextDecoder(charset, { fatal: true }).decode(body);
+  } catch (error) {
+    // As in a direct answer, UTF-8 is the fallback.
+    if (isUtf8(body)) return body.toString();
+    if (error instanceof RangeError) return [415, `the charset ${charset} is not supported: send UTF-8`];
+    return [400, `the body is not valid ${charset}: send UTF-8, or name the body's charset in Content-Type`];
   }
 }
 

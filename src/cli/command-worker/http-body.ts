@@ -1,4 +1,4 @@
-/** Encodes the body of a call of the processor `http`. */
+/** Encodes the body of a call of the processor `http`, and finds the charset of a body that it receives. */
 import { isLosslessNumber } from 'lossless-json';
 import { jsonText } from '../json.js';
 
@@ -31,6 +31,10 @@ export function encodeBody(body: unknown, contentType = ''): HttpBody | string {
     }
   }
   return { type, text: formText(pairs.join('&')) };
+}
+
+export function charsetOf(contentType = ''): string {
+  return /charset="?([\w-]+)/i.exec(contentType)?.[1] ?? 'utf-8';
 }
 
 /** Replaces unpaired surrogates first, because `encodeURIComponent` refuses them. */

@@ -11,7 +11,7 @@ import { withSpelling } from '../json-numbers.js';
 import { version } from '../version.js';
 import { type AllowedHosts, type Headers, headerProblem, lowerCased } from './allowed-hosts.js';
 import type { Callbacks } from './callbacks.js';
-import { encodeBody } from './http-body.js';
+import { charsetOf, encodeBody } from './http-body.js';
 import { call, type HttpAnswer, type HttpCall, shownUrl } from './http-call.js';
 import {
   checkArguments,
@@ -198,10 +198,9 @@ function networkProblem(error: NodeJS.ErrnoException): string {
 function bodyText({ headers, start, bytes }: HttpAnswer): string {
   const encoding = headers['content-encoding'] ?? 'identity';
   if (bytes > 0 && /gzip|br|deflate|zstd/i.test(encoding)) return `(${bytes} bytes with Content-Encoding ${encoding})`;
-  const [, charset = 'utf-8'] = /charset="?([\w-]+)/i.exec(headers['content-type'] ?? '') ?? [];
   let text: string;
   try {
-    text = new TextDecoder(charset).decode(start);
+    text = new TextDecoder(charsetOf(headers['content-type'])).decode(start);
   } catch {
     text = start.toString();
   }
