@@ -5,7 +5,7 @@
  * The schedulers forward the batches unchanged, including the producer's sequence numbers, so a retried batch is stored
  * only once even if two schedulers received it.
  */
-import { ErrorCode, isTaskdError } from '../base/errors.js';
+import { ErrorCode, isTaskdError, Retry } from '../base/errors.js';
 import type { Answer, Caller, CallOptions, ClientStream, StreamEvents } from '../rpc/caller.js';
 import { type Address, formatAddress } from '../runtime/net.js';
 import type { taskd } from '../wire/generated/messages.js';
@@ -85,7 +85,7 @@ export class SchedulerRelay implements LeaderDirectory, CallerSource {
   /**
    * Makes a call whose timeout is at most `#silentMs`. Switches to another scheduler if the call times out, because the
    * one at `address` might be paused or unreachable. Also switches after NOT_READY, because that scheduler might be cut
-   * off from the broker.
+   * off from the broker. With `Retry.SAME`, NOT_READY comes from the broker, so the scheduler is kept.
    */
   async #timed<A>(address: Address, call: TimedCall<A>, deadlineMs: number): Promise<A> {
     try {
@@ -98,8 +98,8 @@ export class SchedulerRelay implements LeaderDirectory, CallerSource {
       if (isTaskdError(error, ErrorCode.DEADLINE)) {
         this.#silentMs *= 2;
         this.#network.report?.(address, error);
-      }
-      if (isTaskdError(error, ErrorCode.DEADLINE, ErrorCode.NOT_READY)) this.stale();
+        this.stale();
+      } else if (isTaskdError(error, ErrorCode.NOT_READY) && error.retry !== Retry.SAME) this.stale();
       throw error;
     }
   }

@@ -96,7 +96,7 @@ export class RemoteLogs implements SchedulerDeps {
         ({ message }) => call.reply(message),
         (error: unknown) => {
           topics.stale(topicId);
-          call.fail(error);
+          call.fail(forClient(error));
         },
       );
   }
@@ -122,6 +122,15 @@ export class RemoteLogs implements SchedulerDeps {
   close(): void {
     this.#isClosed = true;
   }
+}
+
+/**
+ * CONNECTION_LOST would make the client try another scheduler. That one may have failed together with the broker, while
+ * this one is alive and will find the next leader.
+ */
+function forClient(cause: unknown): unknown {
+  if (!isTaskdError(cause, ErrorCode.CONNECTION_LOST)) return cause;
+  return new TaskdError(ErrorCode.OUTCOME_UNKNOWN, cause.message, { retry: Retry.SAME, cause });
 }
 
 function isCallerError(error: TaskdError): boolean {

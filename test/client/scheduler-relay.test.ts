@@ -1,5 +1,5 @@
 import t from 'tap';
-import { ErrorCode, TaskdError } from '../../src/base/errors.js';
+import { ErrorCode, Retry, TaskdError } from '../../src/base/errors.js';
 import { SchedulerRelay } from '../../src/client/scheduler-relay.js';
 import type { SchedulerNetwork } from '../../src/client/schedulers.js';
 import type { TopicDirectory } from '../../src/client/topic-directory.js';
@@ -48,6 +48,7 @@ t.test('batches go to each scheduler in turn while they answer that they are not
       call: async () => {
         calls.push(port);
         if (port < 3) throw new TaskdError(ErrorCode.NOT_READY, 'no broker');
+        if (calls.length === 3) throw new TaskdError(ErrorCode.NOT_READY, 'a new leader', { retry: Retry.SAME });
         return {};
       },
     }),
@@ -60,5 +61,5 @@ t.test('batches go to each scheduler in turn while they answer that they are not
       .call(produce, {})
       .catch(() => {});
   }
-  t.same(calls, [1, 2, 3, 3]);
+  t.same(calls, [1, 2, 3, 3], 'a scheduler that has reached the broker is kept');
 });
