@@ -115,7 +115,7 @@ export const growthMutants: MutantList = {
     },
     {
       name: 'the long list is not stored',
-      edits: [edit('peers', 'await stamps.save(1, length);', '')],
+      edits: [edit('peers', 'await stamps.save(1, { count: length });', '')],
     },
     {
       name: 'a folder with the long list starts with the short one',

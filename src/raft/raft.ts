@@ -350,6 +350,8 @@ export class Raft<T> {
     const isGranted = isFree && !isDamaged && !this.#log.isAheadOf(lastTerm, logEnd);
     if (kind === 'preVote') {
       this.#send(from, { kind: 'preVoteReply', isGranted }, isGranted ? term : this.term);
+      // If two precandidates granted each other's pre-votes, they would split the vote. So the higher id withdraws.
+      if (isGranted && this.#role === 'precandidate' && from < this.id) this.#role = 'follower';
       return;
     }
     if (isGranted) {

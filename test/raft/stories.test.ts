@@ -75,7 +75,7 @@ class Story {
     const commands: Record<string, () => unknown> = {
       voters: () => each((each) => this.#replicas.set(each, new ModelReplica(each, numbers, slowest, 10))),
       empty: () => each((each) => this.#replicas.set(each, new ModelReplica(each, [], slowest, 10))),
-      timeout: () => this.#timeout(raft),
+      timeout: () => each((each) => this.#timeout(this.#replicas.get(each)!.raft!)),
       ticks: () => {
         for (let i = 0; i < other; i++) {
           raft.tick();
