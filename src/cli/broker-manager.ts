@@ -69,7 +69,7 @@ export class BrokerClient implements BrokerManager {
     const answers = await Promise.all(up.map((each) => each.catch(() => undefined)));
     const reports = answers.flatMap((each) => each?.health ?? []);
     const steps = [...growthSteps([health, ...reports]), ...zoneSteps(registered, addresses.length)];
-    return { ...judge(health, withoutKeys(reports)), steps };
+    return { ...judge(health, reports), steps };
   }
 
   async moveLeader(to: number): Promise<number> {
@@ -187,7 +187,10 @@ function zoneSteps(registered: readonly Registered[], count: number): string[] {
 const unavailableIn = ({ unavailable, partitions }: taskd.ClusterHealthResponse): string[] =>
   unavailable > 0 ? [`unavailable partitions: ${unavailable} of ${partitions}`] : [];
 
-function judge(health: taskd.ClusterHealthResponse, keyless: readonly number[]): Omit<ClusterHealth, 'steps'> {
+function judge(
+  health: taskd.ClusterHealthResponse,
+  reports: readonly taskd.ClusterHealthResponse[],
+): Omit<ClusterHealth, 'steps'> {
   const brokers = (health.brokers as taskd.BrokerHealth[]).map(
     ({ id, address, isUp, problem, isAwaited, isDrained }): BrokerHealth => ({
       id,
@@ -196,7 +199,7 @@ function judge(health: taskd.ClusterHealthResponse, keyless: readonly number[]):
       isUp,
       problem,
       isAwaited,
-      isDrained,
+      isDrained: reports.find((own) => own.id === id)?.brokers[id - 1]?.isDrained ?? isDrained,
     }),
   );
   const problems: string[] = [];
@@ -213,7 +216,7 @@ function judge(health: taskd.ClusterHealthResponse, keyless: readonly number[]):
     if (!each.isUp) problems.push(`broker ${each.id} is down or cut off`);
     else if (each.problem !== '') problems.push(`broker ${each.id}: ${each.problem}`);
   }
-  for (const each of keyless.filter((id) => !brokers[id - 1]?.isAwaited))
+  for (const each of withoutKeys(reports).filter((id) => !brokers[id - 1]?.isAwaited))
     problems.push(`broker ${each} lacks the cluster's keys; it gets them once all brokers are running`);
   problems.push(...unavailableIn(health));
   if (underReplicated > 0)

@@ -86,7 +86,7 @@ export class ProbedAssignment implements ShardAssignment {
   async #probeOwners(): Promise<void> {
     const probes = Array.from(this.#wanted, async ([name, address]): Promise<[string, number]> => {
       const failures = (await this.#probes.answers(address)) ? 0 : (this.#ownerFailures.get(name) ?? 0) + 1;
-      if (failures === failuresMax) {
+      if (failures === failuresMax && this.#problem === '') {
         const text = "a scheduler does not answer, and the broker does not reassign its shards: see the broker's log";
         this.#runtime.logger.warn({ address: name }, text);
       }

@@ -107,7 +107,8 @@ export function jobPolicyProblem(policy: taskd.JobPolicy, cron: string, name: st
   const isBounded = overlap === taskd.Overlap.OVERLAP_ALLOW || overlap === taskd.Overlap.OVERLAP_QUEUE_ALL;
   const references = after as taskd.JobReference[];
   return firstOf(
-    triggers.length > 1 && `${triggers.join(' and ')} each say when the job fires: give only one of them`,
+    triggers.length > 1 &&
+      `${triggers.join(' and ')} each say when the job fires: give only one of them; in an update, set the other to null`,
     above('overlap', overlap, taskd.Overlap.OVERLAP_CANCEL_PREVIOUS),
     above('missed', policy.missed, taskd.Missed.MISSED_SKIP),
     above('queueMax', queueMax, queueMaxMax),

@@ -117,7 +117,7 @@ t.test('cluster move-leader asks the leader', async (t) => {
 
 t.test('cluster drain and resume ask the named broker', async (t) => {
   t.match(await taskctl('drain 2', three, report(2, 1)), { code: 0, out: 'broker 2 is drained' });
-  t.match(await taskctl('resume 2', three, report(2, 1)), { code: 0, out: 'broker 2 is no longer drained' });
+  t.match(await taskctl('resume 2', three, report(2, 1)), { code: 0, out: 'broker 2 is not drained' });
   t.match(await taskctl('drain 3', three, report(2, 1)), { code: 4, err: /broker 3 at h:3 does not answer/ });
   t.match(await taskctl('drain 4', three), { err: /the ids are 1 to 3/ });
   t.match(await taskctl('drain 1', {}), { err: /no registered broker runs with --brokers/ });
@@ -126,6 +126,16 @@ t.test('cluster drain and resume ask the named broker', async (t) => {
     code: 0,
     out: /h:2 +follower +up, drained/,
   });
+});
+
+t.test('a problem does not hide that a broker is drained', async (t) => {
+  const seenBy = (id: number): Report => {
+    const [first, second, third] = report(id, 1).brokers!;
+    return report(id, 1, [], {
+      brokers: [first!, { ...second, problem: 'it is stopping', isDrained: id === 2 }, third!],
+    });
+  };
+  t.match(await taskctl('health', three, seenBy(1), seenBy(2)), { code: 1, out: /up, drained, with a problem/ });
 });
 
 t.test('cluster health names a zone whose loss would stop the cluster', async (t) => {

@@ -28,8 +28,8 @@ export function healthOf(
     // A broker sends no frames before it has joined, but it answers.
     if (isAwaited(i + 1)) return { id: i + 1, address, isUp: link!.answer !== undefined, problem: '', isAwaited: true };
     const { isUp, problem } = link ?? { isUp: true, problem: set?.problem ?? 'it has not joined yet' };
-    const isDrained = problem === drained;
-    return { id: i + 1, address, isUp, problem: isUp && !isDrained ? problem : '', isDrained };
+    const isDrained = link === undefined ? set?.isDrained === true : problem === drained;
+    return { id: i + 1, address, isUp, problem: isUp && problem !== drained ? problem : '', isDrained };
   });
   const replicas = [...(set?.all() ?? [])];
   const health = { id, leader: set?.leader ?? 0, brokers, partitions: replicas.length };
@@ -74,6 +74,7 @@ export function addReplicaMetrics(metrics: MetricSet, read: () => Health, terms:
     'On the leader: artifacts and history files that at least one broker lacks',
     (health) => health.missingFiles,
   );
+  gauge('replicas_is_drained', '1 while this broker is drained', ({ id, brokers }) => brokers![id! - 1]!.isDrained);
   gauge('replicas_has_keys', "1 if this broker has the cluster's private keys", ({ hasKeys }) => hasKeys);
   metrics.counter('replicas_terms_total', 'Times that this broker has become the leader', () => terms.count);
   metrics.gauge('replicas_disk_left_bytes', 'Free bytes on the disk of the data folder, also on followers', () =>

@@ -192,7 +192,7 @@ async function move(client: ControlClient, shard: number, node: string): Promise
   const member = members.find(({ memberId }) => nodeOf(memberId) === node);
   if (member === undefined) {
     const nodes = members.map(({ memberId }) => nodeOf(memberId)).join(', ');
-    throw new TaskdError(ErrorCode.NOT_FOUND, `there is no scheduler "${node}"; available: ${nodes}`);
+    throw new TaskdError(ErrorCode.NOT_FOUND, `there is no scheduler "${node}", or it is drained; available: ${nodes}`);
   }
   await client.groups.move(schedulersGroup, jobsTopicName, shard, member.memberId);
 }

@@ -67,7 +67,7 @@ export function addBrokers(program: Command, withNameServers: WithNameServers): 
       .action((id: number) =>
         withNameServers(async ({ names, output }) => {
           await names.brokers.drain(id, isDrained);
-          output.done(`broker ${id} is ${isDrained ? 'drained' : 'no longer drained'}`, { id, drained: isDrained });
+          output.done(`broker ${id} is ${isDrained ? 'drained' : 'not drained'}`, { id, drained: isDrained });
           return undefined;
         }),
       );
@@ -95,8 +95,7 @@ export function addBrokers(program: Command, withNameServers: WithNameServers): 
 
 function stateOf({ isUp, problem, isAwaited, isDrained }: BrokerHealth): string {
   if (isAwaited) return isUp ? 'waits to join' : 'not started';
-  if (isUp && isDrained) return 'up, drained';
-  return isUp ? (problem === '' ? 'up' : 'up, with a problem') : 'down';
+  return `${isUp ? 'up' : 'down'}${isDrained ? ', drained' : ''}${problem === '' ? '' : ', with a problem'}`;
 }
 
 function summary({ kind, brokers, partitions }: ClusterHealth): string {
