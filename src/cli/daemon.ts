@@ -38,6 +38,7 @@ import { SecurityFolder } from './security/security-folder.js';
 import { roleNames } from './settings.js';
 import { AdminPortError, explainStart, readSettingsFile, ZeroCopyError } from './start-errors.js';
 import { readStaticInstances } from './static-instances.js';
+import { noteOtherBrokers, refuseBesideNotedBrokers } from './stray-broker.js';
 
 /**
  * Time limit for a graceful stop. After this time, the process exits even if it hasn't finished draining. Exiting early
@@ -139,6 +140,9 @@ export class Daemon {
         const { dataFolder } = config;
         const keys = early === undefined ? cluster : new BrokerKeys(runtime, cluster, { dataFolder, nodeId, others });
         this.#protection = new Protection(runtime, keys, own);
+        const self = { clientId: nodeId, kind: 'node', credentials: keys.credentials };
+        if (early !== undefined) await noteOtherBrokers(runtime, dataFolder, others);
+        else if (config.roles.includes('broker')) await refuseBesideNotedBrokers(runtime, dataFolder, self);
       }
       const options = {
         ...config,

@@ -109,7 +109,7 @@ export class Rivals {
       if (address === undefined || isEntryOf(self, each)) continue;
       const server = await this.#answering(address, dialMs);
       if (server?.nodeId !== each.instanceId || this.#isSelf(server)) continue;
-      if (isReplica(server, each)) throw besideReplicas(each, address);
+      if (isReplica(server, each)) throw besideReplicas(each.instanceId, address);
       if (givesWay(self, stage(), server, stageOf(server, each))) {
         throw isOlder(self, server) ? replaced(service, each, address) : this.#conflict(service, each, address);
       }
@@ -161,7 +161,7 @@ export class Rivals {
       const server = await this.#answering(address, dialMs);
       if (server === undefined && service === brokerService && (await this.#isOpen(address))) paused = each;
       if (server?.nodeId !== each.instanceId || this.#isSelf(server) || !isRival(server, each)) continue;
-      if (this.#brokers.length === 0 && isReplica(server, each)) throw besideReplicas(each, address);
+      if (this.#brokers.length === 0 && isReplica(server, each)) throw besideReplicas(each.instanceId, address);
       throw this.#conflict(service, each, address);
     }
     return paused;
@@ -242,11 +242,12 @@ function replaced(service: string, { instanceId }: Instance, address: Address): 
   );
 }
 
-function besideReplicas({ instanceId }: Instance, address: Address): TaskdError {
+export function besideReplicas(nodeId: string, address?: Address): TaskdError {
+  const replica = address === undefined ? nodeId : `${nodeId} at ${formatAddress(address)}`;
   return new TaskdError(
     ErrorCode.CONFLICT,
-    `this broker runs without --brokers, but the cluster has replicated brokers, such as ${instanceId} at ` +
-      `${formatAddress(address)}: disable this server, or, if it is one of them, start it with their --brokers and ` +
+    `this broker runs without --brokers, but the cluster has replicated brokers, such as ${replica}: ` +
+      'disable this server, or, if it is one of them, start it with their --brokers and ' +
       'an empty folder. Keep its present folder: it may hold records, jobs and runs that were acknowledged while the ' +
       'replicated brokers were away, and that they lack. If this broker is meant to replace them, stop them all first',
   );

@@ -18,6 +18,7 @@
  */
 
 import type { MetricSet } from '../base/counters.js';
+import type { HostState } from '../base/host-state.js';
 import { connectionsMax, nameServerConnectionsMax } from '../base/limits.js';
 import type { ArtifactOptions } from '../broker/artifacts/artifact-store.js';
 import { Backups } from '../broker/backup/backups.js';
@@ -47,7 +48,6 @@ import type { ClientIdentity } from '../rpc/connection.js';
 import { dial } from '../rpc/connection.js';
 import { Connections } from '../rpc/connections.js';
 import { type NodeIdentity, RpcServer } from '../rpc/server.js';
-
 import { type Address, formatAddress, type Net, type ServerIdentity } from '../runtime/net.js';
 import type { Runtime } from '../runtime/runtime.js';
 import type { AlarmOptions } from '../scheduler/alarms/alarms.js';
@@ -70,6 +70,7 @@ import { SchedulerChecks } from './scheduler-checks.js';
 import { kafkaLogs, localLogs, remoteLogs, type SchedulerLogs } from './scheduler-logs.js';
 import type { Protection } from './security/protection.js';
 import { allRoleNames, type Role } from './settings.js';
+import { exitIfReplicaCalls } from './stray-broker.js';
 
 export interface RolesOptions {
   readonly roles: readonly Role[];
@@ -275,6 +276,7 @@ class RolesProcess implements RunningRoles {
       this.#broker = await Broker.start(backups.runtime, checked, identity, address, brokerOptions);
       identity.clusterId = this.#broker.clusterId;
       this.#broker.registerMetrics(metrics);
+      exitIfReplicaCalls(runtime, server, identity.clusterId);
     }
     // Start the name server after the broker, because the broker checks that the data folder belongs to taskd.
     if (this.#has('nameserver')) {
@@ -291,9 +293,11 @@ class RolesProcess implements RunningRoles {
       this.#logs = logs;
       const replayRules = (): Promise<number> => commonReplayRules(runtime.clock, discovery, this.nodeId);
       const { alarms, writesHistory, cleanerPace } = this.#options;
+      const hostState = (): HostState =>
+        this.#options.protection?.hasExpired ? 'expired certificate' : (this.#replicated?.hostState ?? 'fit');
       const deps: SchedulerDeps = {
         ...logs,
-        assignment: (scheduler) => this.#probed(() => logs.assignment(scheduler)),
+        assignment: (scheduler) => this.#probed(() => logs.assignment({ ...scheduler, hostState })),
       };
       starting = Scheduler.start(runtime, server, identity, address, deps, {
         shards,
@@ -436,8 +440,6 @@ class RolesProcess implements RunningRoles {
     this.#assignment = new ProbedAssignment(this.#runtime, create, {
       answers,
       own: isIndirect ? this.address : undefined,
-      hostProblem: () =>
-        this.#replicated?.hostProblem || (this.#options.protection?.hasExpired ? 'its certificate has expired' : ''),
     });
     return this.#assignment;
   }

@@ -1,9 +1,12 @@
+import { ErrorCode, isTaskdError } from '../base/errors.js';
 import { schedulerSessionMs, schedulersGroup } from '../base/group-partition.js';
 import { GroupSession } from '../client/consumer/group-session.js';
 import { LeaderCaller } from '../client/consumer/leader-caller.js';
 import { type Holding, MemberCore } from '../client/consumer/member-core.js';
 import type { BrokerNetwork } from '../client/topic-producer.js';
 import type { taskd } from '../wire/generated/messages.js';
+import { describeGroup } from '../wire/methods.js';
+import type { RankedGroup } from './reserve-assignment.js';
 import type { AssignedScheduler, ShardAssignment } from './shard-assignment.js';
 import { ShardLoads } from './shard-loads.js';
 
@@ -27,7 +30,7 @@ export class GroupAssignment implements ShardAssignment {
   readonly #loads: ShardLoads;
   #changed: () => void = () => {};
 
-  constructor(network: BrokerNetwork, scheduler: AssignedScheduler) {
+  constructor(network: BrokerNetwork, scheduler: AssignedScheduler, rank = 0) {
     const { runtime } = network;
     this.#network = network;
     this.#scheduler = scheduler;
@@ -53,7 +56,7 @@ export class GroupAssignment implements ShardAssignment {
     };
     this.#session = new GroupSession(runtime, this.#leaders, this.#core, events, {
       group: schedulersGroup,
-      memberId: `${scheduler.nodeId}:${Buffer.from(runtime.random.bytes(6)).toString('hex')}`,
+      memberId: `${scheduler.nodeId}:${Buffer.from(runtime.random.bytes(6)).toString('hex')}${rank === 0 ? '' : `-${rank}`}`,
       instanceId: '',
       topics: [scheduler.jobsTopic],
       assignor: 'least-dispatched',
@@ -87,4 +90,18 @@ export class GroupAssignment implements ShardAssignment {
     const loads = this.#loads.measure(holdings.map(({ partition }) => partition));
     return holdings.map(({ topicId, partition }, i) => ({ topicId, partition, load: loads[i]! }));
   }
+}
+
+/** The schedulers' group, for `ReserveAssignment`. A member id ends with "-" and the rank, unless the rank is 0. */
+export function rankedGroup(network: BrokerNetwork, scheduler: AssignedScheduler): RankedGroup {
+  const leaders = new LeaderCaller(network);
+  return {
+    member: (rank) => new GroupAssignment(network, scheduler, rank),
+    ranks: () =>
+      leaders.askCoordinator(schedulersGroup, describeGroup, { group: schedulersGroup }, schedulerSessionMs).then(
+        ({ members }) => members.map(({ memberId }) => Number(/-(\d)$/.exec(memberId!)?.[1] ?? 0)),
+        (error: unknown) => (isTaskdError(error, ErrorCode.NOT_FOUND) ? [] : Promise.reject(error)),
+      ),
+    close: () => leaders.close(),
+  };
 }

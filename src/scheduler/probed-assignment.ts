@@ -1,15 +1,13 @@
 /**
  * Wraps another `ShardAssignment`. The wrapped assignment knows whether a scheduler can reach the broker, but not
  * whether workers can reach that scheduler. So this class probes schedulers by connecting as a worker would, and adds
- * three rules:
+ * two rules:
  *
  * - Sometimes the wrapped assignment doesn't know whether a shard is ours, for example because the broker's log of
  *   assignments is damaged. In that case, probe the shard's owner, and take over the shard if the owner doesn't answer.
  * - If this scheduler's own advertised address stops answering, leave the shards to other schedulers until the address
  *   answers again. This rule applies only if a probe of that address has succeeded before. The reason is NAT: behind
  *   it, a scheduler might never be able to reach its own address, although other machines can.
- * - While this server has a problem, such as a wrong clock, leave the shards to other schedulers too. Take a shard only
- *   if no other scheduler does.
  */
 import type { Timer } from '../runtime/clock.js';
 import { type Address, formatAddress } from '../runtime/net.js';
@@ -25,17 +23,14 @@ export interface Probes {
   answers(address: Address): Promise<boolean>;
   /** This scheduler's advertised address. Undefined if the scheduler doesn't need to probe itself. */
   readonly own: Address | undefined;
-  /** Why this server should own no shards, or empty. */
-  hostProblem(): string;
 }
 
 export class ProbedAssignment implements ShardAssignment {
   readonly #runtime: Runtime;
   readonly #create: () => ShardAssignment;
   readonly #probes: Probes;
-  /** The wrapped assignment. Undefined while this scheduler leaves the shards to others. */
+  /** The wrapped assignment. Undefined while this scheduler's own address is unreachable. */
   #assignment: ShardAssignment | undefined;
-  #problem = '';
   #changed: () => void = () => {};
   /** The shard owners to probe in the next round, keyed by formatted address. */
   readonly #wanted = new Map<string, Address>();
@@ -49,21 +44,26 @@ export class ProbedAssignment implements ShardAssignment {
     this.#runtime = runtime;
     this.#create = create;
     this.#probes = probes;
+    this.#assignment = create();
   }
 
   get isUnreachable(): boolean {
-    return (this.#ownFailures ?? 0) >= failuresMax;
+    return this.#assignment === undefined;
+  }
+
+  get isInReserve(): boolean {
+    return this.#assignment?.isInReserve === true;
   }
 
   start(changed: () => void): void {
     this.#changed = changed;
-    this.#joinOrLeave();
+    this.#assignment?.start(changed);
     void this.#round();
   }
 
   isMine(shard: number, sinceMs: number, owner: Address | undefined): boolean | undefined {
-    if (this.isUnreachable) return undefined;
-    const isMine = this.#assignment?.isMine(shard, sinceMs, owner);
+    if (this.#assignment === undefined) return undefined;
+    const isMine = this.#assignment.isMine(shard, sinceMs, owner);
     if (isMine !== undefined || owner === undefined) return isMine;
     const name = formatAddress(owner);
     this.#wanted.set(name, owner);
@@ -78,15 +78,13 @@ export class ProbedAssignment implements ShardAssignment {
 
   async #round(): Promise<void> {
     await Promise.all([this.#probeOwners(), this.#probeOwn()]);
-    if (this.#isStopped) return;
-    this.#joinOrLeave();
-    this.#timer = this.#runtime.clock.timer(probeMs, () => void this.#round());
+    if (!this.#isStopped) this.#timer = this.#runtime.clock.timer(probeMs, () => void this.#round());
   }
 
   async #probeOwners(): Promise<void> {
     const probes = Array.from(this.#wanted, async ([name, address]): Promise<[string, number]> => {
       const failures = (await this.#probes.answers(address)) ? 0 : (this.#ownerFailures.get(name) ?? 0) + 1;
-      if (failures === failuresMax && this.#problem === '') {
+      if (failures === failuresMax) {
         const text = "a scheduler does not answer, and the broker does not reassign its shards: see the broker's log";
         this.#runtime.logger.warn({ address: name }, text);
       }
@@ -104,28 +102,16 @@ export class ProbedAssignment implements ShardAssignment {
     const { logger } = this.#runtime;
     const address = formatAddress(own);
     if (answers) {
-      if (this.isUnreachable) logger.info({ address }, 'the advertised address of this scheduler answers again');
       this.#ownFailures = 0;
+      if (this.#assignment !== undefined) return;
+      logger.info({ address }, 'the advertised address of this scheduler answers again');
+      this.#assignment = this.#create();
+      this.#assignment.start(this.#changed);
     } else if (this.#ownFailures !== undefined && ++this.#ownFailures === failuresMax) {
       const text = 'the advertised address of this scheduler no longer answers, so its shards will be reassigned';
       logger.error({ address, remedy: 'check --advertise, and the proxy or port forwarding' }, text);
-    }
-  }
-
-  #joinOrLeave(): void {
-    const { logger } = this.#runtime;
-    const problem = this.#probes.hostProblem();
-    if (problem !== this.#problem) {
-      if (problem === '') logger.info({}, 'this scheduler takes shards again');
-      else logger.warn({ problem }, 'this scheduler leaves its shards to the others');
-    }
-    this.#problem = problem;
-    if (problem !== '' || this.isUnreachable) {
       void this.#assignment?.stop();
       this.#assignment = undefined;
-    } else if (this.#assignment === undefined) {
-      this.#assignment = this.#create();
-      this.#assignment.start(this.#changed);
     }
   }
 }

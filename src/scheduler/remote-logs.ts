@@ -8,8 +8,9 @@ import type { TaskLog } from '../coordinator/task-log.js';
 import type { Runtime } from '../runtime/runtime.js';
 import type { taskd } from '../wire/generated/messages.js';
 import { checkMarks, historyEnds, produce } from '../wire/methods.js';
-import { GroupAssignment } from './group-assignment.js';
+import { rankedGroup } from './group-assignment.js';
 import { type LogClients, RemoteTaskLog } from './remote-task-log.js';
+import { ReserveAssignment } from './reserve-assignment.js';
 import type { ProduceCall, SchedulerDeps, ShardBatches } from './scheduler-deps.js';
 import type { AssignedScheduler, ShardAssignment } from './shard-assignment.js';
 
@@ -70,7 +71,8 @@ export class RemoteLogs implements SchedulerDeps {
   }
 
   assignment(scheduler: AssignedScheduler): ShardAssignment {
-    return new GroupAssignment({ runtime: this.#runtime, ...this.#clients }, scheduler);
+    const group = rankedGroup({ runtime: this.#runtime, ...this.#clients }, scheduler);
+    return new ReserveAssignment(this.#runtime, group, scheduler.hostState ?? (() => 'fit'));
   }
 
   produce(request: ShardBatches, call: ProduceCall): void {

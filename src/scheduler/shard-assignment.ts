@@ -1,3 +1,4 @@
+import type { HostState } from '../base/host-state.js';
 import type { Address } from '../runtime/net.js';
 
 /**
@@ -6,6 +7,8 @@ import type { Address } from '../runtime/net.js';
  * owner: see shard-driver.ts.
  */
 export interface ShardAssignment {
+  /** If true, this process must acquire no shard, not even one that it owned before a restart. */
+  readonly isInReserve?: boolean;
   /** Starts taking part in the assignment. `changed` is called when shards are assigned to this process. */
   start(changed: () => void): void;
   /**
@@ -26,6 +29,8 @@ export interface AssignedScheduler {
   readonly nodeId: string;
   readonly jobsTopic: string;
   readonly jobsTopicId: number;
+  /** See reserve-assignment.ts. Default: fit. */
+  readonly hostState?: () => HostState;
   /**
    * Returns how many leases have been granted in the shard so far. Schedulers that don't own the shard know this too,
    * because they also read its log.

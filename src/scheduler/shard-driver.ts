@@ -293,7 +293,7 @@ export class ShardDriver {
       this.#seenMs = now;
     }
     // The log names this node as the owner, for example from before a restart. Acquire the shard again.
-    if (owner?.owner === this.#scheduler.nodeId) return true;
+    if (owner?.owner === this.#scheduler.nodeId) return this.#scheduler.assignment.isInReserve !== true;
     const isMine = this.#scheduler.assignment.isMine(this.shard, owner === undefined ? 0 : this.#seenMs, owner);
     if (isMine !== undefined) return isMine;
     return epoch < 0 || (owner === undefined && now - this.#seenMs >= unassignedMs);

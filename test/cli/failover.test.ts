@@ -24,21 +24,43 @@ class Servers {
     disk: { typicalMs: 0.05, syncTypicalMs: 0.5, slowMs: 0, slowChance: 0 },
   });
   readonly addresses: readonly Address[];
-  readonly #metrics: MetricSet[];
+  readonly #metrics: MetricSet[] = [];
 
   constructor(count: 1 | 3) {
-    const addresses = addressesOf(count);
-    const brokers = count === 1 ? undefined : addresses;
-    this.addresses = addresses;
-    this.#metrics = addresses.map((listen, i) => {
-      const metrics = new MetricSet();
-      const options = { roles: roleNames, listen, dataFolder: '/data', nameServers: addresses, brokers, shards };
-      this.world.process(`server${i}`).start(async (runtime) => {
-        const roles = await startRoles(runtime, { ...options, space, nodeId: `server${i}` }, metrics);
-        runtime.process.onStop(() => void roles.stop().then(() => runtime.process.exit(0)));
-      });
-      return metrics;
+    this.addresses = addressesOf(count);
+    for (let i = 0; i < count; i++) this.start(i, count === 1);
+  }
+
+  start(i: number, isAlone = false): void {
+    const listen = this.addresses[i]!;
+    const brokers = isAlone ? undefined : this.addresses;
+    const metrics = new MetricSet();
+    this.#metrics[i] = metrics;
+    const options = {
+      roles: roleNames,
+      listen,
+      dataFolder: '/data',
+      nameServers: brokers ?? [listen],
+      brokers,
+      shards,
+    };
+    this.world.process(`server${i}`).start(async (runtime) => {
+      const roles = await startRoles(runtime, { ...options, space, nodeId: `server${i}` }, metrics);
+      runtime.process.onStop(() => void roles.stop().then(() => runtime.process.exit(0)));
     });
+  }
+
+  /** Lets time pass. Returns true if the server owns a shard at any moment of it. */
+  ownsWithin(server: number, ms: number): Promise<boolean> {
+    const until = (): boolean => this.metric(server, 'scheduler_shards_owned') > 0;
+    return this.world.run({ untilMs: this.world.nowMs + ms, until });
+  }
+
+  async drain(server: number, isDrained: boolean): Promise<void> {
+    await this.call((runtime) =>
+      new Connections(runtime, self).to(this.addresses[server]!).call(drainBroker, { isDrained }),
+    );
+    this.world.process('client').kill();
   }
 
   get leader(): number {
@@ -155,10 +177,7 @@ await t.test('a server owns no shards while it is drained, or its clock is wrong
   };
   t.equal(await owned(), 1);
   for (const isDrained of [true, false]) {
-    await servers.call((runtime) =>
-      new Connections(runtime, self).to(servers.addresses[0]!).call(drainBroker, { isDrained }),
-    );
-    servers.world.process('client').kill();
+    await servers.drain(0, isDrained);
     t.equal(await owned(), isDrained ? 0 : 1);
   }
   for (const stepMs of [-3_600_000, 3_600_000]) {
@@ -226,4 +245,45 @@ await t.test('a broker without --brokers stores nothing before it is refused', a
   for (const outcome of outcomes) t.match(outcome, { reason: { code: ErrorCode.NOT_READY } });
   await servers.pass(8_000);
   t.match(refusal, { code: ErrorCode.CONFLICT, message: /runs without --brokers/ });
+});
+
+await t.test(
+  'a wrong clock keeps a server from the shards after its restart, and after the loss of another',
+  async (t) => {
+    const servers = new Servers(3);
+    await servers.pass(5_000);
+    const [first, second, third] = [0, 1, 2].map((i) => servers.world.process(`server${i}`));
+    for (const each of [first, second, third]) each!.kill();
+    first!.stepWall(3_600_000);
+    for (const i of [0, 1, 2]) servers.start(i);
+    t.notOk(await servers.ownsWithin(0, 10_000), 'although the log names it as an owner');
+    await servers.drain(1, true);
+    third!.kill();
+    t.notOk(await servers.ownsWithin(0, 15_000));
+    t.equal(servers.metric(1, 'scheduler_shards_owned'), shards, 'a drained server is the better owner');
+    servers.start(2);
+    await servers.pass(10_000);
+    t.equal(servers.metric(2, 'scheduler_shards_owned'), shards);
+  },
+);
+
+await t.test('a drained server takes no shards from a scheduler that only it cannot reach', async (t) => {
+  const servers = new Servers(3);
+  await servers.pass(5_000);
+  const [drained, other] = [0, 1, 2].filter((i) => i !== servers.leader) as [number, number];
+  await servers.drain(drained, true);
+  await servers.pass(3_000);
+  servers.world.network.block(`server${drained}`, `server${other}`, 30_000);
+  t.notOk(await servers.ownsWithin(drained, 25_000));
+});
+
+await t.test('a restored broker without --brokers stops when a replica connects to it', async (t) => {
+  const servers = new Servers(3);
+  await servers.pass(5_000);
+  const first = servers.world.process('server0');
+  first.kill();
+  first.disk.remove('/data/brokers');
+  servers.start(0, true);
+  await servers.pass(5_000);
+  t.equal(first.exitCode, 8);
 });

@@ -6,14 +6,14 @@ const own = { host: 'own', port: 1 };
 const owner = { host: 'owner', port: 1 };
 
 /** `assigned`: what the broker says. `after` lets time pass while only the given hosts answer. */
-function rig(assigned: boolean | undefined, hostProblem = () => '') {
+function rig(assigned: boolean | undefined) {
   const world = new SimWorld(1);
   const seen = { members: 0, isMine: undefined as boolean | undefined };
   let answering: string[] = [];
   world.process('scheduler').start(async (runtime) => {
     const member = { start: () => seen.members++, isMine: () => assigned, stop: async () => void seen.members-- };
     const answers = async ({ host }: typeof own) => answering.includes(host);
-    const assignment = new ProbedAssignment(runtime, () => member, { own, answers, hostProblem });
+    const assignment = new ProbedAssignment(runtime, () => member, { own, answers });
     assignment.start(() => {});
     const check = () => {
       seen.isMine = assignment.isMine(0, 0, owner);
@@ -42,13 +42,4 @@ t.test('a scheduler leaves the assignment while its address is silent', async (t
   await after(3_000, 'own');
   t.same(await after(8_000), { members: 0, isMine: undefined });
   t.same(await after(3_000, 'own'), { members: 1, isMine: true });
-});
-
-t.test('a scheduler whose host has a problem takes only the shards that no other one takes', async (t) => {
-  let problem = 'its certificate has expired';
-  const after = rig(true, () => problem);
-  t.same(await after(1_000, 'owner'), { members: 0, isMine: false });
-  t.same(await after(10_000), { members: 0, isMine: true });
-  problem = '';
-  t.same(await after(3_000, 'owner'), { members: 1, isMine: true });
 });

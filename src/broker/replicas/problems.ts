@@ -7,11 +7,15 @@ export const drained = 'it is drained';
 /** The leader's clock decides when delayed records are due, and when records expire. */
 const clockErrorMsMax = 30_000;
 
-/** Says how this broker's clock differs from those of most of the `voters`. Empty if it doesn't. */
-export function clockProblemOf(links: readonly Link[], voters: number): string {
+/**
+ * Says how this broker's clock differs from those of most of the `voters`. Empty if it agrees with most. Undefined if
+ * the brokers that are up can't decide that.
+ */
+export function clockProblemOf(links: readonly Link[], voters: number): string | undefined {
   const offsets = links.flatMap(({ isUp, clockAheadMs }) => (isUp ? [clockAheadMs] : []));
   const isMost = (sign: number): boolean => offsets.filter((ms) => sign * ms > clockErrorMsMax).length > voters / 2;
-  if (!isMost(1) && !isMost(-1)) return '';
+  if (1 + offsets.filter((ms) => Math.abs(ms) <= clockErrorMsMax).length > voters / 2) return '';
+  if (!isMost(1) && !isMost(-1)) return undefined;
   return `its clock is more than ${clockErrorMsMax / 1_000} s ${isMost(1) ? 'behind' : 'ahead of'} the others`;
 }
 

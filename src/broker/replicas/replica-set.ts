@@ -45,7 +45,7 @@ const checkTicks = 10;
 const maintainTicks = 200;
 /**
  * A broker with a problem starts an election only after the cluster has had no leader for this long. This gives healthy
- * brokers the first chance to be elected.
+ * brokers the first chance to be elected. A drained broker waits half as long.
  */
 const problemWaitMs = 2_000;
 /** Maximum disk reads per tick for followers that are catching up. Each reads 1 MiB, so the total is 80 MiB/s. */
@@ -75,8 +75,6 @@ export class ReplicaSet implements ReplicaHost, SharedLogs {
   peersUp: readonly number[] = [];
   /** Why this broker should not lead, or empty. */
   problem = '';
-  /** Empty unless this broker's clock differed from the others' at the last check. */
-  clockProblem = '';
   isDrained = false;
   /** True if none of this broker's replicas was damaged or catching up at the last check. */
   isComplete = false;
@@ -97,6 +95,7 @@ export class ReplicaSet implements ReplicaHost, SharedLogs {
    * it has no problem and its log is synced.
    */
   readonly #unchecked = new Set<Replica>();
+  #clockProblem: string | undefined;
   #wakes = 0;
   #control!: Replica;
   #isEstablished = false;
@@ -173,6 +172,13 @@ export class ReplicaSet implements ReplicaHost, SharedLogs {
    */
   get awakeCount(): number {
     return this.#awake.size;
+  }
+
+  /** See `clockProblemOf`. The last verdict stands until a majority gives another one. Undefined before the first. */
+  checkClock(): string | undefined {
+    const { length } = membershipOf(this.members, this.voters).voters;
+    this.#clockProblem = clockProblemOf(this.#links, length) ?? this.#clockProblem;
+    return this.#clockProblem;
   }
 
   all(): Iterable<Replica> {
@@ -296,6 +302,11 @@ export class ReplicaSet implements ReplicaHost, SharedLogs {
     // transferring the leadership to the sender.
     const isVote = fields.kind === Kind.REPLICA_VOTE || fields.kind === Kind.REPLICA_PRE_VOTE;
     if (isVote && !fields.flag && this.clock.monotonicMs() - this.#startedMs < leaseMs) return;
+    if (fields.kind === Kind.REPLICA_TAKE_OVER && this.problem === drained) {
+      // The leader has found no better successor, so don't wait for one.
+      this.#ledMs = Number.NEGATIVE_INFINITY;
+      this.#control.mayCampaign = !this.isLeaving;
+    }
     this.#control.receive(link.id, fields, payload);
     const { raft } = this.#control;
     if (fields.kind === Kind.REPLICA_APPEND && raft?.leader === link.id && raft.term === fields.term) {
@@ -378,7 +389,8 @@ export class ReplicaSet implements ReplicaHost, SharedLogs {
     this.peersUp = this.#links.filter(({ isUp }) => isUp).map(({ id }) => id);
     if (this.peersUp.some((id) => !before.includes(id))) this.connected();
     if (this.leader !== undefined) this.#ledMs = nowMs;
-    this.#control.mayCampaign = !this.isLeaving && (this.problem === '' || nowMs - this.#ledMs > problemWaitMs);
+    const isDue = nowMs - this.#ledMs > (this.problem === drained ? problemWaitMs / 2 : problemWaitMs);
+    this.#control.mayCampaign = !this.isLeaving && (this.problem === '' || isDue);
     for (const replica of [...this.#awake]) if (!replica.tick(isLate)) this.#awake.delete(replica);
     this.#pump();
     this.#noteLeader();
@@ -401,8 +413,8 @@ export class ReplicaSet implements ReplicaHost, SharedLogs {
     }
     if (count > 1) first += `, and ${count - 1} more have problems`;
     if (this.store.space.isLow) first = count === 0 ? 'its disk is almost full' : `its disk is almost full: ${first}`;
-    this.clockProblem = clockProblemOf(this.#links, membershipOf(this.members, this.voters).voters.length);
-    first ||= this.clockProblem || (this.isDrained ? drained : '');
+    const clockProblem = this.checkClock();
+    first ||= clockProblem || (this.isDrained ? drained : '');
     if (this.store.hangWatch.isHanging) first = 'its disk completes no writes';
     if (first.startsWith('its ') && first.split(':')[0] !== this.problem.split(':')[0])
       this.logger.warn({ problem: first }, 'this broker avoids leading');

@@ -7,6 +7,7 @@
  */
 import type { MetricSet } from '../../base/counters.js';
 import { ErrorCode, TaskdError } from '../../base/errors.js';
+import type { HostState } from '../../base/host-state.js';
 import { assertNew } from '../../log/data-folder.js';
 import type { LogStore } from '../../log/log-store.js';
 import type { ClientIdentity } from '../../rpc/connection.js';
@@ -28,7 +29,7 @@ import { addReplicaMetrics, healthOf } from './health.js';
 import { adoptLogs, assertCopyable, createReplicas, type Plan, planJoining } from './joining.js';
 import type { Link } from './link.js';
 import { type BrokerList, Peers } from './peers.js';
-import { canLead, drained, successorOf } from './problems.js';
+import { canLead, successorOf } from './problems.js';
 import { ReplicaSet } from './replica-set.js';
 import { Stalls } from './stalls.js';
 import { Terms, type TermsServer } from './terms.js';
@@ -130,9 +131,10 @@ export class ReplicatedBroker {
     });
   }
 
-  /** Why a scheduler in this process should own no shards, or empty. */
-  get hostProblem(): string {
-    return this.#set?.clockProblem || (this.#stamps?.file.isDrained ? drained : '');
+  get hostState(): HostState {
+    const clockProblem = this.#set?.checkClock();
+    if (clockProblem === '') return this.#set!.isDrained ? 'drained' : 'fit';
+    return clockProblem === undefined ? 'unconfirmed clock' : 'wrong clock';
   }
 
   get clusterId(): string {

@@ -44,6 +44,8 @@ export class Protection {
   readonly #runtime: Runtime;
   readonly #timers = new Map<string, Timer>();
   #renew: (identity: ServerIdentity) => void = () => {};
+  /** Saves parsing the certificate at each check. */
+  #parsed: { readonly certificate: string; readonly endsMs: number } | undefined;
   #isStopped = false;
 
   constructor(runtime: Runtime, cluster: ClusterKeeper | ClusterMember | BrokerKeys, own?: OwnCertificate) {
@@ -135,7 +137,9 @@ export class Protection {
   }
 
   #remainingMs(): number {
-    return validToMs(this.#cluster.identity.certificate) - this.#runtime.clock.wallMs();
+    const { certificate } = this.#cluster.identity;
+    if (this.#parsed?.certificate !== certificate) this.#parsed = { certificate, endsMs: validToMs(certificate) };
+    return this.#parsed.endsMs - this.#runtime.clock.wallMs();
   }
 
   #ownRemainingMs(): number {

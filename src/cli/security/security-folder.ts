@@ -13,6 +13,7 @@
  * | `tokens.json`   | the issued tokens without their secrets; only at a keeper                                 |
  * | `revoked`       | ids of revoked tokens; only at a member                                                   |
  * | `admin`         | connection string for administrators on this machine, read by `taskctl`                   |
+ * | `other-brokers` | the other addresses in `--brokers`, for stray-broker.ts                                   |
  */
 import { chmod, mkdir, open, readFile, rename, rm } from 'node:fs/promises';
 import { join } from 'node:path';
@@ -21,7 +22,14 @@ import type { Logger } from '../../base/logger.js';
 import type { TlsIdentity } from '../../runtime/net.js';
 import { syncFolder } from '../../runtime/node/shared-folders.js';
 
-export type SecretName = 'server.pem' | 'token-key.pem' | 'authority.pem' | 'tokens.json' | 'admin' | 'revoked';
+export type SecretName =
+  | 'server.pem'
+  | 'token-key.pem'
+  | 'authority.pem'
+  | 'tokens.json'
+  | 'admin'
+  | 'revoked'
+  | 'other-brokers';
 
 export class SecurityFolder {
   readonly #parent: string;

@@ -186,5 +186,7 @@ await t.test('a drained broker leads if no other one can', async (t) => {
   await rig.heal();
   await rig.until(() => rig.leader === leader);
   leader.process.stepWall(60_000);
-  await rig.until(() => followers.includes(rig.leader));
+  await rig.until(() => rig.leader !== leader || !leader.isReady);
+  await rig.pass(450);
+  t.ok(followers.includes(rig.leader), 'it accepts the handover, so no election timeout passes');
 });
