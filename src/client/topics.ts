@@ -112,6 +112,7 @@ export class Topics {
 
   /**
    * Changes a topic's settings or its number of partitions. New settings apply immediately, even to existing records.
+   * Running consumers see new retry delays within 30 s.
    * Rejects with NOT_FOUND for an unknown topic, with INVALID for an invalid change, and with FORBIDDEN for taskd's own
    * topics.
    */

@@ -82,6 +82,8 @@ export class GrouplessTopics {
     try {
       const found: TopicMetadata[] = [];
       for (const topic of this.#settings.topics) {
+        // The topic may have been created again since this client's last lookup.
+        this.#network.topics.forgetNamed(topic);
         found.push(await this.#network.topics.named(topic, findMs, 'consume'));
       }
       await this.#read(

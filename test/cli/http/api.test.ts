@@ -1,6 +1,7 @@
 import t from 'tap';
 import { ErrorCode, Retry, TaskdError } from '../../../src/base/errors.js';
 import { HttpProblem, problemOf } from '../../../src/cli/http/problems.js';
+import { TaskdClient } from '../../../src/client/client.js';
 import { openHttpServer } from '../../support/http-server.js';
 
 t.test('requests of other web pages are refused', async (t) => {
@@ -158,4 +159,19 @@ t.test('every 429 and 503 has Retry-After', async (t) => {
   ];
   const waits = errors.map((error) => problemOf(error).headers['retry-after']);
   t.strictSame(waits, ['1', '1', '1', '3', undefined]);
+});
+
+t.test('records are stored in and read from a topic that another client has created again', async (t) => {
+  const { ask, servers } = await openHttpServer(t);
+  const other = new TaskdClient({ servers });
+  const store = () => ask('POST', '/topics/t/records', { body: { records: [{ value: 'v' }] } });
+  const read = () => ask('GET', '/topics/t/records?partition=0');
+  const statuses: number[] = [];
+  for (const use of [store, store, read]) {
+    await other.topics.create('t', { partitions: 1 });
+    statuses.push((await use()).status);
+    await other.topics.remove('t');
+  }
+  await other.close();
+  t.same(statuses, [201, 201, 200]);
 });

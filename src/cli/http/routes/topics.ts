@@ -1,5 +1,5 @@
 import { z } from 'zod';
-import { ErrorCode, TaskdError } from '../../../base/errors.js';
+import { ErrorCode, isTaskdError, TaskdError } from '../../../base/errors.js';
 import { httpDeliveryTimeoutMs } from '../../../base/limits.js';
 import type { OutgoingRecord } from '../../../client/outgoing-record.js';
 import type { Delivered } from '../../../client/producer.js';
@@ -85,7 +85,12 @@ const producers = new WeakMap<ControlClient, ReturnType<ControlClient['producer'
 async function produce(client: ControlClient, name: string, records: readonly OutgoingRecord[]): Promise<Delivered[]> {
   const producer = producers.get(client) ?? client.producer({ deliveryTimeoutMs: httpDeliveryTimeoutMs });
   producers.set(client, producer);
-  const ends = await Promise.allSettled(records.map((record) => producer.send(name, record)));
+  const send = (): Promise<PromiseSettledResult<Delivered>[]> =>
+    Promise.allSettled(records.map((record) => producer.send(name, record)));
+  let ends = await send();
+  // The producer may have known an earlier topic with this name. After NOT_FOUND, it looks the name up again.
+  if (ends.every((end) => end.status === 'rejected' && isTaskdError(end.reason, ErrorCode.NOT_FOUND)))
+    ends = await send();
   const done = ends.flatMap((end) => (end.status === 'fulfilled' ? [end.value] : []));
   const failed = ends.find((end) => end.status === 'rejected');
   if (failed === undefined) return done;
