@@ -3,6 +3,7 @@
  * it uses the cluster's name servers, which default to the list in the missing flag.
  */
 import { ErrorCode, TaskdError } from '../base/errors.js';
+import { brokersName } from '../log/data-folder.js';
 import { type ClientIdentity, dial } from '../rpc/connection.js';
 import type { ServiceRegistry } from '../rpc/service.js';
 import { type Address, formatAddress, parseAddress } from '../runtime/net.js';
@@ -27,6 +28,8 @@ export async function refuseBesideNotedBrokers(
   dataFolder: string,
   self: ClientIdentity,
 ): Promise<void> {
+  // A member's folder is refused later, with a simpler remedy.
+  if (await runtime.files.exists(`${dataFolder}/${brokersName}`)) return;
   const text = (await new SecurityFolder(dataFolder).read('other-brokers')) ?? '';
   const ask = async (address: Address): Promise<void> => {
     const connection = await dial(runtime, address, self, askMs).catch(() => undefined);

@@ -41,6 +41,7 @@ t.test('tokens work after the first of three servers has lost its disk, and it j
   await healthy(before);
   await before.tokens.revoke('nodes');
   await first.stop('SIGKILL');
+  t.match(await runProgram('taskd', argvOf(0).toSpliced(1, 2)), { code: 8, err: /add --brokers/ });
   rmSync(join(dataOf(0), 'brokers'));
   const stray = await runProgram('taskd', argvOf(0).toSpliced(1, 2));
   t.match(stray, { code: 8, err: /runs without --brokers, .* at 127/ }, 'it asks the others before it serves');

@@ -19,6 +19,12 @@ export function clockProblemOf(links: readonly Link[], voters: number): string |
   return `its clock is more than ${clockErrorMsMax / 1_000} s ${isMost(1) ? 'behind' : 'ahead of'} the others`;
 }
 
+/** For a broker whose clock no majority has judged yet. Empty unless another broker's clock differs. */
+export function clockDoubtOf(links: readonly Link[]): string {
+  const other = links.find(({ isUp, clockAheadMs }) => isUp && Math.abs(clockAheadMs) > clockErrorMsMax);
+  return other ? `its clock and that of broker ${other.id} differ by more than ${clockErrorMsMax / 1_000} s` : '';
+}
+
 export const canLead = ({ isUp, problem }: Link): boolean => isUp && problem === '';
 
 /** Chooses the successor of a leader that has `problem`. A drained broker is a better leader than a faulty one. */

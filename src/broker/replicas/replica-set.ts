@@ -25,7 +25,7 @@ import { type Members, membershipOf } from './entries.js';
 import { firstVotersOf } from './growth.js';
 import { LeaderContact } from './leader-contact.js';
 import type { Link } from './link.js';
-import { clockProblemOf, drained } from './problems.js';
+import { clockDoubtOf, clockProblemOf, drained } from './problems.js';
 import type { Outgoing } from './raft-wire.js';
 import { onFullDisk, Replica, type ReplicaHost } from './replica.js';
 import { busy, idleFollower, idleLeader, type Pace, recentMs, Ticks } from './ticks.js';
@@ -413,7 +413,7 @@ export class ReplicaSet implements ReplicaHost, SharedLogs {
     }
     if (count > 1) first += `, and ${count - 1} more have problems`;
     if (this.store.space.isLow) first = count === 0 ? 'its disk is almost full' : `its disk is almost full: ${first}`;
-    const clockProblem = this.checkClock();
+    const clockProblem = this.checkClock() ?? clockDoubtOf(this.#links);
     first ||= clockProblem || (this.isDrained ? drained : '');
     if (this.store.hangWatch.isHanging) first = 'its disk completes no writes';
     if (first.startsWith('its ') && first.split(':')[0] !== this.problem.split(':')[0])

@@ -190,3 +190,16 @@ await t.test('a drained broker leads if no other one can', async (t) => {
   await rig.pass(450);
   t.ok(followers.includes(rig.leader), 'it accepts the handover, so no election timeout passes');
 });
+
+await t.test('a broker that starts with a disputed clock does not replace a drained leader', async (t) => {
+  const rig = await ClusterRig.start();
+  const { leader, followers } = rig;
+  const [drained, ahead] = followers;
+  await drain(rig, drained, true);
+  for (const { process } of [leader, ahead]) process.kill();
+  ahead.process.stepWall(3_600_000);
+  ahead.start();
+  await rig.pass(15_000);
+  t.equal(rig.leader.id, drained.id);
+  t.match(ahead.set!.problem, `its clock and that of broker ${drained.id} differ`);
+});
