@@ -91,7 +91,14 @@ export class TopicDirectory {
     deadlineMs: number = lookupDeadlineMs,
     verb: 'produce' | 'consume' | '' = '',
   ): Promise<TopicMetadata> {
-    if (this.knowsName(name)) return this.#byName.get(name)!;
+    return this.knowsName(name) ? this.#byName.get(name)! : this.lookUp(name, deadlineMs, verb);
+  }
+
+  /**
+   * Like `named`, but always asks a broker. For new producers and consumers: since the last lookup, the topic may have
+   * gained partitions or been created again.
+   */
+  async lookUp(name: string, deadlineMs: number, verb: 'produce' | 'consume' | ''): Promise<TopicMetadata> {
     const { topics } = await this.ask(describeTopics, { names: [name], mayCreate: true, verb }, deadlineMs);
     const [metadata] = this.#learn(topics);
     if (metadata === undefined) throw notFound(name);

@@ -219,7 +219,7 @@ export class TopicProducer {
     if (target === undefined) {
       if (typeof name !== 'string' || name === '') throw invalid('give the name of a topic');
       if (this.#targets.size >= targetsMax) this.#forgetOne();
-      target = newTarget(name, (deadlineMs) => this.#network.topics.named(name, deadlineMs, 'produce'));
+      target = newTarget(name, (deadlineMs) => this.#network.topics.lookUp(name, deadlineMs, 'produce'));
       this.#targets.set(name, target);
     }
     return target;

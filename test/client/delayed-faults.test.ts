@@ -77,3 +77,16 @@ t.test('a member that does not read the retry topic still retries records after 
     await Promise.all(members.map((member) => member.close()));
   }),
 );
+
+t.test('a new producer and a new consumer see partitions that another client has added', (t) =>
+  onStage(async ({ client, newClient }) => {
+    const other = newClient();
+    await other.topics.create('orders', { partitions: 1 });
+    await stored(client);
+    await other.topics.alter('orders', { partitions: 2 });
+    await client.producer().send('orders', { value: 'a', partition: 1 });
+    await other.topics.alter('orders', { partitions: 3 });
+    await other.producer().send('orders', { value: 'b', partition: 2 });
+    t.same((await stored(client)).sort(), ['a', 'b']);
+  }),
+);

@@ -82,9 +82,7 @@ export class GrouplessTopics {
     try {
       const found: TopicMetadata[] = [];
       for (const topic of this.#settings.topics) {
-        // The topic may have been created again since this client's last lookup.
-        this.#network.topics.forgetNamed(topic);
-        found.push(await this.#network.topics.named(topic, findMs, 'consume'));
+        found.push(await this.#network.topics.lookUp(topic, findMs, 'consume'));
       }
       await this.#read(
         found.flatMap((metadata) => this.#partitionsOf(metadata)),

@@ -85,12 +85,14 @@ const producers = new WeakMap<ControlClient, ReturnType<ControlClient['producer'
 async function produce(client: ControlClient, name: string, records: readonly OutgoingRecord[]): Promise<Delivered[]> {
   const producer = producers.get(client) ?? client.producer({ deliveryTimeoutMs: httpDeliveryTimeoutMs });
   producers.set(client, producer);
-  const send = (): Promise<PromiseSettledResult<Delivered>[]> =>
-    Promise.allSettled(records.map((record) => producer.send(name, record)));
-  let ends = await send();
   // The producer may have known an earlier topic with this name. After NOT_FOUND, it looks the name up again.
-  if (ends.every((end) => end.status === 'rejected' && isTaskdError(end.reason, ErrorCode.NOT_FOUND)))
-    ends = await send();
+  const send = (record: OutgoingRecord): Promise<Delivered> =>
+    producer
+      .send(name, record)
+      .catch((error: unknown) =>
+        isTaskdError(error, ErrorCode.NOT_FOUND) ? producer.send(name, record) : Promise.reject(error),
+      );
+  const ends = await Promise.allSettled(records.map(send));
   const done = ends.flatMap((end) => (end.status === 'fulfilled' ? [end.value] : []));
   const failed = ends.find((end) => end.status === 'rejected');
   if (failed === undefined) return done;
