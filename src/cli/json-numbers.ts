@@ -49,6 +49,11 @@ export function withSpellingAndUniqueKeys(text: string, value: unknown): unknown
   }
 }
 
+/** Returns a field of the valid JSON object `text`, exactly as it is written. The last of two equal keys wins. */
+export function fieldText(text: string, key: string): string | undefined {
+  return new Walk(text.trim(), 'ignore').fieldText(key);
+}
+
 /** What to do about repeated keys: nothing, find out cheaply whether there are any, or compare their values. */
 type KeyCheck = 'ignore' | 'count' | 'compare';
 
@@ -77,6 +82,32 @@ class Walk {
     else if (code === openBrace) this.#visitObject(isFields(value) ? value : {}, depth + 1);
     else return this.#visitWord(value);
     return value;
+  }
+
+  fieldText(key: string): string | undefined {
+    let found: string | undefined;
+    for (this.#at++; this.#nextToken() !== closeBrace; ) {
+      const isWanted = JSON.parse(this.#valueText()) === key;
+      const text = this.#valueText();
+      if (isWanted) found = text;
+    }
+    return found;
+  }
+
+  /** Moves past the next value, however deep it is, and returns its text. */
+  #valueText(): string {
+    this.#nextToken();
+    const start = this.#at;
+    let depth = 0;
+    do {
+      const code = this.#nextToken();
+      const step =
+        Number(code === openBrace || code === openBracket) - Number(code === closeBrace || code === closeBracket);
+      depth += step;
+      if (step !== 0) this.#at++;
+      else this.visit(undefined, 0);
+    } while (depth > 0);
+    return this.#text.slice(start, this.#at);
   }
 
   #visitArray(array: unknown[], depth: number): void {

@@ -6,10 +6,9 @@ import { AllowedCommands } from '../../src/cli/command-worker/allowed-commands.j
 import { AllowedHosts, parseHostPattern } from '../../src/cli/command-worker/allowed-hosts.js';
 import { callbackKey } from '../../src/cli/command-worker/callbacks.js';
 import { CommandOutput, type OutputLines, tailBytes } from '../../src/cli/command-worker/command-output.js';
-import { encodeBody } from '../../src/cli/command-worker/http-body.js';
+import { decodeBody, encodeBody } from '../../src/cli/command-worker/http-body.js';
 import { retryAfterMs } from '../../src/cli/command-worker/http-processor.js';
 import { parseRunArguments } from '../../src/cli/command-worker/run-arguments.js';
-import { foreignValue } from '../../src/cli/json.js';
 import { temporaryFolder } from '../support/broker-node.js';
 import fc from '../support/seeded-check.js';
 
@@ -124,9 +123,21 @@ t.test('a whole number that stands for text keeps its spelling', async (t) => {
 
 t.test('an object is sent as a form if the content type says so', async (t) => {
   const form = 'Application/x-www-form-urlencoded; charset=utf-8';
-  const body = foreignValue('{"a":"b &ü","id":[1234567890123456789,true],"no":null}');
+  const body = '{"a":"b &ü","id":[1234567890123456789,true],"no":null}';
   t.match(encodeBody(body, form), { text: /^a=b\+%26%C3%BC&id=1234567890123456789&id=true&no=$/ });
-  t.same(encodeBody({ a: 1 }, 'application/ld+json'), { type: 'application/json', text: '{"a":1}' });
-  t.match(encodeBody({ a: { b: 1 } }, form), /body.a is nested/);
-  t.match(encodeBody({ a: 1 }, 'multipart/form-data'), /give it as text/);
+  t.same(encodeBody('{"a":1}', 'application/ld+json'), { type: 'application/json', text: '{"a":1}' });
+  t.match(encodeBody('{"a":{"b":1}}', form), /body.a is nested/);
+  t.match(encodeBody('{"a":1}', 'multipart/form-data'), /give it as text/);
+});
+
+t.test('a body has the charset that its type names', async (t) => {
+  t.equal(decodeBody(Uint8Array.of(0x35, 0x80), 'windows-1252'), '5€');
+  t.match(encodeBody('"Muller"', 'text/xml; charset=ISO-8859-1'), { text: 'Muller' });
+  t.match(encodeBody('"Müller"', 'text/xml; charset=UTF8'), { text: 'Müller' });
+  for (const [json, type] of [
+    ['"Müller"', 'text/xml; charset=ISO-8859-1'],
+    ['{"a":"\\u00fc"}', 'application/x-www-form-urlencoded; charset=GBK'],
+    ['{}', 'application/json; charset=utf-16'],
+  ] as const)
+    t.match(encodeBody(json, type), /use charset=utf-8/, type);
 });

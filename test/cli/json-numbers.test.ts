@@ -3,6 +3,7 @@ import { parse, stringify } from 'lossless-json';
 import t from 'tap';
 import { encodeBody } from '../../src/cli/command-worker/http-body.js';
 import { foreignValue, jsonText, losslessValue } from '../../src/cli/json.js';
+import { fieldText } from '../../src/cli/json-numbers.js';
 import fc from '../support/seeded-check.js';
 
 const settings = { seed: 20_261_228, numRuns: 3_000 };
@@ -42,7 +43,10 @@ t.test('JSON is read and written as lossless-json does it, also with repeated ke
 
 t.test('a form is encoded as URLSearchParams does it', async (t) => {
   const text = `${String.fromCharCode(...Array(300).keys())}%20 \ud800 😀 \udc00`;
-  t.same(encodeBody({ [text]: text }, form), { type: form, text: String(new URLSearchParams([[text, text]])) });
+  t.same(encodeBody(JSON.stringify({ [text]: text }), form), {
+    type: form,
+    text: String(new URLSearchParams([[text, text]])),
+  });
 });
 
 t.test('20 MB of text fit into a small heap', async (t) => {
@@ -52,7 +56,7 @@ t.test('20 MB of text fit into a small heap', async (t) => {
     'payloadValue(Buffer.from(json))',
     'payloadValue(Buffer.from(json.slice(0, -1)))',
     'parseRunArguments(json, ["args"])',
-    `encodeBody(JSON.parse(json), "${form}")`,
+    `encodeBody(json, "${form}")`,
   ]) {
     const program = `
       import { foreignValue, jsonText, payloadValue } from "${folder}json.js";
@@ -63,4 +67,17 @@ t.test('20 MB of text fit into a small heap', async (t) => {
     const { status } = spawnSync(process.execPath, ['--max-old-space-size=200', '--input-type=module', '-e', program]);
     t.equal(status, 0, call);
   }
+});
+
+t.test('a field is returned as it is written', async (t) => {
+  for (const text of [
+    '{"2":1.0, "1":["}\\"",{}]}',
+    '"a\\\\"',
+    '1e400',
+    'null',
+    '['.repeat(20_000) + ']'.repeat(20_000),
+  ]) {
+    t.ok(fieldText(`\ufeff {"body":0,"x":{"body":1}, "b\\u006fdy" : ${text},"y":"body"}`, 'body') === text);
+  }
+  t.equal(fieldText('{}', 'body'), undefined);
 });

@@ -25,7 +25,7 @@ import type { Report } from '../../worker/report.js';
 import { errorTextMax } from '../../worker/run-error.js';
 import { jsonText, losslessValue } from '../json.js';
 import { readTextFile } from '../text-file.js';
-import { charsetOf } from './http-body.js';
+import { charsetOf, decodeBody } from './http-body.js';
 import { checkFields, must } from './run-arguments.js';
 
 const keyLengthMin = 32;
@@ -169,7 +169,7 @@ function bodyText(body: Buffer, { headers }: IncomingMessage): string | Answer {
   }
   const charset = charsetOf(headers['content-type']);
   try {
-    return new TextDecoder(charset, { fatal: true }).decode(body);
+    return decodeBody(body, charset, true);
   } catch (error) {
     // As in a direct answer, UTF-8 is the fallback.
     if (isUtf8(body)) return body.toString();

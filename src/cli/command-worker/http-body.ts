@@ -1,6 +1,6 @@
-/** Encodes the body of a call of the processor `http`, and finds the charset of a body that it receives. */
+/** Encodes the body of a call of the processor `http`, and decodes a body that it receives. */
 import { isLosslessNumber } from 'lossless-json';
-import { jsonText } from '../json.js';
+import { foreignValue } from '../json.js';
 
 const formType = 'application/x-www-form-urlencoded';
 const percent = 0x25;
@@ -13,14 +13,25 @@ export interface HttpBody {
 }
 
 /**
- * A string is sent as it is. Any other value is sent as a form if `contentType` asks for one, and otherwise as JSON.
- * Returns the problem if the value doesn't fit the content type.
+ * `json` is the text of the argument `body`. A string is sent as text. Any other value is sent as a form if `contentType`
+ * asks for one, and otherwise as it is written. Returns the problem if the value doesn't fit the content type.
  */
-export function encodeBody(body: unknown, contentType = ''): HttpBody | string {
-  if (typeof body === 'string') return { type: 'text/plain; charset=utf-8', text: body };
+export function encodeBody(json: string, contentType = ''): HttpBody | string {
+  const body = encodeByType(json, contentType);
+  const charset = charsetOf(contentType);
+  if (typeof body === 'string' || /^utf-?8$/i.test(charset)) return body;
+  // Most other charsets agree with UTF-8 about ASCII.
+  const beyondAscii = body.type === formType ? /%[89A-F]/ : /[\u0080-\uffff]/;
+  if (!beyondAscii.test(body.text) && !/^(?:utf|ucs)/i.test(charset)) return body;
+  return `body can't be sent in the charset ${charset}: use charset=utf-8 in Content-Type`;
+}
+
+function encodeByType(json: string, contentType: string): HttpBody | string {
+  if (json.startsWith('"')) return { type: 'text/plain; charset=utf-8', text: JSON.parse(json) };
   const type = contentType.split(';')[0]!.trim().toLowerCase();
   if (type.startsWith('multipart/')) return `body can't be encoded as ${type}: give it as text, or use ${formType}`;
-  if (type !== formType) return { type: 'application/json', text: jsonText(body) };
+  if (type !== formType) return { type: 'application/json', text: json };
+  const body = foreignValue(json);
   if (isScalar(body) || Array.isArray(body)) return 'body must be text or an object of fields to be sent as a form';
   const pairs: string[] = [];
   for (const [name, field] of Object.entries(body as object)) {
@@ -35,6 +46,13 @@ export function encodeBody(body: unknown, contentType = ''): HttpBody | string {
 
 export function charsetOf(contentType = ''): string {
   return /charset="?([\w-]+)/i.exec(contentType)?.[1] ?? 'utf-8';
+}
+
+/** Throws a `RangeError` for an unknown charset, and with `fatal` a `TypeError` for invalid bytes. */
+export function decodeBody(bytes: Uint8Array, charset: string, fatal = false): string {
+  const decoder = new TextDecoder(charset, { fatal });
+  // Without `stream`, some versions of Node.js read windows-1252 as Latin-1, which has no "€".
+  return decoder.decode(bytes, { stream: true }) + decoder.decode();
 }
 
 /** Replaces unpaired surrogates first, because `encodeURIComponent` refuses them. */

@@ -7,11 +7,12 @@ import { payloadText } from '../../client/payload.js';
 import type { BytesProcessor, RunContext } from '../../worker/processor.js';
 import { detached, ReportedFailure } from '../../worker/report.js';
 import type { AttemptStopped } from '../../worker/run-error.js';
-import { withSpelling } from '../json-numbers.js';
+import { jsonText } from '../json.js';
+import { fieldText } from '../json-numbers.js';
 import { version } from '../version.js';
 import { type AllowedHosts, type Headers, headerProblem, lowerCased } from './allowed-hosts.js';
 import type { Callbacks } from './callbacks.js';
-import { charsetOf, encodeBody } from './http-body.js';
+import { charsetOf, decodeBody, encodeBody } from './http-body.js';
 import { call, type HttpAnswer, type HttpCall, shownUrl } from './http-call.js';
 import {
   checkArguments,
@@ -138,7 +139,7 @@ function requestOf(args: Arguments, json: string, hosts: AllowedHosts, ownHeader
   const url = new URL(args.url);
   const headers = lowerCased(args.headers);
   const type = { ...headers, ...hosts.headersFor(url) }['content-type'];
-  const body = args.body == null ? undefined : encodeBody(withSpelling(json, { body: args.body }).body, type);
+  const body = args.body == null ? undefined : encodeBody(fieldText(json, 'body')!, type);
   if (typeof body === 'string') throw finalFailure(`the arguments are invalid (${body})`);
   return {
     url,
@@ -200,7 +201,7 @@ function bodyText({ headers, start, bytes }: HttpAnswer): string {
   if (bytes > 0 && /gzip|br|deflate|zstd/i.test(encoding)) return `(${bytes} bytes with Content-Encoding ${encoding})`;
   let text: string;
   try {
-    text = new TextDecoder(charsetOf(headers['content-type'])).decode(start);
+    text = decodeBody(start, charsetOf(headers['content-type']));
   } catch {
     text = start.toString();
   }
@@ -238,6 +239,6 @@ function httpDateMs(text: string): number {
 export function argumentsProblem(given: unknown): string | undefined {
   const checked = checkFields(schema, given);
   if (typeof checked === 'string') return checked;
-  const body = encodeBody(checked.body ?? '', lowerCased(checked.headers)['content-type']);
+  const body = encodeBody(jsonText(checked.body ?? ''), lowerCased(checked.headers)['content-type']);
   return typeof body === 'string' ? body : undefined;
 }
