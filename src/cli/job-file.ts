@@ -5,7 +5,7 @@
 import { InvalidArgumentError } from 'commander';
 import type { JobDefinition } from '../client/job-definition.js';
 import { clientOptions, type Form, jobSettings, optionName, settingNames, withInstants } from './job-settings.js';
-import { jsonText, payloadValue } from './json.js';
+import { jsonText, payloadValue, utf8Text } from './json.js';
 import { parseDigestText } from './quantities.js';
 import { readTextFile } from './text-file.js';
 import { parseChoice, parseSwitch } from './typed-text.js';
@@ -166,6 +166,7 @@ function entryOf(entry: ListEntry): JobFileEntry {
   if (
     rest.arguments !== undefined &&
     rest.argumentsBase64 !== undefined &&
+    rest.arguments !== utf8Text(rest.argumentsBase64) &&
     jsonText(rest.arguments) !== jsonText(payloadValue(rest.argumentsBase64))
   ) {
     throw new InvalidArgumentError(`${place}: arguments and argumentsBase64 differ: remove the one you did not edit`);

@@ -63,7 +63,8 @@ export function payloadValue(bytes: Uint8Array): unknown {
   const text = utf8Text(bytes);
   if (text === undefined) return { base64: Buffer.from(bytes).toString('base64') };
   try {
-    return losslessValue(text);
+    // A Node.js processor gets the last value of a repeated key, so an HTTP worker does too.
+    return withSpelling(text, JSON.parse(text));
   } catch {
     return text;
   }

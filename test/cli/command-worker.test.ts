@@ -116,8 +116,8 @@ t.test("the callbacks' key is created once, for its owner alone", async (t) => {
 });
 
 t.test('a whole number that stands for text keeps its spelling', async (t) => {
-  const json = '{"args":[2.0,1e3,7,1.5,"a"],"env":{"A":-0},"retry":[1.0]}';
-  const expected = { args: ['2.0', '1e3', '7', 1.5, 'a'], env: { A: '-0' }, retry: [1] };
+  const json = '{"args":[2.0,1e3,7,1.5,"a"],"env":{"A":-0,"ID":1234567890123456789},"retry":[1.0]}';
+  const expected = { args: ['2.0', '1e3', '7', 1.5, 'a'], env: { A: '-0', ID: '1234567890123456789' }, retry: [1] };
   t.strictSame(parseRunArguments(json, ['args', 'env']), expected);
 });
 

@@ -48,4 +48,5 @@ t.test('JSON is printed with the same meaning, and with escaped control characte
   t.strictSame(payloadValue(Buffer.from('\ufeffx')), '\ufeffx');
   t.strictSame(payloadValue(Buffer.from([0xff])), { base64: '/w==' });
   t.equal(payloadValue(new Uint8Array(0)), null);
+  t.strictSame(payloadValue(Buffer.from('{"a":1,"a":2}')), { a: 2 });
 });

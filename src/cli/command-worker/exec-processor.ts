@@ -40,7 +40,7 @@ export const variableName: RegExp = /^[A-Za-z_]\w*$/;
 
 const text = z.string(must('text')).refine((value) => !value.includes('\0'), 'must not contain a NUL character');
 /** Text, or an integer. Other numbers are refused, because their spelling could change: 1.10 would become 1.1. */
-const word = z.union([text, z.int().transform(String)], must('text or a small whole number: put quotes around it'));
+const word = z.union([text, z.int().transform(String)], must('text or a whole number: put quotes around it'));
 const exitCodes = z.array(
   z.int(must('an exit code')).min(0, must('0 to 255')).max(255, must('0 to 255')),
   must('a list of exit codes'),

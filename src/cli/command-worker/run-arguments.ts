@@ -50,7 +50,7 @@ export function parseRunArguments(json: string, textFields: readonly string[]): 
   for (const name of textFields) {
     const field = value?.[name];
     if (typeof field !== 'object' || field === null) continue;
-    const keys = Object.keys(field).filter((key) => Number.isSafeInteger(field[key]));
+    const keys = Object.keys(field).filter((key) => Number.isInteger(field[key]));
     if (keys.length === 0) continue;
     const written = withSpelling(json, { [name]: Array.isArray(field) ? [...field] : { ...field } }) as Fields;
     for (const key of keys) field[key] = String(written[name]![key]);
