@@ -111,7 +111,7 @@ export class BrokerClient implements BrokerManager {
       return { kind: 'kafka', brokers: [], partitions: undefined, problems: [], steps: [] };
     }
     const brokers: BrokerHealth[] = [];
-    const problems = registered.length === 0 ? ['no broker is registered'] : [];
+    const problems = registered.length === 0 ? ['no broker is registered: start one, or wait if it is starting'] : [];
     for (const { addresses } of registered) {
       const address = addresses.map(formatAddress).join(' ');
       const answer = await this.#ask(addresses[0]!, clusterHealth, {}).catch((error: TaskdError) => error);

@@ -23,6 +23,7 @@ const naming = [
   'service',
   'instanceId',
   'nodeId',
+  'isDrained',
   // The id or name of a token.
   'token',
 ] as const;
@@ -81,10 +82,11 @@ function subjectOf(request: object): Subject {
 }
 
 /**
- * True if a field's value is logged. It must be a non-empty string, or a non-empty array of such strings. Strings
- * longer than `nameLengthMax` are not logged, because they could be secrets pasted by mistake.
+ * True if a field's value is logged. It must be a boolean, a non-empty string, or a non-empty array of such strings.
+ * Strings longer than `nameLengthMax` are not logged, because they could be secrets pasted by mistake.
  */
 function isLogged(value: unknown): boolean {
+  if (typeof value === 'boolean') return true;
   if (Array.isArray(value)) return value.length > 0 && value.every(isLogged);
   return typeof value === 'string' && value !== '' && value.length <= nameLengthMax;
 }

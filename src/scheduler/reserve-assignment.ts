@@ -15,6 +15,13 @@ const checkMs = 500;
 /** A scheduler joins after this many checks per rank have found no better member. So better schedulers join first. */
 const checksPerRank = 4;
 
+const remedies: Partial<Record<HostState, string>> = {
+  drained: 'run "taskctl cluster resume" after the maintenance',
+  'unconfirmed clock': 'if this lasts, check that most brokers run, and that their clocks agree',
+  'wrong clock': "set this host's clock",
+  'expired certificate': "check this host's clock, and see in this log why the certificate was not renewed",
+};
+
 export interface RankedGroup {
   /** Creates a member that has this rank. */
   member(rank: number): ShardAssignment;
@@ -71,7 +78,7 @@ export class ReserveAssignment implements ShardAssignment {
       // The clock is briefly unconfirmed after a normal start.
       const level = state === 'unconfirmed clock' ? 'info' : 'warn';
       if (state === 'fit') logger.info({}, 'this scheduler takes shards again');
-      else logger[level]({ state }, 'this scheduler leaves its shards to the others');
+      else logger[level]({ state, remedy: remedies[state] }, 'this scheduler leaves its shards to the others');
       this.#state = state;
       this.#leave();
     }
@@ -88,7 +95,8 @@ export class ReserveAssignment implements ShardAssignment {
     const rank = hostStates.indexOf(state);
     if (ranks.some((other) => other < rank)) this.#leave();
     else if (++this.#bestChecks === rank * checksPerRank) {
-      this.#runtime.logger.warn({ state }, 'this scheduler takes shards, because no better one is running');
+      const remedy = remedies[state];
+      this.#runtime.logger.warn({ state, remedy }, 'this scheduler takes shards, because no better one is running');
       this.#join(rank);
     }
   }

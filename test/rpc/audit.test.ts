@@ -4,7 +4,9 @@ import { Principal } from '../../src/rpc/access.js';
 import { AuditLog } from '../../src/rpc/audit.js';
 import type { Peer } from '../../src/rpc/service.js';
 import { nodeRuntime } from '../../src/runtime/node/node-runtime.js';
+import { taskd } from '../../src/wire/generated/messages.js';
 import { createTopic, issueToken, listRevocations, produce, revokeToken } from '../../src/wire/methods.js';
+import { drainBroker } from '../../src/wire/replica-methods.js';
 import { ManualClock } from '../support/manual-clock.js';
 import { MemoryLogger } from '../support/rpc-pair.js';
 
@@ -26,6 +28,7 @@ t.test('administrative calls are logged with the names in the request, but witho
   const issued = audit.subject(issueToken, { name: 'ci', rights: ['admin'], expiresMs: 7 })!;
   t.strictSame(issued, { name: 'ci', rights: ['admin'] });
   t.strictSame(audit.subject(revokeToken, { token: 'x'.repeat(200) }), {}, 'it may be a secret');
+  t.strictSame(audit.subject(drainBroker, new taskd.DrainBrokerRequest()), { isDrained: false });
   audit.done(peer, issueToken, issued, undefined);
   audit.done(peer, issueToken, issued, new TaskdError(ErrorCode.QUOTA, 'too many'));
   const who = { token: 'web', tokenId: 'id-1', peer: { host: '10.0.0.9', port: 5 }, clientId: 'shop' };
