@@ -5,8 +5,9 @@ import { logAttemptBytesMax } from '../../src/base/run-log-limits.js';
 import { AllowedCommands } from '../../src/cli/command-worker/allowed-commands.js';
 import { AllowedHosts, parseHostPattern } from '../../src/cli/command-worker/allowed-hosts.js';
 import { callbackKey } from '../../src/cli/command-worker/callbacks.js';
+import { decodeAnswer, decodeBody } from '../../src/cli/command-worker/charsets.js';
 import { CommandOutput, type OutputLines, tailBytes } from '../../src/cli/command-worker/command-output.js';
-import { decodeBody, encodeBody } from '../../src/cli/command-worker/http-body.js';
+import { encodeBody } from '../../src/cli/command-worker/http-body.js';
 import { retryAfterMs } from '../../src/cli/command-worker/http-processor.js';
 import { parseRunArguments } from '../../src/cli/command-worker/run-arguments.js';
 import { temporaryFolder } from '../support/broker-node.js';
@@ -140,4 +141,26 @@ t.test('a body has the charset that its type names', async (t) => {
     ['{}', 'application/json; charset=utf-16'],
   ] as const)
     t.match(encodeBody(json, type), /use charset=utf-8/, type);
+});
+
+t.test('an answer is decoded in its charset, or has a note', async (t) => {
+  const decode = (hex: string, charset: string, isCut = false) =>
+    decodeAnswer(Buffer.from(hex, 'hex'), `text/plain; charset=${charset}`, isCut);
+  for (const [hex, charset, text] of [
+    ['feff00680069', 'UTF-16', 'hi'],
+    ['00680069', 'UTF-16', 'hi'],
+    ['8c63b0a1', 'ks_c_5601-1987', '똠가'],
+    ['82a0', 'cp932', 'あ'],
+    ['d6d0', 'MS936', '中'],
+    ['e9', 'latin-1', 'é'],
+    ['c3a9', 'utf8mb4', 'é'],
+  ] as const) {
+    t.strictSame(decode(hex, charset), { text });
+  }
+  t.strictSame(decode('61e4b8', 'utf-8', true), { text: 'a' });
+  t.match(decode('61e4b8', 'utf-8'), { text: 'a\ufffd', note: /not valid utf-8/ });
+  t.match(decode('82', 'cp437'), { note: /cp437 is not supported/ });
+  for (const text of ['<?xml version="1.0" encoding="ISO-8859-1"?><a>é</a>', '<meta charset=windows-1252>é']) {
+    t.strictSame(decodeAnswer(Buffer.from(text, 'latin1'), 'text/html', false), { text });
+  }
 });

@@ -25,7 +25,7 @@ import type { Report } from '../../worker/report.js';
 import { errorTextMax } from '../../worker/run-error.js';
 import { jsonText, losslessValue } from '../json.js';
 import { readTextFile } from '../text-file.js';
-import { charsetOf, decodeBody } from './http-body.js';
+import { charsetOf, decodeBody } from './charsets.js';
 import { checkFields, must } from './run-arguments.js';
 
 const keyLengthMin = 32;
@@ -167,9 +167,9 @@ function bodyText(body: Buffer, { headers }: IncomingMessage): string | Answer {
   if (!/^(?:identity|utf-?8)$/i.test(encoding)) {
     return [415, `the Content-Encoding ${encoding} is not supported: send the body without it`];
   }
-  const charset = charsetOf(headers['content-type']);
+  const charset = charsetOf(headers['content-type']) ?? 'utf-8';
   try {
-    return decodeBody(body, charset, true);
+    return decodeBody(body, charset);
   } catch (error) {
     // As in a direct answer, UTF-8 is the fallback.
     if (isUtf8(body)) return body.toString();

@@ -1,6 +1,7 @@
-/** Encodes the body of a call of the processor `http`, and decodes a body that it receives. */
+/** Encodes the body of a call of the processor `http`. */
 import { isLosslessNumber } from 'lossless-json';
 import { foreignValue } from '../json.js';
+import { charsetOf } from './charsets.js';
 
 const formType = 'application/x-www-form-urlencoded';
 const percent = 0x25;
@@ -18,7 +19,7 @@ export interface HttpBody {
  */
 export function encodeBody(json: string, contentType = ''): HttpBody | string {
   const body = encodeByType(json, contentType);
-  const charset = charsetOf(contentType);
+  const charset = charsetOf(contentType) ?? 'utf-8';
   if (typeof body === 'string' || /^utf-?8$/i.test(charset)) return body;
   // Most other charsets agree with UTF-8 about ASCII.
   const beyondAscii = body.type === formType ? /%[89A-F]/ : /[\u0080-\uffff]/;
@@ -42,17 +43,6 @@ function encodeByType(json: string, contentType: string): HttpBody | string {
     }
   }
   return { type, text: formText(pairs.join('&')) };
-}
-
-export function charsetOf(contentType = ''): string {
-  return /charset="?([\w-]+)/i.exec(contentType)?.[1] ?? 'utf-8';
-}
-
-/** Throws a `RangeError` for an unknown charset, and with `fatal` a `TypeError` for invalid bytes. */
-export function decodeBody(bytes: Uint8Array, charset: string, fatal = false): string {
-  const decoder = new TextDecoder(charset, { fatal });
-  // Without `stream`, some versions of Node.js read windows-1252 as Latin-1, which has no "€".
-  return decoder.decode(bytes, { stream: true }) + decoder.decode();
 }
 
 /** Replaces unpaired surrogates first, because `encodeURIComponent` refuses them. */

@@ -1,5 +1,6 @@
 /** The processor `http`: builds a call from a run's arguments, and turns the answer into a report. */
 import { STATUS_CODES } from 'node:http';
+import { StringDecoder } from 'node:string_decoder';
 import { z } from 'zod';
 import { runArgumentsBytesMax } from '../../base/limits.js';
 import { retryDelayMsMax } from '../../client/job-definition.js';
@@ -12,7 +13,8 @@ import { fieldText } from '../json-numbers.js';
 import { version } from '../version.js';
 import { type AllowedHosts, type Headers, headerProblem, lowerCased } from './allowed-hosts.js';
 import type { Callbacks } from './callbacks.js';
-import { charsetOf, decodeBody, encodeBody } from './http-body.js';
+import { type AnswerText, decodeAnswer } from './charsets.js';
+import { encodeBody } from './http-body.js';
 import { call, type HttpAnswer, type HttpCall, shownUrl } from './http-call.js';
 import {
   checkArguments,
@@ -90,8 +92,10 @@ export function httpProcessor(hosts: AllowedHosts, callbacks: Callbacks | undefi
       throw new ReportedFailure({ ...report, error: hidden(report.error!, secrets) });
     });
     const { method, url, status } = answer;
-    const whole = hidden(bodyText(answer), secrets);
-    const body = fitted(Buffer.from(whole).subarray(0, keptBytes).toString(), runArgumentsBytesMax - 1_024, 'start');
+    const decoded = bodyText(answer);
+    const whole = hidden(decoded.text, secrets);
+    const kept = new StringDecoder().write(Buffer.from(whole).subarray(0, keptBytes));
+    const body = fitted(kept, runArgumentsBytesMax - 1_024, 'start');
     const summary = hidden(
       `${method} ${shownUrl(url)} answered ${status} ${STATUS_CODES[status] ?? ''}`.trim(),
       secrets,
@@ -102,8 +106,11 @@ export function httpProcessor(hosts: AllowedHosts, callbacks: Callbacks | undefi
     }
     if (isIn(args.success, status)) {
       context.log(summary);
-      const note = `the answer had ${answer.bytes} bytes, of which only the start is kept`;
-      return { status, body, ...(answer.bytes > keptBytes || body !== whole ? { notes: [note] } : {}) };
+      const notes = decoded.note === undefined ? [] : [hidden(decoded.note, secrets)];
+      if (answer.bytes > keptBytes || body !== whole) {
+        notes.push(`the answer had ${answer.bytes} bytes, of which only the start is kept`);
+      }
+      return { status, body, ...(notes.length > 0 ? { notes } : {}) };
     }
     const { 'retry-after': header, date } = answer.headers;
     // A date in `Retry-After` is by the service's clock, which may differ from this host's.
@@ -196,16 +203,13 @@ function networkProblem(error: NodeJS.ErrnoException): string {
   return message || String(code);
 }
 
-function bodyText({ headers, start, bytes }: HttpAnswer): string {
+function bodyText({ headers, start, bytes }: HttpAnswer): AnswerText {
   const encoding = headers['content-encoding'] ?? 'identity';
-  if (bytes > 0 && /gzip|br|deflate|zstd/i.test(encoding)) return `(${bytes} bytes with Content-Encoding ${encoding})`;
-  let text: string;
-  try {
-    text = decodeBody(start, charsetOf(headers['content-type']));
-  } catch {
-    text = start.toString();
+  if (bytes > 0 && /gzip|br|deflate|zstd/i.test(encoding)) {
+    return { text: `(${bytes} bytes with Content-Encoding ${encoding})` };
   }
-  return text.includes('\0') ? `(${bytes} bytes of binary data)` : text;
+  const decoded = decodeAnswer(start, headers['content-type'], start.length < bytes);
+  return decoded.text.includes('\0') ? { text: `(${bytes} bytes of binary data)` } : decoded;
 }
 
 /** Redacts the secrets that a service has echoed, whether verbatim, JSON-escaped or URL-encoded. */
