@@ -102,7 +102,10 @@ export class Partitions {
   /** The error for a partition that `find` doesn't return: NOT_READY while it waits for replicas, else NOT_FOUND. */
   absence(topicId: number, partition: number): TaskdError {
     const name = `partition ${partition} of the topic with id ${topicId}`;
-    if (!this.#isWaiting(topicId, partition)) return new TaskdError(ErrorCode.NOT_FOUND, `this broker has no ${name}`);
+    if (!this.#isWaiting(topicId, partition)) {
+      const remedy = 'the topic may have been deleted; if it was created again, repeat the call';
+      return new TaskdError(ErrorCode.NOT_FOUND, `this broker has no ${name}: ${remedy}`);
+    }
     const message = `${name} is waiting for its replicas: see "taskctl cluster health"`;
     return new TaskdError(ErrorCode.NOT_READY, message, { retry: Retry.AFTER, retryAfterMs: 100 });
   }

@@ -52,7 +52,7 @@ export function describeGroup(
     }
   }
   const after = from.afterTopicId === 0 ? -1 : partitionKey(from.afterTopicId, from.afterPartition);
-  const keys = [...new Set([...group.partitionKeys(), ...group.offsets.keys()])].sort((a, b) => a - b);
+  const keys = [...reportedKeys(group, topics)].sort((a, b) => a - b);
   for (const key of keys) {
     const report = key > after ? offsetReport(group, key, topics) : undefined;
     if (report === undefined || !isShown(report.topic ?? '')) continue;
@@ -80,9 +80,18 @@ function memberReport(coordinator: GroupCoordinator, member: Member, nowMs: numb
 /** Number of records that the group has not consumed yet. Partitions that the broker isn't serving now count as 0. */
 export function groupLag(group: Group, topics: GroupTopics): number {
   let lag = 0;
-  for (const key of group.offsets.keys()) lag += partitionLag(group, key, topics);
-  for (const key of group.partitionKeys()) if (!group.offsets.has(key)) lag += partitionLag(group, key, topics);
+  for (const key of reportedKeys(group, topics)) lag += partitionLag(group, key, topics);
   return lag;
+}
+
+/** All partitions of the group's topics, including those that were added while the group had no members. */
+function reportedKeys(group: Group, topics: GroupTopics): Set<number> {
+  const keys = new Set([...group.partitionKeys(), ...group.offsets.keys()]);
+  for (const topicId of new Set(Array.from(keys, topicIdOf))) {
+    const count = topics.byId(topicId)?.partitions ?? 0;
+    for (let partition = 0; partition < count; partition++) keys.add(partitionKey(topicId, partition));
+  }
+  return keys;
 }
 
 function partitionLag(group: Group, key: number, topics: GroupTopics): number {

@@ -152,7 +152,8 @@ export class OffsetService {
     const { topicId, partition } = whereOf(offset);
     const topic = this.#topics.byId(topicId);
     if (topic !== undefined && partition < topic.partitions) return metadataProblem(offset.metadata ?? '');
-    return new TaskdError(ErrorCode.NOT_FOUND, `there is no partition ${partition} of a topic with id ${topicId}`);
+    const message = `there is no partition ${partition} of a topic with id ${topicId}: was the topic deleted?`;
+    return new TaskdError(ErrorCode.NOT_FOUND, message);
   }
 
   async #changes(coordinator: GroupCoordinator, request: taskd.ResetOffsetsRequest): Promise<Change[]> {

@@ -222,7 +222,7 @@ export class ConsumerDriver {
     if (this.#session === undefined) void this.#groupless?.start();
     else {
       this.#session.start();
-      this.#warnOfMissingTopics().catch(() => {});
+      this.#lookUpTopics().catch(() => {});
       if (autoCommit) this.#planCommit();
     }
     return new Promise((resolve, reject) => {
@@ -230,10 +230,11 @@ export class ConsumerDriver {
     });
   }
 
-  /** A group waits for a topic that doesn't exist yet. Without this warning, a misspelt name would go unnoticed. */
-  async #warnOfMissingTopics(): Promise<void> {
+  async #lookUpTopics(): Promise<void> {
     const { group, topics: names } = this.#settings;
     const { topics } = await this.#network.topics.ask(describeTopics, { names: [...names], verb: 'consume' });
+    this.#from.topicsAtStart = topics;
+    // A group waits for a topic that doesn't exist yet. Without this warning, a misspelt name would go unnoticed.
     for (const topic of names.filter((name) => !topics.some((each) => each.name === name))) {
       this.#network.runtime.logger.warn({ group, topic }, 'the topic does not exist: the consumer waits for it');
     }
@@ -242,6 +243,7 @@ export class ConsumerDriver {
   /** Commits `offsets`, or all progress so far if `offsets` is omitted. The commit is on disk when this resolves. */
   async commit(offsets?: readonly Progress[]): Promise<void> {
     const { releaseTimeoutMs } = this.#settings;
+    for (const { partition, offset } of offsets ?? []) this.#consumption.formerOffsets.check(partition, offset);
     if (offsets === undefined) await this.#committer?.commit(releaseTimeoutMs);
     else await this.#committer?.commitExactly(offsets, releaseTimeoutMs);
   }
@@ -267,12 +269,15 @@ export class ConsumerDriver {
 
   /**
    * Starts to consume newly assigned partitions (`holdings`), once the names of their topics have been looked up. If a
-   * topic isn't found, the other topics' partitions start anyway, and `#takeLater` retries the lookup in the
-   * background.
+   * topic isn't found, or replaces one that is still open, `#takeLater` handles it in the background. The other
+   * topics' partitions start anyway.
    */
   async #take(holdings: readonly Holding<OpenPartition>[]): Promise<void> {
     const ids = [...new Set(holdings.map(({ topicId }) => topicId))];
-    const topics = await Promise.all(ids.map((id) => this.#leaders.look(id)));
+    const found = await Promise.all(ids.map((id) => this.#leaders.look(id)));
+    const topics = found.map((topic) =>
+      topic && this.#consumption.replacedBy(topic).length === 0 ? topic : undefined,
+    );
     ids.forEach((id, i) => {
       if (topics[i] === undefined) void this.#takeLater(holdings.filter(({ topicId }) => topicId === id));
     });
@@ -287,8 +292,9 @@ export class ConsumerDriver {
   async #takeLater(holdings: readonly Holding<OpenPartition>[]): Promise<void> {
     while (this.#state === 'running' && holdings.some(isWanted)) {
       try {
-        const { topicId, name } = await this.#leaders.topic(holdings[0]!.topicId);
-        await this.#consume(holdings, new Map([[topicId, name]]));
+        const topic = await this.#leaders.topic(holdings[0]!.topicId);
+        await this.#consumption.awaitReplaced(topic);
+        await this.#consume(holdings, new Map([[topic.topicId, topic.name]]));
         return;
       } catch (error) {
         if (this.#state !== 'running') return;
@@ -329,7 +335,7 @@ export class ConsumerDriver {
     const committed = await committedOf(this.#leaders, group, partitions, positionsMs);
     const taken = await Promise.all(
       partitions.map(async (partition, i) => {
-        const from = this.#retryTopics.has(partition.topic) ? 'earliest' : await this.#from.in(partition.topic);
+        const from = this.#retryTopics.has(partition.topic) ? 'earliest' : await this.#from.in(partition);
         const offset = committed[i]?.offset ?? (await offsetOf(this.#leaders, partition, from, positionsMs));
         partition.committedEnd = committed[i]?.offset ?? -1;
         return { partition, offset, note: committed[i]?.note ?? '' };

@@ -157,7 +157,7 @@ export class Consumer {
    * Commits everything that is processed so far. If `offsets` is given, commits only those offsets; each is the offset
    * of the next record to consume in its partition. The commit is on disk when this resolves. Meant for
    * `autoCommit: false`. Rejects with INVALID if the consumer has no group, or if a given partition is not assigned to
-   * this consumer.
+   * this consumer. Rejects with CONFLICT if an offset is from a deleted topic with the same name.
    */
   async commit(offsets?: readonly PartitionOffset[]): Promise<void> {
     if (this.#settings.group === '')

@@ -8,17 +8,20 @@
  * ```
  */
 import { ErrorCode, isTaskdError, TaskdError } from '../../base/errors.js';
+import type { TopicMetadata } from '../topic-directory.js';
 import type { BrokerNetwork } from '../topic-producer.js';
 import { describeBlocking, isFullByCount, stallingRecord } from './blocked-keys.js';
 import type { ConsumerSettings, LostData } from './consumer-options.js';
 import type { ConsumerRecord } from './consumer-record.js';
 import { describeError } from './failure.js';
+import { FormerOffsets } from './former-offsets.js';
 import type { AbortCause } from './handler-context.js';
 import type { HandlerRunner } from './handler-runner.js';
 import type { LeaderCaller } from './leader-caller.js';
 import type { OpenPartition, TopicPartition } from './open-partition.js';
 import { PartitionReader } from './partition-reader.js';
 import { offsetOf } from './positions.js';
+import { elapse } from './waiting.js';
 import { aheadMax, type PartitionWork, type WorkQueue } from './work-queue.js';
 
 export interface ConsumptionEvents {
@@ -35,6 +38,8 @@ export interface ConsumptionEvents {
 const leastShareBytes = 64 * 1024;
 /** Time limit for asking the broker for a partition's end offset. */
 const endMs = 60_000;
+/** How often to check whether the partitions of a deleted topic have been released. */
+const replacedCheckMs = 50;
 
 export class Consumption {
   readonly #network: BrokerNetwork;
@@ -46,6 +51,7 @@ export class Consumption {
   readonly #events: ConsumptionEvents;
   readonly #byWork = new Map<PartitionWork<ConsumerRecord>, OpenPartition>();
   readonly partitions: Set<OpenPartition> = new Set<OpenPartition>();
+  readonly formerOffsets: FormerOffsets = new FormerOffsets();
   /** Number of times a reader's offset was reset because it was out of range. */
   resetsTotal = 0;
   #runner!: HandlerRunner;
@@ -143,10 +149,30 @@ export class Consumption {
     abort.cancel();
   }
 
+  /** The open partitions of a deleted topic that had the same name. */
+  replacedBy({ name, topicId }: TopicMetadata): OpenPartition[] {
+    return [...this.partitions].filter((each) => each.topic === name && each.topicId !== topicId);
+  }
+
+  /**
+   * Waits until the partitions that `topic` replaces are released, and removes them after `releaseTimeoutMs`. Programs
+   * name partitions in commits, pauses and callbacks, so a name must stand for one partition at a time.
+   */
+  async awaitReplaced(topic: TopicMetadata): Promise<void> {
+    const { clock } = this.#network.runtime;
+    const limitMs = clock.monotonicMs() + this.#settings.releaseTimeoutMs;
+    const replaced = this.replacedBy(topic).filter(({ holding }) => holding?.isReleasing);
+    while (replaced.some(({ isOver }) => !isOver)) {
+      if (clock.monotonicMs() >= limitMs) for (const partition of replaced) this.forget(partition, 'revoked');
+      await elapse(clock, replacedCheckMs);
+    }
+  }
+
   /** Removes the partition immediately. The signals of running handlers are aborted with `cause`. */
   forget(partition: OpenPartition, cause: AbortCause): void {
     if (partition.isOver) return;
     partition.isOver = true;
+    this.formerOffsets.closed(partition);
     partition.reader?.close();
     this.partitions.delete(partition);
     const { work } = partition;
@@ -206,6 +232,7 @@ export class Consumption {
    * reuse old offsets.
    */
   #reopen(partition: OpenPartition, work: PartitionWork<ConsumerRecord>, offset: number): void {
+    this.formerOffsets.truncated(partition);
     this.#byWork.delete(work);
     this.#queue.close(work);
     this.open(partition, offset);

@@ -176,7 +176,8 @@ export class GrouplessTopics {
     return chosen.map((number) => {
       if (number < partitions) return new OpenPartition(name, topicId, number);
       const message = `topic "${name}" has no partition ${number}, only 0 to ${partitions - 1}`;
-      throw new TaskdError(ErrorCode.NOT_FOUND, message);
+      const remedy = 'none of its partitions is read until you add that one, or change the option partitions';
+      throw new TaskdError(ErrorCode.NOT_FOUND, `${message}: ${remedy}`);
     });
   }
 
@@ -205,7 +206,7 @@ export class GrouplessTopics {
     if (this.#settings.stopAtEnd) {
       this.#ends.set(partition, await offsetOf(this.#leaders, partition, 'latest', positionsMs));
     }
-    const from = isNew ? 'earliest' : await this.#from.in(partition.topic);
+    const from = isNew ? 'earliest' : await this.#from.in(partition);
     return this.#resumeOffsets.get(keyOf(partition)) ?? offsetOf(this.#leaders, partition, from, positionsMs);
   }
 }

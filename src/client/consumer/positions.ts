@@ -45,6 +45,8 @@ export function checkPartitions(given: unknown, what: string): readonly number[]
  * @internal
  */
 export class StartPosition {
+  /** An `{ offset }` doesn't apply to partitions that these topics gain later, or to topics that replace them. */
+  topicsAtStart: taskd.DescribeTopicsResponse['topics'] = [];
   readonly #topics: TopicDirectory;
   readonly #position: Position;
   readonly #started: Moment;
@@ -55,7 +57,11 @@ export class StartPosition {
     this.#started = topics.clock.now();
   }
 
-  async in(topic: string): Promise<Position> {
+  async in({ topic, topicId, partition }: PartitionId & { readonly topic: string }): Promise<Position> {
+    if (typeof this.#position === 'object' && 'offset' in this.#position) {
+      const first = this.topicsAtStart.find(({ name }) => name === topic);
+      if (first !== undefined && (first.topicId !== topicId || partition >= first.partitions!)) return 'earliest';
+    }
     if (this.#position !== 'latest') return this.#position;
     const { clock } = this.#topics;
     if (clock.isDoubtful) await this.#topics.find(topic);
