@@ -99,6 +99,7 @@ export class Fetcher {
   #logStart = 0;
   #failures = 0;
   #isClosed = false;
+  #hasAskedAgain = false;
   #isHeld = false;
   /** The next fetch, sent before the previous answer was fully handled. */
   #next: SentFetch | undefined;
@@ -184,6 +185,12 @@ export class Fetcher {
         continue;
       }
       const leader = this.#topics.locate(this.#topicId, this.#partition);
+      if (leader instanceof TaskdError && !this.#hasAskedAgain && this.#topics.known(this.#topicId) !== undefined) {
+        // The partition may have been added just after the last lookup.
+        this.#hasAskedAgain = true;
+        this.#topics.forget(this.#topicId);
+        continue;
+      }
       if (leader instanceof TaskdError) {
         if (this.#events.gone !== undefined) {
           this.#isClosed = true;

@@ -6,7 +6,8 @@ import { BatchClass, type BatchHeader, headerBytes, readBatch, readHeader } from
 import { Fetcher } from '../../src/client/fetcher.js';
 import { nodeRuntime } from '../../src/runtime/node/node-runtime.js';
 import { tryZeroCopy } from '../../src/runtime/node/zero-copy.js';
-import { BrokerNode, ClientKit, temporaryFolder } from '../support/broker-node.js';
+import { alterTopic } from '../../src/wire/methods.js';
+import { BrokerNode, brokerAndClient, ClientKit, temporaryFolder } from '../support/broker-node.js';
 import { MemoryLogger } from '../support/rpc-pair.js';
 
 const segmentBytes = 256 * 1024;
@@ -94,3 +95,18 @@ for (const isZeroCopy of [true, false]) {
     if (isZeroCopy && runtime.net.regions.zeroCopyBytes === 0) t.comment('the kernel sends nothing here');
   });
 }
+
+t.test('a partition that was added just after a lookup is read', async (t) => {
+  const { client } = await brokerAndClient(t);
+  const { topics, runtime, connections } = client;
+  const { topicId } = await topics.create('words', 1, false);
+  topics.stale(topicId);
+  await new Promise<void>((resolve) => topics.onChange(resolve));
+  await topics.ask(alterTopic, { name: 'words', partitions: 2 });
+  const outcome = await new Promise((resolve) => {
+    const events = { batch: () => {}, caughtUp: () => resolve('read'), gone: resolve };
+    const fetcher = new Fetcher(runtime, connections, topics, { topicId, partition: 1, offset: 0 }, events);
+    t.teardown(() => fetcher.close());
+  });
+  t.equal(outcome, 'read');
+});
