@@ -222,10 +222,11 @@ export class SessionService {
   }
 
   /** Handles the message that a worker's watchdog thread sends when the worker's event loop is blocked. */
-  stalled({ shard, sessionKey, starts, unstarted, blocking }: taskd.StalledWorker): void {
+  stalled(report: taskd.StalledWorker): void {
+    const { shard, sessionKey } = report;
     const session = this.#byKey.get(sessionKey);
     if (session === undefined) return;
-    const offset = this.#core.stalled(session.id, starts, unstarted, blocking);
+    const offset = this.#core.stalled(session.id, report);
     this.#deps.changed();
     const worker = session.peer.clientId;
     const nowMs = this.#runtime.clock.monotonicMs();

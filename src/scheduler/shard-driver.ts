@@ -459,7 +459,7 @@ export class ShardDriver {
         this.#deposed();
         break;
       case 'notice':
-        this.#warnings.notice(effect.notice, effect.run, effect.job);
+        this.#warnings.notice(this.#scheduler.jobs.nameOf(effect.appId), effect);
         break;
       case 'skipped':
         this.#warnings.skipped(this.#scheduler.jobs.nameOf(effect.appId), effect.job, effect.reason);

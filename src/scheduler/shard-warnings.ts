@@ -2,7 +2,7 @@ import type { Logger } from '../base/logger.js';
 import { formatRunId } from '../client/run-id.js';
 import { RateLimitedLog } from '../rpc/seldom-log.js';
 import type { Runtime } from '../runtime/runtime.js';
-import type { Notice } from './core/effects.js';
+import type { Notice, NoticeEffect } from './core/effects.js';
 import type { ShardCore } from './core/shard-core.js';
 import { Milestones } from './milestones.js';
 
@@ -10,7 +10,7 @@ import { Milestones } from './milestones.js';
 const logEach = 1_000;
 
 const notices: Readonly<Record<Notice, string>> = {
-  lost: "a run's worker exited or disconnected: the run will be retried if it has attempts left",
+  lost: "a run's worker exited or disconnected, or hangs: the run will be retried if it has attempts left",
   dead: 'a run failed for the last time and is a dead letter now: see `taskctl dlq show`',
 };
 
@@ -55,8 +55,8 @@ export class ShardWarnings {
     }
   }
 
-  notice(notice: Notice, run: number, job: string): void {
-    const about = { run: formatRunId(this.#shard, run) };
+  notice(app: string, { notice, run, job, worker }: NoticeEffect): void {
+    const about = { run: formatRunId(this.#shard, run), app, worker };
     this.#notices.warn(() => ({ ...about, ...(job === '' ? {} : { job }) }), notices[notice]);
   }
 

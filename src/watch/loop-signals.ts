@@ -19,17 +19,23 @@
 /** Maximum number of run starts that a worker announces to the scheduler in one message. */
 export const announcedMax = 512;
 
+/** A session holds at most this many leases. So the reports of attempts that ended earlier have been sent. */
+const endedMax = 4_096;
+
 const Word = { HEARTBEAT: 0, IS_SHUT: 1, CALLED: 2, SIZE: 3, IS_CALLING: 4, COUNT: 6 } as const;
 const wordBytes = Word.COUNT * 4;
+const endedAt = wordBytes + (1 + announcedMax) * 8;
 
 /** The thread's report to the scheduler about a blocked event loop. */
 export interface StalledLoop {
   /** Number of starts that the worker has announced on this session. */
   readonly starts: number;
   /** Tokens of leases that were announced, but whose processors were not called. */
-  readonly unstarted: readonly number[];
+  readonly unstarted: number[];
   /** Lease token of the run whose processor call is blocking the event loop, or 0. */
   readonly blocking: number;
+  /** Lease tokens of the attempts that ended last. */
+  readonly ended: number[];
 }
 
 export class LoopSignals {
@@ -40,11 +46,15 @@ export class LoopSignals {
    * follow.
    */
   readonly #numbers: Float64Array;
+  /** A ring buffer for `StalledLoop.ended`. */
+  readonly #ended: Float64Array;
+  #nextEnded = 0;
 
-  constructor(memory: SharedArrayBuffer = new SharedArrayBuffer(wordBytes + (1 + announcedMax) * 8)) {
+  constructor(memory: SharedArrayBuffer = new SharedArrayBuffer(endedAt + endedMax * 8)) {
     this.memory = memory;
     this.#words = new Int32Array(memory, 0, Word.COUNT);
-    this.#numbers = new Float64Array(memory, wordBytes);
+    this.#numbers = new Float64Array(memory, wordBytes, 1 + announcedMax);
+    this.#ended = new Float64Array(memory, endedAt);
   }
 
   // Methods for the event loop.
@@ -90,6 +100,12 @@ export class LoopSignals {
     Atomics.store(this.#words, Word.IS_CALLING, 0);
   }
 
+  /** Notes that an attempt has ended. Another processor may block the event loop before the report is sent. */
+  ended(token: number): void {
+    this.#ended[this.#nextEnded] = token;
+    this.#nextEnded = (this.#nextEnded + 1) % endedMax;
+  }
+
   // Methods for the thread.
 
   /** Returns the time since the event loop's last `heartbeat`. */
@@ -107,6 +123,7 @@ export class LoopSignals {
       starts: this.#numbers[0]!,
       unstarted: tokens.slice(called),
       blocking: isCalling ? (tokens[called - 1] ?? 0) : 0,
+      ended: [...this.#ended].filter((token) => token !== 0),
     };
   }
 }

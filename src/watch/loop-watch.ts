@@ -129,8 +129,7 @@ export class LoopWatch {
     const { shard, key: sessionKey, appId, workerId, incarnation } = session;
     if (!watched.isShut) {
       watched.isShut = true;
-      const { unstarted, ...stalled } = watched.signals.shut();
-      connection.send(stalledWorker, { shard, sessionKey, ...stalled, unstarted: [...unstarted] });
+      connection.send(stalledWorker, { shard, sessionKey, ...watched.signals.shut() });
     }
     const request = { shard, sessionKey, sentMonotonicMs: now, appId, workerId, incarnation };
     connection.call(sessionPing, request, { deadlineMs: answerMsMax }).catch((error: unknown) => {

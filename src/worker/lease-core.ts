@@ -54,8 +54,8 @@ export const unreportedMax = 16_384;
 /** Return a lease after it has waited this long for a slot, so that other workers can take its run. */
 const queuedMsMax = 1_000;
 /**
- * Like `queuedMsMax`, for an HTTP worker that doesn't poll. It is longer, because such a worker may pause between
- * polls, and each new lease counts against the run's rate limits.
+ * Like `queuedMsMax`, if slots are free: processors keep the event loop busy, or an HTTP worker doesn't poll. It is
+ * longer, because each new lease counts against the run's rate limits. It is below the owner's grace time for timeouts.
  */
 const blockedMsMax = 5_000;
 /** If the start of a guarded lease isn't confirmed within this time, request the confirmation again. */
@@ -421,13 +421,12 @@ export class LeaseCore<L extends HeldLease> {
 
   /**
    * Removes and returns the leases that have waited too long for a slot. The caller must hand them back to the owner.
-   * If `isBlocked` is true, the worker starts no runs now, so its free slots don't count.
    */
-  takeStuck(nowMs: number, isBlocked = false): L[] {
+  takeStuck(nowMs: number): L[] {
     if (this.#queuedCount === 0 || !this.#isClaimed || !this.isValid(nowMs)) return [];
     return this.#forgetAll(LeasePhase.QUEUED, (lease) => {
       const isFull = this.#slots.isFull || this.#slotQueueOf(lease).slots.isFull;
-      return (isFull || isBlocked) && nowMs - lease.arrivedMs >= (isFull ? queuedMsMax : blockedMsMax);
+      return isFull ? nowMs - lease.arrivedMs >= queuedMsMax : isStuck(lease, nowMs);
     });
   }
 
@@ -490,4 +489,9 @@ export class LeaseCore<L extends HeldLease> {
 
 function isQueued({ phase }: HeldLease): boolean {
   return phase === LeasePhase.QUEUED;
+}
+
+/** True if a lease has waited too long to start, although there is a slot for it. */
+export function isStuck({ arrivedMs }: HeldLease, nowMs: number): boolean {
+  return nowMs - arrivedMs >= blockedMsMax;
 }

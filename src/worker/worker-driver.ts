@@ -18,13 +18,14 @@ import { assert, ErrorCode, TaskdError } from '../base/errors.js';
 import { callingHandler } from '../base/handler-calls.js';
 import type { Timer } from '../runtime/clock.js';
 import type { Runtime } from '../runtime/runtime.js';
-import { announcedMax, type LoopSignals } from '../watch/loop-signals.js';
+import { announcedMax } from '../watch/loop-signals.js';
 import { taskd } from '../wire/generated/messages.js';
-import { beginLeases, reports, returnLeases, startedLeases } from '../wire/methods.js';
+import { beginLeases, reports, returnLeases } from '../wire/methods.js';
 import { Attempt } from './attempt.js';
 import { AttemptArtifacts } from './attempt-artifacts.js';
 import { type AttemptRules, AttemptRunner } from './attempt-runner.js';
-import { LeaseCore, LeasePhase } from './lease-core.js';
+import { isStuck, LeaseCore, LeasePhase } from './lease-core.js';
+import { announce, leaseList } from './lease-messages.js';
 import { LogFallback } from './log-fallback.js';
 import { ManagedProcessors } from './managed-processors.js';
 import type { AppLocation, OwnerLink } from './owner-link.js';
@@ -93,7 +94,7 @@ export class WorkerDriver {
   #isPumpPlanned = false;
   #ownerLimitsPrefetch = false;
   /**
-   * Number of runs whose starts are announced to the scheduler in one message (see `#announce`). Their processors are
+   * Number of runs whose starts are announced to the scheduler in one message (see `announce`). Their processors are
    * then called one after another. Drops to 1 when calls are slow to return, because the later runs of a group would
    * count as started while they still wait.
    */
@@ -132,6 +133,7 @@ export class WorkerDriver {
     this.#fallback = new LogFallback(link, this.#core, this.events, options, () => this.#waits.check());
     const artifacts = new AttemptArtifacts(runtime, link.payloads, () => this.#waits.check());
     this.#runner = new AttemptRunner(runtime, this.#core, this.events, artifacts, options, (attempt) => {
+      this.#session.signals?.ended(attempt.token);
       this.#logs.noteFailure(attempt, options.workerId);
       this.#logs.ended(attempt);
       this.#waits.check();
@@ -312,10 +314,19 @@ export class WorkerDriver {
       this.#checkOffline(now);
       // Return leases that have waited too long for a slot. Don't do this if the scheduler is of taskd's first release,
       // because it would immediately dispatch the same runs to this worker again.
-      if (this.#ownerLimitsPrefetch) for (const stuck of this.#core.takeStuck(now, isBlocked)) this.#returnLease(stuck);
+      if (this.#ownerLimitsPrefetch) this.#returnStuck(now);
       this.#planTick();
       this.#planPump();
     });
+  }
+
+  #returnStuck(now: number): void {
+    for (const stuck of this.#core.takeStuck(now)) this.#returnLease(stuck);
+    // Keep the first, so that runs start even if each confirmation is slow.
+    for (const attempt of this.#begun.splice(1).filter(isRunning)) {
+      if (!isStuck(attempt, now)) this.#begun.push(attempt);
+      else if (this.#runner.withdraw(attempt)) this.#returnLease(attempt);
+    }
   }
 
   /** True if a scheduler has answered a ping recently. */
@@ -357,8 +368,10 @@ export class WorkerDriver {
     }
     for (const token of push.cancels) {
       const attempt = this.#core.lease(token);
-      if (attempt?.phase === LeasePhase.RUNNING) this.#runner.stop(attempt, 'cancelled');
-      else if (attempt !== undefined) {
+      if (attempt === undefined) continue;
+      if (isRunning(attempt) && !this.#begun.includes(attempt)) this.#runner.stop(attempt, 'cancelled');
+      else {
+        if (isRunning(attempt)) attempt.startedMs = now;
         const error = 'cancelled before it started';
         this.#runner.finish(attempt, { outcome: taskd.Outcome.OUTCOME_CANCELLED, error });
       }
@@ -420,7 +433,8 @@ export class WorkerDriver {
   };
 
   #next(now: number): Attempt[] {
-    const attempts = this.#begun.splice(0, this.#burst).filter(({ phase }) => phase === LeasePhase.RUNNING);
+    while (this.#begun.length > 0 && !isRunning(this.#begun[0]!)) this.#begun.shift();
+    const attempts = this.#begun.splice(0, this.#burst).filter(isRunning);
     while (attempts.length < this.#burst && this.#options.mayStart?.() !== false) {
       const attempt = this.#core.next(now);
       if (attempt === undefined) break;
@@ -439,7 +453,7 @@ export class WorkerDriver {
     const { clock } = this.#runtime;
     const beganMs = clock.monotonicMs();
     signals.heartbeat(beganMs);
-    let isOpen = this.#announce(attempts, signals);
+    let isOpen = announce(this.#session, attempts, signals);
     for (const attempt of attempts) {
       isOpen &&= signals.call();
       // All these attempts get the same start time. That is accurate enough, because only quick calls are grouped.
@@ -449,24 +463,6 @@ export class WorkerDriver {
     signals.called();
     if (!isOpen) this.#session.renew();
     return isOpen;
-  }
-
-  /**
-   * Announces the starts to the scheduler, before a processor is called. If a processor then kills this process, the
-   * scheduler knows that the run had started, and counts the lost attempt. Otherwise this run could kill one worker
-   * after another without limit.
-   */
-  #announce(attempts: readonly Attempt[], signals: LoopSignals): boolean {
-    const { connection, location } = this.#session;
-    if (!signals.announce(attempts)) return false;
-    // An announcement lists dispatch numbers. Schedulers of taskd's first release don't number their dispatches, so
-    // they get no announcement.
-    if (connection === undefined || location === undefined || attempts[0]!.number === 0) return true;
-    // `sendNow` writes the announcement before any processor runs. Unlike `send`, it also schedules no later write on
-    // this connection. The reports of these attempts would join such a write. So if a processor submitted a new run,
-    // the processor's report would be sent before that submit.
-    connection.sendNow(startedLeases, { shard: location.shard, numbers: attempts.map(({ number }) => number) });
-    return true;
   }
 
   // ---- reports
@@ -485,10 +481,6 @@ export class WorkerDriver {
       for (const part of inFrames(taken)) connection.send(reports, { shard, reports: part });
     }
   }
-}
-
-function leaseList(shard: number, leases: readonly Attempt[]): { shard: number; runs: number[]; tokens: number[] } {
-  return { shard, runs: leases.map(({ run }) => run), tokens: leases.map(({ token }) => token) };
 }
 
 function isRunning({ phase }: Attempt): boolean {

@@ -131,7 +131,7 @@ export function logRemoval(
     logger.info({ group, memberId, why }, 'a member was removed from its consumer group');
     return;
   }
-  const cause = `it was cut off, or did not run for ${schedulerSessionMs} ms`;
+  const cause = `it has crashed, was cut off, or did not run for ${schedulerSessionMs} ms`;
   const remedy = 'if this repeats, check its CPU, memory and network';
   logger.warn(
     { memberId, why },

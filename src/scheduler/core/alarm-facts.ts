@@ -4,6 +4,7 @@ import type { ReadyQueue } from './ready-queue.js';
 import type { Router } from './router.js';
 import type { RunList } from './run-list.js';
 import { Flag } from './run-table.js';
+import type { Session } from './session.js';
 import type { SessionTable } from './session-table.js';
 import type { ShardState } from './shard-state.js';
 import type { Starts } from './starts.js';
@@ -127,7 +128,8 @@ export class AlarmFacts {
     const { runs, queues } = this.#state;
     const served = new Set<ReadyQueue>();
     for (const session of this.#sessions.attached()) {
-      if (session.isCurrent && !session.isDraining) for (const queue of session.queues) served.add(queue);
+      if (session.isCurrent && !session.isDraining && isWorking(session))
+        for (const queue of session.queues) served.add(queue);
     }
     const found = new Map<ReadyQueue, { ready: number; oldestDueMs: number }>();
     for (const { busy, suspectQueues } of queues.apps.values()) {
@@ -146,7 +148,7 @@ export class AlarmFacts {
         appId: queue.app.id,
         processor: queue.processor,
         ...waiting,
-        hasWorker: queue.route === undefined ? served.has(queue) : this.#router.serving(queue).length > 0,
+        hasWorker: queue.route === undefined ? served.has(queue) : this.#router.serving(queue).some(isWorking),
       };
     }
   }
@@ -167,6 +169,11 @@ export class AlarmFacts {
       isWaiting: runs.isLeased(row) && this.#starts.isWaiting(row),
     };
   }
+}
+
+/** False if the worker's event loop has been blocked for a long time. */
+function isWorking({ stall, lastPongMs }: Session): boolean {
+  return stall?.isLong(lastPongMs) !== true;
 }
 
 function countsAsMissed({ missedMs, paused, nextFireMs, policy }: Job, wallMs: number): boolean {

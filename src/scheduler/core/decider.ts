@@ -223,6 +223,7 @@ export class Decider implements JobDecisions, RunDecisions {
     } else if (this.#owner.starts.isAnnounced(row)) {
       // The worker didn't stop the attempt in time. It has announced the start, so there is no risk that it starts the
       // attempt after the lease has ended. End this lease now, and keep the session.
+      this.#owner.sessions.at(runs.holder.get(row))?.stall?.gaveUp(runs.lease.get(row), this.#monoMs);
       this.#decideOnLease(row, RecordType.LEASE_LOST, Mark.ENDING);
     } else {
       runs.setMark(row, Mark.HUNG);

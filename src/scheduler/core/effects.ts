@@ -41,7 +41,7 @@ export type Effect =
    * - `lost`: a run's lease ended because its worker is gone.
    * - `dead`: a run became a dead letter.
    */
-  | { readonly kind: 'notice'; readonly notice: Notice; readonly run: number; readonly job: string }
+  | NoticeEffect
   /** A fire of a job created no run. */
   | { readonly kind: 'skipped'; readonly appId: number; readonly job: string; readonly reason: taskd.SkipReason }
   /** A job stopped firing, because this process can't parse the job's cron expression or time zone. */
@@ -138,4 +138,14 @@ export class EffectQueue {
       for (const effect of effects) perform(effect);
     }
   }
+}
+
+export interface NoticeEffect {
+  readonly kind: 'notice';
+  readonly notice: Notice;
+  readonly run: number;
+  readonly appId: number;
+  /** These names are empty if the run has none. */
+  readonly job: string;
+  readonly worker: string;
 }

@@ -18,3 +18,7 @@ export const timeoutGraceMs = 15_000;
  * or lets it expire: see `#attemptTimer` in decider.ts.
  */
 export const killGraceMs = 30_000;
+/** How long the timeout of an attempt waits for its report, if other code blocks the worker's event loop. */
+export const blockedGraceMs = 300_000;
+/** A worker is hung if an attempt still blocks its event loop this long after the attempt's lease has ended. */
+export const hungMs = 60_000;

@@ -20,7 +20,6 @@ export function noteTrouble(
   const { report } = replayer.runs;
   if (type === RecordType.RUN_REPORT && report.outcome === Outcome.OUTCOME_SUCCEEDED) return;
   const { decidedRun, decidedJob } = replayer.target;
-  let run = decidedRun;
   if (type === RecordType.FIRE_SKIPPED) {
     const { fireMs, nextFireMs, reason } = taskd.FireSkipped.decode(value!);
     // After a clock change, the owner also writes a FireSkipped to move a job's next fire to an earlier time. Such a
@@ -29,11 +28,16 @@ export function noteTrouble(
     effects.add({ kind: 'skipped', appId: decidedJob.appId, job: decidedJob.name, reason });
     return;
   }
-  if (type === RecordType.LEASE_LOST) effects.add({ kind: 'notice', notice: 'lost', run, job: '' });
-  else run = report.run;
-  const { runs, jobs } = state;
+  const { runs, jobs, queues, workers } = state;
+  const isLost = type === RecordType.LEASE_LOST;
+  const run = isLost ? decidedRun : report.run;
   const row = runs.find(run);
-  if (row === 0 || (runs.state.get(row) !== RunState.DEAD && runs.state.get(row) !== RunState.TIMED_OUT)) return;
-  const job = runs.job.get(row);
-  effects.add({ kind: 'notice', notice: 'dead', run, job: job === 0 ? '' : jobs.at(job).name });
+  if (row === 0) return;
+  const isDead = runs.state.get(row) === RunState.DEAD || runs.state.get(row) === RunState.TIMED_OUT;
+  if (!isLost && !isDead) return;
+  const job = runs.job.get(row) === 0 ? '' : jobs.at(runs.job.get(row)).name;
+  const worker = runs.worker.get(row) === 0 ? '' : workers.at(runs.worker.get(row)).workerId;
+  const about = { run, appId: queues.at(runs.queue.get(row)).app.id, job, worker };
+  if (isLost) effects.add({ kind: 'notice', notice: 'lost', ...about });
+  if (isDead) effects.add({ kind: 'notice', notice: 'dead', ...about });
 }

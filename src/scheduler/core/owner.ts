@@ -23,14 +23,15 @@ import type { EffectQueue } from './effects.js';
 import { dispatchOf } from './effects.js';
 import { writtenOutcome } from './hot-records.js';
 import type { Job } from './job-table.js';
-import { cutOffMs, killGraceMs, leaseMs, timeoutGraceMs } from './lease-times.js';
+import { blockedGraceMs, cutOffMs, killGraceMs, leaseMs, timeoutGraceMs } from './lease-times.js';
 import { PendingReports } from './pending-reports.js';
 import type { ReadyQueue } from './ready-queue.js';
 import { type PickerSource, Router } from './router.js';
 import { Mark } from './run-table.js';
-import type { Claim, Report, Session, Stall } from './session.js';
+import type { Claim, Report, Session } from './session.js';
 import { SessionTable, sessionPayload } from './session-table.js';
 import { jobPayload, type Observer, runPayload, type ShardState } from './shard-state.js';
+import { Stall, type StallReport } from './stall.js';
 import { Starts } from './starts.js';
 import { WorkerHeartbeats } from './worker-heartbeats.js';
 
@@ -156,6 +157,7 @@ export class Owner implements Observer {
     if (holder !== 0) {
       const session = this.sessions.at(holder)!;
       this.lastHolder = session;
+      session.stall?.blockers.delete(runs.lease.get(row));
       session.leases.remove(runs, row);
       if (!runs.hasMark(row, Mark.REPORTED)) this.#freeCredit(row, session, false);
       this.sessions.removeIfUnused(session);
@@ -285,6 +287,7 @@ export class Owner implements Observer {
   }
 
   #answer({ session, sentMs }: WaitingPing, nowMs: number): void {
+    if (session.stall?.isHung(nowMs)) session.isFenced = true;
     if (session.isClosed || session.isSuperseded || session.isFenced) return;
     session.lastPongMs = nowMs;
     session.renewedMs = nowMs;
@@ -398,26 +401,27 @@ export class Owner implements Observer {
     if (session.stall !== undefined) this.#returnUnstarted(session, session.stall);
   }
 
-  /**
-   * Handles a worker whose event loop is blocked by an attempt. The parameter `blocking` is that attempt's lease token.
-   * Returns the id of the attempt's run, or undefined if this session doesn't hold the lease.
-   */
-  stalled(session: Session, stall: Stall, blocking: number): number | undefined {
+  /** Handles a worker whose event loop is blocked: see stall.ts. Returns the id of the blocking run, if it is known. */
+  stalled(session: Session, report: StallReport): number | undefined {
     const { runs } = this.#state;
-    session.stall = stall;
+    const rows: number[] = [];
+    for (let row = session.leases.head; row !== 0; row = runs.next.get(row)) rows.push(row);
+    const inline = rows.filter((row) => session.isInline(this.#queueOf(row))).map((row) => runs.lease.get(row));
+    const stall = (session.stall = new Stall(report, inline, this.monoMs));
     this.#returnUnstarted(session, stall);
+    const graceMs = stall.blockers.size === 1 ? 0 : timeoutGraceMs;
     let run: number | undefined;
-    for (let row = session.leases.head; row !== 0; row = runs.next.get(row)) {
-      if (runs.lease.get(row) === blocking) run = runs.id.get(row);
-      // A blocked worker can't enforce timeouts. So the owner enforces them, without the usual grace time.
-      if (runs.state.get(row) === RunState.RUNNING) this.#setTimeoutTimer(row, 0);
-      else if (!runs.isCancelledByCaller(row)) this.#setTimer(row, 0);
+    for (const row of rows) {
+      const mayBlock = stall.blockers.has(runs.lease.get(row));
+      if (runs.lease.get(row) === report.blocking) run = runs.id.get(row);
+      if (runs.state.get(row) === RunState.RUNNING) this.#setTimeoutTimer(row, mayBlock ? graceMs : blockedGraceMs);
+      else if (mayBlock && !runs.isCancelledByCaller(row)) this.#setTimer(row, 0);
     }
     return run;
   }
 
   /** Takes back a blocked worker's unstarted leases. Does nothing while a start announcement is still in transit. */
-  #returnUnstarted(session: Session, { starts, unstarted }: Stall): void {
+  #returnUnstarted(session: Session, { starts, unstarted, blockers }: Stall): void {
     const { runs } = this.#state;
     if (session.startsTotal < starts) return;
     for (let row = session.leases.head; row !== 0; row = runs.next.get(row)) {
@@ -426,6 +430,7 @@ export class Owner implements Observer {
       if (hasStarted || runs.hasMark(row, Mark.PENDING | Mark.REPORTED)) continue;
       if (this.toReturn.get(runs.id.get(row)) === token) continue;
       this.toReturn.set(runs.id.get(row), token);
+      blockers.delete(token);
       session.leaseReturned(this.#queueOf(row));
     }
   }

@@ -3,6 +3,7 @@ import { Credit } from './credit.js';
 import type { ReadyQueue } from './ready-queue.js';
 import { RunList } from './run-list.js';
 import { Mark, type RunTable } from './run-table.js';
+import type { Stall } from './stall.js';
 
 /** What a worker says about itself when it connects. */
 export interface SessionInfo {
@@ -56,16 +57,6 @@ export interface Claim {
 }
 
 export type Report = taskd.RunReport | taskd.IRunReport;
-
-/** A worker's progress at the moment its event loop became blocked. */
-export interface Stall {
-  /** Number of starts that the worker has announced on this session. */
-  readonly starts: number;
-  /**
-   * Lease tokens of attempts whose start the worker had already announced, but whose processor it hadn't called yet.
-   */
-  readonly unstarted: ReadonlySet<number>;
-}
 
 /** Initial value of `Session.reservationMs`. See `Session.isReserved` and `SessionTable.pickIdle`. */
 export const reservationMsMin = 5_000;
@@ -274,6 +265,11 @@ export class Session {
 
   #markStarted(runs: RunTable, row: number): void {
     if (row !== 0 && runs.holder.get(row) === this.index) runs.setMark(row, Mark.STARTED);
+  }
+
+  /** False if the queue's processor runs in its own threads or processes. */
+  isInline(queue: ReadyQueue): boolean {
+    return this.#ownCredit(queue) === undefined;
   }
 
   #ownCredit(queue: ReadyQueue): Credit | undefined {

@@ -22,6 +22,7 @@ import { Mark } from './run-table.js';
 import type { Claim, Report, SessionInfo } from './session.js';
 import { ShardState } from './shard-state.js';
 import type { AppSnapshot, JobSnapshot, RunFilter, RunPage, RunSnapshot, Verdict } from './snapshots.js';
+import type { StallReport } from './stall.js';
 import { UnwrittenRuns } from './unwritten-runs.js';
 import { Views } from './views.js';
 import type { WorkerHeartbeats } from './worker-heartbeats.js';
@@ -255,11 +256,9 @@ export class ShardCore {
    * received that many announcements. `unstarted`: lease tokens of attempts that the worker announced but then didn't
    * start. `blocking`: lease token of the attempt that blocks the event loop, or 0.
    */
-  stalled(sessionId: number, starts: number, unstarted: readonly number[], blocking: number): number | undefined {
+  stalled(sessionId: number, report: StallReport): number | undefined {
     const session = this.#owner.sessions.find(sessionId);
-    return session === undefined
-      ? undefined
-      : this.#owner.stalled(session, { starts, unstarted: new Set(unstarted) }, blocking);
+    return session === undefined ? undefined : this.#owner.stalled(session, report);
   }
 
   /** Marks runs as started. Each run is given by its dispatch's number. Returns true if `decide` must be called. */

@@ -1,4 +1,5 @@
 import { taskd } from '../../wire/generated/messages.js';
+import { blockedGraceMs } from './lease-times.js';
 import type { SessionTable } from './session-table.js';
 import type { ShardState } from './shard-state.js';
 
@@ -25,10 +26,23 @@ export class WorkerHeartbeats {
     this.#renew(this.#listed(value), monoMs);
   }
 
-  /** Handles a heartbeat from a worker's watchdog thread: renews all of that worker's leases in the app `appId`. */
+  /** Handles a heartbeat from a worker's watchdog thread: renews that worker's leases in the app `appId`. */
   heard(appId: number, workerId: string, incarnation: number, monoMs: number): void {
     const rows = this.#leasesOf(workerId, incarnation).filter((row) => this.#appOf(row) === appId);
-    this.#renew(rows, monoMs);
+    this.#renew(
+      rows.filter((row) => !this.#isOverdue(row, monoMs)),
+      monoMs,
+    );
+  }
+
+  /** True if a blocked worker must lose this lease. A lease without a session has no timer that would end it. */
+  #isOverdue(row: number, monoMs: number): boolean {
+    const { runs, specs, logClock } = this.#state;
+    const session = this.#sessions.at(runs.holder.get(row));
+    if (session !== undefined) return session.stall?.isHung(monoMs) === true;
+    if (runs.state.get(row) === taskd.RunState.CANCELLING) return true;
+    const { timeoutMs } = specs.at(runs.spec.get(row));
+    return timeoutMs !== 0 && logClock.nowMs - runs.started.get(row) > timeoutMs + blockedGraceMs;
   }
 
   /** Returns the ids of the apps whose leases a WorkerAlive record would renew. */

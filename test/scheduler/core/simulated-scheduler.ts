@@ -160,7 +160,7 @@ export class SimScheduler implements SchedulerEnd {
   }
 
   onStalled(sessionId: number, starts: number): void {
-    this.core.stalled(sessionId, starts, [], 0);
+    this.core.stalled(sessionId, { starts, unstarted: [], blocking: 0, ended: [] });
     this.#turn();
   }
 

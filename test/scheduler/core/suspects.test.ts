@@ -74,7 +74,7 @@ t.test('a cancelled run that blocks its worker keeps the turn of its job during 
   h.acquire();
   const session = h.worker();
   const run = h.client(encode.submit({}));
-  h.core.stalled(session, 0, [], h.dispatch().token);
+  h.core.stalled(session, { starts: 0, unstarted: [], blocking: h.dispatch().token, ended: [] });
   h.client(encode.cancel(run));
   for (let i = 0; i < 25; i++) h.pass(1_000, [session]);
   t.equal(h.state(run), RunState.CANCELLING);

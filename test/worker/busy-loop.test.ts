@@ -1,0 +1,42 @@
+/** Runs that have a slot, but wait because other processors keep the event loop busy. */
+import t from 'tap';
+import { LoopSignals } from '../../src/watch/loop-signals.js';
+import { dispatch, rig } from './worker-rig.js';
+
+for (const guarded of [false, true]) {
+  t.test(`runs go back before their timeouts pass in the worker (guarded: ${guarded})`, async (t) => {
+    let calls = 0;
+    const work = () => {
+      calls++;
+      clock.ms += 700;
+    };
+    const { clock, owner, worker } = await rig({ work }, 64);
+    // As in Node.js, timers fire between two turns.
+    clock.defer = (callback) => void clock.timer(0, callback);
+    const tokens = Array.from({ length: 40 }, (_, i) => 100 + 2 * i);
+    owner.session.push({ dispatches: tokens.map((token) => ({ ...dispatch(token), guarded, number: token })) });
+    await clock.advance(1);
+    if (guarded) owner.session.push({ begun: tokens });
+    await clock.advance(30_000);
+    const returned = (owner.session.named('worker.returnLeases') as { tokens: number[] }[]).flatMap(
+      (each) => each.tokens,
+    );
+    t.ok(calls > 5 && calls < 12, `${calls} calls`);
+    t.same(returned, tokens.slice(calls));
+    t.equal(worker.runningCount, 0);
+    t.same(new LoopSignals(owner.watched[0]).shut().ended, tokens.slice(0, calls));
+    await worker.stop();
+  });
+}
+
+t.test('a guarded run that is cancelled after the confirmation of its start is not called', async (t) => {
+  let calls = 0;
+  const { clock, owner, worker } = await rig({ work: () => ++calls });
+  owner.session.push({ dispatches: [100, 102].map((token) => ({ ...dispatch(token), guarded: true })) });
+  await clock.settle();
+  owner.session.push({ begun: [100, 102], cancels: [100] });
+  await clock.settle();
+  t.equal(calls, 1);
+  t.match(owner.session.reports(), [{ token: 100, error: 'cancelled before it started', ranMs: 0 }, { token: 102 }]);
+  await worker.stop();
+});
