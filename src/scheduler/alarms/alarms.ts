@@ -236,7 +236,16 @@ export class Alarms {
   }
 
   async #write(changes: readonly taskd.AlarmRecord.$Properties[]): Promise<void> {
-    const records = changes.map((change) => ({ value: taskd.AlarmRecord.encode(change).finish() }));
+    const records = changes.flatMap((change) => {
+      try {
+        return [{ value: taskd.AlarmRecord.encode(change).finish() }];
+      } catch (error) {
+        // The next check would find the same change again, so it would block all other alarms forever.
+        this.#runtime.logger.error({ error: String(error), change }, 'an invalid alarm was dropped: report this bug');
+        return [];
+      }
+    });
+    if (records.length === 0) return;
     if (this.#log === undefined) throw new TaskdError(ErrorCode.NOT_READY, `${alarmsTopicName} is being opened again`);
     await this.#log.write(records, BatchClass.OWNER);
   }

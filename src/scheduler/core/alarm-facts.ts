@@ -164,7 +164,8 @@ export class AlarmFacts {
       processor: queue.processor,
       causeAt: runs.cause.get(row),
       sinceMs,
-      token: runs.lease.get(row),
+      // A map or a broadcast can die without a lease.
+      token: Math.max(0, runs.lease.get(row)),
       timeoutMs: specs.at(runs.spec.get(row)).timeoutMs,
       isWaiting: runs.isLeased(row) && this.#starts.isWaiting(row),
     };

@@ -300,3 +300,12 @@ t.test('a worker that connects only between checks is not missing', (t) => {
   }
   t.end();
 });
+
+t.test('a dead run that never had a lease causes an alarm', async (t) => {
+  const h = new Watched({ dead: 0 });
+  const session = h.worker();
+  const parent = h.client(encode.submit({ policy: { broadcast: true } }));
+  const { run, token } = h.dispatch();
+  h.report(session, { run, token, outcome: Outcome.OUTCOME_FAILED, nonRetryable: true });
+  t.ok(h.check().includes(`+dead/${parent}`));
+});

@@ -13,6 +13,7 @@ import { epochMs, SimScheduler } from '../../scheduler/core/simulated-scheduler.
 import { chaosMs, SimulatedShard } from '../../scheduler/core/simulated-shard.js';
 import { type Attempt, SimWorker } from '../../scheduler/core/simulated-worker.js';
 import { Clients } from './clients.js';
+import { checkDeadAlarms } from './dead-alarms.js';
 import { FiresCounted } from './fires-counted.js';
 import { GraphRules } from './graph-rules.js';
 import { Ledger } from './ledger.js';
@@ -49,7 +50,7 @@ export class PolicyShard extends SimulatedShard {
     this.#shards = shards;
     const { ledger } = this;
     ledger.checkers.push(new LimitsHold(ledger), new OverlapRules(ledger), new FiresCounted(ledger), routesHold);
-    ledger.checkers.push(this.#keys, this.#parts, this.#graph, new SameState(ledger));
+    ledger.checkers.push(this.#keys, this.#parts, this.#graph, new SameState(ledger), { compare: checkDeadAlarms });
   }
 
   get counts(): Record<string, number> {
