@@ -305,6 +305,7 @@ t.test('a dead run that never had a lease causes an alarm', async (t) => {
   const h = new Watched({ dead: 0 });
   const session = h.worker();
   const parent = h.client(encode.submit({ policy: { broadcast: true } }));
+  h.pass(4_000, [session]);
   const { run, token } = h.dispatch();
   h.report(session, { run, token, outcome: Outcome.OUTCOME_FAILED, nonRetryable: true });
   t.ok(h.check().includes(`+dead/${parent}`));
