@@ -24,6 +24,8 @@ const doubtMs = 1_000;
 const aheadMsMax = 2 * 3_600_000;
 /** How long a reading of the broker's time stays valid when the skew exceeds `doubtMs`. */
 const freshMs = 500;
+/** How long a reading stays valid for new delays if the clocks agreed. The broker's clock may have jumped since. */
+const oldMs = 2_000;
 
 /**
  * Estimates the brokers' clock from their responses. A client sends timestamps to brokers: when a delayed record is
@@ -70,6 +72,10 @@ export class BrokerClock {
     const now = this.now();
     if (this.#sample === undefined || now.monoMs - this.#sample.monoMs <= freshMs) return false;
     return Math.abs(this.at(now) - now.wallMs) > doubtMs;
+  }
+
+  get isOld(): boolean {
+    return this.#sample !== undefined && this.#clock.monotonicMs() - this.#sample.monoMs > oldMs;
   }
 
   /** Converts a moment to the brokers' time. Returns `wallMs` unchanged if the clocks agree. */

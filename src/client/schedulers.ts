@@ -376,7 +376,7 @@ function isRetriable(error: TaskdError): boolean {
 function noneAnswered(deadlineMs: number): TaskdError {
   return new TaskdError(
     ErrorCode.NOT_READY,
-    `no scheduler was found within ${deadlineMs} ms: is one running and registered with these servers?`,
+    `no scheduler was found within ${deadlineMs} ms: is one running and registered with these servers? A blocked event loop in this process has the same effect`,
     { retry: Retry.AFTER, retryAfterMs: 1_000 },
   );
 }

@@ -123,7 +123,7 @@ export class TopicProducer {
         deliverAtOf(delay, topics.clock.delayFrom(since));
         // If our estimate of the broker's clock may be wrong, force a topic lookup. Its response includes the broker's
         // current time.
-        if (topics.clock.isDoubtful) topics.forgetNamed(topic);
+        if (topics.clock.isDoubtful || topics.clock.isOld) topics.forgetNamed(topic);
       }
       const wanted = { made, partition: record.partition, delay, since };
       const target = this.#target(topic);

@@ -264,3 +264,15 @@ t.test('after flush, the callbacks of delayed records have run', async (t) => {
   await producer.flush();
   t.equal(stored, 1);
 });
+
+t.test("a delay doesn't use an old reading of the broker's clock", async (t) => {
+  const { client } = await brokerAndClient(t);
+  await client.topics.create('later', 1, false);
+  const producer = topicProducer(client);
+  t.teardown(() => producer.close());
+  await producer.send('later', { value: 'a', delayMs: 60_000 });
+  const lookUps = t.capture(client.topics, 'lookUp', client.topics.lookUp);
+  await new Promise((resolve) => setTimeout(resolve, 2_100));
+  await producer.send('later', { value: 'b', delayMs: 60_000 });
+  t.equal(lookUps().length, 1);
+});
