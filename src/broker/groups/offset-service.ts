@@ -82,7 +82,8 @@ export class OffsetService {
   fetch(coordinator: GroupCoordinator, request: taskd.FetchOffsetsRequest): taskd.FetchOffsetsResponse.$Properties {
     const refusal = groupNameProblem(request.group) ?? coordinator.refusal;
     if (refusal !== undefined) throw refusal;
-    const stored = coordinator.shard.groups.get(request.group)?.offsets ?? new Map<number, StoredOffset>();
+    const group = coordinator.shard.groups.get(request.group);
+    const stored = group?.offsets ?? new Map<number, StoredOffset>();
     const keys = request.partitions.length === 0 ? [...stored.keys()] : requestedKeys(request);
     const offsets: Commit[] = [];
     let bytes = 0;
@@ -96,7 +97,12 @@ export class OffsetService {
       }
       offsets.push({ topicId: topicIdOf(key), partition: partitionOf(key), ...found });
     }
-    return { offsets };
+    const subscriptions = [...new Set(keys.filter((key) => !stored.has(key)).map(topicIdOf))].flatMap((topicId) => {
+      const topic = this.#topics.byId(topicId)?.name ?? '';
+      const sinceMs = group?.subscribedMs.get(topic);
+      return sinceMs === undefined ? [] : [{ topic, sinceMs }];
+    });
+    return { offsets, subscriptions };
   }
 
   /**

@@ -335,10 +335,11 @@ export class ConsumerDriver {
     const committed = await committedOf(this.#leaders, group, partitions, positionsMs);
     const taken = await Promise.all(
       partitions.map(async (partition, i) => {
-        const from = this.#retryTopics.has(partition.topic) ? 'earliest' : await this.#from.in(partition);
-        const offset = committed[i]?.offset ?? (await offsetOf(this.#leaders, partition, from, positionsMs));
-        partition.committedEnd = committed[i]?.offset ?? -1;
-        return { partition, offset, note: committed[i]?.note ?? '' };
+        const { offset: stored, note, subscribedMs } = committed[i]!;
+        const from = this.#retryTopics.has(partition.topic) ? 'earliest' : await this.#from.in(partition, subscribedMs);
+        const offset = stored ?? (await offsetOf(this.#leaders, partition, from, positionsMs));
+        partition.committedEnd = stored ?? -1;
+        return { partition, offset, note };
       }),
     );
     const open = (): Taken[] => taken.filter(({ partition }) => isHeld(partition) && partition.work === undefined);

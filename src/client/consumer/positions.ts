@@ -40,8 +40,8 @@ export function checkPartitions(given: unknown, what: string): readonly number[]
 
 /**
  * Where a consumer starts in a partition that has no committed offset. 'latest' means the first record stored after the
- * consumer started, no matter when the partition is assigned. So if a partition was created after the consumer started,
- * the consumer reads it from the beginning.
+ * consumer started, or after its group subscribed to the topic if that was earlier. So it doesn't matter when a
+ * partition is assigned or to which member, and a partition that was created later is read from its beginning.
  * @internal
  */
 export class StartPosition {
@@ -57,7 +57,10 @@ export class StartPosition {
     this.#started = topics.clock.now();
   }
 
-  async in({ topic, topicId, partition }: PartitionId & { readonly topic: string }): Promise<Position> {
+  async in(
+    { topic, topicId, partition }: NamedPartition,
+    subscribedMs: number = Number.POSITIVE_INFINITY,
+  ): Promise<Position> {
     if (typeof this.#position === 'object' && 'offset' in this.#position) {
       const first = this.topicsAtStart.find(({ name }) => name === topic);
       if (first !== undefined && (first.topicId !== topicId || partition >= first.partitions!)) return 'earliest';
@@ -65,13 +68,17 @@ export class StartPosition {
     if (this.#position !== 'latest') return this.#position;
     const { clock } = this.#topics;
     if (clock.isDoubtful) await this.#topics.find(topic);
-    return { timeMs: clock.at(this.#started) + 1 };
+    return { timeMs: Math.min(clock.at(this.#started), subscribedMs) + 1 };
   }
 }
 
 interface PartitionId {
   readonly topicId: number;
   readonly partition: number;
+}
+
+interface NamedPartition extends PartitionId {
+  readonly topic: string;
 }
 
 /** Converts a position in a partition to an offset. @internal */
@@ -91,43 +98,38 @@ export async function offsetOf(
   return (await leaders.askLeader(partitionId, listOffsets, request, deadlineMs)).offset;
 }
 
-/** What a group has committed for a partition. @internal */
+/** What a group has stored for a partition. @internal */
 export interface Committed {
-  readonly offset: number;
+  /** Undefined if nothing is committed. */
+  readonly offset: number | undefined;
   readonly note: string;
+  /** When the group began to consume the topic. Brokers of older releases don't say. */
+  readonly subscribedMs: number | undefined;
 }
 
-/** The committed offsets of these partitions, in the same order; undefined for a partition without one. @internal */
+/** The committed offsets of these partitions, in the same order. @internal */
 export async function committedOf(
   leaders: LeaderCaller,
   group: string,
-  partitionIds: readonly PartitionId[],
+  partitions: readonly NamedPartition[],
   deadlineMs: number,
-): Promise<(Committed | undefined)[]> {
-  const found: (Committed | undefined)[] = [];
-  for (let from = 0; from < partitionIds.length; from += commitPartitionsMax) {
-    found.push(
-      ...(await committedPage(leaders, group, partitionIds.slice(from, from + commitPartitionsMax), deadlineMs)),
-    );
+): Promise<Committed[]> {
+  const found: Committed[] = [];
+  for (let from = 0; from < partitions.length; from += commitPartitionsMax) {
+    const page = partitions.slice(from, from + commitPartitionsMax);
+    const answer = await leaders.askCoordinator(group, fetchOffsets, { group, partitions: byTopic(page) }, deadlineMs);
+    const offsets = new Map(answer.offsets.map((each) => [`${each.topicId}/${each.partition}`, each]));
+    const subscribed = new Map(answer.subscriptions.map(({ topic, sinceMs }) => [topic, sinceMs!]));
+    for (const { topic, topicId, partition } of page) {
+      const stored = offsets.get(`${topicId}/${partition}`);
+      found.push({
+        offset: stored?.offset ?? undefined,
+        note: stored?.metadata ?? '',
+        subscribedMs: subscribed.get(topic),
+      });
+    }
   }
   return found;
-}
-
-async function committedPage(
-  leaders: LeaderCaller,
-  group: string,
-  partitionIds: readonly PartitionId[],
-  deadlineMs: number,
-): Promise<(Committed | undefined)[]> {
-  const partitions = byTopic(partitionIds);
-  const { offsets } = await leaders.askCoordinator(group, fetchOffsets, { group, partitions }, deadlineMs);
-  const found = new Map(
-    offsets.map(({ topicId, partition, offset, metadata }) => [
-      `${topicId ?? 0}/${partition ?? 0}`,
-      { offset: offset ?? 0, note: metadata ?? '' },
-    ]),
-  );
-  return partitionIds.map(({ topicId, partition }) => found.get(`${topicId}/${partition}`));
 }
 
 /** Groups partitions by topic, as the protocol lists them. @internal */

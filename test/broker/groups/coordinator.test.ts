@@ -396,3 +396,17 @@ t.test('free partitions are assigned although their target was replaced before t
   await left;
   t.same(successor.last.assigned?.[0]?.partitions?.toSorted(), [0, 1, 2, 3]);
 });
+
+t.test('the release timeout ends when the member has released its partitions', async (t) => {
+  const rig = new CoordinatorRig();
+  await rig.start();
+  const a = await rig.join({ memberId: 'a', releaseTimeoutMs: 2_000 });
+  const b = await rig.join({ memberId: 'b' });
+  for (let number = 1; number <= 12; number++) {
+    rig.beat('a', a.epoch, [], number);
+    rig.beat('b', b.epoch, [], number);
+    await rig.pass(1_000);
+  }
+  t.equal(a.ended, undefined);
+  t.equal(a.last.heard, 12);
+});

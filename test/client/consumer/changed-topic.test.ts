@@ -101,3 +101,28 @@ t.test('the lag includes a partition that was added while the group had no membe
   t.equal(partitions.length, 2);
   t.ok(partitions[1]!.lag >= 2);
 });
+
+for (const hasCommit of [true, false]) {
+  t.test(`'latest' ${hasCommit ? 'is the start of the group' : 'starts anew if the group left nothing'}`, async (t) => {
+    const rig = await ConsumerRig.start(t, 2);
+    const { events, add, until } = recorder(rig);
+    const start = async () => {
+      await setTimeout(50);
+      const consumer = rig.consumer({ group: 'g', from: 'latest', autoCommit: false });
+      void consumer.run((record) => add(record.text()));
+      while (consumer.stats.partitions[1]?.doneOffset === undefined) await setTimeout(50);
+      return consumer;
+    };
+    await fill(rig, 1, 'before');
+    const first = await start();
+    await fill(rig, 0, 'a');
+    await until(1);
+    if (hasCommit) await first.commit([{ topic: 'orders', partition: 0, offset: 2 }]);
+    await first.close();
+    await fill(rig, 1, 'b');
+    await start();
+    await fill(rig, 1, 'c');
+    await rig.until(() => events.includes('c'));
+    t.equal(events.join(''), hasCommit ? 'abc' : 'ac');
+  });
+}

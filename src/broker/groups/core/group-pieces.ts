@@ -12,6 +12,7 @@ type Piece = Omit<taskd.GroupPiece.$Properties, 'after' | 'index' | 'count'>;
  * and which member is to get it next.
  */
 const seatsPerPiece = 500;
+const subscriptionsPerPiece = 500;
 /** A piece with committed offsets ends once it reaches this size. */
 const offsetBytesMax = 256 * 1024;
 
@@ -28,7 +29,9 @@ export function piecesOf(group: Group): Piece[] {
   const { name, assignor, epoch, idleSince, idleSinceMs } = group;
   const head = { group: name, assignor, epoch, idleSince, idleSinceMs };
   const former = [...group.former()].map(([instanceId, memberIds]) => ({ instanceId, memberIds }));
-  const pieces: Piece[] = [{ ...head, former }];
+  const topics = Array.from(group.subscribedMs, ([topic, sinceMs]) => ({ topic, sinceMs }));
+  const pieces: Piece[] = [{ ...head, former, subscriptions: topics.splice(0, subscriptionsPerPiece) }];
+  while (topics.length > 0) pieces.push({ ...head, subscriptions: topics.splice(0, subscriptionsPerPiece) });
   // One piece per member, because a member may subscribe to many topics.
   for (const member of group.members.values()) pieces.push({ ...head, members: [memberState(member)] });
   const seats = seatsOf(group);

@@ -161,7 +161,7 @@ export class GroupShard implements Shard<GroupVerdict> {
   #apply(type: number, value: Uint8Array, epoch: number, nowMs: number): GroupVerdict {
     switch (type) {
       case GroupRecord.MEMBER_JOINED:
-        return this.#joined(taskd.MemberJoined.decode(value), epoch);
+        return this.#joined(taskd.MemberJoined.decode(value), epoch, nowMs);
       case GroupRecord.TARGET_CHANGED:
         return this.#retargeted(taskd.TargetChanged.decode(value), epoch);
       case GroupRecord.PARTITIONS_RELEASED:
@@ -179,7 +179,7 @@ export class GroupShard implements Shard<GroupVerdict> {
     }
   }
 
-  #joined(fields: taskd.MemberJoined, epoch: number): GroupVerdict {
+  #joined(fields: taskd.MemberJoined, epoch: number, nowMs: number): GroupVerdict {
     const known = this.groups.get(fields.group);
     const member = known?.members.get(fields.memberId);
     if (member === undefined) {
@@ -196,6 +196,7 @@ export class GroupShard implements Shard<GroupVerdict> {
       if (others > 0 && known.assignor !== fields.assignor) return refused(otherAssignor(known, fields.assignor));
     }
     const group = this.#need(fields.group);
+    group.subscribe(fields.topics, nowMs);
     if (member === undefined) group.join(fields, epoch);
     else group.rejoin(member, fields, epoch);
     return applied;

@@ -70,6 +70,8 @@ export class Group {
   assignor = '';
   readonly members: Map<string, Member> = new Map<string, Member>();
   readonly offsets: Map<number, StoredOffset> = new Map<number, StoredOffset>();
+  /** When the group began to consume each topic, by name. No record's verdict depends on this. */
+  readonly subscribedMs: Map<string, number> = new Map<string, number>();
   readonly changes: GroupChanges = { members: new Set(), gone: new Map() };
   /** Epoch of the latest change of members or their topics. */
   epoch = 0;
@@ -126,6 +128,16 @@ export class Group {
   wasReplaced(memberId: string): boolean {
     for (const ids of this.#former.values()) if (ids.includes(memberId)) return true;
     return false;
+  }
+
+  /** Call this before a member with these topics joins. A group without members and offsets starts anew. */
+  subscribe(topics: readonly string[], nowMs: number): void {
+    if (this.members.size + this.offsets.size === 0) this.subscribedMs.clear();
+    const unused = new Set(this.subscribedMs.keys());
+    for (const topic of new Set(topics)) if (!unused.delete(topic)) this.subscribedMs.set(topic, nowMs);
+    if (unused.size === 0) return;
+    for (const member of this.members.values()) for (const topic of member.topics) unused.delete(topic);
+    for (const topic of unused) this.subscribedMs.delete(topic);
   }
 
   /**
@@ -223,6 +235,7 @@ export class Group {
       return seat?.owner === member && seat.revokedEpoch > 0 && memberEpoch >= seat.revokedEpoch;
     });
     this.#free(member, free, epoch);
+    if (free.length > 0) this.changes.members.add(member);
   }
 
   /** Handles the deletion of a topic: removes its offsets, and the owners and targets of its partitions. */
@@ -258,6 +271,7 @@ export class Group {
     this.idleSince = piece.idleSince;
     this.idleSinceMs = piece.idleSinceMs;
     for (const { instanceId, memberIds } of piece.former) this.#former.set(instanceId ?? '', [...(memberIds ?? [])]);
+    for (const { topic, sinceMs } of piece.subscriptions) this.subscribedMs.set(topic ?? '', sinceMs ?? 0);
     for (const { joined, epoch, joinEpoch } of piece.members) {
       if (joined) this.#restoreMember(joined as taskd.MemberJoined, epoch ?? 0, joinEpoch ?? 0);
     }
@@ -301,6 +315,7 @@ export class Group {
       members: members.sort((a, b) => (a.memberId < b.memberId ? -1 : 1)),
       seats: seats.sort(([a], [b]) => (a as number) - (b as number)),
       moving: sorted(this.#moving),
+      subscribed: [...this.subscribedMs].sort(),
       former: [...this.#former].sort(),
       offsets: [...this.offsets].sort(([a], [b]) => a - b),
     });
