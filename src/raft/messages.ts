@@ -130,3 +130,17 @@ export type Body<T> = VoteRequest | VoteReply | Append<T> | Restart | Accepted |
 
 /** Messages may be lost, repeated, delayed and reordered. */
 export type Message<T> = Body<T> & { readonly from: number; readonly to: number; readonly term: number };
+
+/** The state that a replica loads from disk at startup. All of it must already be synced. */
+export interface Stored {
+  readonly state: HardState;
+  /** A replica that joins an existing group begins with an empty membership. */
+  readonly start: LogStart;
+  readonly entries: Iterable<Entry<unknown>>;
+  /**
+   * Identifies this start of the replica, and is sent in its replies to appends. The leader's `Raft` needs a number
+   * that grows with each restart. `RaftDriver` passes a random id here anyway, because the leader's driver converts
+   * these ids to growing numbers when the replies arrive.
+   */
+  readonly boot: number;
+}

@@ -28,6 +28,7 @@ import type {
   LogStart,
   Membership,
   Message,
+  Stored,
   VoteReply,
   VoteRequest,
   Write,
@@ -46,20 +47,6 @@ export interface Ready<T> {
   readonly writes: Write<T>[];
   readonly sendNow: Message<T>[];
   readonly sendAfterSync: Message<T>[];
-}
-
-/** The state that a replica loads from disk at startup. All of it must already be synced. */
-export interface Stored {
-  readonly state: HardState;
-  /** A replica that joins an existing group begins with an empty membership. */
-  readonly start: LogStart;
-  readonly entries: Iterable<Entry<unknown>>;
-  /**
-   * Identifies this start of the replica, and is sent in its replies to appends. The leader's `Raft` needs a number
-   * that grows with each restart. `RaftDriver` passes a random id here anyway, because the leader's driver converts
-   * these ids to growing numbers when the replies arrive.
-   */
-  readonly boot: number;
 }
 
 export interface Change {
@@ -95,6 +82,8 @@ export class Raft<T> {
   #timeoutTicks = 0;
   /** True if the current campaign is forced: replicas answer its requests even while their leader is alive. */
   #isForced = false;
+  /** Lets a learner campaign until there is a leader. If it wins, it resigns once its first entry is committed. */
+  #isNeeded = false;
   #transfer: { readonly to: number; ticksLeft: number } | undefined;
   #ready: Ready<T> = { writes: [], sendNow: [], sendAfterSync: [] };
 
@@ -311,6 +300,7 @@ export class Raft<T> {
     else if (leader !== undefined) this.#ticks = 0;
     this.#role = 'follower';
     this.#leader = leader;
+    if (leader !== undefined) this.#isNeeded = false;
     this.#leadership = this.#transfer = undefined;
   }
 
@@ -327,7 +317,7 @@ export class Raft<T> {
     // recent enough to win.
     const isVoter =
       log.membership.voters.includes(this.id) || (log.isChanging && log.formerMembership.voters.includes(this.id));
-    if (!isVoter || this.#state.isDamaged) return;
+    if (!(isVoter || this.#isNeeded) || this.#state.isDamaged) return;
     const term = this.term + 1;
     this.#votes.clear();
     this.#isForced = isTransfer;
@@ -352,6 +342,9 @@ export class Raft<T> {
       this.#send(from, { kind: 'preVoteReply', isGranted }, isGranted ? term : this.term);
       // If two precandidates granted each other's pre-votes, they would split the vote. So the higher id withdraws.
       if (isGranted && this.#role === 'precandidate' && from < this.id) this.#role = 'follower';
+      // The sender needs this learner's vote, but has an older log. So maybe only this learner can win.
+      if (this.#log.membership.learners.includes(this.id) && this.#log.isAheadOf(lastTerm, logEnd))
+        this.#isNeeded = true;
       return;
     }
     if (isGranted) {
@@ -377,6 +370,7 @@ export class Raft<T> {
   #lead(): void {
     this.#role = 'leader';
     this.#leader = this.id;
+    this.#isNeeded = false;
     this.#ticks = 0;
     const read: ReadEntries<T> = (offset) => {
       // Read the newest entries from the pending `Ready`, because the driver hasn't received them yet.
@@ -406,7 +400,8 @@ export class Raft<T> {
 
   #afterReply(from: number): void {
     if (this.#leadership === undefined) return;
-    if (!this.#log.isChanging && !this.#log.membership.voters.includes(this.id)) this.resign();
+    const isLeaving = !this.#log.isChanging && !this.#log.membership.voters.includes(this.id);
+    if (isLeaving && this.isEstablished) this.resign();
     else if (this.#transfer?.to === from && this.#leadership.matchedEnd(from) === this.#log.end)
       this.#send(from, { kind: 'takeOver' });
   }

@@ -8,3 +8,7 @@ t.test('a Raft group keeps its invariants under faults, and recovers', async (t)
 t.test('a seed always takes the same course', async (t) => {
   t.strictSame(await runRaftSeed(3), await runRaftSeed(3));
 });
+
+t.test('a group recovers if a voter is lost, and only a learner has the newest log', async (t) => {
+  t.equal((await runRaftSeed(801)).problem?.message, undefined);
+});
