@@ -7,7 +7,8 @@
 const { spawn } = require('node:child_process');
 
 module.exports = (file) => {
-  const child = spawn('env', ['-u', 'NODE_OPTIONS', process.execPath, file], { stdio: 'inherit' });
+  const node = [process.execPath, '--require', require.resolve('./no-async-hooks.cjs')];
+  const child = spawn('env', ['-u', 'NODE_OPTIONS', ...node, file], { stdio: 'inherit' });
   // tap ends a test that takes too long.
   process.on('SIGTERM', () => child.kill());
   child.on('exit', (code, signal) => process.exit(signal === null ? code : 1));

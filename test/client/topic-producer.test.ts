@@ -272,7 +272,9 @@ t.test("a delay doesn't use an old reading of the broker's clock", async (t) => 
   t.teardown(() => producer.close());
   await producer.send('later', { value: 'a', delayMs: 60_000 });
   const lookUps = t.capture(client.topics, 'lookUp', client.topics.lookUp);
-  await new Promise((resolve) => setTimeout(resolve, 2_100));
+  const { clock } = client.runtime;
+  const monotonicMs = clock.monotonicMs.bind(clock);
+  t.capture(clock, 'monotonicMs', () => monotonicMs() + 2_100);
   await producer.send('later', { value: 'b', delayMs: 60_000 });
   t.equal(lookUps().length, 1);
 });

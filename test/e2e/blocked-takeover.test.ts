@@ -7,12 +7,13 @@ import t from 'tap';
 import { startTaskd } from '../../scripts/programs.js';
 import { silentLogger } from '../../src/base/logger.js';
 import { TaskdClient } from '../../src/client/client.js';
+import { temporaryFolder } from '../support/broker-node.js';
 
 const workerModule = fileURLToPath(new URL('../../src/worker/worker.js', import.meta.url));
 const common = ['--admin-port', '0', '--log-format', 'json', '--listen', '127.0.0.1:0'];
 
 t.test('a computing run with a single attempt survives a pause of its scheduler', async (t) => {
-  const folder = t.testdir();
+  const folder = temporaryFolder(t);
   const server = await startTaskd(['--role=nameserver,broker', '--data', join(folder, 'data'), ...common]);
   t.teardown(() => server.program.stop('SIGKILL'));
   const scheduler = ['--role=scheduler', '--name-servers', server.listen, ...common];

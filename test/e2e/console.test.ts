@@ -353,8 +353,8 @@ async function showHostileText(t: Test, cluster: Cluster, client: TaskdClient): 
 
   const environment = { TASKD_SERVER: cluster.admin };
   for (const command of [`runs logs ${id}`, `runs logs ${id} --json`, `runs get ${id}`, 'runs history']) {
-    const { out } = await runProgram('taskctl', command.split(' '), { environment });
-    t.match(out, '<img src=x', command);
+    const { out, ...ended } = await runProgram('taskctl', command.split(' '), { environment });
+    t.match(out, '<img src=x', command, { ended });
     t.notMatch(out, controls, `${command}: no control characters`);
     t.ok(out.length < 50_000, `${command}: long text is cut`);
   }

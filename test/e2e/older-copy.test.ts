@@ -7,11 +7,12 @@ import { startTaskd } from '../../scripts/programs.js';
 import { silentLogger } from '../../src/base/logger.js';
 import { TaskdClient } from '../../src/client/client.js';
 import { Worker } from '../../src/worker/worker.js';
+import { temporaryFolder } from '../support/broker-node.js';
 
 const common = ['--admin-port', '0', '--log-format', 'json'];
 
 t.test('after an older copy was put back, the same scheduler and worker handle new runs', async (t) => {
-  const folder = t.testdir();
+  const folder = temporaryFolder(t);
   const names = await startTaskd([
     '--role=nameserver',
     '--data',

@@ -9,11 +9,12 @@ import { startTaskd } from '../../scripts/programs.js';
 import { silentLogger } from '../../src/base/logger.js';
 import { ErrorCode, isTaskdError, TaskdClient } from '../../src/client/client.js';
 import { Worker } from '../../src/worker/worker.js';
+import { temporaryFolder } from '../support/broker-node.js';
 
 const common = ['--admin-port', '0', '--log-format', 'json'];
 
 t.test('a scheduler, a worker and a client follow the broker to another data folder and back', async (t) => {
-  const folder = t.testdir();
+  const folder = temporaryFolder(t);
   const at = (name: string): string => join(folder, name);
   const names = await startTaskd(['--role=nameserver', '--data', at('n'), '--listen', '127.0.0.1:0', ...common]);
   t.teardown(() => names.program.stop('SIGKILL'));
