@@ -164,13 +164,13 @@ export class SessionService {
 
   ping(request: taskd.SessionPingRequest, call: ServerCall<taskd.SessionPingResponse.$Properties>): void {
     const session = this.#sessionOf(call.peer, request.sessionKey);
-    const { appId, workerId, incarnation, sentMonotonicMs } = request;
+    const { workerId, sentMonotonicMs } = request;
     const nowMs = this.#runtime.clock.monotonicMs();
     if (session !== undefined) {
       if (!session.awaitPong(sentMonotonicMs, call)) return;
       this.#core.ping(session.id, sentMonotonicMs, nowMs, request.isFull);
       this.#deps.checkLog();
-    } else if (workerId !== '' && this.#core.workerAlive(appId, workerId, incarnation, nowMs)) {
+    } else if (workerId !== '' && this.#core.workerAlive(request, nowMs)) {
       call.reply({ epoch: this.#core.epoch, sentMonotonicMs });
     } else call.fail(this.#deps.noSession());
   }

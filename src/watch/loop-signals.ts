@@ -24,7 +24,9 @@ const endedMax = 4_096;
 
 const Word = { HEARTBEAT: 0, IS_SHUT: 1, CALLED: 2, SIZE: 3, IS_CALLING: 4, COUNT: 6 } as const;
 const wordBytes = Word.COUNT * 4;
-const endedAt = wordBytes + (1 + announcedMax) * 8;
+/** Index in `#numbers` of the token of `callLater`. */
+const laterAt = 1 + announcedMax;
+const endedAt = wordBytes + (laterAt + 1) * 8;
 
 /** The thread's report to the scheduler about a blocked event loop. */
 export interface StalledLoop {
@@ -53,7 +55,7 @@ export class LoopSignals {
   constructor(memory: SharedArrayBuffer = new SharedArrayBuffer(endedAt + endedMax * 8)) {
     this.memory = memory;
     this.#words = new Int32Array(memory, 0, Word.COUNT);
-    this.#numbers = new Float64Array(memory, wordBytes, 1 + announcedMax);
+    this.#numbers = new Float64Array(memory, wordBytes, laterAt + 1);
     this.#ended = new Float64Array(memory, endedAt);
   }
 
@@ -100,6 +102,16 @@ export class LoopSignals {
     Atomics.store(this.#words, Word.IS_CALLING, 0);
   }
 
+  /** Calls a processor whose start was announced earlier, and names its attempt as the blocking one meanwhile. */
+  callLater<T>(token: number, call: () => T): T {
+    this.#numbers[laterAt] = token;
+    try {
+      return call();
+    } finally {
+      this.#numbers[laterAt] = 0;
+    }
+  }
+
   /** Notes that an attempt has ended. Another processor may block the event loop before the report is sent. */
   ended(token: number): void {
     this.#ended[this.#nextEnded] = token;
@@ -122,7 +134,7 @@ export class LoopSignals {
     return {
       starts: this.#numbers[0]!,
       unstarted: tokens.slice(called),
-      blocking: isCalling ? (tokens[called - 1] ?? 0) : 0,
+      blocking: isCalling ? (tokens[called - 1] ?? 0) : this.#numbers[laterAt]!,
       ended: [...this.#ended].filter((token) => token !== 0),
     };
   }

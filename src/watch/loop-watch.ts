@@ -31,6 +31,8 @@ export interface WorkerSession {
   readonly appId: number;
   readonly workerId: string;
   readonly incarnation: number;
+  readonly processors: string[];
+  readonly tags: string[];
 }
 
 export interface WatchedLoop {
@@ -126,12 +128,12 @@ export class LoopWatch {
       connection.send(groupBeat, session);
       return;
     }
-    const { shard, key: sessionKey, appId, workerId, incarnation } = session;
+    const { shard, key: sessionKey, ...worker } = session;
     if (!watched.isShut) {
       watched.isShut = true;
       connection.send(stalledWorker, { shard, sessionKey, ...watched.signals.shut() });
     }
-    const request = { shard, sessionKey, sentMonotonicMs: now, appId, workerId, incarnation };
+    const request = { shard, sessionKey, sentMonotonicMs: now, ...worker };
     connection.call(sessionPing, request, { deadlineMs: answerMsMax }).catch((error: unknown) => {
       if (watched.connection !== connection) return;
       watched.tryNext(isTaskdError(error, ErrorCode.NOT_OWNER) ? parseAddress(error.hint) : undefined);

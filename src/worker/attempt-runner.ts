@@ -12,6 +12,7 @@ import { retryDelayMsMax } from '../client/job-definition.js';
 import { type PayloadCodec, resultValue } from '../client/payload.js';
 import type { Runtime } from '../runtime/runtime.js';
 import { Timers } from '../timer/timers.js';
+import type { LoopSignals } from '../watch/loop-signals.js';
 import { taskd } from '../wire/generated/messages.js';
 import type { Attempt } from './attempt.js';
 import type { AttemptArtifacts } from './attempt-artifacts.js';
@@ -43,6 +44,7 @@ export class AttemptRunner {
   readonly #core: LeaseCore<Attempt>;
   readonly #events: WorkerEmitter;
   readonly #ended: (attempt: Attempt) => void;
+  readonly #signals: () => LoopSignals | undefined;
   readonly #timers: Timers;
   readonly #codec: PayloadCodec | undefined;
   readonly #retryRule: RetryRule | undefined;
@@ -61,8 +63,10 @@ export class AttemptRunner {
     events: WorkerEmitter,
     artifacts: AttemptArtifacts,
     { codec, retryRule }: AttemptRules,
+    signals: () => LoopSignals | undefined,
     ended: (attempt: Attempt) => void,
   ) {
+    this.#signals = signals;
     this.#codec = codec;
     this.#retryRule = retryRule;
     this.artifacts = artifacts;
@@ -138,6 +142,7 @@ export class AttemptRunner {
     report.token = attempt.token;
     if (wasRunning) report.ranMs = Math.round(now - attempt.startedMs);
     attempt.report = report;
+    this.#signals()?.ended(attempt.token);
     this.artifacts.ended(attempt);
     this.#ended(attempt);
     return true;
@@ -154,7 +159,9 @@ export class AttemptRunner {
     if (attempt.stopCause !== undefined) throw attempt.signal.reason;
     attempt.setArguments(bytes);
     this.#startTimeout(attempt);
-    return await attempt.call('', this.#runtime.logger);
+    const call = (): unknown => attempt.call('', this.#runtime.logger);
+    const signals = this.#signals();
+    return await (signals === undefined ? call() : signals.callLater(attempt.token, call));
   }
 
   #succeeded(attempt: Attempt, value: unknown): void {
@@ -174,6 +181,7 @@ export class AttemptRunner {
       this.#completed(attempt, report, value);
       return;
     }
+    this.#signals()?.ended(attempt.token);
     this.artifacts.store(attempt, report.result!).then(
       (resultArtifact) => this.#completed(attempt, { ...report, result: null, resultArtifact }, value),
       (error: unknown) => this.#failed(attempt, error),

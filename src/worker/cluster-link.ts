@@ -13,7 +13,7 @@ import type { Address } from '../runtime/net.js';
 import type { Runtime } from '../runtime/runtime.js';
 import { watchLoop } from '../watch/watch-loop.js';
 import type { PayloadStore } from './attempt-artifacts.js';
-import type { AppLocation, OwnerLink, SessionConnection } from './owner-link.js';
+import type { AppLocation, OwnerLink, SessionConnection, WatchedSession } from './owner-link.js';
 
 /** If a worker's event loop is blocked for this long, its unstarted runs are reassigned to other workers. */
 const stallMs = 1_000;
@@ -91,12 +91,8 @@ export class ClusterLink implements OwnerLink {
     return offsets.at(-1)!;
   }
 
-  watch(
-    { owner, shard, appId }: AppLocation,
-    { key, incarnation }: { readonly key: number; readonly incarnation: number },
-    memory: SharedArrayBuffer,
-  ): () => void {
-    const session = { shard, key, appId, workerId: this.#self.clientId, incarnation };
+  watch({ owner, shard, appId }: AppLocation, watched: WatchedSession, memory: SharedArrayBuffer): () => void {
+    const session = { ...watched, shard, appId, workerId: this.#self.clientId };
     const others = {
       known: this.#known,
       nameServers: this.#nameServers,

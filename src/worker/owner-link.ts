@@ -2,6 +2,7 @@ import type { NewRecord } from '../batch/record.js';
 import type { LogMark } from '../client/log-mark.js';
 import type { Caller } from '../rpc/caller.js';
 import type { Address } from '../runtime/net.js';
+import type { WorkerSession } from '../watch/loop-watch.js';
 import type { Method } from '../wire/methods.js';
 import type { PayloadStore } from './attempt-artifacts.js';
 
@@ -51,10 +52,8 @@ export interface OwnerLink {
    * owner while the loop is blocked, the watchdog tells the new owner that the worker is alive. `memory` is the buffer
    * of the session's `LoopSignals`. Returns a function that stops watching.
    */
-  watch(
-    location: AppLocation,
-    session: { readonly key: number; readonly incarnation: number },
-    memory: SharedArrayBuffer,
-  ): () => void;
+  watch(location: AppLocation, session: WatchedSession, memory: SharedArrayBuffer): () => void;
   close(): Promise<void>;
 }
+
+export type WatchedSession = Omit<WorkerSession, 'shard' | 'appId' | 'workerId'>;

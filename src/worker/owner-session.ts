@@ -351,7 +351,9 @@ export class OwnerSession {
       ? { shard, folder: this.#core.folder, store: (request) => connection.call(storeRunLogs, request) }
       : 'none';
     if (message.sessionKey !== 0) {
-      session.unwatch = this.#link.watch(location, { key: message.sessionKey, incarnation }, signals.memory);
+      const { processors, tags = [] } = this.#profile;
+      const watched = { key: message.sessionKey, incarnation, processors: [...processors], tags: [...tags] };
+      session.unwatch = this.#link.watch(location, watched, signals.memory);
     }
     this.#events.claimed(this.#core.claimed(message.epoch, message.kept), message.takesArtifacts);
   }

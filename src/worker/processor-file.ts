@@ -67,6 +67,7 @@ function named(holder: Record<string, unknown> | undefined, name: string): unkno
 export function inlineProcessor(name: string, options: FileProcessor, codec?: PayloadCodec): Processor {
   const url = checkFileProcessor(name, options);
   let loading: Promise<Processor> | undefined;
+  let processor: Processor | undefined;
   let failures = 0;
   return {
     bytes: true,
@@ -77,7 +78,8 @@ export function inlineProcessor(name: string, options: FileProcessor, codec?: Pa
         loading = undefined;
         throw error;
       });
-      const processor = await loading;
+      // Don't await once it is loaded. After an `await`, the watchdog can't tell which run blocks the event loop.
+      processor ??= await loading;
       if (typeof processor !== 'function') return processor.run(bytes, context);
       if (codec === undefined) return processor(parseJsonArguments(payloadText(bytes), context.log), context);
       return processor(decodePayload(bytes, 'the arguments', codec), context);

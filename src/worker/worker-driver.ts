@@ -132,8 +132,8 @@ export class WorkerDriver {
     this.#core = new LeaseCore(this.#slots, runtime.clock.monotonicMs());
     this.#fallback = new LogFallback(link, this.#core, this.events, options, () => this.#waits.check());
     const artifacts = new AttemptArtifacts(runtime, link.payloads, () => this.#waits.check());
-    this.#runner = new AttemptRunner(runtime, this.#core, this.events, artifacts, options, (attempt) => {
-      this.#session.signals?.ended(attempt.token);
+    const signals = (): OwnerSession['signals'] => this.#session.signals;
+    this.#runner = new AttemptRunner(runtime, this.#core, this.events, artifacts, options, signals, (attempt) => {
       this.#logs.noteFailure(attempt, options.workerId);
       this.#logs.ended(attempt);
       this.#waits.check();

@@ -40,3 +40,15 @@ t.test('a guarded run that is cancelled after the confirmation of its start is n
   t.match(owner.session.reports(), [{ token: 100, error: 'cancelled before it started', ranMs: 0 }, { token: 102 }]);
   await worker.stop();
 });
+
+t.test('a processor with large arguments is named as the one that blocks', async (t) => {
+  const seen: number[] = [];
+  const look = () => seen.push(new LoopSignals(owner.watched[0]).shut().blocking);
+  const { clock, owner, worker } = await rig({ work: look });
+  owner.payloads.load = async () => Buffer.from('1');
+  owner.session.push({ dispatches: [{ ...dispatch(100), argumentsArtifact: `sha256:${'ab'.repeat(32)}` }] });
+  await clock.settle();
+  look();
+  t.same(seen, [100, 0]);
+  await worker.stop();
+});

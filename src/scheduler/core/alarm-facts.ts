@@ -144,11 +144,12 @@ export class AlarmFacts {
       found.set(queue, { ready: ready + 1, oldestDueMs: Math.min(oldestDueMs, runs.due.get(row)) });
     });
     for (const [queue, waiting] of found) {
+      const hasSession = queue.route === undefined ? served.has(queue) : this.#router.serving(queue).some(isWorking);
       yield {
         appId: queue.app.id,
         processor: queue.processor,
         ...waiting,
-        hasWorker: queue.route === undefined ? served.has(queue) : this.#router.serving(queue).some(isWorking),
+        hasWorker: hasSession || this.#sessions.blocked.isAwaitedFor(queue, this.#state.logClock.monoMs),
       };
     }
   }

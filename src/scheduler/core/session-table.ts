@@ -1,3 +1,4 @@
+import { BlockedWorkers } from './blocked-workers.js';
 import type { App, ReadyQueue } from './ready-queue.js';
 import { Mark } from './run-table.js';
 import { reservationMsMin, Session, type SessionInfo } from './session.js';
@@ -21,6 +22,7 @@ const toUtf8 = new TextEncoder();
 
 /** All sessions of a shard, the current session of each worker, and the sessions that can get leases. */
 export class SessionTable {
+  readonly blocked: BlockedWorkers = new BlockedWorkers();
   readonly #state: ShardState;
   readonly #byId: Map<number, Session> = new Map<number, Session>();
   readonly #byIndex: (Session | undefined)[] = [undefined];
@@ -58,6 +60,7 @@ export class SessionTable {
 
   attach(info: SessionInfo): Session {
     const { queues, workers } = this.#state;
+    this.blocked.remove(info);
     const name = toUtf8.encode(info.workerId);
     const worker = workers.intern(name, 0, name.length, info.incarnation);
     const served = (info.readsArtifacts === true ? [false, true] : [false]).flatMap((needsArtifacts) =>

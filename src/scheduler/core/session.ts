@@ -174,12 +174,8 @@ export class Session {
 
   /** True if the worker may get the runs of this queue. */
   serves(queue: ReadyQueue): boolean {
-    const { route, app, processor, needsArtifacts } = queue;
-    if (route === undefined) return this.queues.includes(queue);
-    const { appId, workerId, processors, readsArtifacts, tags = [] } = this.info;
-    if (appId !== app.id || (route.worker !== '' && route.worker !== workerId)) return false;
-    if (needsArtifacts && readsArtifacts !== true) return false;
-    return processors.includes(processor) && route.tags.every((tag) => tags.includes(tag));
+    if (queue.route === undefined) return this.queues.includes(queue);
+    return (!queue.needsArtifacts || this.info.readsArtifacts === true) && offers(this.info, queue);
   }
 
   /** The session with the lowest rank gets the next run. Full workers come after all others. */
@@ -280,4 +276,14 @@ export class Session {
   get isCurrent(): boolean {
     return this.isReady && !this.isClosed && !this.isSuperseded && !this.isFenced;
   }
+}
+
+/** True if the worker has the app, the processor, the tags and the id that the queue's runs ask for. */
+export function offers(
+  { appId, workerId, processors, tags = [] }: Pick<SessionInfo, 'appId' | 'workerId' | 'processors' | 'tags'>,
+  { route, app, processor }: ReadyQueue,
+): boolean {
+  if (appId !== app.id || !processors.includes(processor)) return false;
+  if (route === undefined) return true;
+  return (route.worker === '' || route.worker === workerId) && route.tags.every((tag) => tags.includes(tag));
 }

@@ -5,6 +5,7 @@ import type { CommittedBatch } from '../../coordinator/task-log.js';
 import { taskd } from '../../wire/generated/messages.js';
 import { AlarmFacts } from './alarm-facts.js';
 import { AppUsage } from './app-usage.js';
+import type { BlockedWorker } from './blocked-workers.js';
 import { Checkpoints } from './checkpoints.js';
 import type { ShardCoreOptions } from './core-options.js';
 import { deadLettersMax } from './dead-letters.js';
@@ -305,10 +306,10 @@ export class ShardCore {
 
   /**
    * Handles a heartbeat from the watchdog thread of a worker whose event loop is blocked, and which therefore can't
-   * open a session. Renews the worker's leases in the app `appId`. Returns false if this process doesn't own the shard.
+   * open a session. Renews the worker's leases in its app. Returns false if this process doesn't own the shard.
    */
-  workerAlive(appId: number, workerId: string, incarnation: number, monoMs: number): boolean {
-    if (this.#owner.isActive) this.#owner.workerHeartbeats.heard(appId, workerId, incarnation, monoMs);
+  workerAlive(worker: BlockedWorker, monoMs: number): boolean {
+    if (this.#owner.isActive) this.#owner.workerHeartbeats.heard(worker, monoMs);
     return this.#owner.isActive;
   }
 

@@ -72,8 +72,9 @@ export class Splitter {
     let workers: string[] = [];
     if (runs.policyOf(row)!.broadcast) {
       if (monoMs < this.#owner.router.settledMs) return;
-      const sessions = this.#owner.router.serving(queues.at(runs.queue.get(row)));
-      workers = sessions.map(({ info }) => info.workerId).sort();
+      const queue = queues.at(runs.queue.get(row));
+      const connected = this.#owner.router.serving(queue).map(({ info }) => info.workerId);
+      workers = [...connected, ...this.#owner.sessions.blocked.idsFor(queue, monoMs)].sort();
       if (workers.length === 0) return;
     }
     const message = { epoch: ownership.epoch, run: runs.id.get(row), workers };
@@ -94,7 +95,9 @@ export class Splitter {
       const run = runs.id.get(row);
       const { group, index } = relations.parts.get(row)!;
       if (runs.state.get(row) !== RunState.READY || runs.hasMark(row, Mark.PENDING)) continue;
-      if (this.#owner.router.serving(queues.at(runs.queue.get(row))).length > 0) continue;
+      const queue = queues.at(runs.queue.get(row));
+      const { router, sessions } = this.#owner;
+      if (router.serving(queue).length > 0 || sessions.blocked.isAwaitedFor(queue, monoMs)) continue;
       const sinceMs = Math.max(before.get(run) ?? monoMs, this.#owner.activeSinceMs);
       this.#goneSinceMs.set(run, sinceMs);
       if (monoMs - sinceMs < workerGoneMs || this.#owner.isCutOff) continue;

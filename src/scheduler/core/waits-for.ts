@@ -41,9 +41,12 @@ function partsText({ runs, queues, relations }: ShardState, row: number): string
   return `its ${total} parts: ${succeeded} have succeeded and ${failed} have failed${rest}`;
 }
 
-function workerText({ runs, queues, logClock }: ShardState, { router, monoMs }: Owner, row: number): string {
+function workerText({ runs, queues, logClock }: ShardState, { router, sessions, monoMs }: Owner, row: number): string {
   const queue = queues.at(runs.queue.get(row));
   const serving = router.serving(queue);
+  if (serving.length === 0 && sessions.blocked.idsFor(queue, monoMs).length > 0) {
+    return 'a worker whose event loop is blocked';
+  }
   if (serving.length === 0 && queue.needsArtifacts) {
     return `a worker with ${needsText(queue)} that reads artifacts, because the arguments are stored as an artifact; none is connected (workers of older releases can't read artifacts)`;
   }

@@ -1,4 +1,5 @@
 import { taskd } from '../../wire/generated/messages.js';
+import type { BlockedWorker } from './blocked-workers.js';
 import { blockedGraceMs } from './lease-times.js';
 import type { SessionTable } from './session-table.js';
 import type { ShardState } from './shard-state.js';
@@ -26,8 +27,10 @@ export class WorkerHeartbeats {
     this.#renew(this.#listed(value), monoMs);
   }
 
-  /** Handles a heartbeat from a worker's watchdog thread: renews that worker's leases in the app `appId`. */
-  heard(appId: number, workerId: string, incarnation: number, monoMs: number): void {
+  /** Handles a heartbeat from a worker's watchdog thread: renews that worker's leases in its app. */
+  heard(worker: BlockedWorker, monoMs: number): void {
+    const { appId, workerId, incarnation } = worker;
+    if (this.#sessions.current(appId, workerId) === undefined) this.#sessions.blocked.heard(worker, monoMs);
     const rows = this.#leasesOf(workerId, incarnation).filter((row) => this.#appOf(row) === appId);
     this.#renew(
       rows.filter((row) => !this.#isOverdue(row, monoMs)),

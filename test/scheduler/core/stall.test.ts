@@ -1,6 +1,8 @@
 import t from 'tap';
 import { appId, encode, Harness, Outcome, RunState } from './harness.js';
 
+const alive = { appId, workerId: 'w', incarnation: 1, processors: ['p', 'q'] };
+
 /** A worker that has started two runs. The first blocks its event loop. */
 function blocked(timeoutsMs: [number, number], known: 'blocker' | 'ended' | 'isolated' | 'nothing') {
   const h = new Harness();
@@ -60,7 +62,7 @@ t.test('a new owner enforces the timeouts of a blocked worker', async (t) => {
   const { h, running } = blocked([20_000, 0], 'blocker');
   h.acquire();
   for (let i = 0; i < 340; i++) {
-    h.core.workerAlive(appId, 'w', 1, h.nowMs);
+    h.core.workerAlive(alive, h.nowMs);
     h.pass(1_000);
   }
   t.same(running(), [false, true]);
@@ -79,4 +81,19 @@ t.test('a worker that hangs, or is blocked for long, does not count for alarms',
     h.pass(ms, [session]);
     t.notOk(hasWorker());
   }
+});
+
+t.test('a new owner counts a blocked worker for broadcasts and alarms', async (t) => {
+  const { h, blocker, other } = blocked([0, 0], 'blocker');
+  h.acquire();
+  const healthy = h.worker('healthy');
+  h.client(encode.submit({ policy: { broadcast: true } }));
+  for (let i = 0; i < 60; i++) {
+    h.core.workerAlive(alive, h.nowMs);
+    h.pass(1_000, [healthy]);
+  }
+  t.equal(h.dispatch().sessionId, healthy);
+  t.match([...h.core.facts.queues()], [{ ready: 1, hasWorker: true }]);
+  const back = h.worker('w', {}, [blocker.token, other.token]);
+  t.equal(h.dispatch().sessionId, back);
 });
