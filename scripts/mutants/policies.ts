@@ -74,7 +74,7 @@ const rules: Record<string, Edit[]> = {
   'a part of a broadcast ends if its worker is gone': edit('splitter', 'this.#refuseOrphans(decisions, monoMs);', ';'),
 
   'a worker needs all tags': edit('session', 'route.tags.every(', 'route.tags.length === 0 || route.tags.some('),
-  'a run goes to its named worker': edit('session', 'route.worker !== workerId', 'false'),
+  'a run goes to its named worker': edit('session', 'route.worker === workerId', 'true'),
 };
 
 /** The rules of limits, idempotency keys, overlap, missed fires, jobs after jobs, parts and routes. */

@@ -37,7 +37,7 @@ export const raftMutants: MutantList = {
     raft('half of the votes are enough', '.length <= voters.length / 2)', '.length < voters.length / 2)'),
 
     raft('a damaged replica votes', 'isFree && !isDamaged', 'isFree'),
-    raft('a damaged replica campaigns', '!isVoter || this.#state.isDamaged', '!isVoter'),
+    raft('a damaged replica campaigns', 'this.#isNeeded) || this.#state.isDamaged', 'this.#isNeeded)'),
     raft('a damaged replica is whole at the first append', ' && matchedEnd >= endAtBoot', ''),
     raft('a damaged replica trusts an append from before its start', ' && boot === this.#boot', ''),
     leadership(
