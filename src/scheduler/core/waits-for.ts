@@ -44,9 +44,8 @@ function partsText({ runs, queues, relations }: ShardState, row: number): string
 function workerText({ runs, queues, logClock }: ShardState, { router, sessions, monoMs }: Owner, row: number): string {
   const queue = queues.at(runs.queue.get(row));
   const serving = router.serving(queue);
-  if (serving.length === 0 && sessions.blocked.idsFor(queue, monoMs).length > 0) {
-    return 'a worker whose event loop is blocked';
-  }
+  const unblocked = 'a worker whose event loop is not blocked by a processor';
+  if (serving.length === 0 && sessions.blocked.idsFor(queue, monoMs).length > 0) return unblocked;
   if (serving.length === 0 && queue.needsArtifacts) {
     return `a worker with ${needsText(queue)} that reads artifacts, because the arguments are stored as an artifact; none is connected (workers of older releases can't read artifacts)`;
   }
@@ -60,8 +59,7 @@ function workerText({ runs, queues, logClock }: ShardState, { router, sessions, 
   if (serving.every(({ isReserved, isAlone }) => isReserved || isAlone)) {
     return 'a free worker; all matching workers are reserved for runs suspected of crashing workers';
   }
-  if (serving.every(({ stall }) => stall !== undefined))
-    return 'a worker whose event loop is not blocked by a processor';
+  if (serving.every(({ stall }) => stall !== undefined)) return unblocked;
   if (router.problem(queue) !== '') return `a worker, but its strategy can't choose one: ${router.problem(queue)}`;
   const chosen = router.sticky(queue, monoMs)?.info.workerId;
   const where = chosen === undefined ? `one of ${serving.length} workers` : `worker ${chosen}`;
