@@ -79,9 +79,17 @@ export const consumeMutants: MutantList = {
       seeds: 150,
       edits: [['client/consumer/member-core.js', 'nowMs > this.#lostMs + disconnectGraceMs', 'false']],
     },
+  ],
+};
+
+/** The handlers of the world `consume` always end in time. */
+export const slowReleaseMutants: MutantList = {
+  subject: 'consume',
+  simulation: 'slow-release',
+  seeds: 10,
+  mutants: [
     {
       name: 'a member that misses a release deadline is removed immediately',
-      seeds: 150,
       edits: [
         ['broker/groups/member-session.js', 'this.isReleaseOverdue(nowMs) && !hasTime', 'this.isReleaseOverdue(nowMs)'],
       ],

@@ -16,7 +16,7 @@ import { parseArgs } from 'node:util';
 import { artifactMutants } from './artifacts.js';
 import { checkpointMutants, cleanerMutants } from './cleaner.js';
 import { clockMutants } from './clocks.js';
-import { consumeMutants } from './consume.js';
+import { consumeMutants, slowReleaseMutants } from './consume.js';
 import { delayMutants } from './delay.js';
 import { detachedMutants } from './detached.js';
 import { groupsMutants } from './groups.js';
@@ -42,6 +42,7 @@ const lists: readonly MutantList[] = [
   delayMutants,
   logMutants,
   consumeMutants,
+  slowReleaseMutants,
   producerMutants,
   keepMutants,
   topicsMutants,

@@ -1,3 +1,4 @@
+import { runSlowRelease } from '../../test/broker/groups/slow-release.js';
 import { type Mode, World } from '../../test/scheduler/core/simulation.js';
 import { clockSteps, runClockStep } from '../../test/sim/clock-steps.js';
 import { growingSeeds, runReplicasSeed } from '../../test/sim/replicas-scenario.js';
@@ -6,11 +7,12 @@ import { worlds } from '../../test/sim/worlds.js';
 /** Runs one seed. Resolves with what went wrong, or with undefined. */
 export type Simulation = (seed: number) => Promise<string | undefined>;
 
-/** The simulations that can detect a mutant: the worlds of `npm run sim`, the scheduler's core, and wrong clocks. */
+/** The simulations that can detect a mutant: the worlds of `npm run sim`, and some smaller ones. */
 export const simulations: ReadonlyMap<string, Simulation> = new Map<string, Simulation>([
   ...worlds.map(({ name, run }) => [name, async (seed: number) => (await run(seed)).problem?.message] as const),
   // Only those seeds of the world `replicas` in which the cluster grows.
   ['growth', async (seed: number) => (await runReplicasSeed(seed * growingSeeds)).problem?.message],
+  ['slow-release', runSlowRelease],
   ['scheduler-core', (seed: number) => runSchedulerCore(seed, 'faults')],
   ['scheduler-outages', (seed: number) => runSchedulerCore(seed, 'outages')],
   ['scheduler-detached', (seed: number) => runSchedulerCore(seed, 'detached')],

@@ -5,6 +5,7 @@ import { offsetsKeptMs } from '../../../src/broker/groups/coordinator.js';
 import { groupRemoved } from '../../../src/broker/groups/core/group-record.js';
 import { taskd } from '../../../src/wire/generated/messages.js';
 import { CoordinatorRig, topicId } from './coordinator-rig.js';
+import { runSlowRelease } from './slow-release.js';
 
 const all = [0, 1, 2, 3].map((partition) => partitionKey(topicId, partition));
 const dayMs = 24 * 60 * 60 * 1_000;
@@ -409,4 +410,8 @@ t.test('the release timeout ends when the member has released its partitions', a
   }
   t.equal(a.ended, undefined);
   t.equal(a.last.heard, 12);
+});
+
+t.test('a member that misses its release timeout is removed after its lease has expired', async (t) => {
+  for (let seed = 1; seed <= 10; seed++) t.equal(await runSlowRelease(seed), undefined);
 });
