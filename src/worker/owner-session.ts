@@ -98,8 +98,6 @@ interface OpenSession {
   readonly signals: LoopSignals;
   /** Undefined until the owner has answered the claim. */
   logTarget: LogTarget | 'none' | undefined;
-  /** Call this to stop watching the event loop. */
-  unwatch: (() => void) | undefined;
 }
 
 export class OwnerSession {
@@ -109,6 +107,8 @@ export class OwnerSession {
   readonly #profile: WorkerProfile;
   readonly #events: SessionEvents;
   #session: OpenSession | undefined;
+  /** The watchdog of the last claimed session. It outlasts that session, because a processor can block at any time. */
+  #watch: { readonly signals: LoopSignals; readonly end: () => void } | undefined;
   #location: AppLocation | undefined;
   #isConnecting = false;
   #isClosed = false;
@@ -181,6 +181,7 @@ export class OwnerSession {
    */
   rest(isResting: boolean): void {
     this.#isResting = isResting;
+    if (isResting) this.#unwatch();
     if (isResting && this.#session !== undefined) this.#lost(this.#session, new Error('the shard has no runs'));
     else if (this.#retry === undefined) this.connect();
   }
@@ -193,11 +194,12 @@ export class OwnerSession {
 
   /** Must be called every few hundred milliseconds. Sends pings, and ends the session if the replies stop. */
   tick(now: number, isFull: boolean): void {
+    // After a block, the watchdog goes on until the next claim. A busy event loop can take long to reconnect.
+    if (this.#watch?.signals.isShut === false) this.#watch.signals.heartbeat(now);
     const session = this.#session;
     if (session === undefined) return;
     if (isFull !== session.isFull) session.pingDueMs = now;
     session.isFull = isFull;
-    session.signals.heartbeat(now);
     if (session.signals.isShut) this.renew();
     else if (this.#core.isSilent(now)) this.#lost(session, new Error('the scheduler does not answer'));
     else if (now >= session.pingDueMs) this.#ping(session, now);
@@ -229,9 +231,14 @@ export class OwnerSession {
     const session = this.#session;
     this.#session = undefined;
     this.#core.closed();
-    session?.unwatch?.();
+    this.#unwatch();
     session?.stream?.cancel();
     session?.connection.close();
+  }
+
+  #unwatch(): void {
+    this.#watch?.end();
+    this.#watch = undefined;
   }
 
   #connectLater(error: unknown): void {
@@ -276,7 +283,6 @@ export class OwnerSession {
     }
     const now = this.#runtime.clock.monotonicMs();
     const signals = new LoopSignals();
-    signals.heartbeat(now);
     const session: OpenSession = {
       connection,
       location,
@@ -287,7 +293,6 @@ export class OwnerSession {
       ownerCheckDueMs: undefined,
       signals,
       logTarget: undefined,
-      unwatch: undefined,
     };
     this.#session = session;
     connection.onDrain(() => this.#lost(session, new Error('the scheduler is shutting down')));
@@ -350,10 +355,12 @@ export class OwnerSession {
     session.logTarget = message.takesLogs
       ? { shard, folder: this.#core.folder, store: (request) => connection.call(storeRunLogs, request) }
       : 'none';
+    this.#unwatch();
     if (message.sessionKey !== 0) {
+      signals.heartbeat(this.#runtime.clock.monotonicMs());
       const { processors, tags = [] } = this.#profile;
       const watched = { key: message.sessionKey, incarnation, processors: [...processors], tags: [...tags] };
-      session.unwatch = this.#link.watch(location, watched, signals.memory);
+      this.#watch = { signals, end: this.#link.watch(location, watched, signals.memory) };
     }
     this.#events.claimed(this.#core.claimed(message.epoch, message.kept), message.takesArtifacts);
   }
@@ -402,7 +409,6 @@ export class OwnerSession {
     this.#session = undefined;
     this.#core.closed();
     this.#events.ended();
-    session.unwatch?.();
     session.stream?.cancel();
     session.connection.close();
     this.#runtime.logger.debug({ worker: this.#profile.workerId, error: error.message }, 'session over');

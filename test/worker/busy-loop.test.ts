@@ -52,3 +52,20 @@ t.test('a processor with large arguments is named as the one that blocks', async
   t.same(seen, [100, 0]);
   await worker.stop();
 });
+
+t.test('the event loop is watched between two sessions', async (t) => {
+  const { clock, owner, worker } = await rig({ work: () => 1 });
+  const thread = new LoopSignals(owner.watched[0]);
+  owner.isReachable = false;
+  owner.session.lose();
+  await clock.advance(3_000);
+  t.same([owner.watches, thread.silentMs(clock.ms)], [1, 0]);
+  thread.shut();
+  await clock.advance(3_000);
+  t.equal(thread.silentMs(clock.ms), 3_000, 'after a block, the thread keeps sending heartbeats');
+  owner.isReachable = true;
+  await clock.advance(10_000);
+  t.same([owner.watches, owner.watched.length], [1, 2]);
+  await worker.stop();
+  t.equal(owner.watches, 0);
+});

@@ -122,10 +122,12 @@ export class FakeOwner implements OwnerLink {
 
   /** The shared memory of each session's `LoopSignals`. The test acts as the thread that watches the event loop. */
   readonly watched: SharedArrayBuffer[] = [];
+  watches = 0;
 
   watch(_place: typeof place, _session: object, memory: SharedArrayBuffer): () => void {
     this.watched.push(memory);
-    return () => {};
+    this.watches++;
+    return () => void this.watches--;
   }
 
   close(): Promise<void> {
