@@ -166,6 +166,7 @@ function entryOf(entry: ListEntry): JobFileEntry {
   if (
     rest.arguments !== undefined &&
     rest.argumentsBase64 !== undefined &&
+    // Older releases printed JSON with a repeated key as a string.
     rest.arguments !== utf8Text(rest.argumentsBase64) &&
     jsonText(rest.arguments) !== jsonText(payloadValue(rest.argumentsBase64))
   ) {

@@ -24,9 +24,9 @@ const endedMax = 4_096;
 
 const Word = { HEARTBEAT: 0, IS_SHUT: 1, CALLED: 2, SIZE: 3, IS_CALLING: 4, COUNT: 6 } as const;
 const wordBytes = Word.COUNT * 4;
-/** Index in `#numbers` of the token of `callLater`. */
-const laterAt = 1 + announcedMax;
-const endedAt = wordBytes + (laterAt + 1) * 8;
+/** Index in `#numbers` of the token of `callSingle`. */
+const singleAt = 1 + announcedMax;
+const endedAt = wordBytes + (singleAt + 1) * 8;
 
 /** The thread's report to the scheduler about a blocked event loop. */
 export interface StalledLoop {
@@ -55,7 +55,7 @@ export class LoopSignals {
   constructor(memory: SharedArrayBuffer = new SharedArrayBuffer(endedAt + endedMax * 8)) {
     this.memory = memory;
     this.#words = new Int32Array(memory, 0, Word.COUNT);
-    this.#numbers = new Float64Array(memory, wordBytes, laterAt + 1);
+    this.#numbers = new Float64Array(memory, wordBytes, singleAt + 1);
     this.#ended = new Float64Array(memory, endedAt);
   }
 
@@ -103,12 +103,12 @@ export class LoopSignals {
   }
 
   /** Calls a processor whose start was announced earlier, and names its attempt as the blocking one meanwhile. */
-  callLater<T>(token: number, call: () => T): T {
-    this.#numbers[laterAt] = token;
+  callSingle<T>(token: number, call: () => T): T {
+    this.#numbers[singleAt] = token;
     try {
       return call();
     } finally {
-      this.#numbers[laterAt] = 0;
+      this.#numbers[singleAt] = 0;
     }
   }
 
@@ -134,7 +134,7 @@ export class LoopSignals {
     return {
       starts: this.#numbers[0]!,
       unstarted: tokens.slice(called),
-      blocking: isCalling ? (tokens[called - 1] ?? 0) : this.#numbers[laterAt]!,
+      blocking: isCalling ? (tokens[called - 1] ?? 0) : this.#numbers[singleAt]!,
       ended: [...this.#ended].filter((token) => token !== 0),
     };
   }

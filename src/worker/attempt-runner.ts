@@ -161,7 +161,7 @@ export class AttemptRunner {
     this.#startTimeout(attempt);
     const call = (): unknown => attempt.call('', this.#runtime.logger);
     const signals = this.#signals();
-    return await (signals === undefined ? call() : signals.callLater(attempt.token, call));
+    return await (signals === undefined ? call() : signals.callSingle(attempt.token, call));
   }
 
   #succeeded(attempt: Attempt, value: unknown): void {
