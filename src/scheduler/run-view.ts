@@ -68,6 +68,8 @@ export interface RunDetails {
   replayOf: number | null;
 }
 
+type RunEnd = Pick<RunSnapshot, 'state' | 'attempt'> & { readonly lost?: number };
+
 const report = newReportFields();
 const fromUtf8 = new TextDecoder('utf-8', { ignoreBOM: true });
 
@@ -78,7 +80,7 @@ const fromUtf8 = new TextDecoder('utf-8', { ignoreBOM: true });
  * - `cause`: the record that ended the last attempt.
  */
 export function runDetails(
-  run: Pick<RunSnapshot, 'state' | 'attempt'>,
+  run: RunEnd,
   origin: StoredRecord | undefined,
   source: StoredRecord | undefined,
   cause: StoredRecord | undefined,
@@ -97,11 +99,7 @@ export function runDetails(
   return details;
 }
 
-function errorWithoutReport(
-  { state, attempt }: Pick<RunSnapshot, 'state' | 'attempt'>,
-  type: number,
-  value: Uint8Array,
-): string {
+function errorWithoutReport({ state, attempt, lost }: RunEnd, type: number, value: Uint8Array): string {
   switch (type) {
     case taskd.RecordType.JOB_RUN:
     case taskd.RecordType.RUN_SCHEDULED:
@@ -117,7 +115,10 @@ function errorWithoutReport(
     case taskd.RecordType.RUN_REFUSED:
       return taskd.RunRefused.decode(value).message;
     case taskd.RecordType.LEASE_LOST:
-      return state === taskd.RunState.TIMED_OUT
+      if (state === taskd.RunState.CANCELLED)
+        return 'cancelled, but its worker did not confirm that the attempt stopped';
+      // A lease that ends after its timeout does not count as lost.
+      return state === taskd.RunState.TIMED_OUT || lost === 0
         ? 'the attempt timed out, and its processor did not stop'
         : 'the lease was lost: its worker was not heard of any more';
     case taskd.RecordType.ATTEMPT_TIMED_OUT:

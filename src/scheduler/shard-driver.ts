@@ -461,6 +461,9 @@ export class ShardDriver {
       case 'notice':
         this.#warnings.notice(this.#scheduler.jobs.nameOf(effect.appId), effect);
         break;
+      case 'hung':
+        this.#warnings.hung(this.#scheduler.jobs.nameOf(effect.appId), effect.worker);
+        break;
       case 'skipped':
         this.#warnings.skipped(this.#scheduler.jobs.nameOf(effect.appId), effect.job, effect.reason);
         break;

@@ -60,6 +60,12 @@ export class ShardWarnings {
     this.#notices.warn(() => ({ ...about, ...(job === '' ? {} : { job }) }), notices[notice]);
   }
 
+  hung(app: string, worker: string): void {
+    const text =
+      'a worker hangs in a run that has timed out or was cancelled, and gets no more runs: restart the worker';
+    this.#logger.warn({ app, worker }, text);
+  }
+
   skipped(app: string, job: string, reason: number): void {
     this.#notices.warn(() => ({ app, job }), skipTexts[reason] ?? skipTexts[0]!);
   }

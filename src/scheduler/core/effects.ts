@@ -50,7 +50,9 @@ export type Effect =
    * A proposal (a client's change of a job) has been accepted or refused. Requested only if `watchProposal` was called
    * for it. `ShardCore.verdict` has the outcome.
    */
-  | { readonly kind: 'decided'; readonly offset: number };
+  | { readonly kind: 'decided'; readonly offset: number }
+  /** A blocked worker now counts as hung. See stall.ts. */
+  | { readonly kind: 'hung'; readonly appId: number; readonly worker: string };
 
 export type Notice = 'lost' | 'dead';
 

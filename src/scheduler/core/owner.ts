@@ -287,7 +287,10 @@ export class Owner implements Observer {
   }
 
   #answer({ session, sentMs }: WaitingPing, nowMs: number): void {
-    if (session.stall?.isHung(nowMs)) session.isFenced = true;
+    if (session.isCurrent && session.stall?.isHung(nowMs)) {
+      session.isFenced = true;
+      this.#effects.add({ kind: 'hung', appId: session.info.appId, worker: session.info.workerId });
+    }
     if (session.isClosed || session.isSuperseded || session.isFenced) return;
     session.lastPongMs = nowMs;
     session.renewedMs = nowMs;

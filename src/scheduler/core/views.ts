@@ -210,8 +210,8 @@ export class Views {
       if (!found.has(id)) found.set(id, noActivity());
       return found.get(id)!;
     };
-    for (const { info, inUse } of this.#sessions.attached()) {
-      if (appId !== undefined && info.appId !== appId) continue;
+    for (const { info, inUse, isFenced } of this.#sessions.attached()) {
+      if (isFenced || (appId !== undefined && info.appId !== appId)) continue;
       const { workerId, incarnation, sessionId, capacity, processors, tags = [], zone = '' } = info;
       activityOf(info.appId).workers.push({
         workerId,

@@ -1,4 +1,7 @@
 import t from 'tap';
+import type { StoredRecord } from '../../../src/batch/record.js';
+import { runDetails } from '../../../src/scheduler/run-view.js';
+import { taskd } from '../../../src/wire/generated/messages.js';
 import { appId, encode, Harness, Outcome, RunState } from './harness.js';
 
 const alive = { appId, workerId: 'w', incarnation: 1, processors: ['p', 'q'] };
@@ -38,8 +41,11 @@ for (const known of ['blocker', 'ended', 'isolated'] as const) {
     t.same(running(), [false, true]);
     h.pass(55_000, [session]);
     t.same(running(), [false, true]);
+    t.equal(h.core.stats(appId).workers.length, 1);
     h.pass(20_000, [session]);
     t.same(running(), [false, false]);
+    t.same(h.core.stats(appId).workers, []);
+    t.same(h.take('hung'), [{ kind: 'hung', appId, worker: 'w' }]);
   });
 }
 
@@ -96,4 +102,17 @@ t.test('a new owner counts a blocked worker for broadcasts and alarms', async (t
   t.match([...h.core.facts.queues()], [{ ready: 1, hasWorker: true }]);
   const back = h.worker('w', {}, [blocker.token, other.token]);
   t.equal(h.dispatch().sessionId, back);
+});
+
+t.test('the error of a blocking run names its timeout or cancel', async (t) => {
+  const cause = { type: taskd.RecordType.LEASE_LOST } as StoredRecord;
+  for (const [timeoutMs, error] of [
+    [2_000, /^the attempt timed out/],
+    [0, /^cancelled/],
+  ] as const) {
+    const { h, session, blocker } = blocked([timeoutMs, 0], 'blocker');
+    if (timeoutMs === 0) h.client(encode.cancel(blocker.run));
+    h.pass(35_000, [session]);
+    t.match(runDetails(h.core.run(blocker.run)!, undefined, undefined, cause), { error });
+  }
 });
