@@ -55,8 +55,14 @@ export function decodeAnswer(bytes: Buffer, contentType: string | undefined, isC
   const charset = (declared ?? own ?? 'utf-8').slice(0, 40);
   try {
     const text = new TextDecoder(encodingOf(bytes, charset)).decode(bytes, { stream: isCut });
-    return { text, note: `the answer is not valid ${charset}, so some bytes were replaced` };
+    return {
+      text,
+      note: `the answer is not valid ${charset}, so some bytes were replaced: name its charset in Content-Type`,
+    };
   } catch {
-    return { text: bytes.toString(), note: `the charset ${charset} is not supported, so some bytes were replaced` };
+    return {
+      text: bytes.toString(),
+      note: `the charset ${charset} is not supported, so some bytes were replaced: answer in UTF-8`,
+    };
   }
 }
