@@ -84,6 +84,11 @@ export class LeadingBroker {
     return this.#members.length > 0;
   }
 
+  /** The addresses of all replicated brokers. */
+  get addresses(): Address[] {
+    return this.#members.map(({ address }) => address);
+  }
+
   /** Updates the broker list from the metadata of the registered brokers. Returns `instances` unchanged. */
   learn(instances: readonly Instance[]): readonly Instance[] {
     const addresses = listedBrokers(instances);

@@ -141,6 +141,13 @@ export class TopicDirectory {
     return leader;
   }
 
+  /** Returns the brokers that lead the partition, or may lead it after a failover. Empty if none is known. */
+  possibleLeaders(topicId: number, partition: number): Address[] {
+    if (this.#leading?.isReplicated) return this.#leading.addresses;
+    const leader = this.leader(topicId, partition);
+    return leader === undefined ? [] : [leader];
+  }
+
   /**
    * If the replicated brokers have no known leader, returns a promise that resolves when a leader is found, or after
    * `withinMs`. Otherwise returns undefined.

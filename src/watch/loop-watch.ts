@@ -3,11 +3,10 @@
  * by a long computation, so that their sessions stay alive. Also tells the scheduler which runs a blocked worker hasn't
  * started, so that other workers get these runs.
  *
- * The watchdog has a connection for a watched event loop only while that loop is blocked:
- *
- * ```
- *   IDLE ── the loop is silent for `stallMs` ──► dials ──► CONNECTED ── the loop runs again, or is removed ──► IDLE
- * ```
+ * The watchdog has connections for an event loop only while that loop is blocked. It sends heartbeats to the server
+ * that answered last. While an answer is late, it sends them to all servers in parallel, because the session may have
+ * moved. Trying servers in turn would be too slow: a paused server accepts connections, but never answers. Brokers
+ * don't answer a consumer's heartbeats, so all replicas get these, and the followers ignore them.
  */
 import { ErrorCode, isTaskdError } from '../base/errors.js';
 import { type ClientIdentity, dial, type RpcConnection } from '../rpc/connection.js';
@@ -16,10 +15,10 @@ import { type Address, formatAddress, parseAddress } from '../runtime/net.js';
 import type { Runtime } from '../runtime/runtime.js';
 import type { taskd } from '../wire/generated/messages.js';
 import { groupBeat, listInstances, sessionPing, stalledWorker } from '../wire/methods.js';
-import { LoopSignals } from './loop-signals.js';
+import { LoopSignals, type StalledLoop } from './loop-signals.js';
 
 const checkMs = 250;
-const answerMsMax = 2_000;
+const answerMsMax = 4_000;
 
 /**
  * The session of a worker. `key` identifies the session, but only to the scheduler that issued the key. If the shard
@@ -47,12 +46,10 @@ export interface WatchedLoop {
   readonly self: ClientIdentity;
   /** The server that holds the session. */
   readonly server: Address;
-  /**
-   * Where to fail over if `server` fails. Set only for workers. `known` lists other schedulers, and `nameServers` can
-   * be asked for more.
-   */
-  readonly others?: {
-    readonly known: readonly Address[];
+  /** The servers that may take the session over. */
+  readonly others: readonly Address[];
+  /** Where to find more such servers. Set only for workers. */
+  readonly discovery?: {
     readonly nameServers: readonly Address[];
     readonly namespace: string;
     readonly service: string;
@@ -61,29 +58,138 @@ export interface WatchedLoop {
   readonly session: WorkerSession | taskd.GroupBeat.$Properties;
 }
 
-class Watched {
-  readonly loop: WatchedLoop;
-  readonly signals: LoopSignals;
-  connection: RpcConnection | undefined;
-  isDialling = false;
-  isLooking = false;
-  /** True once the watchdog has stopped the worker's session from starting runs (see `LoopSignals.shut`). */
-  isShut = false;
-  dueMs = 0;
-  /** The current server, followed by the fallbacks. */
-  servers: readonly Address[];
+/** The connection to one server. */
+interface Link {
+  readonly address: Address;
+  connection?: RpcConnection | undefined;
+  isDialling?: boolean;
+  /** When to dial, or to send the next heartbeat. */
+  dueMs: number;
+}
 
-  constructor(loop: WatchedLoop) {
-    this.loop = loop;
-    this.servers = distinct([loop.server, ...(loop.others?.known ?? [])]);
-    this.signals = new LoopSignals(loop.memory);
+class Watched {
+  readonly #runtime: Runtime;
+  readonly #loop: WatchedLoop;
+  readonly #signals: LoopSignals;
+  /** By address. Empty unless the event loop is blocked. */
+  readonly #links = new Map<string, Link>();
+  /** The server that answered last. */
+  #owner: Address;
+  #others: readonly Address[];
+  /** The owner that another scheduler named last. */
+  #hint: Address | undefined;
+  /** From this time on, heartbeats go to all servers. Each answer postpones it. */
+  #lateMs = 0;
+  #lookUpDueMs = 0;
+  /** Set once the watchdog has stopped the worker's session from starting runs. */
+  #stalled: StalledLoop | undefined;
+  #isStallSent = false;
+
+  constructor(runtime: Runtime, loop: WatchedLoop) {
+    this.#runtime = runtime;
+    this.#loop = loop;
+    this.#signals = new LoopSignals(loop.memory);
+    this.#owner = loop.server;
+    this.#others = loop.others;
   }
 
-  /** Fails over to `owner` if given, otherwise to the next server. */
-  tryNext(owner?: Address): void {
-    this.servers = distinct([...(owner === undefined ? [] : [owner]), ...this.servers.slice(1), this.servers[0]!]);
-    this.connection?.close();
-    this.connection = undefined;
+  check(now: number): void {
+    if (this.#signals.silentMs(now) < this.#loop.stallMs) {
+      this.keepLinksTo([]);
+      return;
+    }
+    const isFirst = this.#links.size === 0;
+    if (isFirst && 'key' in this.#loop.session) this.#lateMs = now + checkMs;
+    const isLate = now >= this.#lateMs;
+    if ((isFirst || isLate) && now >= this.#lookUpDueMs) void this.#lookUp();
+    this.keepLinksTo(
+      isLate ? [this.#owner, this.#hint ?? this.#owner, this.#loop.server, ...this.#others] : [this.#owner],
+    );
+    for (const link of this.#links.values()) {
+      if (now < link.dueMs || link.isDialling) continue;
+      if (link.connection === undefined) void this.#dial(link);
+      else this.#sendHeartbeat(link, link.connection);
+    }
+  }
+
+  /** Adds the missing links, and closes all others. */
+  keepLinksTo(addresses: readonly Address[]): void {
+    const wanted = new Map(addresses.map((address) => [formatAddress(address), address]));
+    for (const [key, { connection }] of this.#links) {
+      if (wanted.delete(key)) continue;
+      this.#links.delete(key);
+      connection?.close();
+    }
+    for (const [key, address] of wanted) this.#links.set(key, { address, dueMs: 0 });
+  }
+
+  async #dial(link: Link): Promise<void> {
+    link.isDialling = true;
+    try {
+      const connection = await dial(this.#runtime, link.address, this.#loop.self, answerMsMax);
+      link.connection = connection;
+      connection.onClose(() => {
+        if (link.connection === connection) link.connection = undefined;
+      });
+      // A server that shuts down waits for its clients to close their connections.
+      connection.onDrain(() => connection.close());
+      if (this.#links.get(formatAddress(link.address)) === link) this.#sendHeartbeat(link, connection);
+      else connection.close();
+    } catch (error) {
+      this.#runtime.logger.debug({ error: String(error) }, 'could not connect on behalf of a blocked event loop');
+    }
+    link.isDialling = false;
+  }
+
+  #sendHeartbeat(link: Link, connection: RpcConnection): void {
+    const { session, server, stallMs } = this.#loop;
+    const now = this.#runtime.clock.monotonicMs();
+    link.dueMs = now + stallMs;
+    if (!('key' in session)) {
+      connection.send(groupBeat, session);
+      return;
+    }
+    const { shard, key: sessionKey, ...worker } = session;
+    this.#stalled ??= this.#signals.shut();
+    if (!this.#isStallSent && formatAddress(link.address) === formatAddress(server)) {
+      this.#isStallSent = true;
+      connection.send(stalledWorker, { shard, sessionKey, ...this.#stalled });
+    }
+    const request = { shard, sessionKey, sentMonotonicMs: now, ...worker };
+    connection.call(sessionPing, request, { deadlineMs: answerMsMax }).then(
+      () => {
+        this.#owner = link.address;
+        this.#lateMs = now + stallMs + 2 * checkMs;
+      },
+      (error: unknown) => {
+        if (isTaskdError(error, ErrorCode.NOT_OWNER)) this.#hint = parseAddress(error.hint) ?? this.#hint;
+        else if (isTaskdError(error, ErrorCode.DEADLINE)) connection.close();
+      },
+    );
+  }
+
+  /** Refreshes the other servers. Queries all name servers in parallel, because some may not answer. */
+  async #lookUp(): Promise<void> {
+    const { discovery, self, stallMs } = this.#loop;
+    if (discovery === undefined) return;
+    const { nameServers, namespace, service } = discovery;
+    const ask = async (nameServer: Address): Promise<Address[]> => {
+      const connection = await dial(this.#runtime, nameServer, self, answerMsMax);
+      try {
+        const { message } = await connection.call(listInstances, { namespace, service }, { deadlineMs: answerMsMax });
+        const found = message.instances.flatMap(({ addresses }) => addresses?.slice(0, 1) ?? []);
+        return found.map(({ host, port }) => ({ host: host ?? '', port: port ?? 0 }));
+      } finally {
+        connection.close();
+      }
+    };
+    this.#lookUpDueMs = this.#runtime.clock.monotonicMs() + stallMs;
+    try {
+      // A name server that has just started may not know all servers yet.
+      this.#others = [...this.#loop.others, ...(await Promise.any(nameServers.map(ask)))];
+    } catch (error) {
+      this.#runtime.logger.debug({ error: String(error) }, 'no name server answers');
+    }
   }
 }
 
@@ -97,98 +203,18 @@ export class LoopWatch {
   }
 
   add(loop: WatchedLoop): void {
-    this.#watched.set(loop.id, new Watched(loop));
+    this.#watched.set(loop.id, new Watched(this.#runtime, loop));
     this.#timer ??= this.#runtime.clock.timer(checkMs, this.#check);
   }
 
   remove(id: number): void {
-    this.#watched.get(id)?.connection?.close();
+    this.#watched.get(id)?.keepLinksTo([]);
     this.#watched.delete(id);
   }
 
   readonly #check = (): void => {
     this.#timer = this.#watched.size === 0 ? undefined : this.#runtime.clock.timer(checkMs, this.#check);
     const now = this.#runtime.clock.monotonicMs();
-    for (const watched of this.#watched.values()) {
-      const { signals, loop, connection } = watched;
-      if (signals.silentMs(now) < loop.stallMs) {
-        connection?.close();
-        watched.connection = undefined;
-      } else if (connection === undefined) void this.#dial(watched);
-      else if (now >= watched.dueMs) {
-        watched.dueMs = now + loop.stallMs;
-        this.#sendHeartbeat(watched, connection, now);
-      }
-    }
+    for (const watched of this.#watched.values()) watched.check(now);
   };
-
-  #sendHeartbeat(watched: Watched, connection: RpcConnection, now: number): void {
-    const { session } = watched.loop;
-    if (!('key' in session)) {
-      connection.send(groupBeat, session);
-      return;
-    }
-    const { shard, key: sessionKey, ...worker } = session;
-    if (!watched.isShut) {
-      watched.isShut = true;
-      connection.send(stalledWorker, { shard, sessionKey, ...watched.signals.shut() });
-    }
-    const request = { shard, sessionKey, sentMonotonicMs: now, ...worker };
-    connection.call(sessionPing, request, { deadlineMs: answerMsMax }).catch((error: unknown) => {
-      if (watched.connection !== connection) return;
-      watched.tryNext(isTaskdError(error, ErrorCode.NOT_OWNER) ? parseAddress(error.hint) : undefined);
-    });
-  }
-
-  async #dial(watched: Watched): Promise<void> {
-    if (watched.isDialling) return;
-    watched.isDialling = true;
-    try {
-      void this.#findOthers(watched);
-      // A paused scheduler accepts connections but never answers. If there is another server to try, use a short
-      // timeout, so that we fail over before the worker's leases expire.
-      const timeoutMs = watched.servers.length > 1 ? answerMsMax : undefined;
-      const connection = await dial(this.#runtime, watched.servers[0]!, watched.loop.self, timeoutMs);
-      connection.onClose(() => {
-        if (watched.connection === connection) watched.connection = undefined;
-      });
-      if (this.#watched.get(watched.loop.id) === watched) watched.connection = connection;
-      else connection.close();
-    } catch (error) {
-      this.#runtime.logger.debug({ error: String(error) }, 'could not connect on behalf of a blocked event loop');
-      watched.tryNext();
-    }
-    watched.isDialling = false;
-  }
-
-  /** Refreshes the fallback servers. Queries all name servers in parallel, because some may not answer. */
-  async #findOthers(watched: Watched): Promise<void> {
-    const { others, self, server } = watched.loop;
-    if (others === undefined || watched.isLooking) return;
-    const { nameServers, namespace, service } = others;
-    const ask = async (nameServer: Address): Promise<Address[]> => {
-      const connection = await dial(this.#runtime, nameServer, self, answerMsMax);
-      try {
-        const { message } = await connection.call(listInstances, { namespace, service }, { deadlineMs: answerMsMax });
-        const found = message.instances.flatMap(({ addresses }) => addresses?.slice(0, 1) ?? []);
-        return found.map(({ host, port }) => ({ host: host ?? '', port: port ?? 0 }));
-      } finally {
-        connection.close();
-      }
-    };
-    watched.isLooking = true;
-    try {
-      const found = [...(await Promise.any(nameServers.map(ask))), server];
-      const listed = new Set(found.map(formatAddress));
-      const kept = watched.servers.filter((each, i) => i === 0 || listed.has(formatAddress(each)));
-      watched.servers = distinct([...kept, ...found]);
-    } catch (error) {
-      this.#runtime.logger.debug({ error: String(error) }, 'no name server answers');
-    }
-    watched.isLooking = false;
-  }
-}
-
-function distinct(addresses: readonly Address[]): Address[] {
-  return [...new Map(addresses.map((address) => [formatAddress(address), address])).values()];
 }

@@ -93,13 +93,16 @@ export class ClusterLink implements OwnerLink {
 
   watch({ owner, shard, appId }: AppLocation, watched: WatchedSession, memory: SharedArrayBuffer): () => void {
     const session = { ...watched, shard, appId, workerId: this.#self.clientId };
-    const others = {
-      known: this.#known,
-      nameServers: this.#nameServers,
-      namespace: defaultNamespace,
-      service: schedulerService,
-    };
-    return watchLoop(this.#runtime, { memory, stallMs, self: this.#self, server: owner, others, session });
+    const discovery = { nameServers: this.#nameServers, namespace: defaultNamespace, service: schedulerService };
+    return watchLoop(this.#runtime, {
+      memory,
+      stallMs,
+      self: this.#self,
+      server: owner,
+      others: this.#known,
+      discovery,
+      session,
+    });
   }
 
   close(): Promise<void> {

@@ -2,7 +2,7 @@ import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import t from 'tap';
-import { freePort, runProgram, startTaskd } from '../../scripts/programs.js';
+import { freePort, Program, root, runProgram, startTaskd } from '../../scripts/programs.js';
 import { checkHistory } from '../../scripts/replicas/history.js';
 import { Load, partitions } from '../../scripts/replicas/load.js';
 import { NameServerClient } from '../../src/cli/name-servers.js';
@@ -18,19 +18,24 @@ t.test('with three brokers, records and runs continue after the leader is killed
     addresses.map((address, i) => startTaskd([...shared, '--listen', address, '--data', join(folder, String(i))])),
   );
   const names = new NameServerClient(parseServers(list));
+  const client = new TaskdClient({ servers: list });
   const load = new Load(list);
   t.teardown(async () => {
-    await Promise.all([load.close(), names.close()]);
+    await Promise.all([load.close(), names.close(), client.close()]);
     await Promise.all(servers.map(({ program }) => program.stop('SIGKILL')));
     rmSync(folder, { recursive: true, force: true });
   });
-  const client = new TaskdClient({ servers: list });
   t.equal((await client.topics.create('load', { partitions })).replicas, 3);
-  await client.close();
+  await client.topics.create('sums', { partitions: 1 });
+  await client.producer().send('sums', { value: 'last' });
   await load.start();
   let health = await names.brokers.health();
   for (; health.problems.length > 0; health = await names.brokers.health()) await load.gaps();
   const leader = health.brokers.find(({ role }) => role === 'leader')!.id;
+  const script = join(root, 'build/test/support/computing-program.js');
+  const blocked = new Program('consumer', script, [list, 'consumer', '9000']);
+  t.teardown(() => blocked.stop('SIGKILL'));
+  await blocked.waitFor('its handler', (line) => (line === 'computing' ? true : undefined));
 
   await servers[leader - 1]!.program.stop('SIGKILL');
   // The first progress may come from answers that were sent before the kill.
@@ -45,4 +50,6 @@ t.test('with three brokers, records and runs continue after the leader is killed
   t.equal(history.skipped, 0);
   t.equal(code, 1);
   t.match(out, `not healthy: broker ${leader} is down`);
+  await blocked.exited;
+  t.match(await client.groups.describe('sums'), { partitions: [{ lag: 0 }] }, 'a blocked consumer can still commit');
 });

@@ -1,20 +1,21 @@
 /**
  * A worker or consumer whose handler blocks the event loop; see test/e2e/computing.test.ts.
- *   computing-program.js SERVER worker ID | SERVER consumer
+ *   computing-program.js SERVER worker ID | SERVER consumer [MS]
  */
 import { TaskdClient } from '../../src/client/client.js';
 import { Worker } from '../../src/worker/worker.js';
 
-const [server = '', role, workerId = ''] = process.argv.slice(2);
+const [server = '', role, argument] = process.argv.slice(2);
 
 function compute(ms: number): void {
-  for (const endMs = performance.now() + ms; performance.now() < endMs; );
+  process.stdout.write('computing\n');
+  Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, ms);
 }
 
 if (role === 'worker') {
+  const workerId = argument!;
   const processors = {
     compute: ({ ms }: { ms: number }) => {
-      process.stdout.write('computing\n');
       compute(ms);
       return workerId;
     },
@@ -26,7 +27,7 @@ if (role === 'worker') {
   const client = new TaskdClient({ servers: server });
   const consumer = client.consumer({ group: 'sums', topics: ['sums'], sessionTimeoutMs: 3_000 });
   await consumer.run((record) => {
-    compute(3_500);
+    compute(Number(argument ?? 3_500));
     const text = Buffer.from(record.value!).toString();
     process.stdout.write(`handled ${text}\n`);
     if (text === 'last') void consumer.close();

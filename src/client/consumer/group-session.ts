@@ -210,7 +210,7 @@ export class GroupSession<W> {
     const json = JSON.stringify(beat);
     if (json === this.#watched) return;
     this.#watched = json;
-    const server = await this.#leaders.coordinatorAddress(this.#options.group).catch(() => undefined);
+    const [server, ...others] = await this.#leaders.possibleCoordinators(this.#options.group).catch(() => []);
     if (this.#isClosed || json !== this.#watched) return;
     if (server === undefined) {
       this.#watched = ''; // Retry with the next heartbeat.
@@ -221,8 +221,9 @@ export class GroupSession<W> {
       memory: this.#signals.memory,
       stallMs: Math.min(stallMs, this.#options.sessionTimeoutMs * 0.4),
       self: { clientId: this.#options.memberId, kind: 'client', credentials: this.#options.credentials },
-      server,
       session: beat,
+      server,
+      others,
     });
   }
 

@@ -78,10 +78,10 @@ export class LeaderCaller {
     return this.leader(metadata.topicId, groupPartition(group, metadata.partitions), untilMs);
   }
 
-  /** Returns the address of the broker that coordinates a group, or undefined if none is known at present. */
-  async coordinatorAddress(group: string): Promise<Address | undefined> {
+  /** Returns the brokers that coordinate a group, or may do so after a failover. Empty if none is known. */
+  async possibleCoordinators(group: string): Promise<Address[]> {
     const metadata = await this.groups();
-    return this.#network.topics.leader(metadata.topicId, groupPartition(group, metadata.partitions));
+    return this.#network.topics.possibleLeaders(metadata.topicId, groupPartition(group, metadata.partitions));
   }
 
   /**
