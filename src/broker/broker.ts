@@ -235,8 +235,9 @@ export class Broker {
     addBrokerMetrics(metrics, { ...this.#needParts(), produceQuota: this.#produceQuota, fetchQuota: this.#fetchQuota });
   }
 
-  /** Answers all waiting fetches, so that they don't delay a graceful shutdown. */
-  endLongPolls(): void {
+  /** Begins a graceful shutdown: answers all waiting fetches, and keeps the members of groups for the next start. */
+  drain(): void {
+    this.#groups?.stopExpiry();
     this.#parts?.fetch.stop();
   }
 

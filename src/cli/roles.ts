@@ -400,7 +400,7 @@ class RolesProcess implements RunningRoles {
     // The name server's `leave()` ends the clients' registry watches. Otherwise `drain()` would wait for those calls.
     await this.#nameServer?.leave();
     const drained = this.#server.drain();
-    this.#broker?.endLongPolls();
+    this.#broker?.drain();
     await drained;
     await this.#nameServer?.stop();
     await this.#broker?.stop();

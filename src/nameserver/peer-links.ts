@@ -302,7 +302,8 @@ export class PeerLinks {
     const hasLasted = this.#checkLasted(link, this.#runtime.clock.monotonicMs());
     if (hasLasted) {
       this.#logger.info({ peer: link.nodeId, reason }, 'the link to a name server was lost');
-    } else if (link.refusedBackoff.failures === 0) {
+    } else if (link.refusedBackoff.failures === 1) {
+      // Warn the second time. A single early close is normal if the peer is shutting down.
       const hint = 'a name server closed the connection: check that this server is in its --name-servers';
       this.#logger.warn({ peer: link.nodeId, address: formatAddress(link.address), reason }, hint);
     }

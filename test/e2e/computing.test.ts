@@ -60,6 +60,27 @@ t.test('a consumer that computes longer than its session timeout keeps its parti
   for (const text of ['first', 'second', 'last']) await producer.send('sums', { value: Buffer.from(text) });
   const consumer = start('consumer');
   t.same(await consumer.exited, { code: 0, signal: null }, consumer.lastLines.join('\n'));
-  t.same(consumer.lastLines, ['handled first', 'handled second', 'handled last']);
+  t.same(
+    consumer.lastLines,
+    ['first', 'second', 'last'].flatMap((text) => ['computing', `handled ${text}`]),
+  );
+  t.match(await client.groups.describe('sums'), { partitions: [{ lag: 0 }] });
+});
+
+t.test('a consumer that computes during a graceful restart of the broker keeps its partition', async (t) => {
+  await client.producer().send('sums', { value: 'last' });
+  const consumer = start('consumer', '5000');
+  await said(consumer, 'computing');
+  await server.program.stop('SIGTERM');
+  server = await startTaskd([
+    'standalone',
+    '--data',
+    join(folder, 'data'),
+    '--listen',
+    server.listen,
+    '--admin-port',
+    '0',
+  ]);
+  await consumer.exited;
   t.match(await client.groups.describe('sums'), { partitions: [{ lag: 0 }] });
 });

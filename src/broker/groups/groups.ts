@@ -119,11 +119,16 @@ export class Groups {
     addGroupMetrics(metrics, this, () => this.#topics);
   }
 
+  /** Stops removing silent members. Call this when the server no longer accepts their connections. */
+  stopExpiry(): void {
+    this.#timer?.cancel();
+    this.#rejoinTimer?.cancel();
+  }
+
   /** Stops all coordinators. The members get an error, and look for another coordinator. */
   stop(): void {
     this.#isStopped = true;
-    this.#timer?.cancel();
-    this.#rejoinTimer?.cancel();
+    this.stopExpiry();
     for (const coordinator of this.#coordinators) coordinator.close();
   }
 
