@@ -459,13 +459,9 @@ export class ShardDriver {
         this.#deposed();
         break;
       case 'notice':
-        this.#warnings.notice(this.#scheduler.jobs.nameOf(effect.appId), effect);
-        break;
       case 'hung':
-        this.#warnings.hung(this.#scheduler.jobs.nameOf(effect.appId), effect.worker);
-        break;
       case 'skipped':
-        this.#warnings.skipped(this.#scheduler.jobs.nameOf(effect.appId), effect.job, effect.reason);
+        this.#warnings.aboutApp(this.#scheduler.jobs.nameOf(effect.appId), effect);
         break;
       case 'unplannable':
         this.#warnings.unplannable(effect.appId, effect.name, effect.problem);

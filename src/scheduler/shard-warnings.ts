@@ -2,7 +2,7 @@ import type { Logger } from '../base/logger.js';
 import { formatRunId } from '../client/run-id.js';
 import { RateLimitedLog } from '../rpc/seldom-log.js';
 import type { Runtime } from '../runtime/runtime.js';
-import type { Notice, NoticeEffect } from './core/effects.js';
+import type { Effect, Notice } from './core/effects.js';
 import type { ShardCore } from './core/shard-core.js';
 import { Milestones } from './milestones.js';
 
@@ -13,6 +13,8 @@ const notices: Readonly<Record<Notice, string>> = {
   lost: "a run's worker exited or disconnected, or hangs: the run will be retried if it has attempts left",
   dead: 'a run failed for the last time and is a dead letter now: see `taskctl dlq show`',
 };
+
+const hungText = 'a worker hangs in a run that has timed out or was cancelled, and gets no more runs: restart it';
 
 /** The warning for a skipped fire, indexed by `SkipReason`. */
 const skipTexts: readonly string[] = [
@@ -55,19 +57,14 @@ export class ShardWarnings {
     }
   }
 
-  notice(app: string, { notice, run, job, worker }: NoticeEffect): void {
-    const about = { run: formatRunId(this.#shard, run), app, worker };
-    this.#notices.warn(() => ({ ...about, ...(job === '' ? {} : { job }) }), notices[notice]);
-  }
-
-  hung(app: string, worker: string): void {
-    const text =
-      'a worker hangs in a run that has timed out or was cancelled, and gets no more runs: restart the worker';
-    this.#logger.warn({ app, worker }, text);
-  }
-
-  skipped(app: string, job: string, reason: number): void {
-    this.#notices.warn(() => ({ app, job }), skipTexts[reason] ?? skipTexts[0]!);
+  aboutApp(app: string, effect: Extract<Effect, { kind: 'notice' | 'hung' | 'skipped' }>): void {
+    if (effect.kind === 'notice') {
+      const { notice, run, job, worker } = effect;
+      const about = { run: formatRunId(this.#shard, run), app, worker };
+      this.#notices.warn(() => ({ ...about, ...(job === '' ? {} : { job }) }), notices[notice]);
+    } else if (effect.kind === 'skipped') {
+      this.#notices.warn(() => ({ app, job: effect.job }), skipTexts[effect.reason] ?? skipTexts[0]!);
+    } else this.#logger.warn({ app, worker: effect.worker }, hungText);
   }
 
   /**

@@ -142,7 +142,7 @@ export class EffectQueue {
   }
 }
 
-export interface NoticeEffect {
+interface NoticeEffect {
   readonly kind: 'notice';
   readonly notice: Notice;
   readonly run: number;
