@@ -170,6 +170,11 @@ export class AttemptRunner {
       this.#completed(attempt, { outcome: taskd.Outcome.OUTCOME_DETACHED }, value);
       return;
     }
+    // The processor may have returned early because of its signal, with its work half done.
+    if (attempt.stopCause === 'lease-lost' && attempt.usesSignal) {
+      this.#failed(attempt, attempt.signal.reason);
+      return;
+    }
     let report: Report;
     try {
       report = resultReport(value, this.#codec);

@@ -131,6 +131,11 @@ export class Attempt extends HeldLease {
     return this.#controller.signal;
   }
 
+  /** True if the processor has accessed its signal, so that it may react to an abort. */
+  get usesSignal(): boolean {
+    return this.#controller !== undefined;
+  }
+
   /** Appends one or more lines of text to the run's log. Never throws. */
   write(line: LogLine): void {
     this.#sink?.write(this, line);

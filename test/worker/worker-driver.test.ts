@@ -207,26 +207,28 @@ t.test('without a connection to the owner, the worker appends reports and heartb
   await worker.stop();
 });
 
-t.test('the attempt of a lease that the owner did not keep is stopped', async (t) => {
-  let reason: unknown;
-  const { clock, owner, worker } = await rig({
-    work: (_args, context) =>
-      new Promise((_resolve, reject) => {
-        context.signal.addEventListener('abort', () => {
-          reason = context.signal.reason;
-          reject(reason);
-        });
-      }),
+for (const reaction of ['throws', 'returns']) {
+  t.test(`an attempt whose lease the owner did not keep is abandoned if its processor ${reaction}`, async (t) => {
+    let reason: unknown;
+    const { clock, owner, worker } = await rig({
+      work: (_args, context) =>
+        new Promise((resolve, reject) => {
+          context.signal.addEventListener('abort', () => {
+            reason = context.signal.reason;
+            (reaction === 'throws' ? reject : resolve)(reason);
+          });
+        }),
+    });
+    owner.session.push({ dispatches: [dispatch(100)] });
+    await clock.settle();
+    owner.session.push({ notOwner: true });
+    await clock.advance(200);
+    t.equal(owner.sessions.length, 2);
+    t.equal((reason as AttemptStopped).stopCause, 'lease-lost');
+    t.match(owner.session.reports(), [{ token: 100, outcome: taskd.Outcome.OUTCOME_ABANDONED }]);
+    await worker.stop();
   });
-  owner.session.push({ dispatches: [dispatch(100)] });
-  await clock.settle();
-  owner.session.push({ notOwner: true });
-  await clock.advance(200);
-  t.equal(owner.sessions.length, 2);
-  t.equal((reason as AttemptStopped).stopCause, 'lease-lost');
-  t.match(owner.session.reports(), [{ token: 100, outcome: taskd.Outcome.OUTCOME_ABANDONED }]);
-  await worker.stop();
-});
+}
 
 t.test('a session is replaced if its claim fails', async (t) => {
   const { clock, owner, worker } = await rig({ work: () => 1 });

@@ -135,7 +135,7 @@ export class ConsumerDriver {
           this.#callbacks.trouble(new TaskdError(ErrorCode.INTERNAL, `${where}: ${message}`, { cause }), record);
         },
       },
-      { handlerTimeoutMs: settings.handlerTimeoutMs, inPlace },
+      { handlerTimeoutMs: settings.handlerTimeoutMs, inPlace, batches },
     );
     this.#consumption.useRunner(this.#runner);
     if (group === '') {

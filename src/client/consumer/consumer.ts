@@ -81,7 +81,7 @@ export class Consumer {
   async run(handler: RecordHandler, misplaced?: never): Promise<void> {
     checkNotMisplaced(misplaced, 'run', 'one', optionsRemedy);
     if (!isCallable(handler)) throw notAHandler('run', handler, 'record');
-    return this.#run(false, (handling) => handler(handling.records[0]!, new SingleContext(handling)));
+    return this.#run(false, (handling) => allOf(handler(handling.records[0]!, new SingleContext(handling))));
   }
 
   /**
@@ -95,19 +95,14 @@ export class Consumer {
       const message = "runBatch can't retry in place, because a batch may hold several records of one key: use run";
       throw new TaskdError(ErrorCode.INVALID, message);
     }
-    return this.#run(true, (handling) => {
-      // Pass a copy, because the program may change the array.
-      const result: unknown = handler([...handling.records], new BatchHandlerContext(handling));
-      // `records.map(async …)` without `Promise.all` returns before the work is done.
-      if (!Array.isArray(result) || !result.some(isPromise)) return result;
-      // Wait for all of them even if one rejects, so that none overlaps with the retry or with the next batch.
-      return Promise.allSettled(result).then(() => Promise.all(result));
-    });
+    // Pass a copy, because the program may change the array.
+    return this.#run(true, (handling) => allOf(handler([...handling.records], new BatchHandlerContext(handling))));
   }
 
   /**
    * Returns the records one by one, for `for await`. A record counts as processed when the loop asks for the next one.
    * Leaving the loop closes the consumer without committing the current record. That record will be delivered again.
+   * Streams and `pipeline` read ahead, and so commit unprocessed records: use `run` with them.
    */
   async *records(): AsyncGenerator<ConsumerRecord, void, undefined> {
     const waiting: { handling: Handling; done: () => void }[] = [];
@@ -205,7 +200,7 @@ export class Consumer {
         partition: each.partition,
         doneOffset: each.work?.doneEnd,
         committedOffset: each.committedEnd < 0 ? undefined : each.committedEnd,
-        isPaused: each.isPaused,
+        isPaused: each.isPaused || this.#isPaused,
         isFull: each.reader?.isFull ?? false,
         blocking: each.work === undefined ? [] : blockingRecords(each.work),
         problem: each.problem,
@@ -284,6 +279,13 @@ export class Consumer {
   #partitions(): readonly OpenPartition[] {
     return this.#driver === undefined ? [] : [...this.#driver.partitions];
   }
+}
+
+/** Joins an array of promises. `items.map(async …)` without `Promise.all` returns before the work is done. */
+function allOf(result: unknown): unknown {
+  if (!Array.isArray(result) || !result.some(isPromise)) return result;
+  // Wait for all of them even if one rejects, so that none overlaps with the retry or with the next call.
+  return Promise.allSettled(result).then(() => Promise.all(result));
 }
 
 const optionsRemedy = 'give options such as autoCommit to client.consumer()';

@@ -55,6 +55,8 @@ export interface Ruling {
   readonly reason: string;
 }
 
+type Trouble = (message: string, record: ConsumerRecord) => void;
+
 /** One call of a handler, from its start until its outcome. */
 export class Handling {
   readonly tasks: readonly Task<ConsumerRecord>[];
@@ -73,8 +75,10 @@ export class Handling {
   /** Records that the handler has passed to `retry` or `deadLetter`; undefined if there are none. */
   rulings: Map<ConsumerRecord, Ruling> | undefined;
   #controller: AbortController | undefined;
+  readonly #trouble: Trouble;
 
-  constructor(tasks: readonly Task<ConsumerRecord>[], startedMs: number) {
+  constructor(tasks: readonly Task<ConsumerRecord>[], startedMs: number, trouble: Trouble) {
+    this.#trouble = trouble;
     this.tasks = tasks;
     this.records = tasks.map(({ record }) => record!);
     this.startedMs = startedMs;
@@ -89,6 +93,14 @@ export class Handling {
     return this.#controller.signal;
   }
 
+  /**
+   * True if a handler that returns now may have skipped work because of its signal. False if it has never accessed the
+   * signal, or has passed its last record to `retry` or `deadLetter`.
+   */
+  get mayBeUnfinished(): boolean {
+    return this.abortCause !== undefined && this.#controller !== undefined && !this.rulings?.has(this.records.at(-1)!);
+  }
+
   abort(cause: AbortCause): void {
     if (this.abortCause !== undefined || this.isOver) return;
     this.abortCause = cause;
@@ -96,10 +108,14 @@ export class Handling {
   }
 
   rule(record: ConsumerRecord, verdict: FailureAction, reason: unknown): void {
+    const call = verdict === 'retry' ? 'retry' : 'deadLetter';
     if (!this.records.includes(record)) {
-      const call = verdict === 'retry' ? 'retry' : 'deadLetter';
       const message = `context.${call} was not given a record of this batch: write context.${call}(record, reason)`;
       throw new TaskdError(ErrorCode.INVALID, message);
+    }
+    if (this.isOver) {
+      this.#trouble(`context.${call} has no effect after the handler has ended: await the work in the handler`, record);
+      return;
     }
     this.rulings ??= new Map();
     const text = reason === undefined ? 'the handler gave no reason' : describeError(reason);

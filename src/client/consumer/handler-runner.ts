@@ -5,7 +5,7 @@
  *     │ ├──── throws, or asks for a retry ► moving ► done, once the record is stored in a retry or dead-letter topic
  *     │ │                                    └─────► parked, if it is retried in place (`in-place-retries.ts`)
  *     │ └──── time limit ──► signal aborted ── 10 s ──► as if it had thrown; the handler is no longer waited for
- *     └─ partition revoked or lost, or closing ──► signal aborted; if it throws then, the record is delivered again
+ *     └─ partition revoked or lost, or closing ──► signal aborted; if it stops early, the record is delivered again
  * ```
  * A slow handler occupies one of the `concurrency` slots. Later records with the same key or partition wait for that
  * handler, to keep their order. All other work continues, including heartbeats.
@@ -30,6 +30,8 @@ export interface RunnerOptions {
   readonly handlerTimeoutMs: number;
   /** Set if failed records are retried in place. Each handler call then has one record. */
   readonly inPlace: InPlaceRetries | undefined;
+  /** True if the handler gets batches. */
+  readonly batches: boolean;
 }
 
 export interface RunnerEvents {
@@ -46,7 +48,7 @@ export interface RunnerEvents {
   /** The handler has thrown, and `storeFailed` is undefined. */
   failed(thrown: unknown, record: ConsumerRecord): void;
   /** Reports that a handler is slow, or that an attempt to copy a failed record went wrong. The runner keeps going. */
-  trouble(message: string, record: ConsumerRecord, cause?: unknown): void;
+  readonly trouble: (message: string, record: ConsumerRecord, cause?: unknown) => void;
 }
 
 /** At the time limit, the runner aborts the handler's signal. It then waits this long for the handler to end. */
@@ -83,6 +85,7 @@ export class HandlerRunner {
   readonly #events: RunnerEvents;
   readonly #handlerTimeoutMs: number;
   readonly #inPlace: InPlaceRetries | undefined;
+  readonly #isBatching: boolean;
   readonly #timers: Timers;
   readonly #running = new Set<Handling>();
   /** Running handlers that have called `close` on this consumer. */
@@ -103,13 +106,14 @@ export class HandlerRunner {
     runtime: Runtime,
     queue: WorkQueue<ConsumerRecord>,
     events: RunnerEvents,
-    { handlerTimeoutMs, inPlace }: RunnerOptions,
+    { handlerTimeoutMs, inPlace, batches }: RunnerOptions,
   ) {
     this.#runtime = runtime;
     this.#queue = queue;
     this.#events = events;
     this.#handlerTimeoutMs = handlerTimeoutMs;
     this.#inPlace = inPlace;
+    this.#isBatching = batches;
     this.#timers = new Timers(runtime.clock);
   }
 
@@ -183,7 +187,7 @@ export class HandlerRunner {
   giveUp(work: PartitionWork<ConsumerRecord>, reason: string): void {
     const tasks = this.#queue.nextOf(work);
     if (tasks.length === 0) return;
-    const handling = new Handling(tasks, this.#runtime.clock.monotonicMs());
+    const handling = new Handling(tasks, this.#runtime.clock.monotonicMs(), this.#events.trouble);
     handling.isOver = true;
     this.#running.add(handling);
     this.#move(handling, [[handling.records[0]!, { verdict: 'dead', reason }]], undefined);
@@ -211,13 +215,18 @@ export class HandlerRunner {
   };
 
   #start(tasks: readonly Task<ConsumerRecord>[], nowMs: number): void {
-    const handling = new Handling(tasks, nowMs);
+    const handling = new Handling(tasks, nowMs, this.#events.trouble);
     this.#running.add(handling);
     this.#limit(handling, this.#handlerTimeoutMs);
     callHandler(handling, this.#kind);
   }
 
   #returned(handling: Handling): void {
+    // As for a run, the handler of a single record may finish just after its time limit.
+    if (handling.mayBeUnfinished && (handling.abortCause !== 'timed-out' || this.#isBatching)) {
+      this.#threw(handling, handling.signal.reason);
+      return;
+    }
     if (!this.#end(handling)) return;
     if (handling.rulings === undefined) this.#finish(handling, true);
     else this.#move(handling, [...handling.rulings], undefined);

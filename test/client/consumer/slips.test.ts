@@ -2,6 +2,7 @@
  * Common mistakes in handlers and callbacks. None of them may lose a record, stop a partition or end the consumer.
  * The first record of a partition has the offset 1.
  */
+import { once } from 'node:events';
 import { setTimeout } from 'node:timers/promises';
 import t from 'tap';
 import type { BatchContext, HandlerContext } from '../../../src/client/consumer/handler-context.js';
@@ -268,4 +269,48 @@ t.test('a replay takes large dead letters', async (t) => {
   const { replayed, skipped } = await rig.dead.replay(group, {}, { perSecond: 1_000 });
   t.same([replayed.length, skipped], [count, []]);
   while (failures < 2 * count) await setTimeout(20);
+});
+
+t.test('a batch handler that returns at its time limit gets its records again', async (t) => {
+  const rig = await ConsumerRig.start(t);
+  const seen: string[] = [];
+  void rig.consumer({ ...fast, handlerTimeoutMs: 20 }).runBatch(async (records, { signal }) => {
+    if (records[0]!.attempt === 1) await once(signal, 'abort');
+    else seen.push(...records.map((record) => record.text()));
+    rig.changed();
+  });
+  await rig.send('a', 'b');
+  await rig.until(() => seen.length === 2);
+  t.same(seen.sort(), ['a', 'b']);
+});
+
+t.test('close does not commit the record of a handler that returns because of its signal', async (t) => {
+  const rig = await ConsumerRig.start(t);
+  const onRevoked = (): void => {
+    throw new Error('a fault');
+  };
+  const consumer = rig.consumer({ ...fast, closeTimeoutMs: 1_000, onRevoked });
+  const ended = consumer.run(async (record, { signal }) => {
+    if (record.text() === 'a') return;
+    void consumer.close();
+    await once(signal, 'abort');
+  });
+  await rig.send('a', 'b');
+  await ended;
+  t.same(await rig.committed(group), { 'orders/0': 2 });
+});
+
+t.test('an array of promises from a handler is awaited, and a late retry is reported', async (t) => {
+  const rig = await ConsumerRig.start(t);
+  const troubles: string[] = [];
+  const contexts: HandlerContext[] = [];
+  void rig.consumer({ ...fast, onTrouble: ({ message }) => void troubles.push(message) }).run((record, context) => {
+    contexts.push(context);
+    rig.changed();
+    return record.attempt === 1 ? [Promise.reject(new Error('a fault'))] : [];
+  });
+  await rig.send('a');
+  await rig.until(() => contexts.length === 2);
+  contexts[0]!.retry();
+  t.match(troubles, [/context.retry has no effect after the handler has ended/]);
 });
