@@ -120,6 +120,17 @@ export class Gates {
     if (this.#state.runs.hasPlace(row, Place.PERMIT)) this.#of(row)!.leased--;
   }
 
+  /**
+   * Stops counting a lease against the rates of the run and of its app, because its attempt never started. Rates only
+   * guide the owner's decisions, so schedulers need not agree on this.
+   */
+  refund(row: number): void {
+    const { runs, queues } = this.#state;
+    const leasedMs = runs.started.get(row);
+    queues.at(runs.queue.get(row)).app.window.remove(leasedMs);
+    if (runs.policyOf(row)?.rate != null) this.#of(row)!.window.remove(leasedMs);
+  }
+
   /** Describes the limit that blocks a run at its gate. */
   waitsFor(row: number): string {
     const { runs } = this.#state;

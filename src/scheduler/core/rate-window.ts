@@ -44,6 +44,12 @@ export class RateWindow {
     this.#times.push(atMs);
   }
 
+  /** Removes a lease that was added at `atMs`, unless it has left the window. */
+  remove(atMs: number): void {
+    const at = this.#times.lastIndexOf(atMs);
+    if (at >= this.#first) this.#times.splice(at, 1);
+  }
+
   /** Number of leases that the rate allows now. */
   room({ count, perMs }: taskd.Rate, nowMs: number): number {
     this.#perMs = perMs;

@@ -118,6 +118,7 @@ export class RunMachine {
     if (row === 0 || this.#state.detached.has(row)) return false;
     const isCancelled = runs.isCancelledByCaller(row);
     this.#endLease(row);
+    this.#state.gates.refund(row);
     runs.clearFlag(row, Flag.TIMED_OUT);
     runs.lease.set(row, -1);
     if (runs.job.get(row) !== 0) this.#turns.returned(row);

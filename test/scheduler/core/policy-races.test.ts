@@ -26,6 +26,20 @@ for (const scope of ['key', 'app']) {
     t.equal(shard.take('dispatch').length, 1, 'the period counts from when the lease was stored');
     t.end();
   });
+
+  t.test(`a lease that is handed back does not use up the rate of the ${scope}`, async (t) => {
+    const shard = new Harness();
+    shard.acquire();
+    const limits = taskd.AppLimits.encode({ appId, rate: scope === 'app' ? rate : null }).finish();
+    shard.client({ type: taskd.RecordType.APP_LIMITS, value: limits });
+    const session = shard.worker();
+    for (let i = 0; i < 3; i++) shard.client(encode.submit(scope === 'key' ? { policy: { key: 'k', rate } } : {}));
+    const { run, token } = shard.dispatch();
+    const other = shard.worker('other');
+    shard.core.returned(session, [run], [token]);
+    shard.pass(500, [session, other]);
+    t.equal(shard.take('dispatch').length, 1);
+  });
 }
 
 t.test('a run is cancelled and evicted while its lease is pending', (t) => {

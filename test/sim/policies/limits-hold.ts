@@ -8,32 +8,39 @@ const scopeOf = ({ policy, job }: LedgerRun): string =>
 /** No key, job or app has more leases than its concurrency allows, or more in any period than its rate allows. */
 export class LimitsHold implements Checker {
   readonly #ledger: Ledger;
-  readonly #leasedMs: Map<string, number[]> = new Map();
+  readonly #recent: Map<string, Entry[]> = new Map();
+  /** Tokens of the leases that were handed back unstarted. They don't count for a rate. */
+  readonly #returned: Set<number> = new Set();
   #appLimits: taskd.AppLimits = new taskd.AppLimits();
 
   constructor(ledger: Ledger) {
     this.#ledger = ledger;
   }
 
-  record({ type, value }: Entry): void {
+  record({ type, value, tookEffect }: Entry): void {
+    if (type === taskd.RecordType.LEASE_RETURNED && tookEffect)
+      this.#returned.add(taskd.LeaseReturned.decode(value).token);
     if (type === taskd.RecordType.APP_LIMITS) this.#appLimits = taskd.AppLimits.decode(value);
   }
 
-  leased(run: LedgerRun, _workerId: string, { appendMs }: Entry): void {
+  leased(run: LedgerRun, _workerId: string, lease: Entry): void {
     const { leased } = this.#ledger;
     const scope = scopeOf(run);
-    this.#check('the app', this.#appLimits, leased.length, appendMs);
-    this.#check(scope, run.policy, leased.filter((other) => scopeOf(other) === scope).length, appendMs);
+    this.#check('the app', this.#appLimits, leased.length, lease);
+    this.#check(scope, run.policy, leased.filter((other) => scopeOf(other) === scope).length, lease);
   }
 
-  #check(scope: string, { concurrency, rate }: taskd.AppLimits | taskd.RunPolicy, leases: number, atMs: number): void {
+  #check(scope: string, { concurrency, rate }: taskd.AppLimits | taskd.RunPolicy, leases: number, lease: Entry): void {
     if (concurrency > 0 && leases > concurrency) {
       throw new SimFailure(`${scope} has ${leases} leases, but its concurrency is ${concurrency}`);
     }
     if (rate == null) return;
     const { count, perMs } = rate as taskd.Rate;
-    const times = [...(this.#leasedMs.get(scope) ?? []).filter((each) => each > atMs - perMs), atMs];
-    if (times.length > count) throw new SimFailure(`${scope} has ${times.length} leases in ${perMs} ms, not ${count}`);
-    this.#leasedMs.set(scope, times);
+    const recent = [...(this.#recent.get(scope) ?? []), lease].filter(
+      ({ offset, appendMs }) => appendMs > lease.appendMs - perMs && !this.#returned.has(offset),
+    );
+    if (recent.length > count)
+      throw new SimFailure(`${scope} has ${recent.length} leases in ${perMs} ms, not ${count}`);
+    this.#recent.set(scope, recent);
   }
 }
