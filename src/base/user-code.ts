@@ -1,7 +1,17 @@
-/** Formats values that user code has returned or thrown, for error messages. */
+/** Deals with the values that user code has returned or thrown. */
 import { inspect, isDeepStrictEqual } from 'node:util';
 import { shown } from './options.js';
 import { describeThrown } from './thrown.js';
+
+/** Calls a user's listener without waiting for it. Calls `failed` if it throws, or if its promise rejects. */
+export function callListener(listener: () => unknown, failed: (thrown: unknown) => void): void {
+  try {
+    const result = listener();
+    if (result !== undefined) Promise.resolve(result).catch(failed);
+  } catch (thrown) {
+    failed(thrown);
+  }
+}
 
 /** The name and message of a thrown value, in one line. */
 export function thrownLine(thrown: unknown): string {

@@ -44,7 +44,7 @@ export interface BulkProgress {
 
 export interface ApplyOptions {
   /** `apply` makes its changes in steps of up to 200, and calls this after each step. */
-  readonly onProgress?: (progress: BulkProgress) => void;
+  readonly onProgress?: (progress: BulkProgress) => unknown;
   /** Maximum number of changes per second. Default: no limit. */
   readonly perSecond?: number;
   /** If this signal is aborted, `apply` finishes the changes in progress, starts no more, and resolves. */
@@ -172,7 +172,7 @@ export class Bulk {
       const failures = errors.filter((error) => !isTaskdError(error, ErrorCode.CONFLICT, ErrorCode.NOT_FOUND));
       progress.done += outcomes.length - errors.length;
       progress.skipped += errors.length - failures.length;
-      onProgress?.({ ...progress });
+      await onProgress?.({ ...progress });
       if (failures.length > 0) throw failures[0];
     }
     return progress;

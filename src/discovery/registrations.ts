@@ -10,9 +10,11 @@
  * Register and deregister requests are retried until a name server accepts them or refuses them permanently. If an
  * update is refused, the instance keeps its earlier content.
  */
+
 import { ErrorCode, isTaskdError, Retry, TaskdError } from '../base/errors.js';
 import { weightFields } from '../base/instance-rules.js';
 import { checkOptions, type OptionNames } from '../base/options.js';
+import { callListener } from '../base/user-code.js';
 import type { OwnConnection } from '../rpc/caller.js';
 import type { Timer } from '../runtime/clock.js';
 import type { Runtime } from '../runtime/runtime.js';
@@ -353,11 +355,10 @@ export class Registrations {
   #tellRefused(instance: string, error: TaskdError, onRefused: (error: TaskdError) => void): void {
     const { logger } = this.#runtime;
     logger.error({ instance, code: error.codeName }, error.message);
-    try {
-      onRefused(error);
-    } catch (failure) {
+    const failed = (failure: unknown): void => {
       logger.error({ instance, stack: (failure as Error)?.stack ?? String(failure) }, 'a listener failed');
-    }
+    };
+    callListener(() => onRefused(error), failed);
   }
 
   #logRefusedUpdate(entry: RegistrationEntry, { codeName, message }: TaskdError): void {

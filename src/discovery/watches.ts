@@ -16,6 +16,7 @@
 
 import { ErrorCode, isTaskdError, type TaskdError } from '../base/errors.js';
 import { describeThrown } from '../base/thrown.js';
+import { callListener } from '../base/user-code.js';
 import type { ClientStream, OwnConnection } from '../rpc/caller.js';
 import type { Runtime } from '../runtime/runtime.js';
 import type { taskd } from '../wire/generated/messages.js';
@@ -243,10 +244,8 @@ export class Watches {
 
   /** Calls a listener and logs any error it throws, so that the other listeners are still called. */
   #call({ service }: WatchTarget, listener: () => void): void {
-    try {
-      listener();
-    } catch (error) {
+    callListener(listener, (error) => {
       this.#runtime.logger.error({ service, error: describeThrown(error, 2_000) }, 'a listener failed');
-    }
+    });
   }
 }

@@ -45,6 +45,8 @@ t.test('a listener that throws affects neither the other listeners nor the sessi
   client.watch('shop', broken);
   const bad = { ...instance('with space') };
   client.register(bad, broken);
+  client.register(bad, async () => broken());
+  client.watch('shop', async () => broken());
   client.watch('shop', broken, { selector: '==' }, broken);
   for (let i = 0; i < 40; i++) {
     client.register(instance(`i${i}`));

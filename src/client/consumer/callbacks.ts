@@ -1,4 +1,5 @@
 import { ErrorCode, TaskdError } from '../../base/errors.js';
+import { callListener } from '../../base/user-code.js';
 import type { Runtime } from '../../runtime/runtime.js';
 import type { ConsumerSettings } from './consumer-options.js';
 import { describeError } from './failure.js';
@@ -69,11 +70,7 @@ export class Callbacks {
       logger.debug(fields, 'a consumer encountered a problem');
       const failed = (thrown: unknown): void =>
         logger.error({ ...fields, thrown: describeError(thrown) }, 'onTrouble failed; the consumer continues');
-      try {
-        Promise.resolve(onTrouble(error, topicPartition) as unknown).catch(failed);
-      } catch (thrown) {
-        failed(thrown);
-      }
+      callListener(() => onTrouble(error, topicPartition), failed);
     }
   }
 }
