@@ -24,7 +24,7 @@ const layers: Record<string, readonly string[]> = {
   raft: ['batch', 'log', 'timer', 'runtime'],
   coordinator: ['batch', 'timer', 'runtime'],
   discovery: ['rpc', 'transport', 'wire', 'runtime', 'timer'],
-  watch: ['rpc', 'transport', 'wire', 'runtime', 'timer'],
+  watch: ['discovery', 'rpc', 'transport', 'wire', 'runtime', 'timer'],
   client: ['batch', 'discovery', 'rpc', 'transport', 'watch', 'wire', 'runtime', 'timer'],
   nameserver: ['rpc', 'transport', 'wire', 'runtime', 'timer'],
   broker: [

@@ -158,7 +158,13 @@ export class ClusterNetwork implements ClientNetwork {
 
   brokerNetwork(): BrokerNetwork {
     const { credentials } = this.#self;
-    return { runtime: this.#runtime, callers: this.#connections, topics: this.topics, credentials };
+    return {
+      runtime: this.#runtime,
+      callers: this.#connections,
+      topics: this.topics,
+      credentials,
+      nameServers: this.#servers,
+    };
   }
 
   async nodes(): Promise<readonly NodeInfo[]> {

@@ -3,7 +3,7 @@ import { ErrorCode, invalid, isTaskdError, Retry, TaskdError } from '../base/err
 import { checkNotMisplaced } from '../base/options.js';
 import { BatchClass } from '../batch/header.js';
 import { type NewRecord, recordLength } from '../batch/record.js';
-import type { Credentials } from '../runtime/net.js';
+import type { Address, Credentials } from '../runtime/net.js';
 import type { Runtime } from '../runtime/runtime.js';
 import type { Moment } from './broker-clock.js';
 import { type Delay, deliverAtOf, openLevel, sendDelayed } from './delayed.js';
@@ -19,6 +19,7 @@ export interface BrokerNetwork {
   readonly callers: CallerSource;
   readonly topics: TopicDirectory;
   readonly credentials?: Credentials | undefined;
+  readonly nameServers?: readonly Address[];
 }
 
 /** Lookup state for a destination topic or a *delay level* (an internal topic where delayed records wait). */

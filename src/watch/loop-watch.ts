@@ -8,7 +8,9 @@
  * moved. Trying servers in turn would be too slow: a paused server accepts connections, but never answers. Brokers
  * don't answer a consumer's heartbeats, so all replicas get these, and the followers ignore them.
  */
+
 import { ErrorCode, isTaskdError } from '../base/errors.js';
+import { brokerService, defaultNamespace, schedulerService } from '../discovery/instance.js';
 import { type ClientIdentity, dial, type RpcConnection } from '../rpc/connection.js';
 import type { Timer } from '../runtime/clock.js';
 import { type Address, formatAddress, parseAddress } from '../runtime/net.js';
@@ -48,12 +50,8 @@ export interface WatchedLoop {
   readonly server: Address;
   /** The servers that may take the session over. */
   readonly others: readonly Address[];
-  /** Where to find more such servers. Set only for workers. */
-  readonly discovery?: {
-    readonly nameServers: readonly Address[];
-    readonly namespace: string;
-    readonly service: string;
-  };
+  /** Where to find more such servers. */
+  readonly nameServers: readonly Address[];
   /** For a worker, its session. For a consumer, the heartbeat to send. */
   readonly session: WorkerSession | taskd.GroupBeat.$Properties;
 }
@@ -170,13 +168,12 @@ class Watched {
 
   /** Refreshes the other servers. Queries all name servers in parallel, because some may not answer. */
   async #lookUp(): Promise<void> {
-    const { discovery, self, stallMs } = this.#loop;
-    if (discovery === undefined) return;
-    const { nameServers, namespace, service } = discovery;
+    const { nameServers, session, self, stallMs } = this.#loop;
+    const request = { namespace: defaultNamespace, service: 'key' in session ? schedulerService : brokerService };
     const ask = async (nameServer: Address): Promise<Address[]> => {
       const connection = await dial(this.#runtime, nameServer, self, answerMsMax);
       try {
-        const { message } = await connection.call(listInstances, { namespace, service }, { deadlineMs: answerMsMax });
+        const { message } = await connection.call(listInstances, request, { deadlineMs: answerMsMax });
         const found = message.instances.flatMap(({ addresses }) => addresses?.slice(0, 1) ?? []);
         return found.map(({ host, port }) => ({ host: host ?? '', port: port ?? 0 }));
       } finally {

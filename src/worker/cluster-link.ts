@@ -7,7 +7,6 @@ import { ClusterNetwork } from '../client/client-network.js';
 import type { LogMark } from '../client/log-mark.js';
 import { Schedulers } from '../client/schedulers.js';
 import type { ClusterEntry } from '../discovery/connection-string.js';
-import { defaultNamespace, schedulerService } from '../discovery/instance.js';
 import { type ClientIdentity, dial } from '../rpc/connection.js';
 import type { Address } from '../runtime/net.js';
 import type { Runtime } from '../runtime/runtime.js';
@@ -93,14 +92,13 @@ export class ClusterLink implements OwnerLink {
 
   watch({ owner, shard, appId }: AppLocation, watched: WatchedSession, memory: SharedArrayBuffer): () => void {
     const session = { ...watched, shard, appId, workerId: this.#self.clientId };
-    const discovery = { nameServers: this.#nameServers, namespace: defaultNamespace, service: schedulerService };
     return watchLoop(this.#runtime, {
       memory,
       stallMs,
       self: this.#self,
       server: owner,
       others: this.#known,
-      discovery,
+      nameServers: this.#nameServers,
       session,
     });
   }

@@ -4,7 +4,7 @@ import { RpcServer } from '../../src/rpc/server.js';
 import { SimWorld } from '../../src/runtime/sim/sim-world.js';
 import { LoopSignals } from '../../src/watch/loop-signals.js';
 import { LoopWatch, type WatchedLoop } from '../../src/watch/loop-watch.js';
-import { groupBeat, sessionPing, stalledWorker } from '../../src/wire/methods.js';
+import { groupBeat, listInstances, sessionPing, stalledWorker } from '../../src/wire/methods.js';
 import { identity, tester } from '../support/rpc-pair.js';
 
 const at = (port: number) => ({ host: '127.0.0.1', port });
@@ -13,7 +13,7 @@ const worker = { shard: 0, key: 1, appId: 1, workerId: 'w', incarnation: 1, proc
 /** A blocked event loop whose session is on server 1. It knows the servers 1 to 3, but not 4. */
 function blocked(session: WatchedLoop['session']) {
   const world = new SimWorld(1);
-  const cluster = { owner: 1, silent: [] as number[], stalls: [] as number[] };
+  const cluster = { owner: 1, silent: [] as number[], stalls: [] as number[], listed: 1 };
   const heard = new Set<number>();
   for (const port of [1, 2, 3, 4]) {
     world.process(`server ${port}`).start(async (runtime) => {
@@ -26,13 +26,16 @@ function blocked(session: WatchedLoop['session']) {
         if (port === cluster.owner) call.reply({});
         else call.fail(new TaskdError(ErrorCode.NOT_OWNER, 'not the owner', { hint: `127.0.0.1:${cluster.owner}` }));
       });
+      server.onCall(listInstances, (_request, call) =>
+        call.reply({ instances: [{ addresses: [at(cluster.listed)] }] }),
+      );
       await server.listen(at(port));
     });
   }
   world.process('watchdog').start((runtime) => {
     const signals = new LoopSignals();
     signals.heartbeat(runtime.clock.monotonicMs());
-    const servers = { server: at(1), others: [at(2), at(3)] };
+    const servers = { server: at(1), others: [at(2), at(3)], nameServers: [at(2)] };
     new LoopWatch(runtime).add({ id: 1, memory: signals.memory, stallMs: 1_000, self: tester, session, ...servers });
   });
   const heardWithin = async (ms: number) => {
@@ -55,8 +58,9 @@ for (const owner of [3, 4]) {
   });
 }
 
-t.test('all replicas hear of a blocked consumer', async (t) => {
-  const { heardWithin } = blocked({ group: 'g', memberId: 'm' });
+t.test('all replicas, and a broker at a new address, hear of a blocked consumer', async (t) => {
+  const { cluster, heardWithin } = blocked({ group: 'g', memberId: 'm' });
   t.same(await heardWithin(1_500), [1, 2, 3]);
-  t.same(await heardWithin(1_500), [1, 2, 3]);
+  cluster.listed = 4;
+  t.same(await heardWithin(1_500), [1, 2, 3, 4]);
 });

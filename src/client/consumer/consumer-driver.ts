@@ -172,6 +172,7 @@ export class ConsumerDriver {
         sessionTimeoutMs: settings.sessionTimeoutMs,
         credentials: this.#network.credentials,
         releaseTimeoutMs: settings.releaseTimeoutMs,
+        nameServers: this.#network.nameServers,
         beatsWhileBlocked: true,
       },
     );

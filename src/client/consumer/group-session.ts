@@ -11,7 +11,7 @@ import { isUnverifiedServer } from '../../base/unverified.js';
 import { Backoff } from '../../rpc/backoff.js';
 import type { Caller, ClientStream } from '../../rpc/caller.js';
 import type { Timer } from '../../runtime/clock.js';
-import type { Credentials } from '../../runtime/net.js';
+import type { Address, Credentials } from '../../runtime/net.js';
 import type { Runtime } from '../../runtime/runtime.js';
 import { LoopSignals } from '../../watch/loop-signals.js';
 import { watchLoop } from '../../watch/watch-loop.js';
@@ -32,6 +32,8 @@ export interface MemberOptions {
   readonly credentials: Credentials | undefined;
   /** If true, another thread sends the heartbeats while this event loop is blocked. */
   readonly beatsWhileBlocked: boolean;
+  /** That thread asks these for the brokers, because a broker can restart at another address. */
+  readonly nameServers?: readonly Address[] | undefined;
   /**
    * If true, the coordinator removes this member as soon as its connection closes, so that other members get its
    * partitions at once. `#closed` in broker/groups/coordinator.ts lists the exceptions.
@@ -224,6 +226,7 @@ export class GroupSession<W> {
       session: beat,
       server,
       others,
+      nameServers: this.#options.nameServers ?? [],
     });
   }
 
