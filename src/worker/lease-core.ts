@@ -55,7 +55,7 @@ export const unreportedMax = 16_384;
 const queuedMsMax = 1_000;
 /**
  * Like `queuedMsMax`, if slots are free: processors keep the event loop busy, or an HTTP worker doesn't poll. It is
- * longer, because each new lease counts against the run's rate limits. It is below the owner's grace time for timeouts.
+ * longer, because a busy event loop usually gets to the run soon. It is below the owner's grace time for timeouts.
  */
 const blockedMsMax = 5_000;
 /** If the start of a guarded lease isn't confirmed within this time, request the confirmation again. */
@@ -282,9 +282,9 @@ export class LeaseCore<L extends HeldLease> {
 
   /**
    * Returns the next lease to start now. Returns undefined if no lease is waiting, no slot is free, or the session must
-   * not start runs.
+   * not start runs. With `isSerial`, also if the next lease is guarded: later leases then don't overtake it.
    */
-  next(nowMs: number): L | undefined {
+  next(nowMs: number, isSerial = false): L | undefined {
     if (
       this.#slots.isFull ||
       this.#currentFolder.unreportedCount >= unreportedMax ||
@@ -308,6 +308,7 @@ export class LeaseCore<L extends HeldLease> {
       }
       lease.phase = LeasePhase.BEGINNING;
       this.#beginning.push(lease);
+      if (isSerial) break;
       tried = -1;
     }
     return undefined;

@@ -18,7 +18,6 @@ import { assert, ErrorCode, TaskdError } from '../base/errors.js';
 import { callingHandler } from '../base/handler-calls.js';
 import type { Timer } from '../runtime/clock.js';
 import type { Runtime } from '../runtime/runtime.js';
-import { announcedMax } from '../watch/loop-signals.js';
 import { taskd } from '../wire/generated/messages.js';
 import { beginLeases, reports, returnLeases } from '../wire/methods.js';
 import { Attempt } from './attempt.js';
@@ -36,6 +35,7 @@ import { inFrames, reportsCountMax } from './report.js';
 import { RunLogs } from './run-logs.js';
 import { ShardDrivers } from './shard-drivers.js';
 import { Slots } from './slots.js';
+import { StartPace } from './start-pace.js';
 import { Waits } from './waits.js';
 import { WorkerEmitter } from './worker-emitter.js';
 
@@ -44,8 +44,6 @@ const disconnectedMs = 10_000;
 const tickMs = 250;
 /** Maximum time spent starting runs before yielding to the event loop. */
 const pumpMs = 20;
-/** `#burst` doubles if the last group's processor calls returned within this time on average. */
-const quickMs = 0.1;
 /**
  * How long a draining worker waits for each kind of server reply: permission to start its remaining guarded runs, and
  * acknowledgement of its last reports.
@@ -93,12 +91,7 @@ export class WorkerDriver {
   #tick: Timer | undefined;
   #isPumpPlanned = false;
   #ownerLimitsPrefetch = false;
-  /**
-   * Number of runs whose starts are announced to the scheduler in one message (see `announce`). Their processors are
-   * then called one after another. Drops to 1 when calls are slow to return, because the later runs of a group would
-   * count as started while they still wait.
-   */
-  #burst = 1;
+  readonly #pace = new StartPace();
   /** Guarded attempts whose start the owner has confirmed, so they can start now. */
   #begun: Attempt[] = [];
   #returned: Attempt[] = [];
@@ -303,8 +296,10 @@ export class WorkerDriver {
   }
 
   #planTick(): void {
+    const dueMs = this.#runtime.clock.monotonicMs() + tickMs;
     this.#tick = this.#runtime.clock.timer(tickMs, () => {
       const now = this.#runtime.clock.monotonicMs();
+      this.#pace.timerFired(dueMs, now);
       this.#session.rest(!this.#shards.isWanted(this) && this.#core.isIdle && this.#logs.isEmpty);
       // A worker that may not start runs reports itself as full, so that the owner prefers other workers.
       const isBlocked = this.#options.mayStart?.() === false;
@@ -398,6 +393,10 @@ export class WorkerDriver {
     for (const driver of this.#shards.all) driver.#planPump();
   }
 
+  static #awaitsServer(driver: WorkerDriver): boolean {
+    return driver.#core.beginningCount + driver.#begun.length + driver.#runner.artifacts.count > 0;
+  }
+
   static #wake(driver: WorkerDriver): void {
     driver.#planPump();
   }
@@ -424,8 +423,7 @@ export class WorkerDriver {
       const batchMs = now;
       if (!this.#start(attempts)) return;
       now = clock.monotonicMs();
-      const areQuick = now - batchMs < attempts.length * quickMs;
-      this.#burst = areQuick ? Math.min(announcedMax, this.#burst * 2) : 1;
+      this.#pace.called(attempts.length, now - batchMs);
     }
     this.#flush();
     this.#session.connection?.flush();
@@ -434,9 +432,12 @@ export class WorkerDriver {
 
   #next(now: number): Attempt[] {
     while (this.#begun.length > 0 && !isRunning(this.#begun[0]!)) this.#begun.shift();
-    const attempts = this.#begun.splice(0, this.#burst).filter(isRunning);
-    while (attempts.length < this.#burst && this.#options.mayStart?.() !== false) {
-      const attempt = this.#core.next(now);
+    const burst = this.#pace.burst(now);
+    const attempts = this.#begun.splice(0, burst).filter(isRunning);
+    const isSerial = this.#pace.isSerial(now);
+    if (isSerial && this.#shards.all.some(WorkerDriver.#awaitsServer)) return attempts;
+    while (attempts.length < burst && this.#options.mayStart?.() !== false) {
+      const attempt = this.#core.next(now, isSerial);
       if (attempt === undefined) break;
       attempts.push(attempt);
     }
