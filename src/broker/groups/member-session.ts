@@ -50,6 +50,8 @@ export class MemberSession {
    */
   #grantedMs: number;
   #isDisconnected = false;
+  /** True if the last heartbeat came from the member's watchdog thread. Such a member can't reconnect quickly. */
+  #isBlocked = false;
   /** Members number their heartbeats. This is the highest number accepted so far. */
   #heard = 0;
   #echoedMs = Number.NEGATIVE_INFINITY;
@@ -83,6 +85,7 @@ export class MemberSession {
 
   /** Notes that the member has closed its connection. It has a short time to connect again. */
   peerClosed(nowMs: number): void {
+    if (this.#isBlocked) return;
     this.#isDisconnected = true;
     this.#dueMs = Math.min(this.#dueMs, nowMs + disconnectedMs);
   }
@@ -106,6 +109,8 @@ export class MemberSession {
    * previous confirmation was sent less than half a heartbeat interval ago.
    */
   heard(number: number, nowMs: number): void {
+    // The watchdog's heartbeats have no number.
+    this.#isBlocked = number === 0 && this.#heard > 0;
     // Don't extend the lease of a member that is about to be removed.
     if (number <= this.#heard || this.isRemovalPending || this.#isDisconnected || this.isReleaseOverdue(nowMs)) return;
     this.#heard = number;

@@ -13,3 +13,13 @@ t.test('a partition that is revoked during the release of another one gets the f
   t.notOk(session.isReleaseOverdue(7_999));
   t.ok(session.isReleaseOverdue(8_000));
 });
+
+t.test('a blocked member keeps its session timeout when its connection closes', async (t) => {
+  const isRemovedAfter = (...beats: number[]): boolean => {
+    const session = new MemberSession({ revoking: new Set(), sessionTimeoutMs: 6_000 } as Member, 0, 1_000);
+    for (const number of beats) session.heard(number, 0);
+    session.peerClosed(0);
+    return session.overdue(3_000) !== undefined;
+  };
+  t.same([isRemovedAfter(1), isRemovedAfter(1, 0), isRemovedAfter(1, 0, 2)], [true, false, true]);
+});
