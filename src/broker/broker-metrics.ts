@@ -72,11 +72,7 @@ export function addBrokerMetrics(metrics: MetricSet, measured: Measured): void {
   metrics.gauge(
     'broker_partitions_refusing',
     'Partitions that accept no records, because their log is damaged or their disk failed',
-    () => {
-      let count = 0;
-      for (const { problem } of partitions.all()) if (problem !== undefined) count++;
-      return count;
-    },
+    () => partitions.refusingCount,
   );
   metrics.gauge('broker_fetches_waiting', 'Fetches waiting for data', () => fetch.waiting);
   metrics.gauge(

@@ -62,6 +62,8 @@ export class Partitions {
   readonly #byKey = new Map<number, Partition>();
   #isStopped = false;
   readonly #opening = new Map<number, Promise<void>>();
+  /** The topics of which a partition could not be opened: topic id → number of partitions. */
+  readonly #failedTopics = new Map<number, number>();
 
   constructor(store: LogStore, logger: Logger, startId: number, shared?: SharedLogs) {
     this.#shared = shared;
@@ -118,6 +120,16 @@ export class Partitions {
     return this.#byKey.values();
   }
 
+  /** Number of partitions that accept no records, because they have a problem or could not be opened. */
+  get refusingCount(): number {
+    let count = 0;
+    for (const { problem } of this.all()) if (problem !== undefined) count++;
+    for (const [topicId, partitions] of this.#failedTopics) {
+      for (let i = 0; i < partitions; i++) if (this.find(topicId, i) === undefined) count++;
+    }
+    return count;
+  }
+
   /**
    * Stops all partitions. Unless the broker is replicated, also saves a snapshot of each partition that has more than
    * `worthSavingBytes` unsaved. Batches that were already appended are still acknowledged once they are on disk.
@@ -159,11 +171,17 @@ export class Partitions {
     // On a replicated broker, open all partitions at once, so that a partition that waits for its replicas doesn't
     // delay the others.
     const length = this.#shared === undefined ? Math.min(openingMax, partitions) : partitions;
-    await Promise.all(Array.from({ length }, worker));
+    try {
+      await Promise.all(Array.from({ length }, worker));
+    } catch (error) {
+      if (this.#shared === undefined) this.#failedTopics.set(topicId, partitions);
+      throw error;
+    }
   }
 
   /** Stops serving the partitions of the topic and moves its files to the trash. Durable when it resolves. */
   async removeTopic(topicId: number): Promise<void> {
+    this.#failedTopics.delete(topicId);
     const gone = [...this.#byKey.values()].filter((partition) => partition.topicId === topicId);
     for (const partition of gone) {
       for (const counter of this.#counters) counter.removed += counter.read(partition);

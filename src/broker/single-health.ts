@@ -4,14 +4,13 @@ import type { taskd } from '../wire/generated/messages.js';
 import type { Partitions } from './partitions.js';
 
 export function singleHealthOf(store: LogStore, partitions: Partitions): taskd.ClusterHealthResponse.$Properties {
-  const all = [...partitions.all()];
   let problem = '';
   if (store.space.isLow) problem = 'its disk is almost full';
   if (store.hangWatch.isHanging) problem = 'its disk completes no writes';
   return {
     id: 1,
     brokers: [{ id: 1, isUp: true, problem }],
-    partitions: all.length,
-    unavailable: all.filter((partition) => partition.problem !== undefined).length,
+    partitions: [...partitions.all()].length,
+    unavailable: partitions.refusingCount,
   };
 }

@@ -10,7 +10,7 @@ import { Milestones } from './milestones.js';
 const logEach = 1_000;
 
 const notices: Readonly<Record<Notice, string>> = {
-  lost: "a run's worker exited or disconnected, or hangs: the run will be retried if it has attempts left",
+  lost: "a run's worker exited or disconnected, or hangs: the run will be retried if it has attempts left and is not cancelled",
   dead: 'a run failed for the last time and is a dead letter now: see `taskctl dlq show`',
 };
 
