@@ -22,6 +22,8 @@ export class Service {
   readonly #balancer: Balancer;
   readonly #watch: Watch;
   #instances: readonly Instance[] = [];
+  /** A copy for users' code, which may sort or change it. */
+  #shared: readonly Instance[] | undefined;
 
   /**
    * Watches the service until it is closed.
@@ -33,6 +35,7 @@ export class Service {
     this.known = new Promise<void>((resolve, reject) => {
       const take = (instances: readonly Instance[]): void => {
         this.#instances = instances;
+        this.#shared = undefined;
         resolve();
       };
       watch = registry.watch(name, take, scope, reject);
@@ -43,7 +46,7 @@ export class Service {
 
   /** All registered instances, whatever their health. */
   get instances(): readonly Instance[] {
-    return this.#instances;
+    return (this.#shared ??= this.#instances.slice());
   }
 
   /**

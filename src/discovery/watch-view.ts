@@ -33,12 +33,18 @@ export class WatchView {
   /** Keys of the instances that were added, changed or removed since `#list` was built. */
   readonly #changed = new Set<string>();
   #list: readonly Instance[] | undefined;
+  #shared: readonly Instance[] | undefined;
   /** The keys of the list, in its order. */
   #order: readonly string[] = [];
 
   /** Sorted by service, then instance id. Undefined until `seed` is called or all parts of a list have arrived. */
   get list(): readonly Instance[] | undefined {
     return this.#list;
+  }
+
+  /** A copy of `list` for users' code, which may sort or change it. It stays the same array until the list changes. */
+  get shared(): readonly Instance[] | undefined {
+    return (this.#shared ??= this.#list?.slice());
   }
 
   /** How far this watch has read each name server's change log. Sent when the watch reconnects. */
@@ -135,6 +141,7 @@ export class WatchView {
     }
     for (; at < fresh.length; at++) put(fresh[at]!, this.#entries.get(fresh[at]!)!.instance);
     this.#list = list;
+    this.#shared = undefined;
     this.#order = order;
     this.#changed.clear();
     return true;

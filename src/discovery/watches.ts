@@ -110,7 +110,7 @@ export class Watches {
     if (view.list !== undefined || refusal !== undefined) {
       this.#runtime.clock.defer(() => {
         if (!listeners.has(entry)) return;
-        if (view.list !== undefined) this.#call(target, () => listener(view.list!));
+        if (view.list !== undefined) this.#call(target, () => listener(view.list!.slice()));
         else if (refusal !== undefined) this.#refuse(entry, target, refusal);
       });
     }
@@ -124,7 +124,7 @@ export class Watches {
   }
 
   find(target: WatchTarget): readonly Instance[] | undefined {
-    return this.#watched.get(targetKey(target))?.view.list;
+    return this.#watched.get(targetKey(target))?.view.shared;
   }
 
   up(connection: OwnConnection): void {
@@ -225,9 +225,10 @@ export class Watches {
     return this.#watched.get(targetKey(watched.target)) === watched;
   }
 
+  /** Each listener gets its own array, because it may sort or change it. */
   #callListeners({ target, view, listeners }: WatchEntry): void {
     for (const entry of [...listeners]) {
-      if (listeners.has(entry)) this.#call(target, () => entry.listener(view.list!));
+      if (listeners.has(entry)) this.#call(target, () => entry.listener(view.list!.slice()));
     }
   }
 

@@ -58,3 +58,18 @@ t.test('a listener that throws affects neither the other listeners nor the sessi
   await world.clock.advance(5_000);
   await closing;
 });
+
+t.test('a list that user code has changed affects neither later lists nor other listeners', async (t) => {
+  const world = new World();
+  await world.serve(1);
+  const client = world.client('a');
+  const [, , last] = ['a', 'b', 'c'].map((id) => client.register(instance(id)));
+  let seen: string[] = [];
+  client.watch('shop', (instances) => (instances as unknown[]).reverse().pop());
+  client.watch('shop', (instances) => (seen = instances.map(({ instanceId }) => instanceId)));
+  await world.clock.advance(1_000);
+  (client.instances('shop') as unknown[]).reverse();
+  void last!.close();
+  await world.clock.advance(1_000);
+  t.same(seen, ['a', 'b']);
+});
