@@ -163,6 +163,11 @@ export class Job {
     return this.#live < 0 ? [] : [this.#live];
   }
 
+  /** The id of its oldest unfinished run, or -1. */
+  get oldestLive(): number {
+    return typeof this.#live === 'number' ? this.#live : this.#live.values().next().value!;
+  }
+
   addLive(id: number): void {
     if (typeof this.#live !== 'number') this.#live.add(id);
     else this.#live = this.#live < 0 ? id : new Set([this.#live, id]);

@@ -78,14 +78,16 @@ export function jobProblem(state: ShardState, owner: Owner, job: Job): string {
     return 'its calendars exclude every scheduled time: change the calendars or the schedule';
   }
   // A run keeps the settings that it was created with, even after its job changes. So check whether the job's current
-  // run predates the last change, and is stuck because of its old settings. `job.turn` (that run's id) and
-  // `job.version` are both log offsets, so comparing them shows which came first.
-  const turn = job.turn < 0 || job.turn > job.version ? 0 : runs.find(job.turn);
+  // run predates the last change, and is stuck because of its old settings. That run's id and
+  // `job.version` are both log offsets, so comparing them shows which came first. Runs that may overlap take no turns.
+  const id = job.turn < 0 ? job.oldestLive : job.turn;
+  const turn = id < 0 || id > job.version ? 0 : runs.find(id);
   if (turn === 0) return '';
   const parts = runs.hasTrait(turn, Trait.PARENT) ? relations.groups.get(turn)?.parts : undefined;
   const part = parts?.find((each) => each?.state === 0);
   const row = part === undefined ? turn : runs.find(part.run);
   if (row === 0 || !runs.isWaiting(row)) return '';
+  if (job.turn < 0 && runs.state.get(row) !== RunState.READY) return '';
   const queue = queues.at(runs.queue.get(row));
   const isUnserved = owner.router.serving(queue).length === 0 || owner.router.problem(queue) !== '';
   const remedy = 'cancel the waiting runs of this job';
@@ -98,8 +100,8 @@ export function jobProblem(state: ShardState, owner: Owner, job: Job): string {
   ) {
     return `an earlier run waits for the job's former processor ${queue.processor}, which no worker has: ${remedy}`;
   }
-  const isChanged =
-    runs.policy.get(turn) !== job.runPolicy || (part !== undefined && queue.processor !== job.put!.processor);
+  const isSummary = part === undefined && queue.processor === runs.policyOf(row)?.summary;
+  const isChanged = runs.policy.get(turn) !== job.runPolicy || (!isSummary && queue.processor !== job.put!.processor);
   if (!isChanged || !(isUnserved || runs.hasPlace(row, Place.AT_GATE))) return '';
   return `an earlier run with the job's former settings waits for ${waitsFor(state, owner, row)}: ${remedy}`;
 }

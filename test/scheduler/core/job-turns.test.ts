@@ -1,5 +1,6 @@
 import t from 'tap';
 import { ErrorCode, TaskdError } from '../../../src/base/errors.js';
+import { taskd } from '../../../src/wire/generated/messages.js';
 import { canonical } from './canonical.js';
 import { encode, Harness, Outcome, RunState } from './harness.js';
 
@@ -254,4 +255,13 @@ t.test('returned runs keep their order, before younger runs', (t) => {
     runs,
   );
   t.end();
+});
+
+t.test('a job whose runs may overlap also says if it is stuck behind its former settings', async (t) => {
+  const { h } = withWorker();
+  const settings = { jobPolicy: { overlap: taskd.Overlap.OVERLAP_ALLOW }, policy: { concurrency: 1 } };
+  h.client(encode.put({ processor: 'typo', ...settings }));
+  h.client(encode.run());
+  h.client(encode.put(settings));
+  t.match(h.core.job(7, 'j')!.problem, /former settings.*typo.*cancel/);
 });
