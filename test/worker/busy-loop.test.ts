@@ -69,3 +69,19 @@ t.test('the event loop is watched between two sessions', async (t) => {
   await worker.stop();
   t.equal(owner.watches, 0);
 });
+
+for (const first of [{ guarded: true }, { argumentsArtifact: `sha256:${'ab'.repeat(32)}` }]) {
+  t.test(`after a block, later runs wait a while for one that needs the server (${Object.keys(first)})`, async (t) => {
+    let calls = 0;
+    const { clock, owner, worker } = await rig({ work: () => ++calls });
+    owner.payloads.load = () => new Promise(() => {});
+    clock.ms += 2_000;
+    await clock.advance(1);
+    owner.session.push({ dispatches: [{ ...dispatch(100), ...first }, dispatch(102)] });
+    await clock.advance(1_000);
+    t.equal(calls, 0);
+    await clock.advance(1_500);
+    t.equal(calls, 1);
+    await worker.stop();
+  });
+}

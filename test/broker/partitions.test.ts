@@ -1,0 +1,14 @@
+import t from 'tap';
+import { silentLogger } from '../../src/base/logger.js';
+import { clusterTopic } from '../../src/broker/cluster-shard.js';
+import { Partitions } from '../../src/broker/partitions.js';
+import type { LogStore } from '../../src/log/log-store.js';
+
+t.test('partitions that could not be opened count as refusing until their topic is removed', async (t) => {
+  const store = { open: () => Promise.reject(new Error('ENOSPC')), remove: async () => {} };
+  const partitions = new Partitions(store as unknown as LogStore, silentLogger, 1);
+  await t.rejects(partitions.openTopic({ ...clusterTopic, topicId: 1, partitions: 20 }), /ENOSPC/);
+  t.equal(partitions.refusingCount, 20);
+  await partitions.removeTopic(1);
+  t.equal(partitions.refusingCount, 0);
+});
