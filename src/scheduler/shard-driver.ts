@@ -26,8 +26,8 @@ import type { Runtime } from '../runtime/runtime.js';
 import type { DispatchEffect, Effect } from './core/effects.js';
 import { replayRulesArtifacts, replayRulesNewest } from './core/replay-rules.js';
 import { ShardCore } from './core/shard-core.js';
+import { DispatchSender } from './dispatch-sender.js';
 import { planJob } from './job-cron.js';
-import { LateDispatcher } from './late-dispatcher.js';
 import { RecordReader } from './record-reader.js';
 import type { SchedulerProcess } from './scheduler-process.js';
 import { SessionService } from './session-service.js';
@@ -64,7 +64,7 @@ export class ShardDriver {
 
   readonly #scheduler: SchedulerProcess;
   readonly #warnings: ShardWarnings;
-  readonly #late: LateDispatcher;
+  readonly #sender: DispatchSender;
   readonly #block: WriteBlock;
   #subscription: LogSubscription | undefined;
   #state: DriverState = 'reading';
@@ -118,7 +118,7 @@ export class ShardDriver {
         for (const record of records) this.#reports.push(record);
       },
     });
-    this.#late = new LateDispatcher(runtime, this, owner.jobs, (records) => {
+    this.#sender = new DispatchSender(runtime, this, owner.jobs, (records) => {
       this.#reports.push(...records);
       this.#planTurn();
     });
@@ -486,11 +486,6 @@ export class ShardDriver {
     const session = this.sessions.touch(effect.sessionId);
     if (session === undefined) return;
     this.dispatchesTotal++;
-    if (isComplete(effect)) session.dispatch(effect);
-    else this.#late.dispatch(session, effect);
+    this.#sender.dispatch(session, effect);
   }
-}
-
-function isComplete(effect: DispatchEffect): effect is DispatchEffect & { readonly arguments: Uint8Array } {
-  return effect.arguments !== undefined && !effect.links?.inputs?.length;
 }
