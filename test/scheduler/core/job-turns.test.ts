@@ -1,5 +1,6 @@
 import t from 'tap';
 import { ErrorCode, TaskdError } from '../../../src/base/errors.js';
+import { replayRulesNewest } from '../../../src/scheduler/core/replay-rules.js';
 import { taskd } from '../../../src/wire/generated/messages.js';
 import { canonical } from './canonical.js';
 import { encode, Harness, Outcome, RunState } from './harness.js';
@@ -258,7 +259,7 @@ t.test('returned runs keep their order, before younger runs', (t) => {
 });
 
 t.test('a job whose runs may overlap also says if it is stuck behind its former settings', async (t) => {
-  const { h } = withWorker();
+  const { h } = withWorker(replayRulesNewest);
   const settings = { jobPolicy: { overlap: taskd.Overlap.OVERLAP_ALLOW }, policy: { concurrency: 1 } };
   h.client(encode.put({ processor: 'typo', ...settings }));
   h.client(encode.run());
