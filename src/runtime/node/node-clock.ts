@@ -1,3 +1,4 @@
+import { AsyncResource } from 'node:async_hooks';
 import type { Clock, Timer } from '../clock.js';
 import { type Due, DueHeap } from '../due-heap.js';
 
@@ -37,6 +38,11 @@ class NodeTimer implements Timer, Due {
  */
 export class NodeClock implements Clock {
   readonly #timers = new DueHeap<NodeTimer>();
+  /**
+   * All callbacks run in the async context in which the clock was created. They share Node's timers, so they would
+   * otherwise see the `AsyncLocalStorage` stores of an unrelated caller.
+   */
+  readonly #context = new AsyncResource('TaskdClock');
   #order = 0;
   #armed: NodeJS.Timeout | undefined;
   #armedDueMs = Number.POSITIVE_INFINITY;
@@ -61,14 +67,15 @@ export class NodeClock implements Clock {
 
   defer(callback: () => void): void {
     this.#deferred.push(callback);
-    this.#immediate ??= setImmediate(this.#flush);
+    this.#immediate ??= this.#context.runInAsyncScope(() => setImmediate(this.#flush));
   }
 
   #arm(dueMs: number): void {
     this.#disarm();
     this.#armedDueMs = dueMs;
     const waitMs = Math.ceil(dueMs - Math.floor(this.monotonicMs()));
-    this.#armed = setTimeout(this.#wake, Math.min(Math.max(1, waitMs), nodeDelayMaxMs));
+    const delayMs = Math.min(Math.max(1, waitMs), nodeDelayMaxMs);
+    this.#armed = this.#context.runInAsyncScope(() => setTimeout(this.#wake, delayMs));
   }
 
   readonly #forget = (timer: NodeTimer): void => {
