@@ -380,5 +380,6 @@ t.test('messages name a typographic dash, a repeated key and a space before a UR
     t.match(await put('\u2013paused'), /typographic dash: write --paused/);
     t.match(await put('--args {"a":1,"a":2}'), /give each key only once/);
     t.match(await put('--args {"url":"\\u0020http://127.0.0.1/"}'), /url.*begins with whitespace/);
+    t.match(await put('--args {"url":"http://u:50%off@127.0.0.1/"}'), /write % as %25/);
   }),
 );

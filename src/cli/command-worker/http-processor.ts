@@ -45,7 +45,8 @@ const schema = z.strictObject({
     .refine(
       (url) => /^https?:\/\//i.test(url) && URL.canParse(url),
       'must be a URL that begins with https:// or http://',
-    ),
+    )
+    .refine(hasValidLogin, 'has a user name or password that is not percent-encoded UTF-8: write % as %25'),
   method: z
     .string(must('text'))
     .toUpperCase()
@@ -140,6 +141,17 @@ function runHeaders({ runId, attempt, fireMs, traceparent }: RunContext, callbac
     ...(callback === undefined ? {} : { 'taskd-callback': callback }),
     ...(traceparent ? { traceparent } : {}),
   };
+}
+
+function hasValidLogin(url: string): boolean {
+  try {
+    const { username, password } = new URL(url);
+    decodeURIComponent(`${username}:${password}`);
+    return true;
+  } catch (error) {
+    // An invalid URL has its own message.
+    return !(error instanceof URIError);
+  }
 }
 
 function requestOf(args: Arguments, json: string, hosts: AllowedHosts, ownHeaders: Headers): HttpCall {
