@@ -67,15 +67,17 @@ function workerText({ runs, queues, logClock }: ShardState, { router, sessions, 
 }
 
 /**
- * Explains why a job makes no progress. Detects two causes: the job's calendars exclude all its fires, or one of its
+ * Explains why a job makes no progress. Detects two causes: its schedule and calendars allow no fire, or one of its
  * runs is stuck because it still has the job's former settings. Returns an empty string if neither applies.
  */
 export function jobProblem(state: ShardState, owner: Owner, job: Job): string {
   const { runs, queues, relations } = state;
   const { calendars, everyMs, endMs } = job.policy;
-  const isEndless = endMs === 0 && (everyMs > 0 || job.put!.cron !== '');
-  if (isEndless && calendars.length > 0 && !job.paused && job.nextFireMs === undefined) {
-    return 'its calendars exclude every scheduled time: change the calendars or the schedule';
+  if ((everyMs > 0 || job.put!.cron !== '') && !job.paused && job.nextFireMs === undefined) {
+    if (endMs === 0 && calendars.length > 0)
+      return 'its calendars exclude every scheduled time: change the calendars or the schedule';
+    if (job.fires + job.skipped === 0)
+      return 'it has never fired, and its schedule has no time left: change the schedule, or run the job by hand';
   }
   // A run keeps the settings that it was created with, even after its job changes. So check whether the job's current
   // run predates the last change, and is stuck because of its old settings. That run's id and

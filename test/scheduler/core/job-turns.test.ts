@@ -266,3 +266,9 @@ t.test('a job whose runs may overlap also says if it is stuck behind its former 
   h.client(encode.put(settings));
   t.match(h.core.job(7, 'j')!.problem, /former settings.*typo.*cancel/);
 });
+
+t.test('a job says if its schedule was over before it was stored', async (t) => {
+  const { h } = withWorker(replayRulesNewest);
+  h.client(encode.put({ jobPolicy: { everyMs: 60_000, startMs: h.wallMs - 2_000, endMs: h.wallMs - 1_000 } }));
+  t.match(h.core.job(7, 'j')!.problem, /never fired/);
+});
