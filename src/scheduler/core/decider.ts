@@ -421,7 +421,7 @@ export class Decider implements JobDecisions, RunDecisions {
    */
   #dequeueAndLease(queue: ReadyQueue, row: number, session: Session): boolean {
     const { runs } = this.#state;
-    queue.remove(runs, row);
+    queue.take(runs, row);
     const isPending = runs.hasMark(row, Mark.PENDING);
     runs.setMark(row, Mark.OFF_QUEUE);
     if (!isPending) this.#leaseTo(row, queue, session);

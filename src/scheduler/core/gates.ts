@@ -13,7 +13,7 @@ import { TimingWheel } from '../../timer/timing-wheel.js';
 import type { taskd } from '../../wire/generated/messages.js';
 import { RateWindow, rateText } from './rate-window.js';
 import { RunList } from './run-list.js';
-import { Place } from './run-table.js';
+import { Mark, Place } from './run-table.js';
 import type { ShardState } from './shard-state.js';
 
 class Gate {
@@ -24,6 +24,8 @@ class Gate {
   permits = 0;
   /** Number of permit holders that are leased. */
   leased = 0;
+  /** The run that got a permit last, or 0 if that run is leased or has lost its permit. */
+  newest = 0;
   /** Handle of the timer that fires when the rate allows the next lease, or 0. */
   timer = 0;
   /** When that timer fires, and its payload. */
@@ -77,8 +79,7 @@ export class Gates {
     const { runs } = this.#state;
     if (!runs.hasPlace(row, Place.PERMIT)) return;
     const gate = this.#of(row)!;
-    runs.clearPlace(row, Place.PERMIT);
-    gate.permits--;
+    this.#takePermit(gate, row);
     this.#admit(gate);
   }
 
@@ -87,17 +88,45 @@ export class Gates {
    * run back to the front of its gate's waiting list and returns false.
    */
   mayLease(row: number): boolean {
-    const { runs, queues } = this.#state;
+    const { runs } = this.#state;
     if (!runs.hasPlace(row, Place.PERMIT)) return true;
     const gate = this.#of(row)!;
     if (this.#allows(gate, row, gate.permits - 1)) return true;
-    queues.at(runs.queue.get(row)).remove(runs, row);
-    runs.clearPlace(row, Place.PERMIT);
-    gate.permits--;
-    runs.setPlace(row, Place.AT_GATE);
+    this.#sendBack(gate, row);
     gate.waiting.insertBefore(runs, row, gate.waiting.head);
     this.#admit(gate);
     return false;
+  }
+
+  /**
+   * Call this when a run that was handed back is in its ready queue again. If its lease had left the rate's window, a
+   * later run got a permit in its place. The younger of the two then returns to the gate.
+   */
+  handedBack(row: number): void {
+    const { runs } = this.#state;
+    if (!runs.hasPlace(row, Place.PERMIT)) return;
+    const gate = this.#of(row)!;
+    if (this.#allows(gate, row, gate.permits - 1)) return;
+    const { newest } = gate;
+    const mayYield = newest !== 0 && !runs.hasMark(newest, Mark.OFF_QUEUE) && runs.id.get(newest) > runs.id.get(row);
+    const younger = mayYield ? newest : row;
+    this.#sendBack(gate, younger);
+    gate.waiting.insertById(runs, younger);
+    this.#admit(gate);
+  }
+
+  /** Takes a run out of its ready queue. The caller must add it to `gate.waiting`. */
+  #sendBack(gate: Gate, row: number): void {
+    const { runs, queues } = this.#state;
+    queues.at(runs.queue.get(row)).remove(runs, row);
+    this.#takePermit(gate, row);
+    runs.setPlace(row, Place.AT_GATE);
+  }
+
+  #takePermit(gate: Gate, row: number): void {
+    this.#state.runs.clearPlace(row, Place.PERMIT);
+    gate.permits--;
+    if (gate.newest === row) gate.newest = 0;
   }
 
   /**
@@ -113,6 +142,7 @@ export class Gates {
     if (!runs.hasPlace(row, Place.PERMIT)) gate.permits++;
     runs.setPlace(row, Place.PERMIT);
     gate.leased++;
+    if (gate.newest === row) gate.newest = 0;
     this.#admit(gate);
   }
 
@@ -231,6 +261,7 @@ export class Gates {
       runs.clearPlace(row, Place.AT_GATE);
       runs.setPlace(row, Place.PERMIT);
       gate.permits++;
+      gate.newest = row;
       queues.at(runs.queue.get(row)).push(runs, row);
     }
     if (gate.waiting.size === 0 || this.#wheel === undefined) return;

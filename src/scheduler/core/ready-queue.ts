@@ -13,11 +13,6 @@ const { RunState } = taskd;
 export const priorityMax = 9;
 /** The highest value of RunState. */
 const statesMax = RunState.REFUSED;
-/**
- * If a worker hands a run back unstarted, the run is inserted into its list in the order of run ids. The search for
- * that position scans at most this many entries.
- */
-const insertStepsMax = 1_024;
 const noCalendars: App['calendars'] = new Map();
 
 /**
@@ -115,6 +110,8 @@ export class App {
 interface KeyLine {
   /** Number of these runs that are in their priority's keyed list (see `ReadyQueue`). */
   listed: number;
+  /** The run that entered the keyed list last, or 0 if it has left that list. */
+  newest: number;
   /** The other runs, which wait for a place in the keyed list. */
   readonly behind: RunList;
 }
@@ -147,6 +144,11 @@ export class ReadyQueue {
   /** The `KeyLine` of each combination of priority and key that has runs. */
   #lines: Map<string, KeyLine> | undefined;
   #wasKeyed = false;
+  /**
+   * The keyed run that `handedBack` has moved last, or 0 if it has moved none. Undefined if no run was handed back
+   * since the last `take`.
+   */
+  #lastBack: number | undefined;
   #size = 0;
   /** Index in `app.busy`, or -1. */
   #busyIndex = -1;
@@ -184,16 +186,57 @@ export class ReadyQueue {
     const index = 2 * runs.priority.get(row) + (line === undefined ? 0 : 1);
     const list = isBehind ? line.behind : this.#lists[index]!;
     if (isBehind) runs.setPlace(row, Place.BEHIND_KEY);
-    else if (line !== undefined) line.listed++;
+    else if (line !== undefined) {
+      line.listed++;
+      line.newest = row;
+    }
     // A run whose lease was returned unstarted keeps its place before younger runs.
     const isReturned = runs.lease.get(row) === -1 && runs.started.get(row) !== 0;
-    if (isReturned) list.insertById(runs, row, insertStepsMax);
+    if (isReturned) list.insertById(runs, row);
     else list.push(runs, row);
     this.#mask |= 1 << index;
     if (this.#size++ === 0) {
       this.#busyIndex = this.app.busy.length;
       this.app.busy.push(this);
     }
+  }
+
+  /**
+   * Gives a run that was handed back its turn again. Call this after `push`, in the order of the leases. A blocked
+   * worker starts only the first of its runs. If the others had used up their turns, the same runs could always lose.
+   */
+  handedBack(runs: RunTable, row: number): void {
+    if (isSuspect(runs, row)) return;
+    const key = runs.policyOf(row)?.key;
+    if (this.#lastBack === undefined) this.#wasKeyed = !key;
+    this.#lastBack ??= 0;
+    if (!key) return;
+    const priority = runs.priority.get(row);
+    const list = this.#lists[2 * priority + 1]!;
+    let after = this.#lastBack;
+    if (runs.hasPlace(row, Place.BEHIND_KEY)) {
+      // Change places with a younger run of the same key.
+      const line = this.#lineOf(runs, row, key);
+      const { newest, behind } = line;
+      if (newest === 0 || runs.id.get(newest) < runs.id.get(row)) return;
+      if (after === newest) after = runs.previous.get(newest);
+      list.remove(runs, newest);
+      behind.remove(runs, row);
+      behind.insertById(runs, newest);
+      runs.setPlace(newest, Place.BEHIND_KEY);
+      runs.clearPlace(row, Place.BEHIND_KEY);
+      line.newest = row;
+    } else list.remove(runs, row);
+    const isFirst = after === 0 || runs.priority.get(after) !== priority;
+    list.insertBefore(runs, row, isFirst ? list.head : runs.next.get(after));
+    this.#lastBack = row;
+  }
+
+  /** Removes a run in order to lease it. This uses up the turn of its list. */
+  take(runs: RunTable, row: number): void {
+    this.remove(runs, row);
+    this.#wasKeyed = Boolean(runs.policyOf(row)?.key);
+    this.#lastBack = undefined;
   }
 
   remove(runs: RunTable, row: number): void {
@@ -205,9 +248,9 @@ export class ReadyQueue {
     const key = runs.policyOf(row)?.key;
     const index = 2 * runs.priority.get(row) + (key ? 1 : 0);
     const list = this.#lists[index]!;
+    if (this.#lastBack === row) this.#lastBack = runs.previous.get(row);
     if (key) this.#removeKeyed(runs, row, key, list);
     else list.remove(runs, row);
-    this.#wasKeyed = Boolean(key);
     if (list.size === 0) this.#mask &= ~(1 << index);
     if (--this.#size === 0) {
       const { busy } = this.app;
@@ -251,7 +294,7 @@ export class ReadyQueue {
   #lineOf(runs: RunTable, row: number, key: string): KeyLine {
     const name = `${runs.priority.get(row)}${key}`;
     let line = (this.#lines ??= new Map()).get(name);
-    if (line === undefined) this.#lines.set(name, (line = { listed: 0, behind: new RunList() }));
+    if (line === undefined) this.#lines.set(name, (line = { listed: 0, newest: 0, behind: new RunList() }));
     return line;
   }
 
@@ -264,6 +307,7 @@ export class ReadyQueue {
     }
     list.remove(runs, row);
     const next = line.behind.head;
+    if (next !== 0 || line.newest === row) line.newest = next;
     if (next !== 0) {
       runs.clearPlace(next, Place.BEHIND_KEY);
       line.behind.remove(runs, next);

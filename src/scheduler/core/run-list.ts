@@ -22,7 +22,7 @@ export class RunList {
    * Inserts the run before the first run with a higher id. If none of the first `stepsMax` runs has a higher id,
    * inserts it right after those runs.
    */
-  insertById(runs: RunTable, row: number, stepsMax: number): void {
+  insertById(runs: RunTable, row: number, stepsMax = 1_024): void {
     const id = runs.id.get(row);
     let next = this.head;
     for (let steps = 0; next !== 0 && steps < stepsMax && runs.id.get(next) < id; steps++) next = runs.next.get(next);

@@ -36,7 +36,7 @@ import {
 import type { JobTurns } from './job-turns.js';
 import { replayRulesDetached, replayRulesFirst } from './replay-rules.js';
 import { delayMsMax, lostDelayMs, lostMax, retryDelayMs } from './retry-policy.js';
-import { Flag, Trait } from './run-table.js';
+import { Flag, Place, Trait } from './run-table.js';
 import { RunWaiting } from './run-waiting.js';
 import type { ShardState } from './shard-state.js';
 
@@ -123,8 +123,19 @@ export class RunMachine {
     runs.lease.set(row, -1);
     if (runs.job.get(row) !== 0) this.#turns.returned(row);
     if (isCancelled) this.end(row, RunState.CANCELLED, offset, appendMs);
-    else this.waiting.startSoon(row, runs.due.get(row));
+    else this.#requeue(row);
     return true;
+  }
+
+  /** Puts a run that was handed back where it was before its lease. */
+  #requeue(row: number): void {
+    const { runs, queues, gates } = this.#state;
+    const queue = queues.at(runs.queue.get(row));
+    this.waiting.startSoon(row, runs.due.get(row));
+    queue.app.picks = Math.max(0, queue.app.picks - 1);
+    if (runs.state.get(row) !== RunState.READY) return;
+    gates.handedBack(row);
+    if (!runs.hasPlace(row, Place.AT_GATE)) queue.handedBack(runs, row);
   }
 
   lost(run: number, token: number, offset: number, appendMs: number): boolean {
