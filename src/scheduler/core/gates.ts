@@ -100,18 +100,22 @@ export class Gates {
 
   /**
    * Call this when a run that was handed back is in its ready queue again. If its lease had left the rate's window, a
-   * later run got a permit in its place. The younger of the two then returns to the gate.
+   * later run got a permit in its place. The younger of the two then returns to the gate. So does a run that is
+   * younger than one that waits for the rate.
    */
   handedBack(row: number): void {
     const { runs } = this.#state;
     if (!runs.hasPlace(row, Place.PERMIT)) return;
     const gate = this.#of(row)!;
-    if (this.#allows(gate, row, gate.permits - 1)) return;
-    const { newest } = gate;
-    const mayYield = newest !== 0 && !runs.hasMark(newest, Mark.OFF_QUEUE) && runs.id.get(newest) > runs.id.get(row);
+    const { newest, waiting, permits } = gate;
+    const isOldest =
+      runs.policyOf(row)!.rate == null || waiting.size === 0 || runs.id.get(row) < runs.id.get(waiting.head);
+    if (isOldest && this.#allows(gate, row, permits - 1)) return;
+    const mayYield =
+      isOldest && newest !== 0 && !runs.hasMark(newest, Mark.OFF_QUEUE) && runs.id.get(newest) > runs.id.get(row);
     const younger = mayYield ? newest : row;
     this.#sendBack(gate, younger);
-    gate.waiting.insertById(runs, younger);
+    waiting.insertById(runs, younger);
     this.#admit(gate);
   }
 

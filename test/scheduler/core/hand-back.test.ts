@@ -39,3 +39,19 @@ for (const [name, [kinds, startsMin]] of Object.entries(cases)) {
     }
   });
 }
+
+t.test('runs that were leased in several periods of a rate keep their order', async (t) => {
+  const h = new Harness();
+  h.acquire();
+  const ids = [0, 1, 2, 3].map(() => h.client(encode.submit(key('a', { count: 1, perMs: 500 }))));
+  const session = h.worker();
+  h.pass(1_200, [session]);
+  h.core.draining(session);
+  for (const { run, token } of h.take('dispatch')) h.core.returned(session, [run], [token]);
+  h.settle();
+  h.pass(3_000, [h.worker('other')]);
+  t.same(
+    h.take('dispatch').map(({ run }) => run),
+    ids,
+  );
+});
