@@ -79,6 +79,8 @@ export class LeastActivePicker implements Picker {
       // The heap `#order` compares rows by `#loads`. To keep it valid, call `put` or `remove` for a row right after
       // changing that row's load.
       this.#loads[row] = this.#active[row]! / candidate.weight;
+      // After its weight was raised, the candidate must not wait for a turn that the lower weight had set.
+      this.#keys[row] = Math.min(this.#keys[row]!, this.#virtualTime + 1 / candidate.weight);
       // `ready` is a subset of `candidates`, in the same order.
       if (ready[next] === candidate) {
         next++;

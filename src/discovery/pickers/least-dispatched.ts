@@ -62,6 +62,11 @@ export class LeastDispatched {
 
   setWeight(member: number, weight: number): void {
     assert(weight > 0, 'weight must be positive');
+    if (weight > this.#weights[member]!) {
+      // Don't make the member wait for a turn that its lower weight had set.
+      this.#keys[member] = Math.min(this.#keys[member]!, this.#virtualTime + 1 / weight);
+      if (this.#ready.has(member)) this.#ready.put(member);
+    }
     this.#weights[member] = weight;
   }
 

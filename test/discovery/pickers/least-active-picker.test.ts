@@ -1,6 +1,7 @@
 import t from 'tap';
-import type { Candidate } from '../../../src/discovery/picker.js';
+import type { Candidate, Picker } from '../../../src/discovery/picker.js';
 import { LeastActivePicker } from '../../../src/discovery/pickers/least-active-picker.js';
+import { LeastDispatchedPicker } from '../../../src/discovery/pickers/least-dispatched-picker.js';
 import { SeededRandom } from '../../../src/runtime/sim/seeded-random.js';
 
 function candidates(count: number, more: (i: number) => Partial<Candidate> = () => ({})): Candidate[] {
@@ -96,4 +97,20 @@ t.test('shares stay correct when the virtual times have become so large that all
   }
   t.ok(Math.abs(rare - 1_000) <= 20, `${rare}`);
   t.end();
+});
+
+t.test('a raised weight applies at once', async (t) => {
+  for (const Kind of [LeastActivePicker, LeastDispatchedPicker]) {
+    const picker: Picker = new Kind(new SeededRandom(1));
+    const pick = (weight: number): string => {
+      const { id } = picker.pick(
+        undefined,
+        candidates(2, (i) => ({ weight: i === 0 ? 100 : weight })),
+      )!;
+      picker.done?.(id, { isOk: true, latencyMs: 1 });
+      return id;
+    };
+    while (pick(1) !== 'c1');
+    t.ok([pick(100), pick(100), pick(100)].includes('c1'), Kind.name);
+  }
 });
