@@ -10,7 +10,7 @@ const prefix = 'dlq.';
 export function addDeadLetterMetrics(metrics: MetricSet, shard: ClusterShard, partitions: Partitions): void {
   metrics.gauges({
     name: 'dead_letter_topic_records',
-    help: `Records in the ${rowsMax} largest dead-letter topics, including the records that mark dead letters as replayed or purged`,
+    help: `Records in the ${rowsMax} largest dead-letter topics, including internal records before the newest one, and the marks of replays and purges`,
     label: 'topic',
     read: () => {
       const rows: [string, number][] = [];
@@ -19,7 +19,7 @@ export function addDeadLetterMetrics(metrics: MetricSet, shard: ClusterShard, pa
         let records = 0;
         for (let partition = 0; partition < count; partition++) {
           const found = partitions.find(topicId, partition);
-          if (found !== undefined) records += found.highWatermark - found.logStart;
+          if (found !== undefined) records += Math.max(0, found.recordsEnd - found.logStart);
         }
         rows.push([name, records]);
       }
