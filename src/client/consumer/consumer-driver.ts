@@ -36,9 +36,10 @@ import { InPlaceRetries } from './in-place-retries.js';
 import { LeaderCaller } from './leader-caller.js';
 import { type Holding, MemberCore } from './member-core.js';
 import { OpenPartition } from './open-partition.js';
-import { committedOf, offsetOf, StartPosition } from './positions.js';
+import { StartPosition } from './positions.js';
 import { retryTopicNames } from './retry-ladder.js';
 import { RetryTopics } from './retry-topics.js';
+import { StartOffsets } from './start-offsets.js';
 import { elapse, within } from './waiting.js';
 import { WorkQueue } from './work-queue.js';
 
@@ -59,6 +60,7 @@ export class ConsumerDriver {
   readonly #leaders: LeaderCaller;
   readonly #queue: WorkQueue<ConsumerRecord>;
   readonly #consumption: Consumption;
+  readonly #offsets: StartOffsets;
   readonly #runner: HandlerRunner;
   readonly #callbacks: Callbacks;
   readonly #producer: TopicProducer | undefined;
@@ -117,6 +119,7 @@ export class ConsumerDriver {
       retries !== undefined && settings.retriesInPlace
         ? new InPlaceRetries(runtime.clock, this.#queue, retries, group, () => this.#runner.plan())
         : undefined;
+    this.#offsets = new StartOffsets(this.#leaders, settings, this.#from, positionsMs);
     this.#runner = new HandlerRunner(
       runtime,
       this.#queue,
@@ -307,13 +310,23 @@ export class ConsumerDriver {
 
   /** Calls `onAssigned` and starts reading. Skips partitions whose topic is not in `names` (topic names by id). */
   async #consume(holdings: readonly Holding<OpenPartition>[], names: ReadonlyMap<number, string>): Promise<void> {
-    const taken: OpenPartition[] = [];
+    let taken: OpenPartition[] = [];
     for (const holding of holdings) {
       const name = names.get(holding.topicId);
       if (name === undefined || !isWanted(holding)) continue;
       holding.work = new OpenPartition(name, holding.topicId, holding.partition, holding);
       this.partitions.add(holding.work);
       taken.push(holding.work);
+    }
+    if (this.#offsets.areStoredEarly) {
+      try {
+        const starts = await this.#offsets.lookUp(taken);
+        const missing = starts.filter(({ partition }) => isHeld(partition) && partition.committedEnd < 0);
+        if (missing.length > 0) await this.#committer!.commitExactly(missing, positionsMs);
+      } catch (error) {
+        if (this.#state === 'running') this.#callbacks.trouble(error as Error, undefined);
+      }
+      taken = taken.filter(isHeld);
     }
     if (taken.length === 0) return;
     for (const partition of taken) partition.wasAnnounced = true;
@@ -332,17 +345,7 @@ export class ConsumerDriver {
 
   /** Looks up the group's committed offsets of these partitions, and reads from there. */
   async #begin(partitions: readonly OpenPartition[]): Promise<void> {
-    const { group } = this.#settings;
-    const committed = await committedOf(this.#leaders, group, partitions, positionsMs);
-    const taken = await Promise.all(
-      partitions.map(async (partition, i) => {
-        const { offset: stored, note, subscribedMs } = committed[i]!;
-        const from = this.#retryTopics.has(partition.topic) ? 'earliest' : await this.#from.in(partition, subscribedMs);
-        const offset = stored ?? (await offsetOf(this.#leaders, partition, from, positionsMs));
-        partition.committedEnd = stored ?? -1;
-        return { partition, offset, note };
-      }),
-    );
+    const taken = await this.#offsets.lookUp(partitions);
     const open = (): Taken[] => taken.filter(({ partition }) => isHeld(partition) && partition.work === undefined);
     await this.#crashGuard?.taken(open(), positionsMs);
     for (const each of open()) {

@@ -268,7 +268,11 @@ export class Consumer {
     }
     // Programs that were written for KafkaJS give `{ topic }` or `{ topic, partitions }`.
     for (const given of partitions as readonly { topic: string; partition?: number; partitions?: number[] }[]) {
-      const numbers = given.partition === undefined ? given.partitions : [given.partition];
+      const numbers = given?.partition === undefined ? given?.partitions : [given.partition];
+      if (typeof given?.topic !== 'string' || numbers?.some((each) => typeof each !== 'number')) {
+        const example = "[{ topic: 'orders', partition: 0 }]";
+        throw new TaskdError(ErrorCode.INVALID, `${isPaused ? 'pause' : 'resume'} needs a list such as ${example}`);
+      }
       for (const open of this.#partitions()) {
         if (open.topic === given.topic && (numbers?.includes(open.partition) ?? true))
           this.#driver!.pause(open, isPaused);

@@ -314,3 +314,19 @@ t.test('an array of promises from a handler is awaited, and a late retry is repo
   contexts[0]!.retry();
   t.match(troubles, [/context.retry has no effect after the handler has ended/]);
 });
+
+t.test("with 'latest', the start is stored before onAssigned; and pause refuses other forms of list", async (t) => {
+  const rig = await ConsumerRig.start(t);
+  await rig.send('old');
+  let stored: unknown;
+  const onAssigned = async (): Promise<void> => {
+    stored = await rig.committed(group);
+    rig.changed();
+  };
+  const consumer = rig.consumer({ ...fast, from: 'latest', onAssigned });
+  void consumer.run(() => {});
+  await rig.until(() => stored !== undefined);
+  t.match(stored, { 'orders/0': Number });
+  for (const list of ['orders', ['orders'], [0], [{ partition: 0 }], [{ topic: 'orders', partition: '0' }]])
+    t.throws(() => consumer.pause(list as never), /pause needs a list/);
+});
