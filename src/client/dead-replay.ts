@@ -135,7 +135,17 @@ export class DeadReplay {
   #copy(retryTopic: string, partition: number, dead: DeadRecord): Promise<unknown> {
     const { group, topic, partition: from, offset, firstError, lastError, firstFailedAtMs, lastFailedAtMs } = dead;
     const errors = { firstError, lastError, firstFailedAtMs, lastFailedAtMs };
-    const failure: Failure = { group, topic, partition: from, offset, attempts: 0, ...errors, replayOf: dead.id };
+    const time = dead.timestampMs === undefined ? {} : { timestampMs: dead.timestampMs };
+    const failure: Failure = {
+      group,
+      topic,
+      partition: from,
+      offset,
+      ...time,
+      attempts: 0,
+      ...errors,
+      replayOf: dead.id,
+    };
     return this.#producer.send(retryTopic, {
       ...(dead.key === undefined ? {} : { key: dead.key }),
       ...(dead.value === undefined ? {} : { value: dead.value }),

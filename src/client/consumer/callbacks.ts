@@ -1,4 +1,5 @@
 import { ErrorCode, TaskdError } from '../../base/errors.js';
+import { callHandler } from '../../base/handler-calls.js';
 import { callListener } from '../../base/user-code.js';
 import type { Runtime } from '../../runtime/runtime.js';
 import type { ConsumerSettings } from './consumer-options.js';
@@ -53,7 +54,13 @@ export class Callbacks {
     const visible = partitions.filter(({ topic }) => !this.#retryTopics.has(topic));
     if (callback === undefined || visible.length === 0) return;
     try {
-      await callback(visible.map(({ topic, partition }) => ({ topic, partition })));
+      const call = (): unknown => callback(visible.map(({ topic, partition }) => ({ topic, partition })));
+      // `close` waits for `onRevoked`, so it must know if that callback has called it.
+      if (name !== 'onRevoked') await call();
+      else
+        await new Promise<unknown>((returned, reject) =>
+          callHandler(this, { call, returned, threw: (_, error) => reject(error) }),
+        );
     } catch (cause) {
       this.trouble(new TaskdError(ErrorCode.INTERNAL, `${name} failed: ${describeError(cause)}`, { cause }), undefined);
     }

@@ -258,6 +258,10 @@ export class ConsumerDriver {
     this.#runner.plan();
   }
 
+  isRevoking(caller: object | undefined): boolean {
+    return caller === this.#callbacks;
+  }
+
   pauseAll(isPaused: boolean): void {
     this.#queue.pauseAll(isPaused);
     this.#runner.plan();

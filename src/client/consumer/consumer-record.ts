@@ -28,7 +28,7 @@ export class ConsumerRecord {
   readonly key: Buffer | undefined;
   /** Undefined if the record was sent without a value. An empty value is an empty buffer. */
   readonly value: Buffer | undefined;
-  /** When the broker stored the record, in milliseconds since 1970. */
+  /** When the record was first stored in its topic, in milliseconds since 1970. */
   readonly timestampMs: number;
   /** 1 at the first delivery; one more each time the record is retried. */
   readonly attempt: number;
@@ -44,7 +44,7 @@ export class ConsumerRecord {
     this.offset = failure?.offset ?? fields.offset;
     this.key = fields.key;
     this.value = fields.value;
-    this.timestampMs = fields.timestampMs;
+    this.timestampMs = failure?.timestampMs ?? fields.timestampMs;
     this.attempt = (failure?.attempts ?? 0) + 1;
     this.failure = failure && { ...failure };
     this.#stored = fields;

@@ -233,10 +233,11 @@ export class Consumer {
 
   /**
    * Lets a handler await `close` without deadlocking. The promise resolves once every other handler has finished or has
-   * also called `close`. Returns undefined if `caller` is not a running handler of this consumer.
+   * also called `close`. For `onRevoked`, it resolves at once. Returns undefined if `caller` is neither of these.
    * @internal
    */
   waitForOthers(caller: object | undefined): Promise<void> | undefined {
+    if (this.#driver?.isRevoking(caller)) return Promise.resolve();
     const runner = this.#driver?.runner;
     return runner?.isRunning(caller) === true ? runner.waitForOthers(caller) : undefined;
   }

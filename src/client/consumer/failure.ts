@@ -20,6 +20,8 @@ export interface Failure {
   readonly partition: number;
   /** The record's offset in that partition. */
   readonly offset: number;
+  /** When the record was first stored. Consumers of older releases omit it. */
+  readonly timestampMs?: number;
   /** Number of failed attempts. */
   readonly attempts: number;
   readonly firstError: string;
@@ -42,7 +44,7 @@ const errorLengthMax = 500;
 export function failedAgain(
   before: Failure | undefined,
   group: string,
-  origin: { readonly topic: string; readonly partition: number; readonly offset: number },
+  origin: Pick<Failure, 'topic' | 'partition' | 'offset' | 'timestampMs'>,
   error: string,
   nowMs: number,
 ): Failure {
@@ -52,6 +54,7 @@ export function failedAgain(
     topic: origin.topic,
     partition: origin.partition,
     offset: origin.offset,
+    ...(origin.timestampMs === undefined ? {} : { timestampMs: origin.timestampMs }),
     attempts: (before?.attempts ?? 0) + 1,
     firstError: before?.firstError ?? text,
     lastError: text,
@@ -91,6 +94,7 @@ export function readFailure(bytes: Uint8Array): Failure | undefined {
     lastError,
     firstFailedAtMs,
     lastFailedAtMs,
+    ...(isCount(fields['timestampMs']) ? { timestampMs: fields['timestampMs'] } : {}),
     ...(typeof fields['replayOf'] === 'string' ? { replayOf: fields['replayOf'] } : {}),
     ...(fields['isValueLeftOut'] === true ? { isValueLeftOut: true } : {}),
   };

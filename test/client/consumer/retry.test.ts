@@ -236,3 +236,15 @@ t.test('a retry or dead-letter topic that was deleted is created again, with its
     });
   }
 });
+
+t.test('a retry has the timestamp of the original record', async (t) => {
+  const rig = await ConsumerRig.start(t);
+  const times: number[] = [];
+  void rig.consumer({ group, retry: { delaysMs: [10, 10] } }).run((record, context) => {
+    if (times.push(record.timestampMs) < 3) context.retry();
+    rig.changed();
+  });
+  await rig.send('a');
+  await rig.until(() => times.length === 3);
+  t.equal(new Set(times).size, 1);
+});

@@ -330,3 +330,16 @@ t.test("with 'latest', the start is stored before onAssigned; and pause refuses 
   for (const list of ['orders', ['orders'], [0], [{ partition: 0 }], [{ topic: 'orders', partition: '0' }]])
     t.throws(() => consumer.pause(list as never), /pause needs a list/);
 });
+
+t.test('onRevoked may await close', async (t) => {
+  const rig = await ConsumerRig.start(t);
+  let state = '';
+  const onRevoked = async (): Promise<void> => {
+    await consumer.close();
+    state = consumer.stats.state;
+  };
+  const consumer = rig.consumer({ ...fast, onRevoked });
+  await rig.send('a');
+  await consumer.run(() => void consumer.close());
+  t.equal(state, 'closing');
+});
