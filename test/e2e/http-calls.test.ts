@@ -126,6 +126,7 @@ t.test('redirects stay among the allowed hosts, and take no secrets along', asyn
     [{ url: 'shop/health' }, /url must be a URL/],
     [{ url: shop, callback: true }, /needs a timeout/],
     [{ url: `${shop}/endless` }, /answered with more than 64 MiB/],
+    [{ url: `${shop}/?content-length=x` }, /was answered, but not in valid HTTP/],
   ];
   for (const [args, error] of cases) t.match(await run(args), { state: 'DEAD', attempt: 1, error }, String(error));
   t.notOk(seen.some(({ origin }) => origin === forbidden));

@@ -196,6 +196,12 @@ async function callInTime(
         `${what} did not answer within ${callMsDefault / 60_000} minutes: to wait longer, give the run a timeout`,
       );
     }
+    const { code = '', message } = error as NodeJS.ErrnoException;
+    // The service has probably done the work, and would answer a retry in the same way.
+    if (code.startsWith('HPE_') && code !== 'HPE_INVALID_EOF_STATE')
+      throw finalFailure(
+        `${what} was answered, but not in valid HTTP (${message}): correct the service, or put a proxy before it`,
+      );
     throw failure(`${what} failed: ${networkProblem(error as NodeJS.ErrnoException)}`);
   } finally {
     clearTimeout(timer);
