@@ -5,7 +5,7 @@
 import { type PayloadCodec, resultValue } from '../client/payload.js';
 import { NodeClock } from '../runtime/node/node-clock.js';
 import { watchOutput } from '../runtime/node/own-output.js';
-import { listenToParent, onOwnExit, sideArguments } from '../runtime/node/side-script.js';
+import { listenToParent, onOwnExit, sideArguments, workingFolder } from '../runtime/node/side-script.js';
 import { taskd } from '../wire/generated/messages.js';
 import { Attempt } from './attempt.js';
 import { loadCodec } from './codec-file.js';
@@ -19,7 +19,9 @@ import { AttemptStopped, type StopCause } from './run-error.js';
 
 const [url = '', name = '', codecUrl = ''] = sideArguments();
 let present: Attempt | undefined;
-let isLoaded = false;
+/** The working folder after the processor was loaded. Undefined until then. */
+let folder: string | undefined;
+let isOutputEnded = false;
 /**
  * Why the current run should stop, or undefined. Kept here because a stop message can arrive while the processor is
  * still being loaded, before the `Attempt` exists.
@@ -32,7 +34,12 @@ const answer = listenToParent((received) => {
     stopCause = undefined;
     const { leaseToken } = message.context;
     void run(message).then((ending) =>
-      answer({ kind: 'taskd report', leaseToken, ...ending, isLoaded } satisfies HostReport),
+      answer({
+        kind: 'taskd report',
+        leaseToken,
+        ...ending,
+        isReusable: !isOutputEnded && folder === workingFolder(),
+      } satisfies HostReport),
     );
     return;
   }
@@ -43,7 +50,12 @@ const answer = listenToParent((received) => {
 const log = new HostLog(new NodeClock(), (leaseToken, lines) => {
   answer({ kind: 'taskd log', leaseToken, lines } satisfies HostLines);
 });
-watchOutput((stream, text) => log.output.add(stream, text));
+watchOutput(
+  (stream, text) => log.output.add(stream, text),
+  () => {
+    isOutputEnded = true;
+  },
+);
 onOwnExit(() => log.end());
 
 async function run({
@@ -56,7 +68,7 @@ async function run({
   try {
     const codec = codecUrl === '' ? undefined : await loadCodec(codecUrl);
     const processor = decodingWith(codec, await loadProcessor(url, name));
-    isLoaded = true;
+    folder ??= workingFolder();
     const [shard = 0, run = 0] = context.runId.split(':').map(Number);
     const { leaseToken: token, attempt: number, job, dueMs, traceparent = '' } = context;
     const given = { run, token, attempt: number, job, dueMs, traceparent, arguments: bytes, processor: name };

@@ -49,10 +49,10 @@ export interface HostReport {
   /** What the processor threw, if the attempt has failed. */
   readonly thrown?: ErrorCopy;
   /**
-   * False if the processor's file could not be loaded. Node.js caches that failure, so this thread or process can't be
-   * reused.
+   * False if the next run needs a new thread or process: the processor could not be loaded (Node.js caches a failed
+   * import), or it has ended its output or changed its working folder.
    */
-  readonly isLoaded: boolean;
+  readonly isReusable: boolean;
 }
 
 /** Log lines of the current run. */
@@ -202,7 +202,7 @@ export class ProcessorPool implements BytesProcessor<Uint8Array> {
         else if (answer.kind === 'taskd report') {
           afterOutput(() => {
             host.reported(answer);
-            if (answer.isLoaded) return;
+            if (answer.isReusable) return;
             this.#hosts.delete(host);
             script.kill();
           });

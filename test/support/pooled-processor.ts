@@ -23,6 +23,9 @@ export async function pooled({ way, sign }: Order, context: RunContext): Promise
     process.stderr.write(Buffer.from('no line break'));
     return 'logged';
   }
+  if (way === 'pid') return process.pid;
+  if (way === 'chdir') return process.chdir('..');
+  if (way === 'end') return void process.stdout.end();
   if (way === 'exit') process.exit(3);
   if (way === 'talk') {
     // The processor sends its own messages, as programs for threads and child processes may do.

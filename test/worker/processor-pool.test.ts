@@ -203,3 +203,14 @@ t.test('a file that could not be loaded is loaded again for the next run', async
     t.equal(String(Buffer.from(await run())), 'there', runIn);
   }
 });
+
+t.test('a process that has ended its output or changed its folder is not reused', async (t) => {
+  const pool = new ProcessorPool(new ManualClock(), 'pooled', { file, runIn: 'process', slots: 1 });
+  t.teardown(() => pool.close());
+  const run = async (way: string) => String(Buffer.from((await attemptOf(pool, way).call()) as Uint8Array));
+  for (const way of ['return', 'end', 'chdir']) {
+    const pid = await run('pid');
+    await run(way);
+    t.equal((await run('pid')) === pid, way === 'return', way);
+  }
+});

@@ -14,8 +14,10 @@ const parentFds = { stdout: 4, stderr: 5 };
  * In a child process, the text is written to `parentFds` instead of descriptors 1 and 2. The parent captures
  * descriptors 1 and 2 itself (see `SideScriptOptions.onOutput`). Text written to them would be captured twice: once by
  * the parent, and once by `onText`.
+ *
+ * Calls `onEnd` if one of the streams is ended, as `pipeline` does. It can't be opened again.
  */
-export function watchOutput(onText: OnOutput): void {
+export function watchOutput(onText: OnOutput, onEnd: () => void): void {
   for (const name of ['stdout', 'stderr'] as const) {
     const stream = process[name];
     const write = stream.write.bind(stream) as (...parameters: unknown[]) => boolean;
@@ -31,6 +33,11 @@ export function watchOutput(onText: OnOutput): void {
       if (typeof done === 'function') process.nextTick(done);
       return true;
     }) as Write;
+    const end = stream.end.bind(stream) as (...parameters: unknown[]) => never;
+    stream.end = (...parameters: unknown[]): never => {
+      onEnd();
+      return end(...parameters);
+    };
   }
   if (isMainThread) return;
   // A thread's uncaught exception is not written to the thread's `process.stderr`, so pass it to `onText` here.

@@ -147,6 +147,15 @@ export function onOwnExit(last: () => void): void {
   });
 }
 
+/** The working folder of this process. Empty if that folder was deleted. */
+export function workingFolder(): string {
+  try {
+    return process.cwd();
+  } catch {
+    return '';
+  }
+}
+
 /** Call this in the script. Returns its arguments. */
 export function sideArguments(): readonly string[] {
   return parentPort === null ? process.argv.slice(2) : (workerData as string[]);
