@@ -19,6 +19,11 @@ export function busy(name: string): TaskdError {
   return new TaskdError(ErrorCode.BUSY, message, { retry: Retry.AFTER, retryAfterMs: 10 });
 }
 
+export function truncatedDuringRead(path: string): TaskdError {
+  const message = `${path} was truncated while it was being read; read again`;
+  return new TaskdError(ErrorCode.BUSY, message, { retry: Retry.AFTER, retryAfterMs: 10 });
+}
+
 export function cannotTruncate(log: LogEnds, end: number): TaskdError {
   const message = `the log can't be truncated to offset ${end}: it holds ${log.logStart} to ${log.logEnd}, and the new end must be a batch boundary at or above the recovery point`;
   return new TaskdError(ErrorCode.INVALID, message);

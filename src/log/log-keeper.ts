@@ -303,6 +303,7 @@ export class LogKeeper {
     const segments = this.#segments;
     while (segments.length > 1 && segments[1]!.isOnDisk && segments[1]!.base <= this.#logStart) {
       const segment = segments.shift()!;
+      segment.nextBaseAtTrim = segments[0]!.base;
       segment.retire(() => {
         this.#removing = this.#removing.then(() => this.#removeFiles(segment));
       });

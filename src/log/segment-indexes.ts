@@ -13,6 +13,9 @@ import { SparseIndex } from './sparse-index.js';
  * Loads and builds the indexes of one log's segments. An index is loaded from its file if the file matches the segment.
  * Otherwise the index is built from the headers of the segment's batches, and then stored in its file. If a header
  * can't be read, the scan records the lost offsets as a gap and continues at the next intact batch.
+ *
+ * The log can change during a scan: it can grow, begin a new segment, and be trimmed or truncated. A scan must not
+ * record any of these as a gap.
  */
 export class SegmentIndexes {
   readonly #files: Files;
@@ -46,7 +49,7 @@ export class SegmentIndexes {
   ensure(segment: Segment, handle: FileHandle): Promise<void> {
     if (segment.indexedFrom === 0) return Promise.resolve();
     return this.#once(segment, async () => {
-      const next = this.#after(segment);
+      const next = this.#nextBase(segment);
       if (next !== undefined && (await this.#load(segment, handle, next))) return;
       await this.#build(segment, handle, next);
       await this.store(segment);
@@ -56,7 +59,7 @@ export class SegmentIndexes {
   /** Discards an index that has proved wrong, and rebuilds it from the batches. Does nothing for the last segment. */
   rebuild(segment: Segment, handle: FileHandle): Promise<void> {
     return this.#once(segment, async () => {
-      const next = this.#after(segment);
+      const next = this.#nextBase(segment);
       if (next === undefined) return;
       this.#logger.warn({ file: segment.path }, 'the index of a segment was wrong and is being rebuilt');
       segment.isIndexStored = segment.isIndexLoaded = false;
@@ -90,12 +93,12 @@ export class SegmentIndexes {
    * or if the segment has lost records. A failed write is only logged, because the index can be built again.
    */
   async store(segment: Segment): Promise<void> {
-    const next = this.#after(segment);
+    const next = this.#nextBase(segment);
     const { firstTimestampMs, lastTimestampMs, base, end: bytes, lastPosition } = segment;
     if (next === undefined || segment.indexedFrom > 0 || segment.isIndexStored) return;
     if (this.#gaps.all.some((gap) => gap.segmentBase === base)) return;
     if (firstTimestampMs === undefined || lastTimestampMs === undefined) return;
-    const all = { salt: this.#salt, base, end: next.base, firstTimestampMs, lastTimestampMs, bytes, lastPosition };
+    const all = { salt: this.#salt, base, end: next, firstTimestampMs, lastTimestampMs, bytes, lastPosition };
     try {
       await writeIndex(this.#files, indexPath(segment.path), encodeIndex(all, segment.index));
       segment.isIndexStored = true;
@@ -107,9 +110,10 @@ export class SegmentIndexes {
     }
   }
 
-  #after(segment: Segment): Segment | undefined {
+  /** The base offset of the segment after this one. Undefined for the log's last segment. */
+  #nextBase(segment: Segment): number | undefined {
     const at = this.#segments.indexOf(segment);
-    return at < 0 ? undefined : this.#segments[at + 1];
+    return at < 0 ? segment.nextBaseAtTrim : this.#segments[at + 1]?.base;
   }
 
   #once(segment: Segment, make: () => Promise<void>): Promise<void> {
@@ -121,9 +125,11 @@ export class SegmentIndexes {
     return making;
   }
 
-  async #load(segment: Segment, handle: FileHandle, next: Segment): Promise<boolean> {
+  async #load(segment: Segment, handle: FileHandle, next: number): Promise<boolean> {
+    const { truncations } = segment;
     const loaded = await loadIndex(this.#files, indexPath(segment.path));
     if (loaded === undefined || !(await this.#fits(loaded, segment, handle, next))) return false;
+    if (segment.truncations !== truncations) return false;
     segment.index = loaded.index;
     segment.indexedFrom = 0;
     segment.isIndexStored = segment.isIndexLoaded = true;
@@ -137,15 +143,15 @@ export class SegmentIndexes {
   /**
    * True if the loaded index matches this segment. Reads the batch that the index lists as the last, and checks that:
    * - this replica wrote the batch at that position (see `matchesLocalCheck`)
-   * - the batch ends at the offset where the `next` segment begins
+   * - the batch ends at offset `next`, where the next segment begins
    */
-  async #fits(loaded: LoadedIndex, { base, size }: Segment, handle: FileHandle, next: Segment): Promise<boolean> {
+  async #fits(loaded: LoadedIndex, { base, size }: Segment, handle: FileHandle, next: number): Promise<boolean> {
     const { salt, lastPosition, bytes } = loaded;
-    if (salt !== this.#salt || loaded.base !== base || loaded.end !== next.base || bytes > size) return false;
+    if (salt !== this.#salt || loaded.base !== base || loaded.end !== next || bytes > size) return false;
     const header = readHeader(await readRange(handle, lastPosition, lastPosition + headerBytes), 0);
     if (typeof header === 'string' || !matchesLocalCheck(header, salt, base, lastPosition)) return false;
     if (header.appendTimestamp !== loaded.lastTimestampMs) return false;
-    return header.baseOffset + header.recordCount === next.base && lastPosition + header.length === bytes;
+    return header.baseOffset + header.recordCount === next && lastPosition + header.length === bytes;
   }
 
   /**
@@ -153,7 +159,7 @@ export class SegmentIndexes {
    * `segment.end`, except in the log's last segment. Opening a log sets `end` to the file's size, which may include
    * preallocated zeros.
    */
-  async #build(segment: Segment, handle: FileHandle, next: Segment | undefined): Promise<void> {
+  async #build(segment: Segment, handle: FileHandle, next: number | undefined): Promise<void> {
     const limit = segment.indexedFrom;
     const index = new SparseIndex();
     let last: { position: number; timestampMs: number } | undefined;
@@ -164,12 +170,14 @@ export class SegmentIndexes {
     };
     const end = await this.#scanOverGaps(segment, handle, limit, note, true);
     if (next !== undefined && limit === segment.end) {
-      if (end.offset === next.base && isGood(end)) segment.end = segment.synced = end.position;
+      if (end.offset === next && isGood(end)) segment.end = segment.synced = end.position;
       if (last !== undefined) {
         segment.lastPosition = last.position;
         segment.lastTimestampMs = last.timestampMs;
       }
     }
+    // A truncation during the scan may have lowered `indexedFrom`.
+    index.truncate(segment.indexedFrom);
     segment.index.prepend(index);
     segment.indexedFrom = 0;
   }
@@ -183,16 +191,17 @@ export class SegmentIndexes {
     headersOnly: boolean,
     begin: { readonly position: number; readonly offset: number } = { position: 0, offset: segment.base },
   ): Promise<ScanEnd> {
+    const { truncations } = segment;
     for (let from: ScanPoint = { ...begin, term: 0, timestampMs: 0 }; ; ) {
       const end = await scanSegment(handle, from, limit, visit, headersOnly);
       const { synced } = segment;
-      const next = this.#after(segment)?.base;
+      const next = this.#nextBase(segment);
       const isWhole = end.why === 'end' || (end.why === 'zeros' && end.offset === next);
-      if (isWhole && (limit < synced || next === undefined || end.offset === next)) return end;
+      if (isWhole && (limit < segment.end || next === undefined || end.offset === next)) return end;
       let gap = this.#gaps.beginningAt(segment.base, end);
       if (gap === undefined) {
         gap = await gapAfter(handle, this.#salt, segment, end, synced, next ?? this.#syncedEnd());
-        if (gap === undefined) return end;
+        if (gap === undefined || segment.truncations !== truncations) return end;
         this.#gaps.add(gap);
       }
       if (gap.resume === undefined) return end;

@@ -5,10 +5,11 @@ import { type BatchHeader, headerBytes, readBatch, readHeader } from '../batch/h
 import type { FileHandle, OpenMode } from '../runtime/files.js';
 import type { Runtime } from '../runtime/runtime.js';
 import { dataLost, type Gaps } from './gaps.js';
+import { truncatedDuringRead } from './log-errors.js';
 import { type BatchRange, LogRegion } from './log-region.js';
 import type { ReadHandles } from './read-handles.js';
 import type { SegmentPosition } from './replica-state.js';
-import type { Segment } from './segment.js';
+import { holding, type Segment } from './segment.js';
 import { SegmentIndexes } from './segment-indexes.js';
 import { readRange } from './segment-scan.js';
 import { restore } from './storage-error.js';
@@ -53,8 +54,10 @@ export class SegmentReader {
       const segment = this.#segmentWith(offset);
       const gap = this.#gaps.at(offset);
       if (gap !== undefined) throw dataLost(gap, `${segment.path}, byte ${gap.position}`, restore);
+      const { truncations } = segment;
       const found = await this.#withFile(segment, (handle) => this.#readFrom(segment, handle, offset, bytesMax));
       if (typeof found !== 'string') return found;
+      if (segment.truncations !== truncations) throw truncatedDuringRead(segment.path);
       // A failed read records the damage as a gap, so the next attempt normally throws above. If three attempts fail
       // and no gap contains `offset`, throw a general DATA_LOSS error.
       if (attempt > 1) throw this.#lost(segment, offset, found);
@@ -147,12 +150,7 @@ export class SegmentReader {
         lastTimestampMs > nowMs + setBackMsMax && Math.max(syncedAtMs, this.#openedMs) < monoMs,
     );
     const segments = this.#segments.slice(lastOlder + 1);
-    for (const segment of segments) segment.acquire();
-    try {
-      return await this.#firstIn(segments, timestampMs);
-    } finally {
-      for (const segment of segments) segment.release();
-    }
+    return holding(segments, () => this.#firstIn(segments, timestampMs));
   }
 
   /**
@@ -167,17 +165,19 @@ export class SegmentReader {
     visit: (header: BatchHeader, control: Uint8Array | undefined) => void,
   ): Promise<void> {
     const segments = this.#segments.slice(Math.max(0, this.#indexOf(offset)));
-    for (const segment of segments) {
-      if (segment.synced === 0) continue;
-      // Open in 'read' mode, because clients are waiting. Reads in 'background' mode are throttled.
-      await this.#withOwnFile(segment, 'read', async (handle) => {
-        const known = start?.segmentBase === segment.base ? start.position : 0;
-        const from = await scanStart(handle, known, segment.synced, offset);
-        await this.#indexes.eachHeader(segment, handle, from, (header, _position, control) => {
-          if (header.baseOffset + header.recordCount > offset) visit(header, control);
+    await holding(segments, async () => {
+      for (const segment of segments) {
+        if (segment.synced === 0) continue;
+        // Open in 'read' mode, because clients are waiting. Reads in 'background' mode are throttled.
+        await this.#withOwnFile(segment, 'read', async (handle) => {
+          const known = start?.segmentBase === segment.base ? start.position : 0;
+          const from = await scanStart(handle, known, segment.synced, offset);
+          await this.#indexes.eachHeader(segment, handle, from, (header, _position, control) => {
+            if (header.baseOffset + header.recordCount > offset) visit(header, control);
+          });
         });
-      });
-    }
+      }
+    });
   }
 
   /** Writes the index file of a segment that is full and completely on disk. */
@@ -376,23 +376,15 @@ export class SegmentReader {
     return low - 1;
   }
 
-  async #withFile<T>(segment: Segment, use: (handle: FileHandle) => Promise<T>): Promise<T> {
-    segment.acquire();
-    try {
-      return await use(await this.#handles.open(segment));
-    } finally {
-      segment.release();
-    }
+  #withFile<T>(segment: Segment, use: (handle: FileHandle) => Promise<T>): Promise<T> {
+    return holding([segment], async () => use(await this.#handles.open(segment)));
   }
 
-  async #withOwnFile(segment: Segment, mode: OpenMode, use: (handle: FileHandle) => Promise<void>): Promise<void> {
-    segment.acquire();
-    try {
+  #withOwnFile(segment: Segment, mode: OpenMode, use: (handle: FileHandle) => Promise<void>): Promise<void> {
+    return holding([segment], async () => {
       const handle = await this.#runtime.files.open(segment.path, mode);
       await use(handle).finally(() => handle.close());
-    } finally {
-      segment.release();
-    }
+    });
   }
 
   #lost(segment: Segment, offset: number, why: string): TaskdError {

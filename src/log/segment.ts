@@ -53,6 +53,10 @@ export class Segment {
   isFull = false;
   /** True if the segment's file exists. A new segment is only in memory until its first write. */
   isOnDisk: boolean;
+  /** The base offset of the next segment. Set when a trim removes this one from the log, for reads in progress. */
+  nextBaseAtTrim: number | undefined;
+  /** Number of truncations of this file. If it changes during a read, invalid bytes are no proof of damage. */
+  truncations = 0;
   #references = 0;
   #onUnused: (() => void) | undefined;
 
@@ -101,5 +105,15 @@ export class Segment {
   retire(unused: () => void): void {
     this.#onUnused = unused;
     if (this.#references === 0) unused();
+  }
+}
+
+/** Holds a reference to each segment while `use` runs. */
+export async function holding<T>(segments: readonly Segment[], use: () => Promise<T>): Promise<T> {
+  for (const segment of segments) segment.acquire();
+  try {
+    return await use();
+  } finally {
+    for (const segment of segments) segment.release();
   }
 }

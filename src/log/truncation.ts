@@ -92,9 +92,8 @@ export async function truncateFiles(
   }
   const last = point.segment;
   last.handle ??= await files.open(last.path, 'write');
-  await last.handle.truncate(point.position);
-  await last.handle.dataSync();
-  await files.syncFolder(folder);
+  // Update the segment before its file, so that no new read expects the removed bytes.
+  last.truncations++;
   last.end = last.synced = last.size = point.position;
   last.lastPosition = point.lastPosition;
   last.lastTimestampMs = point.lastHeader?.appendTimestamp;
@@ -102,5 +101,8 @@ export async function truncateFiles(
   last.index.truncate(point.position);
   last.indexedFrom = Math.min(last.indexedFrom, point.position);
   if (point.position === 0) last.firstTimestampMs = undefined;
+  await last.handle.truncate(point.position);
+  await last.handle.dataSync();
+  await files.syncFolder(folder);
   return removed;
 }
