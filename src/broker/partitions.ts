@@ -1,6 +1,7 @@
 import { ErrorCode, isTaskdError, Retry, TaskdError } from '../base/errors.js';
 import type { Logger } from '../base/logger.js';
 import { partitionKey } from '../base/partition-key.js';
+import { thrownMessage } from '../base/thrown.js';
 import { fullTopicConfig } from '../base/topic-config.js';
 import type { LogStore } from '../log/log-store.js';
 
@@ -62,8 +63,8 @@ export class Partitions {
   readonly #byKey = new Map<number, Partition>();
   #isStopped = false;
   readonly #opening = new Map<number, Promise<void>>();
-  /** The topics of which a partition could not be opened: topic id → number of partitions. */
-  readonly #failedTopics = new Map<number, number>();
+  /** The topics of which a partition could not be opened, by topic id. */
+  readonly #failedTopics = new Map<number, { readonly partitions: number; readonly cause: string }>();
 
   constructor(store: LogStore, logger: Logger, startId: number, shared?: SharedLogs) {
     this.#shared = shared;
@@ -101,9 +102,14 @@ export class Partitions {
     return found;
   }
 
-  /** The error for a partition that `find` doesn't return: NOT_READY while it waits for replicas, else NOT_FOUND. */
+  /** The error for a partition that `find` doesn't return: NOT_READY if it exists but isn't open, else NOT_FOUND. */
   absence(topicId: number, partition: number): TaskdError {
     const name = `partition ${partition} of the topic with id ${topicId}`;
+    const failed = this.#failedTopics.get(topicId);
+    if (failed !== undefined && partition < failed.partitions) {
+      const message = `${name} could not be opened (${failed.cause}): remove the cause, then restart the broker`;
+      return new TaskdError(ErrorCode.NOT_READY, message, { retry: Retry.AFTER, retryAfterMs: 1_000 });
+    }
     if (!this.#isWaiting(topicId, partition)) {
       const remedy = 'the topic may have been deleted; if it was created again, repeat the call';
       return new TaskdError(ErrorCode.NOT_FOUND, `this broker has no ${name}: ${remedy}`);
@@ -124,7 +130,7 @@ export class Partitions {
   get refusingCount(): number {
     let count = 0;
     for (const { problem } of this.all()) if (problem !== undefined) count++;
-    for (const [topicId, partitions] of this.#failedTopics) {
+    for (const [topicId, { partitions }] of this.#failedTopics) {
       for (let i = 0; i < partitions; i++) if (this.find(topicId, i) === undefined) count++;
     }
     return count;
@@ -174,7 +180,7 @@ export class Partitions {
     try {
       await Promise.all(Array.from({ length }, worker));
     } catch (error) {
-      if (this.#shared === undefined) this.#failedTopics.set(topicId, partitions);
+      if (this.#shared === undefined) this.#failedTopics.set(topicId, { partitions, cause: thrownMessage(error) });
       throw error;
     }
   }
