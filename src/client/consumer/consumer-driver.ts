@@ -258,7 +258,7 @@ export class ConsumerDriver {
     this.#runner.plan();
   }
 
-  isRevoking(caller: object | undefined): boolean {
+  isCallback(caller: object | undefined): boolean {
     return caller === this.#callbacks;
   }
 

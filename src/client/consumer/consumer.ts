@@ -105,6 +105,9 @@ export class Consumer {
    * Streams and `pipeline` read ahead, and so commit unprocessed records: use `run` with them.
    */
   async *records(): AsyncGenerator<ConsumerRecord, void, undefined> {
+    const { group, autoCommit } = this.#settings;
+    if (group !== '' && autoCommit && streamCaller.test(String(new Error().stack)))
+      this.#network.runtime.logger.warn({ group }, readAheadWarning);
     const waiting: { handling: Handling; done: () => void }[] = [];
     let wake: () => void = () => {};
     let isOver = false;
@@ -233,11 +236,11 @@ export class Consumer {
 
   /**
    * Lets a handler await `close` without deadlocking. The promise resolves once every other handler has finished or has
-   * also called `close`. For `onRevoked`, it resolves at once. Returns undefined if `caller` is neither of these.
+   * also called `close`. For `onRevoked`, it resolves at once. Returns undefined for any other `caller`.
    * @internal
    */
   waitForOthers(caller: object | undefined): Promise<void> | undefined {
-    if (this.#driver?.isRevoking(caller)) return Promise.resolve();
+    if (this.#driver?.isCallback(caller)) return Promise.resolve();
     const runner = this.#driver?.runner;
     return runner?.isRunning(caller) === true ? runner.waitForOthers(caller) : undefined;
   }
@@ -292,6 +295,11 @@ function allOf(result: unknown): unknown {
   // Wait for all of them even if one rejects, so that none overlaps with the retry or with the next call.
   return Promise.allSettled(result).then(() => Promise.all(result));
 }
+
+/** Matches the stack of `records()` if one of Node's streams asked for the first record. */
+const streamCaller = /^.*\n.*\n.*\.next .*\n.*node:internal\/(web)?streams\//;
+const readAheadWarning =
+  'a stream reads ahead from records(), so a failure loses the records in its buffer: use run() or runBatch(), or set autoCommit: false and commit explicit offsets';
 
 const optionsRemedy = 'give options such as autoCommit to client.consumer()';
 

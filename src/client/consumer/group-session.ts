@@ -32,7 +32,7 @@ export interface MemberOptions {
   readonly credentials: Credentials | undefined;
   /** If true, another thread sends the heartbeats while this event loop is blocked. */
   readonly beatsWhileBlocked: boolean;
-  /** That thread asks these for the brokers, because a broker can restart at another address. */
+  /** The heartbeat thread looks up the brokers here, because a broker can restart at another address. */
   readonly nameServers?: readonly Address[] | undefined;
   /**
    * If true, the coordinator removes this member as soon as its connection closes, so that other members get its

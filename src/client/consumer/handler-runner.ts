@@ -222,7 +222,7 @@ export class HandlerRunner {
   }
 
   #returned(handling: Handling): void {
-    // As for a run, the handler of a single record may finish just after its time limit.
+    // A return after an abort counts as a failure, unless a single record only exceeded its time limit.
     if (handling.mayBeUnfinished && (handling.abortCause !== 'timed-out' || this.#isBatching)) {
       this.#threw(handling, handling.signal.reason);
       return;

@@ -3,6 +3,8 @@
  * The first record of a partition has the offset 1.
  */
 import { once } from 'node:events';
+import { PassThrough, Readable } from 'node:stream';
+import { pipeline } from 'node:stream/promises';
 import { setTimeout } from 'node:timers/promises';
 import t from 'tap';
 import type { BatchContext, HandlerContext } from '../../../src/client/consumer/handler-context.js';
@@ -342,4 +344,22 @@ t.test('onRevoked may await close', async (t) => {
   await rig.send('a');
   await consumer.run(() => void consumer.close());
   t.equal(state, 'closing');
+});
+
+t.test('records() warns if a stream reads ahead of automatic commits', async (t) => {
+  const rig = await ConsumerRig.start(t);
+  const warns = async (read: (records: AsyncIterable<unknown>) => Promise<unknown>, autoCommit = true) => {
+    const { length } = rig.log.lines;
+    const consumer = rig.consumer({ ...fast, autoCommit, onAssigned: () => void consumer.close() });
+    await read(consumer.records());
+    return rig.log.lines.slice(length).some(({ message }) => message.includes('reads ahead'));
+  };
+  const loop = async (records: AsyncIterable<unknown>) => {
+    for await (const _ of records);
+  };
+  t.ok(await warns((records) => loop(Readable.from(records))));
+  t.ok(await warns((records) => pipeline(records, new PassThrough({ objectMode: true }).resume())));
+  t.notOk(await warns((records) => loop(Readable.from(records)), false));
+  t.notOk(await warns(loop));
+  t.notOk(await warns((records) => pipeline(records, loop)));
 });
