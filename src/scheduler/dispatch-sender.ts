@@ -13,7 +13,7 @@ const holdMsMax = 500;
 
 type Complete = DispatchEffect & { readonly arguments: Uint8Array };
 
-interface Place {
+interface LineEntry {
   /** Undefined during the log read. */
   dispatch: Complete | undefined;
 }
@@ -28,7 +28,7 @@ export class DispatchSender {
   readonly #jobs: Pick<ClusterJobs, 'withResults'>;
   readonly #append: (reports: readonly NewRecord[]) => void;
   /** The dispatches that wait for a log read, or behind one. Oldest first. */
-  readonly #lines = new Map<SessionStream, Set<Place>>();
+  readonly #lines = new Map<SessionStream, Set<LineEntry>>();
 
   constructor(
     runtime: Runtime,
@@ -50,16 +50,16 @@ export class DispatchSender {
       return;
     }
     if (line === undefined) this.#lines.set(session, (line = new Set()));
-    const place: Place = { dispatch: undefined };
-    line.add(place);
+    const entry: LineEntry = { dispatch: undefined };
+    line.add(entry);
     const timer = this.#runtime.clock.timer(holdMsMax, () => {
-      line.delete(place);
+      line.delete(entry);
       this.#advance(session);
     });
     this.#read(session, effect, (dispatch) => {
       timer.cancel();
-      place.dispatch = dispatch;
-      if (!line.has(place)) this.#send(session, dispatch);
+      entry.dispatch = dispatch;
+      if (!line.has(entry)) this.#send(session, dispatch);
       this.#advance(session);
     });
   }
@@ -67,10 +67,10 @@ export class DispatchSender {
   /** Sends the complete dispatches at the front of the session's line. */
   #advance(session: SessionStream): void {
     const line = this.#lines.get(session) ?? new Set();
-    for (const place of line) {
-      if (place.dispatch === undefined) break;
-      line.delete(place);
-      this.#send(session, place.dispatch);
+    for (const entry of line) {
+      if (entry.dispatch === undefined) break;
+      line.delete(entry);
+      this.#send(session, entry.dispatch);
     }
     if (line.size === 0) this.#lines.delete(session);
     session.flush();

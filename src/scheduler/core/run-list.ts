@@ -1,5 +1,7 @@
 import type { RunTable } from './run-table.js';
 
+const stepsMax = 1_024;
+
 /**
  * A doubly linked list of runs. Each run is identified by its row in the run table, and row 0 means no run. The links
  * are columns of that table, so a run can be in only one list at a time.
@@ -22,7 +24,7 @@ export class RunList {
    * Inserts the run before the first run with a higher id. If none of the first `stepsMax` runs has a higher id,
    * inserts it right after those runs.
    */
-  insertById(runs: RunTable, row: number, stepsMax = 1_024): void {
+  insertById(runs: RunTable, row: number): void {
     const id = runs.id.get(row);
     let next = this.head;
     for (let steps = 0; next !== 0 && steps < stepsMax && runs.id.get(next) < id; steps++) next = runs.next.get(next);

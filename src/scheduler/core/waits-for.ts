@@ -83,11 +83,11 @@ export function jobProblem(state: ShardState, owner: Owner, job: Job): string {
   // run predates the last change, and is stuck because of its old settings. That run's id and
   // `job.version` are both log offsets, so comparing them shows which came first. Runs that may overlap take no turns.
   const id = job.turn < 0 ? job.oldestLive : job.turn;
-  const turn = id < 0 || id > job.version ? 0 : runs.find(id);
-  if (turn === 0) return '';
-  const parts = runs.hasTrait(turn, Trait.PARENT) ? relations.groups.get(turn)?.parts : undefined;
+  const current = id < 0 || id > job.version ? 0 : runs.find(id);
+  if (current === 0) return '';
+  const parts = runs.hasTrait(current, Trait.PARENT) ? relations.groups.get(current)?.parts : undefined;
   const part = parts?.find((each) => each?.state === 0);
-  const row = part === undefined ? turn : runs.find(part.run);
+  const row = part === undefined ? current : runs.find(part.run);
   if (row === 0 || !runs.isWaiting(row)) return '';
   if (job.turn < 0 && runs.state.get(row) !== RunState.READY) return '';
   const queue = queues.at(runs.queue.get(row));
@@ -96,14 +96,15 @@ export function jobProblem(state: ShardState, owner: Owner, job: Job): string {
   if (
     isUnserved &&
     runs.state.get(row) === RunState.READY &&
-    row === turn &&
+    row === current &&
     queue.processor !== job.put!.processor &&
     runs.policy.get(row) === 0
   ) {
     return `an earlier run waits for the job's former processor ${queue.processor}, which no worker has: ${remedy}`;
   }
   const isSummary = part === undefined && queue.processor === runs.policyOf(row)?.summary;
-  const isChanged = runs.policy.get(turn) !== job.runPolicy || (!isSummary && queue.processor !== job.put!.processor);
+  const isChanged =
+    runs.policy.get(current) !== job.runPolicy || (!isSummary && queue.processor !== job.put!.processor);
   if (!isChanged || !(isUnserved || runs.hasPlace(row, Place.AT_GATE))) return '';
   return `an earlier run with the job's former settings waits for ${waitsFor(state, owner, row)}: ${remedy}`;
 }
