@@ -3,8 +3,10 @@ import type { ReportFields } from './hot-records.js';
 import type { Session } from './session.js';
 import type { SessionTable } from './session-table.js';
 import type { ShardState } from './shard-state.js';
+import { TokenMap } from './token-map.js';
 
 interface PendingReport {
+  readonly token: number;
   readonly run: number;
   readonly outcome: number;
   /** The newest session that has sent the report. */
@@ -20,7 +22,7 @@ export class PendingReports {
   readonly #state: ShardState;
   readonly #sessions: SessionTable;
   readonly #effects: EffectQueue;
-  readonly #byToken: Map<number, PendingReport> = new Map<number, PendingReport>();
+  readonly #byToken = new TokenMap<PendingReport>();
 
   constructor(state: ShardState, sessions: SessionTable, effects: EffectQueue) {
     this.#state = state;
@@ -31,7 +33,7 @@ export class PendingReports {
   /** Returns true if the report must be written, and false if the same report is being written already. */
   add(sessionId: number, run: number, token: number, outcome: number): boolean {
     if (this.#byToken.get(token)?.outcome === outcome && this.join(sessionId, run, token)) return false;
-    this.#byToken.set(token, { run, outcome, sessionId });
+    this.#byToken.set({ token, run, outcome, sessionId });
     return true;
   }
 
