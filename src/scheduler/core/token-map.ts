@@ -1,4 +1,4 @@
-const slots = 4096;
+const slotCount = 4096;
 
 /**
  * A map of short-lived entries by lease token. Tokens are log offsets, so those in use at one time are mostly close
@@ -18,7 +18,7 @@ export class TokenMap<E extends { readonly token: number }> {
 
   /** Adds the entry, or replaces the one with the same token. */
   set(entry: E): void {
-    if (this.#slots.length === 0) this.#slots = new Array<E | undefined>(slots).fill(undefined);
+    if (this.#slots.length === 0) this.#slots = new Array<E | undefined>(slotCount).fill(undefined);
     this.delete(entry.token);
     const slot = slotOf(entry.token);
     const other = this.#slots[slot];
@@ -39,4 +39,4 @@ export class TokenMap<E extends { readonly token: number }> {
   }
 }
 
-const slotOf = (token: number): number => token & (slots - 1);
+const slotOf = (token: number): number => token & (slotCount - 1);
