@@ -296,8 +296,8 @@ function allOf(result: unknown): unknown {
   return Promise.allSettled(result).then(() => Promise.all(result));
 }
 
-/** Matches the stack of `records()` if one of Node's streams asked for the first record. */
-const streamCaller = /^.*\n.*\n.*\.next .*\n.*node:internal\/(web)?streams\//;
+/** Matches the stack of `records()` if one of Node's streams asked for the first record, maybe through generators. */
+const streamCaller = /\.next .*\n.*node:internal\/(web)?streams\//;
 const readAheadWarning =
   'a stream reads ahead from records(), so a failure loses the records in its buffer: use run() or runBatch(), or set autoCommit: false and commit explicit offsets';
 

@@ -3,9 +3,10 @@
  * The first record of a partition has the offset 1.
  */
 import { once } from 'node:events';
-import { PassThrough, Readable } from 'node:stream';
+import { PassThrough, Readable, Writable } from 'node:stream';
 import { pipeline } from 'node:stream/promises';
 import { setTimeout } from 'node:timers/promises';
+import { promisify } from 'node:util';
 import t from 'tap';
 import type { BatchContext, HandlerContext } from '../../../src/client/consumer/handler-context.js';
 import { NonRetryable } from '../../../src/worker/run-error.js';
@@ -357,9 +358,39 @@ t.test('records() warns if a stream reads ahead of automatic commits', async (t)
   const loop = async (records: AsyncIterable<unknown>) => {
     for await (const _ of records);
   };
+  const sink = () => new PassThrough({ objectMode: true }).resume();
   t.ok(await warns((records) => loop(Readable.from(records))));
-  t.ok(await warns((records) => pipeline(records, new PassThrough({ objectMode: true }).resume())));
+  t.ok(await warns((records) => pipeline(records, sink())));
+  async function* passOn(records: AsyncIterable<unknown>) {
+    yield* records;
+  }
+  t.ok(await warns((records) => pipeline(records, passOn, sink())), 'through a generator');
+  t.ok(await warns((records) => loop(Readable.from(passOn(passOn(records))))), 'through two generators');
+  t.notOk(await warns((records) => loop(passOn(records))));
+  t.notOk(await warns((records) => pipeline(records, passOn, loop)));
   t.notOk(await warns((records) => loop(Readable.from(records)), false));
   t.notOk(await warns(loop));
   t.notOk(await warns((records) => pipeline(records, loop)));
+});
+
+t.test('a handler that awaits each write to a stream loses no record when the stream fails', async (t) => {
+  const rig = await ConsumerRig.start(t);
+  await rig.send('a', 'b', 'c', 'd');
+  const written: string[] = [];
+  const copy = (failsAt: string) => {
+    const consumer = rig.consumer({ ...fast, retry: false });
+    const output = new Writable({
+      objectMode: true,
+      write(text, _encoding, done) {
+        if (text === failsAt) return void setImmediate(done, new Error('the disk is full'));
+        if (written.push(text) === 4) void consumer.close();
+        setImmediate(done);
+      },
+    }).on('error', () => {});
+    const write = promisify<string, void>(output.write).bind(output);
+    return consumer.run((record) => write(record.text()));
+  };
+  await t.rejects(copy('c'), { message: 'the disk is full' });
+  await copy('');
+  t.same(written, ['a', 'b', 'c', 'd']);
 });
