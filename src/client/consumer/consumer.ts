@@ -65,6 +65,9 @@ export class Consumer {
   #driver: ConsumerDriver | undefined;
   #isClosed = false;
   #isPaused = false;
+  /** True if a stream is known to read ahead from `records()`. */
+  #isReadAhead = false;
+  #hasWarnedOfReadAhead = false;
 
   /**
    * Throws INVALID for an invalid option. The message lists the allowed values. `ended` is called once the consumer has
@@ -102,12 +105,11 @@ export class Consumer {
   /**
    * Returns the records one by one, for `for await`. A record counts as processed when the loop asks for the next one.
    * Leaving the loop closes the consumer without committing the current record. That record will be delivered again.
-   * Streams and `pipeline` read ahead, and so commit unprocessed records: use `run` with them.
+   * Streams and `pipeline` read ahead, and so commit unprocessed records: use `runBatch` instead.
    */
   async *records(): AsyncGenerator<ConsumerRecord, void, undefined> {
-    const { group, autoCommit } = this.#settings;
-    if (group !== '' && autoCommit && streamCaller.test(String(new Error().stack)))
-      this.#network.runtime.logger.warn({ group }, readAheadWarning);
+    this.#checkForStream();
+    let isFirst = true;
     const waiting: { handling: Handling; done: () => void }[] = [];
     let wake: () => void = () => {};
     let isOver = false;
@@ -135,6 +137,9 @@ export class Consumer {
           this.#driver!.runner.begin(next.handling);
           yield next.handling.records[0]!;
           next.done();
+          // If a generator awaits something before it starts to read, only its later requests show the stream.
+          if (isFirst) this.#checkForStream();
+          isFirst = false;
         } else if (isOver) break;
         else {
           await new Promise<void>((resolve) => {
@@ -163,6 +168,7 @@ export class Consumer {
         ErrorCode.INVALID,
         'a consumer without a group has no offsets to commit: set the option group',
       );
+    if (offsets === undefined) this.#warnOfReadAhead();
     await this.#driver?.commit(offsets?.map((each) => this.#progress(each)));
   }
 
@@ -256,6 +262,18 @@ export class Consumer {
     return this.#driver.run(call).finally(() => this.#ended(this));
   }
 
+  #checkForStream(): void {
+    this.#isReadAhead ||= streamCaller.test(String(new Error().stack));
+    if (this.#settings.autoCommit) this.#warnOfReadAhead();
+  }
+
+  #warnOfReadAhead(): void {
+    const { group } = this.#settings;
+    if (!this.#isReadAhead || this.#hasWarnedOfReadAhead || group === '') return;
+    this.#hasWarnedOfReadAhead = true;
+    this.#network.runtime.logger.warn({ group }, readAheadWarning);
+  }
+
   #progress({ topic, partition, offset }: PartitionOffset): { partition: OpenPartition; offset: number } {
     const open = this.#partitions().find((each) => each.topic === topic && each.partition === partition);
     if (open === undefined)
@@ -296,10 +314,10 @@ function allOf(result: unknown): unknown {
   return Promise.allSettled(result).then(() => Promise.all(result));
 }
 
-/** Matches the stack of `records()` if one of Node's streams asked for the first record, maybe through generators. */
+/** Matches the stack of `records()` if one of Node's streams asked for a record, maybe through generators. */
 const streamCaller = /\.next .*\n.*node:internal\/(web)?streams\//;
 const readAheadWarning =
-  'a stream reads ahead from records(), so a failure loses the records in its buffer: use run() or runBatch(), or set autoCommit: false and commit explicit offsets';
+  'a stream reads ahead from records(), so a failure loses the records in its buffer: use runBatch() and await the call that stores the batch, or set autoCommit: false and commit explicit offsets';
 
 const optionsRemedy = 'give options such as autoCommit to client.consumer()';
 

@@ -21,6 +21,8 @@ export interface Moved {
 
 /** How long the retry delays of a topic are cached. */
 const ladderKeptMs = 30_000;
+/** Log at most one dead letter in this time. */
+const deadLogMs = 10_000;
 
 /** Copies failed records to the group's retry or dead-letter topic. @internal */
 export class RetryTopics {
@@ -31,6 +33,8 @@ export class RetryTopics {
   /** Names of the topics that `partitionsOf` has already looked up. */
   readonly #used = new Set<string>();
   readonly #ladders = new Map<string, { readonly delaysMs: readonly number[]; readonly askedMs: number }>();
+  #deadTotal = 0;
+  #deadLoggedMs = Number.NEGATIVE_INFINITY;
 
   /** If `delaysMs` is given, it is used instead of each topic's setting `retryDelaysMs`. */
   constructor(
@@ -55,13 +59,25 @@ export class RetryTopics {
     const { clock } = this.#network.runtime;
     const failure = failedAgain(record.failure, this.#group, record, error, clock.wallMs());
     const delayMs = verdict === 'dead' ? undefined : await this.delayAfter(failure);
-    if (delayMs === undefined) return this.#store(deadTopicName(this.#group, record.topic), record, failure, undefined);
-    return this.#store(retryTopicName(this.#group, record.topic), record, failure, delayMs);
+    const topicName = delayMs === undefined ? deadTopicName : retryTopicName;
+    const moved = await this.#store(topicName(this.#group, record.topic), record, failure, delayMs);
+    if (moved.dueMs === undefined) this.#logDead(record, failure.attempts, error);
+    return moved;
   }
 
   /** The delay before the attempt that follows `failure`; undefined if no attempt remains. */
   async delayAfter({ topic, attempts }: Failure): Promise<number | undefined> {
     return retryDelayMs(await this.#ladder(topic), attempts);
+  }
+
+  #logDead({ topic, partition, offset }: ConsumerRecord, attempts: number, error: string): void {
+    const { clock, logger } = this.#network.runtime;
+    const nowMs = clock.monotonicMs();
+    this.#deadTotal++;
+    if (nowMs - this.#deadLoggedMs < deadLogMs) return;
+    this.#deadLoggedMs = nowMs;
+    const fields = { group: this.#group, topic, partition, offset, attempts, error, deadSoFar: this.#deadTotal };
+    logger.warn(fields, 'a record became a dead letter: list all with taskctl dlq ls --group GROUP');
   }
 
   async #store(topic: string, record: ConsumerRecord, failure: Failure, delayMs: number | undefined): Promise<Moved> {

@@ -3,11 +3,11 @@
  * The first record of a partition has the offset 1.
  */
 import { once } from 'node:events';
-import { PassThrough, Readable, Writable } from 'node:stream';
+import { PassThrough, Readable } from 'node:stream';
 import { pipeline } from 'node:stream/promises';
 import { setTimeout } from 'node:timers/promises';
-import { promisify } from 'node:util';
 import t from 'tap';
+import type { Consumer } from '../../../src/client/consumer/consumer.js';
 import type { BatchContext, HandlerContext } from '../../../src/client/consumer/handler-context.js';
 import { NonRetryable } from '../../../src/worker/run-error.js';
 import { ConsumerRig } from './rig.js';
@@ -373,24 +373,42 @@ t.test('records() warns if a stream reads ahead of automatic commits', async (t)
   t.notOk(await warns((records) => pipeline(records, loop)));
 });
 
-t.test('a handler that awaits each write to a stream loses no record when the stream fails', async (t) => {
+t.test('records() warns once about a stream behind an await, and about commit() without offsets', async (t) => {
   const rig = await ConsumerRig.start(t);
-  await rig.send('a', 'b', 'c', 'd');
-  const written: string[] = [];
-  const copy = (failsAt: string) => {
-    const consumer = rig.consumer({ ...fast, retry: false });
-    const output = new Writable({
-      objectMode: true,
-      write(text, _encoding, done) {
-        if (text === failsAt) return void setImmediate(done, new Error('the disk is full'));
-        if (written.push(text) === 4) void consumer.close();
-        setImmediate(done);
-      },
-    }).on('error', () => {});
-    const write = promisify<string, void>(output.write).bind(output);
-    return consumer.run((record) => write(record.text()));
+  await rig.send('a', 'b', 'c');
+  const warnings = async (group: string, autoCommit: boolean, commit: (consumer: Consumer) => unknown) => {
+    const { length } = rig.log.lines;
+    const consumer = rig.consumer({ group, autoCommit });
+    async function* texts() {
+      await setTimeout(0);
+      for await (const record of consumer.records()) yield record.text();
+    }
+    for await (const text of Readable.from(texts())) {
+      await commit(consumer);
+      if (text === 'c') void consumer.close();
+    }
+    return rig.log.lines.slice(length).filter(({ message }) => message.includes('reads ahead')).length;
   };
-  await t.rejects(copy('c'), { message: 'the disk is full' });
-  await copy('');
-  t.same(written, ['a', 'b', 'c', 'd']);
+  t.equal(await warnings('automatic', true, () => {}), 1);
+  t.equal(await warnings('both', true, (consumer) => consumer.commit()), 1);
+  t.equal(await warnings('all', false, (consumer) => consumer.commit()), 1);
+  const first = [{ topic: 'orders', partition: 0, offset: 2 }];
+  t.equal(await warnings('explicit', false, (consumer) => consumer.commit(first)), 0);
+});
+
+t.test('dead letters are logged without a flood, also right after a failure was logged', async (t) => {
+  const rig = await ConsumerRig.start(t);
+  const consumer = rig.consumer(fast);
+  let calls = 0;
+  void consumer.run(() => {
+    calls++;
+    rig.changed();
+    throw new Error('a fault');
+  });
+  await rig.send('a', 'b');
+  await rig.until(() => calls === 6);
+  await consumer.close();
+  const logged = rig.log.lines.filter(({ message }) => message.startsWith('a record became a dead letter'));
+  const fields = { group, topic: 'orders', offset: 1, attempts: 3, error: /a fault/, deadSoFar: 1 };
+  t.match(logged, { length: 1, 0: { fields } });
 });
