@@ -64,8 +64,8 @@ export async function historyPage(brokers: Ask, options: HistoryPageOptions): Pr
   const answer = await search(brokers, {
     ...{ app: options.app ?? '', job: options.job ?? '', worker: options.worker ?? '', text: options.text ?? '' },
     states: states.map(stateNumber),
-    sinceMs: sinceMs === undefined ? null : instantMs(sinceMs, 'sinceMs'),
-    untilMs: untilMs === undefined ? null : instantMs(untilMs, 'untilMs'),
+    sinceMs: sinceMs === undefined ? null : Math.ceil(instantMs(sinceMs, 'sinceMs')),
+    untilMs: untilMs === undefined ? null : Math.ceil(instantMs(untilMs, 'untilMs')),
     countMax: limit,
     before: before === undefined ? null : Number(before),
   });

@@ -66,3 +66,9 @@ t.test('result falls back to the history, but never returns a truncated value', 
   await t.rejects(runs.result('3:9'), { code: ErrorCode.NOT_FOUND, message: /first 8 KiB/ });
   await t.rejects(runs.result('3:9'), { message: 'forgotten' });
 });
+
+t.test('times with a fraction are rounded up, because the protocol has only whole milliseconds', async (t) => {
+  const source = brokers({});
+  await historyPage(source, { sinceMs: 1.7e12 + 0.25, untilMs: 1.8e12 + 0.25 });
+  t.match(source.requests[0], { sinceMs: 1.7e12 + 1, untilMs: 1.8e12 + 1 });
+});

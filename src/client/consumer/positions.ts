@@ -20,7 +20,7 @@ export function checkPosition(given: unknown, what: string): Position {
   if (given === 'earliest' || given === 'latest') return given;
   if (typeof given === 'object' && given !== null) {
     const [[name, value] = [], ...others] = Object.entries(given);
-    if (others.length === 0 && name === 'timeMs') return { timeMs: instantMs(value, `${what}.timeMs`) };
+    if (others.length === 0 && name === 'timeMs') return { timeMs: Math.ceil(instantMs(value, `${what}.timeMs`)) };
     if (others.length === 0 && name === 'offset' && Number.isSafeInteger(value) && value >= 0) return { offset: value };
   }
   throw new TaskdError(ErrorCode.INVALID, `${what} must be 'earliest', 'latest', { timeMs } or { offset }`);

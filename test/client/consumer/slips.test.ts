@@ -412,3 +412,12 @@ t.test('dead letters are logged without a flood, also right after a failure was 
   const fields = { group, topic: 'orders', offset: 1, attempts: 3, error: /a fault/, deadSoFar: 1 };
   t.match(logged, { length: 1, 0: { fields } });
 });
+
+t.test('a start time may have a fraction', async (t) => {
+  const rig = await ConsumerRig.start(t);
+  await rig.send('a');
+  const seen: string[] = [];
+  const consumer = rig.consumer({ topics: ['orders'], group: '', from: { timeMs: 0.5 }, stopAtEnd: true });
+  await consumer.run((record) => void seen.push(record.text()));
+  t.same(seen, ['a']);
+});
