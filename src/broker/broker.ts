@@ -300,7 +300,9 @@ export class Broker {
     const delay = new DelayLevels(this.#runtime, partitions, cluster, topics, this.#options.delay);
     const produce = new ProduceService(partitions, cluster.shard, delay, this.#produceQuota, clock, this.#timers);
     const delayCalls = new DelayService(delay);
-    const maintenance = new Maintenance(this.#runtime.clock, this.#runtime.logger, store, partitions);
+    const maintenance = new Maintenance(this.#runtime.clock, this.#runtime.logger, store, partitions, () =>
+      topics.reopen(),
+    );
     const { scrubBytesPerSecond = 0 } = this.#options;
     const scrub =
       shared?.scrub ??
@@ -406,11 +408,7 @@ export class Broker {
     let next = 0;
     const worker = async (): Promise<void> => {
       for (let topic = topics[next++]; topic !== undefined; topic = topics[next++]) {
-        try {
-          await partitions.openTopic(topic);
-        } catch (error) {
-          if (!this.#isStopped) this.#runtime.logger.error({ error, topic: topic.name }, 'a topic could not be opened');
-        }
+        await partitions.openTopic(topic).catch(() => {});
       }
     };
     const opened = Promise.all(

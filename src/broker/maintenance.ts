@@ -6,21 +6,26 @@ import type { Partitions } from './partitions.js';
 /** Pause between two rounds. As a result, expired records can remain for this long before they are deleted. */
 const roundMs = 10_000;
 
-/** Periodically enforces retention on all partitions, and finishes interrupted deletions of old records. */
+/**
+ * Periodically enforces retention on all partitions, finishes interrupted deletions of old records, and retries the
+ * topics that could not be opened.
+ */
 export class Maintenance {
   readonly #clock: Clock;
   readonly #logger: Logger;
   readonly #store: LogStore;
   readonly #partitions: Partitions;
+  readonly #reopen: () => void;
   #timer: Timer | undefined;
   #round: Promise<void> = Promise.resolve();
   #isStopped = false;
 
-  constructor(clock: Clock, logger: Logger, store: LogStore, partitions: Partitions) {
+  constructor(clock: Clock, logger: Logger, store: LogStore, partitions: Partitions, reopen: () => void) {
     this.#clock = clock;
     this.#logger = logger;
     this.#store = store;
     this.#partitions = partitions;
+    this.#reopen = reopen;
   }
 
   start(): void {
@@ -39,6 +44,7 @@ export class Maintenance {
 
   /** Runs one round. A failure in one partition is logged, and the next round tries again. */
   async round(): Promise<void> {
+    this.#reopen();
     try {
       await this.#store.maintain();
     } catch (error) {

@@ -8,6 +8,7 @@ import type { LogStore } from '../log/log-store.js';
 import type { FirstVoters, TopicInfo } from './cluster-shard.js';
 import { type LeaderLog, SoleReplica } from './leader-log.js';
 import { Partition } from './partition.js';
+import { isBrokersName } from './topic-name.js';
 
 /**
  * Maximum number of partitions that are opened, created or saved concurrently. Each of these operations needs a few
@@ -50,6 +51,9 @@ export interface SharedLogs {
   remove(topicId: number): Promise<void>;
 }
 
+/** False for the broker's own topics, because its services may have started without them. */
+const mayReopen = ({ name }: TopicInfo): boolean => !isBrokersName(name);
+
 /** The partitions of this broker by topic id and number. */
 export class Partitions {
   /** Called when the high watermark or the state of any partition has changed. */
@@ -64,7 +68,7 @@ export class Partitions {
   #isStopped = false;
   readonly #opening = new Map<number, Promise<void>>();
   /** The topics of which a partition could not be opened, by topic id. */
-  readonly #failedTopics = new Map<number, { readonly partitions: number; readonly cause: string }>();
+  readonly #failedTopics = new Map<number, { readonly topic: TopicInfo; readonly cause: string }>();
 
   constructor(store: LogStore, logger: Logger, startId: number, shared?: SharedLogs) {
     this.#shared = shared;
@@ -105,17 +109,29 @@ export class Partitions {
   /** The error for a partition that `find` doesn't return: NOT_READY if it exists but isn't open, else NOT_FOUND. */
   absence(topicId: number, partition: number): TaskdError {
     const name = `partition ${partition} of the topic with id ${topicId}`;
-    const failed = this.#failedTopics.get(topicId);
-    if (failed !== undefined && partition < failed.partitions) {
-      const message = `${name} could not be opened (${failed.cause}): remove the cause, then restart the broker`;
-      return new TaskdError(ErrorCode.NOT_READY, message, { retry: Retry.AFTER, retryAfterMs: 1_000 });
-    }
+    const failure = this.openFailure(topicId, partition);
+    if (failure !== undefined)
+      return new TaskdError(ErrorCode.NOT_READY, `${name} ${failure}`, { retry: Retry.AFTER, retryAfterMs: 1_000 });
     if (!this.#isWaiting(topicId, partition)) {
       const remedy = 'the topic may have been deleted; if it was created again, repeat the call';
       return new TaskdError(ErrorCode.NOT_FOUND, `this broker has no ${name}: ${remedy}`);
     }
     const message = `${name} is waiting for its replicas: see "taskctl cluster health"`;
     return new TaskdError(ErrorCode.NOT_READY, message, { retry: Retry.AFTER, retryAfterMs: 100 });
+  }
+
+  /** For a partition that `find` doesn't return: the cause and the remedy, if it could not be opened. */
+  openFailure(topicId: number, partition: number): string | undefined {
+    const failed = this.#failedTopics.get(topicId);
+    if (failed === undefined || partition >= failed.topic.partitions || this.#isWaiting(topicId, partition))
+      return undefined;
+    const next = mayReopen(failed.topic) ? 'and the broker opens it by itself' : 'then restart the broker';
+    return `could not be opened (${failed.cause}): remove the cause, ${next}`;
+  }
+
+  /** Ids of the topics that could not be opened, and that `openTopic` should try again. */
+  topicsToReopen(): number[] {
+    return [...this.#failedTopics.values()].flatMap(({ topic }) => (mayReopen(topic) ? [topic.topicId] : []));
   }
 
   #isWaiting(topicId: number, partition: number): boolean {
@@ -130,8 +146,8 @@ export class Partitions {
   get refusingCount(): number {
     let count = 0;
     for (const { problem } of this.all()) if (problem !== undefined) count++;
-    for (const [topicId, { partitions }] of this.#failedTopics) {
-      for (let i = 0; i < partitions; i++) if (this.find(topicId, i) === undefined) count++;
+    for (const [topicId, { topic }] of this.#failedTopics) {
+      for (let i = 0; i < topic.partitions; i++) if (this.find(topicId, i) === undefined) count++;
     }
     return count;
   }
@@ -160,8 +176,8 @@ export class Partitions {
 
   /**
    * Opens the partitions of a topic, and creates partitions that are not on disk yet. Applies the topic's
-   * configuration. Rejects if a log can't be opened or created. If a log opens but its partition then fails, `find`
-   * still returns the partition, with the cause in its `problem` field.
+   * configuration. Logs an error and rejects if a log can't be opened or created. If a log opens but its partition then
+   * fails, `find` still returns the partition, with the cause in its `problem` field.
    */
   async openTopic(topic: TopicInfo): Promise<void> {
     const { topicId, partitions, internal } = topic;
@@ -180,9 +196,14 @@ export class Partitions {
     try {
       await Promise.all(Array.from({ length }, worker));
     } catch (error) {
-      if (this.#shared === undefined) this.#failedTopics.set(topicId, { partitions, cause: thrownMessage(error) });
+      if (isTaskdError(error, ErrorCode.NOT_LEADER, ErrorCode.DRAINING)) throw error;
+      if (!this.#failedTopics.has(topicId))
+        this.#host.logger.error({ error, topic: topic.name }, 'a topic could not be opened');
+      this.#failedTopics.set(topicId, { topic, cause: thrownMessage(error) });
       throw error;
     }
+    if (this.#failedTopics.delete(topicId))
+      this.#host.logger.info({ topic: topic.name }, 'a topic that could not be opened is open now');
   }
 
   /** Stops serving the partitions of the topic and moves its files to the trash. Durable when it resolves. */

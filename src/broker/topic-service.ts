@@ -56,6 +56,15 @@ export class TopicService {
     }
   }
 
+  /** Tries again to open the topics that could not be opened. Doesn't wait, because they may wait for replicas. */
+  reopen(): void {
+    for (const topicId of this.#partitions.topicsToReopen()) {
+      const topic = this.#cluster.shard.topic(topicId);
+      if (topic === undefined || this.#effects.has(topicId)) continue;
+      this.#after(topic, () => this.#partitions.openTopic(topic)).catch(() => {});
+    }
+  }
+
   createTopic(request: taskd.CreateTopicRequest, call: ServerCall<taskd.ICreateTopicResponse>): void {
     const { name, partitions, replicas, ifAbsent } = request;
     const config = readTopicConfig(request.config);
@@ -230,11 +239,14 @@ export class TopicService {
   }
 
   #describe(topic: TopicInfo): taskd.ITopic {
-    const leaders = numbers(topic.partitions).map((i) => {
-      const partition = this.#partitions.find(topic.topicId, i);
+    const partitions = numbers(topic.partitions).map((i) => this.#partitions.find(topic.topicId, i));
+    const isNoneOpen = partitions.every((partition) => partition === undefined);
+    const leaders = partitions.map((partition, i) => {
       // Report a leader even for a damaged partition, so that the client gets an error that explains the problem.
-      // Without a leader, the client would search for one until it times out.
-      return partition?.isServing || partition?.problem !== undefined ? this.#address() : {};
+      // Without a leader, the client would search for one until it times out. A partition that could not be opened has
+      // no leader while others are open, so that records without a key go to those.
+      const isFailed = isNoneOpen && this.#partitions.openFailure(topic.topicId, i) !== undefined;
+      return partition?.isServing || partition?.problem !== undefined || isFailed ? this.#address() : {};
     });
     return { ...topic, replicas: this.#partitions.replicas, config: writeTopicConfig(topic.config), leaders };
   }
@@ -244,9 +256,9 @@ export class TopicService {
       const { topicId } = topic;
       const state = this.#partitions.find(topicId, partition);
       if (state === undefined) {
-        const problem =
-          this.#partitions.replicas > 1 ? 'it is waiting for its replicas' : 'the partition could not be opened';
-        return { topicId, partition, problem };
+        const failure = this.#partitions.openFailure(topicId, partition);
+        const waiting = this.#partitions.replicas > 1 ? 'it is waiting for its replicas' : 'it is being opened';
+        return { topicId, partition, problem: failure === undefined ? waiting : `the partition ${failure}` };
       }
       const { term, logStart, logEnd, highWatermark, bytes } = state;
       const problem =

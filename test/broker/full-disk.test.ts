@@ -3,7 +3,8 @@ import { ErrorCode, isTaskdError, TaskdError } from '../../src/base/errors.js';
 import { BatchClass } from '../../src/batch/header.js';
 import type { SimDisk } from '../../src/runtime/sim/sim-disk.js';
 import { SimWorld } from '../../src/runtime/sim/sim-world.js';
-import { createTopic } from '../../src/wire/methods.js';
+import { createTopic, describeTopics } from '../../src/wire/methods.js';
+import { forbidFolders } from '../sim/fault-plan.js';
 import { BrokerNode, ClientKit } from '../support/broker-node.js';
 import { readAll } from '../support/read-all.js';
 
@@ -77,3 +78,19 @@ for (const flushIntervalMs of [0, 1_000]) {
       }),
   );
 }
+
+t.test('a topic that could not be created names the cause, and opens by itself after the repair', (t) =>
+  withBroker(async (client, disk) => {
+    await client.topics.create('earlier', 1, false);
+    const repair = forbidFolders(disk);
+    await t.rejects(client.topics.create('target', 2, false), /EACCES/);
+    const { topicId } = await client.topics.named('target');
+    const { partitions } = await client.topics.ask(describeTopics, { names: ['target'] });
+    t.match(partitions, [{ problem: /EACCES/ }, { problem: /EACCES/ }]);
+    const send = (timeoutMs: number) =>
+      client.producer({ deliveryTimeoutMs: timeoutMs }).send(topicId, 1, record('a'), BatchClass.CLIENT);
+    await t.rejects(send(25_000), { code: ErrorCode.NOT_READY, message: /EACCES/ });
+    repair();
+    t.equal((await send(15_000)).offset, 1);
+  }),
+);

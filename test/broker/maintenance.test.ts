@@ -17,7 +17,7 @@ t.test('stop waits for the running round and starts no other', async (t) => {
   } as LogStore;
   const partition = { topicId: 1, partition: 0, maintain: async () => void done.push('a partition') };
   const partitions = { all: () => [partition] } as unknown as Partitions;
-  const maintenance = new Maintenance(clock, silentLogger, store, partitions);
+  const maintenance = new Maintenance(clock, silentLogger, store, partitions, () => {});
   maintenance.start();
   await clock.advance(10_000);
   const stopped = maintenance.stop().then(() => done.push('stopped'));

@@ -85,3 +85,14 @@ export function mendDisk(disk: SimDisk): void {
   disk.limitBytes = Number.POSITIVE_INFINITY;
   disk.syncExtraMs = 0;
 }
+
+/** Makes the creation of folders fail with EACCES. Returns a function that ends the fault. */
+export function forbidFolders(disk: SimDisk): () => void {
+  const { makeFolder } = disk;
+  disk.makeFolder = (path) => {
+    throw Object.assign(new Error(`EACCES: permission denied, mkdir '${path}'`), { code: 'EACCES' });
+  };
+  return () => {
+    disk.makeFolder = makeFolder;
+  };
+}

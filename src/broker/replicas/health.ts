@@ -32,7 +32,7 @@ export function healthOf(
     return { id: i + 1, address, isUp, problem: isUp && problem !== drained ? problem : '', isDrained };
   });
   const replicas = [...(set?.all() ?? [])];
-  const health = { id, leader: set?.leader ?? 0, brokers, partitions: replicas.length };
+  const health = { id, leader: set?.leader ?? 0, brokers, partitions: replicas.length + (set?.missingCount ?? 0) };
   if (set?.isLeading !== true) return health;
   // A partition is under-replicated if a follower is down, or if it lags behind and has a problem or has just
   // connected. Lag alone doesn't count, because under load one follower is always a little behind.
@@ -44,7 +44,7 @@ export function healthOf(
   return {
     ...{ ...health, isServing, missingFiles },
     underReplicated: replicas.filter(isUnderReplicated).length,
-    unavailable: replicas.filter((replica) => !replica.isLeading || stalls.has(replica)).length,
+    unavailable: replicas.filter((replica) => !replica.isLeading || stalls.has(replica)).length + set.missingCount,
   };
 }
 

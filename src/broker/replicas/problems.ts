@@ -1,8 +1,17 @@
 /** Reasons why a broker should not lead. Brokers send them to each other as text: see `ReplicaSet.problem`. */
+import type { LogStore } from '../../log/log-store.js';
 import type { Link } from './link.js';
 
 /** The problem of a broker that an operator has drained, if it has no other problem. Part of the protocol. */
 export const drained = 'it is drained';
+
+/** What is wrong with the disk or the replicas, or empty. `first` is the problem of the first of `count` replicas. */
+export function storageProblemOf({ hangWatch, space }: LogStore, count: number, first: string): string {
+  if (hangWatch.isHanging) return 'its disk completes no writes';
+  const replicas = count > 1 ? `${first}, and ${count - 1} more have problems` : first;
+  if (!space.isLow) return replicas;
+  return count === 0 ? 'its disk is almost full' : `its disk is almost full: ${replicas}`;
+}
 
 /** The leader's clock decides when delayed records are due, and when records expire. */
 const clockErrorMsMax = 30_000;

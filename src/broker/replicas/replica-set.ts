@@ -25,7 +25,8 @@ import { type Members, membershipOf } from './entries.js';
 import { firstVotersOf } from './growth.js';
 import { LeaderContact } from './leader-contact.js';
 import type { Link } from './link.js';
-import { clockDoubtOf, clockProblemOf, drained } from './problems.js';
+import { MissingReplicas } from './missing-replicas.js';
+import { clockDoubtOf, clockProblemOf, drained, storageProblemOf } from './problems.js';
 import type { Outgoing } from './raft-wire.js';
 import { onFullDisk, Replica, type ReplicaHost } from './replica.js';
 import { busy, idleFollower, idleLeader, type Pace, recentMs, Ticks } from './ticks.js';
@@ -76,7 +77,7 @@ export class ReplicaSet implements ReplicaHost, SharedLogs {
   /** Why this broker should not lead, or empty. */
   problem = '';
   isDrained = false;
-  /** True if none of this broker's replicas was damaged or catching up at the last check. */
+  /** True if none of this broker's replicas was missing, damaged or catching up at the last check. */
   isComplete = false;
   /** True while the broker is stopping. */
   isLeaving = false;
@@ -86,6 +87,7 @@ export class ReplicaSet implements ReplicaHost, SharedLogs {
   readonly #startedMs: number;
   readonly #replicas = new Map<number, Replica>();
   readonly #creating = new Map<number, Promise<Replica>>();
+  readonly #missing: MissingReplicas;
   /** Topics that this process has removed, or is removing. A late message must not create them again. */
   readonly #removed = new Map<number, Promise<void>>();
   readonly #awake = new Set<Replica>();
@@ -118,6 +120,7 @@ export class ReplicaSet implements ReplicaHost, SharedLogs {
     this.members = members;
     this.count = members.ids.length;
     this.contact = new LeaderContact(this.clock);
+    this.#missing = new MissingReplicas(this.logger);
     this.#links = links;
     this.#events = events;
     this.#startedMs = this.clock.monotonicMs();
@@ -172,6 +175,11 @@ export class ReplicaSet implements ReplicaHost, SharedLogs {
    */
   get awakeCount(): number {
     return this.#awake.size;
+  }
+
+  /** Number of replicas that could not be created. */
+  get missingCount(): number {
+    return this.#missing.count;
   }
 
   /** See `clockProblemOf`. The last verdict stands until a majority gives another one. Undefined before the first. */
@@ -324,7 +332,8 @@ export class ReplicaSet implements ReplicaHost, SharedLogs {
     else if (payload.length === 0) {
       this.#ensure(topicId, partition, fields.voters || this.members.founders).then(
         (made) => made.receive(from, fields, new Uint8Array(0)),
-        (error: unknown) => this.logger.debug({ topicId, partition, error }, 'a replica could not be created'),
+        // `#ensure` has recorded the failure. The leader's next message leads to another try.
+        () => {},
       );
     }
   }
@@ -400,9 +409,9 @@ export class ReplicaSet implements ReplicaHost, SharedLogs {
   }
 
   #check(): void {
-    let count = 0;
-    let first = '';
-    this.isComplete = true;
+    let { count, firstProblem: first } = this.#missing;
+    // A full disk alone doesn't make the broker incomplete.
+    this.isComplete = count === 0 || this.store.space.isLow;
     for (const replica of this.#unchecked) {
       const { topicId, partition, problem, log } = replica;
       const isGone = this.#removed.has(topicId);
@@ -411,11 +420,9 @@ export class ReplicaSet implements ReplicaHost, SharedLogs {
       if (problem !== onFullDisk) this.isComplete = false;
       if (count++ === 0) first = `partition ${partition} of topic ${topicId} ${problem}`;
     }
-    if (count > 1) first += `, and ${count - 1} more have problems`;
-    if (this.store.space.isLow) first = count === 0 ? 'its disk is almost full' : `its disk is almost full: ${first}`;
+    first = storageProblemOf(this.store, count, first);
     const clockProblem = this.checkClock() ?? clockDoubtOf(this.#links);
     first ||= clockProblem || (this.isDrained ? drained : '');
-    if (this.store.hangWatch.isHanging) first = 'its disk completes no writes';
     if (first.startsWith('its ') && first.split(':')[0] !== this.problem.split(':')[0])
       this.logger.warn({ problem: first }, 'this broker avoids leading');
     this.problem = this.isLeaving ? 'it is stopping' : first;
@@ -424,7 +431,7 @@ export class ReplicaSet implements ReplicaHost, SharedLogs {
   }
 
   #maintain(): void {
-    const topics = new Set<number>();
+    const topics = this.#missing.topicIds();
     for (const replica of this.#replicas.values()) {
       replica.maintain();
       if (replica.problem !== undefined) this.#unchecked.add(replica);
@@ -451,6 +458,10 @@ export class ReplicaSet implements ReplicaHost, SharedLogs {
       creating = this.store
         .create(topicId, partition, 0, { raft })
         .then((log) => this.#add(log))
+        .catch((error: unknown) => {
+          this.#missing.add(topicId, partition, error);
+          throw error;
+        })
         .finally(() => this.#creating.delete(key));
       this.#creating.set(key, creating);
     }
@@ -460,6 +471,7 @@ export class ReplicaSet implements ReplicaHost, SharedLogs {
   async #add(log: PartitionLog): Promise<Replica> {
     const replica = await Replica.open(this, log);
     this.#replicas.set(replica.key, replica);
+    this.#missing.created(replica.key);
     replica.wake(this.leader === this.members.self);
     return replica;
   }
@@ -473,6 +485,7 @@ export class ReplicaSet implements ReplicaHost, SharedLogs {
   #removeOwn(topicId: number): Promise<void> {
     const remove = async (): Promise<void> => {
       await Promise.allSettled([...this.#creating.values()]);
+      this.#missing.removeTopic(topicId);
       const gone = [...this.#replicas.values()].filter((replica) => replica.topicId === topicId);
       for (const { key } of gone) this.#replicas.delete(key);
       await Promise.all(gone.map((replica) => replica.stop()));
