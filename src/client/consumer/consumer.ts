@@ -263,7 +263,7 @@ export class Consumer {
   }
 
   #checkForStream(): void {
-    this.#isReadAhead ||= streamCaller.test(String(new Error().stack));
+    this.#isReadAhead ||= streamCaller.test(deepStack());
     if (this.#settings.autoCommit) this.#warnOfReadAhead();
   }
 
@@ -276,8 +276,10 @@ export class Consumer {
 
   #progress({ topic, partition, offset }: PartitionOffset): { partition: OpenPartition; offset: number } {
     const open = this.#partitions().find((each) => each.topic === topic && each.partition === partition);
-    if (open === undefined)
-      throw new TaskdError(ErrorCode.INVALID, `${topic}/${partition} is not assigned to this consumer`);
+    if (open === undefined) {
+      const remedy = 'if it has moved or the consumer is closed, its records are delivered again; commit in onRevoked';
+      throw new TaskdError(ErrorCode.INVALID, `${topic}/${partition} is not assigned to this consumer: ${remedy}`);
+    }
     if (Number.isSafeInteger(offset) && offset >= 0) return { partition: open, offset };
     throw new TaskdError(ErrorCode.INVALID, `offset is ${offset}: give a whole number of 0 or more`);
   }
@@ -318,6 +320,16 @@ function allOf(result: unknown): unknown {
 const streamCaller = /\.next .*\n.*node:internal\/(web)?streams\//;
 const readAheadWarning =
   'a stream reads ahead from records(), so a failure loses the records in its buffer: use runBatch() and await the call that stores the batch, or set autoCommit: false and commit explicit offsets';
+
+/** The current stack, with enough frames for a long chain of generators. */
+function deepStack(): string {
+  const { stackTraceLimit } = Error;
+  // Unlike an assignment, `Reflect.set` doesn't throw with `node --frozen-intrinsics`.
+  Reflect.set(Error, 'stackTraceLimit', 100);
+  const error = new Error();
+  Reflect.set(Error, 'stackTraceLimit', stackTraceLimit);
+  return String(error.stack);
+}
 
 const optionsRemedy = 'give options such as autoCommit to client.consumer()';
 

@@ -3,6 +3,7 @@
  * The first record of a partition has the offset 1.
  */
 import { once } from 'node:events';
+import { readFileSync } from 'node:fs';
 import { PassThrough, Readable } from 'node:stream';
 import { pipeline } from 'node:stream/promises';
 import { setTimeout } from 'node:timers/promises';
@@ -365,7 +366,8 @@ t.test('records() warns if a stream reads ahead of automatic commits', async (t)
     yield* records;
   }
   t.ok(await warns((records) => pipeline(records, passOn, sink())), 'through a generator');
-  t.ok(await warns((records) => loop(Readable.from(passOn(passOn(records))))), 'through two generators');
+  const chain = (records: AsyncIterable<unknown>) => Array.from({ length: 20 }).reduce(passOn, records);
+  t.ok(await warns((records) => loop(Readable.from(chain(records)))), 'through many generators');
   t.notOk(await warns((records) => loop(passOn(records))));
   t.notOk(await warns((records) => pipeline(records, passOn, loop)));
   t.notOk(await warns((records) => loop(Readable.from(records)), false));
@@ -421,3 +423,52 @@ t.test('a start time may have a fraction', async (t) => {
   await consumer.run((record) => void seen.push(record.text()));
   t.same(seen, ['a']);
 });
+
+t.test('the export in docs/consuming.md never appends two batches at the same time', async (t) => {
+  const rig = await ConsumerRig.start(t, 4);
+  await rig.send(...[0, 1, 2, 3].map((partition) => ({ value: 'a', partition })));
+  const page = readFileSync(new URL('../../../../docs/consuming.md', import.meta.url), 'utf8');
+  const [, code] = /import \{ appendFile \}.*\n([\s\S]*?)```/.exec(page)!;
+  const events: string[] = [];
+  let consumer: Consumer;
+  const client = { consumer: (options: object) => (consumer = rig.consumer(options)) };
+  const appendFile = async () => {
+    events.push('begin');
+    await setTimeout(50);
+    if (events.push('end') === 8) void consumer.close();
+  };
+  await new Function('client', 'appendFile', `return (async () => {${code}})()`)(client, appendFile);
+  t.equal(events.join(' '), 'begin end begin end begin end begin end');
+});
+
+t.test(
+  'onRevoked can commit buffered records, in a rebalance and at close; a later commit names the cause',
+  async (t) => {
+    const rig = await ConsumerRig.start(t, 2);
+    await rig.send({ value: 'a', partition: 0 }, { value: 'b', partition: 1 });
+    let seen = 0;
+    let revoked = 0;
+    const consumer: Consumer = rig.consumer({
+      group,
+      autoCommit: false,
+      onRevoked: async (partitions) => {
+        await consumer.commit(partitions.map((each) => ({ ...each, offset: 2 })));
+        revoked++;
+        rig.changed();
+      },
+    });
+    void consumer.run(() => {
+      seen++;
+      rig.changed();
+    });
+    await rig.until(() => seen === 2);
+    void rig.consumer({ group, autoCommit: false }).run(() => {});
+    await rig.until(() => revoked === 1);
+    await consumer.close();
+    t.match(await rig.committed(group), { 'orders/0': 2, 'orders/1': 2 });
+    await t.rejects(
+      consumer.commit([{ topic: 'orders', partition: 0, offset: 2 }]),
+      /has moved or the consumer is closed/,
+    );
+  },
+);
