@@ -214,6 +214,11 @@ export class Broker {
     return this.#needParts().history.ends();
   }
 
+  /** See `Partitions.refusingCount`. */
+  get refusingCount(): number {
+    return this.#parts?.partitions.refusingCount ?? 0;
+  }
+
   /** See `HistoryStore.indexPending`. */
   indexHistory(): void {
     this.#parts?.history.indexPending();

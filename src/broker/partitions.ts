@@ -8,7 +8,6 @@ import type { LogStore } from '../log/log-store.js';
 import type { FirstVoters, TopicInfo } from './cluster-shard.js';
 import { type LeaderLog, SoleReplica } from './leader-log.js';
 import { Partition } from './partition.js';
-import { isBrokersName } from './topic-name.js';
 
 /**
  * Maximum number of partitions that are opened, created or saved concurrently. Each of these operations needs a few
@@ -51,9 +50,6 @@ export interface SharedLogs {
   remove(topicId: number): Promise<void>;
 }
 
-/** False for the broker's own topics, because its services may have started without them. */
-const mayReopen = ({ name }: TopicInfo): boolean => !isBrokersName(name);
-
 /** The partitions of this broker by topic id and number. */
 export class Partitions {
   /** Called when the high watermark or the state of any partition has changed. */
@@ -68,7 +64,7 @@ export class Partitions {
   #isStopped = false;
   readonly #opening = new Map<number, Promise<void>>();
   /** The topics of which a partition could not be opened, by topic id. */
-  readonly #failedTopics = new Map<number, { readonly topic: TopicInfo; readonly cause: string }>();
+  readonly #failedTopics = new Map<number, { readonly partitions: number; readonly cause: string }>();
 
   constructor(store: LogStore, logger: Logger, startId: number, shared?: SharedLogs) {
     this.#shared = shared;
@@ -123,15 +119,13 @@ export class Partitions {
   /** For a partition that `find` doesn't return: the cause and the remedy, if it could not be opened. */
   openFailure(topicId: number, partition: number): string | undefined {
     const failed = this.#failedTopics.get(topicId);
-    if (failed === undefined || partition >= failed.topic.partitions || this.#isWaiting(topicId, partition))
-      return undefined;
-    const next = mayReopen(failed.topic) ? 'and the broker opens it by itself' : 'then restart the broker';
-    return `could not be opened (${failed.cause}): remove the cause, ${next}`;
+    if (failed === undefined || partition >= failed.partitions || this.#isWaiting(topicId, partition)) return undefined;
+    return `could not be opened (${failed.cause}): remove the cause, and the broker opens it by itself`;
   }
 
   /** Ids of the topics that could not be opened, and that `openTopic` should try again. */
   topicsToReopen(): number[] {
-    return [...this.#failedTopics.values()].flatMap(({ topic }) => (mayReopen(topic) ? [topic.topicId] : []));
+    return [...this.#failedTopics.keys()];
   }
 
   #isWaiting(topicId: number, partition: number): boolean {
@@ -144,10 +138,16 @@ export class Partitions {
 
   /** Number of partitions that accept no records, because they have a problem or could not be opened. */
   get refusingCount(): number {
-    let count = 0;
+    let count = this.unopenedCount;
     for (const { problem } of this.all()) if (problem !== undefined) count++;
-    for (const [topicId, { topic }] of this.#failedTopics) {
-      for (let i = 0; i < topic.partitions; i++) if (this.find(topicId, i) === undefined) count++;
+    return count;
+  }
+
+  /** Number of partitions that could not be opened. */
+  get unopenedCount(): number {
+    let count = 0;
+    for (const [topicId, { partitions }] of this.#failedTopics) {
+      for (let i = 0; i < partitions; i++) if (this.find(topicId, i) === undefined) count++;
     }
     return count;
   }
@@ -199,7 +199,7 @@ export class Partitions {
       if (isTaskdError(error, ErrorCode.NOT_LEADER, ErrorCode.DRAINING)) throw error;
       if (!this.#failedTopics.has(topicId))
         this.#host.logger.error({ error, topic: topic.name }, 'a topic could not be opened');
-      this.#failedTopics.set(topicId, { topic, cause: thrownMessage(error) });
+      this.#failedTopics.set(topicId, { partitions, cause: thrownMessage(error) });
       throw error;
     }
     if (this.#failedTopics.delete(topicId))
@@ -250,7 +250,7 @@ export class Partitions {
     // A late request of a stopped broker must not take the partition away from the next broker in this process.
     if (this.#isStopped) throw new TaskdError(ErrorCode.DRAINING, 'this broker is stopping: ask another one');
     const leader = await (this.#shared?.lead(topicId, partition, firstVoters) ??
-      this.#openOrCreate(topicId, partition));
+      this.#store.openOrCreate(topicId, partition).then((log) => new SoleReplica(log)));
     const opened = new Partition(leader.log, internal, this.#host, leader);
     opened.onCommitted = (each) => this.onCommitted(each);
     this.#byKey.set(opened.key, opened);
@@ -260,14 +260,5 @@ export class Partitions {
       Math.min(snapshotBytesMax, share) / (leader.hasFollowers ? sharedSavingFactor : 1),
     );
     await opened.activate();
-  }
-
-  async #openOrCreate(topicId: number, partition: number): Promise<LeaderLog> {
-    try {
-      return new SoleReplica(await this.#store.open(topicId, partition));
-    } catch (error) {
-      if (!isTaskdError(error, ErrorCode.NOT_FOUND)) throw error;
-      return new SoleReplica(await this.#store.create(topicId, partition));
-    }
   }
 }

@@ -10,7 +10,7 @@ export function singleHealthOf(store: LogStore, partitions: Partitions): taskd.C
   return {
     id: 1,
     brokers: [{ id: 1, isUp: true, problem }],
-    partitions: [...partitions.all()].length,
+    partitions: [...partitions.all()].length + partitions.unopenedCount,
     unavailable: partitions.refusingCount,
   };
 }

@@ -222,7 +222,8 @@ export class LogStore {
 
   /**
    * Opens and recovers a log. A damaged log is opened read-only, with `problem` set. Rejects with NOT_FOUND if there is
-   * no such replica. A second call returns the same object.
+   * no such replica, and with STORAGE_FAILED if the process has too many open files. After a success, a second call
+   * returns the same object.
    */
   open(topicId: number, partition: number): Promise<PartitionLog> {
     const name = `${topicId}/${partition}`;
@@ -234,6 +235,12 @@ export class LogStore {
       return Promise.reject(new TaskdError(ErrorCode.NOT_FOUND, message));
     }
     return this.#remember(name, () => this.#recover(state));
+  }
+
+  /** Use this if the call may be repeated: a `create` that has failed can have stored the replica all the same. */
+  openOrCreate(topicId: number, partition: number, seed: LogSeed = {}): Promise<PartitionLog> {
+    const isKnown = this.#logs.has(`${topicId}/${partition}`) || this.#find(topicId, partition) !== undefined;
+    return isKnown ? this.open(topicId, partition) : this.create(topicId, partition, 0, seed);
   }
 
   /**
@@ -428,7 +435,12 @@ export class LogStore {
     }
     const log = new PartitionLog(this.#runtime, this.#host, path, state, recovered);
     if (state.raft !== undefined) log.committedEnd = state.recoveryPoint;
-    if (log.problem === undefined) await log.keeper.tidy();
+    if (log.problem === undefined) {
+      await log.keeper.tidy().catch((error: unknown) => {
+        // The log works without this step, and the next start repeats it.
+        if (shortageOf(error) === undefined) throw error;
+      });
+    }
     return log;
   }
 

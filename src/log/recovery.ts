@@ -25,6 +25,7 @@
  * If a crash interrupts recovery, the next start does the same steps again.
  */
 
+import { ErrorCode, TaskdError } from '../base/errors.js';
 import type { Logger } from '../base/logger.js';
 import { thrownMessage } from '../base/thrown.js';
 import { type BatchHeader, headerBytes, matchesLocalCheck, readHeader } from '../batch/header.js';
@@ -75,7 +76,13 @@ export async function recover(files: Files, folder: string, state: ReplicaState,
     const shortage = shortageOf(error);
     const advice = shortage === undefined ? 'repair the disk' : `${shortage}: ${remedyOf(shortage)}`;
     const problem = `${folder} could not be recovered (${thrownMessage(error)}); the log is read-only; ${advice}, then start taskd again`;
-    return { ...(await recovery.abandon(problem)), problem, isReadable: false };
+    const found = await recovery.abandon(problem);
+    // A lack of file descriptors says nothing about the log, so let the caller try again.
+    if (shortage === 'this process has too many open files') {
+      const message = `${folder} could not be opened (${thrownMessage(error)}); ${advice}`;
+      throw new TaskdError(ErrorCode.STORAGE_FAILED, message, { cause: error });
+    }
+    return { ...found, problem, isReadable: false };
   }
 }
 

@@ -1,10 +1,11 @@
 import t from 'tap';
+import { delayTopicName, lastDelayLevel } from '../../src/base/delay-level.js';
 import { ErrorCode, isTaskdError, TaskdError } from '../../src/base/errors.js';
 import { BatchClass } from '../../src/batch/header.js';
 import type { SimDisk } from '../../src/runtime/sim/sim-disk.js';
 import { SimWorld } from '../../src/runtime/sim/sim-world.js';
-import { createTopic, describeTopics } from '../../src/wire/methods.js';
-import { forbidFolders } from '../sim/fault-plan.js';
+import { createTopic, describeTopics, openDelayLevel } from '../../src/wire/methods.js';
+import { failOperation } from '../sim/fault-plan.js';
 import { BrokerNode, ClientKit } from '../support/broker-node.js';
 import { readAll } from '../support/read-all.js';
 
@@ -79,18 +80,39 @@ for (const flushIntervalMs of [0, 1_000]) {
   );
 }
 
-t.test('a topic that could not be created names the cause, and opens by itself after the repair', (t) =>
+for (const [operation, code] of [
+  ['makeFolder', 'EACCES'],
+  ['list', 'EMFILE'],
+] as const) {
+  t.test(`a new topic that fails with ${code} names the cause, and opens by itself after the repair`, (t) =>
+    withBroker(async (client, disk) => {
+      await client.topics.create('earlier', 1, false);
+      const repair = failOperation(disk, operation, code);
+      const cause = new RegExp(code);
+      await t.rejects(client.topics.create('target', 2, false), cause);
+      const { topicId } = await client.topics.named('target');
+      const { partitions } = await client.topics.ask(describeTopics, { names: ['target'] });
+      t.match(partitions, [{ problem: cause }, { problem: cause }]);
+      const send = (timeoutMs: number) =>
+        client.producer({ deliveryTimeoutMs: timeoutMs }).send(topicId, 1, record('a'), BatchClass.CLIENT);
+      await t.rejects(send(25_000), { code: ErrorCode.NOT_READY, message: cause });
+      repair();
+      t.equal((await send(15_000)).offset, 1);
+    }),
+  );
+}
+
+t.test('a delay level that could not be created opens by itself too', (t) =>
   withBroker(async (client, disk) => {
     await client.topics.create('earlier', 1, false);
-    const repair = forbidFolders(disk);
-    await t.rejects(client.topics.create('target', 2, false), /EACCES/);
-    const { topicId } = await client.topics.named('target');
-    const { partitions } = await client.topics.ask(describeTopics, { names: ['target'] });
-    t.match(partitions, [{ problem: /EACCES/ }, { problem: /EACCES/ }]);
-    const send = (timeoutMs: number) =>
-      client.producer({ deliveryTimeoutMs: timeoutMs }).send(topicId, 1, record('a'), BatchClass.CLIENT);
-    await t.rejects(send(25_000), { code: ErrorCode.NOT_READY, message: /EACCES/ });
+    const repair = failOperation(disk, 'makeFolder', 'EACCES');
+    await t.rejects(client.topics.ask(openDelayLevel, { level: lastDelayLevel }), /EACCES/);
     repair();
-    t.equal((await send(15_000)).offset, 1);
+    await new Promise<void>((resolve) => client.runtime.clock.timer(11_000, resolve));
+    const { partitions } = await client.topics.ask(describeTopics, { names: [delayTopicName(lastDelayLevel)] });
+    t.same(
+      partitions.map(({ problem }) => problem),
+      ['', '', '', ''],
+    );
   }),
 );

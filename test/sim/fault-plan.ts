@@ -1,3 +1,4 @@
+import { FileError } from '../../src/runtime/files.js';
 import type { Random } from '../../src/runtime/random.js';
 import type { SimDisk } from '../../src/runtime/sim/sim-disk.js';
 import type { SimWorld } from '../../src/runtime/sim/sim-world.js';
@@ -86,13 +87,19 @@ export function mendDisk(disk: SimDisk): void {
   disk.syncExtraMs = 0;
 }
 
-/** Makes the creation of folders fail with EACCES. Returns a function that ends the fault. */
-export function forbidFolders(disk: SimDisk): () => void {
-  const { makeFolder } = disk;
-  disk.makeFolder = (path) => {
-    throw Object.assign(new Error(`EACCES: permission denied, mkdir '${path}'`), { code: 'EACCES' });
+/** Makes one operation fail for the paths that contain `part`. Returns a function that ends the fault. */
+export function failOperation(
+  disk: SimDisk,
+  operation: 'file' | 'list' | 'makeFolder',
+  code: 'EACCES' | 'EMFILE',
+  part = '',
+): () => void {
+  const original: (path: string) => unknown = disk[operation];
+  const failing = (path: string) => {
+    if (path.includes(part))
+      throw new FileError(code === 'EMFILE' ? code : 'OTHER', path, Object.assign(new Error(), { code }));
+    return original.call(disk, path);
   };
-  return () => {
-    disk.makeFolder = makeFolder;
-  };
+  Object.assign(disk, { [operation]: failing });
+  return () => void Object.assign(disk, { [operation]: original });
 }

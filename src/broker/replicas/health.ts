@@ -17,7 +17,7 @@ export function healthOf(
   { id, addresses }: BrokerList,
   peers: Peers,
   set: ReplicaSet | undefined,
-  isServing: boolean,
+  { isServing, refusingCount }: Terms,
   missingFiles: number,
   stalls: Stalls,
 ): Health {
@@ -41,10 +41,12 @@ export function healthOf(
       ({ id, isUp, isNew }) =>
         !isUp || ((brokers[id - 1]!.problem !== '' || isNew) && (raft?.matchedEnd(id) ?? 0) < (raft?.log.end ?? 1)),
     );
+  const unavailable = replicas.filter((replica) => !replica.isLeading || stalls.has(replica)).length + set.missingCount;
   return {
     ...{ ...health, isServing, missingFiles },
     underReplicated: replicas.filter(isUnderReplicated).length,
-    unavailable: replicas.filter((replica) => !replica.isLeading || stalls.has(replica)).length + set.missingCount,
+    // Both numbers can count the same partition.
+    unavailable: Math.max(unavailable, refusingCount),
   };
 }
 

@@ -456,7 +456,7 @@ export class ReplicaSet implements ReplicaHost, SharedLogs {
       const { founding } = this.members;
       const raft = { founding, vote: 0, isDamaged: false, voters, startOffset: 0, startTerm: 0 };
       creating = this.store
-        .create(topicId, partition, 0, { raft })
+        .openOrCreate(topicId, partition, { raft })
         .then((log) => this.#add(log))
         .catch((error: unknown) => {
           this.#missing.add(topicId, partition, error);

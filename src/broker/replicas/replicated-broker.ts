@@ -354,7 +354,7 @@ export class ReplicatedBroker {
 
   #health(): taskd.ClusterHealthResponse.$Properties {
     const { brokers, hasKeys } = this.#options;
-    const health = healthOf(brokers, this.#peers, this.#set, this.#terms.isServing, this.#mirror.missing, this.#stalls);
+    const health = healthOf(brokers, this.#peers, this.#set, this.#terms, this.#mirror.missing, this.#stalls);
     return { ...health, hasKeys: hasKeys?.() ?? false };
   }
 

@@ -44,6 +44,11 @@ const handOverMs = 1_000;
 const restartMs = 1_000;
 /** Minimum time between two handovers that are caused by a problem of this broker. */
 const handOverPauseMs = 5_000;
+/**
+ * Minimum time between two handovers because partitions refuse records although their replicas have no problem. It is
+ * long, because the same partitions may fail on every leader.
+ */
+const refusingPauseMs = 600_000;
 /** A leader whose previous `Broker` takes longer than this to stop can't serve, so it hands over. */
 const stopMsMax = 5_000;
 
@@ -77,6 +82,7 @@ export class Terms {
   #held: (() => void)[] = [];
   #holdTimer: Timer | undefined;
   #handedOverMs: number = Number.NEGATIVE_INFINITY;
+  #refusingHandedOverMs: number = Number.NEGATIVE_INFINITY;
   #isClosed = false;
 
   constructor(
@@ -99,6 +105,11 @@ export class Terms {
 
   get isServing(): boolean {
     return this.#state === 'serving';
+  }
+
+  /** Number of partitions that accept no records from the `Broker` that is serving. */
+  get refusingCount(): number {
+    return this.isServing ? this.#broker.refusingCount : 0;
   }
 
   get #isHandingOver(): boolean {
@@ -145,10 +156,13 @@ export class Terms {
     const { clock, logger } = this.#runtime;
     const nowMs = clock.monotonicMs();
     const isStuck = this.#state === 'stopping' && nowMs - this.#stopBeganMs > stopMsMax;
-    const problem = isStuck ? 'the services of its previous time as the leader have not stopped' : logs.problem;
+    const known = isStuck ? 'the services of its previous time as the leader have not stopped' : logs.problem;
+    const isRefusing = known === '' && nowMs - this.#refusingHandedOverMs > refusingPauseMs && this.refusingCount > 0;
+    const problem = isRefusing ? 'some partitions accept no records' : known;
     if (!logs.isLeading || problem === '' || nowMs - this.#handedOverMs < handOverPauseMs) return;
     const to = successorOf(links, problem);
     if (to === undefined || this.#isHandingOver) return;
+    if (isRefusing) this.#refusingHandedOverMs = nowMs;
     logger.warn({ to: to.id, problem }, 'this broker has a problem, so it hands over to another one');
     void this.handOver(to);
   }

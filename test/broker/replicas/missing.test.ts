@@ -1,14 +1,14 @@
-/** A broker that can't create the folder of a new partition. */
+/** A broker that can't create or load a partition. */
 import t from 'tap';
-import { clusterHealth, deleteTopic } from '../../../src/wire/methods.js';
-import { forbidFolders } from '../../sim/fault-plan.js';
+import { clusterHealth, deleteTopic, moveLeader } from '../../../src/wire/methods.js';
+import { failOperation } from '../../sim/fault-plan.js';
 import type { SimBroker } from '../../sim/replicas/brokers.js';
 import { ClusterRig } from './cluster-rig.js';
 
 const health = (rig: ClusterRig) =>
   rig.call(async ({ callers }) => (await callers.to(rig.leader.address).call(clusterHealth, {})).message);
 const create = (rig: ClusterRig) => rig.call(({ topics }) => topics.create('new', 1, true).catch(() => {}));
-const forbid = ({ process }: SimBroker) => forbidFolders(process.disk);
+const forbid = ({ process }: SimBroker) => failOperation(process.disk, 'makeFolder', 'EACCES');
 const replicaCounts = (rig: ClusterRig) => new Set(rig.brokers.map(({ set }) => [...set!.all()].length));
 
 for (const role of ['follower', 'leader']) {
@@ -62,4 +62,43 @@ await t.test('the problem ends when the topic is deleted, also if the follower i
   rig.world.network.cut(rig.leader.process.name, broker.process.name);
   await rig.heal();
   t.equal(broker.set!.problem, '');
+});
+
+for (const operation of ['list', 'file'] as const) {
+  await t.test(`replicas recover from a lack of file descriptors in "${operation}" of a new log`, async (t) => {
+    const rig = await ClusterRig.start();
+    const { partitions } = await health(rig);
+    const repairs = rig.followers.map(({ process }) => failOperation(process.disk, operation, 'EMFILE', '/data/'));
+    await create(rig);
+    for (const repair of repairs) repair();
+    await rig.heal();
+    await rig.pass(1_000);
+    t.match(await health(rig), { partitions: partitions + 1, underReplicated: 0, unavailable: 0 });
+    t.equal(replicaCounts(rig).size, 1);
+  });
+}
+
+/** Makes reads of the topic's log fail on these brokers, and moves the leadership to the first of them. */
+async function leadWithUnreadableLog(rig: ClusterRig, brokers: readonly SimBroker[]): Promise<void> {
+  for (const { process } of brokers) failOperation(process.disk, 'file', 'EACCES', `/${rig.topicId}/`);
+  await rig.call(({ topics }) => topics.ask(moveLeader, { to: brokers[0]!.id }).catch(() => {}));
+  await rig.pass(30_000);
+}
+
+await t.test("a new leader that can't load a partition hands over", async (t) => {
+  const rig = await ClusterRig.start();
+  const [broker] = rig.followers;
+  await leadWithUnreadableLog(rig, [broker]);
+  t.not(rig.leader, broker);
+  await rig.send('second');
+  t.same(await rig.read(), ['first', 'second']);
+});
+
+await t.test('if no broker can load a partition, it is unavailable, and the handovers end', async (t) => {
+  const rig = await ClusterRig.start();
+  await leadWithUnreadableLog(rig, [...rig.followers, rig.leader]);
+  const { term } = rig.leader.set!.control.raft!;
+  await rig.pass(60_000);
+  t.equal(rig.leader.set!.control.raft!.term, term);
+  t.equal((await health(rig)).unavailable, 1);
 });
