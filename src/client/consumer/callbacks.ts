@@ -13,6 +13,10 @@ export class Callbacks {
   readonly #settings: ConsumerSettings;
   readonly #retryTopics: ReadonlyMap<string, string>;
   readonly #isRunning: () => boolean;
+  /** The next call of `onRevoked`. Partitions can join it until it begins. */
+  #nextRevoked: { readonly partitions: OpenPartition[]; readonly begun: Promise<{ ended: Promise<void> }> } | undefined;
+  /** Resolves when the latest call of `onRevoked` has ended, or has exceeded its time limit. */
+  #lastRevoked: Promise<void> = Promise.resolve();
 
   constructor(
     runtime: Runtime,
@@ -43,6 +47,30 @@ export class Callbacks {
     const which = `${names.join(', ')}${partitions.length > names.length ? ' and others' : ''}`;
     const message = `onAssigned did not resolve within ${limitMs} ms (releaseTimeoutMs): ${which} are consumed anyway; make the callback finish sooner, or raise the timeout`;
     this.trouble(new TaskdError(ErrorCode.DEADLINE, message), undefined);
+  }
+
+  /**
+   * Calls `onRevoked` with all partitions that are ready in this turn of the event loop, after its previous call has
+   * ended. Overlapping calls could commit records that another call is still storing. At `endMs` the call
+   * begins in any case, and is no longer awaited.
+   */
+  async revoked(partition: OpenPartition, endMs: number): Promise<void> {
+    if (this.#settings.callbacks.onRevoked === undefined) return;
+    const { clock } = this.#runtime;
+    if (this.#nextRevoked === undefined) {
+      const partitions: OpenPartition[] = [];
+      const begun = within(clock, endMs, this.#lastRevoked).then(async () => {
+        await new Promise<void>((resolve) => clock.defer(resolve));
+        this.#nextRevoked = undefined;
+        // A partition that was lost meanwhile has gone to `onLost`.
+        const held = partitions.filter(({ holding }) => !holding?.isGone);
+        return { ended: this.call('onRevoked', held) };
+      });
+      this.#nextRevoked = { partitions, begun };
+    }
+    this.#nextRevoked.partitions.push(partition);
+    this.#lastRevoked = this.#nextRevoked.begun.then(({ ended }) => within(clock, endMs, ended));
+    await this.#lastRevoked;
   }
 
   /**

@@ -381,7 +381,7 @@ export class ConsumerDriver {
         if (holding.isGone) return;
       }
       // Call `onRevoked` only if `onAssigned` was called for this partition.
-      if (partition.wasAnnounced) await within(clock, endMs, this.#callbacks.call('onRevoked', [partition]));
+      if (partition.wasAnnounced) await this.#callbacks.revoked(partition, endMs);
       await this.#commitUntil(endMs, holding);
       if (holding.isGone) return;
       this.#consumption.forget(partition, 'revoked');

@@ -112,7 +112,8 @@ export interface ConsumerOptions {
   /**
    * Called with partitions that this member gives up, because they move to another member or because the consumer is
    * closing. The call comes after their handlers have ended. Once the returned promise has resolved, the partitions'
-   * offsets are committed and another member can take over.
+   * offsets are committed and another member can take over. Partitions whose handlers end later get a further call,
+   * after this one has ended.
    */
   readonly onRevoked?: (partitions: readonly TopicPartition[]) => unknown;
   /**

@@ -169,6 +169,11 @@ export class Consumer {
         'a consumer without a group has no offsets to commit: set the option group',
       );
     if (offsets === undefined) this.#warnOfReadAhead();
+    else if (offsets !== null && !Array.isArray(offsets))
+      throw new TaskdError(
+        ErrorCode.INVALID,
+        "commit needs a list such as [{ topic: 'orders', partition: 0, offset: 8 }]",
+      );
     await this.#driver?.commit(offsets?.map((each) => this.#progress(each)));
   }
 
@@ -281,7 +286,7 @@ export class Consumer {
       throw new TaskdError(ErrorCode.INVALID, `${topic}/${partition} is not assigned to this consumer: ${remedy}`);
     }
     if (Number.isSafeInteger(offset) && offset >= 0) return { partition: open, offset };
-    throw new TaskdError(ErrorCode.INVALID, `offset is ${offset}: give a whole number of 0 or more`);
+    throw new TaskdError(ErrorCode.INVALID, `offset is ${shown(offset)}: give a whole number of 0 or more`);
   }
 
   #pause(partitions: readonly TopicPartition[] | undefined, isPaused: boolean): void {

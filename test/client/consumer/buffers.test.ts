@@ -1,0 +1,147 @@
+/** Programs that keep records in buffers of their own: streams, exports and manual commits. */
+import { readFileSync } from 'node:fs';
+import { PassThrough, Readable } from 'node:stream';
+import { pipeline } from 'node:stream/promises';
+import { setTimeout } from 'node:timers/promises';
+import t from 'tap';
+import type { Consumer } from '../../../src/client/consumer/consumer.js';
+import { ConsumerRig } from './rig.js';
+
+const group = 'billing';
+const fast = { group, commitIntervalMs: 20 };
+
+t.test('records() warns if a stream reads ahead of automatic commits', async (t) => {
+  const rig = await ConsumerRig.start(t);
+  const warns = async (read: (records: AsyncIterable<unknown>) => Promise<unknown>, autoCommit = true) => {
+    const { length } = rig.log.lines;
+    const consumer = rig.consumer({ ...fast, autoCommit, onAssigned: () => void consumer.close() });
+    await read(consumer.records());
+    return rig.log.lines.slice(length).some(({ message }) => message.includes('reads ahead'));
+  };
+  const loop = async (records: AsyncIterable<unknown>) => {
+    for await (const _ of records);
+  };
+  const sink = () => new PassThrough({ objectMode: true }).resume();
+  t.ok(await warns((records) => loop(Readable.from(records))));
+  t.ok(await warns((records) => pipeline(records, sink())));
+  async function* passOn(records: AsyncIterable<unknown>) {
+    yield* records;
+  }
+  t.ok(await warns((records) => pipeline(records, passOn, sink())), 'through a generator');
+  const chain = (records: AsyncIterable<unknown>) => Array.from({ length: 20 }).reduce(passOn, records);
+  t.ok(await warns((records) => loop(Readable.from(chain(records)))), 'through many generators');
+  t.notOk(await warns((records) => loop(passOn(records))));
+  t.notOk(await warns((records) => pipeline(records, passOn, loop)));
+  t.notOk(await warns((records) => loop(Readable.from(records)), false));
+  t.notOk(await warns(loop));
+  t.notOk(await warns((records) => pipeline(records, loop)));
+});
+
+t.test('records() warns once about a stream behind an await, and about commit() without offsets', async (t) => {
+  const rig = await ConsumerRig.start(t);
+  await rig.send('a', 'b', 'c');
+  const warnings = async (group: string, autoCommit: boolean, commit: (consumer: Consumer) => unknown) => {
+    const { length } = rig.log.lines;
+    const consumer = rig.consumer({ group, autoCommit });
+    async function* texts() {
+      await setTimeout(0);
+      for await (const record of consumer.records()) yield record.text();
+    }
+    for await (const text of Readable.from(texts())) {
+      await commit(consumer);
+      if (text === 'c') void consumer.close();
+    }
+    return rig.log.lines.slice(length).filter(({ message }) => message.includes('reads ahead')).length;
+  };
+  t.equal(await warnings('automatic', true, () => {}), 1);
+  t.equal(await warnings('both', true, (consumer) => consumer.commit()), 1);
+  t.equal(await warnings('all', false, (consumer) => consumer.commit()), 1);
+  const first = [{ topic: 'orders', partition: 0, offset: 2 }];
+  t.equal(await warnings('explicit', false, (consumer) => consumer.commit(first)), 0);
+});
+
+t.test('the export in docs/consuming.md never appends two batches at the same time', async (t) => {
+  const rig = await ConsumerRig.start(t, 4);
+  await rig.send(...[0, 1, 2, 3].map((partition) => ({ value: 'a', partition })));
+  const page = readFileSync(new URL('../../../../docs/consuming.md', import.meta.url), 'utf8');
+  const [, code] = /import \{ appendFile \}.*\n([\s\S]*?)```/.exec(page)!;
+  const events: string[] = [];
+  let consumer: Consumer;
+  const client = { consumer: (options: object) => (consumer = rig.consumer(options)) };
+  const appendFile = async () => {
+    events.push('begin');
+    await setTimeout(50);
+    if (events.push('end') === 8) void consumer.close();
+  };
+  await new Function('client', 'appendFile', `return (async () => {${code}})()`)(client, appendFile);
+  t.equal(events.join(' '), 'begin end begin end begin end begin end');
+});
+
+t.test(
+  'onRevoked can commit buffered records, in a rebalance and at close; a later commit names the cause',
+  async (t) => {
+    const rig = await ConsumerRig.start(t, 2);
+    await rig.send({ value: 'a', partition: 0 }, { value: 'b', partition: 1 });
+    let seen = 0;
+    let revoked = 0;
+    const consumer: Consumer = rig.consumer({
+      group,
+      autoCommit: false,
+      onRevoked: async (partitions) => {
+        await consumer.commit(partitions.map((each) => ({ ...each, offset: 2 })));
+        revoked++;
+        rig.changed();
+      },
+    });
+    void consumer.run(() => {
+      seen++;
+      rig.changed();
+    });
+    await rig.until(() => seen === 2);
+    void rig.consumer({ group, autoCommit: false }).run(() => {});
+    await rig.until(() => revoked === 1);
+    await consumer.close();
+    t.match(await rig.committed(group), { 'orders/0': 2, 'orders/1': 2 });
+    await t.rejects(
+      consumer.commit([{ topic: 'orders', partition: 0, offset: 2 }]),
+      /has moved or the consumer is closed/,
+    );
+  },
+);
+
+t.test('onRevoked gets idle partitions in one call, and its calls never overlap', async (t) => {
+  const rig = await ConsumerRig.start(t, 4);
+  await rig.send(...[0, 1, 2, 3].map((partition) => ({ value: 'a', partition })));
+  const events: string[] = [];
+  let seen = 0;
+  const onRevoked = async (partitions: readonly { partition: number }[]): Promise<void> => {
+    events.push(
+      partitions
+        .map(({ partition }) => partition)
+        .sort()
+        .join(),
+    );
+    rig.changed();
+    await setTimeout(50);
+    events.push('end');
+    if (events.length === 2) throw new Error('the disk is full');
+    await consumer.commit();
+  };
+  const consumer: Consumer = rig.consumer({ group, autoCommit: false, onRevoked });
+  void consumer.run(async ({ partition }) => {
+    seen++;
+    rig.changed();
+    if (partition === 3) await rig.until(() => events.length > 0);
+  });
+  await rig.until(() => seen === 4);
+  await setTimeout(0);
+  await consumer.close();
+  t.same(events, ['0,1,2', 'end', '3', 'end']);
+  t.same(await rig.committed(group), { 'orders/3': 2 });
+});
+
+t.test('commit refuses offsets that are not in a list', async (t) => {
+  const rig = await ConsumerRig.start(t);
+  const one = { topic: 'orders', partition: 0, offset: 1 };
+  await t.rejects(rig.consumer(fast).commit(one as never), /commit needs a list/);
+});
