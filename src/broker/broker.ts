@@ -214,9 +214,9 @@ export class Broker {
     return this.#needParts().history.ends();
   }
 
-  /** See `Partitions.refusingCount`. */
-  get refusingCount(): number {
-    return this.#parts?.partitions.refusingCount ?? 0;
+  /** See `Partitions.failedCount`. */
+  get failedCount(): number {
+    return this.#parts?.partitions.failedCount ?? 0;
   }
 
   /** See `HistoryStore.indexPending`. */

@@ -138,7 +138,12 @@ export class Partitions {
 
   /** Number of partitions that accept no records, because they have a problem or could not be opened. */
   get refusingCount(): number {
-    let count = this.unopenedCount;
+    return this.failedCount + this.unopenedCount;
+  }
+
+  /** Number of open partitions that have a problem. */
+  get failedCount(): number {
+    let count = 0;
     for (const { problem } of this.all()) if (problem !== undefined) count++;
     return count;
   }

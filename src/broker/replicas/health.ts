@@ -17,7 +17,7 @@ export function healthOf(
   { id, addresses }: BrokerList,
   peers: Peers,
   set: ReplicaSet | undefined,
-  { isServing, refusingCount }: Terms,
+  { isServing, failedCount }: Terms,
   missingFiles: number,
   stalls: Stalls,
 ): Health {
@@ -32,7 +32,7 @@ export function healthOf(
     return { id: i + 1, address, isUp, problem: isUp && problem !== drained ? problem : '', isDrained };
   });
   const replicas = [...(set?.all() ?? [])];
-  const health = { id, leader: set?.leader ?? 0, brokers, partitions: replicas.length + (set?.missingCount ?? 0) };
+  const health = { id, leader: set?.leader ?? 0, brokers, partitions: replicas.length + (set?.missing.count ?? 0) };
   if (set?.isLeading !== true) return health;
   // A partition is under-replicated if a follower is down, or if it lags behind and has a problem or has just
   // connected. Lag alone doesn't count, because under load one follower is always a little behind.
@@ -41,12 +41,13 @@ export function healthOf(
       ({ id, isUp, isNew }) =>
         !isUp || ((brokers[id - 1]!.problem !== '' || isNew) && (raft?.matchedEnd(id) ?? 0) < (raft?.log.end ?? 1)),
     );
-  const unavailable = replicas.filter((replica) => !replica.isLeading || stalls.has(replica)).length + set.missingCount;
+  const unavailable =
+    replicas.filter((replica) => !replica.isLeading || stalls.has(replica)).length + set.missing.count;
   return {
     ...{ ...health, isServing, missingFiles },
     underReplicated: replicas.filter(isUnderReplicated).length,
     // Both numbers can count the same partition.
-    unavailable: Math.max(unavailable, refusingCount),
+    unavailable: Math.max(unavailable, failedCount),
   };
 }
 

@@ -59,6 +59,8 @@ export interface ReplicaSetEvents {
   leaderChanged(): void;
   /** Called when this broker is about to lose the leadership of a partition that it is serving to clients. */
   lost(): void;
+  /** See `Terms.checkLoads`. */
+  checkLoads(): string;
   /** Called after each check for problems, about twice a second. */
   checked(): void;
   /** True if the topic was deleted. Always false unless this is the leading broker. */
@@ -82,12 +84,12 @@ export class ReplicaSet implements ReplicaHost, SharedLogs {
   /** True while the broker is stopping. */
   isLeaving = false;
   readonly contact: LeaderContact;
+  readonly missing: MissingReplicas;
   readonly #links: readonly Link[];
   readonly #events: ReplicaSetEvents;
   readonly #startedMs: number;
   readonly #replicas = new Map<number, Replica>();
   readonly #creating = new Map<number, Promise<Replica>>();
-  readonly #missing: MissingReplicas;
   /** Topics that this process has removed, or is removing. A late message must not create them again. */
   readonly #removed = new Map<number, Promise<void>>();
   readonly #awake = new Set<Replica>();
@@ -120,7 +122,7 @@ export class ReplicaSet implements ReplicaHost, SharedLogs {
     this.members = members;
     this.count = members.ids.length;
     this.contact = new LeaderContact(this.clock);
-    this.#missing = new MissingReplicas(this.logger);
+    this.missing = new MissingReplicas(this.logger);
     this.#links = links;
     this.#events = events;
     this.#startedMs = this.clock.monotonicMs();
@@ -175,11 +177,6 @@ export class ReplicaSet implements ReplicaHost, SharedLogs {
    */
   get awakeCount(): number {
     return this.#awake.size;
-  }
-
-  /** Number of replicas that could not be created. */
-  get missingCount(): number {
-    return this.#missing.count;
   }
 
   /** See `clockProblemOf`. The last verdict stands until a majority gives another one. Undefined before the first. */
@@ -409,7 +406,7 @@ export class ReplicaSet implements ReplicaHost, SharedLogs {
   }
 
   #check(): void {
-    let { count, firstProblem: first } = this.#missing;
+    let { count, firstProblem: first } = this.missing;
     // A full disk alone doesn't make the broker incomplete.
     this.isComplete = count === 0 || this.store.space.isLow;
     for (const replica of this.#unchecked) {
@@ -420,7 +417,7 @@ export class ReplicaSet implements ReplicaHost, SharedLogs {
       if (problem !== onFullDisk) this.isComplete = false;
       if (count++ === 0) first = `partition ${partition} of topic ${topicId} ${problem}`;
     }
-    first = storageProblemOf(this.store, count, first);
+    first = storageProblemOf(this.store, count, first) || this.#events.checkLoads();
     const clockProblem = this.checkClock() ?? clockDoubtOf(this.#links);
     first ||= clockProblem || (this.isDrained ? drained : '');
     if (first.startsWith('its ') && first.split(':')[0] !== this.problem.split(':')[0])
@@ -431,7 +428,7 @@ export class ReplicaSet implements ReplicaHost, SharedLogs {
   }
 
   #maintain(): void {
-    const topics = this.#missing.topicIds();
+    const topics = this.missing.topicIds();
     for (const replica of this.#replicas.values()) {
       replica.maintain();
       if (replica.problem !== undefined) this.#unchecked.add(replica);
@@ -459,7 +456,7 @@ export class ReplicaSet implements ReplicaHost, SharedLogs {
         .openOrCreate(topicId, partition, { raft })
         .then((log) => this.#add(log))
         .catch((error: unknown) => {
-          this.#missing.add(topicId, partition, error);
+          this.missing.add(topicId, partition, error);
           throw error;
         })
         .finally(() => this.#creating.delete(key));
@@ -471,7 +468,7 @@ export class ReplicaSet implements ReplicaHost, SharedLogs {
   async #add(log: PartitionLog): Promise<Replica> {
     const replica = await Replica.open(this, log);
     this.#replicas.set(replica.key, replica);
-    this.#missing.created(replica.key);
+    this.missing.created(replica.key);
     replica.wake(this.leader === this.members.self);
     return replica;
   }
@@ -485,7 +482,7 @@ export class ReplicaSet implements ReplicaHost, SharedLogs {
   #removeOwn(topicId: number): Promise<void> {
     const remove = async (): Promise<void> => {
       await Promise.allSettled([...this.#creating.values()]);
-      this.#missing.removeTopic(topicId);
+      this.missing.removeTopic(topicId);
       const gone = [...this.#replicas.values()].filter((replica) => replica.topicId === topicId);
       for (const { key } of gone) this.#replicas.delete(key);
       await Promise.all(gone.map((replica) => replica.stop()));

@@ -45,10 +45,10 @@ const restartMs = 1_000;
 /** Minimum time between two handovers that are caused by a problem of this broker. */
 const handOverPauseMs = 5_000;
 /**
- * Minimum time between two handovers because partitions refuse records although their replicas have no problem. It is
- * long, because the same partitions may fail on every leader.
+ * A broker that could not load a partition keeps this as its problem for so long after it has stopped serving. Only a
+ * leader loads partitions, so a follower can't check for a repair.
  */
-const refusingPauseMs = 600_000;
+const loadProblemMs = 600_000;
 /** A leader whose previous `Broker` takes longer than this to stop can't serve, so it hands over. */
 const stopMsMax = 5_000;
 
@@ -82,7 +82,8 @@ export class Terms {
   #held: (() => void)[] = [];
   #holdTimer: Timer | undefined;
   #handedOverMs: number = Number.NEGATIVE_INFINITY;
-  #refusingHandedOverMs: number = Number.NEGATIVE_INFINITY;
+  /** When a `Broker` was last seen to serve with a failed partition. */
+  #failedMs: number = Number.NEGATIVE_INFINITY;
   #isClosed = false;
 
   constructor(
@@ -107,9 +108,9 @@ export class Terms {
     return this.#state === 'serving';
   }
 
-  /** Number of partitions that accept no records from the `Broker` that is serving. */
-  get refusingCount(): number {
-    return this.isServing ? this.#broker.refusingCount : 0;
+  /** Number of failed partitions in the `Broker` that is serving. */
+  get failedCount(): number {
+    return this.isServing ? this.#broker.failedCount : 0;
   }
 
   get #isHandingOver(): boolean {
@@ -150,19 +151,24 @@ export class Terms {
     this.#shared?.logs.release();
   }
 
+  /** Call this regularly. Returns the problem if this broker has lately failed to load a partition, else ''. */
+  checkLoads(): string {
+    const nowMs = this.#runtime.clock.monotonicMs();
+    if (this.isServing) this.#failedMs = this.failedCount > 0 ? nowMs : Number.NEGATIVE_INFINITY;
+    if (nowMs - this.#failedMs >= loadProblemMs) return '';
+    return 'it could not load a partition as the leader: see its log, remove the cause, and restart it';
+  }
+
   /** Hands the leadership over if this broker has a problem and another broker is healthy. */
   check(links: readonly Link[]): void {
     const { logs } = this.#shared!;
     const { clock, logger } = this.#runtime;
     const nowMs = clock.monotonicMs();
     const isStuck = this.#state === 'stopping' && nowMs - this.#stopBeganMs > stopMsMax;
-    const known = isStuck ? 'the services of its previous time as the leader have not stopped' : logs.problem;
-    const isRefusing = known === '' && nowMs - this.#refusingHandedOverMs > refusingPauseMs && this.refusingCount > 0;
-    const problem = isRefusing ? 'some partitions accept no records' : known;
+    const problem = isStuck ? 'the services of its previous time as the leader have not stopped' : logs.problem;
     if (!logs.isLeading || problem === '' || nowMs - this.#handedOverMs < handOverPauseMs) return;
     const to = successorOf(links, problem);
     if (to === undefined || this.#isHandingOver) return;
-    if (isRefusing) this.#refusingHandedOverMs = nowMs;
     logger.warn({ to: to.id, problem }, 'this broker has a problem, so it hands over to another one');
     void this.handOver(to);
   }

@@ -85,14 +85,24 @@ async function leadWithUnreadableLog(rig: ClusterRig, brokers: readonly SimBroke
   await rig.pass(30_000);
 }
 
-await t.test("a new leader that can't load a partition hands over", async (t) => {
-  const rig = await ClusterRig.start();
-  const [broker] = rig.followers;
-  await leadWithUnreadableLog(rig, [broker]);
-  t.not(rig.leader, broker);
-  await rig.send('second');
-  t.same(await rig.read(), ['first', 'second']);
-});
+await t.test(
+  "a new leader that can't load a partition hands over, and is reported and avoided for a while",
+  async (t) => {
+    const rig = await ClusterRig.start();
+    const [broker] = rig.followers;
+    await leadWithUnreadableLog(rig, [broker]);
+    t.not(rig.leader, broker);
+    t.match((await health(rig)).brokers[broker.id - 1]!.problem, /could not load a partition/);
+    const intact = rig.followers.find((each) => each !== broker);
+    rig.leader.process.kill();
+    await rig.pass(5_000);
+    t.equal(rig.leader, intact);
+    await rig.send('second');
+    t.same(await rig.read(), ['first', 'second']);
+    await rig.pass(600_000);
+    t.equal(broker.set!.problem, '');
+  },
+);
 
 await t.test('if no broker can load a partition, it is unavailable, and the handovers end', async (t) => {
   const rig = await ClusterRig.start();
