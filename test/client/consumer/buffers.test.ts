@@ -10,6 +10,14 @@ import { ConsumerRig } from './rig.js';
 const group = 'billing';
 const fast = { group, commitIntervalMs: 20 };
 
+/** Runs the example of docs/consuming.md that contains `text`, with `scope` instead of its imports. */
+function runExample(text: string, scope: object): Promise<void> {
+  const page = readFileSync(new URL('../../../../docs/consuming.md', import.meta.url), 'utf8');
+  const examples = Array.from(page.matchAll(/```js\n([\s\S]*?)```/g), ([, code]) => code!);
+  const code = examples.find((each) => each.includes(text))!.replace(/^import .*/gm, '');
+  return new Function(...Object.keys(scope), `return (async () => {${code}})()`)(...Object.values(scope));
+}
+
 t.test('records() warns if a stream reads ahead of automatic commits', async (t) => {
   const rig = await ConsumerRig.start(t);
   const warns = async (read: (records: AsyncIterable<unknown>) => Promise<unknown>, autoCommit = true) => {
@@ -63,8 +71,6 @@ t.test('records() warns once about a stream behind an await, and about commit() 
 t.test('the export in docs/consuming.md never appends two batches at the same time', async (t) => {
   const rig = await ConsumerRig.start(t, 4);
   await rig.send(...[0, 1, 2, 3].map((partition) => ({ value: 'a', partition })));
-  const page = readFileSync(new URL('../../../../docs/consuming.md', import.meta.url), 'utf8');
-  const [, code] = /import \{ appendFile \}.*\n([\s\S]*?)```/.exec(page)!;
   const events: string[] = [];
   let consumer: Consumer;
   const client = { consumer: (options: object) => (consumer = rig.consumer(options)) };
@@ -73,7 +79,7 @@ t.test('the export in docs/consuming.md never appends two batches at the same ti
     await setTimeout(50);
     if (events.push('end') === 8) void consumer.close();
   };
-  await new Function('client', 'appendFile', `return (async () => {${code}})()`)(client, appendFile);
+  await runExample('appendFile(', { client, appendFile });
   t.equal(events.join(' '), 'begin end begin end begin end begin end');
 });
 
@@ -144,4 +150,24 @@ t.test('commit refuses offsets that are not in a list', async (t) => {
   const rig = await ConsumerRig.start(t);
   const one = { topic: 'orders', partition: 0, offset: 1 };
   await t.rejects(rig.consumer(fast).commit(one as never), /commit needs a list/);
+});
+
+t.test('the buffer in docs/consuming.md commits only stored records, also after a failed write', async (t) => {
+  const rig = await ConsumerRig.start(t, 2);
+  await rig.send(...Array.from({ length: 500 }, (_, i) => ({ value: String(i), partition: i % 2 })));
+  const stored = [0, 0];
+  let hasFailed = false;
+  const client = { consumer: (options: object) => rig.consumer(options) };
+  const insertAll = async (records: { partition: number }[]) => {
+    await setTimeout(20);
+    const { partition } = records[0]!;
+    if (partition === 1 && stored[1] === 100 && !hasFailed) {
+      hasFailed = true;
+      throw new Error('the disk is full');
+    }
+    stored[partition]! += records.length;
+  };
+  await t.rejects(runExample('insertAll(', { client, insertAll }), /the disk is full/);
+  t.equal(stored[1], 100);
+  t.same(await rig.committed('export'), { 'orders/0': stored[0]! + 1, 'orders/1': 101 });
 });
