@@ -14,7 +14,8 @@ import { ExitCode } from './exit-codes.js';
 import { besideReplicas } from './rivals.js';
 import { optionalWrite, SecurityFolder } from './security/security-folder.js';
 
-const askMs = 1_000;
+/** Long enough for a TLS handshake between overloaded hosts, because a broker that doesn't answer counts as gone. */
+const askMs = 5_000;
 
 /** Stores the other brokers' addresses in `security`, because operators keep that folder when they replace the data. */
 export function noteOtherBrokers(runtime: Runtime, dataFolder: string, others: readonly Address[]): Promise<void> {
