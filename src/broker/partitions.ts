@@ -64,7 +64,7 @@ export class Partitions {
   #isStopped = false;
   readonly #opening = new Map<number, Promise<void>>();
   /** The topics of which a partition could not be opened, by topic id. */
-  readonly #failedTopics = new Map<number, { readonly partitions: number; readonly cause: string }>();
+  readonly #unopenedTopics = new Map<number, { readonly partitions: number; readonly cause: string }>();
 
   constructor(store: LogStore, logger: Logger, startId: number, shared?: SharedLogs) {
     this.#shared = shared;
@@ -118,14 +118,14 @@ export class Partitions {
 
   /** For a partition that `find` doesn't return: the cause and the remedy, if it could not be opened. */
   openFailure(topicId: number, partition: number): string | undefined {
-    const failed = this.#failedTopics.get(topicId);
-    if (failed === undefined || partition >= failed.partitions || this.#isWaiting(topicId, partition)) return undefined;
-    return `could not be opened (${failed.cause}): remove the cause, and the broker opens it by itself`;
+    const topic = this.#unopenedTopics.get(topicId);
+    if (topic === undefined || partition >= topic.partitions || this.#isWaiting(topicId, partition)) return undefined;
+    return `could not be opened (${topic.cause}): remove the cause, and the broker opens it by itself`;
   }
 
   /** Ids of the topics that could not be opened, and that `openTopic` should try again. */
   topicsToReopen(): number[] {
-    return [...this.#failedTopics.keys()];
+    return [...this.#unopenedTopics.keys()];
   }
 
   #isWaiting(topicId: number, partition: number): boolean {
@@ -151,7 +151,7 @@ export class Partitions {
   /** Number of partitions that could not be opened. */
   get unopenedCount(): number {
     let count = 0;
-    for (const [topicId, { partitions }] of this.#failedTopics) {
+    for (const [topicId, { partitions }] of this.#unopenedTopics) {
       for (let i = 0; i < partitions; i++) if (this.find(topicId, i) === undefined) count++;
     }
     return count;
@@ -202,18 +202,21 @@ export class Partitions {
       await Promise.all(Array.from({ length }, worker));
     } catch (error) {
       if (isTaskdError(error, ErrorCode.NOT_LEADER, ErrorCode.DRAINING)) throw error;
-      if (!this.#failedTopics.has(topicId))
-        this.#host.logger.error({ error, topic: topic.name }, 'a topic could not be opened');
-      this.#failedTopics.set(topicId, { partitions, cause: thrownMessage(error) });
+      if (!this.#unopenedTopics.has(topicId))
+        this.#host.logger.error(
+          { error, topic: topic.name },
+          'a topic could not be opened: remove the cause, and the broker opens it by itself',
+        );
+      this.#unopenedTopics.set(topicId, { partitions, cause: thrownMessage(error) });
       throw error;
     }
-    if (this.#failedTopics.delete(topicId))
+    if (this.#unopenedTopics.delete(topicId))
       this.#host.logger.info({ topic: topic.name }, 'a topic that could not be opened is open now');
   }
 
   /** Stops serving the partitions of the topic and moves its files to the trash. Durable when it resolves. */
   async removeTopic(topicId: number): Promise<void> {
-    this.#failedTopics.delete(topicId);
+    this.#unopenedTopics.delete(topicId);
     const gone = [...this.#byKey.values()].filter((partition) => partition.topicId === topicId);
     for (const partition of gone) {
       for (const counter of this.#counters) counter.removed += counter.read(partition);

@@ -245,8 +245,8 @@ export class TopicService {
       // Report a leader even for a damaged partition, so that the client gets an error that explains the problem.
       // Without a leader, the client would search for one until it times out. A partition that could not be opened has
       // no leader while others are open, so that records without a key go to those.
-      const isFailed = isNoneOpen && this.#partitions.openFailure(topic.topicId, i) !== undefined;
-      return partition?.isServing || partition?.problem !== undefined || isFailed ? this.#address() : {};
+      const isUnopened = isNoneOpen && this.#partitions.openFailure(topic.topicId, i) !== undefined;
+      return partition?.isServing || partition?.problem !== undefined || isUnopened ? this.#address() : {};
     });
     return { ...topic, replicas: this.#partitions.replicas, config: writeTopicConfig(topic.config), leaders };
   }

@@ -237,7 +237,7 @@ export class LogStore {
     return this.#remember(name, () => this.#recover(state));
   }
 
-  /** Use this if the call may be repeated: a `create` that has failed can have stored the replica all the same. */
+  /** Opens the log if it exists, else creates it. Use this for retries: a failed `create` may have stored the log. */
   openOrCreate(topicId: number, partition: number, seed: LogSeed = {}): Promise<PartitionLog> {
     const isKnown = this.#logs.has(`${topicId}/${partition}`) || this.#find(topicId, partition) !== undefined;
     return isKnown ? this.open(topicId, partition) : this.create(topicId, partition, 0, seed);

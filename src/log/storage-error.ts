@@ -22,7 +22,7 @@ export function remedyOf(shortage: Shortage): string {
 export function storageFailed(what: string, remedy: string, cause?: unknown): TaskdError {
   const said = cause === undefined ? '' : ` (${thrownMessage(cause)})`;
   const shortage = shortageOf(cause);
-  const advice = shortage === undefined ? remedy : `${shortage}: ${remedyOf(shortage)}, then start taskd again`;
+  const advice = shortage === undefined ? remedy : `${shortage}: ${remedyOf(shortage)}, then try again`;
   return new TaskdError(ErrorCode.STORAGE_FAILED, `${what}${said}; ${advice}`, { cause });
 }
 

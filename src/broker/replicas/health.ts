@@ -46,7 +46,7 @@ export function healthOf(
   return {
     ...{ ...health, isServing, missingFiles },
     underReplicated: replicas.filter(isUnderReplicated).length,
-    // Both numbers can count the same partition.
+    // Don't add the two numbers, because a partition can be in both.
     unavailable: Math.max(unavailable, failedCount),
   };
 }

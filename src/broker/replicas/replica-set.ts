@@ -59,8 +59,8 @@ export interface ReplicaSetEvents {
   leaderChanged(): void;
   /** Called when this broker is about to lose the leadership of a partition that it is serving to clients. */
   lost(): void;
-  /** See `Terms.checkLoads`. */
-  checkLoads(): string;
+  /** See `Terms.checkFailedPartitions`. */
+  checkFailedPartitions(): string;
   /** Called after each check for problems, about twice a second. */
   checked(): void;
   /** True if the topic was deleted. Always false unless this is the leading broker. */
@@ -407,7 +407,7 @@ export class ReplicaSet implements ReplicaHost, SharedLogs {
 
   #check(): void {
     let { count, firstProblem: first } = this.missing;
-    // A full disk alone doesn't make the broker incomplete.
+    // As with `onFullDisk` below, the broker stays ready if replicas are missing because its disk is full.
     this.isComplete = count === 0 || this.store.space.isLow;
     for (const replica of this.#unchecked) {
       const { topicId, partition, problem, log } = replica;
@@ -417,7 +417,7 @@ export class ReplicaSet implements ReplicaHost, SharedLogs {
       if (problem !== onFullDisk) this.isComplete = false;
       if (count++ === 0) first = `partition ${partition} of topic ${topicId} ${problem}`;
     }
-    first = storageProblemOf(this.store, count, first) || this.#events.checkLoads();
+    first = storageProblemOf(this.store, count, first) || this.#events.checkFailedPartitions();
     const clockProblem = this.checkClock() ?? clockDoubtOf(this.#links);
     first ||= clockProblem || (this.isDrained ? drained : '');
     if (first.startsWith('its ') && first.split(':')[0] !== this.problem.split(':')[0])

@@ -191,7 +191,7 @@ export class ReplicatedBroker {
     const set = new ReplicaSet(runtime, store, members, peers.links, {
       leaderChanged: () => this.#terms.update(),
       lost: () => this.#terms.end(),
-      checkLoads: () => this.#terms.checkLoads(),
+      checkFailedPartitions: () => this.#terms.checkFailedPartitions(),
       checked: () => this.#checked(),
       wasDeleted: (topicId) => this.#terms.wasDeleted(topicId),
     });

@@ -45,8 +45,8 @@ const restartMs = 1_000;
 /** Minimum time between two handovers that are caused by a problem of this broker. */
 const handOverPauseMs = 5_000;
 /**
- * A broker that could not load a partition keeps this as its problem for so long after it has stopped serving. Only a
- * leader loads partitions, so a follower can't check for a repair.
+ * How long a former leader keeps reporting that it could not load a partition. The report needs a time limit, because
+ * followers load no partitions, and so can't detect a repair.
  */
 const loadProblemMs = 600_000;
 /** A leader whose previous `Broker` takes longer than this to stop can't serve, so it hands over. */
@@ -82,7 +82,7 @@ export class Terms {
   #held: (() => void)[] = [];
   #holdTimer: Timer | undefined;
   #handedOverMs: number = Number.NEGATIVE_INFINITY;
-  /** When a `Broker` was last seen to serve with a failed partition. */
+  /** Time of the last check that found a failed partition. */
   #failedMs: number = Number.NEGATIVE_INFINITY;
   #isClosed = false;
 
@@ -151,12 +151,13 @@ export class Terms {
     this.#shared?.logs.release();
   }
 
-  /** Call this regularly. Returns the problem if this broker has lately failed to load a partition, else ''. */
-  checkLoads(): string {
+  /** Call this regularly. Returns a problem while a partition has failed and for `loadProblemMs` afterwards, else ''. */
+  checkFailedPartitions(): string {
     const nowMs = this.#runtime.clock.monotonicMs();
     if (this.isServing) this.#failedMs = this.failedCount > 0 ? nowMs : Number.NEGATIVE_INFINITY;
     if (nowMs - this.#failedMs >= loadProblemMs) return '';
-    return 'it could not load a partition as the leader: see its log, remove the cause, and restart it';
+    const remedy = `see its log and remove the cause; then restart it, or wait ${loadProblemMs / 60_000} minutes after its handover`;
+    return `it could not load a partition as the leader: ${remedy}`;
   }
 
   /** Hands the leadership over if this broker has a problem and another broker is healthy. */

@@ -50,9 +50,8 @@ export class Callbacks {
   }
 
   /**
-   * Calls `onRevoked` with all partitions that are ready in this turn of the event loop, after its previous call has
-   * ended. Overlapping calls could commit records that another call is still storing. At `endMs` the call
-   * begins in any case, and is no longer awaited.
+   * Adds the partition to the next call of `onRevoked`, and waits for that call. The call begins after the previous one
+   * has ended, so that it can't commit records that the previous one is still storing. Both waits end at `endMs`.
    */
   async revoked(partition: OpenPartition, endMs: number): Promise<void> {
     if (this.#settings.callbacks.onRevoked === undefined) return;

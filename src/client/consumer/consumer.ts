@@ -324,7 +324,7 @@ function allOf(result: unknown): unknown {
 /** Matches the stack of `records()` if one of Node's streams asked for a record, maybe through generators. */
 const streamCaller = /\.next .*\n.*node:internal\/(web)?streams\//;
 const readAheadWarning =
-  'a stream reads ahead from records(), so a failure loses the records in its buffer: use runBatch() and await the call that stores the batch, or set autoCommit: false and commit explicit offsets';
+  'a stream reads ahead from records(), so a failure loses the records in its buffer: use runBatch() and await the call that stores the batch, or set autoCommit: false and retry: false, and commit explicit offsets';
 
 /** The current stack, with enough frames for a long chain of generators. */
 function deepStack(): string {
