@@ -35,7 +35,7 @@ export interface BrokerManager {
   health(): Promise<ClusterHealth>;
   /**
    * Makes broker `to` the leader. If `to` is 0, any broker other than the current leader is chosen. Resolves with the
-   * id of the new leader.
+   * id of the new leader. Rejects with CONFLICT if a broker other than `to` became the leader.
    */
   moveLeader(to: number): Promise<number>;
   /** Drains broker `id`, or ends that. */
@@ -75,8 +75,12 @@ export class BrokerClient implements BrokerManager {
   async moveLeader(to: number): Promise<number> {
     const addresses = await this.#replicated('leader to move');
     const { address, health } = await bestReport(addresses, this.#askAll(addresses));
-    if (health.leader === health.id) return (await this.#ask(address, moveLeader, { to })).leader;
-    throw new TaskdError(ErrorCode.NOT_LEADER, 'no leader answers; see "taskctl cluster health"');
+    if (health.leader !== health.id)
+      throw new TaskdError(ErrorCode.NOT_LEADER, 'no leader answers; see "taskctl cluster health"');
+    const { leader } = await this.#ask(address, moveLeader, { to });
+    if (to === 0 || leader === to) return leader;
+    const message = `broker ${leader} took over instead of broker ${to}; see "taskctl cluster health", and try again`;
+    throw new TaskdError(ErrorCode.CONFLICT, message);
   }
 
   async drain(id: number, isDrained: boolean): Promise<void> {

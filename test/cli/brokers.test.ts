@@ -30,7 +30,9 @@ async function taskctl(argv: string, metadata: Record<string, string> | undefine
   const ask = async ({ port }: { port: number }, method: unknown, { to }: { to: number }): Promise<unknown> => {
     const found = reports.find(({ id }) => id === port);
     if (found === undefined) throw new TaskdError(ErrorCode.NOT_SENT, 'down');
-    return method === moveLeader ? { leader: to || (port % 3) + 1 } : new taskd.ClusterHealthResponse(found);
+    if (method !== moveLeader) return new taskd.ClusterHealthResponse(found);
+    // A broker that doesn't answer can't win the election.
+    return { leader: reports.some(({ id }) => id === to) ? to : (port % 3) + 1 };
   };
   const names = new FakeNameServers();
   const registered = metadata === undefined ? [] : [{ addresses: [{ host: 'h', port: 1 }], metadata, zone: '' }];
@@ -109,7 +111,10 @@ t.test('cluster health without replicas', async (t) => {
 
 t.test('cluster move-leader asks the leader', async (t) => {
   t.match(await taskctl('move-leader', three, report(1, 2), report(2, 2)), { code: 0, out: 'broker 3 is the leader' });
-  t.match(await taskctl('move-leader 1', three, report(2, 2)), { code: 0, out: 'broker 1 is the leader' });
+  const followed = await taskctl('move-leader 1', three, report(1, 2), report(2, 2));
+  t.match(followed, { code: 0, out: 'broker 1 is the leader' });
+  const overtaken = await taskctl('move-leader 1', three, report(2, 2));
+  t.match(overtaken, { code: 5, out: /^$/, err: /broker 3 took over instead of broker 1/ });
   t.match(await taskctl('move-leader 0', three), { code: 2 });
   t.match(await taskctl('move-leader', three, report(1, 0)), { err: /no leader answers/ });
   t.match(await taskctl('move-leader', {}), { err: /no leader to move/ });
