@@ -56,6 +56,8 @@ export interface FetchEvents {
   gone?(error: TaskdError): void;
   /** A fetch failed; the fetcher retries by itself. */
   trouble?(error: TaskdError): void;
+  /** Follows `trouble` if fetches at the same offset have failed for `stalledMs` or longer. */
+  stalled?(error: TaskdError, forMs: number): void;
 }
 
 export interface FetcherOptions {
@@ -76,6 +78,8 @@ interface SentFetch {
   readonly over: Promise<unknown>;
 }
 
+/** Longer than a leader change or a quick restart of the broker. */
+export const stalledMs = 10_000;
 const answerMarginMs = 5_000;
 const pauseFirstMs = 10;
 const pauseMaxMs = 1_000;
@@ -98,6 +102,8 @@ export class Fetcher {
   #offset: number;
   #logStart = 0;
   #failures = 0;
+  /** The offset at which fetches fail, and the monotonic time of the first failure there. */
+  #failing: { readonly offset: number; readonly sinceMs: number } | undefined;
   #isClosed = false;
   #hasAskedAgain = false;
   #isHeld = false;
@@ -215,6 +221,7 @@ export class Fetcher {
         this.#mustCheck = isDamaged;
         if (failure !== undefined) throw failure;
         this.#failures = 0;
+        this.#failing = undefined;
       } catch (error) {
         this.#next = undefined;
         if (this.#isClosed || !(await this.#recover(error))) return;
@@ -298,8 +305,16 @@ export class Fetcher {
     }
     this.#topics.stale(this.#topicId);
     this.#events.trouble?.(error);
+    this.#checkStall(error);
     await this.#pause(retry === Retry.AFTER ? retryAfterMs : 0);
     return true;
+  }
+
+  #checkStall(error: TaskdError): void {
+    const nowMs = this.#runtime.clock.monotonicMs();
+    if (this.#failing?.offset !== this.#offset) this.#failing = { offset: this.#offset, sinceMs: nowMs };
+    const forMs = nowMs - this.#failing.sinceMs;
+    if (forMs >= stalledMs && !this.#isClosed) this.#events.stalled?.(error, forMs);
   }
 
   /** Resolves when the topic directory has changed, or after a second. */

@@ -8,6 +8,7 @@
  * ```
  */
 import { ErrorCode, isTaskdError, TaskdError } from '../../base/errors.js';
+import { stalledMs } from '../fetcher.js';
 import type { TopicMetadata } from '../topic-directory.js';
 import type { BrokerNetwork } from '../topic-producer.js';
 import { describeBlocking, isFullByCount, stallingRecord } from './blocked-keys.js';
@@ -55,6 +56,8 @@ export class Consumption {
   /** Number of times a reader's offset was reset because it was out of range. */
   resetsTotal = 0;
   #runner!: HandlerRunner;
+  /** The earliest monotonic time of the next report of failing fetches. */
+  #fetchReportDueMs = Number.NEGATIVE_INFINITY;
 
   constructor(
     network: BrokerNetwork,
@@ -100,6 +103,7 @@ export class Consumption {
         gone: () => this.#events.gone(partition),
         dataLost: (from, to, error, isGivenUp) => this.#dataLost(partition, { from, to, error, isGivenUp }),
         trouble: (error) => this.#network.runtime.logger.debug({ partition: partition.name, error }, 'a fetch failed'),
+        stalled: (error, forMs) => this.#reportFailingFetches(partition, error, forMs),
       },
       {
         topic: origin ?? topic,
@@ -201,6 +205,16 @@ export class Consumption {
     const remedy = 'reading continues when that record succeeds or becomes a dead letter';
     const message = `${partition.name} has reached ${limit}, so all its keys wait for ${describeBlocking(task)}; ${remedy}`;
     this.#events.trouble(new TaskdError(ErrorCode.BUSY, message), partition);
+  }
+
+  /** Limits the rate for the whole consumer, because the fetches of all partitions can fail at the same time. */
+  #reportFailingFetches(partition: OpenPartition, cause: TaskdError, forMs: number): void {
+    const nowMs = this.#network.runtime.clock.monotonicMs();
+    if (nowMs < this.#fetchReportDueMs) return;
+    this.#fetchReportDueMs = nowMs + stalledMs;
+    const what = `fetches of ${partition.name} have failed for ${Math.floor(forMs / 1_000)} s (${cause.message})`;
+    const message = `${what}: check the broker and its log; the consumer keeps trying`;
+    this.#events.trouble(new TaskdError(cause.code, message, { cause }), partition);
   }
 
   async #outOfRange(partition: OpenPartition, at: number, logStart: number, error: TaskdError): Promise<void> {

@@ -32,7 +32,10 @@ export interface ReaderEvents {
   rewound(offset: number): void;
   /** The topic or partition no longer exists. No callbacks follow. */
   gone(): void;
+  /** A fetch failed, and will be retried. */
   trouble(error: TaskdError): void;
+  /** See `FetchEvents.stalled`. */
+  stalled(error: TaskdError, forMs: number): void;
 }
 
 export interface ReaderOptions {
@@ -139,6 +142,7 @@ export class PartitionReader {
         },
         gone: () => this.#events.gone(),
         trouble: (error) => this.#events.trouble(error),
+        stalled: (error, forMs) => this.#events.stalled(error, forMs),
       },
       { bytesMax },
     );
