@@ -155,7 +155,14 @@ export class Balancer implements Picker {
     return [first, ...rest.filter((each) => !isLast(each)), ...rest.filter(isLast)];
   }
 
-  done(id: string, outcome: PickOutcome): void {
+  /** `incarnation` is that of the picked candidate. A call to an earlier incarnation never counts as a failure. */
+  done(id: string, outcome: PickOutcome, incarnation?: number): void {
+    const listed = this.#entries.get(id)?.incarnation;
+    if (incarnation !== undefined && listed !== undefined && incarnation !== listed) {
+      // The picker must still learn that the call is no longer in flight.
+      this.#picker.done?.(id, { latencyMs: 0, isOk: true });
+      return;
+    }
     this.#picker.done?.(id, outcome);
     const nowMs = this.#clock.monotonicMs();
     this.#outliers.advance(nowMs);

@@ -67,7 +67,7 @@ export class Service {
 
   /** Reports the result of a call to a picked instance. Call this once for each pick, even if the call failed. */
   done(instance: Instance, outcome: PickOutcome): void {
-    this.#balancer.done(instance.instanceId, outcome);
+    this.#balancer.done(instance.instanceId, outcome, instance.incarnation);
   }
 
   /** Stops watching. The last known instances can still be picked. */

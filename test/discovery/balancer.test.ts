@@ -356,3 +356,28 @@ t.test('pickAll tries unhealthy candidates in a panic', async (t) => {
     );
   }
 });
+
+for (const name of pickerNames().filter((each) => each !== 'specified')) {
+  for (const failsLate of [false, true]) {
+    const when = failsLate ? 'after' : 'before';
+    t.test(`${name}: calls that fail ${when} a restart don't keep calls from the new process`, (t) => {
+      const clock = new ManualClock();
+      const picker = pickerNamed(name, { random: new SeededRandom(1), clock });
+      const balancer = new Balancer(picker, clock, { slowStart: { windowMs: 0 } });
+      const call = (list: Candidate[], key: number): string => {
+        const { id, incarnation } = balancer.pickAll(`key ${key}`, list)[0]!;
+        balancer.done(id, { latencyMs: 2, isOk: true }, incarnation);
+        return id;
+      };
+      const fail = () => Array.from({ length: 5 }, () => balancer.done('c0', { latencyMs: 2, isOk: false }, 1));
+      const before = candidates(3, () => ({ incarnation: 1 }));
+      const after = candidates(3, (i) => ({ incarnation: i === 0 ? 2 : 1 }));
+      call(before, 0);
+      if (!failsLate) fail();
+      call(after, 0);
+      if (failsLate) fail();
+      t.ok(Array.from({ length: 50 }, (_, key) => call(after, key)).includes('c0'));
+      t.end();
+    });
+  }
+}

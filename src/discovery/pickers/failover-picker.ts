@@ -15,7 +15,8 @@ export class FailoverPicker implements Picker {
   readonly #clock: Clock;
   /** Maps the id of each candidate whose last call failed to the time when it may be picked again. */
   readonly #failedUntilMs = new Map<string, number>();
-  readonly #listed = new Set<string>();
+  /** Maps the id of each listed candidate to its incarnation. */
+  #listed = new Map<string, number | undefined>();
   #lastList: readonly Candidate[] | undefined;
   #usable: readonly Candidate[] = [];
 
@@ -48,8 +49,10 @@ export class FailoverPicker implements Picker {
   #useList(candidates: readonly Candidate[]): void {
     this.#lastList = candidates;
     this.#usable = usable(candidates);
-    this.#listed.clear();
-    for (const { id } of candidates) this.#listed.add(id);
-    for (const id of this.#failedUntilMs.keys()) if (!this.#listed.has(id)) this.#failedUntilMs.delete(id);
+    const before = this.#listed;
+    this.#listed = new Map(candidates.map(({ id, incarnation }) => [id, incarnation]));
+    // Forget the failures of candidates that have left or restarted.
+    for (const id of this.#failedUntilMs.keys())
+      if (!this.#listed.has(id) || this.#listed.get(id) !== before.get(id)) this.#failedUntilMs.delete(id);
   }
 }

@@ -37,6 +37,8 @@ export class P2cPicker implements Picker {
   readonly #latencyMs: number[] = [];
   /** For each row, when the latency estimate was last updated. */
   readonly #atMs: number[] = [];
+  /** For each row, the incarnation that the latency estimate belongs to. */
+  readonly #incarnations: (number | undefined)[] = [];
   #lastList: readonly Candidate[] | undefined;
   #usable: readonly Candidate[] = [];
   /** `#rows[i]` is the row number of the candidate `#usable[i]`. */
@@ -99,6 +101,11 @@ export class P2cPicker implements Picker {
         this.#atMs[row] = 0;
       },
     });
+    for (const { id, incarnation } of candidates) {
+      const row = this.#roster.rowOf(id)!;
+      if (this.#incarnations[row] !== incarnation) this.#latencyMs[row] = noAnswerYet;
+      this.#incarnations[row] = incarnation;
+    }
     this.#rows = Int32Array.from(this.#usable, ({ id }) => this.#roster.rowOf(id)!);
   }
 }
