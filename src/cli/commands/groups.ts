@@ -72,7 +72,7 @@ export function addGroups(program: Command, withSession: WithSession): void {
     .requiredOption('--topic <topic>', 'the topic whose offsets to set')
     .option(
       '--to <place>',
-      'earliest: the first stored record; latest: skip all existing records',
+      'earliest: the first stored record; latest: skip all existing records, except waiting retries',
       parseChoice(['earliest', 'latest']),
     )
     .option('--to-time <instant>', 'the first record stored at this time or later', parseInstant)

@@ -75,6 +75,7 @@ export class PartitionReader {
   #fetcher: Fetcher | undefined;
   #isHeld = false;
   #isClosed = false;
+  #hasCaughtUp = false;
 
   constructor(
     network: BrokerNetwork,
@@ -94,6 +95,11 @@ export class PartitionReader {
   /** True while reading is paused because too many records or bytes are queued. */
   get isFull(): boolean {
     return this.#isHeld;
+  }
+
+  /** True once the reader has reached the end of the log for the first time. */
+  get hasCaughtUp(): boolean {
+    return this.#hasCaughtUp;
   }
 
   /**
@@ -134,6 +140,7 @@ export class PartitionReader {
         batch: (header, bytes) => this.#add(header, bytes),
         caughtUp: (nextOffset) => {
           this.#queue.skipTo(this.#work, nextOffset);
+          this.#hasCaughtUp = true;
           this.#events.caughtUp();
         },
         lost: (logStart, error, intactEnd) => {

@@ -92,5 +92,5 @@ t.test('in a suspect partition, all keys wait until a record that is retried in 
   });
   await rig.until(() => seen.length === 3);
   t.same(seen, ['flaky, try 1, committed 1', 'flaky, try 2, committed 1', 'other, try 1, committed 2']);
-  t.match(troubles, [/orders\/0 is suspected .* offset 1 with key "a"/]);
+  t.match(troubles, [/crashed repeatedly/, /orders\/0 is suspected .* offset 1 with key "a"/]);
 });

@@ -1,6 +1,7 @@
 /** What a consumer reports while the broker can't read its partitions from the disk. */
 import t, { type Test } from 'tap';
 import { Consumer } from '../../../src/client/consumer/consumer.js';
+import { elapse } from '../../../src/client/consumer/waiting.js';
 import { TopicProducer } from '../../../src/client/topic-producer.js';
 import { PartitionLog } from '../../../src/log/partition-log.js';
 import { FileError } from '../../../src/runtime/files.js';
@@ -28,7 +29,6 @@ async function consumeThrough(t: Test, outagesMs: readonly number[]) {
   let handled = 0;
   let isOver = false;
   world.process('all').start(async (runtime) => {
-    const sleep = (ms: number) => new Promise<void>((resolve) => runtime.clock.timer(ms, resolve));
     await BrokerNode.start(runtime, '/data', { port: address.port });
     const { connections, topics } = new ClientKit(runtime, address);
     const network = { runtime, callers: connections, topics };
@@ -36,14 +36,14 @@ async function consumeThrough(t: Test, outagesMs: readonly number[]) {
     const producer = new TopicProducer(network);
     const onTrouble = ({ message }: Error) => void troubles.push(message);
     void new Consumer(network, { topics: ['orders'], onTrouble }).run(() => void handled++);
-    await sleep(1_000);
+    await elapse(runtime.clock, 1_000);
     for (const outageMs of outagesMs) {
       const mend = failReads();
       t.teardown(mend);
       for (const partition of partitions) await producer.send('orders', { partition, value: 'a' });
-      await sleep(outageMs);
+      await elapse(runtime.clock, outageMs);
       mend();
-      await sleep(30_000);
+      await elapse(runtime.clock, 30_000);
     }
     isOver = true;
   });

@@ -1,0 +1,107 @@
+/** The crash guard with many suspect partitions, in virtual time. */
+import t from 'tap';
+import { Consumer } from '../../../src/client/consumer/consumer.js';
+import type { ConsumerRecord } from '../../../src/client/consumer/consumer-record.js';
+import { elapse } from '../../../src/client/consumer/waiting.js';
+import { DeadRecords } from '../../../src/client/dead-records.js';
+import { TopicProducer } from '../../../src/client/topic-producer.js';
+import type { Runtime } from '../../../src/runtime/runtime.js';
+import { SimWorld } from '../../../src/runtime/sim/sim-world.js';
+import { BrokerNode, ClientKit } from '../../support/broker-node.js';
+
+const address = { host: '127.0.0.1', port: 7_402 };
+const group = 'billing';
+
+function networkOf(runtime: Runtime) {
+  const { connections, topics } = new ClientKit(runtime, address);
+  return { runtime, callers: connections, topics };
+}
+
+interface Story {
+  readonly partitions: number;
+  /** The values that are stored in a partition before the first consumer starts. */
+  stored(partition: number): string[];
+  /** If set, each partition gets another record this often. */
+  readonly everyMs?: number;
+  /** Returns how long the handler takes, or 'crash'. `life` counts the consumer's processes, from 1. */
+  handle(value: string, life: number): number | 'crash';
+  readonly forMs: number;
+}
+
+/** Runs a consumer that is restarted after each crash. The story ends early if there is a dead letter. */
+async function play({ partitions, stored, everyMs, handle, forMs }: Story) {
+  const world = new SimWorld(1);
+  const seen = { waitMsMax: 0, served: new Set<number>(), troubles: [] as string[], dead: [] as string[] };
+  const program = world.process('consumer');
+  let life = 0;
+  const consume = async (runtime: Runtime): Promise<void> => {
+    life++;
+    let assignedMs: number | undefined;
+    const consumer = new Consumer(networkOf(runtime), {
+      group,
+      topics: ['orders'],
+      onAssigned: () => void (assignedMs ??= runtime.clock.wallMs()),
+      onTrouble: ({ message }) => void seen.troubles.push(message),
+    });
+    await consumer.run(async (record: ConsumerRecord) => {
+      const takesMs = handle(record.text(), life);
+      if (takesMs === 'crash') return new Promise(() => program.kill());
+      seen.waitMsMax = Math.max(seen.waitMsMax, runtime.clock.wallMs() - Math.max(assignedMs!, record.timestampMs));
+      seen.served.add(record.partition);
+      return elapse(runtime.clock, takesMs);
+    });
+  };
+  world.process('broker').start(async (runtime) => {
+    await BrokerNode.start(runtime, '/data', { port: address.port });
+    const network = networkOf(runtime);
+    await network.topics.create('orders', partitions, false);
+    const producer = new TopicProducer(network);
+    const send = (values: (partition: number) => string[]) => {
+      const records = Array.from({ length: partitions }, (_, partition) =>
+        values(partition).map((value) => ({ value, partition })),
+      );
+      return producer.sendAll('orders', records.flat());
+    };
+    await send(stored);
+    for (;;) {
+      if (!program.isAlive) program.start(consume);
+      await elapse(runtime.clock, everyMs ?? 3_000);
+      if (everyMs !== undefined) await send(() => ['later']);
+      seen.dead = (await new DeadRecords(network).list(group)).map(({ value }) => String(value));
+    }
+  });
+  await world.run({ untilMs: forMs, until: () => seen.dead.length > 0 });
+  return seen;
+}
+
+const twoBadStarts = (_value: string, life: number) => (life <= 2 ? 'crash' : 1);
+
+for (const [what, everyMs, stored] of [
+  ['busy', 1_000, () => ['first']],
+  ['quiet', 8_000, (partition: number) => (partition === 31 ? ['first'] : [])],
+] as const) {
+  t.test(`after two crashes, a repaired consumer serves 32 ${what} partitions without idle waits`, async (t) => {
+    const seen = await play({
+      partitions: 32,
+      stored: stored as Story['stored'],
+      everyMs,
+      handle: twoBadStarts,
+      forMs: 50_000,
+    });
+    t.equal(seen.served.size, 32);
+    // Each examined record takes two commits.
+    t.ok(seen.waitMsMax < 5_000, `a record waited for ${seen.waitMsMax} ms of virtual time`);
+    t.match(seen.troubles, [/^consumers of orders\/\d+ .*have crashed repeatedly/]);
+    t.same(seen.dead, []);
+  });
+}
+
+t.test('a crashing record is found although slow records of other partitions use up each examination', async (t) => {
+  const { dead } = await play({
+    partitions: 4,
+    stored: (partition) => (partition === 3 ? ['poison'] : Array.from({ length: 100 }, () => 'slow')),
+    handle: (value) => (value === 'poison' ? 'crash' : 40_000),
+    forMs: 400_000,
+  });
+  t.same(dead, ['poison']);
+});
