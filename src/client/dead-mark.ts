@@ -15,6 +15,7 @@
  */
 import { isCount } from '../base/option-values.js';
 import type { ConsumerRecord } from './consumer/consumer-record.js';
+import { failureHeader } from './consumer/failure.js';
 
 export const markHeader = 'taskd.mark';
 
@@ -39,10 +40,13 @@ export function writeMark(mark: Mark): Uint8Array {
   return Buffer.from(JSON.stringify(mark), 'utf8');
 }
 
-/** Reads the mark in a record; undefined if there is none or it is malformed. */
+/**
+ * Reads the mark in a record; undefined if there is none or it is malformed. A dead letter is never a mark, even if it
+ * has the header: a group that consumes a dead-letter topic can fail on a mark, whose offsets belong to that topic.
+ */
 export function markOf(record: Pick<ConsumerRecord, 'headers'>): Mark | undefined {
   const bytes = record.headers[markHeader];
-  if (bytes === undefined) return undefined;
+  if (bytes === undefined || record.headers[failureHeader] !== undefined) return undefined;
   let fields: Record<string, unknown>;
   try {
     const parsed: unknown = JSON.parse(bytes.toString('utf8'));

@@ -4,9 +4,11 @@ import { checkNotMisplaced, checkOptions, type OptionNames } from '../base/optio
 import { formatAddress } from '../runtime/net.js';
 import { taskd } from '../wire/generated/messages.js';
 import { describeGroup, listGroups, movePartition, removeGroup, resetOffsets } from '../wire/methods.js';
+import { failureHeader, readFailure } from './consumer/failure.js';
 import { LeaderCaller } from './consumer/leader-caller.js';
 import type { TopicPartition } from './consumer/open-partition.js';
 import { checkPartitions, checkPosition, type Position } from './consumer/positions.js';
+import { readTopic } from './consumer/read-topic.js';
 import { retryTopicName } from './consumer/retry-ladder.js';
 import { checkName } from './job-definition.js';
 import type { BrokerNetwork } from './topic-producer.js';
@@ -200,13 +202,33 @@ export class Groups {
   async #removeRetries(group: string): Promise<number> {
     const topics = new Topics(this.#network.topics);
     const prefix = retryTopicName(group, '');
+    const names = new Set((await topics.list()).map(({ name }) => name));
     // Retry topics that taskd's first release created have ambiguous names. For example, `retry.a.b.c` could belong to
-    // the group `a` or to the group `a.b`. When deleting `a`, keep that topic if `a.b` exists.
+    // the group `a` or to the group `a.b`.
     const others = (await this.list(`${group}.`)).map(({ name }) => `retry.${name}.`);
-    const isOwn = (name: string): boolean => name.startsWith(prefix) && !others.some((other) => name.startsWith(other));
-    const own = (await topics.list()).filter(({ name }) => isOwn(name));
-    for (const { name } of own) await topics.remove(name);
-    return own.length;
+    let removed = 0;
+    for (const name of names) {
+      if (!name.startsWith(prefix)) continue;
+      const origin = name.slice(prefix.length);
+      // Users may give their own topics such names too, so the records decide. The name decides only for an empty topic.
+      const isOwnName = names.has(origin) && !others.some((other) => name.startsWith(other));
+      if (!((await this.#holdsOnlyRetries(name, group, origin)) ?? isOwnName)) continue;
+      await topics.remove(name);
+      removed++;
+    }
+    return removed;
+  }
+
+  /** True if all records of the topic `name` are the group's retries from `origin`. Undefined if it has no records. */
+  async #holdsOnlyRetries(name: string, group: string, origin: string): Promise<boolean | undefined> {
+    let isOwn: boolean | undefined;
+    await readTopic(this.#network, name, {}, ({ headers }) => {
+      const header = headers[failureHeader];
+      const failure = header === undefined ? undefined : readFailure(header);
+      isOwn = failure?.group === group && failure.topic === origin;
+      return isOwn;
+    });
+    return isOwn;
   }
 
   close(): void {

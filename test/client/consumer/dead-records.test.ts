@@ -209,3 +209,15 @@ t.test('markOf accepts any bytes and returns a mark or undefined', async (t) => 
     ),
   );
 });
+
+t.test('a dead letter that has the header of a mark hides no other dead letter', async (t) => {
+  const rig = await ConsumerRig.start(t);
+  const { consumer, seen } = consume(rig);
+  await rig.send('bad');
+  const [first] = await letters(rig, 1);
+  const offsets = [parseDeadId(first!.id).offset];
+  await rig.send({ value: 'bad mark', headers: { [markHeader]: writeMark({ kind: 'purged', offsets }) } });
+  await rig.until(() => seen.length === 2);
+  await consumer.close();
+  t.strictSame((await rig.dead.list(group)).map(({ value }) => String(value)).sort(), ['bad', 'bad mark']);
+});

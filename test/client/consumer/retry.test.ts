@@ -188,6 +188,30 @@ t.test('removing a group again deletes the retries that an interrupted removal h
   await t.rejects(rig.groups.remove(group), { code: ErrorCode.NOT_FOUND });
 });
 
+t.test('the records of a topic decide whether removing a group deletes it', async (t) => {
+  const rig = await ConsumerRig.start(t);
+  const retry = (group: string, topic: string): OutgoingRecord => {
+    const failure = failedAgain(undefined, group, { topic, partition: 0, offset: 1 }, 'no', 1);
+    return { value: 'v', headers: { [failureHeader]: writeFailure(failure) } };
+  };
+  const kept: Record<string, OutgoingRecord[]> = {
+    'retry.billing.5m': [{ value: "a user's record" }],
+    'retry.billing.empty': [],
+    'retry.billing.eu.shared': [retry(group, 'eu.shared'), retry('billing.eu', 'shared')],
+    'retry.billing.forwarded': [retry(group, 'orders')],
+    'retry.billing.orders': [retry(group, 'orders'), { value: "a user's record" }],
+  };
+  const deleted = { 'retry.billing.eu.orders': [retry(group, 'eu.orders')] };
+  for (const [name, records] of Object.entries({ ...kept, ...deleted })) {
+    await rig.client.topics.create(name, 1, false);
+    await rig.producer.sendAll(name, records);
+  }
+  await rig.groups.reset('billing.eu', { topic: 'orders', to: 'earliest' });
+  await rig.groups.remove(group);
+  t.strictSame((await retryTopicsOf(rig)).sort(), Object.keys(kept));
+  await t.rejects(rig.groups.remove(group), { code: ErrorCode.NOT_FOUND });
+});
+
 t.test('a failed record is stored for a retry or as a dead letter after its topic was deleted', async (t) => {
   const rig = await ConsumerRig.start(t, 2);
   const { runtime, connections: callers, topics } = rig.client;
