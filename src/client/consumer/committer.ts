@@ -85,7 +85,8 @@ export class Committer {
       // A leftover crash-detection note would make the next consumer assume a crash (see `crash-guard.ts`). Normally
       // the note is cleared when the offset advances and is committed. If no records are left to handle, the offset
       // won't advance. In that case, commit the same offset again to clear the note.
-      const mustClearNote = partition.note !== '' && (work.isStopped || offset === work.fetchedEnd);
+      const isEmpty = offset === work.fetchedEnd && partition.reader?.hasCaughtUp === true;
+      const mustClearNote = partition.note !== '' && (work.isStopped || isEmpty);
       if (offset === partition.committedEnd && !mustClearNote) continue;
       moved.push({ partition, offset });
       if (moved.length < commitPartitionsMax) continue;

@@ -185,9 +185,8 @@ export class ConsumerDriver {
       unknown: () => this.#session?.unknown(),
       refused: (partition, error) => this.#refused(partition, error),
     });
-    if (settings.autoCommit && producer !== undefined) {
-      this.#crashGuard = new CrashGuard(runtime.clock, this.#queue, this.#runner, this.#committer, this.#callbacks);
-    }
+    if (settings.autoCommit && producer !== undefined)
+      this.#crashGuard = new CrashGuard(runtime, this.#queue, this.#runner, this.#committer, this.#callbacks);
   }
 
   get memberId(): string {
@@ -464,6 +463,7 @@ export class ConsumerDriver {
       }
     }
     this.#state = 'closed';
+    this.#crashGuard?.close();
     this.#runner.close();
     this.#runner.abort(undefined, 'closing');
     for (const partition of [...this.partitions]) this.#consumption.forget(partition, 'closing');

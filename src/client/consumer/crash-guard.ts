@@ -9,27 +9,25 @@
  * ```
  *   (no note) ── taken ──► "began 1" ── process ended, taken again ──► "began 2" ── again ──► examined
  * ```
- * A partition that is being examined is a *suspect*. While there are suspects, the consumer handles their records one
- * at a time and pauses all other partitions. Before each record, the note "alone N" is committed; N counts the attempts
- * with this record. After `aloneMax` crashes, the record becomes a dead letter.
+ * A partition that is being examined is a *suspect*. Its records are handled one at a time, while nothing else is
+ * handled (see `examination.ts`). Before each record, the note "alone N" is committed; N counts the attempts with this
+ * record. After `aloneMax` crashes, the record becomes a dead letter.
  *
- * A crash can make all partitions of a consumer suspects. So they take turns record by record, and their time limits
- * run concurrently. If the time ends before a suspect's turn, its "began" count keeps growing, which gives it an
- * earlier turn after the next crash.
- *
- * Special case: an examined record A fails, and is to be retried in place (`retry.inPlace`). The examination then ends,
- * but the partition's later records wait until A is done and committed.
+ * Special case: an examined record A is slow, or fails and is to be retried in place (`retry.inPlace`). The examination
+ * then ends, but the partition's later records wait until A is done and committed.
  *
  * Without that wait, a later record B that crashes the process would never be found. The committed offset can't pass A
- * while A waits for its retry. So after each crash, the next consumer would start at A again, with A's attempt count
- * reset, and its examination would again stop before B.
+ * until A is done. So after each crash, the next consumer would start at A again, and its examination would again stop
+ * before B.
  */
 import { ErrorCode, TaskdError } from '../../base/errors.js';
 import type { Clock } from '../../runtime/clock.js';
+import type { Runtime } from '../../runtime/runtime.js';
 import { describeBlocking } from './blocked-keys.js';
 import type { Callbacks } from './callbacks.js';
 import type { Committer } from './committer.js';
 import type { ConsumerRecord } from './consumer-record.js';
+import { Examination, type Examined, examinationMs, lookMs } from './examination.js';
 import type { HandlerRunner } from './handler-runner.js';
 import type { OpenPartition } from './open-partition.js';
 import { elapse } from './waiting.js';
@@ -42,58 +40,38 @@ export interface Taken {
   readonly note: string;
 }
 
-interface Suspect {
-  readonly partition: OpenPartition;
-  /** The partition's queue when it became a suspect. `partition.work` is replaced if the log is truncated. */
-  readonly work: PartitionWork<ConsumerRecord>;
-  /** Suspects with a higher rank get their first turn earlier. 0 after that turn. */
-  readonly rank: number;
-  /** How often the process has crashed while it handled only the next record. */
-  readonly alone: number;
-  /** Number of records that may still be examined. */
-  readonly left: number;
-  readonly endMs: number;
-  /** The examination ends if no record is ready by this time. */
-  readonly quietEndMs: number;
-}
-
 /** The highest count in a note. */
 const countMax = 999;
 /** A partition is examined after this many crashes in a row. */
 const beganMax = 2;
 /** An examined record becomes a dead letter after this many crashes. */
 const aloneMax = 3;
-/** An examination ends after this many records. */
-const examinedMax = 100;
-/** An examination starts no record after this time. Also the time limit for each of its records and commits. */
-const examinationMs = 30_000;
-/** An examination ends if no record comes for this long. */
-const quietMs = 2_000;
-const lookMs = 5;
 const barrierLookMs = 100;
 
-export class CrashGuard {
+export class CrashGuard implements Examined {
   readonly #clock: Clock;
+  readonly #examination: Examination;
   readonly #queue: WorkQueue<ConsumerRecord>;
   readonly #runner: HandlerRunner;
   readonly #committer: Committer;
   readonly #callbacks: Callbacks;
-  /** The suspects, in the order of their next turns. Does not include the one whose record is being handled. */
-  readonly #suspects: Suspect[] = [];
-  #isExamining = false;
+  /** New suspects that `onTrouble` hasn't been told about. */
+  readonly #unreported: OpenPartition[] = [];
 
   constructor(
-    clock: Clock,
+    runtime: Runtime,
     queue: WorkQueue<ConsumerRecord>,
     runner: HandlerRunner,
     committer: Committer,
     callbacks: Callbacks,
   ) {
-    this.#clock = clock;
+    this.#clock = runtime.clock;
     this.#queue = queue;
     this.#runner = runner;
     this.#committer = committer;
     this.#callbacks = callbacks;
+    this.#examination = Examination.of(runtime);
+    this.#examination.join(this);
   }
 
   /** Commits a note for each partition that was taken over. Call this before the partitions are read. */
@@ -113,58 +91,50 @@ export class CrashGuard {
   opened({ partition, note }: Taken): void {
     const { began, alone } = parse(note);
     if (began < beganMax && alone === 0) return;
+    // Keep this queue, because `partition.work` is replaced if the log is truncated.
     const work = partition.work!;
-    const nowMs = this.#clock.monotonicMs();
-    const rank = alone > 0 ? Number.POSITIVE_INFINITY : began;
-    const limits = { endMs: nowMs + examinationMs, quietEndMs: nowMs + quietMs, left: examinedMax };
-    const before = this.#suspects.findLastIndex((each) => each.rank >= rank);
-    this.#suspects.splice(before + 1, 0, { partition, work, rank, alone, ...limits });
-    this.#queue.reserve(work);
-    if (!this.#isExamining) void this.#examineAll();
+    let crashes = alone;
+    this.#examination.add({
+      consumer: this,
+      rank: alone > 0 ? Number.POSITIVE_INFINITY : began,
+      // Records that are stored after the reader has caught up can't have caused the earlier crashes.
+      isCleared: () => work.isStopped || (work.tasks.length === 0 && partition.reader!.hasCaughtUp),
+      isReady: () => this.#queue.hasOne(work),
+      handleOne: () => {
+        const handled = this.#handleAlone(partition, work, crashes);
+        crashes = 0;
+        return handled;
+      },
+    });
+    if (this.#unreported.push(partition) === 1) this.#clock.defer(() => this.#report());
   }
 
-  async #examineAll(): Promise<void> {
-    this.#isExamining = true;
-    // Wait for the other partitions that are being opened.
-    await elapse(this.#clock, lookMs);
-    this.#report();
-    for (let suspect = this.#suspects[0]; suspect !== undefined; suspect = this.#suspects[0]) {
-      const isOver = this.#isOver(suspect);
-      if (!isOver && !this.#queue.hasOne(suspect.work)) {
-        await elapse(this.#clock, lookMs);
-        continue;
-      }
-      this.#suspects.shift();
-      // Ignore a failure to commit a note. The next consumer will examine the partition.
-      if (!isOver && (await this.#examineOne(suspect).catch(() => false))) {
-        const quietEndMs = this.#clock.monotonicMs() + quietMs;
-        this.#suspects.push({ ...suspect, rank: 0, alone: 0, left: suspect.left - 1, quietEndMs });
-      } else this.#queue.release(suspect.work);
-    }
-    this.#isExamining = false;
+  setReserved(isReserved: boolean): void {
+    this.#queue.setReserved(isReserved);
     this.#runner.plan();
   }
 
+  hasRunningHandlers(): boolean {
+    return this.#queue.runningCount > 0;
+  }
+
+  close(): void {
+    this.#examination.leave(this);
+  }
+
   #report(): void {
-    const { partition, work } = this.#suspects[0]!;
-    if (work.isStopped) return;
-    const others = this.#suspects.length - 1;
-    const more = others === 0 ? '' : ` and ${others} other partition${others === 1 ? '' : 's'}`;
+    const [partition, ...others] = this.#unreported.splice(0);
+    const more = others.length === 0 ? '' : ` and ${others.length} other partition${others.length === 1 ? '' : 's'}`;
     const effect = `records are handled one at a time for up to ${examinationMs / 1_000} s to find the cause`;
-    const message = `consumers of ${partition.name}${more} have crashed repeatedly, so ${effect}; see their output`;
+    const message = `consumers of ${partition!.name}${more} have crashed repeatedly, so ${effect}; see their output`;
     this.#callbacks.trouble(new TaskdError(ErrorCode.BUSY, message), partition);
   }
 
-  #isOver({ partition, work, endMs, quietEndMs, left }: Suspect): boolean {
-    const nowMs = this.#clock.monotonicMs();
-    if (work.isStopped || left === 0 || nowMs >= endMs) return true;
-    // Records that are stored from now on can't have caused the earlier crashes.
-    if (work.tasks.length === 0 && partition.reader!.hasCaughtUp) return true;
-    return nowMs >= quietEndMs && this.#queue.runningCount === 0 && !this.#queue.hasOne(work);
-  }
-
-  /** Handles the partition's next record alone. Returns false if the partition's examination can't continue. */
-  async #examineOne({ partition, work, alone }: Suspect): Promise<boolean> {
+  /**
+   * Handles the partition's next record, which has crashed the process `alone` times. Returns false if the partition's
+   * examination can't continue.
+   */
+  async #handleAlone(partition: OpenPartition, work: PartitionWork<ConsumerRecord>, alone: number): Promise<boolean> {
     if (alone >= aloneMax) {
       this.#runner.giveUp(work, `the process ended ${alone} times while handling this record`);
     } else {
@@ -175,9 +145,8 @@ export class CrashGuard {
     const endMs = this.#clock.monotonicMs() + examinationMs;
     while (!work.isStopped && work.runningCount > 0 && this.#clock.monotonicMs() < endMs)
       await elapse(this.#clock, lookMs);
-    const [blocking] = work.blocking;
-    if (blocking !== undefined && !work.isStopped) void this.#holdBehind(partition, blocking);
-    if (work.runningCount > 0 || blocking !== undefined) {
+    if (work.runningCount > 0 || work.blocking.size > 0) {
+      if (!work.isStopped) void this.#holdBehind(partition, work.tasks.first!);
       // This record is slow or waits for a retry, so let other records start. Replace the "alone" note first, so that
       // this record isn't blamed if a different record crashes the process.
       const note = `began ${beganMax}`;

@@ -152,8 +152,7 @@ export class WorkQueue<R> {
   #runningCount = 0;
   #bytes = 0;
   #isPaused = false;
-  /** The partitions that were passed to `reserve`. While there are any, `next` returns nothing. */
-  readonly #reserving = new Set<PartitionWork<R>>();
+  #isReserved = false;
 
   constructor(options: WorkQueueOptions) {
     this.#order = options.order;
@@ -207,7 +206,7 @@ export class WorkQueue<R> {
    * or if `concurrency` handlers are already running.
    */
   next(): Task<R>[] {
-    if (this.#isPaused || this.#reserving.size > 0 || this.#runningCount >= this.#concurrency) return [];
+    if (this.#isPaused || this.#isReserved || this.#runningCount >= this.#concurrency) return [];
     for (let looks = this.#queue.length; looks > 0; looks--) {
       const work = this.#queue.shift()!;
       work.isQueued = false;
@@ -224,16 +223,11 @@ export class WorkQueue<R> {
   }
 
   /**
-   * Reserves all handler slots for the partition `work`, so that `CrashGuard` can find the record that crashes the
-   * process. `CrashGuard` takes that partition's records one at a time with `nextOf`. Meanwhile, `next` returns no
-   * records of any partition. This lasts until every reserved partition has been passed to `release`.
+   * Reserves all handler slots for `CrashGuard`, which takes records one at a time with `nextOf`. Meanwhile, `next`
+   * returns no records.
    */
-  reserve(work: PartitionWork<R>): void {
-    this.#reserving.add(work);
-  }
-
-  release(work: PartitionWork<R>): void {
-    this.#reserving.delete(work);
+  setReserved(isReserved: boolean): void {
+    this.#isReserved = isReserved;
   }
 
   /** True if `nextOf` would return a record. */

@@ -11,6 +11,9 @@ export interface NodeRuntime extends Runtime {
   readonly net: NodeNet;
 }
 
+/** Shared by all runtimes, so that it can be the key of state that belongs to the whole process. */
+const thisProcess = new NodeProcess();
+
 /** The runtime for production, with the real clock, files and sockets. Create only one per process. */
 export function nodeRuntime(logger: Logger): NodeRuntime {
   return {
@@ -18,7 +21,7 @@ export function nodeRuntime(logger: Logger): NodeRuntime {
     random: new NodeRandom(),
     files: new NodeFiles(),
     net: new NodeNet(logger),
-    process: new NodeProcess(),
+    process: thisProcess,
     logger,
   };
 }

@@ -3,6 +3,7 @@ import { ErrorCode, TaskdError } from '../../../src/base/errors.js';
 import { Committer } from '../../../src/client/consumer/committer.js';
 import type { LeaderCaller } from '../../../src/client/consumer/leader-caller.js';
 import { OpenPartition } from '../../../src/client/consumer/open-partition.js';
+import { PartitionWork } from '../../../src/client/consumer/work-queue.js';
 
 function setUp() {
   const asked: { epoch: number; reject: (error: Error) => void }[] = [];
@@ -41,4 +42,22 @@ t.test("an answer to a commit of an earlier membership doesn't end the current o
   await t.rejects(committed, { code: ErrorCode.UNKNOWN_MEMBER });
   t.equal(asked[0]!.epoch, 5);
   t.equal(state.unknown, 0);
+});
+
+t.test('an empty partition keeps its note of a crash until its reader has reached the end of the log', async (t) => {
+  const notes: string[] = [];
+  const askCoordinator = async (_group: string, _method: unknown, { offsets }: { offsets: { metadata: string }[] }) => {
+    notes.push(...offsets.map(({ metadata }) => metadata));
+    return { results: [] };
+  };
+  const reader = { hasCaughtUp: false };
+  const opened = { work: new PartitionWork(7, 0, 1), committedEnd: 1, note: 'began 1', reader };
+  const partition = Object.assign(new OpenPartition('orders', 7, 0), opened);
+  const events = { partitions: () => [partition], epoch: () => 1, unknown: () => {}, refused: () => {} };
+  const committer = new Committer({ askCoordinator } as unknown as LeaderCaller, 'g', 'm', events);
+  await committer.commit(1_000);
+  t.strictSame(notes, []);
+  reader.hasCaughtUp = true;
+  await committer.commit(1_000);
+  t.strictSame(notes, ['']);
 });

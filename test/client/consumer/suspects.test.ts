@@ -1,6 +1,7 @@
 /** The crash guard with many suspect partitions, in virtual time. */
 import t from 'tap';
 import { Consumer } from '../../../src/client/consumer/consumer.js';
+import type { ConsumerOptions } from '../../../src/client/consumer/consumer-options.js';
 import type { ConsumerRecord } from '../../../src/client/consumer/consumer-record.js';
 import { elapse } from '../../../src/client/consumer/waiting.js';
 import { DeadRecords } from '../../../src/client/dead-records.js';
@@ -26,18 +27,26 @@ interface Story {
   /** Returns how long the handler takes, or 'crash'. `life` counts the consumer's processes, from 1. */
   handle(value: string, life: number): number | 'crash';
   readonly forMs: number;
+  readonly options?: Partial<ConsumerOptions>;
+  /** If set, the process first starts a consumer in another group, whose handler takes this long. */
+  readonly neighbourMs?: number;
 }
 
 /** Runs a consumer that is restarted after each crash. The story ends early if there is a dead letter. */
-async function play({ partitions, stored, everyMs, handle, forMs }: Story) {
+async function play({ partitions, stored, everyMs, handle, forMs, options, neighbourMs }: Story) {
   const world = new SimWorld(1);
   const seen = { waitMsMax: 0, served: new Set<number>(), troubles: [] as string[], dead: [] as string[] };
   const program = world.process('consumer');
   let life = 0;
   const consume = async (runtime: Runtime): Promise<void> => {
     life++;
+    if (neighbourMs !== undefined) {
+      const neighbour = new Consumer(networkOf(runtime), { group: 'neighbour', topics: ['orders'] });
+      void neighbour.run(() => elapse(runtime.clock, neighbourMs));
+    }
     let assignedMs: number | undefined;
     const consumer = new Consumer(networkOf(runtime), {
+      ...options,
       group,
       topics: ['orders'],
       onAssigned: () => void (assignedMs ??= runtime.clock.wallMs()),
@@ -45,7 +54,7 @@ async function play({ partitions, stored, everyMs, handle, forMs }: Story) {
     });
     await consumer.run(async (record: ConsumerRecord) => {
       const takesMs = handle(record.text(), life);
-      if (takesMs === 'crash') return new Promise(() => program.kill());
+      if (takesMs === 'crash') return new Promise(() => runtime.clock.timer(100, () => program.kill()));
       seen.waitMsMax = Math.max(seen.waitMsMax, runtime.clock.wallMs() - Math.max(assignedMs!, record.timestampMs));
       seen.served.add(record.partition);
       return elapse(runtime.clock, takesMs);
@@ -67,7 +76,9 @@ async function play({ partitions, stored, everyMs, handle, forMs }: Story) {
       if (!program.isAlive) program.start(consume);
       await elapse(runtime.clock, everyMs ?? 3_000);
       if (everyMs !== undefined) await send(() => ['later']);
-      seen.dead = (await new DeadRecords(network).list(group)).map(({ value }) => String(value));
+      const letters = new DeadRecords(network);
+      const blamed = (await letters.list('neighbour')).map(() => "the neighbour's record");
+      seen.dead = [...blamed, ...(await letters.list(group)).map(({ value }) => String(value))];
     }
   });
   await world.run({ untilMs: forMs, until: () => seen.dead.length > 0 });
@@ -102,6 +113,24 @@ t.test('a crashing record is found although slow records of other partitions use
     stored: (partition) => (partition === 3 ? ['poison'] : Array.from({ length: 100 }, () => 'slow')),
     handle: (value) => (value === 'poison' ? 'crash' : 40_000),
     forMs: 400_000,
+  });
+  t.same(dead, ['poison']);
+});
+
+for (const neighbourMs of [1_000, 40_000]) {
+  t.test(`another consumer of the process, whose handler takes ${neighbourMs} ms, is not blamed`, async (t) => {
+    const story = { partitions: 1, stored: () => ['poison'], handle: () => 'crash' as const, forMs: 400_000 };
+    t.same((await play({ ...story, neighbourMs })).dead, ['poison']);
+  });
+}
+
+t.test('a crashing record is found behind a slow record of its partition', async (t) => {
+  const { dead } = await play({
+    partitions: 1,
+    stored: () => ['slow', 'poison'],
+    handle: (value) => (value === 'poison' ? 'crash' : 35_000),
+    forMs: 400_000,
+    options: { order: 'none' },
   });
   t.same(dead, ['poison']);
 });
