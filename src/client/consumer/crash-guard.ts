@@ -88,23 +88,19 @@ export class CrashGuard implements Examined {
    * Makes the partition a suspect if its note indicates repeated crashes. Call this after opening the partition, and
    * before any of its records enter the work queue.
    */
-  opened({ partition, note }: Taken): void {
+  opened({ partition, offset, note }: Taken): void {
     const { began, alone } = parse(note);
     if (began < beganMax && alone === 0) return;
     // Keep this queue, because `partition.work` is replaced if the log is truncated.
     const work = partition.work!;
-    let crashes = alone;
     this.#examination.add({
       consumer: this,
       rank: alone > 0 ? Number.POSITIVE_INFINITY : began,
       // Records that are stored after the reader has caught up can't have caused the earlier crashes.
       isCleared: () => work.isStopped || (work.tasks.length === 0 && partition.reader!.hasCaughtUp),
       isReady: () => this.#queue.hasOne(work),
-      handleOne: () => {
-        const handled = this.#handleAlone(partition, work, crashes);
-        crashes = 0;
-        return handled;
-      },
+      // The note applies only to the record at `offset`, which retention may have deleted.
+      handleOne: () => this.#handleAlone(partition, work, work.doneEnd === offset ? alone : 0),
     });
     if (this.#unreported.push(partition) === 1) this.#clock.defer(() => this.#report());
   }

@@ -6,9 +6,9 @@ const group = 'billing';
 const options = { group, retry: { delaysMs: [] }, commitIntervalMs: 20 };
 
 /** Commits the offset of the partition's first record with a note, as a consumer leaves it when its process crashes. */
-async function leaveNote(rig: ConsumerRig, partition: number, metadata: string): Promise<void> {
+async function leaveNote(rig: ConsumerRig, partition: number, metadata: string, offset = 1): Promise<void> {
   const { topicId } = await rig.client.topics.named(rig.topic);
-  const offsets = [{ topicId, partition, offset: 1, metadata }];
+  const offsets = [{ topicId, partition, offset, metadata }];
   const { message } = await rig.client.connections
     .to(rig.node.address)
     .call(commitOffsets, { group, memberId: '', memberEpoch: 0, offsets });
@@ -40,6 +40,20 @@ t.test('a record whose handler has crashed the process three times becomes a dea
     [],
     'no note is left for the next consumer',
   );
+});
+
+t.test('the crashes of a record that no longer exists are not counted for the next one', async (t) => {
+  const rig = await ConsumerRig.start(t);
+  await rig.send('a', 'b');
+  // Consumers get no record at offset 0, because the broker's own first record is there.
+  await leaveNote(rig, 0, 'alone 3', 0);
+  const seen: string[] = [];
+  void rig.consumer(options).run((record) => {
+    seen.push(record.text());
+    rig.changed();
+  });
+  await rig.until(() => seen.includes('b'));
+  t.same(seen, ['a', 'b']);
 });
 
 t.test('after the process has crashed twice, records are handled and committed one by one', async (t) => {
