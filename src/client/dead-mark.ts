@@ -41,8 +41,8 @@ export function writeMark(mark: Mark): Uint8Array {
 }
 
 /**
- * Reads the mark in a record; undefined if there is none or it is malformed. A dead letter is never a mark, even if it
- * has the header: a group that consumes a dead-letter topic can fail on a mark, whose offsets belong to that topic.
+ * Reads the mark in a record; undefined if there is none or it is malformed. A dead letter is never a mark. It can have
+ * a mark's header if it was copied from another dead-letter topic, but that header lists the other topic's offsets.
  */
 export function markOf(record: Pick<ConsumerRecord, 'headers'>): Mark | undefined {
   const bytes = record.headers[markHeader];

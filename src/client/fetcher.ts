@@ -56,8 +56,8 @@ export interface FetchEvents {
   gone?(error: TaskdError): void;
   /** A fetch failed; the fetcher retries by itself. */
   trouble?(error: TaskdError): void;
-  /** Follows `trouble` if fetches at the same offset have failed for `stalledMs` or longer. */
-  stalled?(error: TaskdError, forMs: number): void;
+  /** Follows `trouble` if fetches at the same offset have failed for `failingReportMs` or longer. */
+  keepsFailing?(error: TaskdError, forMs: number): void;
 }
 
 export interface FetcherOptions {
@@ -79,7 +79,7 @@ interface SentFetch {
 }
 
 /** Longer than a leader change or a quick restart of the broker. */
-export const stalledMs = 10_000;
+export const failingReportMs = 10_000;
 const answerMarginMs = 5_000;
 const pauseFirstMs = 10;
 const pauseMaxMs = 1_000;
@@ -305,16 +305,16 @@ export class Fetcher {
     }
     this.#topics.stale(this.#topicId);
     this.#events.trouble?.(error);
-    this.#checkStall(error);
+    this.#noteFailure(error);
     await this.#pause(retry === Retry.AFTER ? retryAfterMs : 0);
     return true;
   }
 
-  #checkStall(error: TaskdError): void {
+  #noteFailure(error: TaskdError): void {
     const nowMs = this.#runtime.clock.monotonicMs();
     if (this.#failing?.offset !== this.#offset) this.#failing = { offset: this.#offset, sinceMs: nowMs };
     const forMs = nowMs - this.#failing.sinceMs;
-    if (forMs >= stalledMs && !this.#isClosed) this.#events.stalled?.(error, forMs);
+    if (forMs >= failingReportMs && !this.#isClosed) this.#events.keepsFailing?.(error, forMs);
   }
 
   /** Resolves when the topic directory has changed, or after a second. */

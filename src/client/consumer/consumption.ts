@@ -8,7 +8,7 @@
  * ```
  */
 import { ErrorCode, isTaskdError, TaskdError } from '../../base/errors.js';
-import { stalledMs } from '../fetcher.js';
+import { failingReportMs } from '../fetcher.js';
 import type { TopicMetadata } from '../topic-directory.js';
 import type { BrokerNetwork } from '../topic-producer.js';
 import { describeBlocking, isFullByCount, stallingRecord } from './blocked-keys.js';
@@ -103,7 +103,7 @@ export class Consumption {
         gone: () => this.#events.gone(partition),
         dataLost: (from, to, error, isGivenUp) => this.#dataLost(partition, { from, to, error, isGivenUp }),
         trouble: (error) => this.#network.runtime.logger.debug({ partition: partition.name, error }, 'a fetch failed'),
-        stalled: (error, forMs) => this.#reportFailingFetches(partition, error, forMs),
+        keepsFailing: (error, forMs) => this.#reportFailingFetches(partition, error, forMs),
       },
       {
         topic: origin ?? topic,
@@ -211,7 +211,7 @@ export class Consumption {
   #reportFailingFetches(partition: OpenPartition, cause: TaskdError, forMs: number): void {
     const nowMs = this.#network.runtime.clock.monotonicMs();
     if (nowMs < this.#fetchReportDueMs) return;
-    this.#fetchReportDueMs = nowMs + stalledMs;
+    this.#fetchReportDueMs = nowMs + failingReportMs;
     const what = `fetches of ${partition.name} have failed for ${Math.floor(forMs / 1_000)} s (${cause.message})`;
     const message = `${what}: check the broker and its log; the consumer keeps trying`;
     this.#events.trouble(new TaskdError(cause.code, message, { cause }), partition);

@@ -91,13 +91,13 @@ export class CrashGuard implements Examined {
   opened({ partition, offset, note }: Taken): void {
     const { began, alone } = parse(note);
     if (began < beganMax && alone === 0) return;
-    // Keep this queue, because `partition.work` is replaced if the log is truncated.
+    // Read `partition.work` only once, because it is replaced if the log is truncated.
     const work = partition.work!;
     this.#examination.add({
       consumer: this,
       rank: alone > 0 ? Number.POSITIVE_INFINITY : began,
       // Records that are stored after the reader has caught up can't have caused the earlier crashes.
-      isCleared: () => work.isStopped || (work.tasks.length === 0 && partition.reader!.hasCaughtUp),
+      hasNoRecordsLeft: () => work.isStopped || (work.tasks.length === 0 && partition.reader!.hasCaughtUp),
       isReady: () => this.#queue.hasOne(work),
       // The note applies only to the record at `offset`, which retention may have deleted.
       handleOne: () => this.#handleAlone(partition, work, work.doneEnd === offset ? alone : 0),

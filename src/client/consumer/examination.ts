@@ -24,7 +24,7 @@ export interface Suspect {
   /** Suspects with a higher rank get their first turn earlier. */
   readonly rank: number;
   /** True if the partition has no more records that could have caused the crashes. */
-  isCleared(): boolean;
+  hasNoRecordsLeft(): boolean;
   /** True if `handleOne` would start a handler. */
   isReady(): boolean;
   /** Handles the next record. Resolves with false if the partition's examination can't continue. */
@@ -47,9 +47,9 @@ interface Turn {
 export const examinationMs = 30_000;
 /** How often to check whether a record is ready or has ended. */
 export const lookMs = 5;
-/** A suspect is cleared after this many records. */
+/** A suspect gets no more turns after this many records. */
 const examinedMax = 100;
-/** A suspect is cleared if no record is ready for this long. */
+/** A suspect gets no more turns if no record is ready for this long. */
 const quietMs = 2_000;
 /** With several consumers, the first turn waits this long, so that the others can add their suspects. */
 const gatherMs = 1_000;
@@ -114,7 +114,7 @@ export class Examination {
 
   #isOver({ suspect, left, beganMs, queuedMs }: Turn): boolean {
     const nowMs = this.#clock.monotonicMs();
-    if (left === 0 || nowMs >= beganMs + examinationMs || suspect.isCleared()) return true;
+    if (left === 0 || nowMs >= beganMs + examinationMs || suspect.hasNoRecordsLeft()) return true;
     return nowMs >= queuedMs + quietMs && !suspect.consumer.hasRunningHandlers() && !suspect.isReady();
   }
 

@@ -34,8 +34,8 @@ export interface ReaderEvents {
   gone(): void;
   /** A fetch failed, and will be retried. */
   trouble(error: TaskdError): void;
-  /** See `FetchEvents.stalled`. */
-  stalled(error: TaskdError, forMs: number): void;
+  /** See `FetchEvents.keepsFailing`. */
+  keepsFailing(error: TaskdError, forMs: number): void;
 }
 
 export interface ReaderOptions {
@@ -149,7 +149,7 @@ export class PartitionReader {
         },
         gone: () => this.#events.gone(),
         trouble: (error) => this.#events.trouble(error),
-        stalled: (error, forMs) => this.#events.stalled(error, forMs),
+        keepsFailing: (error, forMs) => this.#events.keepsFailing(error, forMs),
       },
       { bytesMax },
     );
