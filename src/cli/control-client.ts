@@ -22,7 +22,7 @@ export interface ControlClient {
   readonly bulk: Pick<Bulk, keyof Bulk>;
   readonly calendars: Pick<Calendars, keyof Calendars>;
   readonly deadRecords: Pick<DeadRecords, 'list' | 'get' | 'replay' | 'purge'>;
-  readonly groups: Pick<Groups, 'list' | 'describe' | 'reset' | 'remove' | 'move'>;
+  readonly groups: Pick<Groups, 'list' | 'describe' | 'reset' | 'remove' | 'removeAndListKept' | 'move'>;
   readonly apps: Pick<Apps, keyof Apps>;
   readonly alarms: Pick<Alarms, 'list' | 'test'>;
   readonly artifacts: Pick<Artifacts, keyof Artifacts>;

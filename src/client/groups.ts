@@ -183,23 +183,33 @@ export class Groups {
    * has members.
    */
   async remove(name: string): Promise<void> {
+    await this.removeAndListKept(name);
+  }
+
+  /**
+   * Like `remove`. Returns the topics that are named like the group's retry topics, but were not deleted.
+   * @internal
+   */
+  async removeAndListKept(name: string): Promise<readonly string[]> {
     checkName(name, 'the group');
     try {
       await this.#leaders.askCoordinator(name, removeGroup, { group: name }, deadlineMs);
     } catch (error) {
       // An earlier call may have been interrupted after it deleted the group. If retry topics are left, delete them and
       // report success.
-      if (isTaskdError(error, ErrorCode.NOT_FOUND) && (await this.#removeRetries(name)) > 0) return;
-      throw error;
+      if (!isTaskdError(error, ErrorCode.NOT_FOUND)) throw error;
+      const { removed, kept } = await this.#removeRetries(name);
+      if (removed === 0) throw error;
+      return kept;
     }
-    await this.#removeRetries(name);
+    return (await this.#removeRetries(name)).kept;
   }
 
   /**
-   * Deletes the group's retry topics, and returns how many there were. If they remained, a new group with the same name
-   * would consume the old retries.
+   * Deletes the group's retry topics. If they remained, a new group with the same name would consume the old retries.
+   * `kept` omits topics that are named after another group.
    */
-  async #removeRetries(group: string): Promise<number> {
+  async #removeRetries(group: string): Promise<{ removed: number; kept: string[] }> {
     const topics = new Topics(this.#network.topics);
     const prefix = retryTopicName(group, '');
     const names = new Set((await topics.list()).map(({ name }) => name));
@@ -207,16 +217,18 @@ export class Groups {
     // the group `a` or to the group `a.b`.
     const others = (await this.list(`${group}.`)).map(({ name }) => `retry.${name}.`);
     let removed = 0;
+    const kept: string[] = [];
     for (const name of names) {
       if (!name.startsWith(prefix)) continue;
       const origin = name.slice(prefix.length);
+      const isOthersName = others.some((other) => name.startsWith(other));
       // Users may give their own topics such names too, so the records decide. The name decides only for an empty topic.
-      const isOwnName = names.has(origin) && !others.some((other) => name.startsWith(other));
-      if (!((await this.#holdsOnlyRetries(name, group, origin)) ?? isOwnName)) continue;
-      await topics.remove(name);
-      removed++;
+      if ((await this.#holdsOnlyRetries(name, group, origin)) ?? (names.has(origin) && !isOthersName)) {
+        await topics.remove(name);
+        removed++;
+      } else if (!isOthersName) kept.push(name);
     }
-    return removed;
+    return { removed, kept };
   }
 
   /** True if all records of the topic `name` are the group's retries from `origin`. Undefined if it has no records. */

@@ -264,5 +264,10 @@ t.test('the commands for consumers, groups and dead letters work with a real ser
   t.match(await run('dlq', 'replay', '--group', 'nope'), { code: 3, out: '', err: /nope/ });
   await consumer.close();
   t.match(await run('groups', 'reset', 'billing', '--topic', 'orders', '--to', 'earliest', '--dry-run'), { code: 0 });
-  t.match(await run('groups', 'rm', 'billing'), { code: 0, out: 'group billing was deleted\n' });
+  await client.topics.create('retry.billing.5m', { partitions: 1 });
+  t.match(await run('groups', 'rm', 'billing'), {
+    code: 0,
+    out: 'group billing was deleted\n',
+    err: /^taskctl: topic retry\.billing\.5m was kept, .* "taskctl topics rm retry\.billing\.5m"\n$/,
+  });
 });

@@ -236,6 +236,7 @@ export function fakeClient(calls: unknown[][], failure?: Error): ControlClient {
       describe: answer('groups.describe', billing),
       reset: answer('groups.reset', [{ partition: 0, from: undefined, to: 4 }]),
       remove: answer('groups.remove', undefined),
+      removeAndListKept: answer('groups.remove', []),
       move: answer('groups.move', undefined),
     },
     deadRecords: {

@@ -116,7 +116,10 @@ Examples:
     .addHelpText('after', '\nExample:\n  taskctl groups rm billing')
     .action((group: string) =>
       withSession(async ({ client, output }) => {
-        await client.groups.remove(group);
+        for (const topic of await client.groups.removeAndListKept(group)) {
+          const remedy = `if you don't need it, run "taskctl topics rm ${topic}"`;
+          output.note(`topic ${topic} was kept, because it may not belong to the group: ${remedy}`);
+        }
         output.done(`group ${group} was deleted`, { removed: group });
         return undefined;
       }),

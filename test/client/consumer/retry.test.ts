@@ -207,8 +207,12 @@ t.test('the records of a topic decide whether removing a group deletes it', asyn
     await rig.producer.sendAll(name, records);
   }
   await rig.groups.reset('billing.eu', { topic: 'orders', to: 'earliest' });
-  await rig.groups.remove(group);
+  const listed = await rig.groups.removeAndListKept(group);
   t.strictSame((await retryTopicsOf(rig)).sort(), Object.keys(kept));
+  t.strictSame(
+    [...listed].sort(),
+    Object.keys(kept).filter((name) => !name.startsWith('retry.billing.eu.')),
+  );
   await t.rejects(rig.groups.remove(group), { code: ErrorCode.NOT_FOUND });
 });
 
