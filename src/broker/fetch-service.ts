@@ -12,8 +12,8 @@
  */
 import { ErrorCode, Retry, TaskdError } from '../base/errors.js';
 import { partitionKey } from '../base/partition-key.js';
-import { thrownMessage } from '../base/thrown.js';
 import { LogRegion } from '../log/log-region.js';
+import { storageFailed } from '../log/storage-error.js';
 import { taskdErrorInfo } from '../rpc/error-info.js';
 import type { ServerCall } from '../rpc/service.js';
 import type { Clock } from '../runtime/clock.js';
@@ -348,7 +348,8 @@ export class FetchService {
     } catch (error) {
       const state = this.#partitions.find(wanted.topicId, wanted.partition);
       if (error instanceof TaskdError) return { state, pieces: [], bytes: 0, error };
-      const message = `partition ${wanted.partition} of topic ${wanted.topicId} could not be read: ${thrownMessage(error)}`;
+      const what = `partition ${wanted.partition} of topic ${wanted.topicId} could not be read`;
+      const { message } = storageFailed(what, "repair the broker's disk or its permissions", error);
       return new TaskdError(ErrorCode.INTERNAL, message, { cause: error, retry: Retry.AFTER, retryAfterMs: 100 });
     }
   }

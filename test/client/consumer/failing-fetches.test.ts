@@ -54,7 +54,8 @@ async function consumeThrough(t: Test, outagesMs: readonly number[]) {
 t.test('fetches that keep failing are reported with their cause, once in 10 s for all partitions', async (t) => {
   const { troubles, handled } = await consumeThrough(t, [25_000]);
   t.equal(troubles.length, 2);
-  t.match(troubles[0], /^fetches of orders\/\d have failed for 10 s \(.*EIO: segment\.log\): check the broker/);
+  t.match(troubles[0], /^fetches of orders\/\d have failed for 10 s \(.*\): check the broker/);
+  t.match(troubles[0], "(EIO: segment.log); repair the broker's disk");
   t.match(troubles[1], /have failed for 2\d s/);
   t.equal(handled, 3);
 });
