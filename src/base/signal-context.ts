@@ -1,22 +1,42 @@
 /**
  * Base class of the contexts that are passed to processors and handlers. `signal` is a getter for `source.signal`,
- * which lets the source create the signal lazily. The getter is defined on each instance rather than on the prototype,
- * so that a copy made with `{ ...context }` also has `signal`.
+ * which lets the source create the signal lazily. Pass a context through `copyable` before users' code gets it.
  */
 export class SignalContext {
-  declare readonly signal: AbortSignal;
   readonly #source: { readonly signal: AbortSignal };
-
-  /** All contexts share one getter function. Separate functions would put the contexts in V8's slow dictionary mode. */
-  static readonly #property: PropertyDescriptor = {
-    enumerable: true,
-    get(this: SignalContext): AbortSignal {
-      return this.#source.signal;
-    },
-  };
 
   constructor(source: { readonly signal: AbortSignal }) {
     this.#source = source;
-    Object.defineProperty(this, 'signal', SignalContext.#property);
   }
+
+  get signal(): AbortSignal {
+    return this.#source.signal;
+  }
+}
+
+/**
+ * Returns a view of `context` whose copies, such as `{ ...context }`, also have `signal`.
+ *
+ * A copy gets only own properties. Defining an own getter on every context would cost about 3% of the runs per second.
+ * So the view defines it only when code first asks for the own properties.
+ */
+export function copyable<C extends SignalContext>(context: C): C {
+  return new Proxy<C>(context, traps);
+}
+
+const traps: ProxyHandler<SignalContext> = {
+  // Getters must be called on the context itself, because the proxy has no private fields.
+  get: (context, name) => context[name as keyof SignalContext],
+  ownKeys: (context) => Reflect.ownKeys(withOwnSignal(context)),
+  getOwnPropertyDescriptor: (context, name) => Reflect.getOwnPropertyDescriptor(withOwnSignal(context), name),
+  preventExtensions: (context) => Reflect.preventExtensions(withOwnSignal(context)),
+};
+
+const ownSignal: PropertyDescriptor = {
+  ...Object.getOwnPropertyDescriptor(SignalContext.prototype, 'signal'),
+  enumerable: true,
+};
+
+function withOwnSignal(context: SignalContext): SignalContext {
+  return Object.hasOwn(context, 'signal') ? context : Object.defineProperty(context, 'signal', ownSignal);
 }

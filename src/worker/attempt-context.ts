@@ -5,20 +5,21 @@ import { taskd } from '../wire/generated/messages.js';
 import type { Attempt } from './attempt.js';
 import type { RunContext } from './processor.js';
 
-/** The context passed to a processor. All members are own properties, so it can be copied and destructured. */
+/** The context passed to a processor. Its members are own properties, so it can be copied and destructured. */
 export class AttemptContext extends SignalContext implements RunContext {
-  readonly runId: string;
-  readonly job: string;
-  readonly attempt: number;
-  readonly leaseToken: number;
-  readonly dueMs: number;
-  readonly deadline: number | undefined;
-  readonly traceparent: string;
-  readonly key: RunContext['key'];
-  readonly fireMs: RunContext['fireMs'];
-  readonly part: RunContext['part'];
-  readonly parts: RunContext['parts'];
-  readonly after: RunContext['after'];
+  // Without `declare`, each field would first be set to undefined, for every run.
+  declare readonly runId: string;
+  declare readonly job: string;
+  declare readonly attempt: number;
+  declare readonly leaseToken: number;
+  declare readonly dueMs: number;
+  declare readonly deadline: number | undefined;
+  declare readonly traceparent: string;
+  declare readonly key: RunContext['key'];
+  declare readonly fireMs: RunContext['fireMs'];
+  declare readonly part: RunContext['part'];
+  declare readonly parts: RunContext['parts'];
+  declare readonly after: RunContext['after'];
   readonly #source: Attempt;
 
   constructor(source: Attempt) {
@@ -40,11 +41,16 @@ export class AttemptContext extends SignalContext implements RunContext {
   }
 
   /**
-   * Returns the attempt that `context` belongs to. Only taskd's built-in processors may call this. It fails on a copy
-   * of a context, and built-in processors always get the original.
+   * Returns the attempt that `context` belongs to. Only taskd's built-in processors may call this. It doesn't work on
+   * a copy of a context, and built-in processors always get the original.
    */
   static attemptOf(context: RunContext): Attempt {
-    return (context as AttemptContext).#source;
+    return (context as AttemptContext).taskdAttempt;
+  }
+
+  /** Unlike a private field, a getter can be read through the view that `copyable` returns. */
+  get taskdAttempt(): Attempt {
+    return this.#source;
   }
 
   readonly log: RunContext['log'] = (...values) =>

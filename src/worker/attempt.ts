@@ -1,4 +1,5 @@
 import type { Logger } from '../base/logger.js';
+import { copyable } from '../base/signal-context.js';
 import { type PayloadCodec, payloadText, resultValue } from '../client/payload.js';
 import { byInput, linksOf } from '../client/run-links.js';
 import { inRemoteSpan, inSpan, isTracing } from '../runtime/node/tracing.js';
@@ -167,7 +168,7 @@ export class Attempt extends HeldLease {
 
   #call(logger: Logger | undefined): unknown {
     const processor = this.processor;
-    const context = new AttemptContext(this);
+    const context = copyable(new AttemptContext(this));
     if (typeof processor === 'function') {
       const args = parseJsonArguments(this.#text, (message) => {
         context.log(message);

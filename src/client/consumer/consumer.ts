@@ -1,6 +1,7 @@
 import { ErrorCode, TaskdError } from '../../base/errors.js';
 import { callingHandler } from '../../base/handler-calls.js';
 import { checkNotMisplaced, isGeneratorFunction, isPromise, shown } from '../../base/options.js';
+import { copyable } from '../../base/signal-context.js';
 import { type BrokerNetwork, TopicProducer } from '../topic-producer.js';
 import { type BlockingRecord, blockingRecords } from './blocked-keys.js';
 import { ConsumerDriver, type ConsumerState } from './consumer-driver.js';
@@ -84,7 +85,7 @@ export class Consumer {
   async run(handler: RecordHandler, misplaced?: never): Promise<void> {
     checkNotMisplaced(misplaced, 'run', 'one', optionsRemedy);
     if (!isCallable(handler)) throw notAHandler('run', handler, 'record');
-    return this.#run(false, (handling) => allOf(handler(handling.records[0]!, new SingleContext(handling))));
+    return this.#run(false, (handling) => allOf(handler(handling.records[0]!, copyable(new SingleContext(handling)))));
   }
 
   /**
@@ -99,7 +100,9 @@ export class Consumer {
       throw new TaskdError(ErrorCode.INVALID, message);
     }
     // Pass a copy, because the program may change the array.
-    return this.#run(true, (handling) => allOf(handler([...handling.records], new BatchHandlerContext(handling))));
+    return this.#run(true, (handling) =>
+      allOf(handler([...handling.records], copyable(new BatchHandlerContext(handling)))),
+    );
   }
 
   /**
