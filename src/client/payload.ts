@@ -184,7 +184,7 @@ export function decodePayload(bytes: Uint8Array, what: string, codec?: PayloadCo
 /** Converts bytes to text for `parsePayload`. */
 export function payloadText(bytes: Uint8Array): string {
   const buffer = Buffer.isBuffer(bytes) ? bytes : Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length);
-  return buffer.toString('utf8');
+  return buffer.toString();
 }
 
 /** Parses text from `payloadText` as JSON. Empty text gives `undefined`. Throws INVALID if the text is not JSON. */

@@ -6,13 +6,14 @@
 import { parsePayload } from '../client/payload.js';
 
 /** 2^53 has 16 digits. */
-const longNumber = /(?:^|[\s:,[-])\d{16}/;
+const longDigits = 16;
+const longNumber = new RegExp(`(?:^|[\\s:,[-])\\d{${longDigits}}`);
 const shownDigitsMax = 40;
 
 /** Throws INVALID if the text is not JSON. Calls `warn` once if an integer is rounded. */
 export function parseJsonArguments(text: string, warn: (message: string) => void): unknown {
   const value = parsePayload(text, 'the arguments');
-  const integer = longNumber.test(text) ? firstRounded(text) : undefined;
+  const integer = text.length >= longDigits && longNumber.test(text) ? firstRounded(text) : undefined;
   if (integer !== undefined) {
     const shown = integer.length > shownDigitsMax ? `${integer.slice(0, shownDigitsMax)}…` : integer;
     const remedy = 'submit it as a string, or let the processor take its arguments as bytes';

@@ -45,23 +45,25 @@ export class SessionHeap {
     for (const session of open) this.push(session);
   }
 
-  /**
-   * Returns the lowest-rank session that satisfies `mayLease`. Sessions rejected along the way are removed from the
-   * heap and passed to the `left` callback.
-   */
-  pick(mayLease: (session: Session) => boolean, left: (session: Session) => void): Session | undefined {
-    while (this.#sessions.length > 0) {
-      const top = this.#sessions[0]!;
-      if (!mayLease(top)) {
-        this.#popTop();
-        left(top);
-      } else if (top.rank > this.#ranks[0]!) {
-        this.#sink(0, top, top.rank);
-      } else {
-        return top;
-      }
-    }
-    return undefined;
+  /** The session with the lowest cached rank. */
+  get top(): Session | undefined {
+    return this.#sessions.length === 0 ? undefined : this.#sessions[0];
+  }
+
+  /** If the rank of `top` has risen, moves that session to its new place and returns true. */
+  updateTop(): boolean {
+    const top = this.#sessions[0]!;
+    const { rank } = top;
+    if (rank <= this.#ranks[0]!) return false;
+    this.#sink(0, top, rank);
+    return true;
+  }
+
+  removeTop(): void {
+    const session = this.#sessions.pop()!;
+    const rank = this.#ranks.pop()!;
+    if ((this.#sessions[0] ?? session).isClosed) this.#closed--;
+    if (this.#sessions.length > 0) this.#sink(0, session, rank);
   }
 
   #rise(at: number, session: Session): void {
@@ -73,13 +75,6 @@ export class SessionHeap {
       at = parent;
     }
     this.#put(at, session, rank);
-  }
-
-  #popTop(): void {
-    const session = this.#sessions.pop()!;
-    const rank = this.#ranks.pop()!;
-    if ((this.#sessions[0] ?? session).isClosed) this.#closed--;
-    if (this.#sessions.length > 0) this.#sink(0, session, rank);
   }
 
   #sink(at: number, session: Session, rank: number): void {

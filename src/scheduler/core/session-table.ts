@@ -148,11 +148,12 @@ export class SessionTable {
   /** If the session can get leases, makes it a candidate for `pick` in each ready queue that it serves. */
   makeAvailable(session: Session, monoMs: number): void {
     if (!this.mayLease(session, monoMs)) return;
-    session.queues.forEach((queue, i) => {
-      if (session.inHeap[i] === 1) return;
-      session.inHeap[i] = 1;
-      (queue.sessions ??= new SessionHeap()).push(session);
-    });
+    const { queues, inHeap } = session;
+    for (let i = 0; i < queues.length; i++) {
+      if (inHeap[i] === 1) continue;
+      inHeap[i] = 1;
+      (queues[i]!.sessions ??= new SessionHeap()).push(session);
+    }
   }
 
   /**
@@ -160,12 +161,15 @@ export class SessionTable {
    * lowest `Session.rank` wins. Returns undefined if no session can accept it.
    */
   pick(queue: ReadyQueue, monoMs: number): Session | undefined {
-    return queue.sessions?.pick(
-      (session) => this.mayLease(session, monoMs) && session.hasRoom(queue, monoMs),
-      (session) => {
+    const heap = queue.sessions;
+    if (heap === undefined) return undefined;
+    for (let session = heap.top; session !== undefined; session = heap.top) {
+      if (!this.mayLease(session, monoMs) || !session.hasRoom(queue, monoMs)) {
+        heap.removeTop();
         session.inHeap[session.queues.indexOf(queue)] = 0;
-      },
-    );
+      } else if (!heap.updateTop()) return session;
+    }
+    return undefined;
   }
 
   /**
