@@ -33,8 +33,6 @@ export interface RunStep {
   readonly error?: string;
   /** For a step: how often its function was called and its outcome stored. */
   readonly tries?: number;
-  /** For `waitFor`: the name of the signal. */
-  readonly signalName?: string;
   /** For `call`: the child's processor, and its id once it is known. */
   readonly child?: { readonly processor: string; readonly runId?: string };
 }

@@ -14,7 +14,7 @@ export async function useTimeline(t: Test, page: Page, client: TaskdClient, serv
     ...{ servers, app: 'flow', logger: new MemoryLogger() },
     processors: {
       checkout: async (_, { step, waitFor, call }) => {
-        const packed = await waitFor(markup, { signalName: 'packed' });
+        const packed = await waitFor(markup);
         if ((await step('charge', () => ++charges)) === 1) throw new NonRetryable('wrong amount');
         return call('ship', { processor: 'ship', arguments: packed!.value });
       },
@@ -33,7 +33,7 @@ export async function useTimeline(t: Test, page: Page, client: TaskdClient, serv
   await row('Attempt 1 Waiting').waitFor();
   t.equal(await page.locator('main img').count(), 0, 'the name of a step stays text');
   await click('Send a signal');
-  t.equal(await page.getByRole('dialog').getByLabel('Name').inputValue(), 'packed', 'the open wait is offered');
+  t.equal(await page.getByRole('dialog').getByLabel('Name').inputValue(), markup, 'the open wait is offered');
   await page.getByLabel('Value').fill('{box:7}');
   await click('Send');
   await page.getByText('Invalid JSON').waitFor();

@@ -61,13 +61,13 @@ t.test('the virtual clock decides races, also against children', async (t) => {
   t.match(hung, { value: 'late' }, 'time passes while a step hangs');
 });
 
-t.test('early signals are kept in order, and a wait times out without one', async (t) => {
-  const signals = [1, 2].map((value) => ({ name: 'item', value }));
+t.test('early signals are kept, and a wait times out without one', async (t) => {
+  const signals = [2, 1].map((value) => ({ name: `item ${value}`, value }));
   const ended = await runProcessor(
     async (_, { sleep, waitFor }) => {
       await sleep('first', day);
       const items = [];
-      for (const i of [0, 1, 2]) items.push(await waitFor(`item ${i}`, { signalName: 'item', timeoutMs: day }));
+      for (const i of [1, 2, 3]) items.push(await waitFor(`item ${i}`, { timeoutMs: day }));
       return items;
     },
     0,

@@ -358,7 +358,6 @@ export const chinese: Readonly<Record<TextKey, string>> = {
   timedOut: '已超时',
   cancelled: '已取消',
   tries: '尝试 {0} 次',
-  signalNamed: '信号 {0}',
   inInbox: '在收件箱中：尚无等待取走此信号。',
   filterSteps: '名称或状态',
   rowsOf: '第 {0} 至 {1} 项，共 {2} 项',

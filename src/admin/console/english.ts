@@ -361,7 +361,6 @@ export const english = {
   timedOut: 'Timed out',
   cancelled: 'Cancelled',
   tries: '{0} tries',
-  signalNamed: 'signal {0}',
   inInbox: 'In the inbox: no wait has taken this signal.',
   filterSteps: 'Name or state',
   rowsOf: '{0} to {1} of {2}',

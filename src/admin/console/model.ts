@@ -60,7 +60,6 @@ export interface Step {
   readonly ended: string | null;
   readonly due: string | null;
   readonly tries?: number;
-  readonly signalName?: string;
   readonly child?: { readonly processor: string; readonly id: string | null };
   readonly outcome: string;
 }

@@ -47,9 +47,7 @@ export function RunTimeline({ run, onChanged }: { run: Run; onChanged: () => voi
   );
   const { steps } = loaded.value ?? noTimeline;
   stepCount.current = steps.length;
-  const awaited = steps.flatMap(({ kind, state, name, signalName }) =>
-    kind === 'waitFor' && state === 'waiting' ? [signalName ?? name] : [],
-  );
+  const awaited = steps.flatMap(({ kind, state, name }) => (kind === 'waitFor' && state === 'waiting' ? [name] : []));
   const reload = (): void => {
     onChanged();
     loaded.reload();
@@ -219,7 +217,7 @@ function Outcome({ of: row }: { of: Row }): VNode | null {
   if (row.kind !== 'step') {
     return row.endMs === undefined && row.dueMs !== undefined ? <Due at={new Date(row.dueMs).toISOString()} /> : null;
   }
-  const { name, child, tries = 0, signalName = name, due, outcome } = row.step;
+  const { child, tries = 0, due, outcome } = row.step;
   return (
     <>
       {child && (
@@ -232,7 +230,6 @@ function Outcome({ of: row }: { of: Row }): VNode | null {
           )}
         </div>
       )}
-      {signalName !== name && <div>{text('signalNamed', plainText(signalName))}</div>}
       {tries > 1 && <div>{text('tries', tries)}</div>}
       {due !== null && row.endMs === undefined && <Due at={due} />}
       {outcome !== '' && <span class="cut">{plainText(outcome)}</span>}

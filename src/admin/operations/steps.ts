@@ -13,12 +13,11 @@ const outcomeLengthMax = 200;
 
 /** A step without its value and error. */
 export function stepHeadJson(step: RunStep): Record<string, unknown> {
-  const { name, kind, state, tries, signalName, child } = step;
+  const { name, kind, state, tries, child } = step;
   return {
     ...{ name, kind, state },
     ...{ started: isoInstant(step.startedMs), ended: isoInstant(step.endedMs), due: isoInstant(step.dueMs) },
     ...(tries === undefined ? {} : { tries }),
-    ...(signalName === undefined ? {} : { signalName }),
     ...(child === undefined ? {} : { child: { processor: child.processor, id: child.runId ?? null } }),
   };
 }

@@ -41,7 +41,6 @@ export function stepList(entries: readonly taskd.StepEntry[], isOver: boolean): 
 function begun({ appendMs }: taskd.StepEntry, stored: taskd.Step): ListedStep {
   const kind = waitKinds.get(stored.kind) ?? 'step';
   const step: Draft = { name: stored.name, kind, state: 'waiting', startedMs: appendMs - stored.ranMs };
-  if (kind === 'waitFor') step.signalName = stored.signalName || stored.name;
   if (kind === 'call') step.child = { processor: stored.child?.processor ?? '' };
   return { step, outcome: undefined };
 }

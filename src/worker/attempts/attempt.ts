@@ -187,7 +187,8 @@ export class Attempt extends HeldLease {
       if (this.#stopped !== undefined) this.#execution.stop(this.#stopped);
     }
     if (this.#execution.isSuspended) this.stepHost!.wentOn?.(this);
-    return this.#execution[kind](name, second as never, third as never);
+    if (kind === 'step') return this.#execution.step(name, second, third as never);
+    return this.#execution[kind](name, second as never);
   }
 
   /** Call this when the processor has returned. Returns an error if its steps make the attempt fail all the same. */
@@ -202,6 +203,11 @@ export class Attempt extends HeldLease {
     if (first === undefined) return;
     const what = others.length === 0 ? first : `${first} and ${others.length} more`;
     const text = `the processor has returned without waiting for ${what}, so that work may not be done: await each step and call`;
+    this.warn(text);
+  }
+
+  /** Writes a warning about the processor's use of steps to the logs of the run and the worker. */
+  warn(text: string): void {
     this.write({ source: taskd.LogSource.LOG_SOURCE_LOG, text, timeMs: 0 });
     this.stepHost!.warn?.(this, text);
   }

@@ -193,14 +193,6 @@ export class ExecutionCore<A> {
     if (this.#awaited.delete(slot)) this.#hasLosers = true;
   }
 
-  /** Claims this turn for a spare signal with this place in the journal. False if another outcome comes first. */
-  claimTurn(place: number): boolean {
-    if ((this.#outcomes.peek()?.dueMs ?? place) < place) return false;
-    this.#hasJustHanded = true;
-    this.#hasAwaitedSinceHand = false;
-    return true;
-  }
-
   /** Queues the slot's next entry. */
   store(slot: Slot<A>, step: Step): void {
     this.executing.delete(slot);

@@ -6,7 +6,6 @@
  * States: `RUNNING ── returns ──► ENDED`, `RUNNING ── throws ──► FAILING ── steps are stored ──► ENDED`, and
  * `RUNNING ──► SUSPENDED`. In the end the remaining promises never settle.
  */
-import { digestOf, hexOf } from '../../base/digest.js';
 import { ErrorCode, invalid, isTaskdError, TaskdError } from '../../base/errors.js';
 import { isBytes, shown } from '../../base/options.js';
 import { retryErrorKey } from '../../base/thrown.js';
@@ -14,15 +13,15 @@ import { retryDelayMsMax } from '../../model/job-definition.js';
 import { decodePayload, encodePayload, type PayloadCodec, resultValue } from '../../model/payload.js';
 import { stepsMax } from '../../model/steps.js';
 import { taskd } from '../../net/wire/generated/messages.js';
-import type { Clock } from '../../runtime/clock.js';
+import type { Clock, Timer } from '../../runtime/clock.js';
 import { failureReport, JudgedFailure } from '../attempts/report.js';
 import { AttemptStopped, NonRetryable } from '../attempts/run-error.js';
 import { ExecutionCore, type Hand, type Slot, type SlotKind } from './execution-core.js';
 import type { JournalLink, JournalStart, Refusal, Step, StoreAnswer } from './journal-link.js';
-import { SpareSignals } from './spare-signals.js';
 import type { ChildRun, StepInfo, StepOptions, WaitOptions } from './step-context.js';
 import { failureStep, StepFailed, storedError, withReplayAdvice } from './step-errors.js';
 import { callStepFunction, isInStepFunction } from './step-function.js';
+import { stepKey } from './step-keys.js';
 import { StepPromise } from './step-promise.js';
 import { callStep, checkStepName, type StepWork, sleepStep, stepWork, waitStep } from './step-requests.js';
 
@@ -32,6 +31,8 @@ const { StepKind, Outcome } = taskd;
 const storeCountMax = 1_024;
 /** This long after a processor has thrown, its waits reject, because a step that still executes may be awaiting one. */
 const strandedMs = 10_000;
+/** A run gets a warning if a step executes and a call is awaited for this long without any outcome. */
+const stalledMs = 30_000;
 const limitCodes = [ErrorCode.QUOTA, ErrorCode.TOO_LARGE];
 /** The refusals that concern one step, so that the processor may handle them. */
 const stepCodes: readonly ErrorCode[] = [...limitCodes, ErrorCode.INVALID, ErrorCode.FORBIDDEN, ErrorCode.NOT_FOUND];
@@ -50,10 +51,6 @@ interface Ask {
   /** Undefined until the journal was read. */
   slot: Slot<Ask> | undefined;
   isAwaited: boolean;
-  /** Set for a `waitFor`. */
-  signalName: string | undefined;
-  /** The name of the wait that has taken this wait's signal. */
-  heir: string | undefined;
   /** Lets a step's function be called. */
   begin: (() => void) | undefined;
   controller: AbortController | undefined;
@@ -63,8 +60,13 @@ interface Ask {
   readonly handsBefore: number;
 }
 
+/** The attempt of an execution. */
+interface Owner {
+  warn(text: string): void;
+}
+
 export class Execution {
-  readonly #attempt: object;
+  readonly #attempt: Owner;
   readonly #link: JournalLink;
   readonly #start: JournalStart;
   readonly #clock: Clock;
@@ -73,8 +75,6 @@ export class Execution {
   #state: 'running' | 'failing' | 'ended' | 'suspended' = 'running';
   readonly #names = new Set<string>();
   readonly #unsettled = new Set<Ask>();
-  /** Created by the first `waitFor`. */
-  #spares: SpareSignals<Ask> | undefined;
   /** The requests that came before the journal was read. */
   #early: Ask[] = [];
   /** The errors that were handed out, and their slots. */
@@ -96,9 +96,11 @@ export class Execution {
   /** Identifies the linger in progress. */
   #linger: { isOver: boolean } | undefined;
   #onQuiet: (() => void) | undefined;
+  #stall: Timer | undefined;
+  #hasWarned = false;
 
   /** `attempt` is what `callingHandler` returns in the functions of steps. */
-  constructor(attempt: object, link: JournalLink, start: JournalStart, clock: Clock, codec: PayloadCodec | undefined) {
+  constructor(attempt: Owner, link: JournalLink, start: JournalStart, clock: Clock, codec: PayloadCodec | undefined) {
     this.#attempt = attempt;
     this.#link = link;
     this.#start = start;
@@ -149,6 +151,7 @@ export class Execution {
   /** The processor has returned. Returns an error if the attempt has not succeeded all the same. */
   returned(): unknown {
     this.#state = 'ended';
+    this.#endStall();
     this.#isFirstCancel = false;
     if (this.#core.executing.size > 0) this.#abort(new Error('the processor has returned without this step'));
     if (this.#broken !== undefined) return this.#judged(this.#broken);
@@ -203,8 +206,6 @@ export class Execution {
       reject: ignore,
       slot: undefined,
       isAwaited: false,
-      signalName: undefined,
-      heir: undefined,
       begin: undefined,
       controller: undefined,
       thrown: undefined,
@@ -227,10 +228,6 @@ export class Execution {
     }
     this.#names.add(name);
     this.#unsettled.add(ask);
-    if (kind === 'waitFor') {
-      ask.signalName = (ask.request as Step).signalName || name;
-      this.#spares ??= new SpareSignals();
-    }
     if (kind === 'step') void this.#makeTries(ask);
     if (this.#core.isLoaded) this.#enter(ask);
     else this.#early.push(ask);
@@ -247,7 +244,9 @@ export class Execution {
       );
     }
     if (this.#names.has(name)) {
-      throw invalid(`the name "${name}" is used twice in this run: in a loop, add the item's id or index to the name`);
+      const again = kind === 'waitFor' ? ', or call waitFor once and await its promise in each round' : '';
+      const remedy = `in a loop, add the item's id or index to the name${again}`;
+      throw invalid(`the name "${name}" is used twice in this run: ${remedy}`);
     }
   }
 
@@ -259,30 +258,47 @@ export class Execution {
       return;
     }
     const problem = `this run has stored "${ask.name}" as a ${slot.kind}, but the code uses the name for a ${ask.kind}`;
-    this.#settle(ask);
+    this.#unsettled.delete(ask);
     ask.reject(invalid(`${problem}: give the ${ask.kind} another name`));
   }
 
   #awaited(ask: Ask, isAwaited: boolean): void {
     if (!this.#unsettled.has(ask)) return;
-    if (ask.heir !== undefined) {
-      const problem = `waitFor "${ask.name}" is awaited again, but it lost a race and its signal went to "${ask.heir}"`;
-      this.#settle(ask);
-      ask.reject(invalid(`${problem}: keep one wait for all rounds, or use a new one in each`));
-      return;
+    if (isAwaited && ask.kind !== 'step' && this.#core.executing.size > 0 && isInStepFunction()) {
+      this.#warnOfHeldSlot(`the function of a step awaits ${ask.kind} "${ask.name}", so the run`, ask.kind);
     }
     ask.isAwaited = isAwaited;
-    if (ask.signalName !== undefined) this.#spares!.setTaker(ask.signalName, ask, isAwaited);
     if (ask.slot !== undefined && isAwaited) this.#core.awaited(ask.slot);
     else if (ask.slot !== undefined) this.#core.abandoned(ask.slot);
     this.#plan();
   }
 
-  /** Call this when the request's promise gets its outcome. */
-  #settle(ask: Ask): void {
-    this.#unsettled.delete(ask);
-    ask.isAwaited = false;
-    if (ask.signalName !== undefined) this.#spares!.setTaker(ask.signalName, ask, false);
+  /** The stack doesn't show each way in which a step can await a call, so a long standstill is reported too. */
+  #watchForStall(): void {
+    const core = this.#core;
+    if (this.#state !== 'running' || core.executing.size === 0 || !core.shouldWatch) this.#endStall();
+    else if (!this.#hasWarned) {
+      this.#stall ??= this.#clock.timer(stalledMs, () => {
+        const [step] = core.executing;
+        const call = [...this.#unsettled].find(({ kind, isAwaited }) => kind === 'call' && isAwaited);
+        if (step === undefined || call === undefined) return;
+        const seen = `step "${step.name}" and call "${call.name}" have not ended for ${stalledMs / 1_000} s`;
+        this.#warnOfHeldSlot(`${seen}. If the function of a step awaits the call, the run`, 'call');
+      });
+    }
+  }
+
+  #endStall(): void {
+    this.#stall?.cancel();
+    this.#stall = undefined;
+  }
+
+  /** Warns once in an execution. `subject` begins the sentence. */
+  #warnOfHeldSlot(subject: string, kind: SlotKind): void {
+    if (this.#hasWarned) return;
+    this.#hasWarned = true;
+    const harm = kind === 'call' ? 'the child may never get one' : 'other runs may get none';
+    this.#attempt.warn(`${subject} keeps its slot, and ${harm}: await the ${kind} in the processor, before the step`);
   }
 
   // ---- turns
@@ -303,13 +319,13 @@ export class Execution {
       this.#state = 'ended';
       this.#onQuiet!();
     }
+    this.#watchForStall();
     if (this.#state === 'ended' || this.#state === 'suspended' || this.#broken !== undefined) return;
     if (!this.#isStoring && core.outbox.length > 0) this.#store();
     if (!this.#isReading && (core.isBehind || core.shouldWatch)) this.#read();
   };
 
   #act(): void {
-    if (this.#spares !== undefined && this.#handSpare(this.#spares)) return;
     const action = this.#core.next();
     if (action?.kind !== 'idle') this.#linger = undefined;
     if (action === undefined) return;
@@ -344,11 +360,8 @@ export class Execution {
     this.#plan();
     const ask = slot.ask!;
     this.#hands++;
-    if (outcome.kind === StepKind.STEP_KIND_SIGNAL && !ask.isAwaited) {
-      this.#spares!.add({ signalName: ask.signalName!, closed: ask, outcome, place: slot.dueMs });
-      return;
-    }
-    this.#settle(ask);
+    this.#endStall();
+    this.#unsettled.delete(ask);
     try {
       if (outcome.kind !== StepKind.STEP_KIND_FAILURE) ask.resolve(this.#valueOf(slot, outcome));
       else {
@@ -363,26 +376,6 @@ export class Execution {
     }
     ask.request = ask.begin = undefined;
     ask.resolve = ask.reject = ignore;
-  }
-
-  /** Returns false if it is not the turn of a spare signal. */
-  #handSpare(spares: SpareSignals<Ask>): boolean {
-    const taken = spares.take((place) => this.#core.claimTurn(place));
-    if (taken === undefined) return false;
-    const { spare, taker } = taken;
-    spare.closed.heir = taker.name;
-    this.#hands++;
-    this.#linger = undefined;
-    this.#plan();
-    this.#settle(taker);
-    // The taker's own wait stays in the journal, so the signal that closes it will be spare too.
-    this.#core.abandoned(taker.slot!);
-    try {
-      taker.resolve(this.#valueOf(taker.slot!, spare.outcome));
-    } catch (error) {
-      taker.reject(error);
-    }
-    return true;
   }
 
   #valueOf({ kind, name }: Slot<Ask>, outcome: Step): unknown {
@@ -430,7 +423,7 @@ export class Execution {
   }
 
   #keyOf({ key, name }: Slot<Ask>): string {
-    return key || idempotencyKey(this.#start, name);
+    return key || stepKey(this.#start, name);
   }
 
   #infoOf(ask: Ask): StepInfo {
@@ -588,12 +581,4 @@ function causesOf(thrown: unknown): unknown[] {
     // The value is null, or a getter has thrown.
   }
   return causes;
-}
-
-/** A UUID of version 8, the version for hashes of one's own. */
-export function idempotencyKey({ shard, originRun, originMs }: JournalStart, name: string): string {
-  const bytes = digestOf(Buffer.from(`${shard}:${originRun}:${originMs}:${name}`));
-  bytes[6] = (bytes[6]! & 0x0f) | 0x80;
-  bytes[8] = (bytes[8]! & 0x3f) | 0x80;
-  return hexOf(bytes.subarray(0, 16)).replace(/^(.{8})(.{4})(.{4})(.{4})/, '$1-$2-$3-$4-');
 }

@@ -361,8 +361,8 @@ function refusalOf(error: unknown, what: string): Refusal {
 }
 
 /** An upper estimate of a step's size in a request. */
-function bytesOf({ name, signalName, value, error, errorCopy, child }: Step): number {
-  const texts = name!.length + (signalName?.length ?? 0) + (error?.length ?? 0) + (errorCopy?.length ?? 0);
+function bytesOf({ name, value, error, errorCopy, child }: Step): number {
+  const texts = name!.length + (error?.length ?? 0) + (errorCopy?.length ?? 0);
   const childBytes = child ? 1_024 + (child.policy ? 8_192 : 0) + (child.arguments?.length ?? 0) : 0;
   return 232 + 3 * texts + (value?.length ?? 0) + childBytes;
 }

@@ -38,8 +38,6 @@ export interface StepOptions {
 export interface WaitOptions {
   /** How long to wait, counted from when the wait is first stored; at most 10 years. Default: no limit. */
   readonly timeoutMs?: number;
-  /** The name of the signal. Use it to wait for several signals with the same name. Default: the name of the wait. */
-  readonly signalName?: string;
 }
 
 /** The child that `call` submits: the settings of `runs.submit`, except its idempotency key. */
@@ -65,6 +63,7 @@ export interface Call<T extends TaskMap<T> = AnyTasks> {
  * that awaits a wait may be suspended at any moment at which no step executes. So put all I/O into steps.
  *
  * Each `name` has 1 to 256 characters, and may be used once in a run. The function of a step can't use these functions.
+ * Nor should it await a wait or a call that the processor has begun: the run would keep its slot, and gets a warning.
  */
 export interface Steps<T extends TaskMap<T> = AnyTasks> {
   /** Calls `fn` unless its result is stored. Resolves with the decoded result, once that is on disk. */
@@ -79,8 +78,8 @@ export interface Steps<T extends TaskMap<T> = AnyTasks> {
    * Takes the oldest signal with this name that `runs.signal` has sent to the run, or waits for one. Resolves with
    * undefined after the timeout. The run holds no slot meanwhile.
    *
-   * A wait that has lost a race takes no signal until it is awaited again, so the next wait gets the signal. This holds
-   * if the race's members are promises of these four functions, or come from their `then`, `catch` or `finally`.
+   * A name is used once, so a run takes one signal of each name; further ones stay in its inbox. A wait that has lost a
+   * race stays open and still gets its signal: keep its promise, and await it again.
    */
   // biome-ignore lint/suspicious/noExplicitAny: the value is what the sender sent; the processor says what it expects
   readonly waitFor: <V = any>(name: string, options?: WaitOptions) => Promise<{ readonly value: V } | undefined>;

@@ -23,7 +23,7 @@ export interface StepWork {
 const stepOptions: OptionNames<StepOptions> = { retry: true, cancellable: true };
 const inRetry = 'write retry: { attemptsMax, delaysMs }';
 const stepRemedies = { attemptsMax: inRetry, delaysMs: inRetry, retries: inRetry, attempts: inRetry };
-const waitOptions: OptionNames<WaitOptions> = { timeoutMs: true, signalName: true };
+const waitOptions: OptionNames<WaitOptions> = { timeoutMs: true };
 const { idempotencyKey: _key, idempotencyMs: _keyMs, ...sharedNames } = submissionNames;
 const childOptions: OptionNames<ChildRun> = { ...sharedNames, app: true };
 const once = 'leave it out, because a call submits its child only once';
@@ -71,10 +71,9 @@ export function sleepStep(name: string, duration: unknown, clock: Clock): Step {
 
 export function waitStep(name: string, options: WaitOptions = {}): Step {
   checkOptions(options, `the second argument of waitFor "${name}"`, waitOptions);
-  const { timeoutMs, signalName } = options;
-  if (signalName !== undefined) checkStepName(signalName, `signalName of waitFor "${name}"`);
+  const { timeoutMs } = options;
   const delayMs = timeoutMs === undefined ? null : durationMs(timeoutMs, `timeoutMs of "${name}"`, 'leave it out');
-  return { kind: StepKind.STEP_KIND_WAIT, name, delayMs, signalName: signalName ?? '' };
+  return { kind: StepKind.STEP_KIND_WAIT, name, delayMs };
 }
 
 export function callStep(name: string, run: ChildRun, clock: Clock, codec: PayloadCodec | undefined): Step {

@@ -132,7 +132,7 @@ t.test('the steps of HTTP workers are answered as described', async (t) => {
   await call('submitRun', { app }, { processor: 'stepper' });
   const [{ leaseToken }] = (await call('takeRuns', { worker }, {})).body.runs;
   await call('storeStep', { worker }, { leaseToken, name: 'a', result: 1 });
-  await call('openWait', { worker }, { leaseToken, name: 'b', timeoutMs: 3_600_000, signalName: 'go' });
+  await call('openWait', { worker }, { leaseToken, name: 'b', timeoutMs: 3_600_000 });
   await call('openCall', { worker }, { leaseToken, name: 'c', run: { processor: 'absent' } });
   await call('openSleep', { worker }, { leaseToken, name: 'd', until: '2020-01-01T00:00:00Z' });
   await call('openSleep', { worker }, { leaseToken, name: 'e', delayMs: 20 });
@@ -214,7 +214,7 @@ t.test('steps and signals are answered as described', async (t) => {
   await call('signalRunWithKey', { app, key: 'k' }, { name: 'packed' });
   await call('getRun', { id, waitMs: '30000' });
   t.match((await call('getTimeline', { id })).body, {
-    steps: [{ name: 'paid', signalName: 'paid' }, { outcome: '' }, { name: 'charge', outcome: '1' }],
+    steps: [{ name: 'paid' }, { outcome: '' }, { name: 'charge', outcome: '1' }],
     inbox: [{ name: 'spare' }],
     attempts: [{ attempt: 1, error: /wrong amount/, retry: null }],
   });

@@ -1,4 +1,7 @@
+import { silentLogger } from '../../../src/base/logger.js';
+import { uuidV5 } from '../../../src/base/uuids.js';
 import { TaskdClient } from '../../../src/client/client.js';
+import { Worker } from '../../../src/worker/worker.js';
 import { type Answer, openHttpServer } from '../../support/http-server.js';
 import t, { type Test } from '../../support/tap.js';
 
@@ -56,6 +59,22 @@ t.test('a run stores a step, calls a child and waits for a signal, with one slot
   t.match((await third.post('waits', { name: 'packed' })).body, { state: 'succeeded', value: 'box' });
   await third.post('reports', { result: 'done' });
   t.match(await ended(id), { state: 'SUCCEEDED', result: 'done', attempt: 1 });
+});
+
+t.test("a step's key is the UUID of version 5 in the run's namespace, also in the library", async (t) => {
+  const dns = '6ba7b810-9dad-11d1-80b4-00c04fd430c8';
+  t.equal(uuidV5(dns, 'python.org'), '886313e1-3b8a-5372-9b90-0c9aee199e5d', "as in Python's uuid.uuid5");
+  const { id: http } = (await ask('POST', '/apps/keys/workers', { body: { processors: ['p'], steps: true } })).body;
+  const id = await submit('keys');
+  const [{ idempotencyBase }] = (await ask('POST', `/workers/${http}/take`, { body: { waitMs: 30_000 } })).body.runs;
+  await ask('DELETE', `/workers/${http}`);
+  const worker = new Worker({
+    ...{ servers, app: 'keys', logger: silentLogger },
+    processors: { p: (_, { step }) => step('charge', ({ idempotencyKey }) => idempotencyKey) },
+  });
+  await worker.start();
+  t.teardown(() => worker.stop());
+  t.equal((await ended(id)).result, uuidV5(idempotencyBase, 'charge'));
 });
 
 t.test('wrong steps are refused, and a replay does the failed step again', async (t) => {

@@ -124,3 +124,42 @@ t.test('a worker stores log lines with the right to work for its app only', asyn
   const { client: viewer } = await connect('view');
   t.match(await viewer.runs.logPage(id), { lines: [{ text: 'hello' }] });
 });
+
+t.test("a call to another app needs the worker's right to submit there, and a signal needs the sender's", async (t) => {
+  const { connect } = await openCluster(t);
+  const { client: admin, servers: all } = await connect('admin');
+  const { client, servers } = await connect('work:ours', 'submit:bank');
+  const large = 'x'.repeat(200_000);
+  const bank = new Worker({ servers: all, app: 'bank', logger: silentLogger, processors: { echo: (given) => given } });
+  const ours = new Worker({
+    ...{ servers, app: 'ours', logger: silentLogger },
+    processors: {
+      flow: async ({ app, isLarge }, { step, waitFor, call }) => {
+        const given = await step('first', () => (isLarge ? large : 'small'));
+        await waitFor('go');
+        return given === (await call('child', { app, processor: 'echo', arguments: given }));
+      },
+    },
+  });
+  for (const worker of [bank, ours]) await worker.on('failed', () => {}).start();
+  await admin.jobs.put('theirs', 'job', { processor: 'echo' });
+  const flow = async (app: string, isLarge: boolean) => {
+    const { id } = await admin.runs.submit('ours', {
+      processor: 'flow',
+      arguments: { app, isLarge },
+      retry: { attemptsMax: 1 },
+    });
+    await t.rejects(client.runs.signal(id, 'go'), { code: ErrorCode.FORBIDDEN, message: /submit:ours/ });
+    await admin.runs.signal(id, 'go');
+    return admin.runs.result(id);
+  };
+  try {
+    for (const isLarge of [false, true]) {
+      t.match(await flow('bank', isLarge), { state: 'SUCCEEDED', value: true });
+      t.match(await flow('theirs', isLarge), { state: 'DEAD', error: /submit:theirs/ });
+    }
+    t.same(await admin.runs.list('theirs'), []);
+  } finally {
+    await Promise.all([bank.stop(), ours.stop()]);
+  }
+});

@@ -151,17 +151,27 @@ export class Execution {
     await this.#sleep(`${name} pause`, 1_500);
   }
 
-  /** The operator sends the numbers from 0 on, in order. Every other wait has a timeout, which races with the signal. */
+  /** The operator sends the numbers from 0 on. The waits for odd ones have a timeout, which races with the signal. */
   async #takeSignals(name: string, total: number): Promise<void> {
-    for (let i = 0; this.#signalsTaken < total; i++) {
-      const timeout = i % 2 === 0 && { timeoutMs: 1 + this.#runtime.random.below(1_000) };
-      const wait = `${name} ${i}`;
-      const signal = await this.#context.waitFor(wait, { signalName: 'number', ...timeout });
-      if (signal !== undefined && !this.#flow.seen.has(wait)) this.#ledger.counts.signals++;
-      this.#saw(wait, signal);
-      if (signal === undefined) continue;
-      if (signal.value !== this.#signalsTaken) this.#fail(`got the signal ${signal.value}, not ${this.#signalsTaken}`);
-      this.#signalsTaken++;
+    for (; this.#signalsTaken < total; this.#signalsTaken++) {
+      const number = this.#signalsTaken;
+      const label = `${name} ${number}`;
+      const timeout = number % 2 === 1 ? { timeoutMs: 1 + this.#runtime.random.below(1_000) } : undefined;
+      const wait = this.#context.waitFor(`number ${number}`, timeout);
+      if (timeout === undefined) await this.#remindUntil(label, wait);
+      const signal = await wait;
+      if (signal !== undefined && !this.#flow.seen.has(label)) this.#ledger.counts.signals++;
+      this.#saw(label, signal);
+      if (signal !== undefined && signal.value !== number) this.#fail(`got the signal ${signal.value}, not ${number}`);
+    }
+  }
+
+  /** Races the wait with one sleep after another. */
+  async #remindUntil(name: string, wait: Promise<unknown>): Promise<void> {
+    for (let round = 0; ; round++) {
+      const reminder = `${name} reminder ${round}`;
+      const sleep = this.#context.sleep(reminder, 1 + this.#runtime.random.below(1_000 * 2 ** round));
+      if (this.#saw(reminder, await Promise.race([(async () => await wait)(), sleep])) !== undefined) return;
     }
   }
 

@@ -98,7 +98,7 @@ export class Operator {
     const id = this.#ledger.flow(order.plan.id).runs[0]!;
     while (order.sent < signalsOf(order.plan) && random.below(3) > 0) {
       const number = random.below(3) === 0 ? random.below(order.sent + 1) : order.sent;
-      await client.runs.signal(id, 'number', number, { idempotencyKey: `number-${number}` });
+      await client.runs.signal(id, `number ${number}`, number, { idempotencyKey: `number-${number}` });
       order.sent = Math.max(order.sent, number + 1);
       this.#ledger.onSeen();
     }
@@ -115,7 +115,7 @@ export class Operator {
       flow.replays++;
       this.#ledger.hasRun(plan.id, (await client.dead.replay(run.id, isRedo ? { fromStep: 'redone' } : {})).id);
     } else if (finalStates.has(run.state)) {
-      await this.#checkEnd(client, plan, run);
+      await this.#checkEnd(client, order, run);
       this.#open.delete(order);
     } else if (run.state !== 'CANCELLING' && this.#world.nowMs >= order.cancelMs) {
       flow.cancels++;
@@ -123,17 +123,24 @@ export class Operator {
     }
   }
 
-  async #checkEnd(client: TaskdClient, plan: Plan, run: Run): Promise<void> {
+  async #checkEnd(client: TaskdClient, { plan, sent }: Order, run: Run): Promise<void> {
     const { seen, cancels } = this.#ledger.flow(plan.id);
     const fail = (problem: string): void => this.#ledger.fail(plan.id, problem);
     if (run.state !== (has(plan, 'forever') ? 'CANCELLED' : 'SUCCEEDED')) fail(`it is ${run.state}: ${run.error}`);
     // A second cancel ends a run at once.
     if (cancels === 1 && seen.size > 0 && !seen.has('undo')) fail('it was cancelled, but has not compensated');
     if (has(plan, 'redo')) return;
-    const steps = await client.runs.steps(run.id).catch((error: unknown) => {
+    const timeline = await client.runs.timeline(run.id).catch((error: unknown) => {
       if (!isTaskdError(error, ErrorCode.NOT_FOUND)) throw error;
     });
-    for (const { name, kind, state, value } of steps ?? []) {
+    if (timeline === undefined) return;
+    const { steps, inbox } = timeline;
+    const signals = [...inbox, ...steps.filter(({ state }) => state === 'succeeded')];
+    for (let number = 0; number < sent && cancels === 0; number++) {
+      const { length } = signals.filter(({ name }) => name === `number ${number}`);
+      if (length !== 1) fail(`the signal ${number} was taken or kept ${length} times`);
+    }
+    for (const { name, kind, state, value } of steps) {
       const outcome = seen.get(name)?.outcome;
       if (kind === 'step' && state === 'succeeded' && outcome !== undefined && outcome !== JSON.stringify(value))
         fail(`runs.steps has another value for "${name}" than the processor got`);

@@ -34,7 +34,7 @@ t.test('a stored step is not done again, and gives the decoded value each time',
   const values = ['1970-01-01T00:00:00.000Z', Buffer.from('12')];
   t.strictSame(seen, [...values, ...values]);
   t.equal(new Set(keys).size, 2);
-  t.match(keys[0], /^[0-9a-f]{8}-[0-9a-f]{4}-8[0-9a-f]{3}-[89ab][0-9a-f]{3}-[0-9a-f]{12}$/);
+  t.match(keys[0], /^[0-9a-f]{8}-[0-9a-f]{4}-5[0-9a-f]{3}-[89ab][0-9a-f]{3}-[0-9a-f]{12}$/);
   await new FakeJournal().run(flow);
   t.same(keys.slice(2), keys.slice(0, 2), 'a key depends only on the origin and the name');
 });
@@ -159,6 +159,36 @@ t.test('a failure is reported even if a step awaits a wait', async (t) => {
   });
   await journal.clock.advance(10_000);
   t.match(executed.report, { error: /down/ });
+});
+
+t.test('a step that awaits a wait or a call is warned of, with the remedy', async (t) => {
+  const child = { processor: 'p' };
+  const one = (): number => 1;
+  const warningsOf = async (flow: Flow, ms = 0): Promise<string> => {
+    const journal = new FakeJournal();
+    await journal.run(flow);
+    await journal.clock.advance(ms);
+    return journal.warnings.join('\n');
+  };
+  const direct: Flow = ({ step, call }) => {
+    const label = call('label', child);
+    return step('ship', async () => [await one(), await label]);
+  };
+  t.match(await warningsOf(direct, 60_000), /^the function of a step awaits call "label".*before the step$/);
+  const signalled: Flow = ({ step, waitFor }) => {
+    const paid = waitFor('paid');
+    return step('ship', () => paid);
+  };
+  t.match(await warningsOf(signalled), /awaits waitFor "paid", so the run keeps its slot/);
+  const hidden: Flow = ({ step, call }) => {
+    const label = (async () => await call('label', child))();
+    return step('ship', () => label);
+  };
+  t.match(await warningsOf(hidden, 30_000), /step "ship" and call "label" have not ended.*before the step$/);
+  const busy: Flow = ({ step, call }) => Promise.all([step('quick', one), call('label', child)]);
+  t.equal(await warningsOf(busy, 60_000), '');
+  const limited: Flow = ({ step, sleep }) => Promise.race([step('slow', () => new Promise(() => {})), sleep('s', 1e6)]);
+  t.equal(await warningsOf(limited, 60_000), '');
 });
 
 t.test('a caught failure is stored before the next step, and keeps its place in a race', async (t) => {

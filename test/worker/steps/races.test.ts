@@ -3,7 +3,6 @@ import t from '../../support/tap.js';
 import { FakeJournal, type Flow } from './fake-journal.js';
 
 const hourMs = 3_600_000;
-const paid = { signalName: 'paid' };
 
 /** Executes the flow once, and again after each event. A name ends that sleep; a pair is a signal. Returns the value. */
 async function play(flow: Flow, ...events: (string | [string, unknown])[]): Promise<unknown> {
@@ -18,18 +17,25 @@ async function play(flow: Flow, ...events: (string | [string, unknown])[]): Prom
   return executed.report?.error ?? executed.value;
 }
 
-t.test('the signal of a wait that has lost a race goes to the next wait', async (t) => {
-  const flow: Flow = async ({ waitFor, sleep }) => {
-    const seen = [];
-    for (let i = 0; i < 3; i++) {
-      const wait = waitFor(`w${i}`, paid).then((signal) => signal!.value);
-      seen.push(await Promise.race([wait.finally(() => {}), sleep(`remind${i}`, hourMs)]));
-      if (i === 0) await sleep('between', hourMs);
-    }
-    return seen;
-  };
-  t.same(await play(flow, 'remind0', 'between', ['w0', 1], ['w1', 2]), [undefined, 1, 2], 'in a round');
-  t.same(await play(flow, 'remind0', ['w0', 1], 'between', 'remind2'), [undefined, 1, undefined], 'between rounds');
+t.test('one wait that is raced with reminders gets its signal, whenever that comes', async (t) => {
+  const wrappers = [
+    (wait: Promise<unknown>) => wait,
+    async (wait: Promise<unknown>) => await wait,
+    (wait: Promise<unknown>) => Promise.all([wait]),
+  ];
+  for (const wrap of wrappers) {
+    const flow: Flow = async ({ waitFor, sleep, call }) => {
+      const paid = waitFor('paid');
+      let day = 1;
+      for (; !(await Promise.race([wrap(paid), sleep(`day ${day}`, hourMs)])); day++) {
+        await call(`remind ${day}`, { processor: 'mail' });
+      }
+      return [day, (await paid)!.value];
+    };
+    t.same(await play(flow, ['paid', 7]), [1, 7]);
+    t.same(await play(flow, 'day 1', ['paid', 7], 'remind 1'), [2, 7], 'during a reminder');
+    t.same(await play(flow, 'day 1', 'remind 1', 'day 2', 'remind 2', ['paid', 7]), [3, 7]);
+  }
 });
 
 t.test('a wait that is kept gets its signal in a later race', async (t) => {
@@ -43,34 +49,13 @@ t.test('a wait that is kept gets its signal in a later race', async (t) => {
   t.same(await play(flow, 'first', ['paid', 1], 'between'), { value: 1 });
 });
 
-t.test('a loser that is awaited elsewhere keeps its signal', async (t) => {
-  const flow: Flow = async ({ waitFor, sleep }) => {
-    const wait = waitFor('a', paid);
-    const other = (async () => await wait)();
-    await Promise.race([wait, sleep('limit', hourMs)]);
-    return Promise.all([other, waitFor('b', paid)]);
+t.test('no second wait can take the signal of a loser', async (t) => {
+  const again: Flow = async ({ waitFor, sleep }) => {
+    await Promise.race([waitFor('paid'), sleep('limit', hourMs)]);
+    return waitFor('paid');
   };
-  t.same(await play(flow, 'limit', ['a', 1], ['b', 2]), [{ value: 1 }, { value: 2 }]);
-});
-
-t.test('a signal is not taken twice', async (t) => {
-  const flow: Flow = async ({ waitFor, sleep }) => {
-    const wait = waitFor('a', paid);
-    await Promise.race([wait, sleep('limit', hourMs)]);
-    return [await waitFor('b', paid), await wait];
-  };
-  t.match(await play(flow, 'limit', ['a', 1]), /"a" is awaited again.*went to "b": keep one wait/);
-});
-
-t.test('a spare signal keeps its place among the outcomes', async (t) => {
-  const flow: Flow = async ({ waitFor, sleep }) => {
-    const deadline = sleep('deadline', hourMs);
-    await Promise.race([waitFor('a', paid), sleep('limit', hourMs)]);
-    await sleep('between', hourMs);
-    return (await Promise.race([waitFor('b', paid), deadline]))?.value ?? 'late';
-  };
-  t.equal(await play(flow, 'limit', 'deadline', ['a', 1], 'between'), 'late');
-  t.equal(await play(flow, 'limit', ['a', 1], 'deadline', 'between'), 1);
+  t.match(await play(again, 'limit'), /"paid" is used twice.*call waitFor once/);
+  t.match(await play(({ waitFor }) => waitFor('a', { signalName: 'paid' } as never)), /no option signalName/);
 });
 
 t.test('the loser of a race does not suspend the work after it', async (t) => {

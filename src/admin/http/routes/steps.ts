@@ -22,7 +22,6 @@ const stepHead = {
   ...{ started: time, ended: time },
   due: time.describe('While it waits: when the sleep ends, the wait times out, or the next try is due'),
   tries: z.int().optional().describe('For a step: how many of its tries are stored'),
-  signalName: text.optional().describe('For waitFor: the name of the signal'),
   child: z
     .strictObject({ processor: text, id: text.nullable().describe('Null until the child exists') })
     .optional()

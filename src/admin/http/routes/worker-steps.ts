@@ -107,17 +107,16 @@ export const workerStepRoutes: readonly Route[] = [
     method: 'POST',
     path: '/workers/{worker}/waits',
     id: 'openWait',
-    summary: 'Begin to wait for a signal to a run, or get the state of the wait.',
+    summary: 'Begin to wait for the signal with this name, or get the state of the wait.',
     body: z.strictObject({
       ...named,
       timeoutMs: duration.optional().describe('Counted from when the wait is first stored. Default: no limit'),
-      signalName: name.optional().describe('Default: the name of the wait'),
     }),
     status: 200,
     answer: storedStep,
     handle: (call) => {
-      const { timeoutMs: delayMs, signalName } = call.body;
-      return add(call, 'waitFor', { kind: StepKind.STEP_KIND_WAIT, ...given({ delayMs, signalName }) });
+      const { timeoutMs: delayMs } = call.body;
+      return add(call, 'waitFor', { kind: StepKind.STEP_KIND_WAIT, ...given({ delayMs }) });
     },
   }),
   route({

@@ -4,7 +4,7 @@ import { jsonText, payloadValue } from '../../../text/json.js';
 import { isoInstant } from '../../../text/shown-instants.js';
 import { AttemptContext } from '../../../worker/attempts/attempt.js';
 import { placementOf } from '../../../worker/placement.js';
-import { idempotencyKey } from '../../../worker/steps/execution.js';
+import { idempotencyBase } from '../../../worker/steps/step-keys.js';
 import type { HttpRun } from '../http-worker.js';
 import { silentMsMax } from '../http-workers.js';
 import { partCounts, partOf } from '../policy-shapes.js';
@@ -49,7 +49,9 @@ const takenRun = z.strictObject({
   idempotencyBase: z
     .string()
     .optional()
-    .describe("The same for each attempt and replay of the run. Append a step's name to get its idempotency key"),
+    .describe(
+      "A UUID that is the same for each attempt and plain replay of the run. A step's idempotency key is the UUID of version 5 for its name in this namespace",
+    ),
   isCancelled: z.boolean().optional().describe('The run was cancelled, and is executed so that it can compensate'),
 });
 
@@ -79,7 +81,7 @@ function takenJson({ leaseToken, processor, arguments: bytes, context, stored }:
 
 function journalJson(context: HttpRun['context']): { idempotencyBase: string; isCancelled: boolean } {
   const start = AttemptContext.attemptOf(context).journalStart;
-  return { idempotencyBase: idempotencyKey(start, ''), isCancelled: start.isCancelled };
+  return { idempotencyBase: idempotencyBase(start), isCancelled: start.isCancelled };
 }
 
 interface ReportBody {

@@ -110,10 +110,9 @@ function stepColumns(nowMs: number): Column<StoredStep>[] {
   ];
 }
 
-function details({ name, tries = 0, signalName = name, child, dueMs }: RunStep, nowMs: number): string {
+function details({ tries = 0, child, dueMs }: RunStep, nowMs: number): string {
   const all = [
     child && `${child.processor} ${child.runId ?? ''}`.trim(),
-    signalName !== name && `signal ${signalName}`,
     tries > 1 && `${tries} tries`,
     dueMs !== undefined && `due ${distance(dueMs, nowMs)}`,
   ];

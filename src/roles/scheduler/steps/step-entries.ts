@@ -74,8 +74,8 @@ export function stepEntryOf(shard: number, entry: Entry, record: StoredRecord): 
     case RecordType.STEP_DUE:
       return { appendMs, step: { kind: StepKind.STEP_KIND_DUE, closes } };
     case RecordType.RUN_SIGNAL: {
-      const { name: signalName, value: sent, valueArtifact } = taskd.RunSignal.decode(value);
-      return { appendMs, step: { kind: StepKind.STEP_KIND_SIGNAL, closes, signalName, value: sent, valueArtifact } };
+      const { value: sent, valueArtifact } = taskd.RunSignal.decode(value);
+      return { appendMs, step: { kind: StepKind.STEP_KIND_SIGNAL, closes, value: sent, valueArtifact } };
     }
     default:
       // Any other record has ended a child without success, as a RunRefused or a LeaseLost does.

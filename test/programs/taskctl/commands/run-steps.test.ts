@@ -28,8 +28,8 @@ t.test('signals are sent by id and by key, and the steps are listed', (t) =>
     await stage.worker({
       vote: async (_, { step, waitFor }) => {
         await step('open \u001b]0;x', () => 'x'.repeat(100_000));
-        await waitFor('first', { signalName: 'vote' });
-        await waitFor('second', { signalName: 'vote', timeoutMs: 3_600_000 });
+        await waitFor('vote');
+        await waitFor('second', { timeoutMs: 3_600_000 });
       },
     });
     const { id } = await client.runs.submit('a', { processor: 'vote', idempotencyKey: 'k' });
@@ -41,14 +41,14 @@ t.test('signals are sent by id and by key, and the steps are listed', (t) =>
 
     const { out, err } = await taskctl(stage, `runs steps ${id}`);
     t.match(out, /^open �\]0;x +step +succeeded .* in the artifact /m);
-    t.match(out, /^first +waitFor +succeeded .* signal vote +12345678901234567890$/m);
-    t.match(out, /^second +waitFor +waiting .* signal vote, due in /m);
+    t.match(out, /^vote +waitFor +succeeded .* 12345678901234567890$/m);
+    t.match(out, /^second +waitFor +waiting .* due in /m);
     t.match(err, 'the inbox has 1 signal that no wait has taken: voet');
     const json = (await taskctl(stage, `runs steps ${id} --json`)).out;
     t.match(json, '"value": 12345678901234567890');
     t.match(JSON.parse(json), [
       { value: /^x{100000}$/, tries: 1 },
-      { name: 'first' },
+      { name: 'vote' },
       { state: 'waiting', ended: null, due: /Z$/ },
     ]);
 
@@ -62,7 +62,7 @@ t.test('signals are sent by id and by key, and the steps are listed', (t) =>
       t.match(await taskctl(stage, `runs signal ${line}`), { code: 2, err }, line);
     }
     t.match(await taskctl(stage, 'runs signal --app a --idempotency-key other vote'), { code: 3 });
-    await taskctl(stage, 'runs signal --app a --idempotency-key k vote null');
+    await taskctl(stage, 'runs signal --app a --idempotency-key k second null');
     t.equal((await client.runs.result(id)).state, 'SUCCEEDED');
     t.match(await taskctl(stage, `runs signal ${id} vote`), { code: 5, err: /SUCCEEDED/ });
   }),

@@ -140,13 +140,13 @@ t.test('signals reach a run by id, by key and by command, and the timeline shows
   await worker.store(second, 1, [
     { kind: StepKind.STEP_KIND_RETRY, name: 'charge', error: 'declined', delayMs: 60_000 },
     wait('packed'),
-    wait('again', { signalName: 'packed' }),
+    wait('again'),
   ]);
   t.match(await client.runs.timeline(id), {
     steps: [
       { name: 'charge', kind: 'step', state: 'waiting', error: 'declined', tries: 1, dueMs: Number },
       { name: 'packed', kind: 'waitFor', state: 'succeeded', value: { box: 7 } },
-      { name: 'again', kind: 'waitFor', state: 'waiting', signalName: 'packed' },
+      { name: 'again', kind: 'waitFor', state: 'waiting' },
     ],
     inbox: [{ name: 'other' }],
     attempts: [{ attempt: 1, isLost: false, error: 'no stock', retryMs: Number }],
