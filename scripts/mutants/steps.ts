@@ -42,6 +42,10 @@ export const stepsMutants: MutantList = {
       edits: [[`${steps}/rewind.js`, 'if (returned.length > 0) {', 'if (false) {']],
     },
     {
+      name: 'a call that a replay makes again adopts its first child',
+      edits: [[`${steps}/call-machine.js`, 'earlier != null &&', 'false &&']],
+    },
+    {
       name: 'the end of a parent cancels its open children',
       edits: [[`${steps}/children.js`, 'if (!runs.isDeadLetter(row))', 'if (false)']],
     },

@@ -16,6 +16,8 @@ export const compensationMsMax = 3_600_000;
 export const formerRunsMax = 32;
 /** Maximum length of the name of a step or a signal. */
 export const stepNameLengthMax = 256;
+/** The name of the error with which a cancelled child closes its call. */
+export const childCancelled = 'ChildCancelled';
 
 /** One step, wait or call of a run. Times are milliseconds since 1970. */
 export interface RunStep {

@@ -129,7 +129,12 @@ function addShardRoutes(services: ServiceRegistry, deps: SchedulerDeps, schedule
   on(methods.storeSteps, (set, { shard, steps, sessions }, request, call) => {
     const { appId, processors } = sessions.of(call.peer);
     const calling = { shard, appId, processors };
-    steps.store(request, appId, { directory: set.apps, childShard: (child) => childShard(set, calling, child) }, call);
+    steps.store(
+      request,
+      appId,
+      { directory: set.apps, childShard: (run, step) => childShard(set, calling, run, step) },
+      call,
+    );
   });
   on(methods.claim, (_set, { sessions }, request, call) => sessions.claim(request, call));
   on(methods.sessionPing, ({ apps }, { sessions }, request, call) => {

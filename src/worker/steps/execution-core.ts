@@ -13,6 +13,7 @@
  * - The failure of a step without retries is handed out *unstored*, so that the next attempt tries the step again. If
  *   the processor goes on, the failure is stored first, with the place that it had among the outcomes.
  */
+import { childCancelled } from '../../model/steps.js';
 import { taskd } from '../../net/wire/generated/messages.js';
 import { type Due, DueHeap } from '../../runtime/due-heap.js';
 import type { JournalEntry, JournalStart, Step } from './journal-link.js';
@@ -61,8 +62,8 @@ export class Slot<A> implements Due {
   hasFailed = false;
   /** True if its failure is the cancel. */
   isCancelled = false;
-  /** True if its CALL is stored. */
-  hasChild = false;
+  /** True if its child was cancelled. That child may have undone its steps, so their keys must not be used again. */
+  isChildCancelled = false;
   /** The idempotency key of its stored tries, or ''. */
   key = '';
   /** The fields of `Due`. `dueMs` is no time, but the outcome's place in the journal. */
@@ -288,7 +289,7 @@ export class ExecutionCore<A> {
   redoSteps(thrown: Slot<A> | undefined): number[] {
     const isHandled = ({ asksBefore }: Slot<A>): boolean => asksBefore > 0 && asksBefore < this.#asks;
     const mayRedo = (slot: Slot<A>): boolean =>
-      slot.hasFailed && !slot.isCancelled && !slot.isUnstored && !slot.hasChild && !isHandled(slot);
+      slot.hasFailed && !slot.isCancelled && !slot.isUnstored && !slot.isChildCancelled && !isHandled(slot);
     if (thrown !== undefined && !mayRedo(thrown)) return [];
     // Keep the failures that were begun before the processor handled another one, because that may have undone their
     // part too. Also keep those before a stored step that this execution has not reached.
@@ -380,7 +381,6 @@ export class ExecutionCore<A> {
     slot.wait = undefined;
     slot.firstId ||= id;
     slot.key ||= step.idempotencyKey ?? '';
-    slot.hasChild ||= step.kind === StepKind.STEP_KIND_CALL;
     slot.childRun = entry.childRun || slot.childRun;
     if (slot.state === 'done') {
       if (this.#committing.delete(slot.name)) slot.isUnstored = false;
@@ -407,6 +407,7 @@ export class ExecutionCore<A> {
     slot.outcome = outcome;
     slot.hasFailed = outcome.kind === StepKind.STEP_KIND_FAILURE;
     slot.isCancelled = outcome.isCancel === true;
+    slot.isChildCancelled = slot.kind === 'call' && outcome.errorName === childCancelled;
     slot.dueMs = outcome.afterEntries == null ? index : Math.min(index, outcome.afterEntries) - 0.5;
     slot.order = this.#orders++;
     this.#pending.delete(slot);

@@ -189,7 +189,9 @@ export class Execution {
     const report = failureReport(original, undefined);
     const verdict = isItself || isLimit ? { nonRetryable: true, retryAfterMs: null } : {};
     const isKept = slot !== undefined && !slot.isCancelled && redoSteps.length === 0;
-    const error = isKept ? withReplayAdvice(report.error ?? '', slot.name, slot.hasChild) : (report.error ?? null);
+    const error = isKept
+      ? withReplayAdvice(report.error ?? '', slot.name, slot.isChildCancelled)
+      : (report.error ?? null);
     return new JudgedFailure({ ...report, ...verdict, error, redoSteps }, original);
   }
 

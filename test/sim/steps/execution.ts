@@ -41,7 +41,10 @@ export class Execution {
     } catch (error) {
       if (error instanceof AttemptStopped) {
         if (error.stopCause === 'cancelled') await this.#compensate();
-      } else if (!isTaskdError(error) && !String(error).includes(planned)) this.#fail(`the processor got ${error}`);
+      } else if (!isTaskdError(error) && !String(error).includes(planned)) {
+        const isFault = error instanceof StepFailed && causedByFaults.test(error.message);
+        if (!isFault) this.#fail(`the processor got ${error}`);
+      }
       throw error;
     }
   }
@@ -84,6 +87,11 @@ export class Execution {
         return this.#takeSignals(name, this.#signalsTaken + scene.count);
       case 'children':
         return Promise.all(scene.children.map((child) => this.#call(child)));
+      case 'needed child': {
+        const child = scene.children[0]!;
+        const run = { processor: 'flow', arguments: child as never, app: child.app, retry: runRetry };
+        return this.#saw(child.id, await this.#context.call(child.id, run));
+      }
       case 'abandoned child':
         return Promise.race([this.#call(scene.children[0]!), this.#sleep(name, random.unit() * 1_500)]);
       case 'dies':

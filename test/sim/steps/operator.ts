@@ -7,7 +7,7 @@ import type { SimWorld } from '../../../src/runtime/sim/sim-world.js';
 import { elapse } from '../../../src/runtime/waiting.js';
 import { causedByFaults, planned, runRetry } from './execution.js';
 import type { Ledger } from './ledger.js';
-import { apps, has, type Plan, randomPlan, signalsOf } from './plans.js';
+import { apps, has, neededChildren, type Plan, randomPlan, signalsOf } from './plans.js';
 
 const flowsMax = 7;
 const liveStates = ['SCHEDULED', 'READY', 'RUNNING', 'RETRY_WAIT', 'CANCELLING'] as const;
@@ -87,7 +87,7 @@ export class Operator {
       // If a submit got no answer, the run is known only once its processor starts.
       if (runs.length > 0) {
         await this.#signal(client, runtime, order).catch(expectPassing);
-        await this.#advance(client, order).catch(expectPassing);
+        await this.#advance(client, runtime, order).catch(expectPassing);
       }
       await elapse(runtime.clock, runtime.random.unit() * 1_500);
     }
@@ -104,7 +104,7 @@ export class Operator {
     }
   }
 
-  async #advance(client: TaskdClient, order: Order): Promise<void> {
+  async #advance(client: TaskdClient, { random }: Runtime, order: Order): Promise<void> {
     const { plan } = order;
     const flow = this.#ledger.flow(plan.id);
     const run = await client.runs.get(flow.runs.at(-1)!);
@@ -113,6 +113,13 @@ export class Operator {
       const isRedo = run.error.includes('needs a redo');
       flow.isRedone ||= isRedo;
       flow.replays++;
+      for (const { id } of neededChildren(plan)) {
+        const child = this.#ledger.flow(id);
+        // A replay of its caller replays it, and so may the operator.
+        child.replays += 2;
+        if (child.runs.length > 0 && random.below(3) === 0)
+          await client.dead.replay(child.runs.at(-1)!).catch(expectPassing);
+      }
       this.#ledger.hasRun(plan.id, (await client.dead.replay(run.id, isRedo ? { fromStep: 'redone' } : {})).id);
     } else if (finalStates.has(run.state)) {
       await this.#checkEnd(client, order, run);

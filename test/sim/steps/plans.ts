@@ -7,7 +7,7 @@ export type Scene =
   | { readonly kind: 'steps' | 'changed code' | 'race' | 'retries' | 'caught' | 'failed attempt' | 'sleep' }
   | { readonly kind: 'dies' | 'dies in a step' | 'redo' | 'forever' }
   | { readonly kind: 'signals'; readonly count: number }
-  | { readonly kind: 'children' | 'abandoned child'; readonly children: readonly Plan[] };
+  | { readonly kind: 'children' | 'abandoned child' | 'needed child'; readonly children: readonly Plan[] };
 
 /** The arguments of a run. */
 export interface Plan {
@@ -34,12 +34,26 @@ export function randomPlan(random: Random, id: string): Plan {
   const app = pick(random, apps);
   // A replay from a step also drops the steps of other scenes that began later, so this scene stays alone.
   if (random.below(10) === 0) return { id, app, scenes: [{ kind: 'redo' }] };
+  if (random.below(5) === 0) return { id, app, scenes: [neededChild(random, id, 1 + random.below(2))] };
   const scenes = Array.from({ length: 2 + random.below(3) }, (_, i) => randomScene(random, `${id}/${i}`));
   const fate = random.below(8);
   if (fate === 0) scenes.unshift({ kind: 'dies in a step' });
   else if (fate <= 2) scenes.splice(1 + random.below(scenes.length), 0, { kind: 'dies' });
   if (random.below(4) === 0) scenes.push({ kind: 'forever' });
   return { id, app, scenes };
+}
+
+/** A chain of `depth` calls. The last child dies once, and its callers die of that. */
+function neededChild(random: Random, parent: string, depth: number): Scene {
+  const id = `${parent}/n`;
+  const last: Scene = depth > 1 ? neededChild(random, id, depth - 1) : { kind: 'dies' };
+  return { kind: 'needed child', children: [{ id, app: pick(random, apps), scenes: [{ kind: 'steps' }, last] }] };
+}
+
+/** The children in such a chain. */
+export function neededChildren({ scenes }: Plan): Plan[] {
+  const children = scenes.flatMap((scene) => (scene.kind === 'needed child' ? scene.children : []));
+  return children.flatMap((child) => [child, ...neededChildren(child)]);
 }
 
 function randomScene(random: Random, id: string): Scene {

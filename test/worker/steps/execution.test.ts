@@ -118,14 +118,18 @@ t.test('a report names all failures for the replay, unless the processor has gon
   t.same(await redone(early, journal), []);
 });
 
-t.test("a replay keeps a child's failure, and the error says so", async (t) => {
-  const journal = new FakeJournal();
+t.test('a replay makes a failed call again, unless its child was cancelled', async (t) => {
   const flow: Flow = ({ call }) => call('pay', { processor: 'pay' });
-  await journal.run(flow);
-  journal.close('pay', { kind: StepKind.STEP_KIND_FAILURE, error: 'down' });
-  const { report } = await journal.run(flow);
-  t.same(report!.redoSteps, []);
-  t.match(report!.error, /child "pay".* fromStep/);
+  const reportAfter = async (errorName: string) => {
+    const journal = new FakeJournal();
+    await journal.run(flow);
+    journal.close('pay', { kind: StepKind.STEP_KIND_FAILURE, error: 'down', errorName });
+    return (await journal.run(flow)).report!;
+  };
+  t.same((await reportAfter('')).redoSteps, [100]);
+  const report = await reportAfter('ChildCancelled');
+  t.same(report.redoSteps, []);
+  t.match(report.error, /"pay", because its child was cancelled.* fromStep/);
 });
 
 t.test('the tries of a step keep their key if the origin changes', async (t) => {

@@ -1,4 +1,5 @@
 import { newNameProblem } from '../../../model/name-rules.js';
+import { childCancelled } from '../../../model/steps.js';
 import { taskd } from '../../../net/wire/generated/messages.js';
 import type { StoredRecord } from '../../../storage/batch/record.js';
 import { formatOneWarning } from '../../../timer/cron-plan.js';
@@ -78,7 +79,7 @@ const fromUtf8 = new TextDecoder('utf-8', { ignoreBOM: true });
 
 /**
  * Extracts a run's details from up to three log records:
- * - `origin`: the RunReplay or ParentReplay that created the run, if any.
+ * - `origin`: the RunReplay, ParentReplay or CallTaken that created the run, if it is a replay.
  * - `source`: the record with the run's arguments.
  * - `cause`: the record that ended the last attempt.
  */
@@ -89,7 +90,9 @@ export function runDetails(
   cause: StoredRecord | undefined,
 ): RunDetails {
   const details: RunDetails = { arguments: noBytes, result: noBytes, error: '', replayOf: null };
-  if (origin?.value !== undefined) details.replayOf = taskd.RunReplay.decode(origin.value).run;
+  if (origin?.type === taskd.RecordType.CALL_TAKEN)
+    details.replayOf = taskd.CallTaken.decode(origin.value!).earlier!.run!;
+  else if (origin?.value !== undefined) details.replayOf = taskd.RunReplay.decode(origin.value).run;
   if (source !== undefined) Object.assign(details, argumentsOf(source));
   if (cause === undefined) return details;
   const { type, value = noBytes } = cause;
@@ -165,7 +168,8 @@ export function childOutcome(state: taskd.RunState, cause: StoredRecord | undefi
   if (cause === undefined) return { kind, error: 'the child has ended, but its outcome was lost to damage on disk' };
   const { result, resultArtifact = '', error } = runDetails({ state, attempt: 1 }, undefined, undefined, cause);
   if (state === taskd.RunState.CANCELLED) {
-    return { kind, error: cause.type === taskd.RecordType.APP_DELETE ? error : 'the child was cancelled' };
+    const isDeleted = cause.type === taskd.RecordType.APP_DELETE;
+    return { kind, error: isDeleted ? error : 'the child was cancelled', errorName: childCancelled };
   }
   // A success has an error only if a repair has replaced its lost report.
   if (state !== taskd.RunState.SUCCEEDED || error !== '') return { kind, error: error || 'the child has failed' };

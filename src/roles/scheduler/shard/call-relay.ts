@@ -200,7 +200,12 @@ export class CallRelay {
       if (openCall(from, link) === undefined) return undefined;
       const { appId: callerAppId, caller } = from.core.calls.callerOf(call.journal);
       const child = (record && childIn(record)) ?? null;
-      const taken = { epoch, call: id, caller: { ...caller, shard: id.shard }, callerAppId, child };
+      const { run, waits } = call.journal;
+      const origin = from.core.calls.originOf(run, waits?.get(call.id)?.name ?? '', from === to ? -1 : id.shard)!;
+      const earlier = to.core.calls.earlierChild(call.appId, origin) ?? null;
+      // The record is void if the earlier child changes first, so compare again.
+      if (earlier !== null) this.#queue(childShard, id.shard, link);
+      const taken = { epoch, call: id, caller: { ...caller, ...origin, shard: id.shard }, callerAppId, child, earlier };
       return { type: RecordType.CALL_TAKEN, value: taskd.CallTaken.encode(taken).finish() };
     }
     if (own !== from || call === undefined || guest === undefined) return undefined;

@@ -23,7 +23,7 @@ type StoreCall = ServerCall<taskd.IStoreStepsResponse>;
 /** The apps, and where the children of a request's calls go: see child-shards.ts. */
 interface Apps {
   readonly directory: Pick<AppDirectory, 'find' | 'nameOf' | 'resolve'>;
-  childShard(child: taskd.RunSubmit.$Properties): number | null;
+  childShard(run: number, step: taskd.Step): number | null;
 }
 
 /** What the store needs from the shard's driver. */
@@ -174,7 +174,7 @@ async function createApps(names: ReadonlySet<string>, apps: Apps): Promise<Map<s
 
 /** Checks the children of a lease's calls, and fills in their app, shard and defaults. Stops at the first bad one. */
 function prepareCalls(
-  { steps }: taskd.LeaseSteps,
+  { run, steps }: taskd.LeaseSteps,
   ownAppId: number,
   apps: Apps,
   principal: Principal | undefined,
@@ -190,7 +190,7 @@ function prepareCalls(
       const appId = step.app === '' ? ownAppId : apps.directory.find(step.app)?.appId;
       if (appId === undefined) throw problems?.get(step.app);
       step.child = { ...checkedSubmit(step.child ?? {}), appId };
-      step.childShard = apps.childShard(step.child);
+      step.childShard = apps.childShard(run, step);
     } catch (error) {
       if (!isTaskdError(error)) throw error;
       const message = `the call ${JSON.stringify(step.name)} is refused: ${error.message}`;

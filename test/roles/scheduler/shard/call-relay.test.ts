@@ -61,7 +61,7 @@ function relayOf(...fakes: Driver[]): (ms?: number) => Promise<void> {
 function calling(count = 1): { from: CallingShard; to: CallingShard; parent: DispatchEffect } {
   const from = new CallingShard();
   const parent = from.start();
-  for (const _ of range(count)) from.call(parent, {}, 1);
+  for (const i of range(count)) from.call(parent, {}, 1, `call ${i}`);
   return { from, to: new CallingShard(), parent };
 }
 

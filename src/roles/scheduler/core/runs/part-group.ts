@@ -17,7 +17,7 @@
 
 import { taskd } from '../../../../net/wire/generated/messages.js';
 import { OptionalColumn } from './columns.js';
-import { Flag, type RunTable } from './run-table.js';
+import { Flag, type RunTable, Trait } from './run-table.js';
 
 const { RunState } = taskd;
 
@@ -151,6 +151,8 @@ export class RunRelations {
   readonly keys: Map<number, string> = new Map<number, string>();
   /** For each child, and its parts and replays: the run that has called it. See steps/calls.ts. */
   readonly callers: Map<number, taskd.Caller> = new Map<number, taskd.Caller>();
+  /** The row of each call's latest run, by `Caller.originRun`. Replay must not read it, because it has ended runs. */
+  readonly latestChildren: Map<number, number> = new Map<number, number>();
 
   /**
    * For each run that was created for a fire of a job: the planned time of that fire. The run's due time can't serve
@@ -210,8 +212,23 @@ export class RunRelations {
     if (this.keys.size > 0) this.keys.delete(row);
     if (this.parts.size > 0) this.parts.delete(row);
     if (this.inputs.size > 0) this.inputs.delete(row);
-    if (this.callers.size > 0) this.callers.delete(row);
+    if (this.callers.size > 0) this.#evictChild(row);
     this.fireMs.delete(row);
+  }
+
+  #evictChild(row: number): void {
+    const origin = this.callers.get(row)?.originRun ?? -1;
+    if (this.latestChildren.get(origin) === row) this.latestChildren.delete(origin);
+    this.callers.delete(row);
+  }
+
+  /** Makes the run in `row` a child. */
+  setCaller(runs: RunTable, row: number, caller: taskd.Caller): void {
+    this.callers.set(row, caller);
+    // A refused run must not hide the child before it.
+    if (runs.hasTrait(row, Trait.PART) || runs.hasFlag(row, Flag.INVALID)) return;
+    const latest = this.latestChildren.get(caller.originRun);
+    if (latest === undefined || runs.id.get(latest) < runs.id.get(row)) this.latestChildren.set(caller.originRun, row);
   }
 
   /** Copies the inputs, the fire time and the caller from row `from` to row `to`. */

@@ -142,6 +142,13 @@ export class RunCreator {
     return false;
   }
 
+  /** Replays a child for the call that adopts it. Returns false if another run has its idempotency key. */
+  childReplayed(id: number, dead: number, appendMs: number): boolean {
+    if (this.#takenKey(dead) !== undefined) return false;
+    this.#replay(dead, id, appendMs);
+    return true;
+  }
+
   /** ParentReplay: creates the new run `id` from the parent `run`, whose group has been repaired. */
   parentReplayed(id: number, run: number, appendMs: number): boolean {
     const { runs, relations } = this.#state;
@@ -175,6 +182,8 @@ export class RunCreator {
     runs.setFlag(row, Flag.IS_REPLAY);
     runs.setTrait(row, runs.traits.get(dead) & (Trait.CONCURRENT | Trait.PART));
     this.#machine.changes.replayed(row, dead);
+    const caller = relations.callers.get(row);
+    if (caller !== undefined) relations.setCaller(runs, row, caller);
     const part = relations.parts.get(dead);
     const group = relations.groups.get(dead);
     if (part !== undefined) {

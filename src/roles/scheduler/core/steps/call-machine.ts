@@ -3,7 +3,7 @@ import { taskd } from '../../../../net/wire/generated/messages.js';
 import type { RunCreator } from '../runs/run-creator.js';
 import type { RunMachine } from '../runs/run-machine.js';
 import type { ShardState } from '../shard-state.js';
-import { type CallId, callKey, heldKey } from './calls.js';
+import { type CallId, callKey, type Guest, heldKey } from './calls.js';
 
 /**
  * Applies the records that create children, and those of calls.proto. A child that can't be created as it was asked for
@@ -35,10 +35,11 @@ export class CallMachine {
     }
     const { appId, caller } = calls.callerOf(journal);
     calls.addCall({ id, appendMs, journal, appId, shard: -1, child: id });
-    this.#create(id, { ...step.child, appId }, new taskd.Caller(caller), '', appendMs);
+    const origin = calls.originOf(message.run, step.name, -1);
+    this.#create(id, { ...step.child, appId }, new taskd.Caller({ ...caller, ...origin }), '', appendMs);
   }
 
-  taken({ call, caller, callerAppId, child }: taskd.CallTaken, id: number, appendMs: number): boolean {
+  taken({ call, caller, callerAppId, child, earlier }: taskd.CallTaken, id: number, appendMs: number): boolean {
     const { calls, queues } = this.#state;
     if (call == null || caller == null || calls.guests.has(callKey(call as CallId))) return false;
     const appId = child?.appId ?? callerAppId;
@@ -50,9 +51,43 @@ export class CallMachine {
         : isDeleted && appId !== callerAppId
           ? "the child's app was deleted: to create it again, put a job or submit a run"
           : '';
-    calls.addGuest({ call: call as CallId, appId, child: id, state: 0, cause: 0 });
+    const guest: Guest = { call: call as CallId, appId, child: id, state: 0, cause: 0 };
+    if (earlier != null && refusal === '') {
+      return this.#adopt(guest, earlier as taskd.EarlierChild, caller as taskd.Caller, child!, appendMs);
+    }
+    calls.addGuest(guest);
     this.#create(id, { ...child, appId }, caller as taskd.Caller, refusal, appendMs);
     if (refusal !== '') app.isDeleted = isDeleted;
+    return true;
+  }
+
+  /** Gives a call the run of an earlier call. Returns false if that run has changed since the owner looked. */
+  #adopt(
+    guest: Guest,
+    { run, state, cause }: taskd.EarlierChild,
+    caller: taskd.Caller,
+    child: taskd.RunSubmit.$Properties,
+    appendMs: number,
+  ): boolean {
+    const { runs, calls, relations } = this.#state;
+    if (state !== 0) {
+      calls.addGuest({ ...guest, child: run, state, cause });
+      return true;
+    }
+    const row = runs.find(run);
+    if (row === 0 || !(runs.isLive(row) || runs.isDeadLetter(row))) return false;
+    if (runs.isLive(row) && !calls.liveGuests.has(run) && !calls.open.has(run)) {
+      calls.addGuest({ ...guest, child: run });
+      return true;
+    }
+    const id = guest.child;
+    calls.addGuest(guest);
+    if (runs.isDeadLetter(row) && this.#creator.childReplayed(id, row, appendMs)) {
+      relations.setCaller(runs, runs.find(id), caller);
+    } else {
+      const refusal = 'the earlier child of this call is held up by another run: replay again when that has ended';
+      this.#create(id, { ...child, appId: guest.appId }, caller, refusal, appendMs);
+    }
     return true;
   }
 
@@ -75,14 +110,18 @@ export class CallMachine {
   }
 
   #create(id: number, child: Child, caller: taskd.Caller, refusal: string, appendMs: number): void {
-    const { runs, relations } = this.#state;
+    const { runs, relations, journals } = this.#state;
     const problem = refusal || this.#problem(child, caller, appendMs);
     // With these two fields, the submission would create no run.
     const value = taskd.RunSubmit.encode(
       problem === '' ? child : { ...child, parent: null, idempotencyKey: '' },
     ).finish();
     this.#creator.submitted({ offset: id, value }, appendMs, problem);
-    relations.callers.set(runs.find(id), caller);
+    const row = runs.find(id);
+    relations.setCaller(runs, row, caller);
+    const journal = journals.ensure(row);
+    journal.originRun = caller.originRun;
+    journal.originMs = caller.originMs;
   }
 
   /** Returns why a run with these settings can't be a child, or ''. */

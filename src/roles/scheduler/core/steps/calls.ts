@@ -3,10 +3,11 @@
  * record also creates the *child*, which then has the same id. A *remote* call has its child in another shard or app,
  * where the child is a *guest*: see calls.proto and shard/call-relay.ts.
  */
-import type { taskd } from '../../../../net/wire/generated/messages.js';
+import { digestOf } from '../../../../base/digest.js';
+import { taskd } from '../../../../net/wire/generated/messages.js';
 import type { ReadyQueues } from '../dispatch/ready-queue.js';
 import type { RunRelations } from '../runs/part-group.js';
-import type { RunTable } from '../runs/run-table.js';
+import { Flag, type RunTable } from '../runs/run-table.js';
 import type { Journal, Journals } from './journal.js';
 
 /** A call whose child's end will close it. */
@@ -34,6 +35,9 @@ export interface Guest {
   state: taskd.RunState | 0;
   cause: number;
 }
+
+/** What a call has in common with the same call of a replay. See calls.proto. */
+export type Origin = Pick<taskd.Caller, 'originRun' | 'originMs'>;
 
 /** An entry whose value is an artifact of another app. That app must keep the artifact. */
 interface Loan {
@@ -99,7 +103,7 @@ export class Calls {
   /** Returns the guest, or undefined if the call has none. */
   removeGuest(call: CallId): Guest | undefined {
     const guest = this.guests.get(callKey(call));
-    if (this.guests.delete(callKey(call))) this.liveGuests.delete(guest!.child);
+    if (this.guests.delete(callKey(call)) && guest!.state === 0) this.liveGuests.delete(guest!.child);
     return guest;
   }
 
@@ -121,6 +125,31 @@ export class Calls {
       appId,
       caller: { run, depth: depth + 1, heldKeys: hasPlace ? [...heldKeys, heldKey(appId, key)] : heldKeys },
     };
+  }
+
+  /**
+   * Returns the origin of the call `name` of a run in this shard, or undefined if the run has no journal. `shard` is this
+   * shard if the child is in another one, otherwise -1.
+   */
+  originOf(run: number, name: string, shard: number): Origin | undefined {
+    const { runs, journals } = this.#state;
+    const journal = journals.of(runs.find(run));
+    if (journal === undefined) return undefined;
+    const hash = Buffer.from(digestOf(Buffer.from(`${shard}:${journal.originRun}:${journal.originMs}:${name}`)));
+    // To a worker, an `originMs` of 0 means that the scheduler has no steps.
+    return { originRun: hash.readUIntBE(0, 6), originMs: hash.readUIntBE(6, 6) + 1 };
+  }
+
+  /** Returns the run of this shard that a call with this origin should adopt, if any. Only for the owner's decisions. */
+  earlierChild(appId: number, { originRun, originMs }: Origin): taskd.EarlierChild.$Properties | undefined {
+    const { runs, queues, relations } = this.#state;
+    const row = relations.latestChildren.get(originRun);
+    if (row === undefined || relations.callers.get(row)!.originMs !== originMs) return undefined;
+    if (queues.of(row).app.id !== appId || runs.hasFlag(row, Flag.REPLAYED | Flag.DROPPED)) return undefined;
+    const run = runs.id.get(row);
+    if (runs.isLive(row) || runs.isDeadLetter(row)) return { run };
+    const state = runs.state.get(row);
+    return state === taskd.RunState.REFUSED ? undefined : { run, state, cause: runs.cause.get(row) };
   }
 
   /** Adds the offsets of the records that guests refer to. */
@@ -168,7 +197,7 @@ export class Calls {
       this.addGuest({ call: call as taskd.CallId, appId, child, state, cause });
     }
     for (const { run, caller } of saved.children as taskd.SavedChild[]) {
-      relations.callers.set(runs.find(run), caller as taskd.Caller);
+      relations.setCaller(runs, runs.find(run), caller as taskd.Caller);
     }
     for (const { run, appId, at } of saved.loans as taskd.SavedLoan[]) this.addLoan(journalOf(run), appId, at);
   }

@@ -19,8 +19,8 @@ export class Children {
   }
 
   /**
-   * Call this when any run has ended. If it is a child, its call is closed for good: a replay of the child changes
-   * nothing there. A dead letter's children go on, because its replay may still use their outcomes.
+   * Call this when any run has ended. If it is a child, its call is closed for good: only a new call can adopt the
+   * child's replay. A dead letter's children go on, because its replay may still use their outcomes.
    */
   runEnded(row: number, cause: number, appendMs: number): void {
     const { runs, calls } = this.#state;

@@ -149,7 +149,7 @@ export class Journal {
   }
 }
 
-/** The journals of a shard's runs. A run has one only if it has stored a step, has got a signal, or is a replay. */
+/** The journals of a shard's runs. A run has one only if it has stored a step, has got a signal, or is a replay or a child. */
 export class Journals {
   /** By the run's row. */
   readonly byRow: Map<number, Journal> = new Map<number, Journal>();

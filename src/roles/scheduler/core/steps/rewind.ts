@@ -15,18 +15,19 @@ export function stepWith(journal: Journal, id: number): number | undefined {
 }
 
 /**
- * Returns the ids of the steps that `Journal.redoSteps` names, without waits and calls. A new child would have an empty
- * journal and new keys, so it would repeat what the first one has done.
+ * Returns the ids of the steps that `Journal.redoSteps` names, without open waits. Also without the calls that began
+ * before a replay from a step: these would get another origin, and so a new child with new keys.
  */
 export function stepsToRedo(journal: Journal): Set<number> {
   const stepOf = stepFinder(journal);
   const named = new Set(journal.redoSteps);
+  const originSince = journal.formerRuns?.includes(journal.originRun) ? journal.originRun : 0;
   const steps = new Set<number>();
   const waits = new Set(journal.waits?.keys());
   for (let index = 0; index < journal.length; index++) {
     const entry = journal.at(index);
-    if (entry.closes >= 0) waits.add(entry.closes);
-    else if (named.has(entry.at)) steps.add(stepOf(entry));
+    if (entry.closes < 0 && named.has(entry.at)) steps.add(stepOf(entry));
+    else if (entry.closes >= 0 && entry.closes < originSince) waits.add(entry.closes);
   }
   for (const ids of journal.tries?.values() ?? []) waits.delete(ids[0]!);
   for (const id of waits) steps.delete(id);

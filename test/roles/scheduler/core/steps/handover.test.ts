@@ -67,7 +67,7 @@ t.test('signals reach a replay by the first id and the latest ones, also after t
   t.end();
 });
 
-t.test('a replay drops all tries of the failed steps, but no other step and no call', (t) => {
+t.test('a replay drops all tries of the failed steps and calls, but no other step', (t) => {
   const h = new TwinShard();
   const lease = h.start();
   const before = h.step(lease, 'before');
@@ -84,7 +84,22 @@ t.test('a replay drops all tries of the failed steps, but no other step and no c
   const call = h.call(second, 'child');
   h.die(h.dispatch());
   h.die(second, call);
-  t.same(h.entries(h.replay(replay)).slice(0, -1), [before, parallel, call]);
+  t.same(h.entries(h.replay(replay)), [before, parallel]);
+  t.end();
+});
+
+t.test('a replay keeps a failed call that began under another origin', (t) => {
+  const h = new TwinShard();
+  const lease = h.start();
+  const call = h.call(lease, 'child');
+  const child = h.dispatch();
+  const later = h.step(lease, 'later');
+  h.die(lease);
+  const replay = h.replay(lease.run, later);
+  const second = h.dispatch();
+  h.die(child);
+  h.die(second, call);
+  t.equal(h.entries(h.replay(replay))[0], call);
   t.end();
 });
 
