@@ -327,8 +327,8 @@ export class Runs<T extends TaskMap<T> = AnyTasks> {
    * run may still succeed. Resolves once the scheduler has handled the request. Rejects with NOT_FOUND, or with
    * CONFLICT if the run had already ended.
    *
-   * A run that has stored steps cancels its children, and is CANCELLING while its processor compensates. It ends without
-   * finishing that after an hour, or if you cancel it while it is CANCELLING. Two cancels at the same time count as one.
+   * A run that has stored steps cancels its children, and is CANCELLING while its processor compensates. If that takes an
+   * hour, it becomes a dead letter. Another cancel ends it at once. Two cancels at the same time count as one.
    */
   cancel(id: string): Promise<Run> {
     return this.cancelIn(id, undefined);

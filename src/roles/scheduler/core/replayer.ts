@@ -192,7 +192,7 @@ export class Replayer {
       case RecordType.COMPENSATION_EXPIRED: {
         const message = tryDecode(taskd.CompensationExpired, value);
         if (message === undefined || !this.#isCurrentEpoch(message.epoch)) return false;
-        return this.runs.cancelledAgain(message.run, offset, appendMs);
+        return this.runs.compensationExpired(message.run, offset, appendMs);
       }
       case RecordType.RUN_REPLAY: {
         const message = tryDecode(taskd.RunReplay, value);

@@ -153,7 +153,7 @@ function errorWithoutReport({ state, attempt, lost }: RunEnd, type: number, valu
     case taskd.RecordType.ATTEMPT_TIMED_OUT:
       return 'the attempt timed out';
     case taskd.RecordType.COMPENSATION_EXPIRED:
-      return 'cancelled, but its processor did not finish compensating within an hour: check its steps';
+      return 'cancelled, but its processor did not finish compensating within an hour: fix the cause and replay it';
     case taskd.RecordType.RUN_CANCEL:
       if (taskd.RunCancel.decode(value).isSecond) return 'cancelled again before it had compensated: check its steps';
       return attempt === 0 ? 'cancelled before it started' : 'cancelled before its next attempt';

@@ -262,12 +262,25 @@ export class RunMachine {
     this.cancelled(run, offset, appendMs);
   }
 
-  /** A client's second RunCancel, or a CompensationExpired. Returns false unless the run was cancelled before. */
+  /** A client's second RunCancel. Returns false unless the run was cancelled before. */
   cancelledAgain(run: number, offset: number, appendMs: number): boolean {
     const { runs, hasSteps } = this.#state;
     const row = runs.find(run);
     if (!hasSteps || row === 0 || !runs.isLive(row) || !runs.isCancelled(row)) return false;
     this.cancelFinally(run, offset, appendMs);
+    return true;
+  }
+
+  /** CompensationExpired: the run becomes a dead letter, at once or when its attempt has stopped. */
+  compensationExpired(run: number, offset: number, appendMs: number): boolean {
+    const { runs } = this.#state;
+    const row = runs.find(run);
+    if (row === 0 || !runs.isLive(row) || !runs.hasTrait(row, Trait.COMPENSATES)) return false;
+    if (runs.isWaiting(row)) {
+      this.waiting.stopWaiting(row);
+      this.end(row, RunState.DEAD, offset, appendMs);
+    } else if (runs.state.get(row) === RunState.RUNNING) this.#stopAttempt(row);
+    else runs.clearFlag(row, Flag.TIMED_OUT);
     return true;
   }
 
@@ -291,6 +304,11 @@ export class RunMachine {
   #cancelledAttemptEnded(row: number, offset: number, appendMs: number): void {
     if (!this.#mayCompensate(row)) {
       this.end(row, RunState.CANCELLED, offset, appendMs);
+      return;
+    }
+    // Apart from a final cancel, only the time limit stops a compensation.
+    if (this.#state.runs.hasTrait(row, Trait.COMPENSATES)) {
+      this.end(row, RunState.DEAD, offset, appendMs);
       return;
     }
     this.#state.compensations.add(row);

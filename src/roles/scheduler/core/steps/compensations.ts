@@ -2,8 +2,8 @@
  * A cancelled run whose journal has entries *compensates*: it is executed again, so that its processor can undo its steps.
  * It has the trait COMPENSATES, and waits, suspends and retries like any other run. Users see CANCELLING all the time.
  *
- * It ends when its processor has dealt with the cancel. A *final* cancel ends it sooner: a client's second cancel, the
- * deletion of its app, or the time limit.
+ * It ends when its processor has dealt with the cancel. A *final* cancel ends it sooner: a client's second cancel, or the
+ * deletion of its app. At the time limit it becomes a dead letter, whose replay goes on compensating.
  */
 import { compensationMsMax } from '../../../../model/steps.js';
 import type { ReadyQueues } from '../dispatch/ready-queue.js';

@@ -41,7 +41,12 @@ export class CallingShard extends Harness {
   }
 
   call(lease: DispatchEffect, child: taskd.IRunSubmit = {}, childShard: number | null = null, name = 's'): number {
-    return this.step(lease, { name, kind: StepKind.STEP_KIND_CALL, child: { appId, processor: 'p', ...child }, childShard });
+    return this.step(lease, {
+      name,
+      kind: StepKind.STEP_KIND_CALL,
+      child: { appId, processor: 'p', ...child },
+      childShard,
+    });
   }
 
   end({ run, token }: DispatchEffect, fields: taskd.IRunReport = {}): void {

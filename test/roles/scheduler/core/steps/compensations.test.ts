@@ -173,7 +173,10 @@ t.test('the time limit begins with the first lease, and holds through a takeover
   h.pass(compensationMsMax / 2 - 1);
   t.same(listed(h, RunState.CANCELLING), [other.run, first.run]);
   h.pass(1);
-  t.same(listed(h, RunState.CANCELLED), [other.run, first.run]);
+  t.same([h.state(other.run), h.state(first.run)], [RunState.DEAD, RunState.DEAD]);
+  const replay = h.replay(first.run);
+  h.session = h.connect();
+  t.match(h.dispatch(), { run: replay, journal: { isCancelled: true } });
   t.end();
 });
 
@@ -192,7 +195,7 @@ t.test('the time limit stops an attempt that executes, and the error of a child 
   h.pass(compensationMsMax, [h.session]);
   t.match(h.take('cancel'), [{ token: executing.token }]);
   h.end(executing, OUTCOME_FAILED);
-  t.equal(h.state(parent.run), RunState.CANCELLED);
+  t.equal(h.state(parent.run), RunState.DEAD);
   const ended = h.core.views.run(child.run)!;
   const cause = h.log.flatMap(({ records }) => records).find(({ offset }) => offset === ended.causeAt);
   t.match(runDetails(ended, undefined, undefined, cause).error, /did not finish compensating within an hour/);
