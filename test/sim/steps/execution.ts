@@ -193,6 +193,8 @@ export class Execution {
     });
     if (outcome !== 'failed' && (outcome !== child.id || has(child, 'dies') || has(child, 'forever')))
       this.#fail(`the child ${child.id} gave ${outcome}`);
+    // A replay makes a failed call again, unless a step has begun after it.
+    if (outcome === 'failed') await this.#step(`${child.id} next`);
     this.#saw(child.id, outcome);
   }
 

@@ -143,9 +143,9 @@ export class RunCreator {
   }
 
   /** Replays a child for the call that adopts it. Returns false if another run has its idempotency key. */
-  childReplayed(id: number, dead: number, appendMs: number): boolean {
-    if (this.#takenKey(dead) !== undefined) return false;
-    this.#replay(dead, id, appendMs);
+  childReplayed(id: number, child: number, appendMs: number): boolean {
+    if (this.#takenKey(child) !== undefined) return false;
+    this.#replay(child, id, appendMs);
     return true;
   }
 
