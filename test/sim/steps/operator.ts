@@ -113,10 +113,10 @@ export class Operator {
       const isRedo = run.error.includes('needs a redo');
       flow.isRedone ||= isRedo;
       flow.replays++;
-      for (const { id } of neededChildren(plan)) {
-        const child = this.#ledger.flow(id);
-        // A replay of its caller replays it, and so may the operator.
-        child.replays += 2;
+      const children = neededChildren(plan).map(({ id }) => this.#ledger.flow(id));
+      // A replay of its caller replays a child, and so may the operator.
+      for (const child of children) child.replays += 2;
+      for (const child of children) {
         if (child.runs.length > 0 && random.below(3) === 0)
           await client.dead.replay(child.runs.at(-1)!).catch(expectPassing);
       }
