@@ -415,7 +415,7 @@ export class Runs<T extends TaskMap<T> = AnyTasks> {
           throw new TaskdError(ErrorCode.NOT_FOUND, message);
         }
         if (finalStates.has(view.state)) {
-          return { ...view, value: resultValue(view.result, this.#codec) } as
+          return Object.assign(view, { value: resultValue(view.result, this.#codec) }) as
             | SucceededRun<ValueOf<T, P>>
             | UnsuccessfulRun;
         }

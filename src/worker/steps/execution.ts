@@ -20,7 +20,7 @@ import { ExecutionCore, type Hand, type Slot, type SlotKind } from './execution-
 import type { JournalLink, JournalStart, Refusal, Step, StoreAnswer } from './journal-link.js';
 import type { ChildRun, StepInfo, StepOptions, WaitOptions } from './step-context.js';
 import { failureStep, StepFailed, storedError, withReplayAdvice } from './step-errors.js';
-import { callStepFunction, isInStepFunction } from './step-function.js';
+import { callStepFunction, isInStepFunction, LazyStepInfo } from './step-function.js';
 import { stepKey } from './step-keys.js';
 import { StepPromise } from './step-promise.js';
 import { callStep, checkStepName, type StepWork, sleepStep, stepWork, waitStep } from './step-requests.js';
@@ -435,14 +435,7 @@ export class Execution {
       if (this.#abortReason !== undefined && !this.#isSpared(ask)) ask.controller.abort(this.#abortReason);
       return ask.controller.signal;
     };
-    return {
-      get idempotencyKey() {
-        return key();
-      },
-      get signal() {
-        return signal();
-      },
-    };
+    return new LazyStepInfo(key, signal);
   }
 
   #resultStep(name: string, given: unknown, ranMs: number): Step {

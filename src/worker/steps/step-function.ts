@@ -2,6 +2,38 @@
 import { callHandler } from '../../base/handler-calls.js';
 import type { StepInfo } from './step-context.js';
 
+/**
+ * Makes the key and the signal when they are read. They are own properties, so that a spread copies them. All objects
+ * share the two getters: new getters would be allocated in the old generation, and keep each execution alive there.
+ */
+export class LazyStepInfo implements StepInfo {
+  declare readonly idempotencyKey: string;
+  declare readonly signal: AbortSignal;
+  readonly #key: () => string;
+  readonly #signal: () => AbortSignal;
+
+  static readonly #keyProperty: PropertyDescriptor = {
+    enumerable: true,
+    get(this: LazyStepInfo) {
+      return this.#key();
+    },
+  };
+
+  static readonly #signalProperty: PropertyDescriptor = {
+    enumerable: true,
+    get(this: LazyStepInfo) {
+      return this.#signal();
+    },
+  };
+
+  constructor(key: () => string, signal: () => AbortSignal) {
+    this.#key = key;
+    this.#signal = signal;
+    Object.defineProperty(this, 'idempotencyKey', LazyStepInfo.#keyProperty);
+    Object.defineProperty(this, 'signal', LazyStepInfo.#signalProperty);
+  }
+}
+
 /** In `fn`, `callingHandler` returns `attempt`, and `isInStepFunction` returns true. */
 export function callStepFunction(attempt: object, fn: (info: StepInfo) => unknown, info: StepInfo): Promise<unknown> {
   return new Promise((resolve, reject) => {

@@ -10,8 +10,12 @@
 const ignore = (): void => {};
 const settled = Promise.resolve();
 
-/** For each function that settles a promise: what ends the subscriptions that would call it. */
-const rivals = new WeakMap<object, (() => void)[]>();
+/**
+ * On a function that settles a promise: what ends the subscriptions that would call it. A `WeakMap` would keep each
+ * execution alive until a full garbage collection.
+ */
+const rivals: unique symbol = Symbol('rivals');
+type Settle = ((value: unknown) => unknown) & { [rivals]?: (() => void)[] };
 /** True while `then` creates its result. */
 let isDeriving = false;
 
@@ -95,9 +99,9 @@ function isBuiltIn(handler: unknown): handler is (value: unknown) => unknown {
 }
 
 /** Wraps `settle`, so that a call ends all subscriptions that were made with it. */
-function deciding(settle: (value: unknown) => unknown, end: () => void): (value: unknown) => unknown {
-  const ends = rivals.get(settle) ?? [];
-  if (ends.push(end) === 1) rivals.set(settle, ends);
+function deciding(settle: Settle, end: () => void): (value: unknown) => unknown {
+  const ends = (settle[rivals] ??= []);
+  ends.push(end);
   return (value) => {
     for (const each of ends.splice(0)) each();
     return settle(value);

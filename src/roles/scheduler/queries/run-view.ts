@@ -56,7 +56,8 @@ export async function wholeRunView(shard: number, app: string, run: RunSnapshot,
     run.argumentsAt < 0 ? undefined : read(run.argumentsAt),
     run.causeAt < 0 ? undefined : read(run.causeAt),
   ]);
-  const view: RunView = { ...runView(shard, app, run), ...runDetails(run, origin, source, cause) };
+  // A spread of this many fields takes several times as long, and makes the encoder slow too.
+  const view: RunView = Object.assign(runView(shard, app, run), runDetails(run, origin, source, cause));
   if (run.lacksItems && source?.type === taskd.RecordType.RUN_SUBMIT)
     view.itemsDigest = taskd.RunSubmit.decode(source.value!).itemsDigest;
   return view;
