@@ -43,6 +43,8 @@ export const replayRulesSuccesses = 13;
 export const replayRulesFullDisk = 14;
 /** Adds steps, signals and children. See steps/journal.ts. */
 export const replayRulesSteps = 15;
+/** Adds debounced runs, deadlines to start, pauses, and RunHurry. */
+export const replayRulesTiming = 16;
 
 /** The newest rules that this program knows. */
-export const replayRulesNewest: number = replayRulesSteps;
+export const replayRulesNewest: number = replayRulesTiming;
