@@ -17,6 +17,7 @@ t.test('the label can be read while transfers occupy all sockets', async (t) => 
     else if (++transfers === socketsMax) store.emit('full');
   });
   await once(store.listen(0, '127.0.0.1'), 'listening');
+  t.teardown(() => void store.close());
   const url = parseBucketUrl(`s3://shop?endpoint=http://127.0.0.1:${(store.address() as AddressInfo).port}`);
   const clock = new ManualClock();
   const bucket = await openBucket(clock, url, { AWS_ACCESS_KEY_ID: 'key', AWS_SECRET_ACCESS_KEY: 'secret' });
@@ -29,5 +30,4 @@ t.test('the label can be read while transfers occupy all sockets', async (t) => 
   await clock.advance(15_000);
   await ended;
   bucket.close();
-  store.close();
 });

@@ -175,11 +175,11 @@ export class Execution {
   }
 
   /** Races the wait with one sleep after another. */
-  async #remindUntil(name: string, wait: Promise<unknown>): Promise<void> {
+  async #remindUntil(waitName: string, wait: Promise<unknown>): Promise<void> {
     for (let round = 0; ; round++) {
-      const reminder = `${name} reminder ${round}`;
-      const sleep = this.#context.sleep(reminder, 1 + this.#runtime.random.below(1_000 * 2 ** round));
-      if (this.#saw(reminder, await Promise.race([(async () => await wait)(), sleep])) !== undefined) return;
+      const name = `${waitName} reminder ${round}`;
+      const sleep = this.#context.sleep(name, 1 + this.#runtime.random.below(1_000 * 2 ** round));
+      if (this.#saw(name, await Promise.race([(async () => await wait)(), sleep])) !== undefined) return;
     }
   }
 
