@@ -19,6 +19,7 @@ import { badWorkersMutants } from './bad-workers.js';
 import { checkpointMutants, cleanerMutants } from './cleaner.js';
 import { clockMutants } from './clocks.js';
 import { consumeMutants, slowReleaseMutants } from './consume.js';
+import { debounceMutants } from './debounce.js';
 import { delayMutants } from './delay.js';
 import { detachedMutants } from './detached.js';
 import { foldersMutants } from './folders.js';
@@ -64,6 +65,7 @@ const lists: readonly MutantList[] = [
   stopsMutants,
   takeoverMutants,
   splitMutants,
+  debounceMutants,
   stepsMutants,
   policiesMutants,
   badWorkersMutants,

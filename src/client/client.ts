@@ -30,6 +30,7 @@ export { ErrorCode, isTaskdError, TaskdError } from '../base/errors.js';
 export type { FullTopicConfig, TopicConfig } from '../base/topic-config.js';
 export type { Delivered } from '../link/producer/producer.js';
 export type { ProducerOptions } from '../link/producer/producer-options.js';
+export type { Debounce } from '../model/debounce.js';
 export type { Job, JobDialect, Skip, SkipReason } from '../model/job.js';
 export type { Dialect, JobDefinition, Submission, Work } from '../model/job-definition.js';
 export type { Payload, PayloadCodec } from '../model/payload.js';

@@ -13,6 +13,7 @@ import { taskd } from '../net/wire/generated/messages.js';
 import { idempotencyMsMax, lengthProblem, runKeyBytesMax } from '../net/wire/policy-rules.js';
 import type { Clock } from '../runtime/clock.js';
 import { activeTraceparent } from '../runtime/node/tracing.js';
+import { addDebounce, type Debounce } from './debounce.js';
 import { newNameProblem } from './name-rules.js';
 import { encodePayload, type Payload, type PayloadCodec } from './payload.js';
 import {
@@ -104,6 +105,17 @@ export interface Submission extends Work {
    * the run has ended. Default: 24 hours.
    */
   readonly idempotencyMs?: number;
+  /**
+   * Merges the submissions with one key into one run, which starts when the key has been quiet. Until a worker gets the
+   * run, a submission replaces its arguments and returns its id; the last one that is stored wins. The run keeps the
+   * other settings of its first submission. After that, the next submission creates one successor, which starts only
+   * when the run has ended, also if the run waits for a retry or in its steps.
+   *
+   * A submission whose `idempotencyKey` is known changes nothing. Cancelling a run drops all submissions merged into
+   * it. A dead letter can't be replayed while its key has an unfinished run. Can't be combined with `runAtMs`,
+   * `delayMs`, `startWithinMs`, `parts` or `broadcast`. The call needs an answer from the scheduler.
+   */
+  readonly debounce?: Debounce;
 }
 
 /** `W` (a job or a submission) with the argument type of processor `P`. */
@@ -127,6 +139,7 @@ export const submissionNames: OptionNames<Submission> = {
   traceparent: true,
   idempotencyKey: true,
   idempotencyMs: true,
+  debounce: true,
 };
 const jobNames: OptionNames<JobDefinition> = {
   ...workNames,
@@ -161,12 +174,14 @@ const submissionRemedies = {
   paused: onlyJobs,
   job: 'see jobs.run',
   jobId: 'did you mean idempotencyKey?',
+  deduplication: 'did you mean debounce or idempotencyKey?',
 };
 const onlyRuns = 'jobs are scheduled with cron; for a single run see runs.submit';
 export const jobRemedies: Readonly<Record<string, string>> = {
   ...workRemedies,
   delayMs: onlyRuns,
   runAtMs: onlyRuns,
+  debounce: onlyRuns,
   schedule: 'did you mean cron?',
   timezone: 'did you mean zone?',
   tz: 'did you mean zone?',
@@ -327,7 +342,7 @@ export function runSubmit(
   }
   // Copy the fields explicitly, because object spread is much slower.
   const { processor, arguments: given, argumentsArtifact, retry, timeoutMs, priority } = workFields(submission, codec);
-  return {
+  const record: taskd.RunSubmit.$Properties = {
     appId,
     processor,
     arguments: given,
@@ -342,6 +357,8 @@ export function runSubmit(
     idempotencyKey: checkedIdempotencyKey(submission),
     idempotencyMs: submission.idempotencyKey === undefined ? 0 : (submission.idempotencyMs ?? dayMs),
   };
+  if (submission.debounce !== undefined) addDebounce(record, submission.debounce);
+  return record;
 }
 
 function checkedIdempotencyKey({ idempotencyKey: key, idempotencyMs }: Submission): string {

@@ -194,6 +194,6 @@ export function stateNumber(state: RunState): taskd.RunState {
 /** The result of a submission. */
 export interface Submitted<P extends string = string> {
   readonly id: RunId<P>;
-  /** Set if an earlier run has the idempotency key. `id` is then the id of that run. */
+  /** Set if an earlier run has the idempotency key. `id` is then the id of that run, which is unchanged. */
   readonly isDuplicate?: true;
 }

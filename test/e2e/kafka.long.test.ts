@@ -180,6 +180,10 @@ async function testCluster(t: Test, url: string): Promise<void> {
   const large = 'x'.repeat(2_000_000);
   const first = await run(large);
   t.ok(first.value === large, 'large payloads go through the role artifacts');
+  const update = (value: unknown) =>
+    client.runs.submit('shop', { processor: 'echo', arguments: value, debounce: { key: 'k', delayMs: 500 } });
+  await update(1);
+  t.match(await client.runs.result((await update(2)).id), { value: 2 }, 'the last debounced update runs');
   await t.rejects(client.topics.list(), /runs on Kafka.*use a Kafka client/);
   await t.rejects(client.producer().send('orders', { value: 'x' }), /runs on Kafka/);
 

@@ -26,7 +26,7 @@ const faultsMs = 7_000;
 const settleMs = 120_000;
 
 /** The roles of each server. Seeds with several servers cost much more, so they are rarer. */
-function layoutOf(seed: number): readonly (readonly Role[])[] {
+export function layoutOf(seed: number): readonly (readonly Role[])[] {
   if (seed % 10 === 4) return [roleNames, roleNames, roleNames];
   return seed % 5 === 2 ? [['nameserver', 'broker'], ['scheduler'], ['scheduler']] : [roleNames];
 }
@@ -90,7 +90,7 @@ export async function runStepsSeed(seed: number, options: ScenarioOptions = {}):
 }
 
 /** If the disk prevents the start or the stop, the process exits, as `taskd` does. Any other failure is a bug. */
-async function serve(runtime: Runtime, options: RolesOptions): Promise<void> {
+export async function serve(runtime: Runtime, options: RolesOptions): Promise<void> {
   const exit = (error: unknown): void => {
     const { STORAGE_FAILED, STORAGE_FULL, OUTCOME_UNKNOWN } = ErrorCode;
     if (!isTaskdError(error, STORAGE_FAILED, STORAGE_FULL, OUTCOME_UNKNOWN)) throw error;

@@ -16,6 +16,7 @@ import { runRotSeed } from './rot-scenario.js';
 import { runCleanerSeed, runSeed, runTakeoverSeed } from './scenario.js';
 import { runSplitSeed } from './split-scenario.js';
 import { runStepsSeed } from './steps-scenario.js';
+import { runTimingSeed } from './timing-scenario.js';
 import { runTopicsSeed } from './topics-scenario.js';
 import type { ScenarioOptions, WorldResult } from './world-result.js';
 
@@ -30,6 +31,7 @@ export const worlds: readonly World[] = [
   { name: 'takeover', run: runTakeoverSeed },
   { name: 'split', run: runSplitSeed },
   { name: 'steps', run: runStepsSeed },
+  { name: 'timing', run: runTimingSeed },
   { name: 'policies', run: runPoliciesSeed },
   { name: 'checkpoints', run: runCheckpointsSeed },
   { name: 'bad-workers', run: runBadWorkersSeed },

@@ -1,6 +1,7 @@
 /** The schemas of requests and answers. Answers have the same fields as the output of `taskctl --json`. */
 
 import { z } from 'zod';
+import type { Debounce } from '../../model/debounce.js';
 import type { RunPolicy } from '../../model/policy.js';
 import { runStates } from '../operations/runs.js';
 import { instant } from './instant-shape.js';
@@ -67,6 +68,7 @@ const oneOffShape = {
 };
 
 export interface SubmissionBody extends OneOffBody {
+  readonly debounce?: Debounce | undefined;
   readonly runAt?: string | undefined;
   readonly delayMs?: number | undefined;
 }
@@ -75,16 +77,24 @@ const submissionShape = z.strictObject({
   ...oneOffShape,
   runAt: instant.optional().describe('Earliest start. Default: now'),
   delayMs: z.int().optional().describe('Delay before the start, instead of runAt'),
+  debounce: z
+    .strictObject({
+      key: text.describe('Each processor of the app has its own keys'),
+      delayMs: z.int().describe('The run is due when the key has had no submission for this long'),
+      maxDelayMs: z.int().optional().describe('The latest due time, after the first submission. Default: no limit'),
+    })
+    .optional()
+    .describe('Merges the submissions with one key into one run, which gets the last arguments'),
 });
 
 export const submission: z.ZodType<SubmissionBody> = submissionShape;
 
-export interface ChildBody extends Omit<SubmissionBody, 'idempotencyKey' | 'idempotencyMs'> {
+export interface ChildBody extends Omit<SubmissionBody, 'idempotencyKey' | 'idempotencyMs' | 'debounce'> {
   readonly app?: string | undefined;
 }
 
 export const childSubmission: z.ZodType<ChildBody> = submissionShape
-  .omit({ idempotencyKey: true, idempotencyMs: true })
+  .omit({ idempotencyKey: true, idempotencyMs: true, debounce: true })
   .extend({ app: text.optional().describe("The child's app. Default: the parent's") });
 
 export interface MapBody extends Omit<OneOffBody, 'parts' | 'broadcast'> {

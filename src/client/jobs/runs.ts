@@ -79,7 +79,10 @@ export interface MapOptions<
   T extends TaskMap<T> = AnyTasks,
   P extends ProcessorName<T> = ProcessorName<T>,
   S extends ProcessorName<T> = ProcessorName<T>,
-> extends Omit<Submission, 'processor' | 'arguments' | 'parts' | 'broadcast' | 'runAtMs' | 'delayMs' | 'summary'> {
+> extends Omit<
+    Submission,
+    'processor' | 'arguments' | 'parts' | 'broadcast' | 'runAtMs' | 'delayMs' | 'summary' | 'debounce'
+  > {
   readonly processor: P;
   /** The processor that runs once all items have ended. Its result becomes the result of the whole map. */
   readonly summary?: S;
@@ -89,7 +92,14 @@ export interface MapOptions<
   readonly items: readonly T[P]['args'][];
 }
 
-const { parts: _parts, broadcast: _broadcast, runAtMs: _runAtMs, delayMs: _delayMs, ...sharedNames } = submissionNames;
+const {
+  parts: _parts,
+  broadcast: _broadcast,
+  runAtMs: _runAtMs,
+  delayMs: _delayMs,
+  debounce: _debounce,
+  ...sharedNames
+} = submissionNames;
 const submitRemedy = 'put all settings into the second argument, such as { processor, arguments, delayMs }';
 
 const mapNames: OptionNames<MapOptions> = { ...sharedNames, items: true };
@@ -156,7 +166,7 @@ export class Runs<T extends TaskMap<T> = AnyTasks> {
     misplaced?: never,
   ): Promise<Submitted<never>> {
     checkNotMisplaced(misplaced, 'runs.map', 'two', 'put all settings into the second argument, beside items');
-    checkOptions(map, 'a map', mapNames);
+    checkOptions(map, 'a map', mapNames, { debounce: 'let a debounced run submit the map' });
     const { items, ...submission } = map;
     if (!Array.isArray(items)) throw invalid(`items is ${shown(items)}: give an array`);
     if (map.summary === undefined && map.arguments !== undefined) {

@@ -50,7 +50,7 @@ export class Spreader {
 
   /**
    * Chooses the shard for a run. Returns `app` itself for the home shard, or a copy of `app` that names an extra shard.
-   * Call this only for runs that have no idempotency key and no artifact.
+   * Call this only for runs that have no idempotency key, no debounce key and no artifact.
    */
   target(app: App, record: taskd.RunSubmit.$Properties): App {
     if (record.policy != null || record.runAtMs != null || record.delayMs) return app;

@@ -1,5 +1,6 @@
 import { ErrorCode, isTaskdError, TaskdError } from '../../base/errors.js';
 import { type App, appFields, type Schedulers, type Stored } from '../../link/schedulers.js';
+import { debounceRules } from '../../model/debounce.js';
 import { policyRules } from '../../model/policy.js';
 import type { Submitted } from '../../model/run.js';
 import { formatRunId, parseRunId } from '../../model/run-id.js';
@@ -33,7 +34,7 @@ export class Submitter {
 
   async submit(appName: string, record: taskd.RunSubmit.$Properties): Promise<Submitted> {
     const known = this.#schedulers.known(appName);
-    const isPlain = !record.idempotencyKey && !needsArtifact(record);
+    const isPlain = !mayJoinRun(record) && !needsArtifact(record);
     if (known !== undefined && isPlain && (record.policy == null || known.rules >= policyRules)) {
       try {
         const target = this.#spreader.target(known, record);
@@ -97,24 +98,27 @@ export class Submitter {
   }
 
   async #submit(app: App, record: taskd.RunSubmit.$Properties): Promise<Submitted> {
-    if (record.policy != null || record.idempotencyKey)
+    if (record.debounce != null) await this.#schedulers.awaitRules(app, debounceRules, 'debounce');
+    else if (record.policy != null || record.idempotencyKey)
       await this.#schedulers.awaitRules(app, policyRules, 'this submission');
     const stored = await this.#store(app, record);
     const id = formatRunId(app.shard, stored.offset);
-    const run = record.idempotencyKey ? await this.#original(app, stored) : stored.offset;
-    if (run !== stored.offset) return { id: formatRunId(app.shard, run), isDuplicate: true };
+    const found = mayJoinRun(record) ? await this.#original(app, stored) : undefined;
+    if (found !== undefined && found.run !== stored.offset) {
+      return { id: formatRunId(app.shard, found.run), ...(!found.isUpdate && { isDuplicate: true }) };
+    }
     this.#folders.add(app, stored);
     return { id };
   }
 
-  async #original(app: App, stored: Stored): Promise<number> {
+  async #original(app: App, stored: Stored): Promise<taskd.FindRunResponse> {
     const request = { ...appFields(app), atLeast: stored.offset };
     try {
-      return (await this.#schedulers.confirm('the submission', app, stored, findRun, request)).run;
+      return await this.#schedulers.confirm('the submission', app, stored, findRun, request);
     } catch (cause) {
       if (!isTaskdError(cause, ErrorCode.NOT_FOUND)) throw cause;
       const message =
-        "the submission is stored, but its run's id is unknown: repeat the call with the same idempotency key";
+        "the submission is stored, but its run's id is unknown: repeat the call with the same idempotency key or debounce key";
       throw new TaskdError(ErrorCode.OUTCOME_UNKNOWN, message, { cause });
     }
   }
@@ -125,14 +129,17 @@ export class Submitter {
   }
 }
 
+/** True if the record may create no run, so that only the scheduler knows the run's id. Its keys are in the home shard. */
+const mayJoinRun = (record: taskd.RunSubmit.$Properties): boolean => !!record.idempotencyKey || record.debounce != null;
+
 const fields = new FieldWriter();
 
 /**
  * Encodes a RunSubmit by hand, because the generated codec is several times slower. Falls back to that codec if the
- * record has a policy, an idempotency key or a parent.
+ * record has a policy, an idempotency key, a debounce key or a parent.
  */
 export function encodeSubmit(record: taskd.RunSubmit.$Properties, { appId }: Pick<App, 'appId'>): Uint8Array {
-  if (record.policy != null || record.idempotencyKey || record.parent != null)
+  if (record.policy != null || mayJoinRun(record) || record.parent != null)
     return taskd.RunSubmit.encode({ ...record, appId }).finish();
   const processor = record.processor ?? '';
   const traceparent = record.traceparent ?? '';

@@ -20,6 +20,7 @@ export const mapItemsMax = 1_000_000;
 /** Maximum size of a run's key (`RunPolicy.key`), and of an idempotency key. */
 export const runKeyBytesMax = 256;
 export const idempotencyMsMax: number = 366 * dayMs;
+export const debounceMsMax: number = 366 * dayMs;
 export const queueMaxDefault = 1_000;
 export const queueMaxMax = 100_000;
 export const everyMsMin = 100;
@@ -50,6 +51,21 @@ function above(what: string, value: number, max: number): string {
 export function lengthProblem(what: string, text: string, bytesMax: number = nameLengthMax): string {
   const bytes = Buffer.byteLength(text);
   return bytes > bytesMax ? `${what} has ${bytes} bytes; at most ${bytesMax} are allowed` : '';
+}
+
+/** Checks the `debounce` of a submission, and the settings that contradict it. */
+export function debounceProblem({ debounce, runAtMs, delayMs, policy, parent }: taskd.RunSubmit.$Properties): string {
+  const { key, delayMs: quietMs, maxDelayMs } = debounce!;
+  if (!key) return 'debounce.key is missing: give the key whose submissions are merged';
+  if (Math.max(quietMs ?? 0, maxDelayMs ?? 0) > debounceMsMax) return 'debounce can delay a run by at most 366 days';
+  if (maxDelayMs != null && maxDelayMs < (quietMs ?? 0)) {
+    return `debounce.maxDelayMs (${maxDelayMs} ms) is less than debounce.delayMs (${quietMs} ms): raise it, or leave it out`;
+  }
+  const start = runAtMs != null ? 'runAtMs' : delayMs != null ? 'delayMs' : '';
+  if (start !== '') return `debounce and ${start} both set the start time: give one of them`;
+  const parts = policy?.broadcast ? 'broadcast' : policy?.map || policy?.parts || parent != null ? 'parts' : '';
+  if (parts !== '') return `debounce and ${parts} are both given: let a debounced run submit the run with parts`;
+  return lengthProblem('debounce.key', key, runKeyBytesMax);
 }
 
 function namesProblem(what: string, names: readonly string[], countMax: number): string {

@@ -40,8 +40,8 @@ export interface WaitOptions {
   readonly timeoutMs?: number;
 }
 
-/** The child that `call` submits: the settings of `runs.submit`, except its idempotency key. */
-export interface ChildRun extends Omit<Submission, 'idempotencyKey' | 'idempotencyMs'> {
+/** The child that `call` submits: the settings of `runs.submit`, except its idempotency key and `debounce`. */
+export interface ChildRun extends Omit<Submission, 'idempotencyKey' | 'idempotencyMs' | 'debounce'> {
   /** The child's app. The worker's token needs the right to submit to it. Default: the parent's app. */
   readonly app?: string;
 }

@@ -24,11 +24,12 @@ const stepOptions: OptionNames<StepOptions> = { retry: true, cancellable: true }
 const inRetry = 'write retry: { attemptsMax, delaysMs }';
 const stepRemedies = { attemptsMax: inRetry, delaysMs: inRetry, retries: inRetry, attempts: inRetry };
 const waitOptions: OptionNames<WaitOptions> = { timeoutMs: true };
-const { idempotencyKey: _key, idempotencyMs: _keyMs, ...sharedNames } = submissionNames;
+const { idempotencyKey: _key, idempotencyMs: _keyMs, debounce: _debounce, ...sharedNames } = submissionNames;
 const childOptions: OptionNames<ChildRun> = { ...sharedNames, app: true };
 const once = 'leave it out, because a call submits its child only once';
 const inStep = 'a cancel always reaches the children, so do this work in a step with cancellable: false';
-const childRemedies = { idempotencyKey: once, idempotencyMs: once, cancellable: inStep };
+const ownChild = 'each call has a child of its own, so use runs.submit in a step';
+const childRemedies = { idempotencyKey: once, idempotencyMs: once, debounce: ownChild, cancellable: inStep };
 
 /** `what` begins the error message. */
 export function checkStepName(name: unknown, what: string): asserts name is string {

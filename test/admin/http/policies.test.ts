@@ -89,6 +89,16 @@ t.test('a bulk action goes in steps, and leaves out later runs', async (t) => {
   t.match((await send('GET', '/apps/many/runs?state=ready')).runs, [later, other]);
 });
 
+t.test('a token that may only submit can debounce', async (t) => {
+  const submitter = await bearer('submit:burst');
+  const body = { processor: 'p', debounce: { key: 'k', delayMs: 3_600_000 } };
+  const submit = (more: object) => ask('POST', '/apps/burst/runs', { headers: submitter, body: { ...body, ...more } });
+  const { id } = (await submit({ arguments: 1 })).body;
+  t.strictSame((await submit({ arguments: 2 })).body, { id });
+  t.match(await send('GET', `/runs/${id}`), { arguments: 2 });
+  t.match(await submit({ delayMs: 1 }), { status: 400, text: /debounce and delayMs/ });
+});
+
 t.test('each route needs its right', async (t) => {
   await send('PUT', '/apps/own/jobs/j', { processor: 'p', cron: '0 0 1 1 *', sharedWith: ['next'] });
   await send('PUT', '/apps/own/calendars/c', { days: [] });

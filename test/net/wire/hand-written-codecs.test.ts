@@ -97,13 +97,13 @@ t.test('hot-records.ts writes RunLeased and RunReport', async (t) => {
 });
 
 t.test('submitter.ts writes RunSubmit', async (t) => {
-  const { appId, policy, idempotencyKey, parent, ...plain } = sample('RunSubmit');
+  const { appId, policy, idempotencyKey, debounce, parent, ...plain } = sample('RunSubmit');
   t.strictSame(
     notWritten('RunSubmit', encodeSubmit(plain, { appId }), { ...plain, appId }),
     ['idempotencyMs', 'part', 'itemsDigest'],
     'these come only with an idempotency key or a parent',
   );
-  for (const more of [{ policy }, { idempotencyKey }, { parent }]) {
+  for (const more of [{ policy }, { idempotencyKey }, { debounce }, { parent }]) {
     const record = { ...plain, ...more };
     t.strictSame(notWritten('RunSubmit', encodeSubmit(record, { appId }), { ...record, appId }), []);
   }

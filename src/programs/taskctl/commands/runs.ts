@@ -1,8 +1,10 @@
 import { Argument, type Command } from 'commander';
 import { runJson, runStates } from '../../../admin/operations/runs.js';
 import { ErrorCode, TaskdError } from '../../../base/errors.js';
+import type { Debounce } from '../../../model/debounce.js';
 import { aheadMsMax } from '../../../model/job-definition.js';
 import type { Run, RunState, Submitted } from '../../../model/run.js';
+import { debounceMsMax } from '../../../net/wire/policy-rules.js';
 import { InputError } from '../../../text/input-error.js';
 import { parseInstant } from '../../../text/instants.js';
 import { clientOptions, parseKey, settingNames } from '../../../text/job-settings.js';
@@ -22,6 +24,9 @@ interface SubmitFlags {
   readonly args?: Uint8Array;
   readonly at?: number;
   readonly after?: number;
+  readonly debounceKey?: string;
+  readonly debounceDelay?: number;
+  readonly debounceMaxDelay?: number;
   readonly wait?: number | true;
 }
 
@@ -52,6 +57,21 @@ export function addRuns(program: Command, withSession: WithSession): Command {
       parseInstant,
     )
     .option('--after <duration>', 'start after this delay, such as 90s', parseDurationTo(aheadMsMax))
+    .option(
+      '--debounce-key <key>',
+      'merge the submissions with this key into one run with the last arguments',
+      parseKey,
+    )
+    .option(
+      '--debounce-delay <duration>',
+      'start when the key has been quiet for this long',
+      parseDurationTo(debounceMsMax),
+    )
+    .option(
+      '--debounce-max-delay <duration>',
+      'but at most this long after the first submission',
+      parseDurationTo(debounceMsMax),
+    )
     .option('--wait [duration]', 'wait until the run has ended, at most this long (default: 60s)', parseDuration);
   addSettingFlags(submit, settingNames('run'))
     .addHelpText(
@@ -63,6 +83,7 @@ Examples:
   taskctl runs submit reports build --at 2030-01-31T08:00:00Z --attempts 5 --delays 10s,1m
   taskctl runs submit mail send --args @message.json --wait 30s    exit code 7 unless it succeeds
   taskctl runs submit shop charge --key customer-7 --concurrency 1 --idempotency-key order-17
+  taskctl runs submit shop reindex --args 7 --debounce-key product-7 --debounce-delay 2s
   taskctl runs submit shop clear-cache --broadcast
 
 --concurrency, --rate and --share apply to the runs with the same --key.`,
@@ -71,6 +92,7 @@ Examples:
       if (flags.at !== undefined && flags.after !== undefined) {
         command.error('error: --at and --after both set the start time; give only one of them');
       }
+      const debounce = debounceOf(flags, command);
       await withSession(async (session) => {
         const { client, output, nowMs } = session;
         const { at } = flags;
@@ -80,6 +102,7 @@ Examples:
           ...(flags.args === undefined ? {} : { arguments: flags.args }),
           ...(at === undefined ? {} : { runAtMs: at }),
           ...(flags.after === undefined ? {} : { delayMs: flags.after }),
+          ...(debounce && { debounce }),
           ...clientOptions(flags, settingNames('run')),
         };
         const run = await withFlagNames(client.runs.submit(name, submission));
@@ -197,6 +220,21 @@ async function runWithKey({ client }: CommandContext, { app, idempotencyKey }: K
   if (run !== undefined) return run;
   const message = `no run in ${app} has the idempotency key "${idempotencyKey}": it was never used, or has expired`;
   throw new TaskdError(ErrorCode.NOT_FOUND, message);
+}
+
+function debounceOf(flags: SubmitFlags, command: Command): Debounce | undefined {
+  const { debounceKey: key, debounceDelay: delayMs, debounceMaxDelay: maxDelayMs } = flags;
+  if ((key ?? delayMs ?? maxDelayMs) === undefined) return undefined;
+  if (key === undefined || delayMs === undefined) {
+    return command.error('error: to debounce, give both --debounce-key and --debounce-delay');
+  }
+  if ((flags.at ?? flags.after) !== undefined) {
+    command.error('error: --debounce-delay sets the start time; leave out --at and --after');
+  }
+  if (maxDelayMs !== undefined && maxDelayMs < delayMs) {
+    command.error('error: --debounce-max-delay is less than --debounce-delay; raise it, or leave it out');
+  }
+  return { key, delayMs, maxDelayMs };
 }
 
 export const argumentsHelp = 'arguments for the processor: JSON, @FILE with JSON in it, or - for standard input';

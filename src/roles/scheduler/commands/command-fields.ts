@@ -10,7 +10,7 @@ import { shown } from '../../../base/options.js';
 import { isTraceparent } from '../../../base/traceparent.js';
 import { checkName, checkNewProcessor } from '../../../model/job-definition.js';
 import { taskd } from '../../../net/wire/generated/messages.js';
-import { checkedPolicy } from '../../../net/wire/policy-rules.js';
+import { checkedPolicy, debounceProblem } from '../../../net/wire/policy-rules.js';
 import { newSubmitFields, noBytes, readSubmit } from '../core/hot-records.js';
 import type { JobSnapshot } from '../core/queries/snapshots.js';
 import { runSpec } from '../core/runs/retry-policy.js';
@@ -34,7 +34,8 @@ export function checkedSubmit(given: taskd.RunSubmit.$Properties): taskd.RunSubm
     argumentsArtifact: checkedArtifact(given),
     idempotencyMs: idempotencyKey ? (idempotencyMs ?? idempotencyMsDefault) : null,
   };
-  const problem = replayProblem(taskd.RunSubmit.encode(submit).finish());
+  const problem =
+    replayProblem(taskd.RunSubmit.encode(submit).finish()) || (submit.debounce ? debounceProblem(submit) : '');
   if (problem !== '') throw invalid(problem);
   return submit;
 }

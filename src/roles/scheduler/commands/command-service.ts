@@ -18,6 +18,7 @@ import {
   replayRulesPolicies,
   replayRulesRequests,
   replayRulesSteps,
+  replayRulesTiming,
 } from '../core/replay-rules.js';
 import { checkAccepted, type QueryService } from '../queries/query-service.js';
 import { CommandCheck } from '../rights.js';
@@ -84,6 +85,7 @@ export class CommandService {
     const work = request.submit ?? request.putJob ?? request.runJob;
     if (work?.argumentsArtifact) checkRules(driver, replayRulesArtifacts, 'artifacts as arguments');
     if (usesPolicies(request)) checkRules(driver, replayRulesPolicies, 'policies, idempotency keys and backfills');
+    if (request.submit?.debounce != null) checkRules(driver, replayRulesTiming, 'debounced runs');
     if (request.command === 'signal') checkRules(driver, replayRulesSteps, 'signals');
     const key = requestId === '' ? '' : await commandKey(driver, record, requestId);
     const keyed = key === '' ? record : { ...record, key: Buffer.from(key) };

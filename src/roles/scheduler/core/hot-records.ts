@@ -39,6 +39,8 @@ export interface SubmitFields {
   readonly policy: Range;
   readonly idempotencyKey: Range;
   idempotencyMs: number;
+  /** A Debounce, encoded. */
+  readonly debounce: Range;
   /** -1: absent. */
   parent: number;
   part: number;
@@ -85,6 +87,7 @@ export const newSubmitFields = (): SubmitFields => ({
   policy: range(),
   idempotencyKey: range(),
   idempotencyMs: 0,
+  debounce: range(),
   parent: -1,
   part: 0,
 });
@@ -123,6 +126,7 @@ export function readSubmit(bytes: Uint8Array, into: SubmitFields): boolean {
   into.runAtMs = into.delayMs = into.parent = -1;
   clear(into.policy);
   clear(into.idempotencyKey);
+  clear(into.debounce);
   clear(into.processor);
   clear(into.arguments);
   clear(into.retry);
@@ -146,6 +150,7 @@ export function readSubmit(bytes: Uint8Array, into: SubmitFields): boolean {
     else if (tag === 0x68) into.idempotencyMs = reader.number();
     else if (tag === 0x70) into.parent = reader.number();
     else if (tag === 0x78) into.part = reader.number();
+    else if (tag === 0xa2) reader.range(into.debounce);
     else reader.skip(tag);
   }
   return reader.isWhole;

@@ -297,6 +297,11 @@ export class Owner implements Observer {
 
   /** Dispatches a run once its lease is on disk. If the worker has no usable session, queues a LeaseReturned. */
   #leased(row: number, picked: Session): void {
+    if (!this.#canRead(row, picked)) {
+      this.sessions.freeCredit(picked, this.#state.queues.of(row), false, this.#monoMs);
+      this.#ends.handBack(row);
+      return;
+    }
     if (picked.isCurrent && picked.stall === undefined) {
       picked.freeCredit(this.#state.queues.of(row));
       this.#assign(row, picked);
@@ -312,6 +317,11 @@ export class Owner implements Observer {
       // This lease was never sent to a worker, so its attempt can't have started.
       this.#ends.handBack(row);
     }
+  }
+
+  /** False if an update (see debounces.ts) has made the arguments an artifact after the worker was chosen. */
+  #canRead(row: number, { info }: Session): boolean {
+    return info.readsArtifacts === true || !this.#state.queues.of(row).needsArtifacts;
   }
 
   // Workers.
@@ -387,6 +397,8 @@ export class Owner implements Observer {
         this.#ends.handBack(row);
       } else if (this.#state.nextOffset - token >= restoreGapMin) {
         // The lease is from before a restore. Its attempt may have run since, and later ones too: take a new token.
+        this.#ends.handBack(row);
+      } else if (!this.#canRead(row, session)) {
         this.#ends.handBack(row);
       } else {
         this.#assign(row, session);

@@ -10,7 +10,7 @@ import type { PickerSource } from './dispatch/router.js';
 import type { Claim, Report, SessionInfo } from './dispatch/session.js';
 import type { StallReport } from './dispatch/stall.js';
 import { type Effect, EffectQueue } from './effects.js';
-import { HotWriter, noBytes, tryDecode } from './hot-records.js';
+import { HotWriter, newSubmitFields, noBytes, readSubmit, tryDecode } from './hot-records.js';
 import type { JobDirectory } from './jobs/dependencies.js';
 import { Dependencies } from './jobs/dependencies.js';
 import { JobDecider } from './jobs/job-decider.js';
@@ -168,12 +168,13 @@ export class ShardCore {
    *
    * A crash can safely lose the batch: it causes no effects, leases take effect only when read back, and queries hide
    * uncommitted runs. The exception is a batch with a request id (stored as a record's key), so such a batch is
-   * refused. Otherwise a client's retry of the request could be acknowledged before the original is on disk. See
-   * `LogReader.preview`.
+   * refused. Otherwise a client's retry of the request could be acknowledged before the original is on disk. So is a
+   * batch that may update a debounced run, which queries don't hide. See `LogReader.preview`.
    */
   preview(batch: CommittedBatch, monoMs: number): boolean {
     if (!this.#owner.isActive) return false;
     for (const { type, key } of batch.records) if (type !== RecordType.RUN_SUBMIT || key !== undefined) return false;
+    if (this.#state.debounces.size > 0 && batch.records.some(isDebounced)) return false;
     this.#state.uncommittedFrom = Math.min(this.#state.uncommittedFrom, batch.baseOffset);
     this.#apply(batch, monoMs);
     return true;
@@ -478,5 +479,9 @@ export class ShardCore {
     this.#owner.drop();
   }
 }
+
+const submit = newSubmitFields();
+const isDebounced = ({ value = noBytes }: StoredRecord): boolean =>
+  readSubmit(value, submit) && submit.debounce.end > 0;
 
 const nameOf = ({ name }: { readonly name: string }): string => name;

@@ -17,6 +17,7 @@ import {
 import { RequestIds } from './request-ids.js';
 import { ArgumentsCache } from './runs/arguments-cache.js';
 import { DeadLetters } from './runs/dead-letters.js';
+import { Debounces } from './runs/debounces.js';
 import { EndedRuns } from './runs/ended-runs.js';
 import { Gates } from './runs/gates.js';
 import { Duplicates } from './runs/idempotency-keys.js';
@@ -139,6 +140,7 @@ export class ShardState {
   readonly wheel: TimingWheel;
   readonly waits: RunWaits = new RunWaits(this.runs);
   readonly journals: Journals = new Journals(this.runs);
+  readonly debounces: Debounces = new Debounces(this.runs, this.journals);
   readonly compensations: Compensations = new Compensations(this);
   readonly waitTimers: WaitTimers = new WaitTimers();
   readonly traces: Traces = new Traces();

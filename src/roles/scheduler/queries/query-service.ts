@@ -183,7 +183,7 @@ export class QueryService {
       const run = key === '' ? views.original(atLeast ?? 0) : views.runWithKey(appId, key);
       const isFound = run !== undefined && (run !== atLeast || views.run(run)?.appId === appId);
       if (!isFound) throw new TaskdError(ErrorCode.NOT_FOUND, 'the app has no such run');
-      call.reply({ run });
+      call.reply({ run, isUpdate: key === '' && views.isUpdate(atLeast ?? 0) });
     });
   }
 

@@ -206,6 +206,17 @@ t.test('a graph shows states and causes, and names stay text in pictures', (t) =
   }),
 );
 
+t.test('runs are debounced', (t) =>
+  onStage(async (stage) => {
+    const keyed = 'runs submit a p --debounce-key k';
+    const submit = `${keyed} --debounce-delay 1m`;
+    const first = await taskctl(stage, `${submit} --debounce-max-delay 1h --args 1`);
+    t.same(await taskctl(stage, `${submit} --args 2`), { code: 0, out: first.out, err: '' });
+    for (const bad of [keyed, `${submit} --after 1s`, `${submit} --debounce-max-delay 1s`])
+      t.match(await taskctl(stage, bad), { code: 2, err: /--debounce-delay/ });
+  }),
+);
+
 t.test('runs are found by idempotency key, and maps list their parts', (t) => {
   const items = join(t.testdir({ items: '1\n2\n3\n' }), 'items');
   return onStage(async (stage) => {

@@ -214,6 +214,9 @@ export class Checkpoints {
       yield { runs: savedRuns(state, rows.subarray(at, at + partRunsMax)) };
     }
     yield* partsOf('journals', state.journals.byRow.values(), savedJournal);
+    yield* partsOf('debounces', state.debounces.saved(), (saved) => saved);
+    const debounceUpdates = state.debounces.savedUpdates();
+    if (debounceUpdates.length > 0) yield { debounceUpdates };
     for (const calls of state.calls.saved()) yield { calls };
     yield* partsOf('groups', savedGroups(state), (group) => group);
     yield* partsOf('inputs', relations.inputs, ([row, inputs]) => ({ run: runs.id.get(row), inputs: [...inputs] }));
@@ -281,6 +284,8 @@ export class Checkpoints {
     }
     if (part.runs.length > 0) restoreRuns(state, maps, part.runs);
     for (const saved of part.journals) restoreJournal(state, saved);
+    for (const saved of part.debounces) state.debounces.restore(saved);
+    state.debounces.restoreUpdates(part.debounceUpdates);
     if (part.calls != null) state.calls.restore(part.calls);
     for (const saved of part.groups) restoreGroup(state, saved);
     for (const { run, inputs } of part.inputs) state.relations.inputs.set(runs.find(run), inputs as taskd.Input[]);
@@ -305,6 +310,8 @@ interface Decoded extends Record<(typeof tables)[number][0], taskd.SavedKey[]> {
   readonly stats: taskd.SavedStats[];
   readonly runs: Uint8Array[];
   readonly journals: taskd.SavedJournal[];
+  readonly debounces: taskd.SavedDebounce[];
+  readonly debounceUpdates: Uint8Array[];
   readonly calls: taskd.SavedCalls | null;
   readonly groups: taskd.SavedGroup[];
   readonly inputs: taskd.SavedInputs[];

@@ -215,7 +215,12 @@ export class Views {
    * the earlier record created. Otherwise returns `offset`.
    */
   original(offset: number): number {
-    return this.#state.duplicates.find(offset) ?? offset;
+    return this.#state.duplicates.find(offset) ?? this.#state.debounces.updates.find(offset) ?? offset;
+  }
+
+  /** True if the record at `offset` has recently updated a debounced run. `original` returns that run. */
+  isUpdate(offset: number): boolean {
+    return this.#state.debounces.updates.find(offset) !== undefined;
   }
 
   /** Returns the parts of a run; undefined if the run is unknown or has none yet. */

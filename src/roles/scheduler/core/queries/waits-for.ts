@@ -40,9 +40,18 @@ function obstacle(state: ShardState, owner: Owner, row: number): string {
   if (runs.hasPlace(row, Place.HELD)) return partsText(state, row);
   if (runState === RunState.RETRY_WAIT) return `its next try after attempt ${runs.attempts.get(row)}`;
   if (state.journals.isSuspended(row)) return waitsText(state.journals.of(row)!);
-  if (runState === RunState.SCHEDULED) return 'its time';
+  if (runState === RunState.SCHEDULED) return timeText(state, row);
   if (runs.hasMark(row, Mark.OFF_QUEUE)) return 'its lease to be stored; if this lasts, check the broker and its disk';
   return runs.hasPlace(row, Place.AT_GATE) ? gates.waitsFor(row) : workerText(state, owner, row);
+}
+
+function timeText({ runs, debounces }: ShardState, row: number): string {
+  const key = debounces.quotedKey(row);
+  if (key === undefined) return 'its time';
+  const earlier = debounces.predecessor(row);
+  return earlier === 0
+    ? `its debounce key ${key} to be quiet`
+    : `run ${runs.id.get(earlier)} with the same debounce key ${key} to end`;
 }
 
 function waitsText({ waits }: Journal): string {

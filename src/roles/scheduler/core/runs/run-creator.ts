@@ -8,22 +8,25 @@ import { newSubmitFields, noBytes, readSubmit, type SubmitFields } from '../hot-
 import { isFireTaken, liveRunOfFire } from '../jobs/backfills.js';
 import { replacePrevious } from '../jobs/cancel-previous.js';
 import type { Job } from '../jobs/job-table.js';
-import { replayRulesBackfills, replayRulesJobChanges } from '../replay-rules.js';
+import { replayRulesBackfills, replayRulesJobChanges, replayRulesTiming } from '../replay-rules.js';
 import type { ShardState } from '../shard-state.js';
 import { handOver } from '../steps/handover.js';
 import { stepWith } from '../steps/rewind.js';
+import { scopeOf } from './debounces.js';
 import { IdempotencyKeys, idempotencyKeysMax } from './idempotency-keys.js';
 import { type Part, PartGroup } from './part-group.js';
 import { retryBytesMax } from './retry-policy.js';
 import type { RunMachine } from './run-machine.js';
 import { Flag, Trait } from './run-table.js';
 import type { RunWaiting } from './run-waiting.js';
-import { keysProblem, submitProblem } from './submit-rules.js';
+import { checkedDebounce, keysProblem, submitProblem } from './submit-rules.js';
 
 const { RunState, Overlap } = taskd;
 
 /** An encoded RunSubmit, and the offset of the record that contains it. */
 type Submission = Pick<StoredRecord, 'offset' | 'value'>;
+
+const tooManyKeys = `the app has ${idempotencyKeysMax} idempotency keys, which is the limit: let new keys expire sooner`;
 
 const fromUtf8 = new TextDecoder('utf-8', { ignoreBOM: true });
 
@@ -44,8 +47,9 @@ export class RunCreator {
   }
 
   /**
-   * RunSubmit: creates a run, unless an earlier run has the same idempotency key. An invalid run is created too, but
-   * never starts: the owner later refuses it with RunRefused. A `refusal` makes the run invalid.
+   * RunSubmit: creates a run, unless an earlier run has the same idempotency key, or the record updates a debounced
+   * run. An invalid run is created too, but never starts: the owner later refuses it with RunRefused. A `refusal` makes
+   * the run invalid.
    */
   submitted(record: Submission, appendMs: number, refusal = ''): boolean {
     const { runs, queues, specs, hasPolicies } = this.#state;
@@ -71,6 +75,25 @@ export class RunCreator {
         ? specs.intern(value, retry.start, retry.end, fields.timeoutMs)
         : specs.intern(noBytes, 0, 0, 0);
     let problem = refusal || (isRead ? submitProblem(fields, specs.at(spec), appendMs) : 'the record is malformed');
+    let debounce: taskd.Debounce | undefined;
+    let scope = '';
+    if (fields.debounce.end > 0 && problem === '' && this.#state.rules >= replayRulesTiming) {
+      const checked = checkedDebounce(value, fields);
+      if (typeof checked === 'string') problem = checked;
+      else {
+        debounce = checked;
+        scope = scopeOf(fields.appId, queues.at(queue).processor, debounce.key);
+        const open = this.#state.debounces.newest(scope);
+        if (open !== 0 && this.#state.debounces.isOpen(open)) {
+          problem = this.#update(open, record, isArtifact, debounce, key, appendMs);
+          if (problem === '') {
+            queues.release(queue);
+            specs.release(spec);
+            return true;
+          }
+        }
+      }
+    }
     const row = this.#create(record.offset, queue, spec, Math.min(fields.priority, 9), appendMs);
     if (isRead) this.#storeArguments(row, record, isArtifact);
     this.#state.traces.add(record.offset, value, fields.traceparent);
@@ -80,9 +103,31 @@ export class RunCreator {
       runs.setFlag(row, Flag.INVALID);
       this.#state.bad.set(record.offset, problem);
       runs.due.set(row, appendMs);
-    } else if (fields.runAtMs >= 0) this.#waiting.waitUntil(row, fields.runAtMs, appendMs);
+    } else if (debounce !== undefined) this.#machine.debouncer.begin(row, scope, debounce, appendMs);
+    else if (fields.runAtMs >= 0) this.#waiting.waitUntil(row, fields.runAtMs, appendMs);
     else this.#waiting.waitFor(row, RunState.SCHEDULED, Math.max(0, fields.delayMs), appendMs);
     return true;
+  }
+
+  /** Applies a RunSubmit as an update of a debounced run. Returns the reason why that is impossible, or ''. */
+  #update(
+    row: number,
+    record: Submission,
+    isArtifact: boolean,
+    { delayMs }: taskd.Debounce,
+    key: string,
+    appendMs: number,
+  ): string {
+    const { runs, queues, traces } = this.#state;
+    const id = runs.id.get(row);
+    if (key !== '') {
+      const keys = (queues.of(row).app.idempotencyKeys ??= new IdempotencyKeys(runs));
+      if (!keys.add(key, id, appendMs, this.#submit.idempotencyMs)) return tooManyKeys;
+    }
+    traces.ended(id);
+    traces.add(id, record.value!, this.#submit.traceparent);
+    this.#machine.debouncer.update(row, record.offset, isArtifact, delayMs, appendMs);
+    return '';
   }
 
   /** RunScheduled: creates a run of the current version of `job`. */
@@ -126,6 +171,14 @@ export class RunCreator {
     if (hasSteps && fromStep != null && step === undefined) {
       const message = `the dead letter has no step with the id ${fromStep}: list its steps, and choose one of them`;
       verdicts.set(id, { accepted: false, code: ErrorCode.NOT_FOUND, message });
+      return false;
+    }
+    const { debounces } = this.#state;
+    const scope = debounces.of(dead)?.scope;
+    if (scope !== undefined && debounces.newest(scope) !== 0) {
+      const problem = `an unfinished run has the debounce key ${debounces.quotedKey(dead)} of this dead letter`;
+      const message = `${problem}: let that run do the work and purge the dead letter, or cancel that run and replay again`;
+      verdicts.set(id, { accepted: false, code: ErrorCode.CONFLICT, message });
       return false;
     }
     const key = this.#takenKey(dead);
@@ -203,6 +256,8 @@ export class RunCreator {
       relations.keys.set(row, key);
       app.idempotencyKeys?.handOver(key, id, appendMs);
     }
+    const scope = this.#state.debounces.of(dead)?.scope;
+    if (scope !== undefined) this.#state.debounces.add(row, { scope, sinceMs: appendMs, leftMs: 0 });
     app.replayedTotal++;
     // A summary that has succeeded is repeated with other outcomes of its parts, so it keeps no steps.
     if (runs.isDeadLetter(dead)) {
@@ -304,7 +359,7 @@ export class RunCreator {
     if (problem === '' && key !== '') {
       app.idempotencyKeys ??= new IdempotencyKeys(runs);
       if (!app.idempotencyKeys.add(key, runs.id.get(row), appendMs, idempotencyMs)) {
-        problem = `the app has ${idempotencyKeysMax} idempotency keys, which is the limit: let new keys expire sooner`;
+        problem = tooManyKeys;
       } else if (this.#state.keepsDecisions) this.#state.relations.keys.set(row, key);
     }
     if (index === 0) return problem;

@@ -41,6 +41,7 @@ import { replayRulesDetached, replayRulesFirst, replayRulesStops } from '../repl
 import type { ShardState } from '../shard-state.js';
 import { Children } from '../steps/children.js';
 import { StepMachine } from '../steps/step-machine.js';
+import { Debouncer } from './debouncer.js';
 import type { Part } from './part-group.js';
 import { delayMsMax, lostDelayMs, lostMax, retryDelayMs, stopsMax } from './retry-policy.js';
 import { Flag, Place, Trait } from './run-table.js';
@@ -53,6 +54,7 @@ export class RunMachine {
   readonly waiting: RunWaiting;
   readonly changes: JobChanges;
   readonly steps: StepMachine;
+  readonly debouncer: Debouncer;
   readonly children: Children;
   readonly #turns: JobTurns;
   readonly #leased: LeasedFields = newLeasedFields();
@@ -66,6 +68,7 @@ export class RunMachine {
     this.steps = new StepMachine(state, this.waiting);
     this.children = new Children(state, this.steps, (run, offset, appendMs) => this.cancelled(run, offset, appendMs));
     this.#turns = this.waiting.turns;
+    this.debouncer = new Debouncer(state, this.waiting);
   }
 
   refused(run: number, offset: number, appendMs: number): boolean {
@@ -521,6 +524,7 @@ export class RunMachine {
     this.#state.stats.ended(row);
     if (runs.policy.get(row) !== 0 || runs.job.get(row) !== 0) this.#tellRelations(row, state, cause, appendMs);
     this.waiting.scheduleNext(this.#turns.leave(row));
+    this.debouncer.ended(row, appendMs);
     observer.ended(row);
     this.children.runEnded(row, cause, appendMs);
     if (state !== RunState.DEAD && state !== RunState.TIMED_OUT) {
@@ -612,6 +616,7 @@ export class RunMachine {
     app.removeDead(runs, dead);
     app.counts[runs.state.get(dead)]!--;
     runs.setFlag(dead, why);
+    this.#state.debounces.forget(dead);
     this.#rememberEnded(dead);
   }
 

@@ -8,7 +8,8 @@ const { RunState } = taskd;
 
 /**
  * Moves a run through the stages of waiting. In order, a run waits for its due time, its turn among the runs of its job
- * (job-turns.ts), its parts (part-group.ts), a permit from its gate (gates.ts), and a worker (ready-queue.ts).
+ * (job-turns.ts) or debounce key (debounces.ts), its parts (part-group.ts), a permit from its gate (gates.ts), and a
+ * worker (ready-queue.ts).
  */
 export class RunWaiting {
   readonly turns: JobTurns;
@@ -94,6 +95,10 @@ export class RunWaiting {
     const { runs, queues, gates } = this.#state;
     if (runs.hasTrait(row, Trait.PARENT)) {
       this.hold(row);
+      return;
+    }
+    if (this.#state.debounces.predecessor(row) !== 0) {
+      this.setState(row, RunState.SCHEDULED);
       return;
     }
     this.setState(row, RunState.READY);

@@ -1,7 +1,8 @@
 import { nameLengthMax, runArgumentsBytesMax } from '../../../../base/limits.js';
-import { idempotencyMsMax, runKeyBytesMax } from '../../../../net/wire/policy-rules.js';
+import { taskd } from '../../../../net/wire/generated/messages.js';
+import { checkedPolicy, debounceProblem, idempotencyMsMax, runKeyBytesMax } from '../../../../net/wire/policy-rules.js';
 import { priorityMax } from '../dispatch/ready-queue.js';
-import type { SubmitFields } from '../hot-records.js';
+import { type SubmitFields, tryDecode } from '../hot-records.js';
 import { type RunSpec, retryBytesMax } from './retry-policy.js';
 
 /** A run can be scheduled at most this far ahead. */
@@ -39,4 +40,14 @@ export function keysProblem({ policy, idempotencyKey, idempotencyMs }: SubmitFie
     return `the idempotency key has more than ${runKeyBytesMax} bytes`;
   }
   return idempotencyMs > idempotencyMsMax ? `an idempotency key is kept for at most ${idempotencyMsMax} ms` : '';
+}
+
+/** Returns the `debounce` of a RunSubmit that has one, or the reason for refusing the run. */
+export function checkedDebounce(value: Uint8Array, fields: SubmitFields): taskd.Debounce | string {
+  const submit = tryDecode(taskd.RunSubmit, value);
+  if (submit?.debounce == null) return 'the record is malformed';
+  const { start, end } = fields.policy;
+  const problem =
+    keysProblem(fields) || checkedPolicy(value.subarray(start, end), 0).problem || debounceProblem(submit);
+  return problem || (submit.debounce as taskd.Debounce);
 }

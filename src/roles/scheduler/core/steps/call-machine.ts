@@ -1,5 +1,6 @@
 import { callDepthMax } from '../../../../model/steps.js';
 import { taskd } from '../../../../net/wire/generated/messages.js';
+import { replayRulesTiming } from '../replay-rules.js';
 import type { RunCreator } from '../runs/run-creator.js';
 import type { RunMachine } from '../runs/run-machine.js';
 import type { ShardState } from '../shard-state.js';
@@ -126,7 +127,7 @@ export class CallMachine {
 
   /** Returns why a run with these settings can't be a child, or ''. */
   #problem(
-    { appId, parent, policy, idempotencyKey }: Child,
+    { appId, parent, policy, idempotencyKey, debounce }: Child,
     { depth, heldKeys }: taskd.Caller,
     appendMs: number,
   ): string {
@@ -135,6 +136,8 @@ export class CallMachine {
     }
     if (parent != null || policy?.map)
       return "a child can't be a map or one of its items: call each item, or use parts";
+    if (debounce != null && this.#state.rules >= replayRulesTiming)
+      return "a child can't be debounced, because each call has a child of its own: submit the run in a step";
     if (policy?.key && (policy.concurrency || policy.rate != null) && heldKeys.includes(heldKey(appId, policy.key))) {
       const key = JSON.stringify(policy.key);
       return `the child could wait for ever for a place of the key ${key}, because its caller keeps one while it waits: give the child another key, or neither concurrency nor rate`;

@@ -1,0 +1,46 @@
+import type { MutantList } from './mutant.js';
+
+const debounces = 'roles/scheduler/core/runs/debounces.js';
+const debouncer = 'roles/scheduler/core/runs/debouncer.js';
+
+/** The rules that keep a debounced key from losing an update. */
+export const debounceMutants: MutantList = {
+  subject: 'debounce',
+  simulation: 'timing',
+  seeds: 20,
+  mutants: [
+    {
+      name: 'an update replaces the arguments',
+      edits: [
+        [debouncer, 'runs.arguments.set(row, -offset - 1);', 'runs.arguments.set(row, -runs.argumentsAt(row) - 1);'],
+      ],
+    },
+    {
+      name: 'a run that has had an attempt takes no update',
+      edits: [
+        [debounces, ' || runs.lease.get(row) >= 0', ''],
+        [debounces, 'tries === 0 && ', ''],
+      ],
+    },
+    {
+      name: 'a successor waits until the earlier run has ended',
+      edits: [['roles/scheduler/core/runs/run-waiting.js', 'this.#state.debounces.predecessor(row) !== 0', 'false']],
+    },
+    {
+      name: 'the end of a run releases its successor',
+      edits: [['roles/scheduler/core/runs/run-machine.js', 'this.debouncer.ended(', 'this.#state.debounces.ended(']],
+    },
+    {
+      name: 'a busy key runs by its maximum delay',
+      edits: [[debouncer, 'Math.min(delayMs, debounced.leftMs)', 'delayMs']],
+    },
+    {
+      name: 'a key has only one successor',
+      edits: [[debounces, '?.at(-1)', '?.at(0)']],
+    },
+    {
+      name: 'a checkpoint has the debounce keys',
+      edits: [['roles/scheduler/core/checkpoints/checkpoints.js', 'state.debounces.restore(saved)', 'void saved']],
+    },
+  ],
+};

@@ -1,0 +1,41 @@
+import { invalid } from '../base/errors.js';
+import { checkInteger } from '../base/option-values.js';
+import { checkOptions, type OptionNames } from '../base/options.js';
+import type { taskd } from '../net/wire/generated/messages.js';
+import { debounceMsMax, debounceProblem } from '../net/wire/policy-rules.js';
+import { checkedText } from './policy.js';
+
+/** A debounced submission needs at least these replay rules (`App.rules`). */
+export const debounceRules = 16;
+
+/** Merges the submissions with one key into one run. See `Submission.debounce`. */
+export interface Debounce {
+  /** At most 256 bytes. Each processor of each app has its own keys. */
+  readonly key: string;
+  /**
+   * The run is due when the key has had no submission for this long; at most 366 days. With 0 it is due at once, and
+   * takes further submissions until a worker gets it.
+   */
+  readonly delayMs: number;
+  /**
+   * The run is due at the latest this long after its first submission, whose value counts. At least `delayMs`. Default:
+   * no limit, so a key that is never quiet never runs.
+   */
+  readonly maxDelayMs?: number | undefined;
+}
+
+const names: OptionNames<Debounce> = { key: true, delayMs: true, maxDelayMs: true };
+const remedies = { id: 'did you mean key?', ttl: 'did you mean delayMs?', maxWait: 'did you mean maxDelayMs?' };
+
+/** Adds `debounce` to the record. Throws INVALID, also if it contradicts the record's other settings. @internal */
+export function addDebounce(record: taskd.RunSubmit.$Properties, debounce: Debounce): void {
+  checkOptions(debounce, 'debounce', names, remedies);
+  const { key, delayMs, maxDelayMs } = debounce;
+  checkedText(key, 'debounce.key');
+  if (delayMs === undefined) throw invalid('debounce.delayMs is missing: give how long the key must be quiet');
+  checkInteger(delayMs, 'debounce.delayMs', 0, debounceMsMax);
+  checkInteger(maxDelayMs, 'debounce.maxDelayMs', 0, debounceMsMax);
+  record.debounce = { key, delayMs, maxDelayMs: maxDelayMs ?? null };
+  const problem = debounceProblem(record);
+  if (problem !== '') throw invalid(problem);
+}

@@ -1,0 +1,123 @@
+/**
+ * The debounce keys of a shard. A key belongs to one processor of one app, and has at most two unfinished runs: one that
+ * has had a lease, and its *successor*, which starts only after that run has ended.
+ *
+ * A submission with the key is an *update* of the key's newest run if that run is *open*: no worker can have begun it.
+ * Otherwise it creates a run. Only the order of the log decides this. A dispatch takes the arguments when its RunLeased
+ * is replayed, so it includes an update that the owner hadn't seen when it decided on the lease.
+ */
+
+import type { taskd } from '../../../../net/wire/generated/messages.js';
+import { packNumbers, unpackNumbers } from '../checkpoints/packed-numbers.js';
+import type { Journals } from '../steps/journal.js';
+import { Duplicates } from './idempotency-keys.js';
+import type { RunTable } from './run-table.js';
+
+/** An unfinished run or a dead letter that has a debounce key. */
+export interface Debounced {
+  /** The app's id, the processor and the key, as JSON. */
+  readonly scope: string;
+  /** The append time of the run's last submission. */
+  sinceMs: number;
+  /** What was left of `Debounce.max_delay_ms` at that time. Infinite if there is no maximum. */
+  leftMs: number;
+}
+
+export const scopeOf = (appId: number, processor: string, key: string): string =>
+  JSON.stringify([appId, processor, key]);
+
+export class Debounces {
+  readonly #runs: RunTable;
+  readonly #journals: Journals;
+  readonly #byRow = new Map<number, Debounced>();
+  /** The rows of each key's unfinished runs, oldest first. */
+  readonly #lines = new Map<string, number[]>();
+  /** Maps the offsets of recent updates to their runs. */
+  readonly updates: Duplicates = new Duplicates();
+
+  constructor(runs: RunTable, journals: Journals) {
+    this.#runs = runs;
+    this.#journals = journals;
+  }
+
+  get size(): number {
+    return this.#byRow.size;
+  }
+
+  of(row: number): Debounced | undefined {
+    return this.#byRow.size === 0 ? undefined : this.#byRow.get(row);
+  }
+
+  /** The run's key, in quotes. Undefined if it has none. */
+  quotedKey(row: number): string | undefined {
+    const scope = this.of(row)?.scope;
+    return scope && JSON.stringify((JSON.parse(scope) as unknown[])[2]);
+  }
+
+  /** Returns the row of the key's newest unfinished run, or 0. */
+  newest(scope: string): number {
+    return this.#lines.get(scope)?.at(-1) ?? 0;
+  }
+
+  /** A run is open again after its first lease was returned unstarted. */
+  isOpen(row: number): boolean {
+    const runs = this.#runs;
+    if (!runs.isWaiting(row) || runs.lease.get(row) >= 0) return false;
+    const tries = runs.attempts.get(row) + runs.lost.get(row) + runs.stops.get(row);
+    return tries === 0 && !this.#journals.hasEntries(row) && !this.#journals.isResumed(row);
+  }
+
+  /** Returns the row of the run that must end before this one starts, or 0. */
+  predecessor(row: number): number {
+    const scope = this.of(row)?.scope;
+    const first = scope === undefined ? undefined : this.#lines.get(scope)?.[0];
+    // Only a repair of the log can leave a successor that isn't open.
+    return first === undefined || first === row || !this.isOpen(row) ? 0 : first;
+  }
+
+  /** Add the runs of a key in the order of their ids. */
+  add(row: number, debounced: Debounced): void {
+    this.#byRow.set(row, debounced);
+    if (this.#runs.isLive(row)) this.#lines.set(debounced.scope, [...(this.#lines.get(debounced.scope) ?? []), row]);
+  }
+
+  /** Call this when a run has ended. Returns the row of the successor that has waited for it, or 0. */
+  ended(row: number): number {
+    const scope = this.of(row)?.scope;
+    if (scope === undefined) return 0;
+    if (!this.#runs.isDeadLetter(row)) this.forget(row);
+    const line = this.#lines.get(scope)!;
+    const at = line.indexOf(row);
+    line.splice(at, 1);
+    if (line.length === 0) this.#lines.delete(scope);
+    return at === 0 && line.length > 0 && this.isOpen(line[0]!) ? line[0]! : 0;
+  }
+
+  /** Call this when a run stops being a dead letter. */
+  forget(row: number): void {
+    this.#byRow.delete(row);
+  }
+
+  *saved(): Generator<taskd.SavedDebounce.$Properties> {
+    for (const [row, { scope, sinceMs, leftMs }] of this.#byRow) {
+      yield { run: this.#runs.id.get(row), scope, sinceMs, leftMs: Number.isFinite(leftMs) ? leftMs : null };
+    }
+  }
+
+  restore({ run, scope, sinceMs, leftMs }: taskd.SavedDebounce): void {
+    this.add(this.#runs.find(run), { scope, sinceMs, leftMs: leftMs ?? Number.POSITIVE_INFINITY });
+  }
+
+  /** Returns nothing if there are no updates. */
+  savedUpdates(): Uint8Array[] {
+    const entries = this.updates.entries();
+    return entries.length === 0 ? [] : [0, 1].map((column) => packNumbers(entries.map((entry) => entry[column]!)));
+  }
+
+  restoreUpdates(saved: readonly Uint8Array[]): void {
+    const [offsets, runs] = saved.map(unpackNumbers);
+    offsets?.forEach((offset, i) => {
+      this.updates.add(offset, runs![i]!);
+    });
+  }
+}
