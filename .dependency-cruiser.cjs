@@ -23,6 +23,10 @@ const layers = {
     layers: ['programs', 'admin', 'processors', 'text', 'server', 'roles/broker', ...library, ...storage],
     packages: ['commander', 'lossless-json', 'ical.js', '@rgrove/parse-xml', node],
   },
+  'programs/server-thread': {
+    layers: ['admin', 'server', 'embedded', 'runtime', 'runtime/node', 'base'],
+    packages: [node],
+  },
   programs: { layers: ['text', 'follow', 'runtime/node', 'base'], packages: ['commander', 'picomatch', node] },
   admin: {
     layers: ['text', ...library, 'storage/log'],
@@ -40,7 +44,8 @@ const layers = {
   'roles/broker': { layers: [...shared, ...storage] },
   'roles/scheduler': { layers: [...shared, 'storage/state-machine'] },
 
-  worker: { layers: ['client', ...shared, 'follow', 'runtime/node'] },
+  worker: { layers: ['client', 'embedded', ...shared, 'follow', 'runtime/node'] },
+  embedded: { layers: ['model', 'base'], packages: [node] },
   client: { layers: [...shared, 'runtime/node'] },
   link: { layers: [...shared, 'runtime/node'] },
   discovery: { layers: ['model', ...net, 'timer', 'runtime', 'runtime/node', 'base'] },

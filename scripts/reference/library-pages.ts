@@ -15,7 +15,8 @@ const introductions: Readonly<Record<string, string>> = {
   client: 'Begin with [`TaskdClient`](#taskdclient). The settings of a job are in [`JobDefinition`](#jobdefinition).',
   worker: 'Begin with [`WorkerOptions`](#workeroptions). A processor gets a [`RunContext`](#runcontext).',
   discovery: 'Begin with [`Discovery`](#discovery).',
-  testing: 'Begin with [`runProcessor`](#runprocessor).',
+  testing: 'Begin with [`runProcessor`](#runprocessor) or [`startTestServer`](#starttestserver).',
+  server: 'Begin with [`startServer`](#startserver).',
 };
 
 export async function installTypeDoc(): Promise<void> {

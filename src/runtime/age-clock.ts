@@ -28,7 +28,7 @@ export class AgeClock {
     this.#clock = clock;
     this.#jumped = jumped;
     this.#sinceMs = clock.monotonicMs();
-    this.#jumps = new JumpDetector(clock.wallMs(), this.#sinceMs);
+    this.#jumps = new JumpDetector(clock.wallMs() - (clock.skippedMs ?? 0), this.#sinceMs);
   }
 
   /**
@@ -38,7 +38,7 @@ export class AgeClock {
   isOlder(thenMs: number, ageMs: number): boolean {
     const monoMs = this.#clock.monotonicMs();
     const wallMs = this.#clock.wallMs();
-    const aheadMs = this.#jumps.observe(wallMs, monoMs);
+    const aheadMs = this.#jumps.observe(wallMs - (this.#clock.skippedMs ?? 0), monoMs);
     if (aheadMs > jumpMs) {
       this.#sinceMs = monoMs;
       this.#heldMs = heldAfterJumpMs;

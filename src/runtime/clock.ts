@@ -18,6 +18,8 @@ export interface Clock {
   monotonicMs(): number;
   /** Whole milliseconds since the Unix epoch. */
   wallMs(): number;
+  /** How far a test has moved `wallMs` ahead on purpose. Only the clock of a test server has this. */
+  readonly skippedMs?: number;
   /** Calls `callback` once, at least `delayMs` from now (0 or more). */
   timer(delayMs: number, callback: () => void): Timer;
   /**

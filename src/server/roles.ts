@@ -12,6 +12,7 @@ import { Connections } from '../net/rpc/connections.js';
 import { RpcServer } from '../net/rpc/server.js';
 import type { taskd } from '../net/wire/generated/messages.js';
 import { listConnections, serverHealth } from '../net/wire/methods.js';
+import type { ShardSet } from '../roles/scheduler/shard-set.js';
 import type { Address } from '../runtime/net.js';
 import type { Runtime } from '../runtime/runtime.js';
 import { pinsName } from '../storage/log/data-folder.js';
@@ -74,6 +75,8 @@ export interface RunningRoles {
   /** The name servers through which this server finds the cluster. */
   readonly nameServers: readonly Address[];
   states(): Readonly<Record<string, RoleState>>;
+  /** The shards of this server's scheduler. Undefined if it has none. */
+  shardSet(): ShardSet | undefined;
   /** Resolves when everything is closed. */
   stop(): Promise<void>;
 }
@@ -167,6 +170,10 @@ class Roles implements RunningRoles {
       if (starter !== undefined) states[role] = this.#stateOf(starter);
     }
     return states;
+  }
+
+  shardSet(): ShardSet | undefined {
+    return this.#starters.find((starter) => starter instanceof SchedulerStarter)?.shardSet;
   }
 
   async stop(): Promise<void> {

@@ -119,6 +119,8 @@ export class OwnerSession {
   readonly #profile: WorkerProfile;
   readonly #events: SessionEvents;
   #session: OpenSession | undefined;
+  /** True if the last claim was answered by a test server. See `ClaimResponse.skips_time`. */
+  skipsTime = false;
   /** The watchdog of the last claimed session. It outlasts that session, because a processor can block at any time. */
   #watch: { readonly signals: LoopSignals; readonly end: () => void } | undefined;
   #location: AppLocation | undefined;
@@ -386,6 +388,7 @@ export class OwnerSession {
     session.logTarget = message.takesLogs
       ? { shard, folder: this.#core.folder, store: (request) => connection.call(storeRunLogs, request) }
       : 'none';
+    this.skipsTime = message.skipsTime;
     this.#unwatch();
     if (message.sessionKey !== 0) {
       signals.heartbeat(this.#runtime.clock.monotonicMs());

@@ -1,9 +1,10 @@
 /**
- * Entry point `taskd/testing`: helpers for testing processors and extensions. They need no server, and work with any
- * test runner.
+ * Entry point `taskd/testing`: helpers for testing processors, extensions and applications. They work with any test runner. The
+ * code of the test server is loaded only by its thread.
  */
 
 export { checkPicker, type PickerTraits } from '../discovery/check-picker.js';
+export { startTestServer, type TestServer } from '../embedded/test-server.js';
 export type { PayloadCodec } from '../model/payload.js';
 export type { RunStep } from '../model/steps.js';
 export type { RetryDecision, RetryRule } from './attempts/retry-rule.js';

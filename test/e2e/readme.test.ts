@@ -6,13 +6,9 @@ import t from '../support/tap.js';
 const read = (path: string): string => readFileSync(join(root, path), 'utf8');
 
 t.test('the code in README.md matches examples/ and is short', async (t) => {
-  const readme = read('README.md');
-  let lines = 0;
-  for (const name of ['worker.mjs', 'job.mjs']) {
-    const code = read(`examples/${name}`);
-    t.ok(readme.includes(`\`\`\`js\n${code}\`\`\``), name);
-    lines += code.trim().split('\n').length;
-  }
+  const code = read('examples/app.mjs');
+  t.ok(read('README.md').includes(`\`\`\`js\n${code}\`\`\``));
+  const lines = code.trim().split('\n').length;
   t.ok(lines <= 21, `${lines} lines`);
 });
 

@@ -5,7 +5,7 @@ import { root } from '../../scripts/programs.js';
 import t from '../support/tap.js';
 import { makeProject, typeCheck } from '../support/typescript-project.js';
 
-const entries = ['client/client', 'worker/worker', 'worker/testing', 'discovery/discovery'];
+const entries = ['client/client', 'worker/worker', 'worker/testing', 'discovery/discovery', 'embedded/embedded'];
 
 t.test('no entry imports the types of the generated messages', (t) => {
   for (const entry of entries) {
@@ -82,7 +82,7 @@ t.test('a strictly typed program compiles, and so do the examples', (t) => {
   const { folder, remove } = makeProject();
   t.teardown(remove);
   writeFileSync(join(folder, 'program.mts'), program);
-  const examples = ['job.mjs', 'worker.mjs', 'queue.mjs', 'checkout.mjs'];
+  const examples = ['app.mjs', 'job.mjs', 'worker.mjs', 'queue.mjs', 'checkout.mjs'];
   for (const name of examples) cpSync(join(root, 'examples', name), join(folder, name));
   cpSync(join(root, 'examples', 'extending'), join(folder, 'extending'), { recursive: true });
   const bothSystems = ['extensions.mts', 'extensions.cts'];

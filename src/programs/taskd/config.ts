@@ -21,6 +21,7 @@ import { brokerListFaults, otherNameServers } from '../../server/broker-list.js'
 import { allRoleNames, type Role, roleNames } from '../../server/role-names.js';
 import { isEveryAddress, reachable } from '../../server/security/reachable.js';
 import type { ServerConfig } from '../../server/server.js';
+import { serverDefaults } from '../../server/server-defaults.js';
 import { InputError } from '../../text/input-error.js';
 import { parsePath } from '../../text/paths.js';
 import {
@@ -52,9 +53,7 @@ export interface DaemonConfig extends ServerConfig {
   readonly logFormat: LogFormat;
 }
 
-/** Maximum disk space to reserve, so that the broker can still write its own records when the disk is full. */
-const reserveBytesMax = 64 * 1024 * 1024;
-const scrubBytesPerSecond = 4 * 1024 * 1024;
+const { reserveBytesMax, scrubBytesPerSecond } = serverDefaults;
 
 /** All errors in the settings. Each line gives the setting, its value (with tokens redacted), and what to do. */
 export class ConfigError extends Error {
@@ -367,7 +366,7 @@ export function readConfig(
     hasFolder,
     nameServers,
     ...(brokers === undefined ? {} : { brokers }),
-    shards: values.shards ?? 16,
+    shards: values.shards ?? serverDefaults.shards,
     nodeId: values.nodeId,
     zone: values.zone ?? '',
     onPeerLoss: values.onPeerLoss ?? 'freeze',

@@ -10,18 +10,13 @@ import { nodeRuntime } from '../../runtime/node/node-runtime.js';
 import { logClockJumps } from '../../server/clock-jumps.js';
 import type { RunningRoles } from '../../server/roles.js';
 import { Server } from '../../server/server.js';
+import { stopMsMax } from '../../server/server-defaults.js';
 import { ExitCode } from '../exit-codes.js';
 import type { DaemonConfig } from './config.js';
 import { endByHangup, onHangup } from './hangup.js';
 import { openLog } from './logs.js';
 import { AdminPortError, explainStart, readSettingsFile } from './start-errors.js';
 import { readStaticInstances } from './static-instances.js';
-
-/**
- * Time limit for a graceful stop. After this time, the process exits even if it hasn't finished draining. Exiting early
- * is safe, because the data on disk is designed to survive a crash.
- */
-const stopMsMax = 15_000;
 
 /**
  * The process around a `Server`: its log, its admin port, signals and exit codes.

@@ -91,6 +91,10 @@ export class Scheduler {
     this.#directAlarms.push(alarm);
   }
 
+  get shardSet(): ShardSet | undefined {
+    return this.#shardSet;
+  }
+
   /** Number of shards that this process owns. */
   get shardsOwned(): number {
     return this.#drivers().filter((driver) => driver.state === 'active').length;

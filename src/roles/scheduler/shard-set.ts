@@ -47,6 +47,7 @@ export class ShardSet {
   readonly assignment: ShardAssignment;
   readonly apps: AppDirectory;
   readonly drivers: readonly ShardDriver[];
+  readonly relay: CallRelay;
   readonly queries: QueryService;
   readonly commands: CommandService;
   readonly logs: RunLogs;
@@ -72,11 +73,12 @@ export class ShardSet {
     this.apps = apps;
     this.assignment = new ShardAssignment(runtime, group, options.fitness);
     const disk = new DiskLimits(runtime.logger, () => this.drivers);
+    this.relay = new CallRelay(runtime, apps, () => this.drivers);
     const scheduler: SchedulerProcess = {
       ...host,
       assignment: this.assignment,
       jobs: new ClusterJobs(apps, () => this.drivers),
-      relay: new CallRelay(runtime, apps, () => this.drivers),
+      relay: this.relay,
       allowance: (shard, appId) => limits.allowance(shard, appId),
       diskLimit: (driver) => disk.of(driver),
     };

@@ -12,7 +12,7 @@ import type { FitnessChecks } from '../../roles/scheduler/assignment/shard-assig
 import { replayRulesNewest } from '../../roles/scheduler/core/replay-rules.js';
 import { Scheduler } from '../../roles/scheduler/scheduler.js';
 import { commonReplayRules, replayRulesKey } from '../../roles/scheduler/shard/common-rules.js';
-import type { SchedulerOptions } from '../../roles/scheduler/shard-set.js';
+import type { SchedulerOptions, ShardSet } from '../../roles/scheduler/shard-set.js';
 import { type Address, formatAddress } from '../../runtime/net.js';
 import { within } from '../../runtime/waiting.js';
 import type { Membership } from '../membership.js';
@@ -70,6 +70,10 @@ export class SchedulerStarter implements Starter {
 
   get isReady(): boolean {
     return this.#scheduler?.isReady === true && !this.#scheduler.isUnreachable;
+  }
+
+  get shardSet(): ShardSet | undefined {
+    return this.#scheduler?.shardSet;
   }
 
   get shardHealth(): taskd.ShardHealth.$Properties {

@@ -7,7 +7,7 @@ import type { JournalLink, JournalPage, Step, StoreAnswer } from '../steps/journ
 type Request =
   | { readonly method: 'store'; readonly steps: readonly Step[] }
   | { readonly method: 'read'; readonly from: number }
-  | { readonly method: 'linger'; readonly limitMs: number };
+  | { readonly method: 'linger'; readonly limitMs: number; readonly mayBeAtWork: boolean };
 
 export interface JournalCall {
   readonly kind: 'taskd journal';
@@ -47,8 +47,8 @@ export class RemoteJournal implements JournalLink {
     return this.#call({ method: 'read', from });
   }
 
-  linger(limitMs: number): Promise<void> {
-    return this.#call({ method: 'linger', limitMs });
+  linger(limitMs: number, mayBeAtWork: boolean): Promise<void> {
+    return this.#call({ method: 'linger', limitMs, mayBeAtWork });
   }
 
   answered({ number, value }: JournalAnswer): void {
@@ -71,5 +71,5 @@ export async function answerCall(link: JournalLink, { number, request }: Journal
 
 function perform(link: JournalLink, request: Request): Promise<unknown> {
   if (request.method === 'store') return link.store(request.steps);
-  return request.method === 'read' ? link.read(request.from) : link.linger(request.limitMs);
+  return request.method === 'read' ? link.read(request.from) : link.linger(request.limitMs, request.mayBeAtWork);
 }

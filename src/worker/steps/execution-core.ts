@@ -268,6 +268,11 @@ export class ExecutionCore<A> {
     return { kind: 'begin', slots };
   }
 
+  /** True if the processor has awaited no step since its last outcome, so it may be at work outside steps. */
+  get mayBeAtWork(): boolean {
+    return !this.#hasAwaitedSinceHand;
+  }
+
   /**
    * How long an idle execution should stay in its worker. Executing a long journal again takes longer, so it stays longer.
    * 0 if no wait can end by then, unless the processor may be at work outside steps because it has just won a race.

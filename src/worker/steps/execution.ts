@@ -341,7 +341,7 @@ export class Execution {
     if (this.#linger === undefined) {
       const linger = { isOver: false };
       this.#linger = linger;
-      void this.#link.linger(this.#core.lingerMs(this.#clock.wallMs())).then(() => {
+      void this.#link.linger(this.#core.lingerMs(this.#clock.wallMs()), this.#core.mayBeAtWork).then(() => {
         linger.isOver = true;
         this.#plan();
       });

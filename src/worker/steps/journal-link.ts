@@ -64,8 +64,9 @@ export interface JournalLink {
   /**
    * The execution only waits. Resolves when it should suspend: after `limitMs`, or as soon as its slot is needed. After
    * another `linger`, a `store`, or a `read` that has returned entries, the promise need not settle.
+   * `mayBeAtWork`: the processor has just got an outcome, and may be doing work outside steps.
    */
-  linger(limitMs: number): Promise<void>;
+  linger(limitMs: number, mayBeAtWork: boolean): Promise<void>;
   /**
    * Ends the attempt, whose processor will never return. `known`: the number of entries that the execution has seen. If
    * the attempt was stopped, it must be reported as stopped, and otherwise as OUTCOME_SUSPENDED.

@@ -108,7 +108,7 @@ export class SessionSteps implements StepHost<Attempt> {
     return {
       store: (steps) => this.#store(lease, steps),
       read: (from) => this.#read(lease, from),
-      linger: (limitMs) => this.#linger(lease, limitMs),
+      linger: (limitMs, mayBeAtWork) => this.#linger(lease, mayBeAtWork || !this.#session().skipsTime ? limitMs : 0),
       suspend: (known) => this.#events.suspended(attempt, known),
     };
   }

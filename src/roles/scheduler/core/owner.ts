@@ -117,6 +117,16 @@ export class Owner implements Observer {
     this.#monoMs = monoMs;
   }
 
+  /** A test server has skipped this much time. Neither the log nor a worker has been silent for it. */
+  skipped(ms: number): void {
+    this.#logReadMs += ms;
+    this.#monoMs += ms;
+    for (const session of this.sessions.all()) {
+      session.lastPongMs += ms;
+      session.renewedMs += ms;
+    }
+  }
+
   /** Call this when records were read, or when the end of the log was checked. */
   logRead(monoMs: number): void {
     if (monoMs - this.#logReadMs > cutOffMs) this.#resume(monoMs);

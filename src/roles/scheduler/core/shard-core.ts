@@ -26,6 +26,7 @@ import { ShardState } from './shard-state.js';
 import type { Calls } from './steps/calls.js';
 import { type CheckedSteps, checkSteps, storedSteps } from './steps/step-requests.js';
 import type { Refusal } from './steps/step-rules.js';
+import { TimeSkips } from './time-skips.js';
 
 const { RecordType } = taskd;
 
@@ -84,6 +85,8 @@ export class ShardCore {
   readonly checkpoints: Checkpoints;
   /** For the relay of remote calls. Only replay changes them. */
   readonly calls: Calls;
+  /** For a test server. */
+  readonly skips: TimeSkips;
   readonly #writer: HotWriter = new HotWriter();
   /** The nonce of the Acquire record that this process is appending. Cleared when that record is read back. */
   #nonce: Uint8Array | undefined;
@@ -103,6 +106,7 @@ export class ShardCore {
     this.#jobs = jobs;
     this.#decider = new Decider(this.#state, this.#owner, waiting, jobs, allowance);
     this.calls = this.#state.calls;
+    this.skips = new TimeSkips(this.#state, this.#owner);
     this.unwritten = this.#state.ended;
     this.checkpoints = new Checkpoints(this.#state, waiting);
     this.views = new Views(this.#state, this.#owner, planner, dependencies);
@@ -157,9 +161,9 @@ export class ShardCore {
 
   /** Applies a batch of the log. `monoMs`: the current time. */
   replay(batch: CommittedBatch, monoMs: number): void {
-    this.#owner.logRead(monoMs);
+    this.#owner.logRead(this.#time(monoMs));
     this.#state.uncommittedFrom = Number.POSITIVE_INFINITY;
-    this.#apply(batch, monoMs);
+    this.#apply(batch, this.#time(monoMs));
   }
 
   /**
@@ -176,7 +180,7 @@ export class ShardCore {
     for (const { type, key } of batch.records) if (type !== RecordType.RUN_SUBMIT || key !== undefined) return false;
     if (this.#state.debounces.size > 0 && batch.records.some(isDebounced)) return false;
     this.#state.uncommittedFrom = Math.min(this.#state.uncommittedFrom, batch.baseOffset);
-    this.#apply(batch, monoMs);
+    this.#apply(batch, this.#time(monoMs));
     return true;
   }
 
@@ -233,12 +237,12 @@ export class ShardCore {
    * shard, this method answers the pings and claims that arrived before `beganMs`.
    */
   caughtUp(nextOffset: number, beganMs: number, nowMonoMs: number): void {
-    this.#owner.logRead(nowMonoMs);
+    this.#owner.logRead(this.#time(nowMonoMs));
     const state = this.#state;
     state.uncommittedFrom =
       nextOffset >= state.nextOffset ? Number.POSITIVE_INFINITY : Math.max(nextOffset, state.uncommittedFrom);
     state.nextOffset = Math.max(state.nextOffset, nextOffset);
-    if (this.#owner.isActive) this.#owner.logChecked(beganMs, nowMonoMs);
+    if (this.#owner.isActive) this.#owner.logChecked(this.#time(beganMs), this.#time(nowMonoMs));
   }
 
   // Workers. Calls with an unknown session id are ignored, because that session has ended.
@@ -292,14 +296,14 @@ export class ShardCore {
   /** Queues a claim. The effect `claimed` follows: owner.ts says when. */
   claim(sessionId: number, claim: Claim, arrivedMonoMs: number): void {
     const session = this.#owner.sessions.find(sessionId);
-    if (session !== undefined) this.#owner.claim(session, claim, arrivedMonoMs);
+    if (session !== undefined) this.#owner.claim(session, claim, this.#time(arrivedMonoMs));
   }
 
   /** Queues a ping. The effect `pong` follows: owner.ts says when. The flags are those of `SessionPingRequest`. */
   ping(sessionId: number, sentMs: number, arrivedMonoMs: number, isFull = false, isDeadlocked = false): void {
     const session = this.#owner.sessions.find(sessionId);
     if (session === undefined) return;
-    this.#owner.ping(session, sentMs, arrivedMonoMs);
+    this.#owner.ping(session, sentMs, this.#time(arrivedMonoMs));
     session.isDeadlocked = isDeadlocked;
     this.#owner.sessions.setFull(session, isFull);
   }
@@ -309,7 +313,7 @@ export class ShardCore {
    * open a session. Renews the worker's leases in its app. Returns false if this process doesn't own the shard.
    */
   workerAlive(worker: BlockedWorker, monoMs: number): boolean {
-    if (this.#owner.isActive) this.#owner.heartbeats.heard(worker, monoMs);
+    if (this.#owner.isActive) this.#owner.heartbeats.heard(worker, this.#time(monoMs));
     return this.#owner.isActive;
   }
 
@@ -368,8 +372,8 @@ export class ShardCore {
    * this process doesn't own the shard. While `disk` is given, call this again whenever the disk may have changed.
    */
   decide(wallMs: number, monoMs: number, disk?: DiskLimit): NewRecord[] {
-    this.#owner.observeTime(monoMs);
-    return this.#decider.decide(wallMs, monoMs, disk);
+    this.#owner.observeTime(this.#time(monoMs));
+    return this.#decider.decide(wallMs, this.#time(monoMs), disk);
   }
 
   /**
@@ -377,7 +381,12 @@ export class ShardCore {
    * That call may still find nothing due. Returns undefined if the driver can wait for new input.
    */
   nextWakeMs(wallMs: number, monoMs: number): number | undefined {
-    return this.#decider.nextWakeMs(wallMs, monoMs);
+    return this.#decider.nextWakeMs(wallMs, this.#time(monoMs));
+  }
+
+  /** Converts a monotonic time of the process to one of the core. They differ only on a test server. */
+  #time(monoMs: number): number {
+    return monoMs + this.#state.skippedMs;
   }
 
   /** Call this regularly while the disk is low, also if it is too full for decisions. See held-fires.ts. */

@@ -146,6 +146,10 @@ export class ShardState {
   readonly traces: Traces = new Traces();
   readonly pastAttempts: PastAttempts = new PastAttempts(this.runs);
   readonly logClock: LogClock = new LogClock();
+  /** True on a test server, from before its first run. No other server ever replays its log. */
+  skipsTime = false;
+  /** How much time a test server has skipped: see time-skips.ts. Not part of the replayed state. */
+  skippedMs = 0;
   readonly gates: Gates = new Gates(this);
   readonly relations: RunRelations = new RunRelations();
   readonly calls: Calls = new Calls(this);

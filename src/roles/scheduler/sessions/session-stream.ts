@@ -123,13 +123,14 @@ export class SessionStream {
     this.#claim = call;
   }
 
-  claimed(epoch: number, kept: readonly number[], takesArtifacts: boolean): void {
+  claimed(epoch: number, kept: readonly number[], takesArtifacts: boolean, skipsTime: boolean): void {
     this.#claim?.reply({
       epoch,
       kept: [...kept],
       sessionKey: this.key,
       takesLogs: true,
       takesArtifacts,
+      skipsTime,
       readOffset: this.#lastRead.offset,
       readAppendMs: this.#lastRead.appendMs,
     });

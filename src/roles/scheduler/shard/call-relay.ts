@@ -74,6 +74,14 @@ export class CallRelay {
     this.#drivers = drivers;
   }
 
+  /** True while calls are waiting to be compared, or their records are being written. */
+  get isBusy(): boolean {
+    for (const { lanes } of this.#terms.values()) {
+      for (const { isBusy, links } of lanes.values()) if (isBusy || links.size > 0) return true;
+    }
+    return false;
+  }
+
   /** Call this in each turn of each shard. */
   turn(driver: ShardDriver): void {
     const { shard, core } = driver;

@@ -199,6 +199,11 @@ export class ShardDriver {
     return this.#appendsInFlight > 0;
   }
 
+  /** True if there is input that the next turn has yet to handle. */
+  get isTurnPlanned(): boolean {
+    return this.#isTurnPlanned;
+  }
+
   start(): void {
     this.#subscription = this.log.read(this.core.nextOffset, this.#reader());
   }
@@ -527,7 +532,7 @@ export class ShardDriver {
       case 'claimed':
         this.sessions
           .find(effect.sessionId)
-          ?.claimed(effect.epoch, effect.kept, this.core.rules >= replayRulesArtifacts);
+          ?.claimed(effect.epoch, effect.kept, this.core.rules >= replayRulesArtifacts, this.core.skips.areEnabled);
         break;
       case 'notOwner': {
         const session = this.sessions.find(effect.sessionId);

@@ -289,8 +289,8 @@ export class Views {
 
   /** Converts a monotonic time to log time, the clock used for the append times of batches. */
   logTimeMs(monoMs: number): number {
-    const { logClock } = this.#state;
-    return logClock.nowMs + monoMs - logClock.monoMs;
+    const { logClock, skippedMs } = this.#state;
+    return logClock.nowMs + monoMs + skippedMs - logClock.monoMs;
   }
 
   /**

@@ -60,11 +60,12 @@ export function runSpec(retry: Uint8Array, timeoutMs: number): RunSpec {
  *
  * Jitter of up to 10 % is added, so that runs that failed together are not all tried again at the same moment. The
  * jitter can't be random, because every replay of the log must compute the same wait. It is a hash of the run's id and
- * the attempt number.
+ * the attempt number. With `isExact` there is none, so that a test can advance by exactly the delay.
  */
-export function retryDelayMs(spec: RunSpec, run: number, attempts: number): number {
+export function retryDelayMs(spec: RunSpec, run: number, attempts: number, isExact = false): number {
   const { delaysMs } = spec;
   const level = delaysMs[Math.min(attempts, delaysMs.length) - 1]!;
+  if (isExact) return level;
   let hash = Math.imul((run >>> 0) ^ Math.imul(attempts, 0x9e37_79b1), 0x85eb_ca6b);
   hash = Math.imul(hash ^ (hash >>> 13), 0xc2b2_ae35);
   return level + Math.floor((((hash ^ (hash >>> 16)) >>> 0) / 2 ** 32) * (level / 10));

@@ -469,7 +469,10 @@ export class RunMachine {
     }
     if (retryAfterMs >= 0 && rules >= replayRulesStops) runs.ownDelays.set(row, runs.ownDelays.get(row) + 1);
     const level = attempts - runs.ownDelays.get(row);
-    const waitMs = retryAfterMs >= 0 ? Math.min(retryAfterMs, delayMsMax) : retryDelayMs(spec, runs.id.get(row), level);
+    const waitMs =
+      retryAfterMs >= 0
+        ? Math.min(retryAfterMs, delayMsMax)
+        : retryDelayMs(spec, runs.id.get(row), level, this.#state.skipsTime);
     this.#waitForTry(row, waitMs, appendMs);
   }
 

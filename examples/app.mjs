@@ -1,0 +1,14 @@
+import { TaskdClient } from 'taskd/client';
+import { startServer } from 'taskd/server';
+import { Worker } from 'taskd/worker';
+
+const { servers } = await startServer({ data: './taskd-data', port: 7400, adminPort: 7401 });
+
+const greet = async ({ name }, context) => `hello ${name}, at try ${context.attempt}`;
+await new Worker({ servers, app: 'hello', processors: { greet } }).start();
+
+const client = new TaskdClient({ servers });
+await client.jobs.put('hello', 'each-minute', { processor: 'greet', arguments: { name: 'cron' }, cron: '* * * * *' });
+const { id } = await client.runs.submit('hello', { processor: 'greet', arguments: { name: 'you' } });
+const run = await client.runs.result(id);
+console.log(run.state, run.value);

@@ -1,0 +1,81 @@
+import { Worker } from 'node:worker_threads';
+import { ErrorCode, TaskdError } from '../base/errors.js';
+import { thrownMessage } from '../base/thrown.js';
+import type { FromThread, Question, ThreadSettings, ToThread } from './thread-messages.js';
+
+/**
+ * The application's end of a server's thread. It loads none of the server's code, and uses no timer, so fake timers
+ * can't hold it up.
+ */
+export class ServerThread {
+  readonly #thread: Worker;
+  readonly #ended: Promise<void>;
+  /** The questions that have no answer yet, oldest first. */
+  readonly #asked: { resolve(value: string): void; reject(error: TaskdError): void }[] = [];
+  #failure: TaskdError | undefined;
+  #hasStarted = false;
+  #hasEnded = false;
+
+  constructor(settings: ThreadSettings) {
+    // The application's options, such as loaders and --input-type, are not meant for the server.
+    const options = { workerData: settings, execArgv: [], stdout: true, name: 'taskd server' };
+    this.#thread = new Worker(new URL('../programs/server-thread/main.js', import.meta.url), options);
+    this.#thread.on('message', (message: FromThread) => this.#received(message));
+    this.#thread.on('error', (cause) => {
+      this.#failed(
+        new TaskdError(ErrorCode.INTERNAL, `the taskd server has failed: ${thrownMessage(cause)}`, { cause }),
+      );
+    });
+    this.#ended = new Promise((resolve) =>
+      this.#thread.once('exit', () => {
+        this.#hasEnded = true;
+        for (const { reject } of this.#asked.splice(0)) reject(this.#whyEnded());
+        resolve();
+      }),
+    );
+  }
+
+  /** If the start fails, this rejects only when the thread has ended, and its folder and ports are free. */
+  ask(question: Question): Promise<string> {
+    if (this.#hasEnded) return Promise.reject(this.#whyEnded());
+    this.#thread.postMessage(question);
+    return new Promise((resolve, reject) => this.#asked.push({ resolve, reject }));
+  }
+
+  /** Waits for the end of the thread. Rejects if the server has failed. */
+  async close(): Promise<void> {
+    this.#thread.postMessage({ kind: 'close' } satisfies ToThread);
+    await this.#ended;
+    if (this.#failure !== undefined) throw this.#failure;
+  }
+
+  /** Ignores other messages: under `node --watch`, Node.js sends its own on this port. */
+  #received(message: FromThread): void {
+    switch (message.kind) {
+      case 'answer':
+        this.#hasStarted = true;
+        this.#asked.shift()!.resolve(message.value);
+        break;
+      case 'refusal':
+        this.#asked.shift()!.reject(new TaskdError(message.failure.code, message.failure.message));
+        break;
+      case 'log':
+        process.stderr.write(message.line);
+        break;
+      case 'failed':
+        this.#failed(new TaskdError(message.failure.code, message.failure.message));
+        break;
+    }
+  }
+
+  #failed(error: TaskdError): void {
+    if (this.#failure !== undefined) return;
+    this.#failure = error;
+    // After the start, no call may be waiting that could report it.
+    if (this.#hasStarted) process.stderr.write(`taskd error: ${error.message}\n`);
+  }
+
+  #whyEnded(): TaskdError {
+    return this.#failure ?? new TaskdError(ErrorCode.CANCELLED, 'the taskd server was closed');
+  }
+}

@@ -1,0 +1,49 @@
+import { mkdtemp, rm } from 'node:fs/promises';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { invalid } from '../base/errors.js';
+import { integerIn } from '../base/option-values.js';
+import { aheadMsMax } from '../model/job-definition.js';
+import { ServerThread } from './server-thread.js';
+
+export interface TestServer {
+  /** The option `servers` of clients and workers. */
+  readonly servers: string[];
+  /**
+   * Moves the server's time ahead by `ms`, through every moment at which something is due: a job's fire, a delay, a
+   * retry, a sleep, a rate limit. Before each move, and before it resolves, it waits until the connected workers have
+   * finished all that they can take. So `advance(0)` only waits for that. Real time passes in addition.
+   *
+   * Time never moves during an attempt, so no attempt times out and no lease is lost by it. If attempts are still
+   * running after 30 s of real time at one moment, this rejects with DEADLINE and names one. A due run for which
+   * no worker is connected keeps waiting, and a warning names it.
+   *
+   * `Date.now()` in your process doesn't move.
+   */
+  advance(ms: number): Promise<void>;
+  /** Stops the server, and removes its folder. Stop workers and clients first. */
+  close(): Promise<void>;
+}
+
+/**
+ * Starts a real server whose time a test can move. It has a temporary folder and a free port on 127.0.0.1. It runs on a
+ * thread of its own, where fake timers don't apply. Its retries have no jitter.
+ */
+export function startTestServer(): Promise<TestServer>;
+export async function startTestServer(...given: unknown[]): Promise<TestServer> {
+  if (given.length > 0) throw invalid('startTestServer has no options: for a fixed folder or port, use startServer');
+  const dataFolder = await mkdtemp(join(tmpdir(), 'taskd-test-'));
+  const thread = new ServerThread({ dataFolder, port: 0, adminPort: undefined, isForTests: true });
+  const remove = (): Promise<void> => rm(dataFolder, { recursive: true, force: true });
+  const address = await thread.ask({ kind: 'start' }).catch(async (error: unknown) => {
+    await remove();
+    throw error;
+  });
+  return {
+    servers: [address],
+    async advance(ms) {
+      await thread.ask({ kind: 'advance', ms: integerIn(ms, 'the time of advance, in milliseconds,', 0, aheadMsMax) });
+    },
+    close: () => thread.close().finally(remove),
+  };
+}

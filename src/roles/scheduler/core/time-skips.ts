@@ -1,0 +1,85 @@
+import { taskd } from '../../../net/wire/generated/messages.js';
+import type { ReadyQueue } from './dispatch/ready-queue.js';
+import type { Owner } from './owner.js';
+import { waitsFor } from './queries/waits-for.js';
+import type { ShardState } from './shard-state.js';
+
+const { RunState } = taskd;
+
+/** A run that a message to the author of a test names. */
+export interface NamedRun {
+  readonly run: number;
+  readonly appId: number;
+  readonly processor: string;
+  /** Empty while its processor executes. */
+  readonly waitsFor: string;
+}
+
+/**
+ * Lets a test server move the time of a shard: see server/time-skipper.ts. No other server uses this. The core adds
+ * `ShardState.skippedMs` to each monotonic time that it gets, so a skip shortens all of its waits alike.
+ */
+export class TimeSkips {
+  readonly #state: ShardState;
+  readonly #owner: Owner;
+
+  constructor(state: ShardState, owner: Owner) {
+    this.#state = state;
+    this.#owner = owner;
+  }
+
+  get areEnabled(): boolean {
+    return this.#state.skipsTime;
+  }
+
+  /**
+   * Call this before the first run. Retries then have no jitter, and workers suspend a run as soon as it only waits,
+   * because a lease holds up the time.
+   */
+  enable(): void {
+    this.#state.skipsTime = true;
+  }
+
+  /** True if a run has a lease, or may get one as soon as a connected worker has answered. */
+  get isAtWork(): boolean {
+    const { apps } = this.#state.queues;
+    const { sessions, monoMs } = this.#owner;
+    for (const { counts } of apps.values())
+      if (counts[RunState.RUNNING]! + counts[RunState.CANCELLING]! > 0) return true;
+    for (const session of sessions.attached()) {
+      const hasReady = (apps.get(session.info.appId)?.counts[RunState.READY] ?? 0) > 0;
+      if (hasReady && !session.isDraining && !sessions.isResponsive(session, monoMs)) return true;
+    }
+    return false;
+  }
+
+  /** Call this only while `isAtWork` is false, and move the wall clock by the same amount. */
+  skip(ms: number): void {
+    this.#state.skippedMs += ms;
+    this.#owner.skipped(ms);
+  }
+
+  /** Returns a run that has a lease. */
+  leased(): NamedRun | undefined {
+    return this.#find((row) => this.#state.runs.isLeased(row));
+  }
+
+  /** Returns a ready run that no connected worker can execute. */
+  unserved(): NamedRun | undefined {
+    const { runs, queues } = this.#state;
+    const isUnserved = (queue: ReadyQueue): boolean => this.#owner.router.serving(queue).length === 0;
+    if (![...queues.apps.values()].some(({ busy }) => busy.some(isUnserved))) return undefined;
+    return this.#find((row) => runs.state.get(row) === RunState.READY && isUnserved(queues.of(row)));
+  }
+
+  #find(matches: (row: number) => boolean): NamedRun | undefined {
+    const { runs, queues } = this.#state;
+    let found = 0;
+    runs.each((row) => {
+      if (found === 0 && matches(row)) found = row;
+    });
+    if (found === 0) return undefined;
+    const { app, processor } = queues.of(found);
+    return { run: runs.id.get(found), appId: app.id, processor, waitsFor: waitsFor(this.#state, this.#owner, found) };
+  }
+}

@@ -1,0 +1,74 @@
+import { readFileSync, renameSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { freePort, Program, root, runProgram, startTaskd } from '../../scripts/programs.js';
+import { TaskdClient } from '../../src/client/client.js';
+import { type ServerOptions, startServer } from '../../src/embedded/embedded.js';
+import t from '../support/tap.js';
+import { makeProject } from '../support/typescript-project.js';
+
+const { folder, remove } = makeProject();
+t.teardown(remove);
+
+t.test('bad options are refused by name', async (t) => {
+  const data = join(folder, 'unused');
+  const cases: [unknown, RegExp][] = [
+    [undefined, /give an object/],
+    [{}, /^data is undefined/],
+    [{ data: '' }, /^data is ""/],
+    [{ data, prot: 1 }, /no option prot/],
+    [{ data, port: '80' }, /^port is "80"/],
+    [{ data, port: 5, adminPort: 5 }, /both 5/],
+  ];
+  for (const [options, message] of cases) await t.rejects(startServer(options as ServerOptions), { message });
+});
+
+t.test('a server leaves its host alone, and says why it cannot start or continue', async (t) => {
+  const listeners = (): unknown =>
+    ['SIGINT', 'SIGTERM', 'exit', 'uncaughtException'].map((name) => process.listenerCount(name));
+  const before = listeners();
+  const [data, other, port] = [join(folder, 'first'), join(folder, 'other'), await freePort()];
+  const server = await startServer({ data, port });
+  t.same(server.servers, [`127.0.0.1:${port}`]);
+  t.same(listeners(), before);
+  await t.rejects(startServer({ data }), { codeName: 'CONFLICT', message: /first is in use by another taskd/ });
+  await t.rejects(startServer({ data: other, port }), { codeName: 'CONFLICT', message: `port ${port} is in use` });
+  await t.rejects(startServer({ data: other, adminPort: port }), { message: `adminPort ${port} is in use` });
+  writeFileSync(other, '');
+  await t.rejects(startServer({ data: other }), { message: /other.* (is not a folder|cannot be used)/ });
+
+  await new Promise<void>((resolve) => {
+    t.capture(process.stderr, 'write', (line: unknown) => {
+      if (String(line).includes('the taskd server has stopped')) resolve();
+      return true;
+    });
+    renameSync(data, join(folder, 'moved'));
+  });
+  await t.rejects(server.close(), { message: /has stopped.*was moved or deleted/ });
+});
+
+t.test("the README's example keeps its data through a kill, and standalone opens its folder", async (t) => {
+  const [port, adminPort, data] = [await freePort(), await freePort(), join(folder, 'example')];
+  const script = join(folder, 'app.mjs');
+  const code = readFileSync(join(root, 'examples', 'app.mjs'), 'utf8');
+  const options = JSON.stringify({ data, port, adminPort });
+  writeFileSync(script, code.replace(/(?<=startServer\().*(?=\))/, options));
+  for (const signal of ['SIGKILL', 'SIGTERM'] as const) {
+    const app = new Program('app.mjs', script, [], {});
+    t.teardown(() => app.stop('SIGKILL'));
+    t.equal(await app.waitFor('the run ended', (line) => line), 'SUCCEEDED hello you, at try 1');
+    if (signal === 'SIGKILL') {
+      const environment = { TASKD_SERVER: `127.0.0.1:${port}` };
+      t.match((await runProgram('taskctl', ['jobs', 'ls', 'hello'], { environment })).out, 'each-minute');
+      t.match(await (await fetch(`http://127.0.0.1:${adminPort}/api/v1/apps`)).text(), '"hello"');
+    }
+    t.has(await app.stop(signal), { signal });
+  }
+  const { program, listen } = await startTaskd(['standalone', '--data', data, '--port', '0', '--admin-port', '0']);
+  const client = new TaskdClient({ servers: [listen] });
+  t.teardown(async () => {
+    await client.close();
+    await program.stop('SIGKILL');
+  });
+  const greetings = (await client.runs.list('hello')).filter(({ job, state }) => job === '' && state === 'SUCCEEDED');
+  t.equal(greetings.length, 2);
+});
