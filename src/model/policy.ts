@@ -23,6 +23,8 @@ import {
  * The replay rules say how a shard interprets its records.
  */
 export const policyRules = 6;
+/** The version of the replay rules that `startWithinMs` and `runs.retryNow` need. */
+export const timingRules = 16;
 
 /** A rate limit: at most `count` runs start in any window of `perMs`. */
 export interface Rate {
@@ -76,6 +78,16 @@ export interface RunPolicy {
    * of the last dead part has succeeded.
    */
   readonly summary?: string;
+  /**
+   * No attempt starts later than this after the run was first due: neither the first one, nor a retry, nor one after a
+   * lost worker. The run then ends as TIMED_OUT, with an `error` that begins with "expired:" and has the start of the
+   * last attempt's error. An attempt that has started goes on, also after it has waited in a step.
+   *
+   * A run is first due at its `runAtMs`, after its `delayMs`, or at its job's fire plus jitter. Parts have the deadline
+   * of their parent. A summary and a compensation have none. A replay has the full time again. A change of a job leaves
+   * the deadlines of its runs as they are. Each start costs one more write to disk. Default: no limit.
+   */
+  readonly startWithinMs?: number;
 }
 
 export const overlapNames = ['queue-one', 'allow', 'skip', 'queue-all', 'cancel-previous'] as const;
@@ -237,6 +249,7 @@ const runSettings: Readonly<Record<keyof RunPolicy, Setting>> = {
     },
   },
   summary: text,
+  startWithinMs: integer(1, periodMsMax),
 };
 
 const jobSettings: Readonly<Record<keyof JobPolicy, Setting>> = {
@@ -303,6 +316,11 @@ export function runPolicyOf(options: RunPolicy, isOfJob: boolean, items?: number
   const policy = new taskd.RunPolicy(items === undefined ? fields : { ...fields, map: true, parts: items });
   refuse(runPolicyProblem(policy, isOfJob));
   return policy;
+}
+
+/** The version of the replay rules that a run or job with this policy needs. @internal */
+export function rulesFor(policy: taskd.RunPolicy.$Properties | null | undefined): number {
+  return policy?.startWithinMs ? timingRules : policyRules;
 }
 
 /** Returns the JobPolicy for the options, or null. Throws INVALID. @internal */

@@ -246,6 +246,7 @@ export const jobSettings: Readonly<Record<string, Setting>> = {
   missed: { ...late, ...choice(missedNames), help: `which late fires create a run: ${missedNames.join(', ')} (default: once)` },
   missedWithin: { ...late, ...period(1_000, periodMsMax), option: 'missedWithinMs', help: 'skip fires that are overdue by more than this' },
   timeout: { ...tries, ...period(0, timeoutMsMax), option: 'timeoutMs', help: 'time limit for one attempt' },
+  startWithin: { ...tries, ...period(1, periodMsMax), option: 'startWithinMs', help: 'start no attempt later than this after the run was first due' },
   priority: { ...tries, ...count(0, priorityMax), help: '0 to 9; higher priorities start first' },
   attempts: { ...tries, ...count(1, attemptsMax), option: 'attemptsMax', parsePrinted: parseCount(0, attemptsMax), help: 'maximum number of attempts' },
   delays: { ...tries, ...delays, option: 'delaysMs', help: 'delays before the 2nd, 3rd … attempt, such as 1s,10s,1m' },

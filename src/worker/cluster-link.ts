@@ -72,7 +72,14 @@ export class ClusterLink implements OwnerLink {
         retryAfterMs: 100,
       });
     }
-    return { appId: app.appId, shard: app.shard, jobsTopicId: app.jobsTopicId, mark: app.mark, owner };
+    return {
+      appId: app.appId,
+      shard: app.shard,
+      jobsTopicId: app.jobsTopicId,
+      mark: app.mark,
+      owner,
+      rules: app.rules,
+    };
   }
 
   dial(owner: Address): Promise<SessionConnection> {

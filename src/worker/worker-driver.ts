@@ -1,6 +1,6 @@
 /**
  * Runs a worker: receives runs from the app's scheduler, starts a run when `LeaseCore` allows it, and sends the
- * reports. A run with only one attempt is *guarded*: it may start only after the shard's owner has recorded its start.
+ * reports. A run with only one attempt, or with a deadline, is *guarded*: it may start only after the shard's owner has recorded its start.
  *
  * States: `IDLE ── start ──► WORKING ── drain ──► DRAINING ── all reported ──► STOPPED`. `handBack` drains without
  * waiting for the attempts. `stop` leads to STOPPED from any state.
@@ -407,6 +407,7 @@ export class WorkerDriver {
       const processor = this.#options.processors.get(dispatch.processor);
       const attempt = new Attempt(dispatch, shard, processor, this.#logs, this.#options.codec);
       attempt.stepHost = this.#steps;
+      attempt.app = this.#options.app ?? '';
       this.#ownerLimitsPrefetch = dispatch.number !== 0;
       if (this.#core.dispatched(attempt, dispatch.epoch, now) === 'return') this.#returnLease(attempt);
     }
@@ -439,6 +440,11 @@ export class WorkerDriver {
     driver.#returnLease(attempt);
     driver.#waits.check();
     this.wake();
+  }
+
+  /** True if the run's `startWithinMs` is over, so that the attempt must not start. */
+  isLate({ startByMs }: Attempt): boolean {
+    return startByMs !== undefined && this.#runtime.clock.monotonicMs() > startByMs;
   }
 
   /** Starts waiting runs if `mayStart` now allows it. */
@@ -512,8 +518,9 @@ export class WorkerDriver {
     for (const attempt of attempts) {
       isOpen &&= signals.call();
       // All these attempts get the same start time. That is accurate enough, because only quick calls are grouped.
-      if (isOpen) this.#runner.start(attempt, beganMs);
-      else this.#core.drop(attempt);
+      if (!isOpen) this.#core.drop(attempt);
+      else if (this.isLate(attempt)) this.giveBack(attempt);
+      else this.#runner.start(attempt, beganMs);
     }
     signals.called();
     if (!isOpen) this.#session.renew();

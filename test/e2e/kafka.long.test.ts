@@ -210,10 +210,13 @@ async function testCluster(t: Test, url: string): Promise<void> {
   t.match(await stranger, { code: 8, err: /another cluster uses kafka:.*--name-servers/ });
   t.match(await control(adminB!, 'apps', 'owners', 'shop', '--to', 'a'), { code: 0, out: /shop +\d+ +a/ });
   t.equal((await run(1)).value, 1);
+  const late = await client.runs.submit('shop', { processor: 'nobody', delayMs: 3_600_000, startWithinMs: 500 });
+  await client.runs.retryNow(late.id);
   await a!.program.stop('SIGKILL');
+  t.match(await client.runs.result(late.id), { state: 'TIMED_OUT', error: /^expired: / });
   t.equal((await run(2)).value, 2, 'the other scheduler has taken over');
   t.match((await control(adminB!, 'runs', 'logs', first.id)).out, /hello/);
-  await until(async () => (await client.runs.historyPage({ app: 'shop' })).runs.length === 3);
+  await until(async () => (await client.runs.historyPage({ app: 'shop' })).runs.length >= 4);
   t.match(await control(adminB!, 'tokens', 'revoke', 'shop'), { code: 0 }, 'the other server knows the token');
   rmSync(join(folder, 'a'), { recursive: true });
   await start('a', 'scheduler', addresses[0]!);

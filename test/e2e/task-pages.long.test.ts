@@ -34,6 +34,7 @@ const pages = [
   'guide/cron.md',
   'guide/custom-picker.md',
   'guide/dead-letters.md',
+  'guide/deadlines.md',
   'guide/debounce.md',
   'guide/delay.md',
   'guide/dependencies.md',

@@ -131,7 +131,7 @@ export const letter: DeadRecord = {
 
 export const stats: AppStats = {
   ...{ scheduled: 1, ready: 2, running: 3, retryWait: 4, dead: 5, submittedTotal: 6, succeededTotal: 7 },
-  ...{ failedAttemptsTotal: 8, lostTotal: 9, cancelledTotal: 10, replayedTotal: 11, workers: [] },
+  ...{ failedAttemptsTotal: 8, lostTotal: 9, cancelledTotal: 10, expiredTotal: 12, replayedTotal: 11, workers: [] },
 };
 
 export const alarms: AlarmList = {
@@ -191,6 +191,7 @@ export function fakeClient(calls: unknown[][], failure?: Error): ControlClient {
       get: answer('runs.get', run),
       list: answer('runs.list', [run]),
       cancel: answer('runs.cancel', run),
+      retryNow: answer('runs.retryNow', run),
       result: answer('runs.result', run),
       logPage: answer('runs.logPage', { lines: logLines, next: '7', isComplete: false }),
       historyPage: answer('runs.historyPage', { runs: [run], next: '7' }),

@@ -119,7 +119,10 @@ async function askApp(client: TaskdClient, app: string): Promise<Record<string, 
     'run logs': await Promise.all(runs.map(async ({ id }) => [id, ...(await all(client.runs.logs(id)))])),
     calendars: await Promise.all(calendars.map(async (name) => [name, await client.calendars.get(app, name)])),
     limits: await client.apps.limits(app),
-    counts: await client.apps.stats(app),
+    // 0.1.0 has no `expiredTotal`.
+    counts: Object.fromEntries(
+      Object.entries(await client.apps.stats(app)).filter(([name]) => name !== 'expiredTotal'),
+    ),
     artifacts,
     'bytes of artifacts': await Promise.all(
       artifacts.artifacts.map(({ digest }) => client.artifacts.read(app, digest)),

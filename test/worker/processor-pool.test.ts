@@ -20,9 +20,10 @@ import { registerTracer } from '../support/tracer.js';
 const { LogSource } = taskd;
 const file = new URL('../support/pooled-processor.js', import.meta.url);
 const attemptOf = (processor: ProcessorPool, way: string, sign?: string, sink?: LogSink): Attempt => {
-  const dispatch = { run: 5, token: 9, attempt: 2, job: 'nightly', processor: 'pooled' };
+  const dispatch = { run: 5, token: 9, attempt: 2, job: 'nightly', processor: 'pooled', createdMs: 7 };
   const args = Buffer.from(JSON.stringify({ way, sign }));
-  return new Attempt(taskd.Dispatch.create({ ...dispatch, arguments: args }), 3, processor, sink);
+  const attempt = new Attempt(taskd.Dispatch.create({ ...dispatch, arguments: args }), 3, processor, sink);
+  return Object.assign(attempt, { app: 'shop' });
 };
 
 for (const runIn of ['thread', 'process'] as const) {
@@ -37,6 +38,7 @@ for (const runIn of ['thread', 'process'] as const) {
       attempt: 2,
       runId: '3:5',
     });
+    t.equal(Buffer.from(await run('names')).toString(), '["shop","pooled",7]');
     t.equal(Buffer.from(await run('bytes')).toString(), '1.10');
 
     t.equal(

@@ -77,12 +77,13 @@ t.test('a copy of the context has all its members, and no internal ones', async 
       cancel.abort();
     },
     {},
-    { key: 'customer-7', cancel: cancel.signal },
+    { key: 'customer-7', cancel: cancel.signal, app: 'shop', processor: 'copy', createdMs: 5 },
   );
   t.match(copy, { runId: '0:1', leaseToken: 2, key: 'customer-7', log: Function, progress: Function });
+  t.match(copy, { app: 'shop', processor: 'copy', createdMs: 5 });
   t.ok(copy.signal.aborted);
   const names =
-    'after attempt call caller deadline dueMs fireMs job key leaseToken log part parts progress runId signal sleep step traceparent waitFor';
+    'after app attempt call caller createdMs deadline dueMs fireMs job key leaseToken log part parts processor progress runId signal sleep step traceparent waitFor';
   t.equal(Object.keys(copy).sort().join(' '), names);
 });
 

@@ -49,6 +49,12 @@ export const cancelRun: Action<Run> = {
   perform: ({ id }) => send('POST', pathOf(['runs', id, 'cancel'])),
 };
 
+export const retryNow: Action<Run> = {
+  name: 'retryNow',
+  applies: ({ state }) => state === 'RETRY_WAIT' || state === 'SCHEDULED',
+  perform: ({ id }) => send('POST', pathOf(['runs', id, 'retry-now'])),
+};
+
 /** A second cancel, which ends a run with steps without waiting for it to compensate. */
 export const endRun: Action<Run> = {
   ...cancelRun,

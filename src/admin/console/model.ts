@@ -105,6 +105,7 @@ interface JobPolicies {
   readonly queueMax?: number;
   readonly missed?: string;
   readonly missedWithinMs?: number;
+  readonly startWithinMs?: number;
   readonly key?: string;
   readonly concurrency?: number;
   readonly rate?: Rate;

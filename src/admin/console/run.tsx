@@ -1,6 +1,6 @@
 import type { ComponentChildren, VNode } from 'preact';
 import { useState } from 'preact/hooks';
-import { cancelRun, purgeRun } from './actions.js';
+import { cancelRun, purgeRun, retryNow } from './actions.js';
 import { get, pathOf, send } from './api.js';
 import { jsonText } from './json.js';
 import { ActionButton, Answer } from './list.js';
@@ -58,6 +58,7 @@ function Details({ of: run, place, reload }: { of: Run; place: Place; reload: ()
         </h1>
         <State of={run} />
         <span class="gap" />
+        <ActionButton action={retryNow} row={run} name={run.id} onDone={reload} />
         <ActionButton action={cancelRun} row={run} name={run.id} onDone={reload} />
         {isDead(run) && (
           <button type="button" class="main" onClick={replay}>

@@ -125,6 +125,7 @@ const table = {
   queueMax: { title: 'queueMax', kind: number, example: '1000' },
   missed: { title: 'missed', kind: exact, choices: { once: 'missedOnce', all: 'missedAll', skip: 'missedSkip' } },
   missedWithinMs: { title: 'missedWithinMs', kind: duration, hint: 'noLimit' },
+  startWithinMs: { title: 'startWithinMs', kind: duration, hint: 'noLimit' },
   key: { title: 'key', kind: exact, hint: 'none' },
   concurrency: { title: 'concurrency', kind: number, hint: 'noLimit' },
   rate: { title: 'rate', kind: rate, hint: 'rateNote' },
@@ -149,7 +150,11 @@ export type Fields = Readonly<Record<SettingName, string>>;
 /** Advanced settings, grouped into the collapsible sections of the job form. */
 export const groups: readonly { title: TextKey; note: TextKey; names: readonly SettingName[] }[] = [
   { title: 'groupPeriod', note: 'groupPeriodNote', names: ['start', 'end', 'jitterMs', 'calendars'] },
-  { title: 'groupOverlap', note: 'groupOverlapNote', names: ['overlap', 'queueMax', 'missed', 'missedWithinMs'] },
+  {
+    title: 'groupOverlap',
+    note: 'groupOverlapNote',
+    names: ['overlap', 'queueMax', 'missed', 'missedWithinMs', 'startWithinMs'],
+  },
   { title: 'groupLimits', note: 'groupLimitsNote', names: ['key', 'concurrency', 'rate', 'share'] },
   { title: 'groupWorker', note: 'groupWorkerNote', names: ['strategy', 'worker', 'workerZone', 'tags'] },
   { title: 'groupParts', note: 'groupPartsNote', names: ['parts', 'summary', 'broadcast'] },

@@ -37,6 +37,7 @@ export function clusterApi(
       const link = new ClusterLink(runtime, parseServers(serversFor(token)), app, worker.id);
       link.argumentsBytesMax = bodyBytesMax;
       return new WorkerDriver(runtime, link, {
+        app,
         workerId: worker.id,
         incarnation: runtime.clock.wallMs(),
         processors: new Map(processors.map((name) => [name, worker.processorOf(name)])),

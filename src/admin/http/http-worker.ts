@@ -115,6 +115,10 @@ export class HttpWorker {
     if (this.#poll !== poll) return [];
     this.#poll = undefined;
     if (gone.aborted) return [];
+    for (const run of this.#undelivered()) {
+      if (this.#driver.isLate(AttemptContext.attemptOf(run.context)))
+        this.#lose(run.leaseToken, run, 'it is too late to start the run');
+    }
     const runs = this.#deliverable();
     for (const run of runs) run.isGiven = true;
     return runs;

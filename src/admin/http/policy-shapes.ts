@@ -33,6 +33,9 @@ export const runPolicy: Shape<RunPolicy> = {
   parts: z.int().describe('Split each run into this many parts, and call the processor for each'),
   broadcast: z.boolean().describe('True: run one part on each connected worker'),
   summary: text.describe('The processor that runs when all parts have ended'),
+  startWithinMs: z
+    .int()
+    .describe('No attempt starts later than this after the run was first due; it ends as TIMED_OUT'),
 };
 
 export const jobPolicy: Shape<JobPolicyJson> = {

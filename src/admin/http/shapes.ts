@@ -205,7 +205,7 @@ export const app: z.ZodType = z.strictObject({
 export const appStats: z.ZodType = z.strictObject({
   ...{ scheduled: count, ready: count, running: count, retryWait: count, dead: count },
   ...{ submittedTotal: count, succeededTotal: count, failedAttemptsTotal: count },
-  ...{ lostTotal: count, cancelledTotal: count, replayedTotal: count },
+  ...{ lostTotal: count, cancelledTotal: count, expiredTotal: count, replayedTotal: count },
   workers: z.array(
     z.strictObject({
       ...{ workerId: text, incarnation: count, capacity: count, leases: count },

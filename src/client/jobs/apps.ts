@@ -73,6 +73,8 @@ export interface AppStats {
   /** Number of attempts whose worker disappeared. */
   readonly lostTotal: number;
   readonly cancelledTotal: number;
+  /** Number of runs that ended because of their `startWithinMs`. */
+  readonly expiredTotal: number;
   readonly replayedTotal: number;
   readonly workers: readonly AttachedWorker[];
 }
@@ -186,6 +188,7 @@ async function statsOf(schedulers: Schedulers, app: App): Promise<AppStats> {
     failedAttemptsTotal: sum('failedAttemptsTotal'),
     lostTotal: sum('lostTotal'),
     cancelledTotal: sum('cancelledTotal'),
+    expiredTotal: sum('expiredTotal'),
     replayedTotal: sum('replayedTotal'),
     workers: workersOf(answers),
   };

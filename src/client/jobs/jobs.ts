@@ -5,7 +5,7 @@ import { type App, appFields, type Schedulers, type Stored } from '../../link/sc
 import { type Job, jobOf } from '../../model/job.js';
 import { checkName, type JobDefinition, jobPut, type WorkFor } from '../../model/job-definition.js';
 import { encodePayload, type PayloadCodec } from '../../model/payload.js';
-import { policyRules } from '../../model/policy.js';
+import { policyRules, rulesFor } from '../../model/policy.js';
 import { formatRunId } from '../../model/run-id.js';
 import type { AnyTasks, ProcessorName, TaskMap } from '../../model/tasks.js';
 import { taskd } from '../../net/wire/generated/messages.js';
@@ -331,7 +331,7 @@ export class Jobs<T extends TaskMap<T> = AnyTasks> {
       await this.#schedulers.requireRules(app, jobRunRules, "dialect 'quartz'");
     }
     if (record.policy != null || record.jobPolicy != null)
-      await this.#schedulers.awaitRules(app, policyRules, 'this job');
+      await this.#schedulers.awaitRules(app, rulesFor(record.policy), 'this job');
     record.appId = app.appId;
     const value = taskd.JobPut.encode(
       needsArtifact(record) ? await this.#payloads.stored(app, record) : record,

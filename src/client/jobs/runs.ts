@@ -30,6 +30,7 @@ import type { Clock } from '../../runtime/clock.js';
 import { elapse } from '../../runtime/waiting.js';
 import type { LargePayloads } from '../artifacts/large-payloads.js';
 import type { TopicSource } from '../client-network.js';
+import { retryNow } from './retry-now.js';
 import { isFromLostLog, RunFolders, type RunRange } from './run-folders.js';
 import {
   type HistoryFilter,
@@ -366,6 +367,16 @@ export class Runs<T extends TaskMap<T> = AnyTasks> {
     const request = { shard, run, atLeast: stored.offset, jobsTopicId };
     const answer = await this.#schedulers.confirm(`the cancellation of run ${id}`, request, stored, getRun, request);
     return runOf(answer.run as taskd.RunView);
+  }
+
+  /**
+   * Ends the wait of a run that is delayed, or waits for a retry. The run is then due, and waits for its limits and a
+   * worker like any other. It gets no extra attempt. For a delayed run, `startWithinMs` counts from now.
+   *
+   * Rejects with CONFLICT if the run is due already, executes, waits in a step or has ended. The message says which.
+   */
+  retryNow(id: string): Promise<Run> {
+    return retryNow(this.#schedulers, this.#log, id, () => this.find(id));
   }
 
   /**

@@ -1,7 +1,7 @@
 import { ErrorCode, isTaskdError, TaskdError } from '../../base/errors.js';
 import { type App, appFields, type Schedulers, type Stored } from '../../link/schedulers.js';
 import { debounceRules } from '../../model/debounce.js';
-import { policyRules } from '../../model/policy.js';
+import { rulesFor } from '../../model/policy.js';
 import type { Submitted } from '../../model/run.js';
 import { formatRunId, parseRunId } from '../../model/run-id.js';
 import { FieldWriter, fieldBytesMax, textBytesMax } from '../../net/wire/fields.js';
@@ -35,7 +35,7 @@ export class Submitter {
   async submit(appName: string, record: taskd.RunSubmit.$Properties): Promise<Submitted> {
     const known = this.#schedulers.known(appName);
     const isPlain = !mayJoinRun(record) && !needsArtifact(record);
-    if (known !== undefined && isPlain && (record.policy == null || known.rules >= policyRules)) {
+    if (known !== undefined && isPlain && (record.policy == null || known.rules >= rulesFor(record.policy))) {
       try {
         const target = this.#spreader.target(known, record);
         const stored = await this.#log.send(target, taskd.RecordType.RUN_SUBMIT, encodeSubmit(record, known));
@@ -100,7 +100,7 @@ export class Submitter {
   async #submit(app: App, record: taskd.RunSubmit.$Properties): Promise<Submitted> {
     if (record.debounce != null) await this.#schedulers.awaitRules(app, debounceRules, 'debounce');
     else if (record.policy != null || record.idempotencyKey)
-      await this.#schedulers.awaitRules(app, policyRules, 'this submission');
+      await this.#schedulers.awaitRules(app, rulesFor(record.policy), 'this submission');
     const stored = await this.#store(app, record);
     const id = formatRunId(app.shard, stored.offset);
     const found = mayJoinRun(record) ? await this.#original(app, stored) : undefined;

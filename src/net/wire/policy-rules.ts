@@ -63,6 +63,7 @@ export function debounceProblem({ debounce, runAtMs, delayMs, policy, parent }: 
   }
   const start = runAtMs != null ? 'runAtMs' : delayMs != null ? 'delayMs' : '';
   if (start !== '') return `debounce and ${start} both set the start time: give one of them`;
+  if (policy?.startWithinMs) return 'debounce never drops an update, but startWithinMs could: give one of them';
   const parts = policy?.broadcast ? 'broadcast' : policy?.map || policy?.parts || parent != null ? 'parts' : '';
   if (parts !== '') return `debounce and ${parts} are both given: let a debounced run submit the run with parts`;
   return lengthProblem('debounce.key', key, runKeyBytesMax);
@@ -105,6 +106,7 @@ export function runPolicyProblem(policy: taskd.RunPolicy, isOfJob: boolean): str
     lengthProblem('worker', worker),
     lengthProblem('workerZone', policy.workerZone),
     lengthProblem('summary', summary),
+    above('startWithinMs', policy.startWithinMs, periodMsMax),
     above(map ? 'the number of items' : 'parts', parts, map ? mapItemsMax : partsMax),
     broadcast && (parts > 0 || map) && 'a broadcast has one part for each worker: give parts or broadcast, not both',
     broadcast && (worker !== '' || strategy !== '') && 'a broadcast goes to all workers: omit worker and strategy',

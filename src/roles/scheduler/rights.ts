@@ -56,6 +56,7 @@ const clientRules: ReadonlyMap<number, Rule> = new Map<number, Rule>([
   [RecordType.RUN_SUBMIT, { verb: 'submit', codec: taskd.RunSubmit }],
   [RecordType.JOB_RUN, { verb: 'submit', codec: taskd.JobRun }],
   [RecordType.RUN_CANCEL, { verb: 'submit', codec: taskd.RunCancel }],
+  [RecordType.RUN_HURRY, { verb: 'submit', codec: taskd.RunHurry }],
   [RecordType.RUN_REPLAY, { verb: 'submit', codec: taskd.RunReplay }],
   [RecordType.RUN_SIGNAL, { verb: 'submit', codec: taskd.RunSignal }],
   [RecordType.JOB_PUT, { verb: 'manage', codec: taskd.JobPut }],

@@ -65,6 +65,12 @@ export function addRunMetrics(
     }),
   });
   metrics.family({
+    name: 'runs_expired_total',
+    help: 'Runs that ended as timed_out because no attempt could start within their startWithinMs, by app and job',
+    kind: 'counter',
+    read: perJob(({ expired }, labels) => [{ labels, value: expired }]),
+  });
+  metrics.family({
     name: 'run_duration_seconds',
     help: 'Duration of the last attempt of each ended run, by app and job',
     kind: 'histogram',

@@ -60,6 +60,11 @@ export class Attempt extends HeldLease {
   readonly attempt: number;
   readonly job: string;
   readonly dueMs: number;
+  readonly createdMs: number;
+  /** See `Dispatch.start_by_ms`. */
+  readonly startByMs: number | undefined;
+  /** The app's name. Must be set before the processor is called. */
+  app = '';
   readonly traceparent: string;
   /**
    * The dispatch's number. The worker sends it back to tell the scheduler that the attempt has started. 0 if the
@@ -95,7 +100,6 @@ export class Attempt extends HeldLease {
   lines: AttemptLog | undefined;
   /** Must be set before the processor uses a step. */
   stepHost: StepHost<Attempt> | undefined;
-  readonly #createdMs: number;
   #journal: taskd.JournalHead.$Properties | null | undefined;
   #journalLink: JournalLink | undefined;
   /** Created when the processor first uses a step. */
@@ -126,7 +130,8 @@ export class Attempt extends HeldLease {
     this.processor = processor;
     this.shard = shard;
     this.#sink = sink;
-    this.#createdMs = dispatch.createdMs;
+    this.createdMs = dispatch.createdMs;
+    this.startByMs = dispatch.startByMs ?? undefined;
     this.#journal = dispatch.journal;
     this.argumentsArtifact = dispatch.argumentsArtifact;
     this.setArguments(dispatch.arguments);
@@ -158,7 +163,7 @@ export class Attempt extends HeldLease {
   get journalStart(): JournalStart {
     const { length, originRun, originMs, isCancelled } = this.#journal ?? {
       originRun: this.run,
-      originMs: this.#createdMs,
+      originMs: this.createdMs,
     };
     return {
       length: length ?? 0,
@@ -295,6 +300,9 @@ export class AttemptContext extends SignalContext implements ProcessorContext {
   declare readonly attempt: number;
   declare readonly leaseToken: number;
   declare readonly dueMs: number;
+  declare readonly createdMs: number;
+  declare readonly processor: string;
+  declare readonly app: string;
   declare readonly deadline: number | undefined;
   declare readonly traceparent: string;
   declare readonly key: RunContext['key'];
@@ -314,6 +322,10 @@ export class AttemptContext extends SignalContext implements ProcessorContext {
     this.attempt = source.attempt;
     this.leaseToken = source.token;
     this.dueMs = source.dueMs;
+    // Schedulers of the first release don't send `createdMs`.
+    this.createdMs = source.createdMs || source.dueMs;
+    this.processor = source.processorName;
+    this.app = source.app;
     this.deadline = source.deadline;
     this.traceparent = source.traceparent;
     this.key = related.key;

@@ -98,10 +98,21 @@ async function run({
     const processor = decodingWith(codec, await loadProcessor(url, name));
     folder ??= workingFolder();
     const [shard = 0, run = 0] = context.runId.split(':').map(Number);
-    const { leaseToken: token, attempt: number, job, dueMs, traceparent = '' } = context;
-    const given = { run, token, attempt: number, job, dueMs, traceparent, arguments: bytes, processor: name };
+    const { leaseToken: token, attempt: number, job, dueMs, createdMs = 0, app = '', traceparent = '' } = context;
+    const given = {
+      run,
+      token,
+      attempt: number,
+      job,
+      dueMs,
+      createdMs,
+      traceparent,
+      arguments: bytes,
+      processor: name,
+    };
     attempt = new Attempt(taskd.Dispatch.create(given), shard, processor, log);
     attempt.deadline = deadline;
+    attempt.app = app;
     attempt.related = decoded(context, codec);
     attempt.journalStart = journal;
     present = attempt;

@@ -157,6 +157,7 @@ export class ProcessorPool implements BytesProcessor<Uint8Array> {
     this.#idle.delete(host);
     host.script.isBusy = true;
     const { attempt, leaseToken, job, runId, dueMs, deadline, signal, traceparent = '' } = context;
+    const { createdMs = 0, app = '' } = context;
     // If OpenTelemetry has no tracer, no span was created for this attempt, and the active span belongs to the client
     // that submitted the run. Send no span in that case.
     const active = activeTraceparent();
@@ -196,6 +197,8 @@ export class ProcessorPool implements BytesProcessor<Uint8Array> {
           job,
           runId,
           dueMs,
+          createdMs,
+          app,
           traceparent,
           ...AttemptContext.attemptOf(context).related,
         };

@@ -23,6 +23,12 @@ export interface RunContext extends RunLinks {
    * When this attempt was due, in milliseconds on the wall clock. See `fireMs` for the time in the job's schedule.
    */
   readonly dueMs: number;
+  /** When the run was created, in milliseconds on the broker's clock. Unlike `dueMs`, it is the same in each attempt. */
+  readonly createdMs?: number;
+  /** The name under which this processor was called. */
+  readonly processor?: string;
+  /** The name of the run's app. */
+  readonly app?: string;
   /**
    * For a job that runs after other jobs: the run of each upstream job, keyed by job name or `app/job`. `value` is the
    * run's result, or undefined if the result exceeds 64 KiB. Load such a result with `client.runs.result(runId)`.
@@ -50,7 +56,12 @@ export interface RunContext extends RunLinks {
 }
 
 /** The second argument of a processor. With a task map `T`, the compiler checks the children of `call`. */
-export interface ProcessorContext<T extends TaskMap<T> = AnyTasks> extends RunContext, Steps<T> {}
+export interface ProcessorContext<T extends TaskMap<T> = AnyTasks> extends RunContext, Steps<T> {
+  // Optional in `RunContext` only so that tests can build one without them.
+  readonly createdMs: number;
+  readonly processor: string;
+  readonly app: string;
+}
 
 /** The context's fields for the run's key, its scheduled time, its parent or parts, and its upstream runs. */
 export type Related = Pick<RunContext, keyof RunLinks | 'after'>;

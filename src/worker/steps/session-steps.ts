@@ -5,10 +5,11 @@
  * again, also on a new session; its sequence numbers let the owner store each step once. Large values are stored as
  * artifacts before the step that names them.
  */
-import { ErrorCode, isTaskdError, mayRepeat } from '../../base/errors.js';
+import { ErrorCode, invalid, isTaskdError, mayRepeat } from '../../base/errors.js';
 import { runArgumentsBytesMax } from '../../base/limits.js';
 import { thrownMessage } from '../../base/thrown.js';
 import type { PayloadCodec } from '../../model/payload.js';
+import { timingRules } from '../../model/policy.js';
 import type { taskd } from '../../net/wire/generated/messages.js';
 import { readSteps, storeSteps } from '../../net/wire/methods.js';
 import type { Clock, Timer } from '../../runtime/clock.js';
@@ -168,6 +169,12 @@ export class SessionSteps implements StepHost<Attempt> {
     const steps: Step[] = [];
     let bytes = 0;
     for (let step of given) {
+      // An older scheduler would ignore the option.
+      if (step.child?.policy?.startWithinMs && (this.#session().location?.rules ?? timingRules) < timingRules) {
+        if (steps.length > 0) break;
+        const problem = invalid('startWithinMs needs newer schedulers: update the scheduler of an older release first');
+        return { indexes: [], ids: [], length: 0, refusal: refusalOf(problem, `the call "${step.name}" is refused`) };
+      }
       if (Math.max(step.value?.length ?? 0, step.child?.arguments?.length ?? 0) > runArgumentsBytesMax) {
         // Store the earlier steps first, so that a refusal is that of the first step.
         if (steps.length > 0) break;

@@ -22,6 +22,12 @@ export interface AttemptOptions extends Related {
   readonly job?: string;
   /** When the run was due. Default: now. */
   readonly dueMs?: number;
+  /** When the run was created. Default: `dueMs`. */
+  readonly createdMs?: number;
+  /** The processor's name. Default: 'runProcessor'. */
+  readonly processor?: string;
+  /** The app's name. Default: 'test'. */
+  readonly app?: string;
   /** The attempt's signal is aborted after this time. Default: no limit. */
   readonly timeoutMs?: number;
   /** Abort this signal to cancel the run. */
@@ -150,16 +156,17 @@ export class TestRun {
 
   #newAttempt(isCancelled: boolean): Attempt {
     const options = this.#options;
-    const { timeoutMs = 0, onLog, onProgress } = options;
+    const { timeoutMs = 0, createdMs = 0, processor = 'runProcessor', onLog, onProgress } = options;
     const { shard, run } = parseRunId(options.runId ?? '0:1');
     const dispatch = taskd.Dispatch.create({
-      ...{ run, token: ++this.#token, processor: 'runProcessor', arguments: this.#arguments, timeoutMs },
+      ...{ run, token: ++this.#token, processor, createdMs, arguments: this.#arguments, timeoutMs },
       ...{ attempt: options.attempt ?? 1, job: options.job ?? '', dueMs: options.dueMs ?? this.#createdMs },
     });
     const attempt = new Attempt(dispatch, shard, this.#processor, {
       write: (_, { text, progress }) => (progress == null ? onLog?.(text!) : onProgress?.(progress, text!)),
     });
     attempt.related = options;
+    attempt.app = options.app ?? 'test';
     // With a fixed time, the idempotency keys of steps depend only on the run's id.
     attempt.journalStart = { length: this.journal.entries.length, shard, originRun: run, originMs: 1, isCancelled };
     return attempt;
@@ -175,6 +182,8 @@ export class TestRun {
     const processor = typeof given === 'function' ? (given as TestChild) : () => given;
     const options = {
       runId,
+      processor: name,
+      app: this.#options.app ?? 'test',
       caller: this.#options.runId ?? '0:1',
       children,
       timeoutMs: child.timeoutMs ?? 0,

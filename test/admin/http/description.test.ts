@@ -75,7 +75,8 @@ t.test('jobs, runs and workers are answered as described', async (t) => {
   await call('getRunLogs', { id: sum.id });
   t.match((await call('getRun', { id: dead.id, waitMs: '30000' })).body, { state: 'DEAD', error: /always/ });
   t.match((await call('replayRun', { id: dead.id })).body, { id: /^\d+:\d+$/ });
-  const { body: later } = await call('submitRun', { app }, { processor: 'add', delayMs: 3_600_000 });
+  const { body: later } = await call('submitRun', { app }, { processor: 'unserved', delayMs: 3_600_000 });
+  t.match((await call('retryRunNow', { id: later.id })).body, { state: 'READY' });
   t.match((await call('cancelRun', { id: later.id })).body, { state: 'CANCELLED' });
   const { body: page } = await call('listRuns', { app, limit: '2', state: 'succeeded,dead,cancelled' });
   t.equal(page.runs.length, 2);

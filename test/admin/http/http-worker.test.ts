@@ -69,3 +69,17 @@ t.test('the next poll gets a run that started after the previous poll', async (t
   await clock.advance(5_000);
   t.match(await worker.take(new Set(), 0, new AbortController().signal), [{ leaseToken: 10 }]);
 });
+
+t.test('a run whose deadline passes before its start or the next poll is returned', async (t) => {
+  for (const isConfirmedInTime of [true, false]) {
+    const { clock, session, worker, gone, poll } = await polling({ guarded: true, startByMs: 1_000 });
+    gone.abort();
+    await poll;
+    if (isConfirmedInTime) session.push({ begun: [10] });
+    await clock.advance(1_001);
+    if (!isConfirmedInTime) session.push({ begun: [10] });
+    else t.same(await worker.take(new Set(), 0, new AbortController().signal), []);
+    await clock.settle();
+    t.match([session.reports(), session.named(returnLeases.name)], [[], [{ tokens: [10] }]]);
+  }
+});

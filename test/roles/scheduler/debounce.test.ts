@@ -92,6 +92,7 @@ t.test('settings that contradict debounce are refused by name', (t) =>
     const cases: [object, RegExp][] = [
       [{ delayMs: 5 }, /debounce and delayMs/],
       [{ runAtMs: new Date('2030-01-01') }, /debounce and runAtMs/],
+      [{ startWithinMs: 5 }, /debounce never drops an update, but startWithinMs/],
       [{ parts: 2 }, /debounce and parts/],
       [{ broadcast: true }, /debounce and broadcast/],
       [{ debounce: { ...debounce, maxDelayMs: 999 } }, /maxDelayMs .* is less than debounce.delayMs/],

@@ -124,6 +124,15 @@ export const runRoutes: readonly Route[] = [
   }),
   route({
     method: 'POST',
+    path: '/runs/{id}/retry-now',
+    id: 'retryRunNow',
+    summary: 'End the wait of a run that is delayed, or waits for a retry.',
+    status: 200,
+    answer: run,
+    handle: async ({ client, path }) => runJson(await client.runs.retryNow(path['id']!)),
+  }),
+  route({
+    method: 'POST',
     path: '/runs/{id}/replay',
     id: 'replayRun',
     summary: `Start a dead run again, as a new run. A run is dead if its state is ${deadStates.join(' or ')}.`,

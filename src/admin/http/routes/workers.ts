@@ -22,10 +22,12 @@ const instant = z.iso.datetime().nullable();
 const takenRun = z.strictObject({
   id: z.string(),
   leaseToken: leaseToken.describe('Identifies the attempt in reports. Increases with each attempt of a run'),
+  app: z.string(),
   processor: z.string(),
   arguments: z.unknown().describe('A JSON value. Non-JSON text is sent as a string, binary data as { "base64": … }'),
   job: z.string().nullable(),
   attempt: z.int().min(1),
+  created: instant.describe('When the run was created. Unlike "due", it is the same in each attempt'),
   due: instant,
   deadline: instant.describe('When the attempt times out; null if it has no time limit'),
   traceparent: z.string().nullable().describe("The submitter's span, if there is one"),
@@ -72,6 +74,7 @@ function takenJson({ leaseToken, processor, arguments: bytes, context, stored }:
   const { runId, job, attempt, dueMs, deadline, traceparent, key, fireMs, part, parts, caller } = context;
   return {
     ...{ id: runId, leaseToken, processor, arguments: payloadValue(bytes), job: job === '' ? null : job, attempt },
+    ...{ app: context.app!, created: isoInstant(context.createdMs) },
     ...{ due: isoInstant(dueMs), deadline: isoInstant(deadline), traceparent: traceparent || null },
     ...given({ key, fire: fireMs === undefined ? undefined : isoInstant(fireMs), part, parts, caller }),
     ...given({ after: afterJson(context) }),

@@ -160,6 +160,19 @@ Examples:
       });
     });
 
+  runs
+    .command('retry-now')
+    .addArgument(runIdArgument('<id>'))
+    .description('end the wait of a run that is delayed, or waits for a retry')
+    .addHelpText('after', '\nExample:\n  taskctl runs retry-now 3:1742')
+    .action((id: string) =>
+      withSession(async ({ client, output }) => {
+        await client.runs.retryNow(id);
+        output.done(`${id} is due now`, { id });
+        return undefined;
+      }),
+    );
+
   addRunLogs(runs, withSession);
   addCancel(runs, withSession);
   return runs;

@@ -40,6 +40,7 @@ const losses: readonly (readonly [has: (job: Job) => unknown, reason: string, re
   [(job) => job.timeoutMs, 'cron has no timeout', 'start the command with timeout(1)'],
   [(job) => job.overlap !== 'allow', 'cron lets runs overlap', 'start the command with flock(1)'],
   [(job) => job.missed !== 'skip', "cron doesn't make up for missed fires", 'use anacron if that matters'],
+  [(job) => job.startWithinMs, 'cron has no deadline to start', 'let the command check the time'],
   [(job) => job.jitterMs, 'the line has no jitter', 'let the command sleep first'],
   [(job) => job.concurrency ?? job.rate, 'cron has no limits', 'start the command with flock(1)'],
   [hasOwnQueueMax, "cron doesn't limit the number of unfinished runs", 'start the command with flock -n'],

@@ -86,6 +86,8 @@ export class CommandService {
     if (work?.argumentsArtifact) checkRules(driver, replayRulesArtifacts, 'artifacts as arguments');
     if (usesPolicies(request)) checkRules(driver, replayRulesPolicies, 'policies, idempotency keys and backfills');
     if (request.submit?.debounce != null) checkRules(driver, replayRulesTiming, 'debounced runs');
+    if ((request.submit ?? request.putJob)?.policy?.startWithinMs)
+      checkRules(driver, replayRulesTiming, 'deadlines to start');
     if (request.command === 'signal') checkRules(driver, replayRulesSteps, 'signals');
     const key = requestId === '' ? '' : await commandKey(driver, record, requestId);
     const keyed = key === '' ? record : { ...record, key: Buffer.from(key) };

@@ -8,12 +8,12 @@ import { HotWriter } from './hot-records.js';
 import type { JobDecider } from './jobs/job-decider.js';
 import type { Owner } from './owner.js';
 import { replayRulesBegun } from './replay-rules.js';
-import { Mark } from './runs/run-table.js';
+import { Flag, Mark } from './runs/run-table.js';
 import type { RunWaiting } from './runs/run-waiting.js';
 import { Splitter } from './runs/splitter.js';
 import type { ShardState } from './shard-state.js';
 
-const { RecordType } = taskd;
+const { RecordType, RunState } = taskd;
 
 /** How many leases the app may get now, given its leases in other shards. See split/shared-limits.ts. */
 export type Allowance = (appId: number) => number;
@@ -63,6 +63,7 @@ export class Decider {
     });
     this.#state.waits.advance(monoMs, (row) => this.#waiting.due(row));
     this.#state.gates.advance(monoMs);
+    this.#expireRuns(wallMs, monoMs);
     this.#owner.decideOnLeases();
     this.#refuse();
     this.#closeWaits(wallMs, monoMs);
@@ -83,6 +84,7 @@ export class Decider {
       (this.#owner.nextDueMs() ?? Number.POSITIVE_INFINITY) - monoMs,
       this.#state.waitTimers.nextWakeMs(wallMs, monoMs),
       this.#state.compensations.nextDueMs - monoMs,
+      this.#state.deadlines.nextWakeMs(wallMs, monoMs),
       (this.#state.waits.nextDueMs() ?? Number.POSITIVE_INFINITY) - monoMs,
       Math.min(this.#state.gates.nextDueMs() ?? Number.POSITIVE_INFINITY, this.#rateDueMs) - monoMs,
     );
@@ -110,6 +112,27 @@ export class Decider {
     while (compensations.nextDueMs <= monoMs && this.#decisions.room > 0) {
       const message = { epoch: ownership.epoch, run: compensations.takeNext() };
       this.#decisions.add(RecordType.COMPENSATION_EXPIRED, taskd.CompensationExpired.encode(message).finish());
+    }
+  }
+
+  /** Ends the runs that are too late to start. Must come before the decisions that grant leases and confirm starts. */
+  #expireRuns(wallMs: number, monoMs: number): void {
+    const { runs, deadlines, ownership } = this.#state;
+    const overdue = deadlines.advance(wallMs, monoMs);
+    if (overdue === undefined) return;
+    for (const row of overdue) {
+      if (this.#decisions.room === 0) return;
+      if (runs.hasMark(row, Mark.PENDING | Mark.REPORTED)) continue;
+      const isUnbegun =
+        runs.state.get(row) === RunState.RUNNING && (runs.hasFlag(row, Flag.UNBEGUN) || deadlines.isWithheld(row));
+      if (!deadlines.applies(row) || !(runs.isWaiting(row) || isUnbegun)) {
+        // The end of its lease brings the run back.
+        overdue.delete(row);
+        continue;
+      }
+      const token = isUnbegun ? runs.lease.get(row) : null;
+      const message = { epoch: ownership.epoch, run: runs.id.get(row), token, ...deadlines.reason(row) };
+      this.#decisions.addOnRun(row, RecordType.RUN_EXPIRED, taskd.RunExpired.encode(message).finish());
     }
   }
 
@@ -238,7 +261,8 @@ export class Decider {
     this.#leasesLeft--;
     const { bytes, incarnation } = workers.at(session.worker);
     const { attemptsMax, timeoutMs } = specs.at(runs.spec.get(row));
-    const isGuarded = attemptsMax === 1 && session.info.announces === true && this.#state.rules >= replayRulesBegun;
+    const needsGuard = attemptsMax === 1 || this.#state.deadlines.applies(row);
+    const isGuarded = needsGuard && session.info.announces === true && this.#state.rules >= replayRulesBegun;
     const value = this.#writer.leased(
       ownership.epoch,
       runs.id.get(row),

@@ -96,6 +96,8 @@ export interface DispatchEffect {
   readonly number: number;
   /** True if the worker must ask for permission (BeginLeases) before it calls the processor. */
   readonly guarded: boolean;
+  /** The attempt must not start after this time, on the owner's monotonic clock. */
+  readonly startByMs: number | null;
   /** The submitter's trace context, or empty. */
   readonly traceparent: string;
   /**
@@ -150,6 +152,7 @@ export function dispatchOf(state: ShardState, row: number, session: Session): Di
     timeoutMs: specs.at(runs.spec.get(row)).timeoutMs,
     number: session.dispatched(runs, row),
     guarded: runs.hasFlag(row, Flag.UNBEGUN),
+    startByMs: state.deadlines.startByMs(row),
     traceparent: state.traces.of(runs.id.get(row)),
     links,
     arguments: state.argumentsOf(row),
@@ -167,7 +170,8 @@ export function noteTrouble(
   replayer: Replayer,
   effects: EffectQueue,
 ): void {
-  const isDecision = type === RecordType.LEASE_LOST || type === RecordType.PART_ORPHANED;
+  const isDecision =
+    type === RecordType.LEASE_LOST || type === RecordType.PART_ORPHANED || type === RecordType.RUN_EXPIRED;
   if (type !== RecordType.RUN_REPORT && !isDecision && type !== RecordType.FIRE_SKIPPED) return;
   const { report } = replayer.runs;
   if (type === RecordType.RUN_REPORT && report.outcome === Outcome.OUTCOME_SUCCEEDED) return;

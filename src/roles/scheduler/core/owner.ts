@@ -36,7 +36,7 @@ import { dispatchOf, type EffectQueue, noteTrouble } from './effects.js';
 import { noBytes, writtenOutcome } from './hot-records.js';
 import type { Job } from './jobs/job-table.js';
 import type { Replayer } from './replayer.js';
-import { Mark } from './runs/run-table.js';
+import { Flag, Mark } from './runs/run-table.js';
 import { jobPayload, type Observer, type ShardState } from './shard-state.js';
 
 const { Outcome, RecordType, RunState } = taskd;
@@ -144,6 +144,7 @@ export class Owner implements Observer {
     for (const job of jobs.all()) if (job.isInForce && job.liveCount > 0) jobs.outdated.add(job);
     waits.activate(this.#monoMs, appendMs);
     this.#state.compensations.activate(this.#monoMs, appendMs);
+    this.#state.deadlines.activate();
     waitTimers.activate(this.#monoMs, appendMs);
     for (const [row, journal] of journals.byRow) if (runs.isLive(row)) waitTimers.armAll(journal, appendMs);
   }
@@ -181,6 +182,7 @@ export class Owner implements Observer {
     this.#state.waits.drop();
     this.#state.waitTimers.drop();
     this.#state.compensations.drop();
+    this.#state.deadlines.drop();
   }
 
   // Changes that replay makes: see `Observer`.
@@ -214,8 +216,8 @@ export class Owner implements Observer {
   begun(row: number): void {
     const { runs } = this.#state;
     const session = this.sessions.at(runs.holder.get(row));
-    if (session?.stall === undefined) this.starts.begun(row);
-    else this.#ends.handBack(row);
+    if (session?.stall !== undefined) this.#ends.handBack(row);
+    else if (!this.#state.deadlines.withholds(row)) this.starts.begun(row);
   }
 
   ended(row: number): void {
@@ -404,6 +406,9 @@ export class Owner implements Observer {
         if (isCancelling && running.has(token)) cancels.push(row);
       } else if (isCancelling || this.#state.journals.of(row)?.stored !== undefined) {
         // A second execution with the same token would number its steps like the first.
+        this.#ends.handBack(row);
+      } else if (this.#state.deadlines.applies(row) && !runs.hasFlag(row, Flag.UNBEGUN)) {
+        // The worker would start this lease without asking again, however late.
         this.#ends.handBack(row);
       } else if (this.#state.nextOffset - token >= restoreGapMin) {
         // The lease is from before a restore. Its attempt may have run since, and later ones too: take a new token.

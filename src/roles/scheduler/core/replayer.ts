@@ -10,6 +10,7 @@ import { noBytes, tryDecode } from './hot-records.js';
 import { JobMachine } from './jobs/job-machine.js';
 import type { Job } from './jobs/job-table.js';
 import { replayRulesCheckpoints, replayRulesFirst, replayRulesFullDisk, replayRulesRequests } from './replay-rules.js';
+import { hurry } from './runs/hurry.js';
 import { RunCreator } from './runs/run-creator.js';
 import { RunMachine } from './runs/run-machine.js';
 import type { ShardState } from './shard-state.js';
@@ -35,6 +36,7 @@ for (const type of [
   RecordType.JOB_RUN,
   RecordType.RUN_SUBMIT,
   RecordType.RUN_CANCEL,
+  RecordType.RUN_HURRY,
   RecordType.RUN_REPLAY,
   RecordType.APP_LIMITS,
   RecordType.CALENDAR_PUT,
@@ -54,6 +56,7 @@ for (const type of [
   RecordType.RUN_SCHEDULED,
   RecordType.FIRE_SKIPPED,
   RecordType.RUN_REFUSED,
+  RecordType.RUN_EXPIRED,
   RecordType.RUN_LEASED,
   RecordType.LEASE_RETURNED,
   RecordType.LEASE_LOST,
@@ -188,6 +191,19 @@ export class Replayer {
         if (message === undefined) return false;
         if (message.isSecond && this.runs.cancelledAgain(message.run, offset, appendMs)) return true;
         return this.runs.cancelled(message.run, offset, appendMs);
+      }
+      case RecordType.RUN_HURRY: {
+        if (!this.#state.hasTiming) return false;
+        const message = tryDecode(taskd.RunHurry, value);
+        if (message === undefined) return this.#malformed(offset);
+        const problem = hurry(this.#state, this.runs.waiting, message.run, appendMs);
+        return problem === '' || this.#refused(offset, ErrorCode.CONFLICT, problem);
+      }
+      case RecordType.RUN_EXPIRED: {
+        const message = this.#state.hasTiming ? tryDecode(taskd.RunExpired, value) : undefined;
+        if (message === undefined || !this.#isCurrentEpoch(message.epoch)) return false;
+        this.target.decidedRun = message.run;
+        return this.runs.expired(message, offset, appendMs);
       }
       case RecordType.COMPENSATION_EXPIRED: {
         const message = tryDecode(taskd.CompensationExpired, value);

@@ -13,6 +13,7 @@ import {
   replayRulesFirst,
   replayRulesPolicies,
   replayRulesSteps,
+  replayRulesTiming,
 } from './replay-rules.js';
 import { RequestIds } from './request-ids.js';
 import { ArgumentsCache } from './runs/arguments-cache.js';
@@ -29,6 +30,7 @@ import { RunList } from './runs/run-list.js';
 import { RunStats } from './runs/run-stats.js';
 import { RunTable } from './runs/run-table.js';
 import { RunWaits } from './runs/run-waits.js';
+import { StartDeadlines } from './runs/start-deadlines.js';
 import { Traces } from './runs/traces.js';
 import { Calls } from './steps/calls.js';
 import { Compensations } from './steps/compensations.js';
@@ -143,6 +145,7 @@ export class ShardState {
   readonly debounces: Debounces = new Debounces(this.runs, this.journals);
   readonly compensations: Compensations = new Compensations(this);
   readonly waitTimers: WaitTimers = new WaitTimers();
+  readonly deadlines: StartDeadlines = new StartDeadlines(this);
   readonly traces: Traces = new Traces();
   readonly pastAttempts: PastAttempts = new PastAttempts(this.runs);
   readonly logClock: LogClock = new LogClock();
@@ -216,6 +219,11 @@ export class ShardState {
   /** True if the replay rules in force include `replayRulesSteps`. */
   get hasSteps(): boolean {
     return this.rules >= replayRulesSteps;
+  }
+
+  /** True if the replay rules in force include `replayRulesTiming`. */
+  get hasTiming(): boolean {
+    return this.rules >= replayRulesTiming;
   }
 
   /** True if the replay rules in force include `replayRulesDecisions`. */

@@ -144,6 +144,12 @@ function errorWithoutReport({ state, attempt, lost }: RunEnd, type: number, valu
       return `${orphanError(taskd.PartOrphaned.decode(value).worker)}, and no new worker has replaced it`;
     case taskd.RecordType.RUN_REFUSED:
       return taskd.RunRefused.decode(value).message;
+    case taskd.RecordType.RUN_EXPIRED: {
+      const { withinMs, error } = taskd.RunExpired.decode(value);
+      const limit = `within ${withinMs} ms after it was first due (startWithinMs)`;
+      if (error === '') return `expired: no attempt could start ${limit}`;
+      return `expired: no further attempt could start ${limit}. The last attempt: ${error}`;
+    }
     case taskd.RecordType.LEASE_LOST:
       if (state === taskd.RunState.CANCELLED)
         return 'cancelled, but its worker did not confirm that the attempt stopped';

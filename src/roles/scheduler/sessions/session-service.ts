@@ -176,6 +176,7 @@ export class SessionService {
     const nowMs = this.#runtime.clock.monotonicMs();
     if (session !== undefined) {
       if (!session.awaitPong(sentMonotonicMs, call)) return;
+      if (call.peer === session.peer) session.compareClocks(sentMonotonicMs, nowMs);
       this.#core.ping(session.id, sentMonotonicMs, nowMs, request.isFull, request.isDeadlocked);
       this.#deps.checkLog();
     } else if (workerId !== '' && this.#core.workerAlive(request, nowMs)) {

@@ -66,6 +66,9 @@ export class SessionStream {
   #claim: ServerCall<taskd.IClaimResponse> | undefined;
   #isWaiting = false;
   #isOver = false;
+  /** The worker's monotonic clock minus ours, according to each of its last two pings. */
+  #aheadMs = Number.NEGATIVE_INFINITY;
+  #earlierAheadMs = Number.NEGATIVE_INFINITY;
 
   constructor(id: number, key: number, stream: Stream, lastRead: LastRead) {
     this.#lastRead = lastRead;
@@ -83,8 +86,21 @@ export class SessionStream {
     return this.#dispatches.length + this.#cancels.length + this.#begun.length > 0;
   }
 
+  /** Converts `dispatch.startByMs` from our monotonic clock to the worker's. */
   dispatch(dispatch: taskd.Dispatch.$Properties): void {
-    this.#dispatches.push(dispatch);
+    if (dispatch.startByMs == null) {
+      this.#dispatches.push(dispatch);
+      return;
+    }
+    // The time that a ping travels makes its estimate too small. So the deadline can be early, but never late.
+    const startByMs = dispatch.startByMs + Math.max(this.#aheadMs, this.#earlierAheadMs);
+    this.#dispatches.push({ ...dispatch, startByMs: Number.isFinite(startByMs) ? startByMs : null });
+  }
+
+  /** Call this for each ping from the worker's main thread. Its watchdog has another clock. */
+  compareClocks(sentMs: number, arrivedMs: number): void {
+    this.#earlierAheadMs = this.#aheadMs;
+    this.#aheadMs = sentMs - arrivedMs;
   }
 
   /** Lets the worker start a single-attempt run, now that its LeaseBegun is on disk. */

@@ -14,6 +14,7 @@ import { taskd } from '../../../net/wire/generated/messages.js';
 import type { NewRecord } from '../../../storage/batch/record.js';
 import type { AppDirectory } from '../apps/app-directory.js';
 import { checkedSubmit } from '../commands/command-fields.js';
+import { replayRulesTiming } from '../core/replay-rules.js';
 import type { ShardCore } from '../core/shard-core.js';
 import type { Refusal } from '../core/steps/step-rules.js';
 
@@ -121,7 +122,7 @@ export class StepStore {
     const records: NewRecord[] = [];
     const tokens: number[] = [];
     const refusals = leases.map((lease) => {
-      const refusedCall = prepareCalls(lease, appId, apps, call.peer.principal, problems);
+      const refusedCall = prepareCalls(lease, appId, apps, call.peer.principal, problems, core.rules);
       const steps = refusedCall && lease.steps.slice(0, refusedCall.index);
       const checked = core.checkSteps(appId, steps === undefined ? lease : new taskd.LeaseSteps({ ...lease, steps }));
       if (checked.records.length > 0) tokens.push(lease.token);
@@ -179,12 +180,16 @@ function prepareCalls(
   apps: Apps,
   principal: Principal | undefined,
   problems: ReadonlyMap<string, TaskdError> | undefined,
+  rules: number,
 ): { index: number; refusal: Refusal } | undefined {
   for (let index = 0; index < steps.length; index++) {
     const step = steps[index] as taskd.Step;
     if (step.kind !== StepKind.STEP_KIND_CALL) continue;
     try {
       if (step.child?.parent != null) throw invalid("a child can't be an item of a map: omit parent");
+      if (step.child?.policy?.startWithinMs && rules < replayRulesTiming) {
+        throw invalid('startWithinMs is unavailable while a scheduler of an older release is running: update it first');
+      }
       if (step.app === apps.directory.nameOf(ownAppId)) step.app = '';
       if (step.app !== '') principal?.demand('submit', step.app);
       const appId = step.app === '' ? ownAppId : apps.directory.find(step.app)?.appId;

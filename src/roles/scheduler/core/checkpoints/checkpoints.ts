@@ -218,6 +218,7 @@ export class Checkpoints {
     const debounceUpdates = state.debounces.savedUpdates();
     if (debounceUpdates.length > 0) yield { debounceUpdates };
     for (const calls of state.calls.saved()) yield { calls };
+    yield* partsOf('deadlines', state.deadlines.saved(), (deadline) => deadline);
     yield* partsOf('groups', savedGroups(state), (group) => group);
     yield* partsOf('inputs', relations.inputs, ([row, inputs]) => ({ run: runs.id.get(row), inputs: [...inputs] }));
     yield* partsOf('runKeys', relations.keys, ([row, text]) => ({ offset: runs.id.get(row), text }));
@@ -287,6 +288,7 @@ export class Checkpoints {
     for (const saved of part.debounces) state.debounces.restore(saved);
     state.debounces.restoreUpdates(part.debounceUpdates);
     if (part.calls != null) state.calls.restore(part.calls);
+    for (const saved of part.deadlines) state.deadlines.restore(saved);
     for (const saved of part.groups) restoreGroup(state, saved);
     for (const { run, inputs } of part.inputs) state.relations.inputs.set(runs.find(run), inputs as taskd.Input[]);
     for (const { offset, text } of part.runKeys) state.relations.keys.set(runs.find(offset), text);
@@ -313,6 +315,7 @@ interface Decoded extends Record<(typeof tables)[number][0], taskd.SavedKey[]> {
   readonly debounces: taskd.SavedDebounce[];
   readonly debounceUpdates: Uint8Array[];
   readonly calls: taskd.SavedCalls | null;
+  readonly deadlines: taskd.SavedDeadline[];
   readonly groups: taskd.SavedGroup[];
   readonly inputs: taskd.SavedInputs[];
   readonly runKeys: taskd.SavedText[];
@@ -466,6 +469,7 @@ function savedApp(app: App): taskd.SavedApp.$Properties {
     failedAttempts: app.failedAttemptsTotal,
     lost: app.lostTotal,
     cancelled: app.cancelledTotal,
+    expired: app.expiredTotal,
     replayed: app.replayedTotal,
     limits: app.limits ?? null,
     window: app.window.saved(''),
@@ -480,6 +484,7 @@ function restoreApp(app: App, saved: taskd.SavedApp): void {
   app.failedAttemptsTotal = saved.failedAttempts;
   app.lostTotal = saved.lost;
   app.cancelledTotal = saved.cancelled;
+  app.expiredTotal = saved.expired;
   app.replayedTotal = saved.replayed;
   app.limits = (saved.limits as taskd.AppLimits | null) ?? undefined;
   app.window.restore(saved.window as taskd.SavedWindow);

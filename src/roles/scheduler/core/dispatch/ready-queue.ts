@@ -44,6 +44,7 @@ export class App {
   failedAttemptsTotal = 0;
   lostTotal = 0;
   cancelledTotal = 0;
+  expiredTotal = 0;
   replayedTotal = 0;
   /** Number of runs that `Decider` has picked for a lease, not counting suspects. */
   picks = 0;

@@ -14,7 +14,8 @@ import type { SessionTable } from './session-table.js';
  * An announcement can get lost when the connection is reset. The owner would then believe that the run never started,
  * and lease it again. That is not acceptable for a run that allows only one attempt, which must never start twice. So
  * the lease of such a run is *guarded*: the worker must ask for permission to start. The owner writes a LeaseBegun
- * record, and gives permission once the record is on disk. Later owners of the shard see this record too.
+ * record, and gives permission once the record is on disk. Later owners of the shard see this record too. The
+ * lease of a run with a deadline is guarded too: see runs/start-deadlines.ts.
  */
 export class Starts {
   readonly #state: ShardState;
@@ -45,7 +46,7 @@ export class Starts {
       this.#requested.delete(run);
       if (row === 0 || runs.state.get(row) !== taskd.RunState.RUNNING || runs.lease.get(row) !== token) continue;
       if (runs.hasFlag(row, Flag.UNBEGUN)) this.#decisions.addOnLease(row, taskd.RecordType.LEASE_BEGUN);
-      else this.begun(row);
+      else if (!this.#state.deadlines.isWithheld(row)) this.begun(row);
     }
   }
 

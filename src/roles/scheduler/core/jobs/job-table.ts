@@ -186,8 +186,12 @@ export class Job {
 
   /** When the next fire is due, including its jitter. */
   get nextDueMs(): number {
+    return this.dueMsOf(this.nextFireMs!);
+  }
+
+  dueMsOf(fireMs: number): number {
     const { endMs } = this.policy;
-    const dueMs = this.nextFireMs! + this.fireDelayMs(this.policy);
+    const dueMs = fireMs + this.fireDelayMs(this.policy);
     return endMs === 0 ? dueMs : Math.min(dueMs, endMs);
   }
 

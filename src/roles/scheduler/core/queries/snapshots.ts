@@ -136,6 +136,7 @@ export interface AppSnapshot {
   readonly failedAttemptsTotal: number;
   readonly lostTotal: number;
   readonly cancelledTotal: number;
+  readonly expiredTotal: number;
   readonly replayedTotal: number;
   readonly workers: readonly WorkerSnapshot[];
 }

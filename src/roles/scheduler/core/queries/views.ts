@@ -366,6 +366,7 @@ export class Views {
       failedAttemptsTotal: app?.failedAttemptsTotal ?? 0,
       lostTotal: app?.lostTotal ?? 0,
       cancelledTotal: app?.cancelledTotal ?? 0,
+      expiredTotal: app?.expiredTotal ?? 0,
       replayedTotal: app?.replayedTotal ?? 0,
       earliestDueMs: Number.isFinite(earliestDueMs) ? earliestDueMs : undefined,
       workers,

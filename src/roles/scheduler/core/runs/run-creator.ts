@@ -106,6 +106,7 @@ export class RunCreator {
     } else if (debounce !== undefined) this.#machine.debouncer.begin(row, scope, debounce, appendMs);
     else if (fields.runAtMs >= 0) this.#waiting.waitUntil(row, fields.runAtMs, appendMs);
     else this.#waiting.waitFor(row, RunState.SCHEDULED, Math.max(0, fields.delayMs), appendMs);
+    if (hasKeys && problem === '') this.#state.deadlines.begin(row, runs.due.get(row), fields.runAtMs > appendMs);
     return true;
   }
 
@@ -136,6 +137,7 @@ export class RunCreator {
     const row = this.#createOf(job, job.queue, id, appendMs);
     if (this.#state.hasPolicies) this.#state.relations.fireMs.set(row, fireMs);
     job.preempted = this.#startOf(job, row, fireMs, appendMs) ? job.preempted + 1 : 0;
+    if (job.runPolicy !== 0) this.#state.deadlines.begin(row, job.dueMsOf(fireMs), true);
   }
 
   /**
@@ -158,6 +160,7 @@ export class RunCreator {
     }
     if (fireMs != null) this.#makeBackfill(job, row, fireMs);
     this.#startOf(job, row, appendMs, appendMs);
+    this.#state.deadlines.begin(row, appendMs, false);
     return true;
   }
 
@@ -265,6 +268,11 @@ export class RunCreator {
       this.#unlistReplayed(dead);
     }
     if (group !== undefined) this.#resume(group, row, appendMs);
+    else if (this.#state.hasTiming && part === undefined && runs.policy.get(row) !== 0) {
+      // A parent can expire before it is split.
+      runs.setTrait(row, Trait.PARENT, hasParts(runs.policyOf(row)!));
+    }
+    this.#state.deadlines.begin(row, appendMs, false);
     this.#waiting.startSoon(row, appendMs);
   }
 
@@ -483,6 +491,7 @@ export class RunCreator {
       appendMs,
     );
     runs.setTrait(row, Trait.PART);
+    this.#state.deadlines.inherit(row, parent);
     relations.start(part, row, id);
     app.submittedTotal++;
     return row;

@@ -10,6 +10,7 @@
  *                                      └ failed or lost for the last time ─▶ DEAD ─RunReplay─▶ a new run
  *                                        timed out for the last time ─▶ TIMED_OUT ─RunReplay─▶ a new run
  * waiting ─RunCancel─▶ CANCELLED
+ * waiting, or leased but not begun ─RunExpired─▶ TIMED_OUT (see start-deadlines.ts)
  * waiting ─PartOrphaned─▶ READY for another worker, or DEAD
  * CANCELLING by RunCancel ─the lease ends─▶ CANCELLED, or SUCCEEDED if the attempt succeeded after all
  * with stored steps ─RunCancel─▶ READY instead of CANCELLED, to compensate (see steps/compensations.ts)
@@ -77,6 +78,22 @@ export class RunMachine {
     if (row === 0 || !runs.isWaiting(row)) return false;
     this.waiting.stopWaiting(row);
     this.end(row, RunState.REFUSED, offset, appendMs);
+    return true;
+  }
+
+  /** RunExpired: the run becomes a dead letter, because it is too late for its next attempt. */
+  expired({ run, token }: taskd.RunExpired, offset: number, appendMs: number): boolean {
+    const { runs, gates, observer } = this.#state;
+    const row = token == null ? runs.find(run) : this.#leasedRow(run, token);
+    if (row === 0 || runs.isCancelled(row) || (token == null && !runs.isWaiting(row))) return false;
+    if (token == null) this.waiting.stopWaiting(row);
+    else {
+      // The worker keeps a slot for the lease until it is told to stop.
+      observer.cancelling(row);
+      this.#endLease(row);
+      gates.refund(row);
+    }
+    this.end(row, RunState.TIMED_OUT, offset, appendMs, true);
     return true;
   }
 
@@ -225,6 +242,8 @@ export class RunMachine {
     } else {
       this.#endLease(row);
       if (fields.outcome === Outcome.OUTCOME_TIMED_OUT) runs.setFlag(row, Flag.TIMED_OUT);
+      if (runs.policy.get(row) !== 0)
+        this.#state.deadlines.failed(row, record.value!.subarray(fields.error.start, fields.error.end));
       this.#fail(row, fields.nonRetryable, fields.retryAfterMs, record.offset, appendMs);
       const journal = this.#state.journals.of(row);
       if (journal !== undefined && runs.isDeadLetter(row)) journal.redoSteps = fields.redoSteps;
@@ -442,7 +461,9 @@ export class RunMachine {
     this.#releaseHolder(row);
     const journal = this.#state.journals.of(row);
     if (journal !== undefined) journal.stored = undefined;
-    if (this.#state.runs.policy.get(row) !== 0) this.#state.gates.leaseEnded(row);
+    if (this.#state.runs.policy.get(row) === 0) return;
+    this.#state.gates.leaseEnded(row);
+    this.#state.deadlines.leaseEnded(row);
   }
 
   #succeed(row: number, offset: number, appendMs: number): void {
@@ -493,6 +514,7 @@ export class RunMachine {
       this.#cancelledAttemptEnded(row, offset, appendMs);
       return;
     }
+    this.#state.deadlines.failed(row, runs.hasFlag(row, Flag.TIMED_OUT) ? 'it timed out' : 'its worker was lost');
     if (runs.hasFlag(row, Flag.TIMED_OUT)) {
       this.#fail(row, false, -1, offset, appendMs);
       return;
@@ -514,7 +536,7 @@ export class RunMachine {
    * Moves a run to a final state. `cause` is the offset of the record that ends the run. The caller must first end the
    * run's wait or lease.
    */
-  end(row: number, state: taskd.RunState, cause: number, appendMs: number): void {
+  end(row: number, state: taskd.RunState, cause: number, appendMs: number, isExpired = false): void {
     const { runs, queues, deadLetters, observer } = this.#state;
     this.waiting.setState(row, state);
     runs.cause.set(row, cause);
@@ -524,7 +546,7 @@ export class RunMachine {
     this.steps.runEnded(row);
     if (runs.hasTrait(row, Trait.COMPENSATES)) this.#state.compensations.ended(row);
     const { app } = queues.of(row);
-    this.#state.stats.ended(row);
+    this.#state.stats.ended(row, isExpired);
     if (runs.policy.get(row) !== 0 || runs.job.get(row) !== 0) this.#tellRelations(row, state, cause, appendMs);
     this.waiting.scheduleNext(this.#turns.leave(row));
     this.debouncer.ended(row, appendMs);
@@ -550,6 +572,7 @@ export class RunMachine {
     const { runs, jobs, gates, relations } = this.#state;
     gates.release(row);
     runs.setTrait(row, Trait.PARENT, false);
+    this.#state.deadlines.remove(row);
     relations.undecided.delete(row);
     relations.pinned.delete(row);
     if (relations.formerParts.size > 0) this.#dropFormerParts(row, cause, appendMs);

@@ -49,6 +49,8 @@ export class JobStats {
   readonly delays: Times = new Times();
   /** Number of attempts that were lost because their worker disappeared or was stopped. */
   lost = 0;
+  /** Number of runs that ended because of their `startWithinMs`. `ended` has them too, as TIMED_OUT. */
+  expired = 0;
 
   constructor(app: App, job: Job | undefined) {
     this.app = app;
@@ -56,9 +58,9 @@ export class JobStats {
   }
 
   saved(): taskd.SavedStats.$Properties {
-    const { app, job, lost, ended, durations, delays } = this;
+    const { app, job, lost, expired, ended, durations, delays } = this;
     const times = { durations: durations.saved(), delays: delays.saved() };
-    return { appId: app.id, job: job?.index ?? 0, lost, ended: [...ended], ...times };
+    return { appId: app.id, job: job?.index ?? 0, lost, expired, ended: [...ended], ...times };
   }
 }
 
@@ -88,6 +90,7 @@ export class RunStats {
   restore(saved: taskd.SavedStats, job: Job | undefined): void {
     const stats = new JobStats(this.#queues.app(saved.appId), job);
     stats.lost = saved.lost;
+    stats.expired = saved.expired;
     stats.ended.set(saved.ended);
     stats.durations.restore(saved.durations);
     stats.delays.restore(saved.delays);
@@ -96,12 +99,17 @@ export class RunStats {
   }
 
   /** Counts an ended run. Its row in the run table must still hold the times of its last attempt. */
-  ended(row: number): void {
+  ended(row: number, isExpired: boolean): void {
     const runs = this.#runs;
     const state = runs.state.get(row);
     const stats = this.#of(row);
     stats.ended[state]!++;
     if (state === RunState.CANCELLED) stats.app.cancelledTotal++;
+    if (isExpired) {
+      stats.expired++;
+      stats.app.expiredTotal++;
+      return;
+    }
     if (state !== RunState.SUCCEEDED && state !== RunState.DEAD && state !== RunState.TIMED_OUT) return;
     const startedMs = runs.started.get(row);
     // A part of a broadcast can die without ever starting.

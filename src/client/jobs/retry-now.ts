@@ -1,0 +1,54 @@
+import { ErrorCode, isTaskdError, notReady, TaskdError } from '../../base/errors.js';
+import { appFields, type Schedulers } from '../../link/schedulers.js';
+import { timingRules } from '../../model/policy.js';
+import { deadStates, finalStates, type Run } from '../../model/run.js';
+import { parseRunId } from '../../model/run-id.js';
+import { taskd } from '../../net/wire/generated/messages.js';
+import { appSettings } from '../../net/wire/methods.js';
+import type { ShardLog } from './shard-log.js';
+
+/** Implements `runs.retryNow`. `find` looks the run up. */
+export async function retryNow(
+  schedulers: Schedulers,
+  log: ShardLog,
+  id: string,
+  find: () => Promise<Run>,
+): Promise<Run> {
+  const { shard, run } = parseRunId(id);
+  const storing = schedulers.current(async () => {
+    const before = await find();
+    if (finalStates.has(before.state)) throw refusal(before, 'it has ended');
+    const home = await schedulers.app(before.app, false);
+    await schedulers.awaitRules(home, timingRules, 'runs.retryNow');
+    const app = { ...home, shard };
+    const value = taskd.RunHurry.encode({ run }).finish();
+    return { before, app, stored: await log.append(app, taskd.RecordType.RUN_HURRY, value) };
+  });
+  const { before, app, stored } = await schedulers.command(storing);
+  try {
+    const request = { ...appFields(app), atLeast: stored.offset };
+    await schedulers.confirm(`the retry of run ${id}`, app, stored, appSettings, request);
+  } catch (error) {
+    throw isTaskdError(error, ErrorCode.CONFLICT) ? refusal(await find(), error.message) : error;
+  }
+  const after = await find();
+  // An extra shard of a split app can get the new rules later than the home shard.
+  if (after.dueMs === before.dueMs && after.state === before.state) {
+    throw notReady('runs.retryNow is unavailable while a scheduler of an older release is running: update it', 1_000);
+  }
+  return after;
+}
+
+function refusal({ id, state, waitsFor }: Run, why: string): TaskdError {
+  const remedy = deadStates.includes(state)
+    ? 'replay the dead letter instead'
+    : finalStates.has(state)
+      ? 'submit a new run instead'
+      : waitsFor === ''
+        ? 'wait for the end of its attempt, or cancel it'
+        : `it waits for ${waitsFor}`;
+  return new TaskdError(
+    ErrorCode.CONFLICT,
+    `run ${id} is ${state}, and has no delay to end, because ${why}: ${remedy}`,
+  );
+}

@@ -1,0 +1,29 @@
+import { taskd } from '../../../../net/wire/generated/messages.js';
+import type { ShardState } from '../shard-state.js';
+import { Flag, Place } from './run-table.js';
+import type { RunWaiting } from './run-waiting.js';
+
+const { RunState } = taskd;
+
+/**
+ * RunHurry: makes a run due that waits for its start time or for a retry. Returns why that is impossible, or ''. The
+ * answer doesn't depend on whether the owner has made the run READY, because the log doesn't say so.
+ */
+export function hurry(state: ShardState, waiting: RunWaiting, run: number, appendMs: number): string {
+  const { runs, journals, relations, deadlines, pastAttempts } = state;
+  const row = runs.find(run);
+  if (row === 0 || !runs.isLive(row)) return 'it has ended';
+  if (runs.isLeased(row)) return 'a worker has it already';
+  if (runs.hasFlag(row, Flag.INVALID)) return 'it is invalid, and will be refused';
+  if (journals.isSuspended(row)) return 'it waits in one of its steps';
+  if (relations.groups.has(row) && runs.due.get(row) <= appendMs) return 'it has begun, with its parts';
+  if (runs.due.get(row) <= appendMs) return 'it is due already';
+  runs.due.set(row, appendMs);
+  if (runs.cause.get(row) >= 0) pastAttempts.retries(row, appendMs);
+  else if (runs.started.get(row) === 0) deadlines.begin(row, appendMs, false);
+  if (runs.state.get(row) !== RunState.READY && !runs.hasFlag(row, Flag.PARKED) && !runs.hasPlace(row, Place.HELD)) {
+    waiting.stopWaiting(row);
+    waiting.due(row);
+  }
+  return '';
+}

@@ -1,0 +1,48 @@
+import { ErrorCode } from '../../../src/base/errors.js';
+import type { ProcessorContext } from '../../../src/worker/processors/processor.js';
+import t from '../../support/tap.js';
+import { onStage } from './policy-world.js';
+
+t.test("a child that expires fails its call, and a job's run expires from its fire plus jitter", (t) =>
+  onStage(async ({ client, worker, elapse }) => {
+    await worker({
+      caller: (_: unknown, { call }: ProcessorContext) =>
+        call('c', { processor: 'nobody', startWithinMs: 1_000 }).catch((error: Error) => error.message),
+      tick: () => {},
+    });
+    const { id } = await client.runs.submit('a', { processor: 'caller', startWithinMs: 500 });
+    t.match((await client.runs.result(id)).value, /expired: no attempt could start within 1000 ms/);
+
+    const job = await client.jobs.put('a', 'j', {
+      processor: 'tick',
+      everyMs: 20_000,
+      jitterMs: 20_000,
+      startWithinMs: 500,
+    });
+    t.equal(job.startWithinMs, 500);
+    await elapse(41_000);
+    const states = (await client.runs.list('a', { job: 'j' })).map(({ state }) => state);
+    t.same([...new Set(states)], ['SUCCEEDED']);
+    t.match(await client.apps.stats('a'), { expiredTotal: 1 });
+  }),
+);
+
+t.test('retryNow starts the retry, whose context has the same createdMs, and says why it refuses', (t) =>
+  onStage(async ({ client, worker, elapse }) => {
+    await worker({
+      p: (_: unknown, { attempt, createdMs, processor }: ProcessorContext) => {
+        if (attempt === 1) throw new Error('busy');
+        return { createdMs, processor };
+      },
+    });
+    const { id } = await client.runs.submit('a', { processor: 'p', retry: { delaysMs: [3_600_000] } });
+    await elapse(1_000);
+    await client.runs.retryNow(id);
+    const run = await client.runs.result(id, 1_000);
+    t.same(run.value, { createdMs: run.createdMs, processor: 'p' });
+    await t.rejects(client.runs.retryNow(id), { code: ErrorCode.CONFLICT, message: /has ended: submit a new run/ });
+
+    const ready = await client.runs.submit('a', { processor: 'nobody' });
+    await t.rejects(client.runs.retryNow(ready.id), { message: /is READY, .* due already: it waits for a worker/ });
+  }),
+);
