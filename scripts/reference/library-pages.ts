@@ -14,6 +14,7 @@ const cwd = join(root, 'scripts', 'tools');
 const introductions: Readonly<Record<string, string>> = {
   client: 'Begin with [`TaskdClient`](#taskdclient). The settings of a job are in [`JobDefinition`](#jobdefinition).',
   worker: 'Begin with [`WorkerOptions`](#workeroptions). A processor gets a [`RunContext`](#runcontext).',
+  outbox: 'Begin with [`Outbox`](#outbox).',
   discovery: 'Begin with [`Discovery`](#discovery).',
   testing: 'Begin with [`runProcessor`](#runprocessor) or [`startTestServer`](#starttestserver).',
   server: 'Begin with [`startServer`](#startserver).',

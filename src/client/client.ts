@@ -21,6 +21,7 @@ import { DeadLetters } from './jobs/dead-letters.js';
 import { Jobs } from './jobs/jobs.js';
 import { Runs } from './jobs/runs.js';
 import { ShardLog } from './jobs/shard-log.js';
+import { OutboxLink } from './outbox/outbox-link.js';
 import { cancelDelivery } from './topics/delayed.js';
 import { Groups } from './topics/groups.js';
 import { TopicProducer } from './topics/topic-producer.js';
@@ -138,6 +139,8 @@ export class TaskdClient<T extends TaskMap<T> = AnyTasks> {
   readonly artifacts: Artifacts;
   /** @internal */
   readonly payloads: LargePayloads;
+  /** @internal */
+  readonly outboxLink: OutboxLink;
   readonly #network: ClientNetwork;
   readonly #schedulers: Schedulers;
   readonly #producers = new Set<TopicProducer>();
@@ -167,6 +170,7 @@ export class TaskdClient<T extends TaskMap<T> = AnyTasks> {
     this.bulk = new Bulk(network.clock, this.jobs, this.runs, this.dead);
     this.alarms = new Alarms(schedulers);
     this.topics = new Topics(network.topics);
+    this.outboxLink = new OutboxLink(network, schedulers, log, this.payloads);
   }
 
   /**
@@ -244,6 +248,7 @@ export class TaskdClient<T extends TaskMap<T> = AnyTasks> {
   async #closeAll(): Promise<void> {
     // Close the consumers first, because their handlers may use this client.
     await Promise.all([...this.#consumers].map((consumer) => consumer.closeAll()));
+    await Promise.all([...this.outboxLink.relays].map((relay) => relay.close()));
     await this.#schedulers.commandsEnded(commandsMsMax);
     this.#schedulers.close();
     this.#groups?.close();

@@ -5,7 +5,14 @@ import { root } from '../../scripts/programs.js';
 import t from '../support/tap.js';
 import { makeProject, typeCheck } from '../support/typescript-project.js';
 
-const entries = ['client/client', 'worker/worker', 'worker/testing', 'discovery/discovery', 'embedded/embedded'];
+const entries = [
+  'client/client',
+  'worker/worker',
+  'worker/testing',
+  'discovery/discovery',
+  'embedded/embedded',
+  'client/outbox/outbox',
+];
 
 t.test('no entry imports the types of the generated messages', (t) => {
   for (const entry of entries) {

@@ -54,6 +54,7 @@ interface Rule {
 
 const clientRules: ReadonlyMap<number, Rule> = new Map<number, Rule>([
   [RecordType.RUN_SUBMIT, { verb: 'submit', codec: taskd.RunSubmit }],
+  [RecordType.OUTBOX_RELEASE, { verb: 'submit', codec: taskd.OutboxRelease }],
   [RecordType.JOB_RUN, { verb: 'submit', codec: taskd.JobRun }],
   [RecordType.RUN_CANCEL, { verb: 'submit', codec: taskd.RunCancel }],
   [RecordType.RUN_HURRY, { verb: 'submit', codec: taskd.RunHurry }],

@@ -112,6 +112,7 @@ function addShardRoutes(services: ServiceRegistry, deps: SchedulerDeps, schedule
   on(methods.jobFires, ({ queries }, driver, request, call) => queries.jobFires(driver, request, call));
   on(methods.getRun, ({ queries }, driver, request, call) => queries.getRun(driver, request, call));
   on(methods.findRun, ({ queries }, driver, request, call) => queries.findRun(driver, request, call));
+  on(methods.outboxRows, ({ queries }, driver, request, call) => queries.outboxRows(driver, request, call));
   on(methods.listRuns, ({ queries }, driver, request, call) => queries.listRuns(driver, request, call));
   on(methods.listParts, ({ queries }, driver, request, call) => queries.listParts(driver, request, call));
   on(methods.appStats, ({ queries }, driver, request, call) => queries.appStats(driver, request, call));

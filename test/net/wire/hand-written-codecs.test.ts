@@ -100,8 +100,8 @@ t.test('submitter.ts writes RunSubmit', async (t) => {
   const { appId, policy, idempotencyKey, debounce, parent, ...plain } = sample('RunSubmit');
   t.strictSame(
     notWritten('RunSubmit', encodeSubmit(plain, { appId }), { ...plain, appId }),
-    ['idempotencyMs', 'part', 'itemsDigest'],
-    'these come only with an idempotency key or a parent',
+    ['idempotencyMs', 'part', 'outboxRow', 'itemsDigest'],
+    'these come only with an idempotency key or a parent, or from an outbox',
   );
   for (const more of [{ policy }, { idempotencyKey }, { debounce }, { parent }]) {
     const record = { ...plain, ...more };

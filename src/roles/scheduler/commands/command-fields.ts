@@ -25,6 +25,8 @@ export function checkedSubmit(given: taskd.RunSubmit.$Properties): taskd.RunSubm
   const { processor, traceparent, idempotencyKey, idempotencyMs } = given;
   if (!processor) throw invalid('the processor is missing: specify which processor to run');
   checkNewProcessor(processor);
+  if (given.outboxRow != null)
+    throw invalid('outbox_row is set, but a command has no outcome for it: use scheduler.append');
   if (traceparent && !isTraceparent(traceparent)) {
     throw invalid(`traceparent is ${shown(traceparent)}: give a W3C traceparent (00-TRACEID-SPANID-FLAGS), or omit it`);
   }

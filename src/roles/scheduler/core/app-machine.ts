@@ -53,6 +53,11 @@ export class AppMachine {
     return true;
   }
 
+  /** Before `replayRulesTiming`, no app has keys, so the record is void. */
+  outboxReleased({ appId, keys }: taskd.OutboxRelease, offset: number): boolean {
+    return this.#state.queues.apps.get(appId)?.outboxKeys?.release(keys, offset) ?? false;
+  }
+
   deleted(appId: number, offset: number, appendMs: number): boolean {
     const { runs, queues, jobs, relations } = this.#state;
     const app = queues.app(appId);
@@ -67,6 +72,7 @@ export class AppMachine {
     for (const [row, group] of relations.groups) if (queues.of(row).app === app) group.isProvisional = false;
     app.limits = app.idempotencyKeys = undefined;
     app.calendars = new Map();
+    app.outboxKeys?.releaseAll(offset);
     app.isDeleted = true;
     // Set the verdict last. If one of the app's jobs was never accepted, `#jobs.deleted` above has stored a refusal
     // under this record's offset. The AppDelete itself has succeeded, so overwrite that refusal.

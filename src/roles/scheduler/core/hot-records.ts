@@ -41,6 +41,8 @@ export interface SubmitFields {
   idempotencyMs: number;
   /** A Debounce, encoded. */
   readonly debounce: Range;
+  /** An OutboxRow, encoded. */
+  readonly outboxRow: Range;
   /** -1: absent. */
   parent: number;
   part: number;
@@ -88,6 +90,7 @@ export const newSubmitFields = (): SubmitFields => ({
   idempotencyKey: range(),
   idempotencyMs: 0,
   debounce: range(),
+  outboxRow: range(),
   parent: -1,
   part: 0,
 });
@@ -131,6 +134,7 @@ export function readSubmit(bytes: Uint8Array, into: SubmitFields): boolean {
   clear(into.arguments);
   clear(into.retry);
   clear(into.traceparent);
+  clear(into.outboxRow);
   clear(into.artifact);
   reader.begin(bytes, 0, bytes.length);
   while (reader.hasMore) {
@@ -148,6 +152,7 @@ export function readSubmit(bytes: Uint8Array, into: SubmitFields): boolean {
     else if (tag === 0x5a) reader.range(into.policy);
     else if (tag === 0x62) reader.range(into.idempotencyKey);
     else if (tag === 0x68) into.idempotencyMs = reader.number();
+    else if (tag === 0xf2) reader.range(into.outboxRow);
     else if (tag === 0x70) into.parent = reader.number();
     else if (tag === 0x78) into.part = reader.number();
     else if (tag === 0xa2) reader.range(into.debounce);

@@ -35,6 +35,7 @@ for (const type of [
   RecordType.JOB_DELETE,
   RecordType.JOB_RUN,
   RecordType.RUN_SUBMIT,
+  RecordType.OUTBOX_RELEASE,
   RecordType.RUN_CANCEL,
   RecordType.RUN_HURRY,
   RecordType.RUN_REPLAY,
@@ -150,7 +151,7 @@ export class Replayer {
   #apply(record: StoredRecord, appendMs: number): boolean {
     switch (record.type) {
       case RecordType.RUN_SUBMIT:
-        return this.#creator.submitted(record, appendMs);
+        return this.#creator.submittedByClient(record, appendMs);
       case RecordType.RUN_LEASED:
         return this.#leased(record, appendMs);
       case RecordType.RUN_REPORT:
@@ -243,6 +244,10 @@ export class Replayer {
       case RecordType.JOB_RUN: {
         const message = tryDecode(taskd.JobRun, value);
         return message !== undefined && this.#jobs.runRequested(message, offset, appendMs);
+      }
+      case RecordType.OUTBOX_RELEASE: {
+        const message = tryDecode(taskd.OutboxRelease, value);
+        return message !== undefined && this.#apps.outboxReleased(message, offset);
       }
       case RecordType.WORKER_ALIVE:
         return true;

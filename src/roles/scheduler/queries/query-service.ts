@@ -187,6 +187,13 @@ export class QueryService {
     });
   }
 
+  outboxRows(driver: ShardDriver, request: taskd.OutboxRowsRequest, call: ServerCall<taskd.IOutboxRowsResponse>): void {
+    const { appId, atLeast, keys, readAt } = request;
+    this.checkMayView(appId, call.peer);
+    if (keys.length > pageMax) throw new TaskdError(ErrorCode.TOO_LARGE, `ask about at most ${pageMax} keys at a time`);
+    this.whenApplied(driver, atLeast, call, () => call.reply(driver.core.views.outboxRows(appId, keys, readAt)));
+  }
+
   listParts(driver: ShardDriver, request: taskd.ListPartsRequest, call: ServerCall<taskd.IListPartsResponse>): void {
     this.whenApplied(driver, request.atLeast, call, () => {
       const { views } = driver.core;

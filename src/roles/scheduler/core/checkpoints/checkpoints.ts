@@ -14,6 +14,7 @@ import type { App } from '../dispatch/ready-queue.js';
 import type { Job } from '../jobs/job-table.js';
 import { restoredSuccess } from '../jobs/successes.js';
 import { IdempotencyKeys } from '../runs/idempotency-keys.js';
+import { OutboxKeys } from '../runs/outbox-keys.js';
 import type { Part } from '../runs/part-group.js';
 import { PartGroup } from '../runs/part-group.js';
 import { Flag, Mark, Place, type RunTable, Trait } from '../runs/run-table.js';
@@ -473,12 +474,14 @@ function savedApp(app: App): taskd.SavedApp.$Properties {
     replayed: app.replayedTotal,
     limits: app.limits ?? null,
     window: app.window.saved(''),
+    outbox: app.outboxKeys?.saved() ?? null,
     calendars: Array.from(app.calendars, ([name, days]) => ({ name, days: [...days] })),
     isDeleted: app.isDeleted,
   };
 }
 
 function restoreApp(app: App, saved: taskd.SavedApp): void {
+  if (saved.outbox != null) app.outboxKeys = OutboxKeys.restored(saved.outbox as taskd.SavedOutbox);
   app.submittedTotal = saved.submitted;
   app.succeededTotal = saved.succeeded;
   app.failedAttemptsTotal = saved.failedAttempts;

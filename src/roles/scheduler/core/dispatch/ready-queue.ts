@@ -2,6 +2,7 @@ import { ByteInterner } from '../../../../base/byte-interner.js';
 import { SortedSet } from '../../../../base/sorted-set.js';
 import { taskd } from '../../../../net/wire/generated/messages.js';
 import type { IdempotencyKeys } from '../runs/idempotency-keys.js';
+import type { OutboxKeys } from '../runs/outbox-keys.js';
 import { RateWindow } from '../runs/rate-window.js';
 import { RunList } from '../runs/run-list.js';
 import { Place, type RunTable } from '../runs/run-table.js';
@@ -69,6 +70,7 @@ export class App {
   /** The days of each calendar, by its name. */
   calendars: ReadonlyMap<string, ReadonlySet<number>> = noCalendars;
   idempotencyKeys: IdempotencyKeys | undefined;
+  outboxKeys: OutboxKeys | undefined;
   /** True from an AppDelete until the app's next job, run or setting. */
   isDeleted = false;
 

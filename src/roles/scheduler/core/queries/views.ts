@@ -157,6 +157,13 @@ export class Views {
     return this.#state.queues.apps.get(appId);
   }
 
+  /** What became of these rows of an outbox. */
+  outboxRows(appId: number, keys: readonly string[], readAt: number): taskd.OutboxRowsResponse.$Properties {
+    const { queues, committedEnd } = this.#state;
+    const known = queues.apps.get(appId)?.outboxKeys;
+    return { readAt: committedEnd, outcomes: keys.map((key) => known?.outcome(key, readAt, committedEnd) ?? {}) };
+  }
+
   /** True while leases for this session are being written. */
   isLeasing(sessionId: number): boolean {
     return (this.#owner.sessions.find(sessionId)?.leasing ?? 0) > 0;

@@ -4,7 +4,7 @@ import { taskd } from '../../../../net/wire/generated/messages.js';
 import { hasParts } from '../../../../net/wire/policy-rules.js';
 import type { StoredRecord } from '../../../../storage/batch/record.js';
 import { routeOf } from '../dispatch/route.js';
-import { newSubmitFields, noBytes, readSubmit, type SubmitFields } from '../hot-records.js';
+import { newSubmitFields, noBytes, readSubmit, type SubmitFields, tryDecode } from '../hot-records.js';
 import { isFireTaken, liveRunOfFire } from '../jobs/backfills.js';
 import { replacePrevious } from '../jobs/cancel-previous.js';
 import type { Job } from '../jobs/job-table.js';
@@ -14,6 +14,7 @@ import { handOver } from '../steps/handover.js';
 import { stepWith } from '../steps/rewind.js';
 import { scopeOf } from './debounces.js';
 import { IdempotencyKeys, idempotencyKeysMax } from './idempotency-keys.js';
+import { OutboxKeys } from './outbox-keys.js';
 import { type Part, PartGroup } from './part-group.js';
 import { retryBytesMax } from './retry-policy.js';
 import type { RunMachine } from './run-machine.js';
@@ -52,10 +53,31 @@ export class RunCreator {
    * the run invalid.
    */
   submitted(record: Submission, appendMs: number, refusal = ''): boolean {
+    return this.#submitted(record, readSubmit(record.value ?? noBytes, this.#submit), appendMs, refusal);
+  }
+
+  /** Like `submitted`, for a client's record, which may be a row of an outbox. */
+  submittedByClient(record: Submission, appendMs: number): boolean {
+    const value = record.value ?? noBytes;
+    const isRead = readSubmit(value, this.#submit);
+    const { appId, outboxRow } = this.#submit;
+    if (outboxRow.end === 0 || !isRead || this.#state.rules < replayRulesTiming) {
+      return this.#submitted(record, isRead, appendMs, '');
+    }
+    const row = tryDecode(taskd.OutboxRow, value.subarray(outboxRow.start, outboxRow.end));
+    const keys = (this.#state.queues.app(appId).outboxKeys ??= new OutboxKeys());
+    if (row === undefined || !keys.take(row, record.offset)) return false;
+    this.#submitted(record, true, appendMs, '');
+    const problem = this.#state.bad.get(record.offset);
+    if (problem !== undefined) keys.refuse(row.key, record.offset, problem);
+    return true;
+  }
+
+  /** `#submit` has the record's fields if `isRead` is true. */
+  #submitted(record: Submission, isRead: boolean, appendMs: number, refusal: string): boolean {
     const { runs, queues, specs, hasPolicies } = this.#state;
     const value = record.value ?? noBytes;
     const fields = this.#submit;
-    const isRead = readSubmit(value, fields);
     const isArtifact = isRead && fields.artifact.end > fields.artifact.start && this.#state.hasArtifacts;
     if (isRead && hasPolicies && fields.parent >= 0) return this.#itemSubmitted(record, isArtifact, appendMs);
     const { processor, retry, idempotencyKey } = fields;

@@ -1,0 +1,95 @@
+/** `taskd/outbox`: submits runs as part of a PostgreSQL transaction. */
+
+import { invalid } from '../../base/errors.js';
+import { checkNotMisplaced, checkOptions, type OptionNames, shown } from '../../base/options.js';
+import { checkName, runSubmit, type Submission, type WorkFor } from '../../model/job-definition.js';
+import { checkCodecOption, type PayloadCodec } from '../../model/payload.js';
+import type { AnyTasks, ProcessorName, TaskMap } from '../../model/tasks.js';
+import { taskd } from '../../net/wire/generated/messages.js';
+import { NodeClock } from '../../runtime/node/node-clock.js';
+import { TaskdClient } from '../client.js';
+import { checkDatabase, type Database } from './database.js';
+import { OutboxRelay } from './outbox-relay.js';
+import { OutboxTable, type RefusedRow } from './outbox-table.js';
+
+export type { Database, OutboxRelay, RefusedRow };
+
+export interface OutboxOptions {
+  /** The table's name in lower case, optionally with a schema: `jobs.outbox`. Default: `taskd_outbox`. */
+  readonly table?: string;
+  /** Encodes arguments, like the option of `TaskdClient`. Default: JSON. */
+  readonly codec?: PayloadCodec;
+}
+
+const outboxOptions: OptionNames<OutboxOptions> = { table: true, codec: true };
+const submitRemedy = 'put all settings into the third argument, such as { processor, arguments, delayMs }';
+
+/**
+ * A table of submissions in your PostgreSQL database (13 or later). `submit` adds a row within your transaction, and a
+ * relay submits each committed row once. This object holds no connection.
+ *
+ * The optional type parameter `T` is the map of tasks, as for `TaskdClient`.
+ */
+export class Outbox<T extends TaskMap<T> = AnyTasks> {
+  /** The statements that create the table and its index, unless they exist. Put them into a migration. */
+  readonly sql: string;
+  readonly #table: OutboxTable;
+  readonly #clock = new NodeClock();
+  readonly #codec: PayloadCodec | undefined;
+
+  /** Throws INVALID for an invalid option. */
+  constructor(options: OutboxOptions = {}) {
+    checkOptions(options, 'an outbox', outboxOptions);
+    checkCodecOption(options.codec);
+    this.#table = new OutboxTable(options.table ?? 'taskd_outbox');
+    this.#codec = options.codec;
+    this.sql = this.#table.definition;
+  }
+
+  /**
+   * Like `runs.submit`, but only inserts a row, so the run exists if and only if `transaction` commits. Needs no taskd
+   * server. Rejects with INVALID or TOO_LARGE before it uses the transaction; the driver's errors pass through.
+   *
+   * The rows of one transaction and app are submitted in the order of these calls. `delayMs` counts from this call. The
+   * run has no id yet: to find it later, give it an `idempotencyKey` and call `runs.withKey`.
+   */
+  async submit<P extends ProcessorName<T>>(
+    transaction: Database,
+    appName: string,
+    submission: WorkFor<Submission, T, P>,
+    misplaced?: never,
+  ): Promise<void> {
+    checkDatabase(transaction);
+    checkNotMisplaced(misplaced, 'outbox.submit', 'three', submitRemedy);
+    checkName(appName, 'the app');
+    const record = runSubmit(0, submission, this.#clock, this.#codec);
+    await this.#table.insert(transaction, appName, submission.processor, taskd.RunSubmit.encode(record).finish());
+  }
+
+  /**
+   * Starts a relay, which submits committed rows with `client` and then deletes them. It looks for rows ten times a
+   * second. After an error, it logs a warning with the client's logger and tries again. Any number of relays may run.
+   *
+   * `pool` must lead to the primary server, and commit each statement at once.
+   */
+  relay(pool: Database, client: TaskdClient): OutboxRelay {
+    checkDatabase(pool);
+    if (!(client instanceof TaskdClient)) throw invalid(`the client is ${shown(client)}: give a TaskdClient`);
+    return new OutboxRelay(this.#table, pool, client.outboxLink);
+  }
+
+  /** Returns the oldest 1,000 rows that taskd has refused. They stay in the table until you retry or delete them. */
+  async refused(database: Database): Promise<RefusedRow[]> {
+    checkDatabase(database);
+    return this.#table.refused(database);
+  }
+
+  /** Gives the refused row with this id back to the relays; without an id, all refused rows. Returns their number. */
+  async retry(database: Database, id?: string): Promise<number> {
+    checkDatabase(database);
+    if (id !== undefined && (typeof id !== 'string' || !/^\d{1,18}$/.test(id))) {
+      throw invalid(`id is ${shown(id)}: give the id of a row from outbox.refused, or none for all rows`);
+    }
+    return this.#table.retry(database, id);
+  }
+}
