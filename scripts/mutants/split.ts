@@ -41,6 +41,18 @@ export const splitMutants: MutantList = {
       edits: [['worker/owner-session.js', 'this.#isResting = isResting;', 'this.#isResting ||= isResting;']],
     },
     {
+      name: 'a reader of events follows the shards that a split adds',
+      edits: [['client/events/event-iterator.js', '!this.#shards.has(extra)', 'false']],
+    },
+    {
+      name: 'a checkpoint has the number of ended runs',
+      edits: [['roles/scheduler/core/checkpoints/checkpoints.js', 'app.endedTotal = saved.ended;', '']],
+    },
+    {
+      name: 'a reader of events notices runs that the scheduler has forgotten',
+      edits: [['roles/scheduler/queries/event-service.js', 'missing > 0', 'false']],
+    },
+    {
       name: 'lists have the runs of all shards',
       edits: [['client/jobs/runs.js', "extraShards.length === 0 || job !== ''", 'true']],
     },

@@ -75,6 +75,7 @@ export type { Position } from './consumer/positions.js';
 export type { DeadRecord } from './dead-records/dead-record.js';
 export type { DeadRecords, Replayed, ReplayOptions } from './dead-records/dead-records.js';
 export type { DeadFilter } from './dead-records/dead-topic.js';
+export type { AppEvent, AppEvents, AppEventsOptions } from './events/app-events.js';
 export type { Alarm, AlarmList, AlarmReceiver } from './jobs/alarms.js';
 export type { AppPlacement, AppSplit, AppStats, AttachedWorker, HeldBack } from './jobs/apps.js';
 export type {
@@ -131,7 +132,7 @@ export class TaskdClient<T extends TaskMap<T> = AnyTasks> {
   readonly jobs: Jobs<T>;
   readonly runs: Runs<T>;
   readonly dead: DeadLetters;
-  readonly apps: Apps;
+  readonly apps: Apps<T>;
   readonly calendars: Calendars;
   readonly bulk: Bulk;
   readonly alarms: Alarms;
@@ -165,7 +166,13 @@ export class TaskdClient<T extends TaskMap<T> = AnyTasks> {
     this.jobs = new Jobs(schedulers, log, this.payloads, options.codec);
     this.runs = new Runs(network.clock, schedulers, log, network.topics, this.payloads, options.codec);
     this.dead = new DeadLetters(schedulers, log, this.runs);
-    this.apps = new Apps(schedulers, log);
+    this.apps = new Apps(schedulers, log, {
+      clock: network.clock,
+      schedulers,
+      brokers: network.topics,
+      payloads: this.payloads,
+      codec: options.codec,
+    });
     this.calendars = new Calendars(schedulers, log);
     this.bulk = new Bulk(network.clock, this.jobs, this.runs, this.dead);
     this.alarms = new Alarms(schedulers);

@@ -178,7 +178,11 @@ async function testCluster(t: Test, url: string): Promise<void> {
   const run = async (value: unknown) =>
     client.runs.result((await client.runs.submit('shop', { processor: 'echo', arguments: value })).id);
   const large = 'x'.repeat(2_000_000);
+  const events = client.apps.events('shop');
+  await events.cursor();
   const first = await run(large);
+  const { cursor, run: ended } = (await events.next()).value;
+  t.ok(ended.value === large, 'an event has the whole result');
   t.ok(first.value === large, 'large payloads go through the role artifacts');
   const update = (value: unknown) =>
     client.runs.submit('shop', { processor: 'echo', arguments: value, debounce: { key: 'k', delayMs: 500 } });
@@ -215,6 +219,11 @@ async function testCluster(t: Test, url: string): Promise<void> {
   await a!.program.stop('SIGKILL');
   t.match(await client.runs.result(late.id), { state: 'TIMED_OUT', error: /^expired: / });
   t.equal((await run(2)).value, 2, 'the other scheduler has taken over');
+  for (const each of [events, client.apps.events('shop', { after: cursor })]) {
+    const values = [(await each.next()).value.run.value, (await each.next()).value.run.value];
+    t.same(values, [1, 2], 'events continue after the takeover');
+    await each.return();
+  }
   t.match((await control(adminB!, 'runs', 'logs', first.id)).out, /hello/);
   await until(async () => (await client.runs.historyPage({ app: 'shop' })).runs.length >= 4);
   t.match(await control(adminB!, 'tokens', 'revoke', 'shop'), { code: 0 }, 'the other server knows the token');

@@ -41,6 +41,7 @@ const pages = [
   'guide/discovery.md',
   'guide/embedded.md',
   'guide/errors.md',
+  'guide/events.md',
   'guide/history.md',
   'guide/http-calls.md',
   'guide/idempotency.md',

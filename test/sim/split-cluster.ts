@@ -11,6 +11,7 @@ import type { Role } from '../../src/server/role-names.js';
 import { startRoles } from '../../src/server/roles.js';
 import { NonRetryable, type RunContext, Worker } from '../../src/worker/worker.js';
 import { address, homeOnlyWorker, shardOf } from '../roles/scheduler/split/split-stage.js';
+import { EveryEndOnce } from './every-end-once.js';
 import { EverySubmitEnds } from './every-submit-ends.js';
 import { NoDoubleStart } from './no-double-start.js';
 import { OneRunEach } from './one-run-each.js';
@@ -30,12 +31,13 @@ interface Task {
 const elapse = ({ clock }: Runtime, ms: number): Promise<void> => new Promise((resolve) => clock.timer(ms, resolve));
 
 /**
- * The processes of the world `split`: a broker, two schedulers, two workers, a worker of an earlier release, and a
- * client that submits runs while it splits and merges their app.
+ * The processes of the world `split`: a broker, two schedulers, two workers, a worker of an earlier release, a
+ * client that submits runs while it splits and merges their app, and a reader of the app's events.
  */
 export class SplitCluster {
   readonly ends: EverySubmitEnds;
   readonly starts: NoDoubleStart;
+  readonly events: EveryEndOnce = new EveryEndOnce();
   readonly counts = { 'changes of shards': 0, 'runs in extra shards': 0 };
   /** The processes that faults may hit. */
   readonly processes: readonly SimProcess[];
@@ -46,16 +48,19 @@ export class SplitCluster {
   readonly #world: SimWorld;
   readonly #singles: OneRunEach;
   readonly #cleanerPace: CleanerPace | undefined;
+  readonly #endedRunsMax: number | undefined;
   #keys = 0;
 
-  constructor(world: SimWorld, cleanerPace: CleanerPace | undefined) {
+  /** With `endedRunsMax`, many events come from the history, and only the events show how the runs have ended. */
+  constructor(world: SimWorld, cleanerPace: CleanerPace | undefined, endedRunsMax: number | undefined) {
+    this.#endedRunsMax = endedRunsMax;
     this.#world = world;
     this.#cleanerPace = cleanerPace;
     const fail = (error: Error): void => world.fail(error);
     this.ends = new EverySubmitEnds(fail);
     this.starts = new NoDoubleStart(fail);
     this.#singles = new OneRunEach(fail);
-    const names = ['server', 'scheduler-1', 'scheduler-2', 'client', 'worker-1', 'worker-2', 'old-worker'];
+    const names = ['server', 'scheduler-1', 'scheduler-2', 'client', 'worker-1', 'worker-2', 'old-worker', 'reader'];
     this.processes = names.map((name) => world.process(name));
   }
 
@@ -65,6 +70,7 @@ export class SplitCluster {
         const life = process.lives;
         const isMine = (): boolean => process.isAlive && process.lives === life;
         if (i < 3) return this.#serve(runtime, i === 0 ? ['nameserver', 'broker'] : ['scheduler'], address.port + i);
+        if (process.name === 'reader') return this.#read(runtime, isMine);
         return process.name === 'client' ? this.#use(runtime, isMine) : this.#work(runtime, process.name, isMine);
       });
     }
@@ -82,10 +88,23 @@ export class SplitCluster {
     const { random } = runtime;
     runtime.process.onStop(() => runtime.process.exit(0));
     const client = new TaskdClient({ servers: [address], runtime });
+    while (!this.events.hasBegun) await elapse(runtime, 50);
     void this.#splitAndMerge(client, runtime);
     for (;;) {
       for (let i = random.below(8); i >= 0; i--) this.#one(client, runtime, isMine).catch(this.#expectPassing);
       await elapse(runtime, 10 + random.unit() * 600);
+    }
+  }
+
+  #read(runtime: Runtime, isMine: () => boolean): Promise<void> {
+    runtime.process.onStop(() => runtime.process.exit(0));
+    return this.events.read(new TaskdClient({ servers: [address], runtime }), app, runtime, isMine);
+  }
+
+  async #awaitEvents(runtime: Runtime): Promise<void> {
+    for (const id of this.ends.all()) {
+      while (!this.events.runs.has(id)) await elapse(runtime, 100);
+      this.#saw(this.events.runs.get(id)!);
     }
   }
 
@@ -156,6 +175,11 @@ export class SplitCluster {
       }
     };
     await again(() => client.apps.merge(app));
+    if (this.#endedRunsMax !== undefined) {
+      await this.#awaitEvents(runtime);
+      this.isSettled = true;
+      return;
+    }
     await awaitEnds();
     const dead = this.ends.withEnd('DEAD').find((id) => shardOf(id) !== home);
     if (dead !== undefined) {
@@ -166,6 +190,7 @@ export class SplitCluster {
       if (replay) this.ends.acknowledged(replay.id, { key, mustSucceed: false, atMs: this.#world.nowMs });
       await awaitEnds();
     }
+    await this.#awaitEvents(runtime);
     const listed = new Set((await again(() => client.runs.list(app))).map(({ id }) => id));
     const missing = this.ends.all().filter((id) => !listed.has(id));
     if (missing.length > 0) throw new Error(`the list of runs lacks ${missing.join(', ')}`);
@@ -235,7 +260,7 @@ export class SplitCluster {
     try {
       const server = await startRoles(
         runtime,
-        { ...options, cleanerPace: this.#cleanerPace, listen: { ...address, port } },
+        { ...options, cleanerPace: this.#cleanerPace, endedRunsMax: this.#endedRunsMax, listen: { ...address, port } },
         new MetricSet(),
       );
       runtime.process.onStop(() => void server.stop().then(() => runtime.process.exit(0)));

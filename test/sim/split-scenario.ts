@@ -1,7 +1,8 @@
 /**
  * The world `split`: one app is split and merged again and again, under the faults of faults.ts. No acknowledged run may
  * be lost or started twice. Keys, cancelling, lists, statistics and the slots of workers must work as without a split.
- * With even seeds, the logs are also cleaned all the time.
+ * A reader of events must get each ended run once. With even seeds, the logs are also cleaned all the time. With every
+ * third seed, the schedulers remember only a few ended runs.
  */
 import { SimWorld } from '../../src/runtime/sim/sim-world.js';
 import { Faults } from './faults.js';
@@ -16,7 +17,7 @@ const settleMs = 120_000;
 
 export async function runSplitSeed(seed: number, options: ScenarioOptions = {}): Promise<WorldResult> {
   const world = new SimWorld(seed, { ...options, ...speeds(seed) });
-  const cluster = new SplitCluster(world, seed % 2 === 0 ? fastPace(seed) : undefined);
+  const cluster = new SplitCluster(world, seed % 2 === 0 ? fastPace(seed) : undefined, seed % 3 === 0 ? 4 : undefined);
   const faults = new Faults(world, cluster.processes, world.process('server'));
   cluster.onPromise = (isSubmit) => faults.promised(isSubmit);
   let problem: Error | undefined;
@@ -29,7 +30,8 @@ export async function runSplitSeed(seed: number, options: ScenarioOptions = {}):
     cluster.settle();
     if (!(await world.run({ untilMs: world.nowMs + settleMs, until: () => cluster.isSettled }))) {
       const [run = 'none'] = cluster.ends.pending();
-      const first = `the first unfinished run is ${run} (${cluster.starts.history(run)})`;
+      const unseen = cluster.ends.all().find((id) => !cluster.events.runs.has(id)) ?? 'none';
+      const first = `the first unfinished run is ${run} (${cluster.starts.history(run)}), the first without an event ${unseen}`;
       throw new Error(`seed ${seed}: no end within ${settleMs} ms after the last fault: ${first}`);
     }
   } catch (error) {
@@ -38,7 +40,12 @@ export async function runSplitSeed(seed: number, options: ScenarioOptions = {}):
   return {
     seed,
     problem,
-    counts: { submits: cluster.ends.acknowledgedCount, starts: cluster.starts.count, ...cluster.counts },
+    counts: {
+      submits: cluster.ends.acknowledgedCount,
+      starts: cluster.starts.count,
+      'ends yielded': cluster.events.runs.size,
+      ...cluster.counts,
+    },
     events: world.events,
     virtualMs: world.nowMs,
     digest: world.digest,

@@ -37,6 +37,9 @@ export async function client(): Promise<void> {
   isTrue<Same<typeof some.value, unknown>>();
   const any: EndedRun = some;
   const text: string = id;
+  for await (const { run } of client.apps.events('hello')) {
+    if (run.processor === 'greet' && run.state === 'SUCCEEDED') isTrue<Same<typeof run.value, string>>();
+  }
 
   // @ts-expect-error there is no such processor
   await client.runs.submit('hello', { processor: 'great', arguments: { name: 'you' } });

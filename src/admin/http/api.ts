@@ -100,9 +100,11 @@ export class HttpApi {
     if (route.body === undefined) checkNoBody(given, `${method} ${route.path}`);
     const body = route.body === undefined ? undefined : checked(route.body, given, 'the body');
     const follow: ApiCall['follow'] = (name, read) => this.#streams.follow(response, gone, name, read);
+    const relay: ApiCall['relay'] = (open) => this.#streams.relay(response, gone, open);
+    const streams = { follow, relay, lastEventId: headers['last-event-id']?.toString() || undefined };
     const { traceparent: trace = '' } = headers;
     const traceparent = typeof trace === 'string' && isTraceparent(trace) ? trace : undefined;
-    const call = { token, workers: this.#workers, path: variables, query, body, traceparent, gone, follow };
+    const call = { token, workers: this.#workers, path: variables, query, body, traceparent, gone, ...streams };
     const answer = await this.#clients.use(token, (clients) => route.handle({ ...clients, ...call }));
     return { status: route.status, body: answer };
   }

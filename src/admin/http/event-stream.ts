@@ -2,12 +2,20 @@ import { once } from 'node:events';
 import type { ServerResponse } from 'node:http';
 import { setTimeout as elapse } from 'node:timers/promises';
 import { jsonText } from '../../text/json.js';
-import { HttpProblem } from './problems.js';
+import { HttpProblem, problemOf } from './problems.js';
 
 const streamsMax = 100;
 const checkMs = 1_000;
 /** Keep-alive interval. Proxies close connections that are idle for about a minute. */
 const aliveMs = 15_000;
+const streamHeaders = { 'content-type': 'text/event-stream', 'cache-control': 'no-store' };
+
+export interface ServerEvent {
+  readonly name: string;
+  /** A client that reconnects sends the last id as `Last-Event-ID`. */
+  readonly id: string;
+  readonly data: unknown;
+}
 
 /** Answers with server-sent events. The cluster is polled only while a client is connected. */
 export class EventStreams {
@@ -19,13 +27,9 @@ export class EventStreams {
    * client disconnects; the promise then resolves.
    */
   async follow(response: ServerResponse, gone: AbortSignal, name: string, read: () => Promise<unknown>): Promise<void> {
-    if (this.#count >= streamsMax) {
-      throw new HttpProblem(429, 'BUSY', `this server already has ${streamsMax} event streams: close some`);
-    }
-    this.#count++;
-    try {
+    await this.#counted(gone, async () => {
       let before = jsonText(await read());
-      response.writeHead(200, { 'content-type': 'text/event-stream', 'cache-control': 'no-store' });
+      response.writeHead(200, streamHeaders);
       if (response.req.method === 'HEAD') return;
       await write(response, gone, eventText(name, before));
       for (let sentMs = Date.now(); ; ) {
@@ -36,6 +40,41 @@ export class EventStreams {
         before = now;
         sentMs = Date.now();
       }
+    });
+  }
+
+  /**
+   * Sends the events of `open`, as fast as the client receives them. An error before the first event is thrown, so that
+   * it gets a status. A later one is also sent, as the event `failed`.
+   */
+  async relay(response: ServerResponse, gone: AbortSignal, open: () => AsyncIterable<ServerEvent>): Promise<void> {
+    await this.#counted(gone, async () => {
+      let alive: NodeJS.Timeout | undefined;
+      try {
+        for await (const { name, id, data } of open()) {
+          if (!response.headersSent) response.writeHead(200, streamHeaders);
+          if (response.req.method === 'HEAD') return;
+          alive ??= setInterval(() => response.writableNeedDrain || response.write(':\n\n'), aliveMs);
+          await write(response, gone, `id: ${id}\n${eventText(name, jsonText(data))}`);
+        }
+      } catch (error) {
+        const { code, message } = problemOf(error);
+        if (response.headersSent && !gone.aborted)
+          response.write(eventText('failed', jsonText({ error: { code, message } })));
+        throw error;
+      } finally {
+        clearInterval(alive);
+      }
+    });
+  }
+
+  async #counted(gone: AbortSignal, stream: () => Promise<void>): Promise<void> {
+    if (this.#count >= streamsMax) {
+      throw new HttpProblem(429, 'BUSY', `this server already has ${streamsMax} event streams: close some`);
+    }
+    this.#count++;
+    try {
+      await stream();
     } catch (error) {
       if (!gone.aborted) throw error;
     } finally {

@@ -1,6 +1,7 @@
 import type { z } from 'zod';
 import type { ControlClient } from '../operations/control-client.js';
 import type { NameServers } from '../operations/name-servers.js';
+import type { ServerEvent } from './event-stream.js';
 import type { HttpWorkers } from './http-workers.js';
 
 export type HttpMethod = 'GET' | 'POST' | 'PUT' | 'PATCH' | 'DELETE';
@@ -23,6 +24,10 @@ export interface ApiCall<Q = unknown, B = unknown> {
    * result. Only for routes that set `Route.event`.
    */
   follow(name: string, read: () => Promise<unknown>): Promise<void>;
+  /** Like `follow`, but sends each event that `open` yields. */
+  relay(open: () => AsyncIterable<ServerEvent>): Promise<void>;
+  /** The request's `Last-Event-ID` header. */
+  readonly lastEventId: string | undefined;
   /** The variable parts of the path: `{app}` is `path.app`. */
   readonly path: Readonly<Record<string, string>>;
   readonly query: Q;

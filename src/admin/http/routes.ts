@@ -1,6 +1,7 @@
 import { HttpProblem } from './problems.js';
 import type { Route } from './route.js';
 import { alarmRoutes } from './routes/alarms.js';
+import { appEventRoutes } from './routes/app-events.js';
 import { appSettingRoutes } from './routes/app-settings.js';
 import { bulkRoutes } from './routes/bulk.js';
 import { clusterRoutes } from './routes/cluster.js';
@@ -29,6 +30,7 @@ export const routes: readonly Route[] = [
   ...stepRoutes,
   ...bulkRoutes,
   ...appSettingRoutes,
+  ...appEventRoutes,
   ...runLogRoutes,
   ...runHistoryRoutes,
   ...workerRoutes,

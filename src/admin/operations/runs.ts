@@ -1,5 +1,6 @@
 /** Runs, their parts and their log lines as JSON. */
 
+import type { AppEvent } from '../../client/events/app-events.js';
 import type { RunLogLine } from '../../client/jobs/run-logs.js';
 import type { Part, Run, RunState } from '../../model/run.js';
 import { isClear } from '../../text/job-views.js';
@@ -59,6 +60,10 @@ export function runJson(run: Run): Record<string, unknown> {
     ...(run.resultBytes === undefined ? {} : { resultBytes: run.resultBytes }),
     ...(run.warning === undefined ? {} : { warning: run.warning }),
   };
+}
+
+export function appEventJson({ cursor, run }: AppEvent): Record<string, unknown> {
+  return { cursor, run: runJson(run) };
 }
 
 interface PartJson {

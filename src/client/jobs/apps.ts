@@ -3,8 +3,11 @@ import { appShardsMax } from '../../base/limits.js';
 import { checkInteger } from '../../base/option-values.js';
 import { type App, appFields, type Schedulers } from '../../link/schedulers.js';
 import { type AppLimits, limitFields, limitsIn, policyRules } from '../../model/policy.js';
+import type { AnyTasks, TaskMap } from '../../model/tasks.js';
 import { taskd } from '../../net/wire/generated/messages.js';
 import { appSettings, appStats, listApps, splitApp } from '../../net/wire/methods.js';
+import type { AppEvents, AppEventsOptions } from '../events/app-events.js';
+import { type EventDeps, EventIterator } from '../events/event-iterator.js';
 import type { ShardLog } from './shard-log.js';
 
 export interface AppPlacement {
@@ -80,12 +83,14 @@ export interface AppStats {
 }
 
 /** Lists, limits, splits and deletes the apps of the cluster. */
-export class Apps {
+export class Apps<T extends TaskMap<T> = AnyTasks> {
+  readonly #events: EventDeps;
   readonly #schedulers: Schedulers;
   readonly #log: ShardLog;
 
   /** @internal */
-  constructor(schedulers: Schedulers, log: ShardLog) {
+  constructor(schedulers: Schedulers, log: ShardLog, events: EventDeps) {
+    this.#events = events;
     this.#log = log;
     this.#schedulers = schedulers;
   }
@@ -135,6 +140,21 @@ export class Apps {
   /** Returns the app's run counts and connected workers. Rejects with NOT_FOUND if the app has never been used. */
   async stats(appName: string): Promise<AppStats> {
     return this.#schedulers.using(appName, false, undefined, (app) => statsOf(this.#schedulers, app));
+  }
+
+  /**
+   * Yields each run of the app when it ends, with its value or error. That includes the runs of jobs, parts and children.
+   * Runs come in the order in which they ended; in a split app, this holds within each shard. Once it has begun, the
+   * iterator waits for as long as the cluster is unreachable.
+   *
+   * `after` continues from a cursor without a gap or a repeat. It reaches back to the latest 100,000 ended runs of the
+   * shard, and further as long as the history has all of the app's runs since the cursor. The iteration rejects with:
+   * - OFFSET_OUT_OF_RANGE if a run after the cursor is no longer stored
+   * - DATA_REPLACED if the cursor is from another cluster, or if a restore has lost what it had seen
+   * - INVALID if it is from another app
+   */
+  events(appName: string, options: AppEventsOptions = {}): AppEvents<T> {
+    return new EventIterator(this.#events, appName, options) as AppEvents<T>;
   }
 
   /**

@@ -506,6 +506,13 @@ export const readSteps: MethodOf<typeof taskd.ReadStepsRequest, typeof taskd.Rea
   taskd.ReadStepsResponse,
   { role: 'observer', idempotent: true, size: 'data' },
 );
+export const readEvents: MethodOf<typeof taskd.ReadEventsRequest, typeof taskd.ReadEventsResponse> = method(
+  0x0419,
+  'scheduler.readEvents',
+  taskd.ReadEventsRequest,
+  taskd.ReadEventsResponse,
+  { role: 'observer', idempotent: true, size: 'data' },
+);
 
 // 5: the scheduler, for workers
 export const attach: MethodOf<typeof taskd.AttachRequest, typeof taskd.SessionPush> = method(

@@ -127,6 +127,7 @@ function addShardRoutes(services: ServiceRegistry, deps: SchedulerDeps, schedule
   on(methods.readRunLogs, ({ logs }, driver, request, call) => logs.read(driver, request, call));
   on(methods.storeRunLogs, ({ logs }, driver, request, call) => logs.store(driver, request, call));
   on(methods.readSteps, ({ steps }, driver, request, call) => steps.read(driver, request, call));
+  on(methods.readEvents, ({ events }, driver, request, call) => events.read(driver, request, call));
   on(methods.storeSteps, (set, { shard, steps, sessions }, request, call) => {
     const { appId, processors } = sessions.of(call.peer);
     const calling = { shard, appId, processors };

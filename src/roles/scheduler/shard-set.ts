@@ -6,6 +6,7 @@ import { type FitnessChecks, ShardAssignment } from './assignment/shard-assignme
 import { CommandService } from './commands/command-service.js';
 import { HistoryWriter } from './history/history-writer.js';
 import { RunLogs } from './history/run-logs.js';
+import { EventService } from './queries/event-service.js';
 import { QueryService } from './queries/query-service.js';
 import type { SchedulerDeps, TopicInfo } from './scheduler-deps.js';
 import { CallRelay } from './shard/call-relay.js';
@@ -31,6 +32,8 @@ export interface SchedulerOptions {
   readonly writesHistory?: boolean | undefined;
   /** Only for tests, whose logs are too short to trigger the cleaner with its default settings. */
   readonly cleanerPace?: CleanerPace | undefined;
+  /** Only for tests. See `ShardCoreOptions.endedRunsMax`. */
+  readonly endedRunsMax?: number | undefined;
 }
 
 export interface Topics {
@@ -52,6 +55,7 @@ export class ShardSet {
   readonly commands: CommandService;
   readonly logs: RunLogs;
   readonly steps: StepReader;
+  readonly events: EventService;
   readonly splits: Splits;
   readonly alarms: Alarms | undefined;
   /** What works on the drivers in the background, in the order of the starts. */
@@ -76,6 +80,7 @@ export class ShardSet {
     this.relay = new CallRelay(runtime, apps, () => this.drivers);
     const scheduler: SchedulerProcess = {
       ...host,
+      endedRunsMax: options.endedRunsMax,
       assignment: this.assignment,
       jobs: new ClusterJobs(apps, () => this.drivers),
       relay: this.relay,
@@ -97,6 +102,7 @@ export class ShardSet {
     const autoSplit = new AutoSplit(runtime, apps, drivers, meter, this.splits);
     this.alarms = options.alarms && new Alarms(runtime, deps, drivers, apps, options.alarms);
     const history = options.writesHistory === false ? undefined : new HistoryWriter(runtime, deps, apps, drivers);
+    this.events = new EventService(runtime, deps, { jobsTopicId, apps, queries: this.queries, history });
     const cleaner = new Cleaner(runtime, drivers, history, options.cleanerPace ?? cleanerPace);
     this.#tasks = [this.alarms, autoSplit, history, cleaner].filter((task) => task !== undefined);
   }

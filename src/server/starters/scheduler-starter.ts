@@ -30,6 +30,7 @@ export interface SchedulerSettings {
   /** How long ended runs are kept. On Kafka, the scheduler stores them. Default: see `historyDefaults`. */
   readonly history?: HistoryOptions;
   readonly cleanerPace?: SchedulerOptions['cleanerPace'];
+  readonly endedRunsMax?: SchedulerOptions['endedRunsMax'];
 }
 
 /** What a scheduler uses of a broker in the same server. */
@@ -92,11 +93,19 @@ export class SchedulerStarter implements Starter {
    */
   async open(): Promise<void> {
     const { runtime, rpc, identity, address, discovery } = this.#host;
-    const { shards, alarms, writesHistory, cleanerPace } = this.#settings;
+    const { shards, alarms, writesHistory, cleanerPace, endedRunsMax } = this.#settings;
     const logs = await this.#openLogs();
     this.#logs = logs;
     const replayRules = (): Promise<number> => commonReplayRules(runtime.clock, discovery, identity.nodeId);
-    const options = { shards, replayRules, fitness: this.#fitnessChecks(), alarms, writesHistory, cleanerPace };
+    const options = {
+      shards,
+      replayRules,
+      fitness: this.#fitnessChecks(),
+      alarms,
+      writesHistory,
+      cleanerPace,
+      endedRunsMax,
+    };
     this.#starting = Scheduler.start(runtime, rpc, identity, () => address, logs, options);
     // `enter` awaits the start. Until then, its rejection must not be reported as unhandled.
     this.#starting.catch(() => {});

@@ -49,3 +49,36 @@ t.test('a client gets an event when an instance changes', async (t) => {
   await ask('PATCH', `/services/taskd.broker/instances/${instanceId}`, { body: { weight: 7 } });
   await t.resolves(brokers('"weight":7'));
 });
+
+t.test('a client gets the ended runs of an app, and continues with Last-Event-ID', async (t) => {
+  const { ask, port, invite } = await openHttpServer(t, { isProtected: true });
+  const bearer = async (right: string) => ({ authorization: `Bearer ${new URL(await invite(right)).username}` });
+  const headers = await bearer('submit:shop');
+  const follow = async (more: Record<string, string>, query = '') => {
+    const url = `http://127.0.0.1:${port}/api/v1/apps/shop/events${query}`;
+    const response = await fetch(url, { headers: { ...headers, ...more } });
+    const reader = response.body!.pipeThrough(new TextDecoderStream()).getReader();
+    let text = '';
+    return async () => {
+      while (!text.includes('\n\n')) text += (await reader.read()).value;
+      const [all, id, name, data] = /^id: (.*)\nevent: (.*)\ndata: (.*)\n\n/.exec(text)!;
+      text = text.slice(all.length);
+      return { id: id!, name, data: JSON.parse(data!) };
+    };
+  };
+  const end = async (): Promise<string> => {
+    const { id } = (await ask('POST', '/apps/shop/runs', { headers, body: { processor: 'p' } })).body;
+    await ask('POST', `/runs/${id}/cancel`, { headers, body: {} });
+    return id;
+  };
+  const next = await follow({});
+  const ready = await next();
+  t.match(ready, { name: 'ready', data: { cursor: ready.id } });
+  const ids = [await end(), await end()];
+  const first = await next();
+  t.match(first, { name: 'run', data: { cursor: first.id, run: { id: ids[0], state: 'CANCELLED' } } });
+  const resumed = await follow({ 'last-event-id': first.id }, `?after=${ready.id}`);
+  t.match([await resumed(), await resumed()], [{ name: 'ready' }, { data: { run: { id: ids[1] } } }]);
+  t.match(await ask('GET', '/apps/shop/events?after=x', { headers }), { status: 400 });
+  t.match(await ask('GET', '/apps/shop/events', { headers: await bearer('submit:mail') }), { status: 403 });
+});

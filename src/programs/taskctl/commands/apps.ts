@@ -7,6 +7,7 @@ import { shownSettings } from '../../../text/job-settings.js';
 import { counted, parseCount } from '../../../text/quantities.js';
 import { appName } from '../new-names.js';
 import { appByApp } from './app-by-app.js';
+import { addAppEvents } from './app-events.js';
 import { unconfirmed } from './bulk.js';
 import type { WithSession } from './session.js';
 import { addSettingFlags, changedOptions, withoutNull } from './setting-flags.js';
@@ -73,6 +74,7 @@ export function addApps(program: Command, withSession: WithSession): void {
     );
 
   addWorkers(apps, withSession);
+  addAppEvents(apps, withSession);
   addLimits(apps, withSession);
   addSplit(apps, withSession);
   addRemove(apps, withSession);

@@ -96,7 +96,7 @@ export class HistoryService {
     const { runs, next } = await searchBlocks(this.#clock, store.blocks(), query, (block, error) =>
       store.failed(block, error),
     );
-    return { runs, next: next ?? null };
+    return { runs, next: next ?? null, ...(query.withPayloads && { hasPayloads: true }) };
   }
 
   async #opened(): Promise<HistoryStore | undefined> {
@@ -135,6 +135,7 @@ function queryOf(request: taskd.SearchHistoryRequest, { peer }: ServerCall<unkno
   return {
     ...{ app, job: request.job, worker: request.worker, text: folded, id: key },
     states: new Set(request.states),
+    withPayloads: request.withPayloads,
     maySee: (name) => principal?.maySee(name) !== false,
     sinceMs: request.sinceMs ?? 0,
     untilMs: request.untilMs ?? Number.POSITIVE_INFINITY,

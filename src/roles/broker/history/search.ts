@@ -49,6 +49,8 @@ export interface HistoryQuery {
   /** If set, only the run with this id matches. */
   readonly id: { readonly shard: number; readonly run: number } | undefined;
   readonly countMax: number;
+  /** Returns arguments and results even without `id`. */
+  readonly withPayloads?: boolean;
   /** Match only runs whose offset in taskd.history is below this value. */
   readonly before: number;
 }
@@ -182,7 +184,7 @@ class Search {
       if (text.length > 0 && !textOf(candidate).includes(text)) continue;
       const entry = taskd.EndedRun.decode(candidate.value);
       const run = entry.run as taskd.RunView;
-      if (id === undefined) {
+      if (id === undefined && !this.#query.withPayloads) {
         run.arguments = run.result = new Uint8Array(0);
         entry.argumentsBytes = entry.resultBytes = 0;
       }

@@ -17,6 +17,7 @@ import { JobDecider } from './jobs/job-decider.js';
 import { JobPlanner, type Planner } from './jobs/job-planner.js';
 import { Owner } from './owner.js';
 import { AlarmFacts } from './queries/alarm-facts.js';
+import { AppEnds } from './queries/app-ends.js';
 import { Views } from './queries/views.js';
 import { Replayer } from './replayer.js';
 import { deadLettersMax } from './runs/dead-letters.js';
@@ -36,7 +37,7 @@ const noNames: readonly string[] = [];
 export interface ShardCoreOptions {
   readonly planner: Planner;
   /** How many ended runs the shard keeps in memory for queries; default 100,000. */
-  readonly endedRunsMax?: number;
+  readonly endedRunsMax?: number | undefined;
   /**
    * Maximum number of dead letters. Set this only in tests. In production, every scheduler must use the same limit, or
    * replaying the same log would give different results. See `deadLettersMax` in dead-letters.ts.
@@ -79,6 +80,8 @@ export class ShardCore {
   readonly views: Views;
   /** Read-only queries for alarms. */
   readonly facts: AlarmFacts;
+  /** For the readers of events. */
+  readonly appEnds: AppEnds;
   /** For the history writer. */
   readonly unwritten: UnwrittenRuns;
   /** For the cleaner and the loader. */
@@ -107,6 +110,7 @@ export class ShardCore {
     this.#decider = new Decider(this.#state, this.#owner, waiting, jobs, allowance);
     this.calls = this.#state.calls;
     this.skips = new TimeSkips(this.#state, this.#owner);
+    this.appEnds = new AppEnds(this.#state);
     this.unwritten = this.#state.ended;
     this.checkpoints = new Checkpoints(this.#state, waiting);
     this.views = new Views(this.#state, this.#owner, planner, dependencies);

@@ -113,6 +113,11 @@ export class HistoryWriter {
     return queue !== undefined && !isAfter(driver.core.unwritten.evicted, queue.written);
   }
 
+  /** Returns the shard's last run in the history. Undefined while evicted runs are still missing there. */
+  written(driver: ShardDriver): EndPosition | undefined {
+    return this.hasAllEvictedRuns(driver) ? this.#queues.get(driver)!.written : undefined;
+  }
+
   /** Returns an offset of the shard's log. The history has all runs that ended before it. */
   writtenBefore(driver: ShardDriver): number {
     const written = this.#queues.get(driver)?.written;

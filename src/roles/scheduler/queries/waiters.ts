@@ -12,13 +12,14 @@ export interface Waiter {
 export const waitersMax = 100_000;
 
 /**
- * Tracks callers waiting for one of four events: a log record is applied, a job change (proposal) is accepted or
+ * Tracks callers waiting for an event: a certain log record or any new one is applied, a job change (proposal) is accepted or
  * refused, a run ends, or its journal gets an entry. The methods that add a waiter return a function that removes it.
  */
 export class Waiters {
   readonly #byOffset: Map<number, Set<Waiter>> = new Map<number, Set<Waiter>>();
   /** For each awaited offset, when its latest waiter arrived. Monotonic clock. */
   readonly #arrivals: Map<number, number> = new Map<number, number>();
+  readonly #byProgress: Map<number, Set<Waiter>> = new Map<number, Set<Waiter>>();
   readonly #byProposal: Map<number, Set<Waiter>> = new Map<number, Set<Waiter>>();
   readonly #byRun: Map<number, Set<Waiter>> = new Map<number, Set<Waiter>>();
   readonly #byJournal: Map<number, Set<Waiter>> = new Map<number, Set<Waiter>>();
@@ -42,6 +43,11 @@ export class Waiters {
     return this.#add(this.#byOffset, offset, waiter);
   }
 
+  /** Like `awaitApplied`, but for a record that doesn't exist yet. */
+  awaitProgress(offset: number, waiter: Waiter): () => void {
+    return this.#add(this.#byProgress, offset, waiter);
+  }
+
   awaitDecided(offset: number, waiter: Waiter): () => void {
     return this.#add(this.#byProposal, offset, waiter);
   }
@@ -55,6 +61,10 @@ export class Waiters {
   }
 
   applied(nextOffset: number): void {
+    if (this.#byProgress.size > 0) {
+      for (const offset of [...this.#byProgress.keys()])
+        if (offset < nextOffset) this.#settle(this.#byProgress, offset);
+    }
     if (nextOffset <= this.#lowestOffset) return;
     this.#lowestOffset = Number.POSITIVE_INFINITY;
     const ready: number[] = [];
@@ -83,7 +93,7 @@ export class Waiters {
   }
 
   failAll(error: TaskdError): void {
-    for (const map of [this.#byOffset, this.#byProposal, this.#byRun, this.#byJournal]) {
+    for (const map of [this.#byOffset, this.#byProgress, this.#byProposal, this.#byRun, this.#byJournal]) {
       for (const key of [...map.keys()]) this.#settle(map, key, error);
     }
     this.#lowestOffset = Number.POSITIVE_INFINITY;

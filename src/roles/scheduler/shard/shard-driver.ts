@@ -62,6 +62,8 @@ type DriverState = 'reading' | 'following' | 'acquiring' | 'active' | 'lost' | '
 export interface SchedulerProcess {
   readonly nodeId: string;
   readonly address: () => Address;
+  /** See `ShardCoreOptions.endedRunsMax`. */
+  readonly endedRunsMax?: number | undefined;
   /** Resolves with the newest version of the replay rules that every registered scheduler supports. Never rejects. */
   readonly replayRules: () => Promise<number>;
   readonly assignment: Pick<ShardAssignment, 'isInReserve' | 'isMine'>;
@@ -141,6 +143,7 @@ export class ShardDriver {
     this.#block = new WriteBlock(runtime, shard);
     this.core = new ShardCore(runtime.clock.wallMs(), {
       planner: planJob,
+      endedRunsMax: owner.endedRunsMax,
       directory: owner.jobs,
       allowance: (appId) => owner.allowance(shard, appId),
       pickers: (name) => (pickerNames().includes(name) ? pickerNamed(name, runtime) : undefined),

@@ -5,7 +5,7 @@ import { parseServers } from '../../../../src/discovery/name-servers.js';
 import type { Submission } from '../../../../src/model/job-definition.js';
 import { parseRunId } from '../../../../src/model/run-id.js';
 import { attach } from '../../../../src/net/wire/methods.js';
-import type { AlarmOptions } from '../../../../src/roles/scheduler/alarms/alarms.js';
+import type { SchedulerOptions } from '../../../../src/roles/scheduler/shard-set.js';
 import type { Runtime } from '../../../../src/runtime/runtime.js';
 import type { SimProcess } from '../../../../src/runtime/sim/sim-process.js';
 import { SimWorld } from '../../../../src/runtime/sim/sim-world.js';
@@ -88,13 +88,18 @@ export class SplitStage {
   }
 }
 
+interface StageOptions extends Pick<SchedulerOptions, 'alarms' | 'endedRunsMax'> {
+  readonly writesHistory?: boolean;
+  readonly schedulers?: number;
+}
+
 export async function onSplitStage(
   play: (stage: SplitStage) => Promise<void>,
-  { schedulers: count = 2, alarms }: { readonly schedulers?: number; readonly alarms?: AlarmOptions } = {},
+  { schedulers: count = 2, ...settings }: StageOptions = {},
 ): Promise<void> {
   const world = new SimWorld(1);
   const serve = (name: string, roles: readonly Role[], port: number, metrics: MetricSet): SimProcess => {
-    const options = { dataFolder: '/data', nameServers: [address], nodeId: undefined, roles, shards: 4, alarms };
+    const options = { dataFolder: '/data', nameServers: [address], nodeId: undefined, roles, shards: 4, ...settings };
     world.process(name).start(async (runtime) => {
       await startRoles(runtime, { ...options, listen: { ...address, port } }, metrics);
     });

@@ -472,6 +472,7 @@ function savedApp(app: App): taskd.SavedApp.$Properties {
     cancelled: app.cancelledTotal,
     expired: app.expiredTotal,
     replayed: app.replayedTotal,
+    ended: app.endedTotal,
     limits: app.limits ?? null,
     window: app.window.saved(''),
     outbox: app.outboxKeys?.saved() ?? null,
@@ -489,6 +490,7 @@ function restoreApp(app: App, saved: taskd.SavedApp): void {
   app.cancelledTotal = saved.cancelled;
   app.expiredTotal = saved.expired;
   app.replayedTotal = saved.replayed;
+  app.endedTotal = saved.ended;
   app.limits = (saved.limits as taskd.AppLimits | null) ?? undefined;
   app.window.restore(saved.window as taskd.SavedWindow);
   if (saved.calendars.length > 0)

@@ -47,6 +47,8 @@ export class App {
   cancelledTotal = 0;
   expiredTotal = 0;
   replayedTotal = 0;
+  /** Counted only from `replayRulesTiming` on, because older checkpoints lack it. See queries/app-ends.ts. */
+  endedTotal = 0;
   /** Number of runs that `Decider` has picked for a lease, not counting suspects. */
   picks = 0;
   /** Queues whose `suspects` list is not empty. */

@@ -195,14 +195,14 @@ export class EndedRuns {
     this.payloads.take(Number.POSITIVE_INFINITY);
   }
 
-  /** Returns the ids of the runs that ended after the given position, in order. */
-  after({ cause, run }: EndPosition): number[] {
+  /** Returns the ids of the runs that ended after the given position, in order. `isWanted` gets their rows. */
+  after({ cause, run }: EndPosition, isWanted?: (row: number) => boolean): number[] {
     const runs = this.#runs;
     const rows: number[] = [];
     /** Adds the run to `rows` if it ended after the position. Returning false stops the walk towards older runs. */
     const visit = (row: number): boolean => {
       const at = runs.cause.get(row);
-      if (at > cause || (at === cause && runs.id.get(row) > run)) rows.push(row);
+      if ((at > cause || (at === cause && runs.id.get(row) > run)) && isWanted?.(row) !== false) rows.push(row);
       // An UNLISTED run is a former dead letter. It joined this buffer when it stopped being a dead letter, not
       // when it ended, so it is out of order. Keep walking: unwritten runs may come before it.
       return at >= cause || runs.hasFlag(row, Flag.UNLISTED);

@@ -38,7 +38,7 @@ import {
 import { JobChanges } from '../jobs/job-changes.js';
 import type { JobTurns } from '../jobs/job-turns.js';
 import { successOf } from '../jobs/successes.js';
-import { replayRulesDetached, replayRulesFirst, replayRulesStops } from '../replay-rules.js';
+import { replayRulesDetached, replayRulesFirst, replayRulesStops, replayRulesTiming } from '../replay-rules.js';
 import type { ShardState } from '../shard-state.js';
 import { Children } from '../steps/children.js';
 import { StepMachine } from '../steps/step-machine.js';
@@ -547,6 +547,7 @@ export class RunMachine {
     if (runs.hasTrait(row, Trait.COMPENSATES)) this.#state.compensations.ended(row);
     const { app } = queues.of(row);
     this.#state.stats.ended(row, isExpired);
+    if (this.#state.rules >= replayRulesTiming) app.endedTotal++;
     if (runs.policy.get(row) !== 0 || runs.job.get(row) !== 0) this.#tellRelations(row, state, cause, appendMs);
     this.waiting.scheduleNext(this.#turns.leave(row));
     this.debouncer.ended(row, appendMs);

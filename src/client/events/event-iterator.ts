@@ -1,0 +1,187 @@
+/**
+ * Merges the ended runs of an app's shards. It holds at most one page of each shard, and reads only when the consumer
+ * asks for an event. The cursor moves only when an event is handed over.
+ */
+import { ErrorCode, invalid, mayRepeat, TaskdError } from '../../base/errors.js';
+import { checkOptions, type OptionNames, shown } from '../../base/options.js';
+import type { App } from '../../link/schedulers.js';
+import { checkName } from '../../model/job-definition.js';
+import { type PayloadCodec, resultValue } from '../../model/payload.js';
+import { type Run, runOf } from '../../model/run.js';
+import type { taskd } from '../../net/wire/generated/messages.js';
+import type { Timer } from '../../runtime/clock.js';
+import type { LargePayloads } from '../artifacts/large-payloads.js';
+import type { AppEvent, AppEvents, AppEventsOptions } from './app-events.js';
+import { checkCursor, formatCursor, type Place, parseCursor } from './cursor.js';
+import { type EventSources, ShardEvents } from './shard-events.js';
+
+const optionNames: OptionNames<AppEventsOptions> = { after: true, signal: true };
+const retryMs = 500;
+const done = { done: true, value: undefined } as const;
+
+export interface EventDeps extends EventSources {
+  readonly payloads: LargePayloads;
+  readonly codec: PayloadCodec | undefined;
+}
+
+export class EventIterator implements AppEvents {
+  readonly #deps: EventDeps;
+  readonly #signal: AbortSignal | undefined;
+  readonly #shards = new Map<number, ShardEvents>();
+  readonly #reading = new Set<ShardEvents>();
+  readonly #pauses = new Set<Timer>();
+  /** Called when a step in the background or the whole iteration has ended. */
+  readonly #waiting: (() => void)[] = [];
+  /** Set when the iterator has begun. */
+  #app: App | undefined;
+  /** Set when the iteration is over. */
+  #end: { readonly error?: unknown } | undefined;
+  #hasThrown = false;
+  /** Calls of `next` take turns. */
+  #turn: Promise<unknown> = Promise.resolve();
+
+  constructor(deps: EventDeps, appName: string, options: AppEventsOptions) {
+    checkName(appName, 'the app');
+    checkOptions(options, 'the options of apps.events', optionNames);
+    const { after, signal } = options;
+    if (after !== undefined) checkCursor(after);
+    if (signal !== undefined && typeof signal?.addEventListener !== 'function') {
+      throw invalid(`signal is ${shown(signal)}: give an AbortSignal`);
+    }
+    this.#deps = deps;
+    this.#signal = signal;
+    if (signal?.aborted) this.#abort();
+    else {
+      signal?.addEventListener('abort', this.#abort);
+      this.#inBackground(this.#begin(appName, after));
+    }
+  }
+
+  [Symbol.asyncIterator](): this {
+    return this;
+  }
+
+  async cursor(): Promise<string> {
+    await this.#until(() => this.#app !== undefined);
+    if (this.#app !== undefined) return formatCursor(this.#app, this.#shards.values());
+    throw this.#end!.error ?? new TaskdError(ErrorCode.CANCELLED, 'the iterator was ended before it had begun');
+  }
+
+  next(): Promise<IteratorResult<AppEvent>> {
+    const result = this.#turn.then(() => this.#next());
+    this.#turn = result.catch(() => {});
+    return result;
+  }
+
+  async return(): Promise<IteratorResult<AppEvent>> {
+    this.#finish({});
+    return done;
+  }
+
+  readonly #abort = (): void => this.#finish({ error: this.#signal!.reason });
+  readonly #isOver = (): boolean => this.#end !== undefined;
+
+  async #begin(appName: string, after: string | undefined): Promise<void> {
+    const { app } = await this.#deps.schedulers.locate(appName, after === undefined);
+    for (const place of after === undefined ? [] : parseCursor(app, after)) this.#shard(app, place.shard, place);
+    const open = (shard: ShardEvents): Promise<void> => (after === undefined ? shard.skipToEnd() : shard.read(false));
+    const home = this.#shard(app, app.shard);
+    await open(home);
+    await Promise.all(home.extraShards.map((shard) => open(this.#shard(app, shard))));
+    if (!this.#isOver()) this.#app = app;
+  }
+
+  #shard(app: App, number: number, place?: Place): ShardEvents {
+    const shard = this.#shards.get(number) ?? new ShardEvents(this.#deps, app, number, this.#isOver, place);
+    this.#shards.set(number, shard);
+    return shard;
+  }
+
+  async #next(): Promise<IteratorResult<AppEvent>> {
+    let shard: ShardEvents | undefined;
+    await this.#until(() => (shard = this.#app && this.#oldest(this.#app)) !== undefined);
+    let run: Run | undefined;
+    if (!this.#isOver()) {
+      const stored = runOf(shard!.first!.run as taskd.RunView);
+      if (stored.resultArtifact === undefined) run = stored;
+      else {
+        this.#inBackground(this.#patiently(async () => (run = await this.#deps.payloads.run(stored, false))));
+        await this.#until(() => run !== undefined);
+      }
+    }
+    if (this.#end === undefined) {
+      const ended = withValue(run!, shard!.first!, this.#deps.codec);
+      shard!.take();
+      return { done: false, value: { cursor: formatCursor(this.#app!, this.#shards.values()), run: ended } };
+    }
+    if (!('error' in this.#end) || this.#hasThrown) return done;
+    this.#hasThrown = true;
+    throw this.#end.error;
+  }
+
+  /** Returns the shard whose next run has ended first. Starts a read for each shard that has no next run. */
+  #oldest(app: App): ShardEvents | undefined {
+    let oldest: ShardEvents | undefined;
+    for (const shard of this.#shards.values()) {
+      for (const extra of shard.extraShards) if (!this.#shards.has(extra)) this.#shard(app, extra);
+      if (this.#reading.has(shard)) continue;
+      if (shard.first === undefined) {
+        this.#reading.add(shard);
+        this.#inBackground(this.#patiently(() => shard.read(true)).then(() => this.#reading.delete(shard)));
+      } else if (oldest === undefined || shard.first.run!.endedMs! < oldest.first!.run!.endedMs!) oldest = shard;
+    }
+    return oldest;
+  }
+
+  /** Repeats `step` for as long as the cluster is unavailable. */
+  async #patiently(step: () => Promise<unknown>): Promise<void> {
+    while (!this.#isOver()) {
+      try {
+        await step();
+        return;
+      } catch (error) {
+        if (!mayRepeat(error) || this.#isOver()) throw error;
+      }
+      await new Promise<void>((resolve) => {
+        const timer = this.#deps.clock.timer(retryMs, () => {
+          this.#pauses.delete(timer);
+          resolve();
+        });
+        this.#pauses.add(timer);
+      });
+    }
+  }
+
+  #inBackground(step: Promise<unknown>): void {
+    step.then(
+      () => this.#wake(),
+      (error: unknown) => this.#finish({ error }),
+    );
+  }
+
+  /** Waits until `isReady` returns true, or the iteration is over. */
+  async #until(isReady: () => boolean): Promise<void> {
+    while (!this.#isOver() && !isReady()) await new Promise<void>((resolve) => this.#waiting.push(resolve));
+  }
+
+  #wake(): void {
+    for (const resolve of this.#waiting.splice(0)) resolve();
+  }
+
+  #finish(end: { readonly error?: unknown }): void {
+    this.#end ??= end;
+    this.#signal?.removeEventListener('abort', this.#abort);
+    for (const timer of this.#pauses) timer.cancel();
+    this.#wake();
+  }
+}
+
+function withValue(run: Run, entry: taskd.EndedRun, codec: PayloadCodec | undefined): AppEvent['run'] {
+  const { argumentsBytes, resultBytes } = entry;
+  const cut = {
+    ...(argumentsBytes > 0 && { argumentsBytes }),
+    ...(resultBytes > 0 && { resultBytes, warning: 'the history has only the first 8 KiB of the result' }),
+  };
+  const hasValue = run.state === 'SUCCEEDED' && resultBytes === 0 && run.resultBytes === undefined;
+  return Object.assign(run, cut, { value: hasValue ? resultValue(run.result, codec) : undefined }) as AppEvent['run'];
+}
