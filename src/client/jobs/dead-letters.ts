@@ -51,7 +51,7 @@ export class DeadLetters {
   /**
    * Creates a new run with the dead letter's arguments and removes the dead letter from the list. Resolves once the new
    * run exists. Rejects with CONFLICT if the run is not a dead letter, if another client replayed it first, or if an
-   * unfinished run has its idempotency key. Otherwise the new run takes over that key.
+   * unfinished run has its idempotency key or its debounce key. Otherwise the new run takes over these keys.
    *
    * The replay of a parent runs its failed parts again, except those that were cancelled or purged. When the replay of
    * a parent's last dead part succeeds, the scheduler replays the parent too, unless that was cancelled or purged. This

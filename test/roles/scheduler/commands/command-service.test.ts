@@ -2,7 +2,7 @@ import { ErrorCode, isTaskdError } from '../../../../src/base/errors.js';
 import { dial } from '../../../../src/net/rpc/connection.js';
 import { taskd } from '../../../../src/net/wire/generated/messages.js';
 import { command, resolveApp } from '../../../../src/net/wire/methods.js';
-import { replayRulesBegun } from '../../../../src/roles/scheduler/core/replay-rules.js';
+import { replayRulesBegun, replayRulesSteps } from '../../../../src/roles/scheduler/core/replay-rules.js';
 import { BatchClass } from '../../../../src/storage/batch/header.js';
 import t from '../../../support/tap.js';
 import { Rig, shards } from '../rig.js';
@@ -99,6 +99,15 @@ t.test('request ids are refused while a scheduler of an older release is running
   await t.rejects(send({ ...submit, requestId: 'r' }), { code: ErrorCode.NOT_READY, message: /older release/ });
 });
 
+t.test('a debounced submit answers with the surviving run, and needs new schedulers', async (t) => {
+  const submit = { processor: 'p', debounce: { key: 'k', delayMs: 3_600_000 } };
+  const request = { app: 'mail', submit };
+  const { send } = await start(t);
+  t.equal((await send(request)).run, (await send(request)).run);
+  const old = await start(t, replayRulesSteps);
+  await t.rejects(old.send(request), { code: ErrorCode.NOT_READY, message: /debounced runs .* older release/ });
+});
+
 t.test('an idempotency key outlasts its run, unless idempotency_ms is 0', async (t) => {
   const { send } = await start(t);
   const isKept = async (fields: taskd.RunSubmit.$Properties) => {
@@ -138,6 +147,7 @@ t.test('fields that the JavaScript client refuses are refused in commands too', 
     [{ traceparent: 'x' }, /W3C/],
     [{ policy: { concurrency: 1 } }, /give a key/],
     [{ idempotencyMs: 1 }, /set idempotency_key/],
+    [{ debounce: { key: 'k' }, delayMs: 1 }, /debounce and delayMs/],
     [{ idempotencyKey: 'k'.repeat(257) }, /256 bytes/],
     [{ argumentsArtifact: digest, arguments: Buffer.from('1') }, /both set/],
   ];
