@@ -77,6 +77,7 @@ export type { DeadRecords, Replayed, ReplayOptions } from './dead-records/dead-r
 export type { DeadFilter } from './dead-records/dead-topic.js';
 export type { AppEvent, AppEvents, AppEventsOptions } from './events/app-events.js';
 export type { Alarm, AlarmList, AlarmReceiver } from './jobs/alarms.js';
+export type { Paused, PauseOptions, PauseResult } from './jobs/app-pauses.js';
 export type { AppPlacement, AppSplit, AppStats, AttachedWorker, HeldBack } from './jobs/apps.js';
 export type {
   ApplyOptions,

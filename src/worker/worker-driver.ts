@@ -72,6 +72,11 @@ export interface WorkerDriverOptions extends Omit<WorkerProfile, 'processors' | 
    * when the result of `mayStart` changes.
    */
   readonly mayStart?: () => boolean;
+  /**
+   * Called when a session ends. `withdraw` forgets an attempt whose work hasn't begun, so that the next claim omits it.
+   * It returns false for an attempt of another shard.
+   */
+  readonly sessionEnded?: (withdraw: (attempt: Attempt) => boolean) => void;
 }
 
 type State = 'idle' | 'working' | 'draining' | 'stopped';
@@ -180,6 +185,7 @@ export class WorkerDriver {
         // because the owner may dispatch them again on that session.
         this.#returned = [];
         for (const attempt of this.#begun.splice(0)) this.#core.drop(attempt);
+        options.sessionEnded?.((attempt) => this.#runner.withdraw(attempt));
       },
       trouble: (error, message, fields) => this.events.trouble(error, message, fields),
       refused: home ? undefined : (error) => this.#failStart(error),

@@ -18,6 +18,11 @@ export async function usePolicies(t: Test, page: Page, client: TaskdClient): Pro
 
   await client.calendars.put('plan', 'off', []);
   await visit('apps/plan/settings');
+  await client.apps.pause('plan');
+  await page.reload();
+  await click('Resume');
+  await shown('plan is resumed.');
+  t.equal((await client.apps.stats('plan')).paused, undefined);
   await fill('Rate', '10/1s');
   await click('Save limits');
   await shown('The limits are saved.');

@@ -7,6 +7,7 @@ import { Answer } from './list.js';
 import { useLoaded } from './loading.js';
 import type { Job } from './model.js';
 import { attempt, notify } from './notices.js';
+import { Pauses } from './pauses.js';
 import { goIfStillHere } from './router.js';
 import { SettingField } from './setting-field.js';
 import { fieldsOf, parseField } from './settings.js';
@@ -15,7 +16,7 @@ import { text } from './texts.js';
 const limitNames = ['concurrency', 'rate'] as const;
 type Limits = Pick<Job, (typeof limitNames)[number]>;
 
-/** An app's settings page: limits, calendars, and a button that deletes the app. */
+/** An app's settings page: pauses, limits, calendars, and a button that deletes the app. */
 export function AppSettings({ app }: { app: string }): VNode {
   const [isAsking, setAsking] = useState(false);
   const path = pathOf(['apps', app, 'limits']);
@@ -28,6 +29,7 @@ export function AppSettings({ app }: { app: string }): VNode {
   );
   return (
     <div class="settings">
+      <Pauses app={app} />
       <h2>{text('appLimits')}</h2>
       <Answer of={limits} show={(value) => <LimitsForm path={path} of={value} />} />
       <Calendars app={app} />

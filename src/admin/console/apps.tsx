@@ -7,6 +7,7 @@ import { recentFailuresLink } from './history.js';
 import { Answer, List } from './list.js';
 import { type Loaded, useLoaded } from './loading.js';
 import type { AppStats } from './model.js';
+import { PauseButton, PauseMark } from './pauses.js';
 import { linkTo } from './router.js';
 import { type TextKey, text } from './texts.js';
 
@@ -135,8 +136,18 @@ export function Overview(): VNode {
               rows={rows}
               nameOf={({ name }) => name}
               empty="noApps"
+              buttons={({ name, stats }) => (
+                <PauseButton app={name} isPaused={stats.paused !== undefined} onDone={loaded.reload} />
+              )}
               columns={[
-                { title: 'app', cell: ({ name }) => <a href={linkTo(['apps', name, 'jobs'])}>{name}</a> },
+                {
+                  title: 'app',
+                  cell: ({ name, stats }) => (
+                    <>
+                      <a href={linkTo(['apps', name, 'jobs'])}>{name}</a> <PauseMark of={stats.paused} />
+                    </>
+                  ),
+                },
                 {
                   title: 'workers',
                   cell: ({ name, stats }) => <Count app={name} page="workers" is={stats.workers.length} />,

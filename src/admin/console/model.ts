@@ -157,7 +157,13 @@ export interface AppWorker {
   readonly peer: string;
 }
 
+export interface Paused {
+  readonly app: boolean;
+  readonly processors: readonly string[];
+}
+
 export interface AppStats {
+  readonly paused?: Paused;
   readonly scheduled: number;
   readonly ready: number;
   readonly running: number;

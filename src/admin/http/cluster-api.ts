@@ -46,6 +46,7 @@ export function clusterApi(
         prefetch: 0,
         takesSteps: steps === true,
         mayStart: worker.mayStart,
+        sessionEnded: worker.sessionEnded,
       });
     },
     ...(workerSilentMs === undefined ? {} : { workerSilentMs }),

@@ -1,7 +1,7 @@
 import { ErrorCode, invalid, TaskdError } from '../../base/errors.js';
 import type { ListedStep } from '../../client/jobs/step-list.js';
 import { taskd } from '../../net/wire/generated/messages.js';
-import { AttemptContext } from '../../worker/attempts/attempt.js';
+import { type Attempt, AttemptContext } from '../../worker/attempts/attempt.js';
 import { handBackReport, type Report, ReportedFailure } from '../../worker/attempts/report.js';
 import { errorTextMax } from '../../worker/attempts/run-error.js';
 import { LeasePhase } from '../../worker/lease-core.js';
@@ -69,7 +69,7 @@ export class HttpWorker {
   #lostWhy: string | undefined;
   #stopsInOrder = false;
 
-  /** `create` builds the driver, which must use this worker's `processorOf` and `mayStart`. */
+  /** `create` builds the driver, which must use this worker's `processorOf`, `mayStart` and `sessionEnded`. */
   constructor(id: string, create: (worker: HttpWorker) => WorkerDriver, usesSteps = false) {
     this.id = id;
     this.#usesSteps = usesSteps;
@@ -77,6 +77,15 @@ export class HttpWorker {
   }
 
   readonly mayStart = (): boolean => this.#poll !== undefined;
+
+  /** Gives up the runs that wait for a poll. The scheduler sends them again, unless they were paused. */
+  readonly sessionEnded = (withdraw: (attempt: Attempt) => boolean): void => {
+    for (const run of this.#undelivered()) {
+      if (!withdraw(AttemptContext.attemptOf(run.context))) continue;
+      this.#runs.delete(run.leaseToken);
+      run.reject(new ReportedFailure(handBackReport('the session ended before a worker received the run')));
+    }
+  };
 
   processorOf(name: string): BytesProcessor {
     return { bytes: true, run: (bytes, context) => this.#hold(name, bytes, context) };

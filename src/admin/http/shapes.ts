@@ -190,8 +190,16 @@ export const job: z.ZodType = z.strictObject({
   ...jobPolicyAnswer,
 });
 
+export const paused: z.ZodType = z
+  .strictObject({
+    app: z.boolean().describe('The whole app is paused'),
+    processors: z.array(text).describe('The processors that were paused by name'),
+  })
+  .optional()
+  .describe('Absent if nothing in the app is paused');
+
 export const app: z.ZodType = z.strictObject({
-  ...{ name: text, appId: count, shard: count },
+  ...{ name: text, appId: count, shard: count, paused },
   split: z
     .strictObject({
       shards: z.array(count).describe('The shards that take new runs, home shard first'),
@@ -205,7 +213,7 @@ export const app: z.ZodType = z.strictObject({
 export const appStats: z.ZodType = z.strictObject({
   ...{ scheduled: count, ready: count, running: count, retryWait: count, dead: count },
   ...{ submittedTotal: count, succeededTotal: count, failedAttemptsTotal: count },
-  ...{ lostTotal: count, cancelledTotal: count, expiredTotal: count, replayedTotal: count },
+  ...{ lostTotal: count, cancelledTotal: count, expiredTotal: count, replayedTotal: count, paused },
   workers: z.array(
     z.strictObject({
       ...{ workerId: text, incarnation: count, capacity: count, leases: count },

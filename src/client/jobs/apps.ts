@@ -8,6 +8,7 @@ import { taskd } from '../../net/wire/generated/messages.js';
 import { appSettings, appStats, listApps, splitApp } from '../../net/wire/methods.js';
 import type { AppEvents, AppEventsOptions } from '../events/app-events.js';
 import { type EventDeps, EventIterator } from '../events/event-iterator.js';
+import { AppPauses, type Paused, type PauseOptions, type PauseResult, pausedIn } from './app-pauses.js';
 import type { ShardLog } from './shard-log.js';
 
 export interface AppPlacement {
@@ -20,6 +21,8 @@ export interface AppPlacement {
    * one shard.
    */
   readonly split?: AppSplit;
+  /** Absent if nothing in the app is paused. */
+  readonly paused?: Paused;
 }
 
 export interface AppSplit {
@@ -80,27 +83,54 @@ export interface AppStats {
   readonly expiredTotal: number;
   readonly replayedTotal: number;
   readonly workers: readonly AttachedWorker[];
+  /** Absent if nothing in the app is paused. */
+  readonly paused?: Paused;
 }
 
-/** Lists, limits, splits and deletes the apps of the cluster. */
+/** Lists, pauses, limits, splits and deletes the apps of the cluster. */
 export class Apps<T extends TaskMap<T> = AnyTasks> {
   readonly #events: EventDeps;
   readonly #schedulers: Schedulers;
   readonly #log: ShardLog;
+  readonly #pauses: AppPauses;
 
   /** @internal */
   constructor(schedulers: Schedulers, log: ShardLog, events: EventDeps) {
     this.#events = events;
+    this.#pauses = new AppPauses(events.clock, schedulers, log);
     this.#log = log;
     this.#schedulers = schedulers;
   }
 
   async list(): Promise<readonly AppPlacement[]> {
     const { apps } = await this.#schedulers.ask(undefined, listApps, {});
-    return (apps as taskd.AppInfo[]).map(({ name, appId, shard, extraShards, mergingShards: merging, byHand }) => {
+    return (apps as taskd.AppInfo[]).map((app) => {
+      const { name, appId, shard, extraShards, mergingShards: merging, byHand } = app;
       const isSplit = extraShards.length + merging.length > 0 || byHand;
-      return { name, appId, shard, ...(isSplit && { split: { shards: [shard, ...extraShards], merging, byHand } }) };
+      const split = { shards: [shard, ...extraShards], merging, byHand };
+      return { name, appId, shard, ...(isSplit && { split }), ...pausedIn(app) };
     });
+  }
+
+  /**
+   * Stops the app's runs from starting, or only those of one processor, until `resume`. Submissions are still accepted
+   * and jobs still fire, as far as their `overlap` allows. Running attempts go on, also one that is still
+   * downloading its arguments. Retries, and runs that continue after a wait, don't start. Runs that workers have
+   * prefetched come back without using an attempt. The app and the processor need not exist yet.
+   *
+   * Resolves once no further attempt can start. That takes about 10 s if a worker has died with prefetched runs. Rejects
+   * with OUTCOME_UNKNOWN if a worker or a shard hasn't confirmed after 15 s; the pause is then stored, and stays.
+   */
+  pause(appName: string, options: PauseOptions<keyof T & string> = {}): Promise<PauseResult> {
+    return this.#pauses.change('pause', appName, options);
+  }
+
+  /**
+   * Ends all pauses of the app, including those of single processors. With `processor`, ends only that one's pause, and
+   * rejects with CONFLICT while the whole app is paused. Does nothing if there is no such pause.
+   */
+  resume(appName: string, options: PauseOptions<keyof T & string> = {}): Promise<PauseResult> {
+    return this.#pauses.change('resume', appName, options);
   }
 
   async limits(appName: string): Promise<AppLimits> {
@@ -120,8 +150,8 @@ export class Apps<T extends TaskMap<T> = AnyTasks> {
   }
 
   /**
-   * Cancels all runs of the app, and deletes its jobs, dead letters, calendars, limits and idempotency keys. The app is
-   * no longer listed until something is stored under its name again. Its history expires as usual.
+   * Cancels all runs of the app, and deletes its jobs, dead letters, calendars, limits, pauses and idempotency keys.
+   * The app is no longer listed until something is stored under its name again. Its history expires as usual.
    */
   async remove(appName: string): Promise<void> {
     const what = 'the deletion of the app';
@@ -195,7 +225,7 @@ async function statsOf(schedulers: Schedulers, app: App): Promise<AppStats> {
     schedulers.ask(shard, appStats, { ...appFields(app), shard });
   const home = await ask(app.shard);
   const answers = [home, ...(await Promise.all(home.extraShards.map(ask)))];
-  const sum = (name: Exclude<keyof AppStats, 'workers'>): number =>
+  const sum = (name: Exclude<keyof AppStats, 'workers' | 'paused'>): number =>
     answers.reduce((total, answer) => total + answer[name], 0);
   return {
     scheduled: sum('scheduled'),
@@ -211,6 +241,7 @@ async function statsOf(schedulers: Schedulers, app: App): Promise<AppStats> {
     expiredTotal: sum('expiredTotal'),
     replayedTotal: sum('replayedTotal'),
     workers: workersOf(answers),
+    ...pausedIn(home),
   };
 }
 

@@ -513,6 +513,13 @@ export const readEvents: MethodOf<typeof taskd.ReadEventsRequest, typeof taskd.R
   taskd.ReadEventsResponse,
   { role: 'observer', idempotent: true, size: 'data' },
 );
+export const checkPause: MethodOf<typeof taskd.CheckPauseRequest, typeof taskd.CheckPauseResponse> = method(
+  0x0420,
+  'scheduler.checkPause',
+  taskd.CheckPauseRequest,
+  taskd.CheckPauseResponse,
+  { role: 'observer', idempotent: true },
+);
 
 // 5: the scheduler, for workers
 export const attach: MethodOf<typeof taskd.AttachRequest, typeof taskd.SessionPush> = method(

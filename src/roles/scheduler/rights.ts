@@ -65,6 +65,7 @@ const clientRules: ReadonlyMap<number, Rule> = new Map<number, Rule>([
   [RecordType.JOB_RESUME, { verb: 'manage', codec: taskd.JobResume }],
   [RecordType.JOB_DELETE, { verb: 'manage', codec: taskd.JobDelete }],
   [RecordType.APP_LIMITS, { verb: 'manage', codec: taskd.AppLimits }],
+  [RecordType.APP_PAUSE, { verb: 'manage', codec: taskd.AppPause }],
   [RecordType.CALENDAR_PUT, { verb: 'manage', codec: taskd.CalendarPut }],
   [RecordType.APP_DELETE, { verb: 'manage', codec: taskd.AppDelete }],
   [RecordType.RUN_DISCARD, { verb: 'manage', codec: taskd.RunDiscard }],

@@ -107,11 +107,21 @@ export function addRunMetrics(
   });
   metrics.family({
     name: 'oldest_due_run_seconds',
-    help: 'Time since the oldest run waiting for a worker became due, by app; 0: none waits',
+    help: 'Time since the oldest run waiting for a worker became due or was resumed, by app; 0: none waits',
     kind: 'gauge',
     read: perApp(({ earliestDueMs = Number.POSITIVE_INFINITY }, labels) => [
       { labels, value: Math.max(0, clock.wallMs() - earliestDueMs) / 1_000 },
     ]),
+  });
+  metrics.family({
+    name: 'app_paused',
+    help: '1 while paused, by app and processor; an empty processor stands for the whole app',
+    kind: 'gauge',
+    read: perApp(function* ({ paused }, labels) {
+      if ('shard' in labels) return;
+      yield { labels: { ...labels, processor: '' }, value: Number(paused?.wholeApp === true) };
+      for (const processor of paused?.processors ?? []) yield { labels: { ...labels, processor }, value: 1 };
+    }),
   });
   metrics.family({
     name: 'app_workers',

@@ -17,6 +17,7 @@ import { type SchedulerProcess, ShardDriver } from './shard/shard-driver.js';
 import { AutoSplit } from './split/auto-split.js';
 import { LoadMeter } from './split/load-meter.js';
 import { SharedLimits } from './split/shared-limits.js';
+import { SharedPauses } from './split/shared-pauses.js';
 import { Splits } from './split/splits.js';
 import { StepReader } from './steps/step-reader.js';
 
@@ -57,6 +58,7 @@ export class ShardSet {
   readonly steps: StepReader;
   readonly events: EventService;
   readonly splits: Splits;
+  readonly pauses: SharedPauses;
   readonly alarms: Alarms | undefined;
   /** What works on the drivers in the background, in the order of the starts. */
   readonly #tasks: readonly { start(): void; stop(): void | Promise<void> }[];
@@ -99,12 +101,13 @@ export class ShardSet {
     const meter = new LoadMeter(runtime, drivers);
     const limits: SharedLimits = new SharedLimits(runtime.clock, apps.splits, drivers);
     this.splits = new Splits(apps, drivers, meter, this.queries);
+    this.pauses = new SharedPauses(runtime.clock, apps, drivers, this.queries);
     const autoSplit = new AutoSplit(runtime, apps, drivers, meter, this.splits);
     this.alarms = options.alarms && new Alarms(runtime, deps, drivers, apps, options.alarms);
     const history = options.writesHistory === false ? undefined : new HistoryWriter(runtime, deps, apps, drivers);
     this.events = new EventService(runtime, deps, { jobsTopicId, apps, queries: this.queries, history });
     const cleaner = new Cleaner(runtime, drivers, history, options.cleanerPace ?? cleanerPace);
-    this.#tasks = [this.alarms, autoSplit, history, cleaner].filter((task) => task !== undefined);
+    this.#tasks = [this.alarms, this.pauses, autoSplit, history, cleaner].filter((task) => task !== undefined);
   }
 
   start(): void {

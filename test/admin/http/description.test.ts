@@ -154,6 +154,10 @@ t.test('policies are answered as described', async (t) => {
     byHand: true,
   });
   await call('mergeApp', { app });
+  const paused = { app: false, processors: ['nobody'] };
+  t.match((await call('pauseApp', { app }, { processor: 'nobody' })).body, { paused, warning: /check/ });
+  t.match((await call('getApp', { app })).body, { paused });
+  t.strictSame((await call('resumeApp', { app }, {})).body, {});
   const limits = { concurrency: 5, rate: { count: 100, perMs: 1_000 } };
   await call('putLimits', { app }, limits);
   t.strictSame((await call('getLimits', { app })).body, limits);

@@ -18,7 +18,12 @@ async function polling(fields: taskd.Dispatch.$Properties) {
   const worker = new HttpWorker('w', (proxy) => {
     const processors = new Map([['work', proxy.processorOf('work')]]);
     const profile = { workerId: 'w', incarnation: 1, slots: 4, prefetch: 0 };
-    return new WorkerDriver(runtime, owner, { ...profile, processors, mayStart: proxy.mayStart });
+    return new WorkerDriver(runtime, owner, {
+      ...profile,
+      processors,
+      mayStart: proxy.mayStart,
+      sessionEnded: proxy.sessionEnded,
+    });
   });
   await Promise.all([worker.start(), clock.settle()]);
   const gone = new AbortController();
@@ -82,4 +87,16 @@ t.test('a run whose deadline passes before its start or the next poll is returne
     await clock.settle();
     t.match([session.reports(), session.named(returnLeases.name)], [[], [{ tokens: [10] }]]);
   }
+});
+
+t.test('a run that waits for a poll is given up when its session ends, because it may be paused', async (t) => {
+  const { clock, session, worker, gone, poll } = await polling({ guarded: true });
+  gone.abort();
+  await poll;
+  session.push({ begun: [10] });
+  await clock.settle();
+  session.push({ notOwner: true });
+  await clock.advance(100);
+  t.same(await worker.take(new Set(), 0, new AbortController().signal), []);
+  t.same(session.reports(), []);
 });

@@ -2,6 +2,7 @@ import { z } from 'zod';
 import { appShardsMax } from '../../../base/limits.js';
 import { rate } from '../policy-shapes.js';
 import { type Route, route } from '../route.js';
+import { paused } from '../shapes.js';
 import { present } from '../work-body.js';
 
 const limitsPath = '/apps/{app}/limits';
@@ -13,6 +14,15 @@ const limits = z.strictObject({
   rate: rate.nullish().describe('At most "count" attempts in any period of "perMs". Default: no limit'),
 });
 
+const pauseScope = z.strictObject({
+  processor: z.string().nullish().describe('Only the runs of this processor. Default: the whole app'),
+});
+
+const pauseResult = z.strictObject({
+  paused,
+  warning: z.string().optional().describe('A name looks mistyped: no worker, job or run has it'),
+});
+
 const calendar = z.strictObject({
   days: z.array(z.string()).describe('Dates such as 2030-12-31, or 12-31 for every year'),
 });
@@ -22,9 +32,29 @@ export const appSettingRoutes: readonly Route[] = [
     method: 'DELETE',
     path: '/apps/{app}',
     id: 'deleteApp',
-    summary: "Cancel an app's runs, and delete its jobs, dead runs, calendars, limits and idempotency keys.",
+    summary: "Cancel an app's runs, and delete its jobs, dead runs, calendars, limits, pauses and idempotency keys.",
     status: 204,
     handle: ({ client, path }) => client.apps.remove(path['app']!),
+  }),
+  route({
+    method: 'POST',
+    path: '/apps/{app}/pause',
+    id: 'pauseApp',
+    summary: 'Stop the runs of an app or of one processor from starting. Running attempts go on.',
+    body: pauseScope,
+    status: 200,
+    answer: pauseResult,
+    handle: ({ client, path, body }) => client.apps.pause(path['app']!, present(body)),
+  }),
+  route({
+    method: 'POST',
+    path: '/apps/{app}/resume',
+    id: 'resumeApp',
+    summary: 'End all pauses of an app, or the pause of one processor.',
+    body: pauseScope,
+    status: 200,
+    answer: pauseResult,
+    handle: ({ client, path, body }) => client.apps.resume(path['app']!, present(body)),
   }),
   route({
     method: 'GET',

@@ -2,10 +2,11 @@ import type { Command } from 'commander';
 import { appOwners, moveApp } from '../../../admin/operations/apps.js';
 import { ErrorCode, isTaskdError, TaskdError } from '../../../base/errors.js';
 import { appShardsMax } from '../../../base/limits.js';
+import type { Paused } from '../../../client/jobs/app-pauses.js';
 import type { AppSplit, AttachedWorker } from '../../../client/jobs/apps.js';
 import { shownSettings } from '../../../text/job-settings.js';
 import { counted, parseCount } from '../../../text/quantities.js';
-import { appName } from '../new-names.js';
+import { appName, processorName } from '../new-names.js';
 import { appByApp } from './app-by-app.js';
 import { addAppEvents } from './app-events.js';
 import { unconfirmed } from './bulk.js';
@@ -34,6 +35,7 @@ export function addApps(program: Command, withSession: WithSession): void {
             retryWait: stats.retryWait,
             dead: stats.dead,
             workers: stats.workers.length,
+            ...(stats.paused && { paused: stats.paused }),
           };
         });
         const columns = [
@@ -46,7 +48,9 @@ export function addApps(program: Command, withSession: WithSession): void {
           ['DEAD', (row: (typeof rows)[number]) => row.dead],
           ['WORKERS', (row: (typeof rows)[number]) => row.workers],
         ] as const;
-        output.list(rows, columns, (row) => row, exitCode === undefined ? 'no apps' : 'no other apps');
+        const pausedColumn = ['PAUSED', (row: (typeof rows)[number]) => shownPaused(row.paused)] as const;
+        const shown = rows.some(({ paused }) => paused) ? [...columns, pausedColumn] : columns;
+        output.list(rows, shown, (row) => row, exitCode === undefined ? 'no apps' : 'no other apps');
         return exitCode;
       }),
     );
@@ -75,6 +79,7 @@ export function addApps(program: Command, withSession: WithSession): void {
 
   addWorkers(apps, withSession);
   addAppEvents(apps, withSession);
+  addPause(apps, withSession);
   addLimits(apps, withSession);
   addSplit(apps, withSession);
   addRemove(apps, withSession);
@@ -103,6 +108,37 @@ function addWorkers(apps: Command, withSession: WithSession): void {
         return undefined;
       }),
     );
+}
+
+/** Adds `apps pause` and `apps resume`. */
+function addPause(apps: Command, withSession: WithSession): void {
+  for (const [verb, description] of [
+    ['pause', 'stop the runs of an app from starting; submissions are accepted, and running attempts go on'],
+    ['resume', 'end all pauses of an app, or the pause of one processor'],
+  ] as const) {
+    apps
+      .command(`${verb} <app>`)
+      .description(description)
+      .option('--processor <NAME>', 'only the runs of this processor')
+      .addHelpText('after', `\nExamples:\n  taskctl apps ${verb} mail\n  taskctl apps ${verb} mail --processor send`)
+      .action((typed: string, flags: { readonly processor?: string }) =>
+        withSession(async ({ client, output }) => {
+          const app = await appName(client, typed);
+          const processor = flags.processor && (await processorName(client, app, flags.processor));
+          const result = await client.apps[verb](app, { processor });
+          if (result.warning !== undefined) output.note(`warning: ${result.warning}`);
+          const subject = processor === undefined ? `app ${app}` : `processor ${processor} of app ${app}`;
+          const rest = verb === 'resume' && result.paused ? `; still paused: ${shownPaused(result.paused)}` : '';
+          output.done(`${subject} is ${verb}d${rest}`, { app, ...result });
+          return undefined;
+        }),
+      );
+  }
+}
+
+function shownPaused(paused: Paused | undefined): string {
+  if (paused === undefined) return '-';
+  return paused.app ? 'whole app' : paused.processors.join(',');
 }
 
 function addLimits(apps: Command, withSession: WithSession): void {
@@ -143,7 +179,7 @@ Examples:
 function addRemove(apps: Command, withSession: WithSession): void {
   apps
     .command('rm <app>')
-    .description('cancel all runs of an app, and delete its jobs, dead letters, calendars, limits and idempotency keys')
+    .description('cancel all runs of an app, and delete its jobs, dead letters, calendars, limits, pauses and idempotency keys')
     .option('--yes', 'required; without it, the command only shows what would be deleted')
     .addHelpText('after', '\nExample:\n  taskctl apps rm mail --yes')
     .action((typed: string, { yes }: { readonly yes?: true }) =>

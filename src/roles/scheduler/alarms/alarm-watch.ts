@@ -274,14 +274,16 @@ export class AlarmWatch {
     monoMs: number,
   ): void {
     const unserved = new Map<string, Unserved>();
-    const apps = new Map<number, { ready: number; oldestDueMs: number }>();
+    const apps = new Map<number, { ready: number; length: number; oldestDueMs: number }>();
     const queues = [...facts.queues()];
-    for (const { appId, ready, oldestDueMs } of [...queues, ...elsewhere]) {
+    for (const { appId, ready, oldestDueMs, quietUntilMs = 0 } of [...queues, ...elsewhere]) {
       if (guests?.has(appId)) continue;
       const app = apps.get(appId);
-      if (app === undefined) apps.set(appId, { ready, oldestDueMs });
+      const length = wallMs < quietUntilMs ? 0 : ready;
+      if (app === undefined) apps.set(appId, { ready, length, oldestDueMs });
       else {
         app.ready += ready;
+        app.length += length;
         app.oldestDueMs = Math.min(app.oldestDueMs, oldestDueMs);
       }
     }
@@ -308,11 +310,11 @@ export class AlarmWatch {
     }
     this.#unserved = unserved;
     const ahead = new Map<number, number>();
-    for (const [appId, { ready, oldestDueMs }] of apps) {
+    for (const [appId, { ready, length, oldestDueMs }] of apps) {
       const name = nameOf(appId);
       if (oldestDueMs > wallMs) ahead.set(appId, this.#aheadSinceMs.get(appId) ?? monoMs);
       for (const [kind, value] of [
-        ['queueLength', ready],
+        ['queueLength', length],
         ['queueAge', Math.max(wallMs - oldestDueMs, monoMs - (ahead.get(appId) ?? monoMs))],
       ] as const) {
         const rule = rules.find(kind, name);

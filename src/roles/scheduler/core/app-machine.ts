@@ -1,11 +1,13 @@
 import { ErrorCode } from '../../../base/errors.js';
+import { nameLengthMax } from '../../../base/limits.js';
 import { taskd } from '../../../net/wire/generated/messages.js';
 import { calendarProblem, calendarsMax, limitsProblem } from '../../../net/wire/policy-rules.js';
+import { Pauses, pausedProcessorsMax, wholeApp } from './dispatch/pauses.js';
 import type { JobMachine } from './jobs/job-machine.js';
 import type { RunMachine } from './runs/run-machine.js';
 import type { ShardState } from './shard-state.js';
 
-/** Applies the records that concern a whole app: AppLimits, CalendarPut and AppDelete. */
+/** Applies the records that concern a whole app: AppLimits, AppPause, PauseCopy, CalendarPut and AppDelete. */
 export class AppMachine {
   readonly #state: ShardState;
   readonly #runs: RunMachine;
@@ -23,6 +25,42 @@ export class AppMachine {
     const app = this.#state.queues.app(limits.appId);
     app.limits = limits.concurrency === 0 && limits.rate == null ? undefined : limits;
     app.isDeleted = false;
+    return true;
+  }
+
+  paused({ appId, processor, resume }: taskd.AppPause, offset: number, appendMs: number): boolean {
+    if (processor.length > nameLengthMax) {
+      return this.#refuse(offset, ErrorCode.INVALID, `a processor's name has at most ${nameLengthMax} characters`);
+    }
+    const app = this.#state.queues.app(appId);
+    const pauses = app.pauses ?? new Pauses();
+    const { names } = pauses;
+    if (resume) {
+      if (processor !== wholeApp && names.has(wholeApp)) {
+        const remedy = 'resume the app, or pause the other processors by name instead of the app';
+        return this.#refuse(offset, ErrorCode.CONFLICT, `the whole app is paused, not just ${processor}: ${remedy}`);
+      }
+      const ended = [...names].filter((name) => processor === wholeApp || name === processor);
+      if (ended.length === 0) return false;
+      for (const name of ended) pauses.resume(name, appendMs);
+    } else {
+      if (names.has(processor)) return false;
+      if (processor !== wholeApp && names.size - Number(names.has(wholeApp)) >= pausedProcessorsMax) {
+        const text = `at most ${pausedProcessorsMax} processors can be paused by name: pause the whole app`;
+        return this.#refuse(offset, ErrorCode.QUOTA, text);
+      }
+      names.add(processor);
+      app.isDeleted = false;
+    }
+    pauses.version = offset;
+    app.pauses = pauses;
+    return true;
+  }
+
+  pausesCopied({ appId, state }: taskd.PauseCopy): boolean {
+    const app = this.#state.queues.app(appId);
+    if (state == null || state.homeEnd! < (app.pauses?.homeEnd ?? 0)) return false;
+    app.pauses = Pauses.restored(state as taskd.PauseState);
     return true;
   }
 
@@ -71,6 +109,7 @@ export class AppMachine {
     // A part can still succeed while it is being cancelled. That must not repeat a summary.
     for (const [row, group] of relations.groups) if (queues.of(row).app === app) group.isProvisional = false;
     app.limits = app.idempotencyKeys = undefined;
+    app.pauses = undefined;
     app.calendars = new Map();
     app.outboxKeys?.releaseAll(offset);
     app.isDeleted = true;

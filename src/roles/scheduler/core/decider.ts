@@ -159,7 +159,7 @@ export class Decider {
       const app = this.#state.queues.apps.get(appId);
       if (app === undefined) continue;
       if (app.busy.length + app.suspectQueues.size > 0) app.allowance = this.#allowance(app.id);
-      if (app.suspectQueues.size > 0) this.#leaseAlone(app);
+      if (app.suspectQueues.size > 0 && [...app.suspectQueues].some(isUnpaused)) this.#leaseAlone(app);
       else if (app.hasReserved) this.#owner.sessions.endReservations(app, this.#monoMs);
       if (app.busy.length === 0 || app.allowance <= 0) continue;
       if (app.isolatedMs !== undefined) this.#owner.sessions.limitIsolation(app, this.#monoMs);
@@ -169,6 +169,7 @@ export class Decider {
           ? this.#owner.sessions.candidates(queue) > 0
           : this.#owner.router.hasRoom(queue, this.#monoMs) || this.#owner.avoidance.applies(queue, queue.first()),
       );
+      if (app.pauses !== undefined) app.open = app.open.filter(isUnpaused);
       if (app.open.length > 0) apps.push(app);
     }
     while (apps.length > 0 && this.#leasesLeft > 0 && this.#decisions.room > 0) {
@@ -180,6 +181,7 @@ export class Decider {
   /** Leases each suspect (see `isSuspect`) to an idle worker, so that another crash affects no other runs. */
   #leaseAlone(app: App): void {
     for (const queue of app.suspectQueues) {
+      if (queue.isPaused) continue;
       while (queue.suspects.size > 0 && this.#leasesLeft > 0 && this.#decisions.room > 0 && !this.#isLimited(app)) {
         if (!this.#state.gates.mayLease(queue.suspects.head)) continue;
         const { avoidance, sessions } = this.#owner;
@@ -276,6 +278,8 @@ export class Decider {
     this.#owner.grant(row, queue, session, value);
   }
 }
+
+const isUnpaused = (queue: ReadyQueue): boolean => !queue.isPaused;
 
 /** Returns the queue whose first run has the highest priority. Queues with the same priority take turns. */
 function topQueue(app: App): ReadyQueue | undefined {

@@ -29,6 +29,8 @@ export type Effect =
   | { readonly kind: 'claimed'; readonly sessionId: number; readonly epoch: number; readonly kept: readonly number[] }
   /** The core has ended the session, because this process no longer owns the shard, or is acquiring it again. */
   | { readonly kind: 'notOwner'; readonly sessionId: number }
+  /** Ask the worker to open a new session, because it holds paused runs. See recalls.ts. */
+  | { readonly kind: 'recall'; readonly sessionId: number }
   /** Our Acquire record was read back from the log and is valid, so this process owns the shard. */
   | { readonly kind: 'active'; readonly epoch: number }
   /** We lost the race for the shard. Another process wrote its Acquire record first, so ours had no effect. */

@@ -26,6 +26,7 @@ import { LeaseEnds } from './dispatch/lease-ends.js';
 import { cutOffMs, killGraceMs } from './dispatch/lease-times.js';
 import { PendingReports } from './dispatch/pending-reports.js';
 import type { ReadyQueue } from './dispatch/ready-queue.js';
+import { Recalls } from './dispatch/recalls.js';
 import { type PickerSource, Router } from './dispatch/router.js';
 import type { Claim, Report, Session } from './dispatch/session.js';
 import { SessionTable } from './dispatch/session-table.js';
@@ -66,6 +67,7 @@ export class Owner implements Observer {
   readonly decisions: Decisions;
   readonly sessions: SessionTable;
   readonly starts: Starts;
+  readonly recalls: Recalls;
   readonly router: Router;
   readonly avoidance: Avoidance;
   readonly heartbeats: WorkerHeartbeats;
@@ -87,6 +89,7 @@ export class Owner implements Observer {
     this.decisions = new Decisions(state);
     this.sessions = new SessionTable(state, (session) => this.#ends.forgetSession(session));
     this.starts = new Starts(state, this.sessions, this.decisions, effects);
+    this.recalls = new Recalls(state, this.sessions, this.starts, effects);
     this.router = new Router(this.sessions, pickers);
     this.avoidance = new Avoidance(state, this.sessions, this.router, effects);
     this.heartbeats = new WorkerHeartbeats(state, this.sessions);
@@ -280,6 +283,8 @@ export class Owner implements Observer {
       this.#reports.replayed(replayer.runs.report, record.offset, tookEffect, this.#lastHolder);
     } else if (record.type === RecordType.WORKER_ALIVE && tookEffect) {
       this.heartbeats.read(record.value ?? noBytes, this.#monoMs);
+    } else if (tookEffect && (record.type === RecordType.APP_PAUSE || record.type === RecordType.PAUSE_COPY)) {
+      this.recalls.recall();
     }
     this.#lastHolder = undefined;
   }
@@ -307,9 +312,12 @@ export class Owner implements Observer {
     if (isOffQueue) queues.of(row).push(runs, row);
   }
 
-  /** Dispatches a run once its lease is on disk. If the worker has no usable session, queues a LeaseReturned. */
+  /**
+   * Dispatches a run once its lease is on disk. If the run was paused meanwhile, or the worker has no usable session,
+   * queues a LeaseReturned.
+   */
   #leased(row: number, picked: Session): void {
-    if (!this.#canRead(row, picked)) {
+    if (this.#state.queues.of(row).isPaused || !this.#canRead(row, picked)) {
       this.sessions.freeCredit(picked, this.#state.queues.of(row), false, this.#monoMs);
       this.#ends.handBack(row);
       return;
@@ -409,6 +417,8 @@ export class Owner implements Observer {
         this.#ends.handBack(row);
       } else if (this.#state.deadlines.applies(row) && !runs.hasFlag(row, Flag.UNBEGUN)) {
         // The worker would start this lease without asking again, however late.
+        this.#ends.handBack(row);
+      } else if (this.#state.queues.of(row).isPaused) {
         this.#ends.handBack(row);
       } else if (this.#state.nextOffset - token >= restoreGapMin) {
         // The lease is from before a restore. Its attempt may have run since, and later ones too: take a new token.

@@ -9,7 +9,13 @@ import { AppMachine } from './app-machine.js';
 import { noBytes, tryDecode } from './hot-records.js';
 import { JobMachine } from './jobs/job-machine.js';
 import type { Job } from './jobs/job-table.js';
-import { replayRulesCheckpoints, replayRulesFirst, replayRulesFullDisk, replayRulesRequests } from './replay-rules.js';
+import {
+  replayRulesCheckpoints,
+  replayRulesFirst,
+  replayRulesFullDisk,
+  replayRulesRequests,
+  replayRulesTiming,
+} from './replay-rules.js';
 import { hurry } from './runs/hurry.js';
 import { RunCreator } from './runs/run-creator.js';
 import { RunMachine } from './runs/run-machine.js';
@@ -40,6 +46,7 @@ for (const type of [
   RecordType.RUN_HURRY,
   RecordType.RUN_REPLAY,
   RecordType.APP_LIMITS,
+  RecordType.APP_PAUSE,
   RecordType.CALENDAR_PUT,
   RecordType.APP_DELETE,
   RecordType.RUN_DISCARD,
@@ -75,6 +82,7 @@ for (const type of [
   RecordType.CARRY,
   RecordType.SHARD_HEAD,
   RecordType.FIRES_HELD,
+  RecordType.PAUSE_COPY,
   RecordType.RUNS_FORGOTTEN,
   RecordType.RUN_STEP,
   RecordType.STEP_DUE,
@@ -265,6 +273,9 @@ export class Replayer {
       case RecordType.APP_DELETE:
       case RecordType.RUN_DISCARD:
         return this.#state.hasPolicies && this.#commandOnApp(record.type, value, offset, appendMs);
+      case RecordType.APP_PAUSE:
+      case RecordType.PAUSE_COPY:
+        return this.#state.rules >= replayRulesTiming && this.#pause(record.type, value, offset, appendMs);
       case RecordType.RUN_SPLIT:
       case RecordType.RUN_PART:
       case RecordType.RUN_JOINED:
@@ -363,6 +374,15 @@ export class Replayer {
     }
     const deletion = tryDecode(taskd.AppDelete, value);
     return deletion === undefined ? this.#malformed(offset) : this.#apps.deleted(deletion.appId, offset, appendMs);
+  }
+
+  #pause(type: number, value: Uint8Array, offset: number, appendMs: number): boolean {
+    if (type === RecordType.PAUSE_COPY) {
+      const copy = tryDecode(taskd.PauseCopy, value);
+      return copy !== undefined && this.#isCurrentEpoch(copy.epoch) && this.#apps.pausesCopied(copy);
+    }
+    const pause = tryDecode(taskd.AppPause, value);
+    return pause === undefined ? this.#malformed(offset) : this.#apps.paused(pause, offset, appendMs);
   }
 
   #decisionOnParent(type: number, value: Uint8Array, offset: number, appendMs: number): boolean {

@@ -64,6 +64,7 @@ export class SessionStream {
   #acknowledgedOffset = 0;
   #pings: WaitingPing[] = [];
   #claim: ServerCall<taskd.IClaimResponse> | undefined;
+  #mustRecall = false;
   #isWaiting = false;
   #isOver = false;
   /** The worker's monotonic clock minus ours, according to each of its last two pings. */
@@ -83,7 +84,7 @@ export class SessionStream {
 
   /** True if messages other than acknowledgements are waiting to be sent. */
   get isUrgent(): boolean {
-    return this.#dispatches.length + this.#cancels.length + this.#begun.length > 0;
+    return this.#dispatches.length + this.#cancels.length + this.#begun.length > 0 || this.#mustRecall;
   }
 
   /** Converts `dispatch.startByMs` from our monotonic clock to the worker's. */
@@ -110,6 +111,12 @@ export class SessionStream {
 
   cancel(token: number): void {
     this.#cancels.push(token);
+  }
+
+  /** Makes the worker open a new session. Waiting dispatches are dropped, because its claim decides on their leases. */
+  recall(): void {
+    this.#mustRecall = true;
+    this.#dispatches = [];
   }
 
   acknowledge(token: number, offset: number): void {
@@ -157,7 +164,7 @@ export class SessionStream {
   flush(): void {
     if (this.#isWaiting || this.#isOver) return;
     const hasDispatches = this.#dispatches.length > 0;
-    while (this.#dispatches.length + this.#cancels.length + this.#acknowledged.length + this.#begun.length > 0) {
+    while (this.#acknowledged.length > 0 || this.isUrgent) {
       const taken = this.#fitting();
       const isLast = taken === this.#dispatches.length;
       const push = {
@@ -167,6 +174,7 @@ export class SessionStream {
         acknowledged: this.#acknowledged,
         acknowledgedOffset: this.#acknowledgedOffset,
         begun: this.#begun,
+        notOwner: this.#mustRecall || null,
         readOffset: this.#lastRead.offset,
         readAppendMs: this.#lastRead.appendMs,
       };
@@ -182,6 +190,7 @@ export class SessionStream {
       if (isLast) this.#cancels = [];
       this.#acknowledged = [];
       this.#begun = [];
+      this.#mustRecall = false;
     }
     if (hasDispatches) this.#stream.flush();
   }

@@ -523,6 +523,9 @@ export class ShardDriver {
       case 'cancel':
         this.sessions.touch(effect.sessionId)?.cancel(effect.token);
         break;
+      case 'recall':
+        this.sessions.touch(effect.sessionId)?.recall();
+        break;
       case 'begun':
         this.sessions.touch(effect.sessionId)?.begin(effect.token);
         break;

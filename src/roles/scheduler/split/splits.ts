@@ -19,6 +19,7 @@ import { replayRulesCheckpoints } from '../core/replay-rules.js';
 import type { QueryService } from '../queries/query-service.js';
 import type { ShardDriver } from '../shard/shard-driver.js';
 import type { LoadMeter } from './load-meter.js';
+import { hasSamePauses } from './shared-pauses.js';
 
 const none: readonly number[] = [];
 
@@ -98,7 +99,8 @@ export class Splits {
       this.#drivers[shard]?.core.views.app(app.appId)?.isDeleted;
     if (isDeletedIn(app.shard) && used.every((shard) => isDeletedIn(shard) !== false)) return undefined;
     const mergingShards = this.activeShards(app.appId).filter((shard) => !open.includes(shard));
-    return { ...app, extraShards: [...open], mergingShards, byHand };
+    const paused = this.#drivers[app.shard]?.core.views.app(app.appId)?.pauses?.shown() ?? null;
+    return { ...app, extraShards: [...open], mergingShards, byHand, paused };
   }
 
   /**
@@ -108,7 +110,9 @@ export class Splits {
   #targets(appId: number): taskd.ISubmitTargetsResponse {
     const split = this.#apps.splits.of(appId);
     if (split === undefined || split.open.length === 0) return {};
-    const shards = split.open.filter((shard) => isUsable(this.#drivers[shard]!));
+    const home = this.#drivers[split.app.shard]!;
+    const takesRuns = (extra: ShardDriver): boolean => isUsable(extra) && hasSamePauses(home, extra, appId);
+    const shards = split.open.filter((shard) => takesRuns(this.#drivers[shard]!));
     return { shards, processors: this.spreadProcessors(split.app), offset: split.offset, appendMs: split.appendMs };
   }
 

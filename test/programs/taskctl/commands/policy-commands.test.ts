@@ -288,6 +288,20 @@ t.test('bulk actions count first, need --yes to destroy, and can be stopped', (t
   }),
 );
 
+t.test('pausing an app and its processors', (t) =>
+  onStage(async (stage) => {
+    await taskctl(stage, 'jobs put a j --processor send');
+    t.match(await taskctl(stage, 'apps pause a --processor sennd'), { code: 0, err: /did you mean "send"/ });
+    await taskctl(stage, 'apps pause a --processor send');
+    t.match((await taskctl(stage, 'apps ls')).out, /PAUSED\na .* send,sennd\n/);
+    t.match((await taskctl(stage, 'apps resume a --processor send')).out, /is resumed; still paused: sennd/);
+    await taskctl(stage, 'apps pause a');
+    t.match(await taskctl(stage, 'apps resume a --processor send'), { code: 5 });
+    await taskctl(stage, 'apps resume a');
+    t.notMatch((await taskctl(stage, 'apps ls')).out, /PAUSED/);
+  }),
+);
+
 t.test('limits and calendars of an app', (t) => {
   const event = (start: string): string => `BEGIN:VEVENT\nDTSTART:${start}\nEND:VEVENT\n`;
   const ics = `BEGIN:VCALENDAR\n${event('20300101')}${event('20300102T090000')}END:VCALENDAR\n`;

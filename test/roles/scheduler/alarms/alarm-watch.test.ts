@@ -374,3 +374,22 @@ t.test('a worker that stays held back causes an alarm that names it', (t) => {
   t.strictSame(h.check(), [`-${key}`]);
   t.end();
 });
+
+t.test('a pause raises no alarm, and the time for the backlog begins with the resume', (t) => {
+  const h = new Watched({ noWorker: 10_000, queueAge: 60_000, queueLength: 1, skipped: 0 });
+  const pass = (ms: number): string[] => {
+    h.pass(ms);
+    return h.check();
+  };
+  h.client(encode.pauseApp({}));
+  h.client(encode.put({ jobPolicy: { everyMs: 20_000, overlap: taskd.Overlap.OVERLAP_SKIP } }));
+  for (let i = 0; i < 3; i++) h.client(encode.submit({}));
+  t.strictSame([...h.check(), ...pass(200_000), ...pass(200_000)], []);
+  t.ok(h.core.views.job(appId, 'j')!.skipped > 0);
+  h.client(encode.pauseApp({ resume: true }));
+  t.strictSame([...h.check(), ...pass(9_000)], []);
+  t.strictSame(pass(2_000), [`+noWorker/${appId}/p`]);
+  t.strictSame(pass(50_000), [`+queueAge/${appId}`]);
+  t.strictSame(pass(270_000), [`+queueLength/${appId}`, `+skipped/${appId}/j`]);
+  t.end();
+});

@@ -66,6 +66,10 @@ export const encode = {
     type: RecordType.JOB_DELETE,
     value: taskd.JobDelete.encode({ appId, name }).finish(),
   }),
+  pauseApp: (fields: taskd.IAppPause): NewRecord => ({
+    type: RecordType.APP_PAUSE,
+    value: taskd.AppPause.encode({ appId, ...fields }).finish(),
+  }),
   cancel: (run: number): NewRecord => ({
     type: RecordType.RUN_CANCEL,
     value: taskd.RunCancel.encode({ run }).finish(),

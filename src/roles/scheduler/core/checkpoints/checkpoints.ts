@@ -10,6 +10,7 @@
 import type { ByteInterner } from '../../../../base/byte-interner.js';
 import { FieldReader, range } from '../../../../net/wire/fields.js';
 import { taskd } from '../../../../net/wire/generated/messages.js';
+import { Pauses } from '../dispatch/pauses.js';
 import type { App } from '../dispatch/ready-queue.js';
 import type { Job } from '../jobs/job-table.js';
 import { restoredSuccess } from '../jobs/successes.js';
@@ -474,6 +475,7 @@ function savedApp(app: App): taskd.SavedApp.$Properties {
     replayed: app.replayedTotal,
     ended: app.endedTotal,
     limits: app.limits ?? null,
+    pauses: app.pauses?.saved() ?? null,
     window: app.window.saved(''),
     outbox: app.outboxKeys?.saved() ?? null,
     calendars: Array.from(app.calendars, ([name, days]) => ({ name, days: [...days] })),
@@ -492,6 +494,7 @@ function restoreApp(app: App, saved: taskd.SavedApp): void {
   app.replayedTotal = saved.replayed;
   app.endedTotal = saved.ended;
   app.limits = (saved.limits as taskd.AppLimits | null) ?? undefined;
+  if (saved.pauses != null) app.pauses = Pauses.restored(saved.pauses as taskd.PauseState);
   app.window.restore(saved.window as taskd.SavedWindow);
   if (saved.calendars.length > 0)
     app.calendars = new Map(saved.calendars.map(({ name, days }) => [name!, new Set(days)]));

@@ -6,6 +6,7 @@ import type { OutboxKeys } from '../runs/outbox-keys.js';
 import { RateWindow } from '../runs/rate-window.js';
 import { RunList } from '../runs/run-list.js';
 import { Place, type RunTable } from '../runs/run-table.js';
+import type { Pauses } from './pauses.js';
 import { type Route, withSteps } from './route.js';
 
 const { RunState } = taskd;
@@ -64,6 +65,8 @@ export class App {
   pickedKey = 0;
   /** See AppLimits. Undefined if the app has none. */
   limits: taskd.AppLimits | undefined;
+  /** Undefined if nothing in the app was ever paused. */
+  pauses: Pauses | undefined;
   readonly window: RateWindow = new RateWindow();
   /** Number of leases that the owner has decided but not read back. */
   leasing = 0;
@@ -156,6 +159,15 @@ export class ReadyQueue {
 
   get size(): number {
     return this.#size;
+  }
+
+  get isPaused(): boolean {
+    return this.app.pauses?.covers(this.processor) === true;
+  }
+
+  /** Since when a run that was due at `dueMs` has waited for a worker. A pause doesn't count: infinite while it lasts. */
+  waitingSinceMs(dueMs: number): number {
+    return Math.max(dueMs, this.app.pauses?.openSinceMs(this.processor) ?? 0);
   }
 
   /** The highest priority that has a run, or -1. */

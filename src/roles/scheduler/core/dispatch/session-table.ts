@@ -142,6 +142,7 @@ export class SessionTable {
     return (
       session.isCurrent &&
       !session.isDraining &&
+      !session.isRecalled &&
       session.stall === undefined &&
       monoMs - session.lastPongMs < answeredWithinMs
     );
@@ -234,7 +235,7 @@ export class SessionTable {
     for (const session of this.#byId.values()) {
       if (session.info.appId !== queue.app.id || !this.isResponsive(session, monoMs)) continue;
       responsive++;
-      const isWanted = queue.app.busy.some((each) => session.serves(each));
+      const isWanted = queue.app.busy.some((each) => !each.isPaused && session.serves(each));
       if (session.isReserved && isWanted && monoMs - session.reservedMs >= session.reservationMs) {
         session.isReserved = false;
         session.pausedUntilMs = monoMs + pausesPerReservation * session.reservationMs;

@@ -34,7 +34,7 @@ export interface RunFact {
 /**
  * A summary of one ready queue. `ready` and `oldestDueMs` also include the runs that have left the queue but haven't
  * started, such as leased runs that wait at a worker (see `Starts.eachUnstarted`). An app has one or more ready queues
- * for each processor in use.
+ * for each processor in use. Paused queues are left out, and `oldestDueMs` is never before the last resume.
  */
 export interface QueueFact {
   readonly appId: number;
@@ -43,6 +43,8 @@ export interface QueueFact {
   readonly oldestDueMs: number;
   /** True if a worker that can take this queue's runs is connected. */
   readonly hasWorker: boolean;
+  /** After a pause: the queue's length raises no alarm before this time. */
+  readonly quietUntilMs?: number;
 }
 
 /** A worker that is held back for one processor. See worker-health.ts. */
@@ -120,12 +122,19 @@ export class AlarmFacts {
    * paused jobs, and jobs that won't fire again (but see `lastFireMs`).
    */
   *missedJobs(wallMs: number): IterableIterator<Job> {
-    for (const job of this.#state.jobs.missed) if (countsAsMissed(job, wallMs)) yield job;
+    for (const job of this.#state.jobs.missed) if (this.#countsAsMissed(job, wallMs)) yield job;
   }
 
   isMissed(appId: number, job: string, wallMs: number): boolean {
     const found = this.#state.jobs.find(appId, job);
-    return found !== undefined && countsAsMissed(found, wallMs);
+    return found !== undefined && this.#countsAsMissed(found, wallMs);
+  }
+
+  /** A job's runs pile up while its app or processor is paused. The fires that find no room then are no fault. */
+  #countsAsMissed(job: Job, wallMs: number): boolean {
+    if (!countsAsMissed(job, wallMs)) return false;
+    const quietUntilMs = this.#state.queues.apps.get(job.appId)?.pauses?.quietUntilMs(job.put!.processor) ?? 0;
+    return job.missedMs >= quietUntilMs || job.skips.at(-1)?.reason !== taskd.SkipReason.SKIP_OVERLAP;
   }
 
   /** Yields the jobs with `after`, some more than once. */
@@ -173,12 +182,16 @@ export class AlarmFacts {
       found.set(queue, { ready: ready + 1, oldestDueMs: Math.min(oldestDueMs, runs.due.get(row)) });
     });
     for (const [queue, waiting] of found) {
+      if (queue.isPaused) continue;
+      const { pauses } = queue.app;
       const hasSession =
         queue.route === undefined ? served.has(queue) : this.#owner.router.serving(queue).some(isWorking);
       yield {
         appId: queue.app.id,
         processor: queue.processor,
-        ...waiting,
+        ready: waiting.ready,
+        oldestDueMs: queue.waitingSinceMs(waiting.oldestDueMs),
+        ...(pauses && { quietUntilMs: pauses.quietUntilMs(queue.processor) }),
         hasWorker: hasSession || this.#owner.sessions.blocked.isAwaitedFor(queue, this.#state.logClock.monoMs),
       };
     }

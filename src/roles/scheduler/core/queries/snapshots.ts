@@ -126,6 +126,8 @@ export interface WorkerSnapshot {
 export interface AppSnapshot {
   /** Due time of the oldest run waiting for a worker. Undefined if there is none. */
   readonly earliestDueMs: number | undefined;
+  /** Null if nothing is paused. */
+  readonly paused: taskd.Paused.$Properties | null;
   readonly scheduled: number;
   readonly ready: number;
   readonly running: number;

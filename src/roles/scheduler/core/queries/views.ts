@@ -153,7 +153,7 @@ export class Views {
   }
 
   /** Returns an app's settings, or undefined if this shard doesn't know the app yet. */
-  app(appId: number): Pick<App, 'limits' | 'calendars' | 'isDeleted'> | undefined {
+  app(appId: number): Pick<App, 'limits' | 'pauses' | 'calendars' | 'isDeleted'> | undefined {
     return this.#state.queues.apps.get(appId);
   }
 
@@ -162,6 +162,18 @@ export class Views {
     const { queues, committedEnd } = this.#state;
     const known = queues.apps.get(appId)?.outboxKeys;
     return { readAt: committedEnd, outcomes: keys.map((key) => known?.outcome(key, readAt, committedEnd) ?? {}) };
+  }
+
+  /** See `Recalls.unconfirmed`. */
+  mayStartPaused(appId: number): string[] {
+    return this.#owner.recalls.unconfirmed(appId);
+  }
+
+  /** The processors that the app's workers, jobs and runs have. */
+  processors(appId: number): string[] {
+    const names = new Set<string>();
+    for (const { app, processor } of this.#state.queues.table.values()) if (app.id === appId) names.add(processor);
+    return [...names];
   }
 
   /** True while leases for this session are being written. */
@@ -344,7 +356,7 @@ export class Views {
     }
     this.#owner.starts.eachUnstarted(appId, (row) => {
       const activity = activityOf(queues.of(row).app.id);
-      activity.dueMs = Math.min(activity.dueMs, runs.due.get(row));
+      activity.dueMs = Math.min(activity.dueMs, queues.of(row).waitingSinceMs(runs.due.get(row)));
       if (runs.isLeased(row) && !runs.hasTrait(row, Trait.COMPENSATES)) activity.waiting++;
     });
     return found;
@@ -354,7 +366,7 @@ export class Views {
     const app = this.#state.queues.apps.get(appId);
     let earliestDueMs = dueMs;
     for (const queue of app === undefined ? [] : [...app.busy, ...app.suspectQueues]) {
-      earliestDueMs = Math.min(earliestDueMs, queue.earliestDueMs(this.#state.runs));
+      earliestDueMs = Math.min(earliestDueMs, queue.waitingSinceMs(queue.earliestDueMs(this.#state.runs)));
     }
     const counts = Array.from(app?.counts ?? []);
     for (const row of this.#state.compensations.ofApp(appId) ?? []) {
@@ -376,6 +388,7 @@ export class Views {
       expiredTotal: app?.expiredTotal ?? 0,
       replayedTotal: app?.replayedTotal ?? 0,
       earliestDueMs: Number.isFinite(earliestDueMs) ? earliestDueMs : undefined,
+      paused: app?.pauses?.shown() ?? null,
       workers,
     };
   }

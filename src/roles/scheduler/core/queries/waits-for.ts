@@ -1,6 +1,7 @@
 /** Describes what an unfinished run is waiting for. Each text completes the phrase "waits for …". */
 
 import { taskd } from '../../../../net/wire/generated/messages.js';
+import { wholeApp } from '../dispatch/pauses.js';
 import type { ReadyQueue } from '../dispatch/ready-queue.js';
 import { isSuspect } from '../dispatch/ready-queue.js';
 import type { Session } from '../dispatch/session.js';
@@ -18,9 +19,19 @@ const { RunState, StepKind } = taskd;
 const namedWaitsMax = 3;
 
 export function waitsFor(state: ShardState, owner: Owner, row: number): string {
-  const text = obstacle(state, owner, row);
+  const text = (state.queues.of(row).isPaused && pauseText(state, owner, row)) || obstacle(state, owner, row);
   if (!state.runs.hasTrait(row, Trait.COMPENSATES) || state.runs.isCancelledByCaller(row)) return text;
   return `its processor to compensate${text === '' ? '' : `, which needs ${text}`}; a second cancel ends it without that`;
+}
+
+/** For a run whose app or processor is paused. Empty if its attempt has started. */
+function pauseText(state: ShardState, owner: Owner, row: number): string {
+  const { runs, queues, detached } = state;
+  if (detached.has(row) || (runs.isLeased(row) && !owner.starts.isWaiting(row))) return '';
+  const { app, processor } = queues.of(row);
+  const resume = `its paused ${app.pauses!.names.has(wholeApp) ? 'app' : `processor ${processor}`} to be resumed`;
+  const isNext = runs.isLeased(row) || runs.state.get(row) === RunState.READY;
+  return isNext ? resume : `${obstacle(state, owner, row)}, and ${resume}`;
 }
 
 function obstacle(state: ShardState, owner: Owner, row: number): string {

@@ -1,0 +1,82 @@
+import type { VNode } from 'preact';
+import { useState } from 'preact/hooks';
+import { get, pathOf, send } from './api.js';
+import { Answer, List } from './list.js';
+import { useLoaded } from './loading.js';
+import type { AppStats, Paused } from './model.js';
+import { attempt, notify } from './notices.js';
+import { text } from './texts.js';
+
+const refreshMs = 5_000;
+
+/** Says what is paused in an app. */
+export function PauseMark({ of }: { of: Paused | undefined }): VNode | null {
+  if (of === undefined) return null;
+  const shown = of.app ? text('paused') : text('pausedProcessors', of.processors.join(', '));
+  return <span class="state waiting">{shown}</span>;
+}
+
+interface ButtonProps {
+  readonly app: string;
+  /** Undefined for the whole app. */
+  readonly processor?: string | undefined;
+  readonly isPaused: boolean;
+  readonly onDone: () => void;
+}
+
+export function PauseButton({ app, processor, isPaused, onDone }: ButtonProps): VNode {
+  const [isBusy, setBusy] = useState(false);
+  const verb = isPaused ? 'resume' : 'pause';
+  const name = processor ?? app;
+  const change = async (): Promise<void> => {
+    if (!isPaused && !confirm(text('pauseAppQuestion', name))) return;
+    setBusy(true);
+    await attempt(async () => {
+      await send('POST', pathOf(['apps', app, verb]), { processor });
+      notify(text(`${verb}Stored`, name));
+    });
+    setBusy(false);
+    onDone();
+  };
+  return (
+    <button type="button" disabled={isBusy} onClick={change}>
+      {text(verb)}
+    </button>
+  );
+}
+
+/** The part of an app's settings that pauses the app, or one of its workers' processors. */
+export function Pauses({ app }: { app: string }): VNode {
+  const path = pathOf(['apps', app]);
+  const loaded = useLoaded(path, refreshMs, (signal) => get<AppStats>(path, signal));
+  const show = ({ paused, workers }: AppStats): VNode => {
+    const named = paused?.processors ?? [];
+    const processors = [...new Set([...named, ...workers.flatMap((worker) => worker.processors)])].sort();
+    const isWhole = paused?.app === true;
+    const rows = [
+      { processor: undefined, isPaused: isWhole },
+      ...processors.map((processor) => ({ processor, isPaused: isWhole || named.includes(processor) })),
+    ];
+    return (
+      <List
+        rows={rows}
+        nameOf={({ processor }) => processor ?? ''}
+        empty="noApps"
+        columns={[
+          { title: 'processor', cell: ({ processor }) => processor ?? <strong>{text('wholeApp')}</strong> },
+          { title: 'state', cell: ({ isPaused }) => isPaused && <span class="state waiting">{text('paused')}</span> },
+        ]}
+        buttons={(row) =>
+          (!isWhole || row.processor === undefined) && <PauseButton app={app} {...row} onDone={loaded.reload} />
+        }
+      />
+    );
+  };
+  return (
+    <>
+      <h2>{text('pause')}</h2>
+      <p class="quiet">{text('pauseNote')}</p>
+      <Answer of={loaded} show={show} />
+    </>
+  );
+}

@@ -1,0 +1,61 @@
+import type { taskd } from '../../../../net/wire/generated/messages.js';
+
+/** Maximum number of an app's processors that can be paused one by one. As many resumes are remembered. */
+export const pausedProcessorsMax = 100;
+/** For this long after a resume, a long queue or an overlapping fire is put down to the pause, and raises no alarm. */
+const catchUpMs = 5 * 60_000;
+/** Stands for the whole app where a processor's name is expected. */
+export const wholeApp = '';
+
+/** What is paused in one app. See `PauseState` in pause.proto. */
+export class Pauses {
+  /** The paused processors, and `wholeApp` if that is paused. */
+  readonly names: Set<string> = new Set<string>();
+  /** The append time of each name's last resume, oldest first. */
+  readonly #resumedMs = new Map<string, number>();
+  version = 0;
+  homeEnd = 0;
+
+  static restored({ paused, resumed, version, homeEnd }: taskd.PauseState): Pauses {
+    const pauses = new Pauses();
+    if (paused?.wholeApp) pauses.names.add(wholeApp);
+    for (const name of paused?.processors ?? []) pauses.names.add(name);
+    for (const { processor, appendMs } of resumed as taskd.Resumed[]) pauses.#resumedMs.set(processor, appendMs);
+    return Object.assign(pauses, { version, homeEnd });
+  }
+
+  saved(): taskd.PauseState.$Properties {
+    const resumed = Array.from(this.#resumedMs, ([processor, appendMs]) => ({ processor, appendMs }));
+    return { paused: this.shown(), resumed, version: this.version, homeEnd: this.homeEnd };
+  }
+
+  /** Null if nothing is paused. */
+  shown(): taskd.Paused.$Properties | null {
+    if (this.names.size === 0) return null;
+    const processors = [...this.names].filter((name) => name !== wholeApp).sort();
+    return { wholeApp: this.names.has(wholeApp), processors };
+  }
+
+  covers(processor: string): boolean {
+    return this.names.has(wholeApp) || this.names.has(processor);
+  }
+
+  resume(name: string, appendMs: number): void {
+    this.names.delete(name);
+    this.#resumedMs.delete(name);
+    this.#resumedMs.set(name, appendMs);
+    if (this.#resumedMs.size > pausedProcessorsMax + 1) this.#resumedMs.delete(this.#resumedMs.keys().next().value!);
+  }
+
+  /** Since when the processor's runs may start. Infinite while it is paused, and 0 if it never was. */
+  openSinceMs(processor: string): number {
+    if (this.covers(processor)) return Number.POSITIVE_INFINITY;
+    return Math.max(this.#resumedMs.get(wholeApp) ?? 0, this.#resumedMs.get(processor) ?? 0);
+  }
+
+  /** Until when a backlog of the processor is explained by a pause. See `catchUpMs`. */
+  quietUntilMs(processor: string): number {
+    const sinceMs = this.openSinceMs(processor);
+    return sinceMs === 0 ? 0 : sinceMs + catchUpMs;
+  }
+}

@@ -1,0 +1,103 @@
+/**
+ * Carries an app's pauses from its home shard to its extra shards, and tells clients when a pause has taken effect.
+ *
+ * The owner of an extra shard copies the pauses into that shard's log: at once if a client asks, and otherwise within
+ * `checkMs`. So a pause or a resume is completed even if its client dies. A shard that joins a paused app gets no runs
+ * until it has the copy: see `Splits.submitTargets`.
+ */
+
+import { ErrorCode, TaskdError } from '../../../base/errors.js';
+import type { ServerCall } from '../../../net/rpc/service.js';
+import { taskd } from '../../../net/wire/generated/messages.js';
+import type { Clock, Timer } from '../../../runtime/clock.js';
+import { BatchClass } from '../../../storage/batch/header.js';
+import type { AppDirectory } from '../apps/app-directory.js';
+import { replayRulesTiming } from '../core/replay-rules.js';
+import { checkAccepted, type QueryService } from '../queries/query-service.js';
+import type { ShardDriver } from '../shard/shard-driver.js';
+
+const checkMs = 1_000;
+const workersMax = 10;
+const processorsMax = 1_000;
+
+export class SharedPauses {
+  readonly #clock: Clock;
+  readonly #apps: AppDirectory;
+  readonly #drivers: readonly ShardDriver[];
+  readonly #queries: QueryService;
+  /** The copies that are being written, as `shard/appId`. */
+  readonly #copying = new Set<string>();
+  #timer: Timer | undefined;
+
+  constructor(clock: Clock, apps: AppDirectory, drivers: readonly ShardDriver[], queries: QueryService) {
+    this.#clock = clock;
+    this.#apps = apps;
+    this.#drivers = drivers;
+    this.#queries = queries;
+  }
+
+  start(): void {
+    this.#timer = this.#clock.timer(checkMs, () => {
+      this.start();
+      for (const { app, used } of this.#apps.splits.all()) {
+        const home = this.#drivers[app.shard]!;
+        for (const shard of used) {
+          const extra = this.#drivers[shard]!;
+          if (!hasSamePauses(home, extra, app.appId)) this.#copy(home, extra, app.appId);
+        }
+      }
+    });
+  }
+
+  stop(): void {
+    this.#timer?.cancel();
+  }
+
+  check(
+    driver: ShardDriver,
+    { appId, offset }: taskd.CheckPauseRequest,
+    call: ServerCall<taskd.ICheckPauseResponse>,
+  ): void {
+    this.#queries.checkMayView(appId, call.peer);
+    const app = this.#apps.withId(appId);
+    if (app === undefined) throw new TaskdError(ErrorCode.NOT_FOUND, `there is no app ${appId}: look the app up again`);
+    const home = this.#drivers[app.shard]!;
+    this.#queries.whenApplied(driver, driver === home ? offset : undefined, call, () => {
+      const { views } = driver.core;
+      const pauses = views.app(appId)?.pauses;
+      // An equal copy isn't enough: an older one that differs may still be on its way to the log.
+      const isApplied = driver === home || (pauses?.homeEnd ?? 0) > offset;
+      if (driver === home) checkAccepted(driver, offset);
+      else if (!isApplied && home.core.nextOffset > offset) this.#copy(home, driver, appId);
+      call.reply({
+        isApplied,
+        unconfirmed: views.mayStartPaused(appId).slice(0, workersMax),
+        paused: pauses?.shown() ?? null,
+        processors: views.processors(appId).slice(0, processorsMax),
+        extraShards: this.#apps.extraShards(appId),
+      });
+    });
+  }
+
+  #copy(home: ShardDriver, extra: ShardDriver, appId: number): void {
+    const key = `${extra.shard}/${appId}`;
+    const homeEnd = home.core.nextOffset;
+    if (extra.state !== 'active' || extra.core.rules < replayRulesTiming || this.#copying.has(key)) return;
+    if (homeEnd < (extra.core.views.app(appId)?.pauses?.homeEnd ?? 0)) return;
+    if (!this.#apps.extraShards(appId).includes(extra.shard)) return;
+    this.#copying.add(key);
+    const state = { ...home.core.views.app(appId)?.pauses?.saved(), homeEnd };
+    const value = taskd.PauseCopy.encode({ epoch: extra.core.epoch, appId, state }).finish();
+    // Whether or not the write succeeds, a later check compares the shards again.
+    const done = (): unknown => this.#copying.delete(key);
+    extra.log
+      .append([{ type: taskd.RecordType.PAUSE_COPY, value }], BatchClass.OWNER, [extra.log, home.log])
+      .then(done, done);
+  }
+}
+
+/** True if the extra shard has a copy of the app's current pauses, as far as this process has read the two logs. */
+export function hasSamePauses(home: ShardDriver, extra: ShardDriver, appId: number): boolean {
+  const versionIn = ({ core }: ShardDriver): number => core.views.app(appId)?.pauses?.version ?? 0;
+  return versionIn(home) === versionIn(extra);
+}
