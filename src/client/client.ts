@@ -47,6 +47,7 @@ export type {
   UnsuccessfulRun,
 } from '../model/run.js';
 export type { PartCounts, PartOf } from '../model/run-links.js';
+export type { StandardSchema, TaskOf } from '../model/standard-schema.js';
 export type { PastAttempt, RunStep, RunTimeline } from '../model/steps.js';
 export type { AnyTasks, Json, RunId, Task, TaskMap, WithCodec } from '../model/tasks.js';
 export type {

@@ -8,7 +8,8 @@ export { startTestServer, type TestServer } from '../embedded/test-server.js';
 export type { PayloadCodec } from '../model/payload.js';
 export type { RunStep } from '../model/steps.js';
 export type { RetryDecision, RetryRule } from './attempts/retry-rule.js';
-export { AttemptStopped, NonRetryable, RetryAfter, type StopCause } from './attempts/run-error.js';
+export { AttemptStopped, NonRetryable, RetryAfter, type StopCause, Suspended } from './attempts/run-error.js';
+export type { Middleware } from './processors/middleware.js';
 export type {
   BytesProcessor,
   JsonProcessor,
@@ -17,6 +18,7 @@ export type {
   ProcessorContext,
   ProcessorType,
   RunContext,
+  SchemaProcessor,
 } from './processors/processor.js';
 export { StepFailed } from './steps/step-errors.js';
 export { type CodecCases, checkCodec } from './testing/check-codec.js';

@@ -12,11 +12,13 @@ import type { Runtime } from '../runtime/runtime.js';
 import { checkRetryRuleOption, type RetryRule } from './attempts/retry-rule.js';
 import { ClusterLink } from './cluster-link.js';
 import { placementOf } from './placement.js';
+import { around, checkMiddleware, type Middleware } from './processors/middleware.js';
 import {
+  callable,
   checkManaged,
-  checkProcessor,
   decodingWith,
   type FileProcessor,
+  type InferredProcessors,
   isManaged,
   type ManagedProcessor,
   type Processor,
@@ -31,10 +33,12 @@ export { ErrorCode, isTaskdError, Retry, TaskdError } from '../base/errors.js';
 export type { AnyLogger } from '../client/logger-option.js';
 export type { Servers } from '../discovery/name-servers.js';
 export type { PayloadCodec } from '../model/payload.js';
+export type { StandardSchema, TaskOf } from '../model/standard-schema.js';
 export type { AnyTasks, Json, Task, TaskMap, WithCodec } from '../model/tasks.js';
 export { followLog } from './attempts/follow-log.js';
 export type { RetryDecision, RetryRule } from './attempts/retry-rule.js';
-export { AttemptStopped, NonRetryable, RetryAfter, type StopCause } from './attempts/run-error.js';
+export { AttemptStopped, NonRetryable, RetryAfter, type StopCause, Suspended } from './attempts/run-error.js';
+export type { Middleware } from './processors/middleware.js';
 export type {
   BytesProcessor,
   FileProcessor,
@@ -46,6 +50,7 @@ export type {
   Processors,
   ProcessorType,
   RunContext,
+  SchemaProcessor,
 } from './processors/processor.js';
 export type { Call, ChildRun, StepInfo, StepOptions, Steps, StepValue, WaitOptions } from './steps/step-context.js';
 export { StepFailed } from './steps/step-errors.js';
@@ -59,7 +64,7 @@ const prefetchDefault = 256;
 const offlineMsMin = 3_000;
 const processorsMax = 1_000;
 
-export interface WorkerOptions<T extends TaskMap<T> = AnyTasks> {
+export interface WorkerOptions<T extends TaskMap<T> = AnyTasks, O = never> {
   /**
    * The cluster's connection string (`taskd://…`), or addresses of name servers, as `host:port`. Default: the
    * environment variable TASKD_SERVER, otherwise 127.0.0.1:7400.
@@ -68,7 +73,9 @@ export interface WorkerOptions<T extends TaskMap<T> = AnyTasks> {
   /** The app whose runs this worker executes. */
   readonly app: string;
   /** The processors by name. See `Processor`. */
-  readonly processors: Processors<T>;
+  readonly processors: [O] extends [never] ? Processors<T> : InferredProcessors<O>;
+  /** Functions around each call of a processor. The first one is the outermost. See `Middleware`. */
+  readonly middleware?: readonly Middleware[];
   /** Maximum number of concurrent runs. Default: 64. */
   readonly slots?: number;
   /**
@@ -121,6 +128,7 @@ const workerOptions: OptionNames<WorkerOptions> = {
   servers: true,
   app: true,
   processors: true,
+  middleware: true,
   slots: true,
   prefetch: true,
   offlineMs: true,
@@ -142,14 +150,15 @@ const workerRemedies = {
 
 /**
  * Runs an app's processors in this process. Call `start` once, and later `drain` or `stop` once. If you pass a
- * `TaskMap` as `T`, the compiler checks the names, arguments and results of processors.
+ * `TaskMap` as `T`, the compiler checks the names, arguments and results of processors. `O` is inferred: without
+ * a task map, it holds the outputs of the processors' schemas.
  */
-export class Worker<T extends TaskMap<T> = AnyTasks> {
+export class Worker<T extends TaskMap<T> = AnyTasks, O = never> {
   readonly workerId: string;
   readonly #driver: WorkerDriver;
 
   /** Throws INVALID for an invalid option. */
-  constructor(options: WorkerOptions<NoInfer<T>>) {
+  constructor(options: WorkerOptions<NoInfer<T>, O>) {
     checkOptions(options, 'Worker', workerOptions, workerRemedies);
     checkName(options.app, 'the app');
     const cluster = parseServers(options.servers);
@@ -157,7 +166,8 @@ export class Worker<T extends TaskMap<T> = AnyTasks> {
     const { codec, retryRule } = options;
     checkCodecOption(codec);
     checkRetryRuleOption(retryRule);
-    const { processors, managed } = checkProcessors(runtime.clock, options.processors, codec);
+    const middleware = checkMiddleware(options.middleware);
+    const { processors, managed } = checkProcessors(runtime.clock, options.processors, codec, middleware);
     const slots = options.slots ?? slotsDefault;
     const prefetch = options.prefetch ?? Math.min(Math.max(slots, prefetchDefault), capacityMax - slots);
     checkInteger(slots, 'slots', 1, capacityMax);
@@ -256,6 +266,7 @@ function checkProcessors(
   clock: Clock,
   given: unknown,
   codec: PayloadCodec | undefined,
+  middleware: readonly Middleware[],
 ): { processors: Map<string, Processor>; managed: Map<ManagedProcessor, string> } {
   if (typeof given !== 'object' || given === null || Array.isArray(given)) {
     const remedy = 'give an object with a function for each name, { greet: async (args, context) => result }';
@@ -265,7 +276,7 @@ function checkProcessors(
   const managed = new Map<ManagedProcessor, string>();
   for (const [name, processor] of Object.entries(given)) {
     checkName(name, 'a processor');
-    processors.set(name, decodingWith(codec, processorOf(clock, name, processor, codec)));
+    processors.set(name, decodingWith(codec, processorOf(clock, name, processor, codec, middleware)));
     if (isManaged(processor)) managed.set(processor, name);
   }
   if (processors.size > 0 && processors.size <= processorsMax) return { processors, managed };
@@ -273,13 +284,19 @@ function checkProcessors(
   throw invalid(`${processors.size} processors: give 1 to ${processorsMax}${note}`);
 }
 
-function processorOf(clock: Clock, name: string, given: unknown, codec: PayloadCodec | undefined): Processor {
-  if (isManaged(given)) return checkManaged(name, given);
+function processorOf(
+  clock: Clock,
+  name: string,
+  given: unknown,
+  codec: PayloadCodec | undefined,
+  middleware: readonly Middleware[],
+): Processor {
+  if (isManaged(given)) return around(middleware, checkManaged(name, given));
   if (typeof given !== 'object' || given === null || !('file' in given)) {
-    checkProcessor(name, given);
-    return given;
+    return around(middleware, callable(name, given));
   }
   const options = given as FileProcessor;
-  if (options.runIn === 'thread' || options.runIn === 'process') return new ProcessorPool(clock, name, options, codec);
-  return inlineProcessor(name, options, codec);
+  if (options.runIn === 'thread' || options.runIn === 'process')
+    return new ProcessorPool(clock, name, options, codec, middleware);
+  return inlineProcessor(name, options, codec, middleware);
 }

@@ -50,6 +50,7 @@ const pages = [
   'guide/key-order.md',
   'guide/limits.md',
   'guide/load-balancing.md',
+  'guide/middleware.md',
   'guide/overlap.md',
   'guide/parts.md',
   'guide/processors.md',
@@ -60,6 +61,7 @@ const pages = [
   'guide/routing.md',
   'guide/run-logs.md',
   'guide/runs.md',
+  'guide/schemas.md',
   'guide/signals.md',
   'guide/steps.md',
   'guide/stopping.md',
@@ -177,9 +179,11 @@ t.teardown(async () => {
 });
 const environment = { PATH: `${bin}${delimiter}${process.env['PATH']}`, HOME: folder, TASKD_SERVER: server.listen };
 
-t.test('guide/types.md compiles', async (t) => {
-  writeFileSync(join(folder, 'typed.mts'), /^```ts\n(.*?)^```/ms.exec(read('guide/types.md'))![1]!);
-  t.equal(typeCheck(folder, ['typed.mts']), '');
+t.test('the examples in TypeScript compile', async (t) => {
+  for (const page of ['types', 'schemas']) {
+    writeFileSync(join(folder, `${page}.mts`), /^```ts\n(.*?)^```/ms.exec(read(`guide/${page}.md`))![1]!);
+  }
+  t.equal(typeCheck(folder, ['types.mts', 'schemas.mts']), '');
 });
 
 // The pages use different apps, topics and services, and spend much of their time waiting.

@@ -5,14 +5,14 @@ import { join } from 'node:path';
 import { root } from '../../scripts/programs.js';
 
 /**
- * Creates a project in which this package and Node's types are installed. Call `remove` when it is no longer needed.
+ * Creates a project in which this package, zod and Node's types are installed. Call `remove` when it is no longer needed.
  */
 export function makeProject(): { readonly folder: string; remove(): void } {
   const folder = mkdtempSync(join(tmpdir(), 'taskd-project-'));
   const modules = join(folder, 'node_modules');
   mkdirSync(join(modules, '@types'), { recursive: true });
   symlinkSync(root, join(modules, 'taskd'));
-  for (const name of ['@types/node', 'undici-types'])
+  for (const name of ['@types/node', 'undici-types', 'zod'])
     symlinkSync(join(root, 'node_modules', name), join(modules, name));
   return { folder, remove: () => rmSync(folder, { recursive: true, force: true }) };
 }

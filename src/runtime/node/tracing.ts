@@ -56,34 +56,41 @@ export function inRemoteSpan(traceparent: string, call: () => unknown): unknown 
 
 /**
  * Runs `call` in a new span, which ends when `call` returns or its promise settles. `traceparent` identifies the parent
- * span; an empty string starts a new trace. If no tracer is registered, `call` runs without a span.
+ * span; an empty string starts a new trace. If no tracer is registered, `call` runs without a span. `call` gets a
+ * function that ends the span earlier, for a promise that will never settle.
  */
 export function inSpan(
   name: string,
   traceparent: string,
   attributes: () => OpenTelemetry.Attributes,
-  call: () => unknown,
+  call: (endSpan: () => void) => unknown,
 ): unknown {
   const api = openTelemetry();
-  if (api === undefined) return call();
+  if (api === undefined) return call(() => {});
   const { trace, context, SpanKind, SpanStatusCode } = api;
   const parent = contextOf(api, traceparent);
   const options = { kind: SpanKind.CONSUMER, attributes: attributes() };
   const span = trace.getTracer('taskd').startSpan(name, options, parent);
+  let isOpen = true;
+  const end = (): void => {
+    if (isOpen) span.end();
+    isOpen = false;
+  };
   const ended = (value: unknown): unknown => {
-    span.end();
+    end();
     return value;
   };
   const failed = (error: unknown): never => {
+    if (!isOpen) throw error;
     const message = thrownMessage(error);
     span.recordException(error instanceof Error ? error : message);
     span.setStatus({ code: SpanStatusCode.ERROR, message });
-    span.end();
+    end();
     throw error;
   };
   return context.with(trace.setSpan(parent, span), () => {
     try {
-      const result = call();
+      const result = call(end);
       if (!(result instanceof Promise)) return ended(result);
       // Return the derived promise. A second listener on `result` would hide the caller from base/handler-calls.ts.
       return result.then(ended, failed);

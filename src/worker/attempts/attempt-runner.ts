@@ -114,6 +114,7 @@ export class AttemptRunner {
 
   /** Reports an attempt whose processor only waits. See `JournalLink.suspend`. */
   suspend(attempt: Attempt, knownEntries: number): void {
+    attempt.suspended();
     if (attempt.stopCause !== undefined) this.#giveUp(attempt, (attempt.signal.reason as Error).message);
     else if (this.finish(attempt, { outcome: taskd.Outcome.OUTCOME_SUSPENDED, knownEntries })) {
       this.#events.suspended(attempt);

@@ -1,4 +1,4 @@
-import { assert } from '../../base/errors.js';
+import { assert, invalid } from '../../base/errors.js';
 import type { Logger } from '../../base/logger.js';
 import { copyable, copyTraps, SignalContext } from '../../base/signal-context.js';
 import { describeThrown } from '../../base/thrown.js';
@@ -105,6 +105,7 @@ export class Attempt extends HeldLease {
   /** Created when the processor first uses a step. */
   #execution: Execution | undefined;
   #hasEnded = false;
+  #onSuspended: (() => void)[] | undefined;
 
   /**
    * Copies `dispatch.arguments`, which may point into a reused receive buffer. If `sink` is omitted, log lines are
@@ -187,6 +188,11 @@ export class Attempt extends HeldLease {
   ask(kind: keyof Steps, name: string, second: unknown, third?: unknown): Promise<unknown> {
     if (this.#execution === undefined) {
       if (this.#hasEnded) return tooLate(kind, name);
+      if (ownSlots(this.processor) !== undefined) {
+        return Promise.reject(
+          invalid(`middleware can't use ${kind} around a thread or process: use it in the processor`),
+        );
+      }
       const { journalLink, stepHost } = this;
       this.#execution = new Execution(this, journalLink, this.journalStart, stepHost!.clock, stepHost!.codec);
       if (this.#stopped !== undefined) this.#execution.stop(this.#stopped);
@@ -194,6 +200,16 @@ export class Attempt extends HeldLease {
     if (this.#execution.isSuspended) this.stepHost!.wentOn?.(this);
     if (kind === 'step') return this.#execution.step(name, second, third as never);
     return this.#execution[kind](name, second as never);
+  }
+
+  /** The processor's promise never settles after a suspension, so code around it must be told by `listener`. */
+  whenSuspended(listener: () => void): void {
+    (this.#onSuspended ??= []).push(listener);
+  }
+
+  /** Call this when the execution was suspended. */
+  suspended(): void {
+    for (const listener of this.#onSuspended?.splice(0) ?? []) listener();
   }
 
   /** Call this when the processor has returned. Returns an error if its steps make the attempt fail all the same. */
@@ -271,7 +287,10 @@ export class Attempt extends HeldLease {
     if (!isTracing()) return this.#call(logger);
     if (span !== '') return inRemoteSpan(span, () => this.#call(logger));
     const attributes = () => ({ 'taskd.run': this.runId, 'taskd.attempt': this.attempt, 'taskd.job': this.job });
-    return inSpan(`process ${this.processorName}`, this.traceparent, attributes, () => this.#call(logger));
+    return inSpan(`process ${this.processorName}`, this.traceparent, attributes, (endSpan) => {
+      this.whenSuspended(endSpan);
+      return this.#call(logger);
+    });
   }
 
   #call(logger: Logger | undefined): unknown {

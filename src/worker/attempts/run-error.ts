@@ -24,6 +24,18 @@ export class RetryAfter extends Error {
 Object.defineProperty(NonRetryable.prototype, retryErrorKey, { value: 'NonRetryable' });
 Object.defineProperty(RetryAfter.prototype, retryErrorKey, { value: 'RetryAfter' });
 
+/**
+ * What `next` rejects with in a `Middleware` when a run with steps leaves the worker to wait. It is not a failure: it
+ * lets the middleware release what it holds.
+ */
+export class Suspended extends Error {
+  override readonly name = 'Suspended';
+
+  constructor() {
+    super('the run has left the worker between two steps, and resumes later');
+  }
+}
+
 /** The `reason` of an aborted `context.signal`. */
 export class AttemptStopped extends Error {
   override readonly name = 'AttemptStopped';

@@ -7,7 +7,8 @@ import { programFile } from '../../runtime/node/program-file.js';
 import { errorOf } from '../attempts/error-copy.js';
 import { LoadFailure } from '../attempts/report.js';
 import { parseJsonArguments } from './json-arguments.js';
-import { checkProcessor, type FileProcessor, type Processor } from './processor.js';
+import { aroundFile, type Middleware } from './middleware.js';
+import { callable, type FileProcessor, hasSchema, type Processor, type ProcessorContext } from './processor.js';
 
 const options: OptionNames<FileProcessor> = { file: true, runIn: true, slots: true };
 const poolSlotsMax = 256;
@@ -42,11 +43,14 @@ export async function loadProcessor(url: string, name: string): Promise<Processo
   const byDefault = exported['default'] as Record<string, unknown> | undefined;
   // For a CommonJS file, `default` is the whole `module.exports`. If TypeScript compiled that file, the value of its
   // `export default` is in `module.exports.default`.
-  const found = named(exported, name) ?? named(byDefault, name) ?? byDefault?.['default'] ?? byDefault;
+  const found =
+    named(exported, name) ??
+    (hasSchema(byDefault) ? byDefault : named(byDefault, name)) ??
+    byDefault?.['default'] ??
+    byDefault;
   if (found === undefined)
     throw new Error(`${url} has no export named "${name}" and no default export: export the processor`);
-  checkProcessor(name, found);
-  return found;
+  return callable(name, found);
 }
 
 /**
@@ -68,14 +72,19 @@ function named(holder: Record<string, unknown> | undefined, name: string): unkno
  * Returns a processor that runs in the worker's own thread, and imports its file at the first attempt. If the import
  * fails, the next attempt imports the file again.
  */
-export function inlineProcessor(name: string, options: FileProcessor, codec?: PayloadCodec): Processor {
+export function inlineProcessor(
+  name: string,
+  options: FileProcessor,
+  codec?: PayloadCodec,
+  middleware: readonly Middleware[] = [],
+): Processor {
   const url = checkFileProcessor(name, options);
   let loading: Promise<Processor> | undefined;
   let processor: Processor | undefined;
   let failures = 0;
   return {
     bytes: true,
-    run: async (bytes, context) => {
+    run: aroundFile(middleware, codec, async (bytes, context: ProcessorContext) => {
       // Node.js caches a failed import by its URL, so each new try uses another URL.
       loading ??= loadProcessor(failures === 0 ? url : `${url}?try=${failures}`, name).catch((error: unknown) => {
         failures++;
@@ -89,7 +98,7 @@ export function inlineProcessor(name: string, options: FileProcessor, codec?: Pa
       if (typeof processor !== 'function') return processor.run(bytes, context);
       if (codec === undefined) return processor(parseJsonArguments(payloadText(bytes), context.log), context);
       return processor(decodePayload(bytes, 'the arguments', codec), context);
-    },
+    }),
   };
 }
 

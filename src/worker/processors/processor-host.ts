@@ -133,7 +133,10 @@ async function run({
 /** Resolves when the processor has returned, or its execution is suspended. */
 function execute(attempt: Attempt, span: string, codec: PayloadCodec | undefined): Promise<Report> {
   return new Promise((resolve, reject) => {
-    const suspend = (knownEntries: number): void => resolve({ outcome: taskd.Outcome.OUTCOME_SUSPENDED, knownEntries });
+    const suspend = (knownEntries: number): void => {
+      attempt.suspended();
+      resolve({ outcome: taskd.Outcome.OUTCOME_SUSPENDED, knownEntries });
+    };
     const linkOf = (): RemoteJournal => {
       const created = new RemoteJournal(attempt.token, answer, suspend);
       // Code that an earlier run has left behind must not take over the answers.

@@ -25,6 +25,7 @@ import { Slots } from '../slots.js';
 import type { JournalStart } from '../steps/journal-link.js';
 import { answerCall, type JournalAnswer, type JournalCall } from './host-journal.js';
 import { OutputLines } from './host-log.js';
+import { aroundHost, type Middleware } from './middleware.js';
 import type { BytesProcessor, FileProcessor, RunContext } from './processor.js';
 import { checkFileProcessor, codecUrl } from './processor-file.js';
 
@@ -127,6 +128,7 @@ export class ProcessorPool implements BytesProcessor<Uint8Array> {
    * worker.
    */
   readonly slots: Slots;
+  readonly run: (args: Uint8Array, context: RunContext) => Promise<Uint8Array>;
   readonly #clock: Clock;
   readonly #name: string;
   readonly #url: string;
@@ -138,20 +140,27 @@ export class ProcessorPool implements BytesProcessor<Uint8Array> {
   readonly #idle = new Set<Host>();
 
   /** Throws INVALID if `options` is invalid. */
-  constructor(clock: Clock, name: string, options: FileProcessor, codec?: PayloadCodec) {
+  constructor(
+    clock: Clock,
+    name: string,
+    options: FileProcessor,
+    codec?: PayloadCodec,
+    middleware: readonly Middleware[] = [],
+  ) {
     this.#clock = clock;
     this.#name = name;
     this.#url = checkFileProcessor(name, options);
     this.#codecUrl = codec === undefined ? '' : codecUrl(codec);
     this.#runIn = options.runIn === 'process' ? 'process' : 'thread';
     this.slots = new Slots(options.slots ?? coreCount());
+    this.run = aroundHost(middleware, codec, this.#run);
   }
 
   /**
    * Resolves with the result's bytes. Rejects with `ReportedFailure` if the processor threw. Never settles if the run is
    * suspended.
    */
-  readonly run = async (args: Uint8Array, context: RunContext): Promise<Uint8Array> => {
+  readonly #run = async (args: Uint8Array, context: RunContext): Promise<Uint8Array> => {
     context.signal.throwIfAborted();
     const [host = this.#start()] = this.#idle;
     this.#idle.delete(host);
@@ -229,7 +238,7 @@ export class ProcessorPool implements BytesProcessor<Uint8Array> {
       kill?.cancel();
       signal.removeEventListener('abort', stop);
     }
-    return this.run(args, context);
+    return this.#run(args, context);
   };
 
   /** Kills all threads or processes. */

@@ -2,8 +2,10 @@ import { invalid } from '../../base/errors.js';
 import { isGeneratorFunction, shown } from '../../base/options.js';
 import { decodePayload, type PayloadCodec } from '../../model/payload.js';
 import type { RunLinks } from '../../model/run-links.js';
+import type { StandardSchema } from '../../model/standard-schema.js';
 import type { AnyTasks, Arriving, ProcessorName, TaskMap } from '../../model/tasks.js';
 import type { Steps } from '../steps/step-context.js';
+import { isStandardSchema, withParsed } from './schema-check.js';
 
 /** Information about the current attempt, and functions for logging. See `ProcessorContext` for steps. */
 export interface RunContext extends RunLinks {
@@ -86,8 +88,23 @@ export interface BytesProcessor<R = unknown, C = RunContext> {
 }
 
 /**
+ * A processor whose arguments are checked. `I` is the schema's input, which clients submit, and `O` is its output, which
+ * `run` gets.
+ */
+export interface SchemaProcessor<I = unknown, O = I, R = unknown, C = RunContext> {
+  /**
+   * If the arguments don't match, the run becomes a dead letter at once, and its error names up to 10 wrong fields. If
+   * the schema throws, the attempt fails as if `run` had. The check may be asynchronous. It is repeated for each attempt,
+   * and each time a run with steps resumes, so a changed schema must still accept the runs that are in flight.
+   */
+  readonly schema: StandardSchema<I, O>;
+  readonly run: (args: O, context: C) => R | Promise<R>;
+  readonly bytes?: undefined;
+}
+
+/**
  * A processor in a file of its own. Use it for long computations, for code that may crash, and for code that must be
- * killed if it doesn't stop. The file must export the function under the processor's name, or as its default export.
+ * killed if it doesn't stop. The file must export the processor under its name, or as its default export.
  * The processor gets the same context wherever it runs.
  */
 export interface FileProcessor {
@@ -137,46 +154,90 @@ export interface ManagedProcessor<A = any, R = unknown, C = RunContext> {
 // biome-ignore lint/suspicious/noExplicitAny: as in `JsonProcessor`
 export type ProcessorType<S, A = any, R = unknown, C = RunContext> = (settings: S) => ManagedProcessor<A, R, C>;
 
-type Decoding<A, R, C> = JsonProcessor<A, R, C> | ManagedProcessor<A, R, C>;
+/**
+ * Two kinds of processors have a `run`. The compiler tells them apart by `bytes`, and so infers the parameters of `run`,
+ * only if each member of the union declares that property.
+ */
+type NotBytes<P> = P & { readonly bytes?: unknown };
+
+export type WithoutRun<A, R, C> = NotBytes<JsonProcessor<A, R, C> | ManagedProcessor<A, R, C> | FileProcessor>;
+
+// biome-ignore lint/suspicious/noExplicitAny: the map declares what clients submit, and the schema may accept more
+type AnyInput = any;
+
+type Decoding<A, R, C> = WithoutRun<A, R, C> | SchemaProcessor<AnyInput, A, R, C>;
 
 /**
  * The type of the processor named `P`. The task map `T` declares the argument and result types of each processor.
  * Arguments are sent as JSON, so a `Date` arrives as a string. If a codec preserves such types, wrap the map in
- * `WithCodec`, so that the arguments keep their declared types.
+ * `WithCodec`, so that the arguments keep their declared types. An entry made with `TaskOf` needs a processor with a
+ * schema.
  */
 export type ProcessorOf<T extends TaskMap<T>, P extends ProcessorName<T>> =
-  | (Uint8Array extends T[P]['args']
-      ? unknown extends T[P]['args']
-        ? Decoding<T[P]['args'], T[P]['result'], ProcessorContext<T>>
-        : never
-      : Decoding<Arriving<T[P]['args'], T[P]>, T[P]['result'], ProcessorContext<T>>)
+  | (T[P] extends { readonly parsed: infer O }
+      ? SchemaProcessor<T[P]['args'], O, T[P]['result'], ProcessorContext<T>>
+      : Uint8Array extends T[P]['args']
+        ? unknown extends T[P]['args']
+          ? Decoding<T[P]['args'], T[P]['result'], ProcessorContext<T>>
+          : never
+        : Decoding<Arriving<T[P]['args'], T[P]>, T[P]['result'], ProcessorContext<T>>)
   | BytesProcessor<T[P]['result'], ProcessorContext<T>>
-  | FileProcessor;
+  | NotBytes<FileProcessor>;
+
+/** A processor without a task map. `O` is the output of its schema, if it has one. */
+type Untyped<O> =
+  // biome-ignore lint/suspicious/noExplicitAny: as in `JsonProcessor`
+  | WithoutRun<any, unknown, ProcessorContext>
+  | BytesProcessor<unknown, ProcessorContext>
+  | SchemaProcessor<unknown, O, unknown, ProcessorContext>;
+
+/** The processors of a worker without a task map. The compiler infers `O`, the outputs of their schemas. */
+export type InferredProcessors<O> = { readonly [P in keyof O]?: Untyped<O[P]> };
 
 /** The processors of a worker, by name. A worker doesn't have to implement every processor that `T` declares. */
 export type Processors<T extends TaskMap<T> = AnyTasks> = string extends keyof T
   ? // biome-ignore lint/suspicious/noExplicitAny: as in `JsonProcessor`
-    Readonly<Record<string, Processor | ManagedProcessor<any, unknown, ProcessorContext> | FileProcessor>>
+    Readonly<Record<string, Untyped<any>>>
   : { readonly [P in ProcessorName<T>]?: ProcessorOf<T, P> };
 
-/** Throws INVALID if the value can't be called as a processor. The message says what to give instead. */
-export function checkProcessor(name: string, given: unknown): asserts given is Processor {
+/**
+ * Returns `given`, or for `{ schema, run }` a function that checks and runs. Throws INVALID if the value can't be called
+ * as a processor. The message says what to give instead.
+ */
+export function callable(name: string, given: unknown): Processor {
   const problem = problemOf(given);
   if (problem !== '') throw invalid(`processor "${name}" ${problem}`);
+  if (!hasSchema(given)) return given as Processor;
+  return (args, context) => withParsed(given.schema, args, (parsed) => given.run(parsed, context));
+}
+
+export function hasSchema(given: unknown): given is SchemaProcessor {
+  if (typeof given !== 'object' || given === null) return false;
+  const { schema, run, bytes } = given as Record<string, unknown>;
+  return bytes !== true && typeof run === 'function' && isStandardSchema(schema);
+}
+
+/** Says why a function can't be called for its result. Empty if it can. */
+export function functionProblem(given: object): string {
+  if (isGeneratorFunction(given)) return 'is a generator, whose body would never run: remove the *';
+  const isClass = /^class\b/.test(Function.prototype.toString.call(given));
+  return isClass ? 'is a class: give a function that creates an instance and calls it' : '';
 }
 
 function problemOf(given: unknown): string {
-  if (typeof given === 'function') {
-    if (isGeneratorFunction(given)) return 'is a generator, whose body would never run: remove the *';
-    const isClass = /^class\b/.test(Function.prototype.toString.call(given));
-    return isClass ? 'is a class: give a function that creates an instance and calls it' : '';
-  }
+  if (typeof given === 'function') return functionProblem(given);
   if (isManaged(given))
     return "is an object with a process() method, which a processor file can't export: export a function, or pass the object in the worker's 'processors' option";
-  const { bytes, run } = (given ?? {}) as Partial<BytesProcessor>;
+  const { bytes, run, schema } = (given ?? {}) as Record<string, unknown>;
+  if (schema !== undefined && bytes !== true) {
+    if (!isStandardSchema(schema))
+      return 'has a schema that is not a Standard Schema: give one such as z.object({ … }), from zod 3.24, valibot 1 or later';
+    if (typeof run !== 'function') return `has a schema, but its run is ${shown(run)}: give (args, context) => result`;
+    return functionProblem(run);
+  }
   if (typeof run !== 'function') return `is ${shown(given)}, not a function: give (args, context) => result`;
   if (bytes === true) return problemOf(run);
-  return 'is an object with a run() method but without bytes: true; add that property, or give a function to get arguments as JSON';
+  return 'is an object with a run() method but without bytes: true; add that property or a schema, or give a function to get arguments as JSON';
 }
 
 export function isManaged(given: unknown): given is ManagedProcessor {
@@ -191,7 +252,7 @@ export function checkManaged(name: string, given: ManagedProcessor): JsonProcess
     if (given[hook] === undefined || typeof given[hook] === 'function') continue;
     throw invalid(`processor "${name}": ${hook} is ${shown(given[hook])}: give a function, or leave it out`);
   }
-  checkProcessor(name, given.process);
+  callable(name, given.process);
   return (args, context) => given.process(args, context);
 }
 

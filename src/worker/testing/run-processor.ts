@@ -12,16 +12,16 @@ import type { RunStep } from '../../model/steps.js';
 import type { ResultValue } from '../../model/tasks.js';
 import { taskd } from '../../net/wire/generated/messages.js';
 import type { Report } from '../attempts/report.js';
+import { checkMiddleware } from '../processors/middleware.js';
 import {
   type BytesProcessor,
+  callable,
   checkManaged,
-  checkProcessor,
-  type FileProcessor,
   isManaged,
-  type JsonProcessor,
-  type ManagedProcessor,
   type Processor,
   type ProcessorContext,
+  type SchemaProcessor,
+  type WithoutRun,
 } from '../processors/processor.js';
 import type { MemoryJournal } from './memory-journal.js';
 import { type AttemptOptions, type Ending, TestRun, type TestSignal } from './test-run.js';
@@ -59,6 +59,7 @@ const attemptOptions: OptionNames<AttemptOptions> = {
   timeoutMs: true,
   cancel: true,
   codec: true,
+  middleware: true,
   runId: true,
   onLog: true,
   onProgress: true,
@@ -69,11 +70,10 @@ const attemptOptions: OptionNames<AttemptOptions> = {
 
 const signalNames: OptionNames<TestSignal> = { name: true, value: true, afterMs: true };
 
-type AnyProcessor<A, R> =
-  | JsonProcessor<A, R, ProcessorContext>
+type AnyProcessor<A, R, O> =
+  | WithoutRun<A, R, ProcessorContext>
   | BytesProcessor<R, ProcessorContext>
-  | ManagedProcessor<A, R, ProcessorContext>
-  | FileProcessor;
+  | SchemaProcessor<A, O, R, ProcessorContext>;
 
 /**
  * Runs one attempt of `processor`. Pass `args` as you would when submitting a run. Resolves with the outcome, even if the
@@ -85,32 +85,30 @@ type AnyProcessor<A, R> =
  * wait (the first 100 times), and after a cancel if it has stored steps. Rejects with INVALID if a wait can never end,
  * or if `children` lacks a processor that is called.
  */
-export function runProcessor<A, R>(
-  processor: AnyProcessor<A, R>,
+export function runProcessor<A, R, O = unknown>(
+  processor: AnyProcessor<A, R, O>,
   args: NoInfer<A> | Uint8Array,
   options: AttemptOptions & { readonly codec: PayloadCodec },
 ): Promise<AttemptOutcome<ResultValue<Awaited<R>, { hasCodec: true }>>>;
-export function runProcessor<A, R>(
-  processor: AnyProcessor<A, R>,
+export function runProcessor<A, R, O = unknown>(
+  processor: AnyProcessor<A, R, O>,
   args?: NoInfer<A> | Uint8Array,
   options?: AttemptOptions,
 ): Promise<AttemptOutcome<ResultValue<Awaited<R>>>>;
 export async function runProcessor(
   // biome-ignore lint/suspicious/noExplicitAny: as in `JsonProcessor`
-  processor: Processor | ManagedProcessor<any, unknown, ProcessorContext> | FileProcessor,
+  processor: AnyProcessor<any, unknown, any>,
   args?: unknown,
   options: AttemptOptions = {},
 ): Promise<AttemptOutcome<unknown>> {
   checkOptions(options, 'runProcessor', attemptOptions);
   checkCodecOption(options.codec);
+  checkMiddleware(options.middleware);
   checkStepOptions(options);
   if (typeof processor === 'object' && processor !== null && 'file' in processor && !isManaged(processor)) {
     throw invalid("runProcessor doesn't load files: import the processor, and pass it");
   }
-  if (!isManaged(processor)) {
-    checkProcessor('runProcessor', processor);
-    return runAttempt(processor, args, options);
-  }
+  if (!isManaged(processor)) return runAttempt(callable('runProcessor', processor), args, options);
   const handle = checkManaged('runProcessor', processor);
   await processor.start?.();
   try {

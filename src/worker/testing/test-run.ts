@@ -7,7 +7,15 @@ import type { Clock, Timer } from '../../runtime/clock.js';
 import { NodeClock } from '../../runtime/node/node-clock.js';
 import { Attempt } from '../attempts/attempt.js';
 import { failureReport, type Report, ReportedFailure, resultReport } from '../attempts/report.js';
-import { decodingWith, type Processor, type ProcessorContext, type Related } from '../processors/processor.js';
+import { around, type Middleware } from '../processors/middleware.js';
+import {
+  callable,
+  decodingWith,
+  hasSchema,
+  type Processor,
+  type ProcessorContext,
+  type Related,
+} from '../processors/processor.js';
 import { type ChildEnd, MemoryJournal } from './memory-journal.js';
 
 const { Outcome, StepKind } = taskd;
@@ -34,6 +42,8 @@ export interface AttemptOptions extends Related {
   readonly cancel?: AbortSignal;
   /** Encodes the arguments and the result. Default: JSON. */
   readonly codec?: PayloadCodec;
+  /** Called around the processor and its children, as in a worker. */
+  readonly middleware?: readonly Middleware[];
   /** Gets the text of each call of `context.log`. */
   readonly onLog?: (text: string) => void;
   /** Gets the arguments of each call of `context.progress`. */
@@ -41,8 +51,8 @@ export interface AttemptOptions extends Related {
   /** The signals that the run gets, for its `waitFor`. Children get none. */
   readonly signals?: readonly TestSignal[];
   /**
-   * What `call` runs, by the name of the child's processor. A function is the processor. It gets one attempt, and can
-   * use steps too. Any other value is the child's result.
+   * What `call` runs, by the name of the child's processor. A function or a `{ schema, run }` is the processor. It gets
+   * one attempt, and can use steps too. Any other value is the child's result.
    */
   readonly children?: Readonly<Record<string, TestChild | object | string | number | boolean | null | undefined>>;
 }
@@ -92,7 +102,7 @@ export class TestRun {
   }
 
   private constructor(processor: Processor, args: Uint8Array, options: AttemptOptions, family: Family, nowMs: number) {
-    this.#processor = decodingWith(options.codec, processor);
+    this.#processor = decodingWith(options.codec, around(options.middleware ?? [], processor));
     this.#arguments = args;
     this.#options = options;
     this.#family = family;
@@ -134,10 +144,11 @@ export class TestRun {
         const wait = (): void => void timers.push(clock.timer(stopGraceMs, () => reject(signal.reason)));
         if (signal.aborted) wait();
         else signal.addEventListener('abort', wait, { once: true });
-        const suspended = (knownEntries: number): void =>
-          signal.aborted
-            ? reject(signal.reason)
-            : resolve({ report: { outcome: Outcome.OUTCOME_SUSPENDED, knownEntries } });
+        const suspended = (knownEntries: number): void => {
+          attempt.suspended();
+          if (signal.aborted) reject(signal.reason);
+          else resolve({ report: { outcome: Outcome.OUTCOME_SUSPENDED, knownEntries } });
+        };
         attempt.stepHost = { clock, codec, linkOf: () => this.journal.link(suspended) };
         attempt
           .execute()
@@ -173,19 +184,20 @@ export class TestRun {
   }
 
   async #runChild(child: taskd.RunSubmit.$Properties, runId: string, nowMs: number): Promise<ChildEnd | string> {
-    const { children = {}, codec } = this.#options;
+    const { children = {}, codec, middleware = [] } = this.#options;
     const name = child.processor!;
     if (!Object.hasOwn(children, name)) {
       throw invalid(`the processor calls "${name}": pass that processor or its result, as in children: { ${name}: … }`);
     }
     const given = children[name];
-    const processor = typeof given === 'function' ? (given as TestChild) : () => given;
+    const processor = typeof given === 'function' || hasSchema(given) ? callable(name, given) : () => given;
     const options = {
       runId,
       processor: name,
       app: this.#options.app ?? 'test',
       caller: this.#options.runId ?? '0:1',
       children,
+      middleware,
       timeoutMs: child.timeoutMs ?? 0,
       key: child.policy?.key || undefined,
       ...(codec && { codec }),

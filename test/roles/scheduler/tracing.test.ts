@@ -1,6 +1,7 @@
 import { context, ROOT_CONTEXT, trace } from '@opentelemetry/api';
 import { ErrorCode } from '../../../src/base/errors.js';
 import { NonRetryable } from '../../../src/worker/attempts/run-error.js';
+import { runProcessor } from '../../../src/worker/testing.js';
 import t from '../../support/tap.js';
 import { registerTracer } from '../../support/tracer.js';
 import { Rig } from './rig.js';
@@ -54,6 +55,8 @@ t.test("a run's attempts are spans below the span of its submitter", async (t) =
     code: ErrorCode.INVALID,
     message: /traceparent is 'x'|traceparent is "x"/,
   });
+  await runProcessor((_, { sleep }) => sleep('nap', 60_000));
+  t.match(spans.slice(4), [{ failure: undefined, isOver: true }, { isOver: true }], 'a suspension ends its span');
   await worker.drain();
   await rig.close();
 });

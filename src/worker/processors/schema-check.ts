@@ -1,0 +1,46 @@
+/** Checks the arguments of a run against its processor's schema. */
+import type { SchemaIssue, SchemaResult, StandardSchema } from '../../model/standard-schema.js';
+import { NonRetryable } from '../attempts/run-error.js';
+
+const shownIssuesMax = 10;
+/** Messages can quote the arguments, which may be large. */
+const issueLengthMax = 300;
+
+export function isStandardSchema(given: unknown): given is StandardSchema {
+  const standard = (given as Partial<StandardSchema> | null | undefined)?.['~standard'];
+  return standard?.version === 1 && typeof standard.validate === 'function';
+}
+
+/**
+ * Calls `use` with the schema's output, or fails with `NonRetryable`. With a synchronous schema, the call is synchronous
+ * too, so that the watchdog can tell which run blocks the event loop.
+ */
+export function withParsed(schema: StandardSchema, args: unknown, use: (parsed: unknown) => unknown): unknown {
+  const proceed = (result: SchemaResult<unknown>): unknown => {
+    if (result.issues) throw new NonRetryable(`the arguments don't match the schema: ${issuesText(result.issues)}`);
+    return use(result.value);
+  };
+  const result = schema['~standard'].validate(args);
+  // `instanceof` would miss a promise from another realm, as in Jest.
+  return 'then' in result ? result.then(proceed) : proceed(result);
+}
+
+function issuesText(issues: readonly SchemaIssue[]): string {
+  const texts = Array.from(issues.slice(0, shownIssuesMax), ({ path = [], message }) => {
+    const text = (path.length === 0 ? message : `${fieldName(path)}: ${message}`).replace(/\s*\n\s*/g, ' ');
+    return text.length > issueLengthMax ? `${text.slice(0, issueLengthMax)}…` : text;
+  });
+  if (issues.length > shownIssuesMax) texts.push(`and ${issues.length - shownIssuesMax} more`);
+  return texts.join('; ');
+}
+
+/** Writes a path as in JavaScript: `items[0].count`. */
+function fieldName(path: NonNullable<SchemaIssue['path']>): string {
+  let name = '';
+  for (const segment of path) {
+    const key = typeof segment === 'object' && segment !== null ? segment.key : segment;
+    if (typeof key === 'number') name += `[${key}]`;
+    else name += `${name === '' ? '' : '.'}${String(key)}`;
+  }
+  return name;
+}
