@@ -11,8 +11,9 @@ export interface TestServer {
   readonly servers: string[];
   /**
    * Moves the server's time ahead by `ms`, through every moment at which something is due: a job's fire, a delay, a
-   * retry, a sleep, a rate limit. Before each move, and before it resolves, it waits until the connected workers have
-   * finished all that they can take. So `advance(0)` only waits for that. Real time passes in addition.
+   * retry, a debounced run, a deadline to start, a sleep, a rate limit. Before each move, and before it resolves, it
+   * waits until the connected workers have finished all that they can take. So `advance(0)` only waits for that. Real
+   * time passes in addition.
    *
    * Time never moves during an attempt, so no attempt times out and no lease is lost by it. If attempts are still
    * running after 30 s of real time at one moment, this rejects with DEADLINE and names one. A due run for which

@@ -82,6 +82,21 @@ t.test('a test server', async (t) => {
     t.same((await client.runs.result(id)).value, ['none', 'rested']);
   });
 
+  await t.test('ends the wait of a debounced run, and a deadline to start', async (t) => {
+    const seen: unknown[] = [];
+    await work(t, 'search', { index: (version: unknown) => void seen.push(version) });
+    const run = { processor: 'index', debounce: { key: 'product', delayMs: hourMs } };
+    for (const version of [1, 2]) {
+      await client.runs.submit('search', { ...run, arguments: version });
+      await advance(hourMs / 2);
+    }
+    await client.runs.submit('search', { processor: 'index', arguments: 'in time', startWithinMs: hourMs });
+    const late = await client.runs.submit('search', { processor: 'absent', startWithinMs: hourMs });
+    await advance(hourMs);
+    t.same(seen, ['in time', 2]);
+    t.not(await stateOf(late.id), 'READY');
+  });
+
   await t.test('passes the window of a rate limit', async (t) => {
     let calls = 0;
     await work(t, 'limited', { call: () => ++calls });

@@ -17,6 +17,11 @@ import { serverDefaults, stopMsMax } from '../../server/server-defaults.js';
 import { TimeSkipper } from '../../server/time-skipper.js';
 
 const host = '127.0.0.1';
+/**
+ * Warnings that shards move to another scheduler. There is none, and the only one keeps serving. They would follow each
+ * restart by `node --watch`.
+ */
+const aboutTakeover = /^taskd warning: (a scheduler was removed from its group|this scheduler may lose its shards)/;
 
 /** The thread around a `Server` inside an application: its log, its admin port, and its end. */
 export class ThreadServer {
@@ -103,6 +108,7 @@ export class ThreadServer {
   }
 
   #log(line: string): void {
+    if (aboutTakeover.test(line)) return;
     this.#lastError = /^taskd error: (.*)/.exec(line)?.[1] ?? this.#lastError;
     this.#send({ kind: 'log', line });
   }
