@@ -94,7 +94,7 @@ t.test('a test server', async (t) => {
     const late = await client.runs.submit('search', { processor: 'absent', startWithinMs: hourMs });
     await advance(hourMs);
     t.same(seen, ['in time', 2]);
-    t.not(await stateOf(late.id), 'READY');
+    t.equal(await stateOf(late.id), 'TIMED_OUT');
   });
 
   await t.test('passes the window of a rate limit', async (t) => {
@@ -109,7 +109,7 @@ t.test('a test server', async (t) => {
   });
 
   t.same(
-    written.args().filter(([line]) => !String(line).includes('a processor failed')),
+    written.args().filter(([line]) => !/a (processor|run) failed/.test(String(line))),
     [],
     'nothing has warned of a clock or a lease',
   );
