@@ -95,7 +95,7 @@ export type { Period } from './jobs/jobs.js';
 export type { HistoryFilter, HistoryPage, HistoryPageOptions } from './jobs/run-history.js';
 export type { RunLogLine, RunLogOptions, RunLogPage, RunLogPageOptions, RunLogSource } from './jobs/run-logs.js';
 export type { KeyedRun, SignalOptions } from './jobs/run-steps.js';
-export type { MapOptions, RunFilter } from './jobs/runs.js';
+export type { MapOptions, RunFilter, SubmissionFor } from './jobs/runs.js';
 export type { AnyLogger } from './logger-option.js';
 export type {
   GroupDescription,

@@ -1,16 +1,16 @@
 import type { IncomingMessage, ServerResponse } from 'node:http';
-import { isSafeNumber, LosslessNumber, parse } from 'lossless-json';
 import { z } from 'zod';
 import { ErrorCode, isTaskdError } from '../../base/errors.js';
 import type { Logger } from '../../base/logger.js';
 import { isTraceparent } from '../../base/traceparent.js';
 import type { AccessControl } from '../../net/rpc/access.js';
 import type { Clock } from '../../runtime/clock.js';
-import { jsonText, losslessValue, utf8Text } from '../../text/json.js';
+import { jsonText, utf8Text } from '../../text/json.js';
 import { type ApiClient, ApiClients } from './api-clients.js';
 import { EventStreams } from './event-stream.js';
 import { checkSite } from './guard.js';
 import { type CreateDriver, HttpWorkers } from './http-workers.js';
+import { parseJsonBody } from './json-body.js';
 import { openApi } from './openapi.js';
 import { checked, HttpProblem, problemOf } from './problems.js';
 import type { ApiCall } from './route.js';
@@ -151,20 +151,6 @@ function queryOf(text: string): Record<string, string> {
   return Object.fromEntries(query);
 }
 
-/** Parses a JSON number. If a JavaScript number can't represent it exactly, keeps its text in a `LosslessNumber`. */
-const parseNumber = (text: string): unknown => (isSafeNumber(text) ? Number(text) : new LosslessNumber(text));
-
-/**
- * Preserves the original text of numbers in the body's `arguments`, `items`, `result` and `value`. Otherwise 10.0 would become
- * 10, and a program in most other languages would read it as an integer instead of a float.
- */
-function keepPayloadNumbers(body: unknown, text: string): void {
-  if (typeof body !== 'object' || body === null) return;
-  for (const name of ['arguments', 'items', 'result', 'value']) {
-    if (name in body) Reflect.set(body, name, Reflect.get(losslessValue(text) as object, name));
-  }
-}
-
 /**
  * If a body exceeds `bodyBytesMax`, the server still reads and discards it, up to this size, before it responds with an
  * error. Some HTTP clients, such as Java's, don't read the response until they have sent the whole body. They would
@@ -190,16 +176,7 @@ async function readBody(request: IncomingMessage): Promise<unknown> {
   const text = utf8Text(Buffer.concat(chunks))?.replace(/^\ufeff/, '');
   if (text === undefined) throw new HttpProblem(400, 'INVALID', 'the body is not UTF-8: encode it as UTF-8');
   if (text.trim() === '') return undefined;
-  try {
-    const value = parse(text, null, parseNumber);
-    keepPayloadNumbers(value, text);
-    // Throws if the value is nested too deeply to be serialised.
-    jsonText(value);
-    return value;
-  } catch (error) {
-    const why = error instanceof RangeError ? 'it is nested too deeply' : (error as Error).message;
-    throw new HttpProblem(400, 'INVALID', `the body is not JSON that taskd can read: ${why}`);
-  }
+  return parseJsonBody(text, 'the body');
 }
 
 function send(response: ServerResponse, status: number, body: unknown): void {

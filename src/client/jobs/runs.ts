@@ -49,6 +49,7 @@ import {
 } from './run-logs.js';
 import { type KeyedRun, RunSteps, type SignalOptions, type StoredTimeline } from './run-steps.js';
 import type { ShardLog } from './shard-log.js';
+import { manyRunsMax, submitMany } from './submit-many.js';
 import { Submitter } from './submitter.js';
 
 const longPollMs = 30_000;
@@ -105,6 +106,11 @@ const submitRemedy = 'put all settings into the second argument, such as { proce
 
 const mapNames: OptionNames<MapOptions> = { ...sharedNames, items: true };
 
+/** A submission for one of the processors `P`, with the arguments of that processor. */
+export type SubmissionFor<T extends TaskMap<T>, P extends ProcessorName<T>> = P extends unknown
+  ? WorkFor<Submission, T, P>
+  : never;
+
 /** Submits, lists and cancels runs, and waits for their results. */
 export class Runs<T extends TaskMap<T> = AnyTasks> {
   readonly #clock: Clock;
@@ -153,6 +159,33 @@ export class Runs<T extends TaskMap<T> = AnyTasks> {
     } catch (error) {
       return Promise.reject(error);
     }
+  }
+
+  /**
+   * Submits up to 100,000 runs, and resolves with an outcome for each, in the form of `Promise.allSettled`. It is no
+   * transaction: each run succeeds or fails as it would with `submit`. The runs are stored in the order given; in a
+   * split app, that holds within each shard. They are encoded 2,000 at a time, so don't change them during the call.
+   *
+   * If the servers fail, the runs that were not yet sent get NOT_SENT. The call itself rejects only if the app's name
+   * or the array is invalid, and nothing is stored then.
+   */
+  async submitMany<P extends ProcessorName<T>>(
+    appName: string,
+    runs: readonly SubmissionFor<T, P>[],
+    misplaced?: never,
+  ): Promise<PromiseSettledResult<Submitted<P>>[]> {
+    checkNotMisplaced(misplaced, 'runs.submitMany', 'two', 'put the settings into each run');
+    checkName(appName, 'the app');
+    if (!Array.isArray(runs)) throw invalid(`runs is ${shown(runs)}: give an array of { processor, arguments }`);
+    if (runs.length > manyRunsMax) {
+      throw invalid(`${runs.length} runs are too many for one call: submit at most ${manyRunsMax} at a time`);
+    }
+    const outcomes = submitMany(
+      [...runs],
+      (run: Submission) => runSubmit(0, run, this.#clock, this.#codec),
+      this.#submitter.queueOf(appName),
+    );
+    return this.#schedulers.command(outcomes) as Promise<PromiseSettledResult<Submitted<P>>[]>;
   }
 
   /**

@@ -12,6 +12,7 @@ import { type LargePayloads, needsArtifact } from '../artifacts/large-payloads.j
 import type { RunFolders } from './run-folders.js';
 import type { ShardLog } from './shard-log.js';
 import { Spreader } from './spreader.js';
+import type { Queued } from './submit-many.js';
 
 /** Maximum number of `runs.map` items that are written concurrently. */
 const itemsInFlightMax = 2_000;
@@ -49,6 +50,37 @@ export class Submitter {
       }
     }
     return this.#schedulers.using(appName, true, 'submit', (app) => this.#submit(app, record));
+  }
+
+  /**
+   * Returns a function like `submit`, which resolves as soon as the record has its place in the log's order. It first does
+   * all that `submit` would await before it sends the record, so that a later record can't overtake this one.
+   */
+  queueOf(appName: string): (record: taskd.RunSubmit.$Properties) => Promise<Queued> {
+    // Ask each question once. Otherwise each run would wait for the same refusal.
+    let located: Promise<App> | undefined;
+    const ruleChecks = new Map<number, Promise<void>>();
+    return async (record) => {
+      const app =
+        this.#schedulers.known(appName) ?? (await (located ??= this.#schedulers.app(appName, true, 'submit')));
+      const rules = rulesNeeded(record);
+      if (rules === 0 && !needsArtifact(record)) return { submitted: this.submit(appName, record) };
+      if (!ruleChecks.has(rules)) ruleChecks.set(rules, this.#awaitRules(app, record));
+      await ruleChecks.get(rules);
+      return this.#queue(app, record);
+    };
+  }
+
+  async #queue(app: App, record: taskd.RunSubmit.$Properties): Promise<Queued> {
+    const ready = needsArtifact(record) ? await this.#payloads.stored(app, record) : record;
+    const storing = this.#log.append(app, taskd.RecordType.RUN_SUBMIT, encodeSubmit(ready, app));
+    const submitted = storing
+      .then((stored) => this.#submitted(app, record, stored))
+      .catch((error: unknown) => {
+        if (!isTaskdError(error, ErrorCode.DATA_REPLACED)) throw error;
+        return this.submit(app.name, record);
+      });
+    return { submitted };
   }
 
   /**
@@ -98,10 +130,19 @@ export class Submitter {
   }
 
   async #submit(app: App, record: taskd.RunSubmit.$Properties): Promise<Submitted> {
-    if (record.debounce != null) await this.#schedulers.awaitRules(app, debounceRules, 'debounce');
-    else if (record.policy != null || record.idempotencyKey)
-      await this.#schedulers.awaitRules(app, rulesFor(record.policy), 'this submission');
-    const stored = await this.#store(app, record);
+    await this.#awaitRules(app, record);
+    return this.#submitted(app, record, await this.#store(app, record));
+  }
+
+  #awaitRules(app: App, record: taskd.RunSubmit.$Properties): Promise<void> {
+    return this.#schedulers.awaitRules(
+      app,
+      rulesNeeded(record),
+      record.debounce == null ? 'this submission' : 'debounce',
+    );
+  }
+
+  async #submitted(app: App, record: taskd.RunSubmit.$Properties, stored: Stored): Promise<Submitted> {
     const id = formatRunId(app.shard, stored.offset);
     const found = mayJoinRun(record) ? await this.#original(app, stored) : undefined;
     if (found !== undefined && found.run !== stored.offset) {
@@ -131,6 +172,12 @@ export class Submitter {
 
 /** True if the record may create no run, so that only the scheduler knows the run's id. Its keys are in the home shard. */
 const mayJoinRun = (record: taskd.RunSubmit.$Properties): boolean => !!record.idempotencyKey || record.debounce != null;
+
+/** The version of the replay rules that a submission needs. 0 if any will do. */
+function rulesNeeded(record: taskd.RunSubmit.$Properties): number {
+  if (record.debounce != null) return debounceRules;
+  return record.policy != null || record.idempotencyKey ? rulesFor(record.policy) : 0;
+}
 
 const fields = new FieldWriter();
 

@@ -73,6 +73,10 @@ t.test('jobs, runs and workers are answered as described', async (t) => {
   t.match((await call('getRun', { id: sum.id, waitMs: '30000' })).body, { state: 'SUCCEEDED', result: 3 });
   const { body: dead } = await call('submitRun', { app }, { processor: 'fail' });
   await call('getRunLogs', { id: sum.id });
+  const runs = [{ procesor: 'add' }, { processor: 'add', priority: 99 }, { processor: 'add', arguments: { a: 1, b: 1 } }];
+  const { outcomes } = (await call('submitRuns', { app }, { runs })).body;
+  t.match(outcomes, [{ error: { message: /no field procesor/ } }, { error: { code: 'INVALID' } }, { id: /:/ }]);
+  await call('getRun', { id: outcomes[2].id, waitMs: '30000' });
   t.match((await call('getRun', { id: dead.id, waitMs: '30000' })).body, { state: 'DEAD', error: /always/ });
   t.match((await call('replayRun', { id: dead.id })).body, { id: /^\d+:\d+$/ });
   const { body: later } = await call('submitRun', { app }, { processor: 'unserved', delayMs: 3_600_000 });

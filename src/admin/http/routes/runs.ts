@@ -6,9 +6,11 @@ import { runJson, runStates } from '../../operations/runs.js';
 import { HttpProblem } from '../problems.js';
 import { given, type Route, route } from '../route.js';
 import { newRun, run, submission, submitted, waitMs } from '../shapes.js';
-import { workOf } from '../work-body.js';
+import { submissionOf, submitEach } from '../submissions.js';
 
 const pageMax = 1_000;
+/** Maximum number of runs in one request. */
+const manyMax = 10_000;
 /** Maximum number of concurrent replays. */
 const parallelMax = 200;
 
@@ -65,10 +67,25 @@ export const runRoutes: readonly Route[] = [
     body: submission,
     status: 201,
     answer: submitted,
-    handle: ({ client, path, body: { processor, runAt, ...settings }, traceparent }) => {
-      const runAtMs = runAt === undefined ? undefined : Date.parse(runAt);
-      return client.runs.submit(path['app']!, { ...workOf({ ...settings, runAtMs, traceparent }), processor });
-    },
+    handle: ({ client, path, body, traceparent }) => client.runs.submit(path['app']!, submissionOf(body, traceparent)),
+  }),
+  route({
+    method: 'POST',
+    path: '/apps/{app}/runs/many',
+    id: 'submitRuns',
+    summary: "Submit many runs in order. Each has its own outcome, so a bad run doesn't stop the others.",
+    body: z.strictObject({
+      runs: z.array(z.unknown()).max(manyMax).describe('Each is like the body of POST /apps/{app}/runs'),
+    }),
+    status: 200,
+    answer: z.strictObject({
+      outcomes: z
+        .array(z.union([submitted, z.strictObject({ error: z.strictObject({ code: z.string(), message: z.string() }) })]))
+        .describe('One for each run, in the same order'),
+    }),
+    handle: async ({ client, path, body, traceparent }) => ({
+      outcomes: await submitEach(client, path['app']!, body.runs, (each) => each, traceparent),
+    }),
   }),
   route({
     method: 'GET',

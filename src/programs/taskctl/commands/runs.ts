@@ -19,6 +19,7 @@ import { addRunFilter, applyInBulk, type BulkFlags, type RunFilterFlags, selectR
 import { addRunLogs } from './run-logs.js';
 import type { CommandContext, WithSession } from './session.js';
 import { addSettingFlags, withFlagNames } from './setting-flags.js';
+import { addSubmitMany } from './submit-many.js';
 
 interface SubmitFlags {
   readonly args?: Uint8Array;
@@ -110,6 +111,8 @@ Examples:
         return showSubmitted(session, run, flags.wait);
       });
     });
+
+  addSubmitMany(runs, withSession);
 
   runs
     .command('ls <app>')

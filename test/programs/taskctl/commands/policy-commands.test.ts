@@ -243,6 +243,17 @@ t.test('runs are found by idempotency key, and maps list their parts', (t) => {
   });
 });
 
+t.test('each line of a file of runs has its outcome', (t) => {
+  const text = '{"processor":"p","arguments":[10.0]}\r\n\nnonsense\n{"processor":"p","priority":99}\n{"processor":"q"}';
+  const file = join(t.testdir({ runs: text }), 'runs');
+  return onStage(async (stage) => {
+    const ended = await taskctl(stage, `runs submit-many a ${file}`);
+    t.match(ended, { code: 1, out: /^1: \S+\n3: error: .*not JSON.*\n4: error: .*priority.*\n5: \S+\n$/, err: /2 of 4/ });
+    const first = await stage.client.runs.get(/^1: (\S+)/.exec(ended.out)![1]!);
+    t.equal(Buffer.from(first.arguments).toString(), '[10.0]');
+  });
+});
+
 t.test('bulk actions count first, need --yes to destroy, and can be stopped', (t) =>
   onStage(async (stage) => {
     const { client } = stage;

@@ -1,0 +1,47 @@
+/** Submits runs that are given as JSON, for the HTTP API and for `taskctl runs submit-many`. */
+import { isTaskdError } from '../../base/errors.js';
+import type { Submission } from '../../model/job-definition.js';
+import type { Submitted } from '../../model/run.js';
+import type { ControlClient } from '../operations/control-client.js';
+import { checked, HttpProblem, problemOf } from './problems.js';
+import { type SubmissionBody, submission } from './shapes.js';
+import { workOf } from './work-body.js';
+
+export type SubmitOutcome = Submitted | { readonly error: { readonly code: string; readonly message: string } };
+
+export function submissionOf({ processor, runAt, ...settings }: SubmissionBody, traceparent?: string): Submission {
+  const runAtMs = runAt === undefined ? undefined : Date.parse(runAt);
+  return { ...workOf({ ...settings, runAtMs, traceparent }), processor };
+}
+
+/** Returns an outcome for each item. `bodyOf` returns an item's JSON value. If it throws, only that item fails. */
+export async function submitEach<I>(
+  client: ControlClient,
+  app: string,
+  items: readonly I[],
+  bodyOf: (item: I) => unknown,
+  traceparent?: string,
+): Promise<SubmitOutcome[]> {
+  const valid: Submission[] = [];
+  const refusals = items.map((item) => {
+    try {
+      valid.push(submissionOf(checked(submission, bodyOf(item), 'the run'), traceparent));
+      return undefined;
+    } catch (error) {
+      return failed(error);
+    }
+  });
+  const outcomes = await client.runs.submitMany(app, valid);
+  let next = 0;
+  return refusals.map((refusal) => {
+    if (refusal !== undefined) return refusal;
+    const outcome = outcomes[next++]!;
+    return outcome.status === 'fulfilled' ? outcome.value : failed(outcome.reason);
+  });
+}
+
+function failed(error: unknown): SubmitOutcome {
+  if (!isTaskdError(error) && !(error instanceof HttpProblem)) throw error;
+  const { code, message } = problemOf(error);
+  return { error: { code, message } };
+}
