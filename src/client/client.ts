@@ -27,6 +27,7 @@ import { Groups } from './topics/groups.js';
 import { TopicProducer } from './topics/topic-producer.js';
 import { Topics } from './topics/topics.js';
 
+export type { AbortOptions } from '../base/abortable.js';
 export { ErrorCode, isTaskdError, TaskdError } from '../base/errors.js';
 export type { FullTopicConfig, TopicConfig } from '../base/topic-config.js';
 export type { Delivered } from '../link/producer/producer.js';
@@ -95,7 +96,8 @@ export type { Period } from './jobs/jobs.js';
 export type { HistoryFilter, HistoryPage, HistoryPageOptions } from './jobs/run-history.js';
 export type { RunLogLine, RunLogOptions, RunLogPage, RunLogPageOptions, RunLogSource } from './jobs/run-logs.js';
 export type { KeyedRun, SignalOptions } from './jobs/run-steps.js';
-export type { MapOptions, RunFilter, SubmissionFor } from './jobs/runs.js';
+export type { RunEvent } from './jobs/run-watch.js';
+export type { MapOptions, PartsOptions, ResultOptions, RunFilter, SubmissionFor } from './jobs/runs.js';
 export type { AnyLogger } from './logger-option.js';
 export type {
   GroupDescription,

@@ -1,3 +1,4 @@
+import { type AbortOptions, abortable, checkSignal, onAbort } from '../base/abortable.js';
 import { ErrorCode, invalid, isTaskdError, Retry, TaskdError } from '../base/errors.js';
 import { LoggedReasons } from '../base/logged-reasons.js';
 import type { Logger } from '../base/logger.js';
@@ -141,16 +142,24 @@ export class Registry {
    *
    * A reconnect alone doesn't call the listener. Each call gets a new array, but the instances are shared: don't change
    * them. Errors thrown by a listener are logged and don't affect other listeners. Throws CANCELLED if this registry is
-   * closed.
+   * closed. Aborting `scope.signal` closes the watch.
    */
   watch(
     service: string,
     listener: InstancesListener,
-    scope: WatchScope = {},
+    scope: WatchScope & AbortOptions = {},
     onRefused: (error: TaskdError) => void = () => {},
   ): Watch {
     if (this.#isClosed) throw closedError();
-    return this.#watches.add(targetOf(service, scope), listener, onRefused);
+    checkSignal(scope.signal);
+    const watch = this.#watches.add(targetOf(service, scope), listener, onRefused);
+    if (scope.signal === undefined) return watch;
+    const close = (): void => {
+      forget();
+      watch.close();
+    };
+    const forget = onAbort(scope.signal, close);
+    return { close };
   }
 
   /**
@@ -170,7 +179,9 @@ export class Registry {
    * If the list of instances isn't known yet, waits up to 10 s for a name server to send it. Rejects if the list
    * doesn't arrive, or if the name server refuses the watch.
    */
-  async known(service: string, scope: WatchScope = {}): Promise<readonly Instance[]> {
+  async known(service: string, scope: WatchScope & AbortOptions = {}): Promise<readonly Instance[]> {
+    const { signal } = scope;
+    checkSignal(signal);
     const target = targetOf(service, scope);
     const key = targetKey(target);
     const known = this.#watches.find(target);
@@ -196,14 +207,16 @@ export class Registry {
       const timer = this.#clock.timer(firstListMs, () => {
         end(() => reject(new TaskdError(ErrorCode.DEADLINE, text, { retry: Retry.OTHER })));
       });
+      const forget = onAbort(signal, () => end(() => reject(signal!.reason)));
       let isOver = false;
       const end = (settle: () => void): void => {
         if (isOver) return;
         isOver = true;
+        forget();
         timer.cancel();
         this.#waiting.delete(waiting);
         // Keep the watch open for the next call, unless a concurrent call has already kept one for this service.
-        if (this.#lookupWatches.has(key)) watch.close();
+        if (this.#lookupWatches.has(key) || signal?.aborted) watch.close();
         else this.#lookupWatches.set(key, { target, watch });
         settle();
       };
@@ -215,7 +228,11 @@ export class Registry {
    * Asks a name server for the current instances of a service. An empty service name means all services in
    * `scope.group`. Rejects if no name server answers.
    */
-  async list(service = '', scope: WatchScope = {}): Promise<readonly Instance[]> {
+  list(service = '', scope: WatchScope & AbortOptions = {}): Promise<readonly Instance[]> {
+    return abortable(scope?.signal, () => this.#list(service, scope));
+  }
+
+  async #list(service: string, scope: WatchScope): Promise<readonly Instance[]> {
     const target = targetOf(service, scope);
     for (let tries = 1; ; tries++) {
       const connection = await this.#connection();

@@ -245,7 +245,7 @@ export class Schedulers {
   /**
    * Sends a request to the owner of `shard`, or to any scheduler if `shard` is undefined. Sends the request again if
    * there is no answer within `tryMs`, because the scheduler may have stalled, and another one may own the shard by
-   * now. Rejects with the last error once the deadline has passed.
+   * now. Rejects with the last error once the deadline has passed, and with the reason of `signal` if it is aborted.
    */
   async ask<Q, A, QIn, AIn>(
     shard: number | undefined,
@@ -254,6 +254,7 @@ export class Schedulers {
     deadlineMs: number = callDeadlineMs,
     tryMs: number = answerMsMax,
     payload?: readonly Uint8Array[],
+    signal?: AbortSignal,
   ): Promise<A> {
     const { clock } = this.#network;
     const endMs = clock.monotonicMs() + deadlineMs;
@@ -279,14 +280,20 @@ export class Schedulers {
           const leftMs = endMs - clock.monotonicMs();
           if (leftMs <= 0) throw problem ?? noneAnswered(deadlineMs);
           if (this.#isClosed || unreachable.has(formatAddress(next))) break;
+          if (signal?.aborted) throw signal.reason;
           try {
             const { message } = await this.#network
               .callerTo(next)
-              .call(method, request, { deadlineMs: Math.min(leftMs, tryMs), ...(payload && { payload }) });
+              .call(method, request, {
+                deadlineMs: Math.min(leftMs, tryMs),
+                ...(payload && { payload }),
+                ...(signal && { signal }),
+              });
             this.#network.report?.(next);
             this.#owners.set(shard ?? anyShard, next);
             return message;
           } catch (error) {
+            if (signal?.aborted) throw signal.reason;
             this.#network.report?.(next, error);
             const isUnanswered = isTaskdError(error, ErrorCode.DEADLINE) && leftMs > tryMs;
             if (isUnverifiedServer(error) && !mayRepeat(error)) unverified++;
@@ -305,7 +312,7 @@ export class Schedulers {
       if (!isCached && unverified > 0 && unverified === candidates.length) throw problem;
       const waitMs = Math.min(pauseLimitMs(pauseMinMs, pauseMaxMs, failures), endMs - clock.monotonicMs());
       if (waitMs <= 0) throw problem ?? noneAnswered(deadlineMs);
-      await elapse(clock, waitMs);
+      await elapse(clock, waitMs, signal);
     }
   }
 

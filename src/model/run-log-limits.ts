@@ -52,6 +52,8 @@ export const logPastEndBytes: number = 1 * MIB;
 export const logMoreMs: number = 10_000;
 /** Maximum number of concurrent page requests per scheduler, whether scanning or waiting. */
 export const logReadersMax: number = 256;
+/** Further places for requests that don't wait, so that followers can't lock them out. */
+export const logReadersReserve: number = 64;
 
 assert(logLineBytesMax < Math.min(logFloodSendBytes, logPartBytesMax), 'a line must fit in a part');
 assert(logPartBytesMax <= logSendBytesMax, 'a part must fit in one send');

@@ -13,7 +13,7 @@ const streamHeaders = { 'content-type': 'text/event-stream', 'cache-control': 'n
 export interface ServerEvent {
   readonly name: string;
   /** A client that reconnects sends the last id as `Last-Event-ID`. */
-  readonly id: string;
+  readonly id?: string;
   readonly data: unknown;
 }
 
@@ -55,7 +55,7 @@ export class EventStreams {
           if (!response.headersSent) response.writeHead(200, streamHeaders);
           if (response.req.method === 'HEAD') return;
           alive ??= setInterval(() => response.writableNeedDrain || response.write(':\n\n'), aliveMs);
-          await write(response, gone, `id: ${id}\n${eventText(name, jsonText(data))}`);
+          await write(response, gone, (id === undefined ? '' : `id: ${id}\n`) + eventText(name, jsonText(data)));
         }
       } catch (error) {
         const { code, message } = problemOf(error);

@@ -2,6 +2,7 @@
 
 import type { AppEvent } from '../../client/events/app-events.js';
 import type { RunLogLine } from '../../client/jobs/run-logs.js';
+import type { RunEvent } from '../../client/jobs/run-watch.js';
 import type { Part, Run, RunState } from '../../model/run.js';
 import { isClear } from '../../text/job-views.js';
 import { payloadValue } from '../../text/json.js';
@@ -84,4 +85,9 @@ export function partJson({ index, id, state, workerId, result, error }: Part): P
 /** Converts a line of a run's log for JSON output. */
 export function logLineJson({ timeMs, attempt, source, text, progress }: RunLogLine): Record<string, unknown> {
   return { time: isoInstant(timeMs), attempt, source, text, progress: progress ?? null };
+}
+
+/** Converts an event of `runs.watch` for JSON output. */
+export function runEventJson(event: RunEvent): Record<string, unknown> {
+  return { type: event.type, ...('run' in event ? { run: runJson(event.run) } : logLineJson(event)) };
 }

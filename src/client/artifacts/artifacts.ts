@@ -1,3 +1,4 @@
+import { type AbortOptions, abortable, abortableIterator } from '../../base/abortable.js';
 import { digestAt, digestBytes, digestOf, formatDigest, parseDigest, parseDigests } from '../../base/digest.js';
 import { ErrorCode, invalid, isTaskdError, TaskdError } from '../../base/errors.js';
 import { inParallel } from '../../base/in-parallel.js';
@@ -53,7 +54,7 @@ export interface CacheOptions {
   readonly digestCache?: string;
 }
 
-export interface RangeOptions {
+export interface RangeOptions extends AbortOptions {
   /** Default 0. */
   readonly offset?: number;
   /** Default: to the end. */
@@ -89,7 +90,7 @@ export interface VerifiedArtifacts {
 
 const keepNames: OptionNames<KeepOptions> = { keepMs: true };
 const cacheNames: OptionNames<CacheOptions> = { digestCache: true };
-const rangeNames: OptionNames<RangeOptions> = { offset: true, length: true };
+const rangeNames: OptionNames<RangeOptions> = { offset: true, length: true, signal: true };
 /** Larger artifacts must be read with `stream` or `get`. */
 const readBytesMax = 1024 * 1024 * 1024;
 
@@ -180,7 +181,7 @@ export class Artifacts {
 
   /** Returns the content of an artifact, or a range of it. At most 1 GiB. */
   async read(app: string, digest: string, options: RangeOptions = {}): Promise<Uint8Array> {
-    const [info, from, to] = await this.#range(app, digest, options);
+    const [info, from, to] = await abortable(options?.signal, () => this.#range(app, digest, options));
     if (to - from > readBytesMax) {
       const remedy = 'use artifacts.stream or artifacts.get';
       throw new TaskdError(
@@ -189,7 +190,8 @@ export class Artifacts {
       );
     }
     const chunks: Uint8Array[] = [];
-    for await (const chunk of this.#transfers.read(app, info, from, to)) chunks.push(chunk);
+    const reading = abortableIterator(options, () => this.#transfers.read(app, info, from, to));
+    for await (const chunk of reading) chunks.push(chunk);
     return Buffer.concat(chunks);
   }
 
@@ -197,8 +199,13 @@ export class Artifacts {
    * Yields the content of an artifact, or a range of it. If the whole artifact is read, checks the digest at the end,
    * and throws DATA_LOSS if it doesn't match.
    */
-  async *stream(app: string, digest: string, options: RangeOptions = {}): AsyncIterable<Uint8Array> {
-    yield* this.#transfers.read(app, ...(await this.#range(app, digest, options)));
+  stream(app: string, digest: string, options: RangeOptions = {}): AsyncIterable<Uint8Array> {
+    return abortableIterator(options, (stop) => this.#stream(app, digest, options, stop));
+  }
+
+  async *#stream(app: string, digest: string, options: RangeOptions, stop: AbortSignal): AsyncGenerator<Uint8Array> {
+    const range = await this.#range(app, digest, options);
+    if (!stop.aborted) yield* this.#transfers.read(app, ...range);
   }
 
   /** Rejects with NOT_FOUND if the app has no such artifact. Doesn't renew the lease. */

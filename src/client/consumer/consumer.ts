@@ -1,6 +1,7 @@
+import { type AbortOptions, abortableIterator } from '../../base/abortable.js';
 import { ErrorCode, invalid, TaskdError } from '../../base/errors.js';
 import { callingHandler } from '../../base/handler-calls.js';
-import { checkNotMisplaced, isGeneratorFunction, isPromise, shown } from '../../base/options.js';
+import { checkNotMisplaced, checkOptions, isGeneratorFunction, isPromise, shown } from '../../base/options.js';
 import { copyable } from '../../base/signal-context.js';
 import type { BrokerNetwork } from '../../link/topic-directory.js';
 import { type BlockingRecord, blockingRecords } from './blocked-keys.js';
@@ -117,10 +118,15 @@ export class Consumer {
 
   /**
    * Returns the records one by one, for `for await`. A record counts as processed when the loop asks for the next one.
-   * Leaving the loop closes the consumer without committing the current record. That record will be delivered again.
-   * Streams and `pipeline` read ahead, and so commit unprocessed records: use `runBatch` instead.
+   * Leaving the loop, or an abort, closes the consumer without committing the current record. That record will be
+   * delivered again. Streams and `pipeline` read ahead, and so commit unprocessed records: use `runBatch` instead.
    */
-  async *records(): AsyncGenerator<ConsumerRecord, void, undefined> {
+  records(options: AbortOptions = {}): AsyncGenerator<ConsumerRecord, void, undefined> {
+    return abortableIterator(options, (stop) => this.#records(options, stop));
+  }
+
+  async *#records(options: AbortOptions, stop: AbortSignal): AsyncGenerator<ConsumerRecord, void, undefined> {
+    checkOptions(options, 'records', { signal: true });
     this.#checkForStream();
     let isFirst = true;
     const waiting: { handling: Handling; done: () => void }[] = [];
@@ -140,8 +146,10 @@ export class Consumer {
     });
     // `running` is awaited below. Until then, its rejection must not be reported as unhandled.
     running.catch(() => {});
+    stop.addEventListener('abort', () => wake());
     try {
       for (;;) {
+        if (stop.aborted) return;
         const next = waiting.shift();
         if (next !== undefined) {
           if (this.#isClosed) next.handling.abort('closing');

@@ -1,3 +1,4 @@
+import { type AbortOptions, abortable, checkSignal } from '../../base/abortable.js';
 import { ErrorCode, invalid, TaskdError } from '../../base/errors.js';
 import { checkBoolean, countLimit } from '../../base/option-values.js';
 import { checkOptions, copyOptions, type OptionNames } from '../../base/options.js';
@@ -12,7 +13,7 @@ import { type DeadRecord, deadRecordOf, parseDeadId } from './dead-record.js';
 import { DeadReplay } from './dead-replay.js';
 import { checkFilter, type DeadFilter, DeadTopic } from './dead-topic.js';
 
-export interface ReplayOptions {
+export interface ReplayOptions extends AbortOptions {
   /** Maximum number of records replayed per second. Default 100. */
   readonly perSecond?: number;
   /** If true, `replay` only returns the ids that it would replay. */
@@ -26,7 +27,7 @@ export interface Replayed {
   readonly skipped: readonly { readonly id: string; readonly why: string }[];
 }
 
-const replayNames: OptionNames<ReplayOptions> = { perSecond: true, dryRun: true };
+const replayNames: OptionNames<ReplayOptions> = { perSecond: true, dryRun: true, signal: true };
 
 const listedMax = 10_000;
 const perSecondMax = 100_000;
@@ -81,12 +82,17 @@ export class DeadRecords {
   /**
    * Sends dead letters back to their group, whose consumers process them again from attempt 1. Each dead letter is
    * replayed only once, even if this call is repeated or was interrupted. Replayed dead letters are marked and no
-   * longer listed. Those that another call is replaying are skipped. Without a filter, all are replayed.
+   * longer listed. Those that another call is replaying are skipped. Without a filter, all are replayed. After an
+   * abort, the batch of up to 100 that has begun is still replayed.
    */
-  async replay(group: string, filter: DeadFilter = {}, options: ReplayOptions = {}): Promise<Replayed> {
+  replay(group: string, filter: DeadFilter = {}, options: ReplayOptions = {}): Promise<Replayed> {
+    return abortable(options?.signal, () => this.#replay(group, filter, options));
+  }
+
+  async #replay(group: string, filter: DeadFilter, options: ReplayOptions): Promise<Replayed> {
     filter = copyOptions(filter);
     checkOptions(options, 'deadRecords.replay', replayNames);
-    const { perSecond = 100, dryRun = false } = options;
+    const { perSecond = 100, dryRun = false, signal } = options;
     checkBoolean(dryRun, 'dryRun');
     if (!(perSecond >= 1 && perSecond <= perSecondMax)) {
       throw invalid(`perSecond is ${perSecond}: give 1 to ${perSecondMax}`);
@@ -100,7 +106,11 @@ export class DeadRecords {
       }
       const replay = new DeadReplay(this.#network, group, topic, perSecond);
       try {
-        await topic.waiting(filter, (dead, { partition, offset }) => replay.add({ dead, partition, offset }));
+        await topic.waiting(filter, (dead, { partition, offset }) => {
+          checkSignal(signal);
+          return replay.add({ dead, partition, offset });
+        });
+        checkSignal(signal);
         await replay.flush();
       } finally {
         await replay.close();

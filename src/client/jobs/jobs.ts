@@ -1,3 +1,4 @@
+import { type AbortOptions, abortable } from '../../base/abortable.js';
 import { ErrorCode, invalid, isTaskdError, TaskdError } from '../../base/errors.js';
 import { countLimit, type DateLike, instantMs } from '../../base/option-values.js';
 import { checkNotMisplaced, checkOptions, type OptionNames } from '../../base/options.js';
@@ -23,7 +24,7 @@ const updateTriesMax = 10;
  */
 const jobRunRules = 2;
 
-interface ListOptions {
+interface ListOptions extends AbortOptions {
   /** Only jobs whose names sort after this one. */
   readonly after?: string;
   /** Maximum number of jobs. Default: all. */
@@ -50,7 +51,7 @@ export interface Period {
 const backfillMax = 10_000;
 
 const periodNames: OptionNames<Period> = { fromMs: true, toMs: true };
-const listNames: OptionNames<ListOptions> = { after: true, limit: true };
+const listNames: OptionNames<ListOptions> = { after: true, limit: true, signal: true };
 const runNames: OptionNames<RunOptions<unknown>> = { arguments: true };
 
 /** Manages the jobs of an app. Each change resolves once the scheduler has applied it, so a later `get` shows it. */
@@ -256,7 +257,7 @@ export class Jobs<T extends TaskMap<T> = AnyTasks> {
 
   /** The jobs of an app, sorted by name. */
   async list(appName: string, options: ListOptions = {}): Promise<readonly Job[]> {
-    return (await this.page(appName, options, Number.POSITIVE_INFINITY)).jobs;
+    return (await abortable(options?.signal, () => this.page(appName, options, Number.POSITIVE_INFINITY))).jobs;
   }
 
   /**
@@ -267,11 +268,13 @@ export class Jobs<T extends TaskMap<T> = AnyTasks> {
     checkOptions(options, 'jobs.list', listNames);
     const limit = countLimit(options.limit ?? Number.POSITIVE_INFINITY, 'limit');
     const first = options.after ?? '';
+    const { signal } = options;
     return this.#schedulers.using(appName, false, undefined, async (app) => {
       const jobs: Job[] = [];
       let after = first;
       let bytes = 0;
       while (jobs.length < limit && bytes < bytesMax) {
+        if (signal?.aborted) throw signal.reason;
         const countMax = Math.min(limit - jobs.length, pageMax);
         const request = { ...appFields(app), countMax, after, withArguments: true };
         const answer = await this.#schedulers.ask(app.shard, listJobs, request);

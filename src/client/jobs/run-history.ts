@@ -1,3 +1,4 @@
+import type { AbortOptions } from '../../base/abortable.js';
 import { invalid } from '../../base/errors.js';
 import { checkInteger, instantMs } from '../../base/option-values.js';
 import { checkOptions, copyOptions, type OptionNames, shown } from '../../base/options.js';
@@ -7,7 +8,7 @@ import { type Run, type RunState, runOf, stateNumber } from '../../model/run.js'
 import type { taskd } from '../../net/wire/generated/messages.js';
 
 /** Which ended runs to find. All given conditions must be true. */
-export interface HistoryFilter {
+export interface HistoryFilter extends AbortOptions {
   /** Default: all apps that the token may see. */
   readonly app?: string;
   /** Default: all final states. */
@@ -42,6 +43,7 @@ export interface HistoryPage {
 
 const filterNames: OptionNames<HistoryFilter> = {
   ...{ app: true, states: true, job: true, worker: true, sinceMs: true, untilMs: true, text: true },
+  signal: true,
 };
 const pageNames: OptionNames<HistoryPageOptions> = { ...filterNames, limit: true, before: true };
 
@@ -68,11 +70,16 @@ export async function historyPage(brokers: Ask, options: HistoryPageOptions): Pr
 }
 
 /** @internal */
-export async function* historyRuns(brokers: Ask, filter: HistoryFilter): AsyncGenerator<Run, void, undefined> {
+export async function* historyRuns(
+  brokers: Ask,
+  filter: HistoryFilter,
+  stop: AbortSignal,
+): AsyncGenerator<Run, void, undefined> {
   checkOptions(filter, 'runs.history', filterNames);
   filter = copyOptions(filter);
   let before: string | undefined;
   do {
+    stop.throwIfAborted();
     const { runs, next } = await historyPage(brokers, { ...filter, ...(before === undefined ? {} : { before }) });
     yield* runs;
     before = next;

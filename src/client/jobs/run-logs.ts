@@ -1,3 +1,4 @@
+import type { AbortOptions } from '../../base/abortable.js';
 import { ErrorCode, invalid, isTaskdError, mayRepeat, TaskdError } from '../../base/errors.js';
 import { checkOptions, type OptionNames, shown } from '../../base/options.js';
 import type { Schedulers } from '../../link/schedulers.js';
@@ -33,20 +34,20 @@ export interface RunLogPage {
   readonly isComplete: boolean;
 }
 
-export interface RunLogOptions {
+export interface RunLogOptions extends AbortOptions {
   /** If true, keep waiting for new lines until the run has ended. Default: stop after the lines that exist now. */
   readonly follow?: boolean;
 }
 
-export interface RunLogPageOptions {
+export interface RunLogPageOptions extends AbortOptions {
   /** The `next` cursor from the previous page. Default: begin with the first line. */
   readonly after?: string;
   /** How long to wait if there are no lines yet, at most 30 s. Default 0. */
   readonly waitMs?: number;
 }
 
-const logOptions: OptionNames<RunLogOptions> = { follow: true };
-const pageOptions: OptionNames<RunLogPageOptions> = { after: true, waitMs: true };
+const logOptions: OptionNames<RunLogOptions> = { follow: true, signal: true };
+const pageOptions: OptionNames<RunLogPageOptions> = { after: true, waitMs: true, signal: true };
 
 const { LogSource } = taskd;
 const sources = new Map<taskd.LogSource, RunLogSource>([
@@ -65,7 +66,7 @@ export async function logPage(
 ): Promise<RunLogPage> {
   checkOptions(options, 'runs.logPage', pageOptions);
   const { shard, run } = parseRunId(id);
-  const { after, waitMs = 0 } = options;
+  const { after, waitMs = 0, signal } = options;
   if (after !== undefined && !(/^\d{1,16}$/.test(after) && Number.isSafeInteger(Number(after)))) {
     throw invalid(`after is ${shown(after)}: give "next" from the previous page`);
   }
@@ -76,7 +77,7 @@ export async function logPage(
   let next = after === undefined ? null : Number(after);
   for (;;) {
     const leftMs = Math.max(0, Math.round(endMs - clock.monotonicMs()));
-    const answer = await ask(schedulers, { shard, run, after: next, waitMs: leftMs });
+    const answer = await ask(schedulers, { shard, run, after: next, waitMs: leftMs }, signal);
     const lines = (answer.parts as taskd.RunLogPart[]).flatMap(linesOf);
     next = answer.next;
     // The server can answer with no lines before it reaches the end of the log, if it has scanned a long stretch
@@ -91,11 +92,12 @@ export async function logPage(
 async function ask(
   schedulers: Schedulers,
   request: taskd.ReadRunLogsRequest.$Properties & { shard: number; waitMs: number },
+  signal: AbortSignal | undefined,
 ): Promise<taskd.ReadRunLogsResponse> {
   // The server long-polls for at most half of the deadline, so the deadline must be at least twice `waitMs`.
   const deadlineMs = 2 * request.waitMs + 10_000;
   try {
-    return await schedulers.ask(request.shard, readRunLogs, request, deadlineMs, deadlineMs);
+    return await schedulers.ask(request.shard, readRunLogs, request, deadlineMs, deadlineMs, undefined, signal);
   } catch (error) {
     if (!isTaskdError(error, ErrorCode.UNKNOWN_METHOD)) throw error;
     const message = 'the scheduler runs an older release, which does not store run logs: update it';
@@ -109,6 +111,7 @@ export async function* logLines(
   clock: Clock,
   id: string,
   options: RunLogOptions,
+  signal: AbortSignal,
 ): AsyncGenerator<RunLogLine, void, undefined> {
   checkOptions(options, 'runs.logs', logOptions);
   const { follow = false } = options;
@@ -119,11 +122,12 @@ export async function* logLines(
       page = await logPage(schedulers, clock, id, {
         ...(after === undefined ? {} : { after }),
         waitMs: follow ? waitMsMax : 0,
+        signal,
       });
     } catch (error) {
       // With `follow`, retry after temporary errors, but only once the first page has been read.
       if (!follow || after === undefined || !mayRepeat(error)) throw error;
-      await elapse(clock, pauseMs);
+      await elapse(clock, pauseMs, signal);
       continue;
     }
     yield* page.lines;

@@ -1,3 +1,4 @@
+import { type AbortOptions, abortable, abortableIterator } from '../../base/abortable.js';
 import { ErrorCode, invalid, isTaskdError, mayRepeat, Retry, TaskdError } from '../../base/errors.js';
 import { checkInteger, countLimit } from '../../base/option-values.js';
 import { checkNotMisplaced, checkOptions, type OptionNames, shown } from '../../base/options.js';
@@ -48,6 +49,7 @@ import {
   type RunLogPageOptions,
 } from './run-logs.js';
 import { type KeyedRun, RunSteps, type SignalOptions, type StoredTimeline } from './run-steps.js';
+import { type RunEvent, RunWatch } from './run-watch.js';
 import type { ShardLog } from './shard-log.js';
 import { manyRunsMax, submitMany } from './submit-many.js';
 import { Submitter } from './submitter.js';
@@ -57,7 +59,7 @@ const longPollMs = 30_000;
 const longWaitMs = 1_000;
 const runsPageMax = 1_000;
 
-export interface RunFilter {
+export interface RunFilter extends AbortOptions {
   /** Only runs in these states. Default: all. */
   readonly states?: readonly RunState[];
   readonly job?: string;
@@ -67,7 +69,20 @@ export interface RunFilter {
   readonly before?: string;
 }
 
-const filterNames: OptionNames<RunFilter> = { states: true, job: true, limit: true, before: true };
+export interface ResultOptions extends AbortOptions {
+  /** The call rejects with DEADLINE after this long. Default: no timeout. */
+  readonly timeoutMs?: number;
+}
+
+export interface PartsOptions extends AbortOptions {
+  /** Index of the first part. Default 0. */
+  readonly from?: number;
+}
+
+const resultNames: OptionNames<ResultOptions> = { timeoutMs: true, signal: true };
+const partsNames: OptionNames<PartsOptions> = { from: true, signal: true };
+const watchNames: OptionNames<AbortOptions> = { signal: true };
+const filterNames: OptionNames<RunFilter> = { states: true, job: true, limit: true, before: true, signal: true };
 const filterRemedies = { state: "write states: ['DEAD']" };
 /** How many times `result` asks again for a missing run while the scheduler may still be reading a replaced broker. */
 const missesMax = 15;
@@ -216,13 +231,28 @@ export class Runs<T extends TaskMap<T> = AnyTasks> {
 
   /**
    * Yields a run's parts in index order, with their results. Throws NOT_FOUND if the run ended too long ago. The type
-   * parameter names the parts' processor, and gives `value` its type.
+   * parameter names the parts' processor, and gives `value` its type. A number as `options` means `from`.
    */
-  async *parts<P extends ProcessorName<T> = never>(id: string, from = 0): AsyncIterable<Part<ValueOf<T, P>>> {
+  parts<P extends ProcessorName<T> = never>(
+    id: string,
+    options: PartsOptions | number = 0,
+  ): AsyncIterable<Part<ValueOf<T, P>>> {
+    const given = typeof options === 'object' ? options : { from: options };
+    return abortableIterator(given, (stop) => this.#parts<P>(id, given, stop));
+  }
+
+  async *#parts<P extends ProcessorName<T>>(
+    id: string,
+    options: PartsOptions,
+    stop: AbortSignal,
+  ): AsyncGenerator<Part<ValueOf<T, P>>, void, undefined> {
+    checkOptions(options, 'runs.parts', partsNames);
+    let { from = 0 } = options;
     const { shard, run } = parseRunId(id);
     checkInteger(from, 'from', 0, mapItemsMax);
     let range = this.#folders.of(shard, run);
     for (;;) {
+      stop.throwIfAborted();
       const request = { shard, run, from, atLeast: run, jobsTopicId: range?.jobsTopicId ?? 0 };
       const page = await this.#schedulers.ask(shard, listParts, request).catch(async (error: unknown) => {
         if (!(await this.#hasOtherRange(id, range, error))) throw error;
@@ -343,12 +373,12 @@ export class Runs<T extends TaskMap<T> = AnyTasks> {
 
   /** Finds ended runs of all apps in the history, newest first, without arguments and results. */
   history(filter: HistoryFilter = {}): AsyncIterable<Run> {
-    return historyRuns(this.#brokers, filter);
+    return abortableIterator(filter, (stop) => historyRuns(this.#brokers, filter, stop));
   }
 
   /** Like `history`, but returns a single page, for callers that handle pagination themselves. */
   historyPage(options: HistoryPageOptions = {}): Promise<HistoryPage> {
-    return historyPage(this.#brokers, options);
+    return abortable(options?.signal, () => historyPage(this.#brokers, options));
   }
 
   /** The runs of an app, newest first, without arguments and results. */
@@ -360,9 +390,11 @@ export class Runs<T extends TaskMap<T> = AnyTasks> {
     const limit = countLimit(filter.limit ?? runsPageMax, 'limit');
     if (filter.job !== undefined && filter.job !== '') checkName(filter.job, 'the job');
     const before = filter.before === undefined ? undefined : parseRunId(filter.before);
-    const query = { states, job: filter.job ?? '', limit, before };
-    return this.#schedulers.using(appName, false, undefined, (app) =>
-      runList(this.#schedulers, app, query, (id) => this.find(id)),
+    const query = { states, job: filter.job ?? '', limit, before, signal: filter.signal };
+    return abortable(query.signal, () =>
+      this.#schedulers.using(appName, false, undefined, (app) =>
+        runList(this.#schedulers, app, query, (id) => this.find(id)),
+      ),
     );
   }
 
@@ -419,7 +451,8 @@ export class Runs<T extends TaskMap<T> = AnyTasks> {
    * If the scheduler no longer has the run, it is loaded from the history. Rejects with NOT_FOUND if the history has
    * truncated the result.
    *
-   * Rejects with DEADLINE after `timeoutMs` (default: no timeout).
+   * Rejects with DEADLINE after `timeoutMs` (default: no timeout). A number as `options` means `timeoutMs`. Neither a
+   * timeout nor an abort cancels the run.
    *
    * In a processor, use `context.call` instead. A processor that awaits `result` keeps its slot, which the awaited run
    * may need. The worker warns if all its slots are held that way.
@@ -429,9 +462,27 @@ export class Runs<T extends TaskMap<T> = AnyTasks> {
    * - A plain copy of the broker's folder is put back, and the id now belongs to a different run.
    * - This client used folder A, then submitted the run in folder B, and the broker has now returned to folder A.
    */
-  async result<P extends ProcessorName<T> = never>(
+  result<P extends ProcessorName<T> = never>(
+    id: RunId<P>,
+    options?: ResultOptions | number,
+  ): Promise<SucceededRun<ValueOf<T, P>> | UnsuccessfulRun> {
+    const hasOptions = typeof options === 'object' && options !== null;
+    return hasOptions ? this.#resultWith(id, options) : this.#result(id, options, undefined);
+  }
+
+  async #resultWith<P extends ProcessorName<T>>(
+    id: RunId<P>,
+    options: ResultOptions,
+  ): Promise<SucceededRun<ValueOf<T, P>> | UnsuccessfulRun> {
+    checkOptions(options, 'runs.result', resultNames);
+    const { timeoutMs, signal } = options;
+    return abortable(signal, () => this.#result(id, timeoutMs, signal));
+  }
+
+  async #result<P extends ProcessorName<T>>(
     id: RunId<P>,
     timeoutMs: number = Number.POSITIVE_INFINITY,
+    signal?: AbortSignal,
   ): Promise<SucceededRun<ValueOf<T, P>> | UnsuccessfulRun> {
     const { shard, run } = parseRunId(id);
     if (typeof timeoutMs !== 'number' || Number.isNaN(timeoutMs)) {
@@ -451,7 +502,10 @@ export class Runs<T extends TaskMap<T> = AnyTasks> {
       const deadlineMs = Math.min(longPollMs, leftMs);
       try {
         const request = { shard, run, atLeast: run, untilFinal: true, jobsTopicId: range?.jobsTopicId ?? 0 };
-        const answer = this.#orFromHistory(id, this.#schedulers.ask(shard, getRun, request, deadlineMs, deadlineMs));
+        const answer = this.#orFromHistory(
+          id,
+          this.#schedulers.ask(shard, getRun, request, deadlineMs, deadlineMs, undefined, signal),
+        );
         if (awaited === undefined && (await isSlow(this.#clock, answer))) awaited = callersAwaitedRuns();
         awaited?.pending.add(look);
         let view = await answer;
@@ -474,6 +528,7 @@ export class Runs<T extends TaskMap<T> = AnyTasks> {
             | UnsuccessfulRun;
         }
       } catch (error) {
+        if (signal?.aborted) throw signal.reason;
         // After a restore, the scheduler may still have the state of the lost log. So if our own run is missing, ask
         // again each second, until one answer has followed a check that the scheduler's broker has our submission.
         if (isTaskdError(error, ErrorCode.NOT_FOUND) && range !== undefined && !isConfirmed && misses++ < missesMax) {
@@ -483,18 +538,39 @@ export class Runs<T extends TaskMap<T> = AnyTasks> {
           isConfirmed = !check?.replaced;
           // Without time for another answer, keep this one. A caller with a short timeout would otherwise never get it.
           if (isConfirmed && endMs - this.#clock.monotonicMs() < 2 * missPauseMs) throw error;
-          await elapse(this.#clock, Math.min(leftMs, missPauseMs));
+          await elapse(this.#clock, Math.min(leftMs, missPauseMs), signal);
           continue;
         }
         // Retry if the long poll timed out, or if the scheduler or the run's data folder is temporarily unavailable.
         if (!mayRepeat(error) && !isTaskdError(error, ErrorCode.DATA_REPLACED)) throw error;
         if (await this.#hasOtherRange(id, range, error)) range = this.#folders.of(shard, run);
-        else if (error.code !== ErrorCode.DEADLINE) await elapse(this.#clock, Math.min(leftMs, callDeadlineMs / 30));
+        else if (error.code !== ErrorCode.DEADLINE)
+          await elapse(this.#clock, Math.min(leftMs, callDeadlineMs / 30), signal);
       } finally {
         awaited?.pending.delete(look);
       }
     }
     throw dataReplaced();
+  }
+
+  /**
+   * Yields what happens to a run until it ends, through retries, waits of steps, and outages of the servers:
+   * - `state`: the current state, and then each change of the state or the attempt. A state that is over before the
+   *   client has asked again can be skipped.
+   * - `progress` and `log`: each line of the run's log, from its first one.
+   * - `end`: always the last event. It has the run as `result` returns it.
+   *
+   * A run that has already ended yields its lines and the end. Throws NOT_FOUND if the run is unknown.
+   */
+  watch<P extends ProcessorName<T> = never>(
+    id: RunId<P>,
+    options: AbortOptions = {},
+  ): AsyncIterable<RunEvent<ValueOf<T, P>>> {
+    const watch = new RunWatch(this.#schedulers, this.#clock, this, id);
+    return abortableIterator(options, async function* (stop) {
+      checkOptions(options, 'runs.watch', watchNames);
+      yield* watch.events(stop);
+    }) as AsyncIterable<RunEvent<ValueOf<T, P>>>;
   }
 
   /**
@@ -537,12 +613,12 @@ export class Runs<T extends TaskMap<T> = AnyTasks> {
    * ends. Throws NOT_FOUND if the run doesn't exist or ended too long ago.
    */
   logs(id: string, options: RunLogOptions = {}): AsyncIterable<RunLogLine> {
-    return logLines(this.#schedulers, this.#clock, id, options);
+    return abortableIterator(options, (stop) => logLines(this.#schedulers, this.#clock, id, options, stop));
   }
 
   /** Like `logs`, but returns a single page, for callers that handle pagination themselves. */
   logPage(id: string, options: RunLogPageOptions = {}): Promise<RunLogPage> {
-    return logPage(this.#schedulers, this.#clock, id, options);
+    return abortable(options?.signal, () => logPage(this.#schedulers, this.#clock, id, options));
   }
 }
 
@@ -576,6 +652,7 @@ interface RunQuery {
   readonly job: string;
   readonly limit: number;
   readonly before: RunKey | undefined;
+  readonly signal: AbortSignal | undefined;
 }
 
 /**
@@ -588,7 +665,7 @@ interface RunQuery {
 async function runList(
   schedulers: Schedulers,
   app: App,
-  { states, job, limit, before }: RunQuery,
+  { states, job, limit, before, signal }: RunQuery,
   find: (id: string) => Promise<Run>,
 ): Promise<Run[]> {
   let last: Promise<Run> | undefined;
@@ -602,6 +679,7 @@ async function runList(
   const listIn = async (shard: number): Promise<Run[]> => {
     const runs: Run[] = [];
     for (let bound = await boundIn(shard); runs.length < limit; ) {
+      if (signal?.aborted) throw signal.reason;
       const countMax = Math.min(limit - runs.length, runsPageMax);
       const request = { ...appFields(app), shard, states, job, countMax, ...bound };
       const answer = await schedulers.ask(shard, listRuns, request);

@@ -1,3 +1,4 @@
+import { type AbortOptions, abortable } from '../../base/abortable.js';
 import { ErrorCode, invalid, isTaskdError, Retry, TaskdError } from '../../base/errors.js';
 import { checkNotMisplaced } from '../../base/options.js';
 import type { Moment } from '../../link/broker-clock.js';
@@ -154,7 +155,8 @@ export class TopicProducer {
    * Resolves once the buffer has room for another `send`. To send as fast as the broker accepts records, await this
    * instead of each `send`.
    */
-  room(): Promise<void> {
+  room(options?: AbortOptions): Promise<void> {
+    if (options?.signal !== undefined) return abortable(options.signal, () => this.room());
     // Records that wait for a lookup aren't in the buffer yet, so `#producer.room()` doesn't count them. Wait if they
     // would fill the buffer, or take up half of `pendingBytesMax`. The other half leaves room for one more record of
     // the maximum size.
@@ -168,10 +170,11 @@ export class TopicProducer {
   }
 
   /**
-   * Resolves once every record sent so far is stored or has failed. Never rejects: a record's error is reported by the
-   * promise that `send` returned.
+   * Resolves once every record sent so far is stored or has failed. A record's error is reported only by the promise
+   * that `send` returned. An abort ends the wait, but the records are still sent.
    */
-  async flush(): Promise<void> {
+  async flush(options?: AbortOptions): Promise<void> {
+    if (options?.signal !== undefined) return abortable(options.signal, () => this.flush());
     // A delayed record waits for two lookups before it reaches `#producer`: first its topic, then its delay level.
     for (const targets of [this.#targets, this.#levels]) {
       await Promise.all([...targets.values()].map((target) => this.#lookedUp(target)));

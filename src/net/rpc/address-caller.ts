@@ -88,8 +88,17 @@ export class AddressCaller implements Caller {
     const connection = this.#connection;
     if (connection?.isOpen === true) return connection.call(method, request, options);
     const call = pendingCall(this.#runtime.clock.monotonicMs(), method, request, options);
+    if (options?.signal !== undefined) this.#abortBy(call, options.signal);
     this.#enqueue(call);
     return call.promise as Promise<Answer<A>>;
+  }
+
+  #abortBy(call: PendingCall, signal: AbortSignal): void {
+    let sentBy: RpcConnection | undefined;
+    this.#whenSent.set(call, (by) => {
+      sentBy = by;
+    });
+    call.abortBy(signal, () => sentBy?.streamOf(call).cancel());
   }
 
   send<Q, A, QIn, AIn>(method: Method<Q, A, QIn, AIn>, request: QIn, payload?: readonly Uint8Array[]): void {
@@ -124,7 +133,7 @@ export class AddressCaller implements Caller {
   }
 
   /**
-   * One callback per queued stream. It is called with the connection on which the stream is sent. From then on, the
+   * One callback per queued stream or abortable call. It gets the connection on which that is sent. From then on, the
    * `ClientStream` that `open` returned forwards `credit` and `cancel` to that connection.
    */
   readonly #whenSent = new WeakMap<PendingCall, (connection: RpcConnection) => void>();

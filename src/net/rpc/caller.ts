@@ -18,6 +18,8 @@ export interface CallOptions<A = never> {
   /** Bytes sent after the request's Protobuf message. Don't change them before the call has ended. */
   readonly payload?: readonly Uint8Array[];
   readonly sink?: PayloadSink<A>;
+  /** An abort rejects the call with the signal's reason, and tells the server to stop. It must not be aborted yet. */
+  readonly signal?: AbortSignal;
 }
 
 export interface Answer<A> {

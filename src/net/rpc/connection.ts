@@ -138,8 +138,13 @@ export class RpcConnection implements OwnConnection {
 
   call<Q, A, QIn, AIn>(method: Method<Q, A, QIn, AIn>, request: QIn, options?: CallOptions<A>): Promise<Answer<A>> {
     const call = pendingCall(this.#channel.turnMs(), method, request, options);
+    if (options?.signal !== undefined) this.#abortBy(call, options.signal);
     this.#correlator.submit(call);
     return call.promise as Promise<Answer<A>>;
+  }
+
+  #abortBy(call: PendingCall, signal: AbortSignal): void {
+    call.abortBy(signal, () => this.#correlator.cancel(call));
   }
 
   send<Q, A, QIn, AIn>(method: Method<Q, A, QIn, AIn>, request: QIn, payload?: readonly Uint8Array[]): void {

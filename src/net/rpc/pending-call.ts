@@ -1,3 +1,4 @@
+import { onAbort } from '../../base/abortable.js';
 import { ErrorCode, Retry, TaskdError } from '../../base/errors.js';
 import { queuedCallsMax } from '../../base/limits.js';
 import type { Method } from '../wire/methods.js';
@@ -69,6 +70,16 @@ export class PendingCall {
   answer(answer: Answer<unknown>): void {
     this.isDone = true;
     this.#resolve?.(answer);
+  }
+
+  /** Rejects this call when `signal` is aborted. `cancel` must first withdraw the call from its connection. */
+  abortBy(signal: AbortSignal, cancel: () => void): void {
+    const forget = onAbort(signal, () => {
+      cancel();
+      this.isDone = true;
+      this.#reject!(signal.reason as Error);
+    });
+    this.promise!.then(forget, forget);
   }
 
   /** Called when the server has ended the stream without an error. */

@@ -76,7 +76,7 @@ Exit codes:
   4  no server answers
   5  the server refused the request
   6  no answer in time: the request may or may not have been carried out
-  7  with --wait: the run did not succeed`;
+  7  with --wait or watch: the run did not succeed`;
 
 /** The external dependencies of taskctl. Tests substitute their own implementations. */
 export interface ControlWorld extends SecretSources {

@@ -7,8 +7,10 @@
  * Each attempt asks DNS, so a changed address is noticed at once. The last answer is used only if DNS is slow or
  * doesn't answer.
  */
+
 import type { LookupAddress, LookupAllOptions } from 'node:dns';
 import type { LookupFunction } from 'node:net';
+import { clearTimeout, setTimeout } from './real-timers.js';
 
 /** The number of names whose last answer is kept. */
 const namesMax = 1_024;
@@ -41,7 +43,7 @@ export class HostLookups {
     const last = this.#answers.get(host);
     if (last === undefined) return running;
     return new Promise((resolve, reject) => {
-      const timer = setTimeout(resolve, waitMs, last);
+      const timer = setTimeout(() => resolve(last), waitMs);
       running.then(resolve, reject).finally(() => clearTimeout(timer));
     });
   }

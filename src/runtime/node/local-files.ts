@@ -2,12 +2,14 @@
  * Accesses the user's local files, for uploads and downloads. Unlike `Files`, which is for data folders, this module
  * supports links, modes and modification times. Its errors are `TaskdError`s that name the path.
  */
+
 import { isUtf8 } from 'node:buffer';
 import { randomBytes } from 'node:crypto';
 import fs from 'node:fs';
 import { basename, dirname, join, resolve, sep } from 'node:path';
 import { digestOf, newHasher } from '../../base/digest.js';
 import { ErrorCode, TaskdError } from '../../base/errors.js';
+import { performanceNow } from './real-timers.js';
 import { nextTurn } from './turn.js';
 
 const stepBytes = 1024 * 1024;
@@ -55,11 +57,11 @@ function explained(what: string, cause: unknown): unknown {
 
 /** Returns a function to await between steps of synchronous work. It yields to the event loop every `turnMs`. */
 export function pacer(): () => Promise<void> | undefined {
-  let beganMs = performance.now();
+  let beganMs = performanceNow();
   return () => {
-    if (performance.now() - beganMs < turnMs) return undefined;
+    if (performanceNow() - beganMs < turnMs) return undefined;
     return nextTurn().then(() => {
-      beganMs = performance.now();
+      beganMs = performanceNow();
     });
   };
 }

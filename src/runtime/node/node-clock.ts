@@ -1,6 +1,7 @@
 import { AsyncResource } from 'node:async_hooks';
 import type { Clock, Timer } from '../clock.js';
 import { type Due, DueHeap } from '../due-heap.js';
+import { clearImmediate, clearTimeout, performanceNow, setImmediate, setTimeout } from './real-timers.js';
 
 /** The longest delay that `setTimeout` accepts. Longer waits consist of several timeouts. */
 const nodeDelayMaxMs = 0x7fff_ffff;
@@ -10,7 +11,7 @@ const nodeDelayMaxMs = 0x7fff_ffff;
  * this offset, so that it agrees with the event loop's clock on when each millisecond begins. Otherwise timers could
  * fire up to 1 ms early or late.
  */
-const loopOffsetMs = Number(process.hrtime.bigint()) / 1e6 - performance.now();
+const loopOffsetMs = Number(process.hrtime.bigint()) / 1e6 - performanceNow();
 
 class NodeTimer implements Timer, Due {
   readonly dueMs: number;
@@ -44,13 +45,13 @@ export class NodeClock implements Clock {
    */
   readonly #context = new AsyncResource('TaskdClock');
   #order = 0;
-  #armed: NodeJS.Timeout | undefined;
+  #armed: object | undefined;
   #armedDueMs = Number.POSITIVE_INFINITY;
   #deferred: (() => void)[] = [];
-  #immediate: NodeJS.Immediate | undefined;
+  #immediate: object | undefined;
 
   monotonicMs(): number {
-    return performance.now() + loopOffsetMs;
+    return performanceNow() + loopOffsetMs;
   }
 
   wallMs(): number {

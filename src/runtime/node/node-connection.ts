@@ -3,6 +3,7 @@ import { TLSSocket } from 'node:tls';
 import { FileRegion, type Piece, releasePieces } from '../file-region.js';
 import { type Address, type Connection, type ConnectionEvents, NetError } from '../net.js';
 import { toNetError } from './node-net-error.js';
+import { setImmediate, setTimeout } from './real-timers.js';
 import type { RegionSender } from './region-sender.js';
 import { SocketQueue } from './socket-queue.js';
 

@@ -19,6 +19,7 @@ import type { KernelCalls } from './kernel-calls.js';
 import { NodeConnection } from './node-connection.js';
 import { toNetError } from './node-net-error.js';
 import { ReadBuffer } from './read-buffer.js';
+import { clearTimeout, setTimeout } from './real-timers.js';
 import { RegionSender } from './region-sender.js';
 import { TlsAcceptor } from './tls-acceptor.js';
 import { connectTls } from './tls-client.js';

@@ -1,9 +1,11 @@
 /** Runs a script in a separate thread or process, and exchanges messages with it. */
+
 import { type ChildProcess, fork } from 'node:child_process';
 import type { Socket } from 'node:net';
 import { fileURLToPath } from 'node:url';
 import { parentPort, Worker as Thread, workerData } from 'node:worker_threads';
 import type { OnOutput } from './own-output.js';
+import { setImmediate } from './real-timers.js';
 
 const readyMessage = 'taskd script is ready';
 /**

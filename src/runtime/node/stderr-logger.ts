@@ -1,4 +1,5 @@
 import type { Logger } from '../../base/logger.js';
+import { performanceNow } from './real-timers.js';
 
 /** Minimum interval between identical lines. */
 const repeatMs = 10_000;
@@ -27,7 +28,7 @@ export class StderrLogger implements Logger {
 
   constructor(
     write: (line: string) => void = toStandardError,
-    nowMs: () => number = () => performance.now(),
+    nowMs: () => number = performanceNow,
     bindings: object = {},
     told: Map<string, Told> = new Map<string, Told>(),
   ) {

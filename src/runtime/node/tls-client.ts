@@ -10,6 +10,7 @@
  * verified one server by its host name, that server sends the key hash of the cluster's authority. The client then
  * verifies the other servers by the cluster's authority, as described above.
  */
+
 import { createHash, type X509Certificate } from 'node:crypto';
 import { isIP, type Socket } from 'node:net';
 import * as tls from 'node:tls';
@@ -18,6 +19,7 @@ import { unverifiedServer } from '../../base/unverified.js';
 import { type Address, formatAddress, type TlsTrust } from '../net.js';
 import { toNetError } from './node-net-error.js';
 import { readPem } from './pem.js';
+import { clearTimeout, setTimeout } from './real-timers.js';
 
 /** Both sides must negotiate this ALPN protocol, so that a client never talks to another kind of TLS server. */
 export const alpnProtocols: string[] = ['taskd/1'];

@@ -73,7 +73,14 @@ t.test('jobs, runs and workers are answered as described', async (t) => {
   t.match((await call('getRun', { id: sum.id, waitMs: '30000' })).body, { state: 'SUCCEEDED', result: 3 });
   const { body: dead } = await call('submitRun', { app }, { processor: 'fail' });
   await call('getRunLogs', { id: sum.id });
-  const runs = [{ procesor: 'add' }, { processor: 'add', priority: 99 }, { processor: 'add', arguments: { a: 1, b: 1 } }];
+  const watched = await server.ask('GET', `/runs/${sum.id}/watch`, { headers });
+  t.match(watched.text, /^event: end\ndata: {"type":"end","run":{.*"result":3,.*}}\n\n$/);
+  t.equal((await server.ask('GET', '/runs/0:99999/watch', { headers })).status, 404);
+  const runs = [
+    { procesor: 'add' },
+    { processor: 'add', priority: 99 },
+    { processor: 'add', arguments: { a: 1, b: 1 } },
+  ];
   const { outcomes } = (await call('submitRuns', { app }, { runs })).body;
   t.match(outcomes, [{ error: { message: /no field procesor/ } }, { error: { code: 'INVALID' } }, { id: /:/ }]);
   await call('getRun', { id: outcomes[2].id, waitMs: '30000' });

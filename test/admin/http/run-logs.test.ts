@@ -11,7 +11,7 @@ t.test('the route returns a page of log lines with their text unchanged', async 
   const ask = (client: ControlClient, query: object): Promise<unknown> =>
     route!.handle({ client, path: { id: '3:17' }, query: route!.query!.parse(query) } as unknown as ApiCall);
   const answer = await ask(fakeClient(calls), { after: '5', waitMs: '1000' });
-  t.same(calls, [['runs.logPage', '3:17', { after: '5', waitMs: 1_000 }]]);
+  t.match(calls, [['runs.logPage', '3:17', { after: '5', waitMs: 1_000 }]]);
   t.match(answer, { next: '7', lines: [{ text: logLines[0]!.text, progress: null }, { progress: 0.5 }] });
   t.same(route!.answer!.parse(answer), answer, 'the answer matches its description');
 

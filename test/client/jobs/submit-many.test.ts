@@ -20,7 +20,10 @@ t.test('each run has its outcome, and runs of all kinds are stored in order', (t
     const submitted = outcomes.flatMap((each) => (each.status === 'fulfilled' ? [each.value] : []));
     t.same(submitted.pop(), { id: submitted[1]!.id, isDuplicate: true });
     const offsets = submitted.map(({ id }) => parseRunId(id).run);
-    t.same(offsets, [...offsets].sort((a, b) => a - b));
+    t.same(
+      offsets,
+      [...offsets].sort((a, b) => a - b),
+    );
     t.equal((await client.runs.list('a')).length, 4);
     t.same(await client.runs.submitMany('a', []), []);
     await t.rejects(client.runs.submitMany('a', new Array(100_001)), { message: /at most 100000/ });

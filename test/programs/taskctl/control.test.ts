@@ -435,10 +435,10 @@ t.test('runs in the history are shown with their app and the time of their end',
 
 t.test('log lines of a run are shown with their time and attempt, and can do nothing to a terminal', async (t) => {
   const { out, calls } = await taskctl(['runs', 'logs', '3:17']);
-  t.same(calls, [['runs.logs', '3:17', { follow: false }]]);
+  t.match(calls, [['runs.logs', '3:17', { follow: false }]]);
   t.equal(out, '2030-01-01T00:00:00.000Z #1 red  and <b>\n2030-01-01T00:00:00.005Z #2 50 % half\n');
   const { out: json, calls: following } = await taskctl(['runs', 'logs', '3:17', '-f', '--json']);
-  t.same(following, [['runs.logs', '3:17', { follow: true }]]);
+  t.match(following, [['runs.logs', '3:17', { follow: true }]]);
   t.match(
     json
       .trim()

@@ -1,7 +1,7 @@
 import { z } from 'zod';
-import { logLineJson } from '../../operations/runs.js';
+import { logLineJson, runEventJson } from '../../operations/runs.js';
 import { given, type Route, route } from '../route.js';
-import { waitMs } from '../shapes.js';
+import { run, waitMs } from '../shapes.js';
 
 const line = z.strictObject({
   time: z.iso.datetime().describe("When the line was written, by the worker's clock"),
@@ -28,9 +28,26 @@ export const runLogRoutes: readonly Route[] = [
       lines: z.array(line).describe('Empty: there are no more lines now'),
       next: z.string().nullable().describe('Value of "after" for the next page; null if the log is complete'),
     }),
-    handle: async ({ client, path, query }) => {
-      const page = await client.runs.logPage(path['id']!, given(query));
+    handle: async ({ client, path, query, gone }) => {
+      const page = await client.runs.logPage(path['id']!, { ...given(query), signal: gone });
       return { lines: page.lines.map(logLineJson), next: page.isComplete ? null : page.next };
     },
+  }),
+  route({
+    method: 'GET',
+    path: '/runs/{id}/watch',
+    id: 'watchRun',
+    summary: "Stream a run's states, progress and log lines as server-sent events. The last event is named end.",
+    status: 200,
+    event: z.union([
+      z.strictObject({ type: z.enum(['state', 'end']), run }),
+      line.extend({ type: z.enum(['progress', 'log']) }),
+    ]),
+    handle: ({ client, path, gone, relay }) =>
+      relay(async function* () {
+        for await (const event of client.runs.watch(path['id']!, { signal: gone })) {
+          yield { name: event.type, data: runEventJson(event) };
+        }
+      }),
   }),
 ];

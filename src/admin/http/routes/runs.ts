@@ -42,10 +42,10 @@ const replayBody = z.preprocess(
 );
 
 /** Waits up to `waitMs` for the run to end, then returns it in its current state. */
-async function ended(client: ControlClient, id: string, waitMs: number): Promise<Run> {
+async function ended(client: ControlClient, id: string, waitMs: number, signal: AbortSignal): Promise<Run> {
   const found = await client.runs.get(id);
   if (waitMs === 0 || finalStates.has(found.state)) return found;
-  return client.runs.result(id, waitMs).catch(() => client.runs.get(id));
+  return client.runs.result(id, { timeoutMs: waitMs, signal }).catch(() => client.runs.get(id));
 }
 
 /** Replays a dead run. Returns an empty list if another client has already replayed it. */
@@ -80,7 +80,9 @@ export const runRoutes: readonly Route[] = [
     status: 200,
     answer: z.strictObject({
       outcomes: z
-        .array(z.union([submitted, z.strictObject({ error: z.strictObject({ code: z.string(), message: z.string() }) })]))
+        .array(
+          z.union([submitted, z.strictObject({ error: z.strictObject({ code: z.string(), message: z.string() }) })]),
+        )
         .describe('One for each run, in the same order'),
     }),
     handle: async ({ client, path, body, traceparent }) => ({
@@ -114,7 +116,7 @@ export const runRoutes: readonly Route[] = [
     }),
     status: 200,
     answer: run,
-    handle: async ({ client, path, query }) => runJson(await ended(client, path['id']!, query.waitMs)),
+    handle: async ({ client, path, query, gone }) => runJson(await ended(client, path['id']!, query.waitMs, gone)),
   }),
   route({
     method: 'GET',

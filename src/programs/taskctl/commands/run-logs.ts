@@ -1,8 +1,13 @@
 import { Argument, type Command } from 'commander';
-import { logLineJson } from '../../../admin/operations/runs.js';
+import { logLineJson, runEventJson } from '../../../admin/operations/runs.js';
 import type { RunLogLine } from '../../../client/jobs/run-logs.js';
+import type { Run } from '../../../model/run.js';
+import { jsonText, payloadValue } from '../../../text/json.js';
+import { cut } from '../../../text/output.js';
 import { parseRunId } from '../../../text/quantities.js';
 import { isoInstant } from '../../../text/shown-instants.js';
+import { ExitCode } from '../../exit-codes.js';
+import { stopSignal } from './bulk.js';
 import type { WithSession } from './session.js';
 
 interface LogFlags {
@@ -25,27 +30,62 @@ Examples:
   taskctl runs logs 3:1742 -f`,
     )
     .action((id: string, { follow = false }: LogFlags) =>
-      withSession(async ({ client, output, onStop }) => {
-        let isStopped = false;
-        const stopped = new Promise<undefined>((resolve) => {
-          onStop(() => {
-            isStopped = true;
-            resolve(undefined);
-          });
-        });
-        const lines = client.runs.logs(id, { follow })[Symbol.asyncIterator]();
+      withSession(async (session) => {
+        const { client, output } = session;
+        const signal = stopSignal(session);
         let count = 0;
-        while (!isStopped) {
-          const next = await Promise.race([lines.next(), stopped]);
-          if (next === undefined || next.done === true) break;
+        for await (const line of untilStopped(client.runs.logs(id, { follow, signal }), signal)) {
           count++;
-          if (output.isJson) output.jsonLine(logLineJson(next.value));
-          else output.text(logLineText(next.value));
+          if (output.isJson) output.jsonLine(logLineJson(line));
+          else output.text(logLineText(line));
         }
-        if (count === 0 && !output.isJson && !isStopped) output.note(`run ${id} has logged nothing`);
+        if (count === 0 && !output.isJson && !signal.aborted) output.note(`run ${id} has logged nothing`);
         return undefined;
       }),
     );
+
+  runs
+    .command('watch')
+    .addArgument(new Argument('<id>', "a run's id, such as 3:1742").argParser(parseRunId))
+    .description("show a run's states, progress and log lines until it has ended")
+    .addHelpText(
+      'after',
+      `
+The exit code is 7 if the run did not succeed. With --json, each event is a JSON object on one line.
+
+Examples:
+  taskctl runs watch 3:1742
+  taskctl runs watch "$(taskctl runs submit reports build)"`,
+    )
+    .action((id: string) =>
+      withSession(async (session) => {
+        const { client, output } = session;
+        const signal = stopSignal(session);
+        for await (const event of untilStopped(client.runs.watch(id, { signal }), signal)) {
+          if (output.isJson) output.jsonLine(runEventJson(event));
+          else output.text('run' in event ? stateText(event.run) : logLineText(event));
+          if (event.type === 'end' && event.run.state !== 'SUCCEEDED') return ExitCode.RUN_FAILED;
+        }
+        return undefined;
+      }),
+    );
+}
+
+/** Ends without an error when Ctrl-C has aborted `signal`. */
+async function* untilStopped<V>(values: AsyncIterable<V>, signal: AbortSignal): AsyncGenerator<V> {
+  try {
+    yield* values;
+  } catch (error) {
+    if (!signal.aborted) throw error;
+  }
+}
+
+function stateText({ state, attempt, workerId, waitsFor, error, endedMs, result }: Run): string {
+  if (state === 'RUNNING') return `RUNNING: attempt ${attempt} on ${workerId}`;
+  if (endedMs === 0) return waitsFor === '' ? state : `${state}: waits for ${waitsFor}`;
+  const outcome =
+    state !== 'SUCCEEDED' ? error.split('\n', 1)[0]! : result.length === 0 ? '' : jsonText(payloadValue(result));
+  return outcome === '' ? state : `${state}: ${cut(outcome, 200)}`;
 }
 
 function logLineText({ timeMs, attempt, source, text, progress }: RunLogLine): string {

@@ -41,6 +41,8 @@ export type Effect =
   | { readonly kind: 'ended'; readonly run: number }
   /** A run for which `watchJournal` was called has got an entry, has ended, or doesn't exist. */
   | { readonly kind: 'stepped'; readonly run: number }
+  /** A run for which `watchJournal` was called may be in another state. */
+  | { readonly kind: 'changed'; readonly run: number }
   /**
    * An event to log for the operator:
    * - `lost`: a run's lease ended because its worker is gone.

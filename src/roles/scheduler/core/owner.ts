@@ -218,6 +218,7 @@ export class Owner implements Observer {
 
   begun(row: number): void {
     const { runs } = this.#state;
+    runs.touch(row);
     const session = this.sessions.at(runs.holder.get(row));
     if (session?.stall !== undefined) this.#ends.handBack(row);
     else if (!this.#state.deadlines.withholds(row)) this.starts.begun(row);
@@ -409,7 +410,7 @@ export class Owner implements Observer {
       const isCancelling = runs.state.get(row) === RunState.CANCELLING;
       if (running.has(token) || unreported.has(token)) {
         this.#assign(row, session);
-        runs.setMark(row, Mark.STARTED);
+        runs.markStarted(row);
         kept.push(token);
         if (isCancelling && running.has(token)) cancels.push(row);
       } else if (isCancelling || this.#state.journals.of(row)?.stored !== undefined) {

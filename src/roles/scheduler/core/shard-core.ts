@@ -284,7 +284,7 @@ export class ShardCore {
     const session = this.#owner.sessions.find(sessionId);
     if (session === undefined) return false;
     this.#owner.started(session, numbers);
-    return session.stall !== undefined;
+    return session.stall !== undefined || this.#state.runs.touched.length > 0;
   }
 
   /** The worker asks permission to start single-attempt runs (see starts.ts). The effect `begun` gives it. */
@@ -425,6 +425,8 @@ export class ShardCore {
   // Effects.
 
   drain(perform: (effect: Effect) => void): void {
+    const { touched } = this.#state.runs;
+    while (touched.length > 0) this.#effects.add({ kind: 'changed', run: touched.pop()! });
     this.#effects.drain(perform);
   }
 
@@ -436,7 +438,10 @@ export class ShardCore {
     else this.#effects.add({ kind: 'ended', run });
   }
 
-  /** Emits the effect `stepped` when the run gets its next entry or ends, or immediately if it has ended or is unknown. */
+  /**
+   * Emits the effect `stepped` when the run gets its next entry or ends, or immediately if it has ended or is unknown.
+   * Until then, emits `changed` whenever its state changes.
+   */
   watchJournal(run: number): void {
     const { runs } = this.#state;
     const row = runs.find(run);

@@ -12,6 +12,7 @@ import {
   logPartBytesMax,
   logPartitions,
   logReadersMax,
+  logReadersReserve,
   logRetentionBytes,
   logRetentionMs,
   logStoringBytesMax,
@@ -99,8 +100,9 @@ export class RunLogs {
     this.#queries.whenApplied(driver, request.run, call, () => {
       const run = driver.core.views.run(request.run);
       if (run !== undefined) this.#queries.checkMayView(run.appId, call.peer);
-      if (this.#readers >= logReadersMax) {
-        throw busy(`${logReadersMax} run logs are already being read`, 1_000);
+      const readersMax = logReadersMax + (request.waitMs === 0 ? logReadersReserve : 0);
+      if (this.#readers >= readersMax) {
+        throw busy(`${readersMax} run logs are already being read`, 1_000);
       }
       this.#readers++;
       Promise.resolve(run ?? this.#pastRun(driver.shard, request.run, call.peer))

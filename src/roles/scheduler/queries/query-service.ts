@@ -124,6 +124,7 @@ export class QueryService {
       const run = driver.core.views.run(request.run);
       if (run !== undefined) this.checkMayView(run.appId, call.peer);
       if (!request.untilFinal || run === undefined || isFinal(run.state)) answer();
+      else if (request.seenState) this.#changed(driver, request, call, answer);
       else this.#ended(driver, request.run, call, answer);
     });
   }
@@ -301,6 +302,19 @@ export class QueryService {
   #decided<A>(driver: ShardDriver, proposal: number, call: ServerCall<A>, then: () => void): void {
     forgetOnCancel(call, driver.waiters.awaitDecided(proposal, waiterOf(call, then)));
     driver.core.watchProposal(proposal);
+    driver.planEffects();
+  }
+
+  /** Calls `then` once the run's state or attempt differs from what the caller has seen. */
+  #changed<A>(driver: ShardDriver, request: taskd.GetRunRequest, call: ServerCall<A>, then: () => void): void {
+    const run = driver.core.views.run(request.run);
+    if (run?.state !== request.seenState || run.attempt !== request.seenAttempt || isFinal(run.state)) {
+      then();
+      return;
+    }
+    const waiter = waiterOf(call, () => this.#changed(driver, request, call, then));
+    forgetOnCancel(call, driver.waiters.awaitChanged(request.run, waiter));
+    driver.core.watchJournal(request.run);
     driver.planEffects();
   }
 

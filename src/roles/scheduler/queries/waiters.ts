@@ -13,7 +13,8 @@ export const waitersMax = 100_000;
 
 /**
  * Tracks callers waiting for an event: a certain log record or any new one is applied, a job change (proposal) is accepted or
- * refused, a run ends, or its journal gets an entry. The methods that add a waiter return a function that removes it.
+ * refused, a run ends, its state changes, or its journal gets an entry. The methods that add a waiter return a function
+ * that removes it.
  */
 export class Waiters {
   readonly #byOffset: Map<number, Set<Waiter>> = new Map<number, Set<Waiter>>();
@@ -23,6 +24,7 @@ export class Waiters {
   readonly #byProposal: Map<number, Set<Waiter>> = new Map<number, Set<Waiter>>();
   readonly #byRun: Map<number, Set<Waiter>> = new Map<number, Set<Waiter>>();
   readonly #byJournal: Map<number, Set<Waiter>> = new Map<number, Set<Waiter>>();
+  readonly #byChange: Map<number, Set<Waiter>> = new Map<number, Set<Waiter>>();
   #lowestOffset: number = Number.POSITIVE_INFINITY;
   #count = 0;
 
@@ -60,6 +62,11 @@ export class Waiters {
     return this.#add(this.#byJournal, run, waiter);
   }
 
+  /** The waiter is also called for a new journal entry, so it must check whether the state has changed. */
+  awaitChanged(run: number, waiter: Waiter): () => void {
+    return this.#add(this.#byChange, run, waiter);
+  }
+
   applied(nextOffset: number): void {
     if (this.#byProgress.size > 0) {
       for (const offset of [...this.#byProgress.keys()])
@@ -90,10 +97,22 @@ export class Waiters {
 
   stepped(run: number): void {
     this.#settle(this.#byJournal, run);
+    this.changed(run);
+  }
+
+  changed(run: number): void {
+    this.#settle(this.#byChange, run);
   }
 
   failAll(error: TaskdError): void {
-    for (const map of [this.#byOffset, this.#byProgress, this.#byProposal, this.#byRun, this.#byJournal]) {
+    for (const map of [
+      this.#byOffset,
+      this.#byProgress,
+      this.#byProposal,
+      this.#byRun,
+      this.#byJournal,
+      this.#byChange,
+    ]) {
       for (const key of [...map.keys()]) this.#settle(map, key, error);
     }
     this.#lowestOffset = Number.POSITIVE_INFINITY;

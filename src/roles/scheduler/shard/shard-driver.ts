@@ -572,6 +572,9 @@ export class ShardDriver {
       case 'ended':
         this.waiters.ended(effect.run);
         break;
+      case 'changed':
+        this.waiters.changed(effect.run);
+        break;
       case 'stepped':
         this.waiters.stepped(effect.run);
         break;

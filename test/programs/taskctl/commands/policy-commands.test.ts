@@ -248,11 +248,25 @@ t.test('each line of a file of runs has its outcome', (t) => {
   const file = join(t.testdir({ runs: text }), 'runs');
   return onStage(async (stage) => {
     const ended = await taskctl(stage, `runs submit-many a ${file}`);
-    t.match(ended, { code: 1, out: /^1: \S+\n3: error: .*not JSON.*\n4: error: .*priority.*\n5: \S+\n$/, err: /2 of 4/ });
+    t.match(ended, {
+      code: 1,
+      out: /^1: \S+\n3: error: .*not JSON.*\n4: error: .*priority.*\n5: \S+\n$/,
+      err: /2 of 4/,
+    });
     const first = await stage.client.runs.get(/^1: (\S+)/.exec(ended.out)![1]!);
     t.equal(Buffer.from(first.arguments).toString(), '[10.0]');
   });
 });
+
+t.test('a run is watched until it ends', (t) =>
+  onStage(async (stage) => {
+    await stage.worker({ p: fail });
+    const { id } = await stage.client.runs.submit('a', { processor: 'p', delayMs: 1_000 });
+    t.match(await taskctl(stage, `runs watch ${id}`), { code: 7, out: /^SCHEDULED[^]*\nDEAD: .*no\n$/ });
+    const { out } = await taskctl(stage, `runs watch ${id} --json`);
+    t.match(JSON.parse(out.trim().split('\n').at(-1)!), { type: 'end', run: { id, state: 'DEAD' } });
+  }),
+);
 
 t.test('bulk actions count first, need --yes to destroy, and can be stopped', (t) =>
   onStage(async (stage) => {

@@ -1,6 +1,6 @@
 import type { taskd } from '../../../../net/wire/generated/messages.js';
 import { RunList } from '../runs/run-list.js';
-import { Mark, type RunTable } from '../runs/run-table.js';
+import type { RunTable } from '../runs/run-table.js';
 import { Credit } from './credit.js';
 import type { ReadyQueue } from './ready-queue.js';
 import type { Stall } from './stall.js';
@@ -224,7 +224,7 @@ export class Session {
    */
   dispatched(runs: RunTable, row: number): number {
     if (this.#dispatched.length === 0) {
-      runs.setMark(row, Mark.STARTED);
+      runs.markStarted(row);
       return 0;
     }
     const number = this.#dispatchedTotal++ % numbersMax;
@@ -246,7 +246,7 @@ export class Session {
   }
 
   #markStarted(runs: RunTable, row: number): void {
-    if (row !== 0 && runs.holder.get(row) === this.index) runs.setMark(row, Mark.STARTED);
+    if (row !== 0 && runs.holder.get(row) === this.index) runs.markStarted(row);
   }
 
   /** False if the queue's processor runs in its own threads or processes. */

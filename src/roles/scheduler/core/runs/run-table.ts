@@ -87,6 +87,8 @@ export const Mark = {
 
 /** The runs, in typed columns. Each run has one reusable row of about 100 bytes. Row 0 means "no run". */
 export class RunTable {
+  /** Ids of watched runs whose state may have changed since the effects were last drained. */
+  readonly touched: number[] = [];
   readonly id: DoubleColumn = new DoubleColumn();
   /** Time at which the run may start, by the wall clock. */
   readonly due: DoubleColumn = new DoubleColumn();
@@ -262,6 +264,16 @@ export class RunTable {
 
   clearFlag(row: number, flag: number): void {
     this.flags.set(row, this.flags.get(row) & ~flag);
+  }
+
+  /** Call this when the state that users see of a run may have changed. */
+  touch(row: number): void {
+    if (this.hasMark(row, Mark.JOURNAL_WATCHED)) this.touched.push(this.id.get(row));
+  }
+
+  markStarted(row: number): void {
+    this.setMark(row, Mark.STARTED);
+    this.touch(row);
   }
 
   hasMark(row: number, mark: number): boolean {

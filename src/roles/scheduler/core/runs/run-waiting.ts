@@ -129,5 +129,6 @@ export class RunWaiting {
     counts[runs.state.get(row)]!--;
     counts[state]!++;
     runs.state.set(row, state);
+    runs.touch(row);
   }
 }

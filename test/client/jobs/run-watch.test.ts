@@ -1,0 +1,113 @@
+import type { RunEvent } from '../../../src/client/client.js';
+import { logReadersMax } from '../../../src/model/run-log-limits.js';
+import { onStage, range } from '../../roles/scheduler/policy-world.js';
+import t from '../../support/tap.js';
+
+function textOf(event: RunEvent): string {
+  if (event.type === 'end') return `end ${event.run.state} ${event.run.value}`;
+  if (event.type === 'state') return event.run.state;
+  return event.type === 'progress' ? `${event.progress}` : event.text;
+}
+
+async function texts(events: AsyncIterable<RunEvent>): Promise<string[]> {
+  const all: string[] = [];
+  for await (const event of events) all.push(textOf(event));
+  return all;
+}
+
+t.test('a watch follows a run through a retry, and can be repeated after the end', (t) =>
+  onStage(async ({ client, worker, elapse, now }) => {
+    let startedMs = 0;
+    await worker({
+      async p(_, { attempt, log, progress }) {
+        startedMs = now();
+        await elapse(2_000);
+        log(`try ${attempt}`);
+        await elapse(2_000);
+        if (attempt === 1) throw new Error('no');
+        progress(1);
+        return 7;
+      },
+    });
+    const { id } = await client.runs.submit('a', { processor: 'p', delayMs: 5_000, retry: { delaysMs: [40_000] } });
+    const seen: string[] = [];
+    for await (const event of client.runs.watch(id)) {
+      seen.push(textOf(event));
+      if (seen.at(-1) === 'RUNNING') t.ok(now() - startedMs < 200, 'the change is pushed');
+    }
+    const isState = (text: string): boolean => /^[A-Z_]+$/.test(text);
+    t.same(
+      seen.filter((text) => text !== 'READY' && !/\bno\b/.test(text)),
+      ['SCHEDULED', 'RUNNING', 'try 1', 'RETRY_WAIT', 'RUNNING', 'try 2', '1', 'end SUCCEEDED 7'],
+    );
+    t.ok(seen.findIndex((text) => /\bno\b/.test(text)) < seen.lastIndexOf('RUNNING'), 'the error is not held back');
+    t.same(
+      await texts(client.runs.watch(id)),
+      seen.filter((text) => !isState(text)),
+    );
+    await t.rejects(texts(client.runs.watch('0:99999')), { codeName: 'NOT_FOUND' });
+  }),
+);
+
+t.test('a watch lasts through a sleep and an outage', (t) =>
+  onStage(async ({ client, worker, elapse, outage }) => {
+    await worker({
+      async p(_, { step, sleep, log }) {
+        await step('first', () => log('before'));
+        await sleep('nap', 150_000);
+        await step('second', () => log('after'));
+        return 1;
+      },
+    });
+    const { id } = await client.runs.submit('a', { processor: 'p' });
+    const watching = texts(client.runs.watch(id));
+    await elapse(5_000);
+    await outage(25_000);
+    const lines = ['before', 'after', 'end SUCCEEDED 1'];
+    t.same(
+      (await watching).filter((text) => !/^[A-Z]+$/.test(text)),
+      lines,
+    );
+    t.same(await texts(client.runs.watch(id)), lines);
+  }),
+);
+
+t.test('aborted calls end at once, and free their places at the scheduler', (t) =>
+  onStage(async ({ client, elapse, now }) => {
+    const { id } = await client.runs.submit('a', { processor: 'p' });
+    await client.topics.create('orders');
+    const controller = new AbortController();
+    const { signal } = controller;
+    const drain = async (values: AsyncIterable<unknown>): Promise<void> => {
+      for await (const _ of values);
+    };
+    const consumer = client.consumer({ topics: ['orders'], group: 'g' });
+    const calls = [
+      client.runs.result(id, { signal }),
+      drain(client.runs.watch(id, { signal })),
+      drain(consumer.records({ signal })),
+      ...range(logReadersMax).map(() => drain(client.runs.logs(id, { follow: true, signal }))),
+    ];
+    await elapse(2_000);
+    t.same((await client.runs.logPage(id)).lines, [], 'followers leave room for a plain read');
+    const abortedMs = now();
+    controller.abort('enough');
+    calls.push(
+      client.runs.list('a', { signal }).then(),
+      client.jobs.list('a', { signal }).then(),
+      client.runs.logPage(id, { waitMs: 9_000, signal }).then(),
+      client.producer().flush({ signal }),
+      drain(client.runs.parts(id, { signal })),
+      drain(client.runs.history({ signal })),
+    );
+    t.same(
+      await Promise.allSettled(calls),
+      calls.map(() => ({ status: 'rejected', reason: 'enough' })),
+    );
+    t.equal(now(), abortedMs);
+    await client.runs.logPage(id, { waitMs: 1_000 });
+    t.ok(now() - abortedMs < 1_500, 'a new follower has a place');
+    t.equal(consumer.stats.state, 'closed');
+    await t.rejects(client.runs.result(id, { timeoutMs: 100 }), { codeName: 'DEADLINE' });
+  }),
+);
