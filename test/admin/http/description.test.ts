@@ -76,14 +76,6 @@ t.test('jobs, runs and workers are answered as described', async (t) => {
   const watched = await server.ask('GET', `/runs/${sum.id}/watch`, { headers });
   t.match(watched.text, /^event: end\ndata: {"type":"end","run":{.*"result":3,.*}}\n\n$/);
   t.equal((await server.ask('GET', '/runs/0:99999/watch', { headers })).status, 404);
-  const runs = [
-    { procesor: 'add' },
-    { processor: 'add', priority: 99 },
-    { processor: 'add', arguments: { a: 1, b: 1 } },
-  ];
-  const { outcomes } = (await call('submitRuns', { app }, { runs })).body;
-  t.match(outcomes, [{ error: { message: /no field procesor/ } }, { error: { code: 'INVALID' } }, { id: /:/ }]);
-  await call('getRun', { id: outcomes[2].id, waitMs: '30000' });
   t.match((await call('getRun', { id: dead.id, waitMs: '30000' })).body, { state: 'DEAD', error: /always/ });
   t.match((await call('replayRun', { id: dead.id })).body, { id: /^\d+:\d+$/ });
   const { body: later } = await call('submitRun', { app }, { processor: 'unserved', delayMs: 3_600_000 });
@@ -330,6 +322,16 @@ t.test("a report's result is described with the limit of a request body", async 
   const { requestBody } =
     description.paths[[...operations.values()].find(({ path }) => path.endsWith('/reports'))!.path].post;
   t.match(JSON.stringify(requestBody), `limited to ${bodyBytesMax / 2 ** 20} MiB`);
+});
+
+t.test('many runs are answered as described', async (t) => {
+  const runs = [
+    { procesor: 'add' },
+    { processor: 'add', priority: 99 },
+    { processor: 'add', arguments: { a: 1, b: 1 } },
+  ];
+  const { outcomes } = (await call('submitRuns', { app: 'many' }, { runs })).body;
+  t.match(outcomes, [{ error: { message: /no field procesor/ } }, { error: { code: 'INVALID' } }, { id: /:/ }]);
 });
 
 t.test('every operation was called', async (t) => {

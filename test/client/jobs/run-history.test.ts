@@ -25,7 +25,12 @@ const entry = (run: number, more: object = {}) => ({ run: { shard: 3, run, app: 
 t.test('empty pages do not end the list', async (t) => {
   const source = brokers({ runs: [entry(9)], next: 70 }, { next: 40 }, { runs: [entry(5)] });
   const ids: string[] = [];
-  for await (const { id } of historyRuns(source, { app: 'shop', states: ['DEAD'], text: 'x' })) ids.push(id);
+  for await (const { id } of historyRuns(
+    source,
+    { app: 'shop', states: ['DEAD'], text: 'x' },
+    new AbortController().signal,
+  ))
+    ids.push(id);
   t.same(ids, ['3:9', '3:5']);
   t.same(
     source.requests.map(({ before }) => before),

@@ -1,4 +1,4 @@
-import type { RunEvent } from '../../../src/client/client.js';
+import { ErrorCode, type RunEvent } from '../../../src/client/client.js';
 import { logReadersMax } from '../../../src/model/run-log-limits.js';
 import { onStage, range } from '../../roles/scheduler/policy-world.js';
 import t from '../../support/tap.js';
@@ -45,7 +45,7 @@ t.test('a watch follows a run through a retry, and can be repeated after the end
       await texts(client.runs.watch(id)),
       seen.filter((text) => !isState(text)),
     );
-    await t.rejects(texts(client.runs.watch('0:99999')), { codeName: 'NOT_FOUND' });
+    await t.rejects(texts(client.runs.watch('0:99999')), { code: ErrorCode.NOT_FOUND });
   }),
 );
 
@@ -75,14 +75,14 @@ t.test('a watch lasts through a sleep and an outage', (t) =>
 t.test('aborted calls end at once, and free their places at the scheduler', (t) =>
   onStage(async ({ client, elapse, now }) => {
     const { id } = await client.runs.submit('a', { processor: 'p' });
-    await client.topics.create('orders');
+    await client.topics.create('orders', { partitions: 1 });
     const controller = new AbortController();
     const { signal } = controller;
     const drain = async (values: AsyncIterable<unknown>): Promise<void> => {
       for await (const _ of values);
     };
     const consumer = client.consumer({ topics: ['orders'], group: 'g' });
-    const calls = [
+    const calls: Promise<unknown>[] = [
       client.runs.result(id, { signal }),
       drain(client.runs.watch(id, { signal })),
       drain(consumer.records({ signal })),
@@ -93,9 +93,9 @@ t.test('aborted calls end at once, and free their places at the scheduler', (t) 
     const abortedMs = now();
     controller.abort('enough');
     calls.push(
-      client.runs.list('a', { signal }).then(),
-      client.jobs.list('a', { signal }).then(),
-      client.runs.logPage(id, { waitMs: 9_000, signal }).then(),
+      client.runs.list('a', { signal }),
+      client.jobs.list('a', { signal }),
+      client.runs.logPage(id, { waitMs: 9_000, signal }),
       client.producer().flush({ signal }),
       drain(client.runs.parts(id, { signal })),
       drain(client.runs.history({ signal })),
@@ -108,6 +108,6 @@ t.test('aborted calls end at once, and free their places at the scheduler', (t) 
     await client.runs.logPage(id, { waitMs: 1_000 });
     t.ok(now() - abortedMs < 1_500, 'a new follower has a place');
     t.equal(consumer.stats.state, 'closed');
-    await t.rejects(client.runs.result(id, { timeoutMs: 100 }), { codeName: 'DEADLINE' });
+    await t.rejects(client.runs.result(id, { timeoutMs: 100 }), { code: ErrorCode.DEADLINE });
   }),
 );

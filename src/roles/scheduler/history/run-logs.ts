@@ -163,8 +163,11 @@ export class RunLogs {
     const partition = partitionOf(run.run, partitions);
     const log = this.#deps.taskLog(topicId, partition);
     await this.#appends.get(partition);
-    // `startedMs` is the start of the latest attempt. If there were earlier attempts, scan from the run's creation.
-    const sinceMs = run.attempt + run.lost + run.stops > 1 ? run.createdMs : Math.max(run.createdMs, run.startedMs);
+    // `startedMs` is the start of the latest lease. If there may have been earlier ones, scan from the run's creation.
+    const journal = driver.core.views.journal(run.run, 0, 0);
+    const hasSteps = journal !== undefined && (journal.length > 0 || journal.isForgotten);
+    const sinceMs =
+      hasSteps || run.attempt + run.lost + run.stops > 1 ? run.createdMs : Math.max(run.createdMs, run.startedMs);
     // If the scan would start in the future, the clock must have been ahead during the run. The run's times are then
     // useless for finding its lines, so scan from the start of the partition.
     const first = await log.offsetAt(sinceMs - lateMs > this.#clock.wallMs() ? 0 : Math.max(0, sinceMs - lateMs));

@@ -262,7 +262,7 @@ t.test('a run is watched until it ends', (t) =>
   onStage(async (stage) => {
     await stage.worker({ p: fail });
     const { id } = await stage.client.runs.submit('a', { processor: 'p', delayMs: 1_000 });
-    t.match(await taskctl(stage, `runs watch ${id}`), { code: 7, out: /^SCHEDULED[^]*\nDEAD: .*no\n$/ });
+    t.match(await taskctl(stage, `runs watch ${id}`), { code: 7, out: /^SCHEDULED.*\nDEAD: [^\n]*no\n$/s });
     const { out } = await taskctl(stage, `runs watch ${id} --json`);
     t.match(JSON.parse(out.trim().split('\n').at(-1)!), { type: 'end', run: { id, state: 'DEAD' } });
   }),
