@@ -485,13 +485,6 @@ export const splitApp: MethodOf<typeof taskd.SplitAppRequest, typeof taskd.Split
   taskd.SplitAppResponse,
   { role: 'submitter', idempotent: true },
 );
-export const outboxRows: MethodOf<typeof taskd.OutboxRowsRequest, typeof taskd.OutboxRowsResponse> = method(
-  0x0418,
-  'scheduler.outboxRows',
-  taskd.OutboxRowsRequest,
-  taskd.OutboxRowsResponse,
-  { role: 'observer', idempotent: true },
-);
 export const submitTargets: MethodOf<typeof taskd.SubmitTargetsRequest, typeof taskd.SubmitTargetsResponse> = method(
   0x0411,
   'scheduler.submitTargets',
@@ -505,6 +498,13 @@ export const readSteps: MethodOf<typeof taskd.ReadStepsRequest, typeof taskd.Rea
   taskd.ReadStepsRequest,
   taskd.ReadStepsResponse,
   { role: 'observer', idempotent: true, size: 'data' },
+);
+export const outboxRows: MethodOf<typeof taskd.OutboxRowsRequest, typeof taskd.OutboxRowsResponse> = method(
+  0x0418,
+  'scheduler.outboxRows',
+  taskd.OutboxRowsRequest,
+  taskd.OutboxRowsResponse,
+  { role: 'observer', idempotent: true },
 );
 export const readEvents: MethodOf<typeof taskd.ReadEventsRequest, typeof taskd.ReadEventsResponse> = method(
   0x0419,
