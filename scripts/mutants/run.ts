@@ -19,6 +19,7 @@ import { badWorkersMutants } from './bad-workers.js';
 import { checkpointMutants, cleanerMutants } from './cleaner.js';
 import { clockMutants } from './clocks.js';
 import { consumeMutants, slowReleaseMutants } from './consume.js';
+import { deadlineMutants } from './deadlines.js';
 import { debounceMutants } from './debounce.js';
 import { delayMutants } from './delay.js';
 import { detachedMutants } from './detached.js';
@@ -66,6 +67,7 @@ const lists: readonly MutantList[] = [
   takeoverMutants,
   splitMutants,
   debounceMutants,
+  deadlineMutants,
   stepsMutants,
   policiesMutants,
   badWorkersMutants,

@@ -14,6 +14,7 @@ import { Faults } from './faults.js';
 import { addressesOf } from './replicas/brokers.js';
 import { fastPace, speeds } from './scenario.js';
 import { layoutOf, serve } from './steps-scenario.js';
+import { Deadlines } from './timing/deadline.js';
 import { Debouncing } from './timing/debounce.js';
 import { expectPassing, type Feature, type Stage } from './timing/feature.js';
 import type { ScenarioOptions, WorldResult } from './world-result.js';
@@ -21,6 +22,7 @@ import type { ScenarioOptions, WorldResult } from './world-result.js';
 // biome-ignore format: one feature a row
 const featureTypes: readonly (new (stage: Stage) => Feature)[] = [
   Debouncing,
+  Deadlines,
 ];
 
 /** Faults begin within `calmMs`, and last for `faultsMs`. After that, all features must be done within `settleMs`. */
@@ -42,7 +44,7 @@ export async function runTimingSeed(seed: number, options: ScenarioOptions = {})
     segmentBytes: 4_096 * 2 ** world.random.below(5),
     cleanerPace: seed % 3 === 0 ? undefined : { ...fastPace(seed), checkMs: 700, pieceBytes: 2_048 },
   };
-  const stage: Stage = { world, isClosing: false, promised: (isSubmit) => faults.promised(isSubmit) };
+  const stage: Stage = { world, servers: layout.map((_, i) => world.process(`server-${i + 1}`)), isClosing: false, promised: (isSubmit) => faults.promised(isSubmit) };
   const features = featureTypes.map((Type) => new Type(stage));
   /** For each feature that isn't done: what it waits for. */
   const open = new Map(features.map((feature) => [feature, 'its client']));

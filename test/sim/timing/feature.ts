@@ -1,12 +1,14 @@
 import { isTaskdError } from '../../../src/base/errors.js';
 import type { TaskdClient } from '../../../src/client/client.js';
 import type { Runtime } from '../../../src/runtime/runtime.js';
+import type { SimProcess } from '../../../src/runtime/sim/sim-process.js';
 import type { SimWorld } from '../../../src/runtime/sim/sim-world.js';
 import type { ProcessorContext } from '../../../src/worker/worker.js';
 
 /** What the world `timing` gives to its features. */
 export interface Stage {
   readonly world: SimWorld;
+  readonly servers: readonly SimProcess[];
   /** True after the last fault. */
   isClosing: boolean;
   /** Call this when a client got an answer or a processor started. The next fault may strike at that moment. */

@@ -1,0 +1,28 @@
+import type { MutantList } from './mutant.js';
+
+const decider = 'roles/scheduler/core/decider.js';
+
+/** The rules that keep an attempt from starting after its deadline. */
+export const deadlineMutants: MutantList = {
+  subject: 'deadlines',
+  simulation: 'timing',
+  seeds: 20,
+  mutants: [
+    { name: 'a run expires at its deadline', edits: [[decider, 'this.#expireRuns(wallMs, monoMs);', '']] },
+    {
+      name: 'a prefetched run does not start late',
+      edits: [
+        [decider, ' || this.#state.deadlines.applies(row)', ''],
+        ['worker/worker-driver.js', 'this.isLate(attempt)', 'false'],
+      ],
+    },
+    {
+      name: 'a run expires if its attempt fails after the deadline',
+      edits: [['roles/scheduler/core/runs/run-machine.js', 'this.#state.deadlines.leaseEnded(row);', '']],
+    },
+    {
+      name: 'a new owner counts the time that has passed',
+      edits: [['roles/scheduler/core/runs/start-deadlines.js', 'Math.max(sinceMs, logMs)', 'sinceMs']],
+    },
+  ],
+};
