@@ -44,7 +44,12 @@ export async function runTimingSeed(seed: number, options: ScenarioOptions = {})
     segmentBytes: 4_096 * 2 ** world.random.below(5),
     cleanerPace: seed % 3 === 0 ? undefined : { ...fastPace(seed), checkMs: 700, pieceBytes: 2_048 },
   };
-  const stage: Stage = { world, servers: layout.map((_, i) => world.process(`server-${i + 1}`)), isClosing: false, promised: (isSubmit) => faults.promised(isSubmit) };
+  const stage: Stage = {
+    world,
+    servers: layout.map((_, i) => world.process(`server-${i + 1}`)),
+    isClosing: false,
+    promised: (isSubmit) => faults.promised(isSubmit),
+  };
   const features = featureTypes.map((Type) => new Type(stage));
   /** For each feature that isn't done: what it waits for. */
   const open = new Map(features.map((feature) => [feature, 'its client']));

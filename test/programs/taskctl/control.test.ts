@@ -56,6 +56,7 @@ t.test('each command calls the client with the values of its flags', async (t) =
     [['alarms', 'ls'], [['alarms.list']]],
     [['alarms', 'receivers'], [['alarms.list']]],
     [['alarms', 'test', 'chat'], [['alarms.test', 'chat']]],
+    [['runs', 'retry-now', '3:17'], [['runs.retryNow', '3:17']]],
     [['delayed', 'cancel', '2:5:1234:1764120000000'], [['cancelDelayed', '2:5:1234:1764120000000']]],
     [
       ['jobs', 'put', 'mail', 'digest', '--processor', 'send', '--if-version', '0'],

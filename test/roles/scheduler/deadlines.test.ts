@@ -46,3 +46,16 @@ t.test('retryNow starts the retry, whose context has the same createdMs, and say
     await t.rejects(client.runs.retryNow(ready.id), { message: /is READY, .* due already: it waits for a worker/ });
   }),
 );
+
+t.test('a run expires in a pause, and behind its key', (t) =>
+  onStage(async ({ client, worker, elapse }) => {
+    await worker({ slow: () => elapse(60_000), p: () => {} });
+    const keyed = { processor: 'slow', key: 'k', concurrency: 1, startWithinMs: 2_000 };
+    await client.runs.submit('a', keyed);
+    await client.apps.pause('a', { processor: 'p' });
+    for (const submission of [keyed, { processor: 'p', startWithinMs: 2_000 }]) {
+      const run = await client.runs.result((await client.runs.submit('a', submission)).id, 2_500);
+      t.match(run, { state: 'TIMED_OUT', attempt: 0, error: /^expired: no attempt/ });
+    }
+  }),
+);

@@ -21,8 +21,8 @@ interface Promised {
 
 /**
  * Submits bursts of runs with deadlines, so that they wait in queues, in workers and for retries. Checks that no attempt
- * starts late, and that no run expires early. Workers' clocks may be wrong. The checks pause for a run if a server's clock
- * was wrong before it ended, because the next owner of the shard has only wall clocks to go by.
+ * starts late, and that no run expires early. Workers' clocks may be wrong. The checks stop once a server's clock
+ * has been wrong, because the next owner of the shard has only wall clocks to go by.
  */
 export class Deadlines implements Feature {
   readonly app = 'deadline';
