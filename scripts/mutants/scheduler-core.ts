@@ -219,7 +219,7 @@ export const schedulerCoreMutants: MutantList = {
       seeds: 1_000,
       edits: [[starts, 'session.isClosedByWorker && ', '']],
     },
-    { name: 'claimed leases have started', edits: [[owner, 'runs.setMark(row, Mark.STARTED);', '']] },
+    { name: 'claimed leases have started', edits: [[owner, 'runs.markStarted(row);', '']] },
     { name: 'a guarded lease waits for its LeaseBegun', edits: [[worker, 'if (!lease.isGuarded)', 'if (true)']] },
   ],
 };

@@ -31,6 +31,23 @@ t.test('a client can register an instance again only after it has closed the fir
   await closing;
 });
 
+t.test('an abort closes a watch, and ends the wait for a list', async (t) => {
+  const world = new World();
+  await world.serve(1);
+  const client = world.client('a');
+  const controller = new AbortController();
+  const { signal } = controller;
+  const seen: number[] = [];
+  client.watch('shop', (instances) => seen.push(instances.length), { signal });
+  await world.clock.advance(1_000);
+  const waits = Promise.allSettled([client.known('other', { signal }), client.list('shop', { signal })]);
+  controller.abort('enough');
+  t.same(await waits, Array(2).fill({ status: 'rejected', reason: 'enough' }));
+  client.register(instance('a'));
+  await world.clock.advance(1_000);
+  t.same([seen, client.instances('other')], [[0], undefined]);
+});
+
 t.test('a listener that throws affects neither the other listeners nor the session', async (t) => {
   const world = new World();
   await world.serve(1);

@@ -214,14 +214,17 @@ export class Artifacts {
   }
 
   /** Lists the newest artifacts of an app, 1,000 by default. Each file of a folder is an artifact too. */
-  async list(app: string, options: { readonly limit?: number } = {}): Promise<ArtifactList> {
+  async list(app: string, options: { readonly limit?: number } & AbortOptions = {}): Promise<ArtifactList> {
     checkName(app, 'the app');
-    checkOptions(options, 'artifacts.list', { limit: true });
+    checkOptions(options, 'artifacts.list', { limit: true, signal: true });
+    const { signal } = options;
     const limit = countLimit(options.limit ?? artifactPageMax, 'limit');
     const artifacts: Artifact[] = [];
     for (let before: number | null = null; ; ) {
       const countMax = Math.max(1, Math.min(artifactPageMax, limit - artifacts.length));
-      const page: taskd.ListArtifactsResponse = await this.#transfers.ask(listArtifacts, { app, countMax, before });
+      const page: taskd.ListArtifactsResponse = await abortable(signal, () =>
+        this.#transfers.ask(listArtifacts, { app, countMax, before }),
+      );
       for (const info of page.artifacts) artifacts.push(artifactOf(info as taskd.ArtifactInfo));
       before = page.next ?? null;
       if (before !== null && artifacts.length < limit) continue;

@@ -48,12 +48,24 @@ export class DeadRecords {
    * Returns the dead letters that were neither replayed nor purged, oldest first. If there are more than `limit`,
    * returns the newest ones. `limit` defaults to 1,000 and is capped at 10,000.
    */
-  async list(group: string, filter: DeadFilter = {}, limit = 1_000): Promise<readonly DeadRecord[]> {
+  async list(
+    group: string,
+    filter: DeadFilter = {},
+    limit = 1_000,
+    options: AbortOptions = {},
+  ): Promise<readonly DeadRecord[]> {
+    checkOptions(options, 'deadRecords.list', { signal: true });
+    const { signal } = options;
+    return abortable(signal, () => this.#list(group, filter, limit, signal));
+  }
+
+  async #list(group: string, filter: DeadFilter, limit: number, signal?: AbortSignal): Promise<readonly DeadRecord[]> {
     filter = copyOptions(filter);
     const most = Math.min(countLimit(limit, 'limit'), listedMax);
     let found: DeadRecord[] = [];
     for (const topic of await this.#topics(group, filter)) {
       await topic.waiting(filter, (dead) => {
+        checkSignal(signal);
         found.push(dead);
         if (found.length >= most * 2) found = newest(found, most);
       });

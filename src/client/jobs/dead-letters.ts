@@ -5,7 +5,7 @@ import { deadStates, type Run } from '../../model/run.js';
 import { formatRunId, parseRunId } from '../../model/run-id.js';
 import { taskd } from '../../net/wire/generated/messages.js';
 import { appSettings, getRun } from '../../net/wire/methods.js';
-import type { Runs } from './runs.js';
+import type { RunFilter, Runs } from './runs.js';
 import type { ShardLog } from './shard-log.js';
 
 export interface DeadReplayOptions {
@@ -36,9 +36,11 @@ export class DeadLetters {
     this.#runs = runs;
   }
 
-  /** Lists the app's dead letters, newest first. `limit` is 1,000 by default. */
-  list(appName: string, limit?: number): Promise<readonly Run[]> {
-    return this.#runs.list(appName, { states: deadStates, ...(limit === undefined ? {} : { limit }) });
+  /** Lists the app's dead letters, newest first. `limit` is 1,000 by default. A number as `options` means `limit`. */
+  async list(appName: string, options: Pick<RunFilter, 'limit' | 'signal'> | number = {}): Promise<readonly Run[]> {
+    const given = typeof options === 'object' && options !== null ? options : { limit: options };
+    checkOptions(given, 'dead.list', { limit: true, signal: true });
+    return this.#runs.list(appName, { ...given, states: deadStates });
   }
 
   /**

@@ -95,6 +95,11 @@ t.test('aborted calls end at once, and free their places at the scheduler', (t) 
     calls.push(
       client.runs.list('a', { signal }),
       client.jobs.list('a', { signal }),
+      client.dead.list('a', { signal }),
+      client.artifacts.list('a', { signal }),
+      client.deadRecords.list('g', {}, 1, { signal }),
+      client.deadRecords.replay('g', {}, { signal }),
+      drain(client.artifacts.stream('a', 'any', { signal })),
       client.runs.logPage(id, { waitMs: 9_000, signal }),
       client.producer().flush({ signal }),
       drain(client.runs.parts(id, { signal })),
