@@ -43,7 +43,7 @@ t.test('a wrong option is refused in one sentence that names the right one', asy
     await t.rejects(client.runs.list('shop', { limit }), { message: /^limit is .*: give a whole number/ });
     await t.rejects(client.jobs.list('shop', { limit }), { message: /^limit is .*: give a whole number/ });
   }
-  for (const timeoutMs of ['500', { timeoutMs: 500 }, Number.NaN]) {
+  for (const timeoutMs of ['500', { timeoutMs: '500' }, null, Number.NaN]) {
     await t.rejects(client.runs.result('1:1' as never, timeoutMs as never), { message: /^timeoutMs is/ });
   }
   const ifAbsent = 'false' as never;
