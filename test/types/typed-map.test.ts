@@ -41,6 +41,18 @@ export async function client(): Promise<void> {
     if (run.processor === 'greet' && run.state === 'SUCCEEDED') isTrue<Same<typeof run.value, string>>();
   }
 
+  for await (const event of client.runs.watch(id)) {
+    if (event.type === 'end' && event.run.state === 'SUCCEEDED') isTrue<Same<typeof event.run.value, string>>();
+  }
+  await client.runs.submitMany('hello', [{ processor: 'greet', arguments: { name: 'you' } }, { processor: 'tidy' }]);
+  const [first] = await client.runs.submitMany('hello', [{ processor: 'greet', arguments: { name: 'you' } }]);
+  if (first?.status === 'fulfilled') {
+    const ended = await client.runs.result(first.value.id, { timeoutMs: 5 });
+    if (ended.state === 'SUCCEEDED') isTrue<Same<typeof ended.value, string>>();
+  }
+
+  // @ts-expect-error these are the arguments of count
+  await client.runs.submitMany('hello', [{ processor: 'count' }, { processor: 'greet', arguments: [1] }]);
   // @ts-expect-error there is no such processor
   await client.runs.submit('hello', { processor: 'great', arguments: { name: 'you' } });
   // @ts-expect-error greet needs arguments

@@ -36,6 +36,7 @@ const confirmMsMax = 15_000;
 const pollMsMin = 5;
 const pollMsMax = 250;
 
+/** @internal */
 export class AppPauses {
   readonly #clock: Clock;
   readonly #schedulers: Schedulers;
@@ -92,7 +93,7 @@ export class AppPauses {
   }
 }
 
-/** Converts the field `paused` of a scheduler's answer. */
+/** Converts the field `paused` of a scheduler's answer. @internal */
 export function pausedIn({ paused }: { readonly paused?: taskd.Paused.$Properties | null | undefined }): {
   readonly paused?: Paused;
 } {
