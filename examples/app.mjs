@@ -4,8 +4,12 @@ import { Worker } from 'taskd/worker';
 
 const { servers } = await startServer({ data: './taskd-data', port: 7400, adminPort: 7401 });
 
-const greet = async ({ name }, context) => `hello ${name}, at try ${context.attempt}`;
-await new Worker({ servers, app: 'hello', processors: { greet } }).start();
+const worker = new Worker({
+  servers,
+  app: 'hello',
+  processors: { greet: async ({ name }, context) => `hello ${name}, at try ${context.attempt}` },
+});
+await worker.start();
 
 const client = new TaskdClient({ servers });
 await client.jobs.put('hello', 'each-minute', { processor: 'greet', arguments: { name: 'cron' }, cron: '* * * * *' });
