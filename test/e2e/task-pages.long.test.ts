@@ -66,9 +66,11 @@ const pages = [
   'guide/steps.md',
   'guide/stopping.md',
   'guide/test-server.md',
+  'guide/submit-many.md',
   'guide/testing.md',
   'guide/threads.md',
   'guide/topics.md',
+  'guide/watch.md',
   'guide/worker-events.md',
   'guide/workers.md',
 ];
