@@ -138,7 +138,7 @@ async function build(folders) {
 async function main(mode) {
   if (mode !== '--prepare') install();
   if (!hasCompiler()) process.stderr.write('taskd: not built, as the development dependencies are missing\n');
-  else await build(mode === undefined ? ['src', 'test', 'scripts', 'examples'] : ['src']);
+  else await build(mode === undefined ? ['src', 'test', 'scripts'] : ['src']);
 }
 
 main(process.argv[2]).catch((error) => {

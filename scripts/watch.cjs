@@ -15,7 +15,7 @@ function build() {
 build();
 let timer;
 require('chokidar')
-  .watch(['src', 'test', 'scripts', 'examples', 'proto', 'package.json', 'tsconfig.json'], {
+  .watch(['src', 'test', 'scripts', 'proto', 'package.json', 'tsconfig.json'], {
     cwd: join(__dirname, '..'),
     ignored: /[\\/](generated|node_modules)$/,
     ignoreInitial: true,

@@ -1,4 +1,4 @@
-/** Runs the example of docs/move/moving.md against a server, and checks the tests that its table of features names. */
+/** Runs the example of docs/move/bullmq.md against a server, and checks the tests that docs/move/moving.md names. */
 import { existsSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { Program, root, startTaskd, type Taskd } from '../../scripts/programs.js';
@@ -12,11 +12,12 @@ t.teardown(async () => {
   remove();
 });
 
-const page = readFileSync(join(root, 'docs', 'move', 'moving.md'), 'utf8');
+const read = (name: string): string => readFileSync(join(root, 'docs', 'move', name), 'utf8');
+const page = read('moving.md');
 
 t.test('the example prints the documented output, and ends', async (t) => {
   server = await startTaskd(['standalone', '--data', join(folder, 'data'), '--port', '0', '--admin-port', '0']);
-  const blocks = [...page.matchAll(/^```js\n(.*?)^```/gms)].map(([, text]) => text!);
+  const blocks = [...read('bullmq.md').matchAll(/^```js\n(.*?)^```/gms)].map(([, text]) => text!);
   const example = blocks.find((block) => block.includes("'taskd/client'"))!;
   writeFileSync(join(folder, 'page.mjs'), example);
   const program = new Program('page.mjs', join(folder, 'page.mjs'), [], { TASKD_SERVER: server.listen });
