@@ -30,6 +30,7 @@ import { jobsMutants } from './jobs.js';
 import { keepMutants } from './keep.js';
 import { logMutants } from './log.js';
 import type { Mutant, MutantList } from './mutant.js';
+import { pauseMutants } from './pauses.js';
 import { policiesMutants } from './policies.js';
 import { producerMutants } from './producer.js';
 import { raftMutants } from './raft.js';
@@ -66,6 +67,7 @@ const lists: readonly MutantList[] = [
   stopsMutants,
   takeoverMutants,
   splitMutants,
+  pauseMutants,
   debounceMutants,
   deadlineMutants,
   stepsMutants,

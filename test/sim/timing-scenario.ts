@@ -17,12 +17,14 @@ import { layoutOf, serve } from './steps-scenario.js';
 import { Deadlines } from './timing/deadline.js';
 import { Debouncing } from './timing/debounce.js';
 import { expectPassing, type Feature, type Stage } from './timing/feature.js';
+import { Pausing } from './timing/pause.js';
 import type { ScenarioOptions, WorldResult } from './world-result.js';
 
 // biome-ignore format: one feature a row
 const featureTypes: readonly (new (stage: Stage) => Feature)[] = [
   Debouncing,
   Deadlines,
+  Pausing,
 ];
 
 /** Faults begin within `calmMs`, and last for `faultsMs`. After that, all features must be done within `settleMs`. */

@@ -50,3 +50,15 @@ t.test('an older copy does not replace a newer one, and older rules know no paus
   t.match(shard.core.views.stats(appId).paused, { wholeApp: true });
   t.end();
 });
+
+t.test('a checkpoint has the pauses, and the times of the resumes', (t) => {
+  const shard = new Harness();
+  shard.acquire();
+  for (const processor of ['p', 'q']) shard.client(encode.pauseApp({ processor }));
+  shard.client(encode.pauseApp({ processor: 'q', resume: true }));
+  const { core } = new Harness();
+  core.checkpoints.load(Buffer.concat(shard.core.checkpoints.save()), shard.nowMs);
+  t.same(core.views.stats(appId).paused, { wholeApp: false, processors: ['p'] });
+  t.equal(core.views.app(appId)!.pauses!.openSinceMs('q'), shard.wallMs);
+  t.end();
+});
