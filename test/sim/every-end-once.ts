@@ -2,7 +2,7 @@
  * Checker: *a reader of events gets each ended run exactly once*, with its outcome. The reader stores its cursor together
  * with each event, and continues from it when it is restarted.
  */
-import { mayRepeat } from '../../src/base/errors.js';
+import { ErrorCode, isTaskdError } from '../../src/base/errors.js';
 import type { TaskdClient } from '../../src/client/client.js';
 import type { Run } from '../../src/model/run.js';
 import type { Runtime } from '../../src/runtime/runtime.js';
@@ -21,7 +21,8 @@ export class EveryEndOnce {
     for (; ; await elapse(clock, random.below(3_000))) {
       const events = client.apps.events(app, { after: this.#cursor });
       const first = await events.cursor().catch((error: unknown) => {
-        if (!mayRepeat(error)) throw error;
+        const { OFFSET_OUT_OF_RANGE, DATA_REPLACED, INVALID } = ErrorCode;
+        if (!isTaskdError(error) || isTaskdError(error, OFFSET_OUT_OF_RANGE, DATA_REPLACED, INVALID)) throw error;
       });
       if (first === undefined) continue;
       if (isMine()) this.#cursor = first;

@@ -2,7 +2,7 @@
  * Merges the ended runs of an app's shards. It holds at most one page of each shard, and reads only when the consumer
  * asks for an event. The cursor moves only when an event is handed over.
  */
-import { ErrorCode, invalid, mayRepeat, TaskdError } from '../../base/errors.js';
+import { ErrorCode, invalid, isTaskdError, mayRepeat, TaskdError } from '../../base/errors.js';
 import { checkOptions, type OptionNames, shown } from '../../base/options.js';
 import type { App } from '../../link/schedulers.js';
 import { checkName } from '../../model/job-definition.js';
@@ -140,7 +140,9 @@ export class EventIterator implements AppEvents {
         await step();
         return;
       } catch (error) {
-        if (!mayRepeat(error) || this.#isOver()) throw error;
+        // A shard whose disk has failed is back after its broker's restart.
+        const isPassing = mayRepeat(error) || isTaskdError(error, ErrorCode.STORAGE_FAILED, ErrorCode.STORAGE_FULL);
+        if (!isPassing || this.#isOver()) throw error;
       }
       await new Promise<void>((resolve) => {
         const timer = this.#deps.clock.timer(retryMs, () => {

@@ -175,7 +175,7 @@ export class Apps<T extends TaskMap<T> = AnyTasks> {
   /**
    * Yields each run of the app when it ends, with its value or error. That includes the runs of jobs, parts and children.
    * Runs come in the order in which they ended; in a split app, this holds within each shard. Once it has begun, the
-   * iterator waits for as long as the cluster is unreachable.
+   * iterator waits for as long as the cluster is unavailable.
    *
    * `after` continues from a cursor without a gap or a repeat. It reaches back to the latest 100,000 ended runs of the
    * shard, and further as long as the history has all of the app's runs since the cursor. The iteration rejects with:
