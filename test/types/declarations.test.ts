@@ -14,6 +14,15 @@ const entries = [
   'client/outbox/outbox',
 ];
 
+/** Without `exactOptionalPropertyTypes`, which this repository sets, the compiler infers less. */
+const schemas = `
+import { type TaskOf, Worker } from 'taskd/worker';
+import { z } from 'zod';
+const schema = z.object({ n: z.number() });
+new Worker<{ a: TaskOf<typeof schema, number> }>({ app: 'a', processors: { a: { schema, run: ({ n }) => n } } });
+new Worker({ app: 'a', processors: { a: { schema: z.object({ n: z.number() }), run: ({ n }) => n.toFixed() } } });
+`;
+
 t.test('no entry imports the types of the generated messages', (t) => {
   for (const entry of entries) {
     const seen = new Set<string>();
@@ -92,10 +101,11 @@ t.test('a strictly typed program compiles, and so do the examples', (t) => {
   const examples = ['app.mjs', 'job.mjs', 'worker.mjs', 'queue.mjs', 'checkout.mjs'];
   for (const name of examples) cpSync(join(root, 'examples', name), join(folder, name));
   cpSync(join(root, 'examples', 'extending'), join(folder, 'extending'), { recursive: true });
+  writeFileSync(join(folder, 'schemas.mts'), schemas);
   const bothSystems = ['extensions.mts', 'extensions.cts'];
   for (const name of bothSystems) writeFileSync(join(folder, name), extensions);
   t.equal(
-    typeCheck(folder, ['program.mts', ...bothSystems, ...examples, 'extending/check.mjs'], {
+    typeCheck(folder, ['program.mts', 'schemas.mts', ...bothSystems, ...examples, 'extending/check.mjs'], {
       allowJs: true,
       checkJs: true,
     }),

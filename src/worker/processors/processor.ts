@@ -181,7 +181,8 @@ export type ProcessorOf<T extends TaskMap<T>, P extends ProcessorName<T>> =
           ? Decoding<T[P]['args'], T[P]['result'], ProcessorContext<T>>
           : never
         : Decoding<Arriving<T[P]['args'], T[P]>, T[P]['result'], ProcessorContext<T>>)
-  | BytesProcessor<T[P]['result'], ProcessorContext<T>>
+  // Among optional properties, the compiler tells the two kinds of `run` apart only by `schema`.
+  | (BytesProcessor<T[P]['result'], ProcessorContext<T>> & { readonly schema?: undefined })
   | NotBytes<FileProcessor>;
 
 /** A processor without a task map. `O` is the output of its schema, if it has one. */
@@ -192,7 +193,10 @@ type Untyped<O> =
   | SchemaProcessor<unknown, O, unknown, ProcessorContext>;
 
 /** The processors of a worker without a task map. The compiler infers `O`, the outputs of their schemas. */
-export type InferredProcessors<O> = { readonly [P in keyof O]?: Untyped<O[P]> };
+export type InferredProcessors<O> =
+  | { readonly [P in keyof O]: Untyped<O[P]> }
+  // For a choice between objects with different names.
+  | Readonly<Record<string, Exclude<Untyped<never>, { readonly schema: unknown }>>>;
 
 /** The processors of a worker, by name. A worker doesn't have to implement every processor that `T` declares. */
 export type Processors<T extends TaskMap<T> = AnyTasks> = string extends keyof T
