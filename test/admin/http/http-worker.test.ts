@@ -96,7 +96,7 @@ t.test('a run that waits for a poll is given up when its session ends, because i
   session.push({ begun: [10] });
   await clock.settle();
   session.push({ notOwner: true });
-  await clock.advance(100);
-  t.same(await worker.take(new Set(), 0, new AbortController().signal), []);
+  await clock.settle();
+  t.equal((await worker.take(new Set(), 0, new AbortController().signal)).length, 0);
   t.same(session.reports(), []);
 });
