@@ -5,8 +5,8 @@ import type { taskd } from '../net/wire/generated/messages.js';
 import { debounceMsMax, debounceProblem } from '../net/wire/policy-rules.js';
 import { checkedText } from './policy.js';
 
-/** A debounced submission needs at least these replay rules (`App.rules`). */
-export const debounceRules = 16;
+/** Begins the refusal to replay a dead letter that a newer run has superseded. @internal */
+export const supersededText = 'this dead letter is superseded by a newer run with the debounce key';
 
 /** Merges the submissions with one key into one run. See `Submission.debounce`. */
 export interface Debounce {

@@ -112,8 +112,9 @@ export interface Submission extends Work {
    * when the run has ended, also if the run waits for a retry or in its steps.
    *
    * A submission whose `idempotencyKey` is known changes nothing. Cancelling a run drops all submissions merged into
-   * it. A dead letter can't be replayed while its key has an unfinished run. Can't be combined with `runAtMs`,
-   * `delayMs`, `startWithinMs`, `parts` or `broadcast`. The call needs an answer from the scheduler.
+   * it. A dead letter can't be replayed if its key has a newer run, unless that run was cancelled. One client stores its
+   * `submit` calls for a key in the order in which they were made. Can't be combined with `runAtMs`, `delayMs`,
+   * `startWithinMs`, `parts` or `broadcast`. The call needs an answer from the scheduler.
    */
   readonly debounce?: Debounce;
 }

@@ -23,7 +23,7 @@ import {
  * The replay rules say how a shard interprets its records.
  */
 export const policyRules = 6;
-/** The version of the replay rules that `startWithinMs`, `runs.retryNow` and `apps.pause` need. */
+/** The version of the replay rules that `debounce`, `startWithinMs`, `runs.retryNow`, `apps.pause` and outboxes need. */
 export const timingRules = 16;
 
 /** A rate limit: at most `count` runs start in any window of `perMs`. */

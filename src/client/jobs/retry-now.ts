@@ -33,7 +33,7 @@ export async function retryNow(
   }
   const after = await find();
   // An extra shard of a split app can get the new rules later than the home shard.
-  if (after.dueMs === before.dueMs && after.state === before.state) {
+  if (after.dueMs === before.dueMs && after.state === before.state && after.waitsFor === before.waitsFor) {
     throw notReady('runs.retryNow is unavailable while a scheduler of an older release is running: update it', 1_000);
   }
   return after;

@@ -435,10 +435,11 @@ export class Runs<T extends TaskMap<T> = AnyTasks> {
   }
 
   /**
-   * Ends the wait of a run that is delayed, or waits for a retry. The run is then due, and waits for its limits and a
-   * worker like any other. It gets no extra attempt. For a delayed run, `startWithinMs` counts from now.
+   * Ends the wait of a run that is delayed, or waits for a retry, also that of a step. The run is then due, and waits for
+   * its limits and a worker like any other. It gets no extra attempt. For a delayed run, `startWithinMs` counts from now.
    *
-   * Rejects with CONFLICT if the run is due already, executes, waits in a step or has ended. The message says which.
+   * Rejects with CONFLICT if the run is due already, executes, has ended, or waits only for a sleep, a signal or a child.
+   * The message says which.
    */
   retryNow(id: string): Promise<Run> {
     return retryNow(this.#schedulers, this.#log, id, () => this.find(id));

@@ -1,7 +1,6 @@
 import { ErrorCode, isTaskdError, TaskdError } from '../../base/errors.js';
 import { type App, appFields, type Schedulers, type Stored } from '../../link/schedulers.js';
-import { debounceRules } from '../../model/debounce.js';
-import { rulesFor } from '../../model/policy.js';
+import { rulesFor, timingRules } from '../../model/policy.js';
 import type { Submitted } from '../../model/run.js';
 import { formatRunId, parseRunId } from '../../model/run-id.js';
 import { FieldWriter, fieldBytesMax, textBytesMax } from '../../net/wire/fields.js';
@@ -9,6 +8,7 @@ import { taskd } from '../../net/wire/generated/messages.js';
 import { findRun, getRun } from '../../net/wire/methods.js';
 import type { Clock } from '../../runtime/clock.js';
 import { type LargePayloads, needsArtifact } from '../artifacts/large-payloads.js';
+import { KeyTurns, type Turn } from './key-turns.js';
 import type { RunFolders } from './run-folders.js';
 import type { ShardLog } from './shard-log.js';
 import { Spreader } from './spreader.js';
@@ -24,6 +24,7 @@ export class Submitter {
   readonly #payloads: LargePayloads;
   readonly #folders: RunFolders;
   readonly #spreader: Spreader;
+  readonly #turns = new KeyTurns();
 
   constructor(clock: Clock, schedulers: Schedulers, log: ShardLog, payloads: LargePayloads, folders: RunFolders) {
     this.#schedulers = schedulers;
@@ -49,7 +50,14 @@ export class Submitter {
         this.#schedulers.forget(appName);
       }
     }
-    return this.#schedulers.using(appName, true, 'submit', (app) => this.#submit(app, record));
+    const turn = this.#turnOf(appName, record);
+    const submitting = this.#schedulers.using(appName, true, 'submit', (app) => this.#submit(app, record, turn));
+    return turn === undefined ? submitting : submitting.finally(turn.end);
+  }
+
+  /** The last update of a debounce key wins, so an update must not overtake one that still uploads its arguments. */
+  #turnOf(appName: string, { processor, debounce }: taskd.RunSubmit.$Properties): Turn | undefined {
+    return debounce == null ? undefined : this.#turns.take(JSON.stringify([appName, processor, debounce.key]));
   }
 
   /**
@@ -60,19 +68,24 @@ export class Submitter {
     // Ask each question once. Otherwise each run would wait for the same refusal.
     let located: Promise<App> | undefined;
     const ruleChecks = new Map<number, Promise<void>>();
-    return async (record) => {
+    const queue = async (record: taskd.RunSubmit.$Properties, turn?: Turn): Promise<Queued> => {
       const app =
         this.#schedulers.known(appName) ?? (await (located ??= this.#schedulers.app(appName, true, 'submit')));
       const rules = rulesNeeded(record);
       if (rules === 0 && !needsArtifact(record)) return { submitted: this.submit(appName, record) };
       if (!ruleChecks.has(rules)) ruleChecks.set(rules, this.#awaitRules(app, record));
       await ruleChecks.get(rules);
-      return this.#queue(app, record);
+      return this.#queue(app, record, turn);
+    };
+    return (record) => {
+      const turn = this.#turnOf(appName, record);
+      return turn === undefined ? queue(record) : queue(record, turn).finally(turn.end);
     };
   }
 
-  async #queue(app: App, record: taskd.RunSubmit.$Properties): Promise<Queued> {
+  async #queue(app: App, record: taskd.RunSubmit.$Properties, turn?: Turn): Promise<Queued> {
     const ready = needsArtifact(record) ? await this.#payloads.stored(app, record) : record;
+    if (turn?.begun !== undefined) await turn.begun;
     const storing = this.#log.append(app, taskd.RecordType.RUN_SUBMIT, encodeSubmit(ready, app));
     const submitted = storing
       .then((stored) => this.#submitted(app, record, stored))
@@ -129,9 +142,9 @@ export class Submitter {
     throw new TaskdError(ErrorCode.CONFLICT, message);
   }
 
-  async #submit(app: App, record: taskd.RunSubmit.$Properties): Promise<Submitted> {
+  async #submit(app: App, record: taskd.RunSubmit.$Properties, turn?: Turn): Promise<Submitted> {
     await this.#awaitRules(app, record);
-    return this.#submitted(app, record, await this.#store(app, record));
+    return this.#submitted(app, record, await this.#store(app, record, turn));
   }
 
   #awaitRules(app: App, record: taskd.RunSubmit.$Properties): Promise<void> {
@@ -164,9 +177,12 @@ export class Submitter {
     }
   }
 
-  async #store(app: App, record: taskd.RunSubmit.$Properties): Promise<Stored> {
+  async #store(app: App, record: taskd.RunSubmit.$Properties, turn?: Turn): Promise<Stored> {
     const value = encodeSubmit(needsArtifact(record) ? await this.#payloads.stored(app, record) : record, app);
-    return this.#log.append(app, taskd.RecordType.RUN_SUBMIT, value);
+    if (turn?.begun !== undefined) await turn.begun;
+    const storing = this.#log.append(app, taskd.RecordType.RUN_SUBMIT, value);
+    turn?.end();
+    return storing;
   }
 }
 
@@ -175,7 +191,7 @@ const mayJoinRun = (record: taskd.RunSubmit.$Properties): boolean => !!record.id
 
 /** The version of the replay rules that a submission needs. 0 if any will do. */
 function rulesNeeded(record: taskd.RunSubmit.$Properties): number {
-  if (record.debounce != null) return debounceRules;
+  if (record.debounce != null) return timingRules;
   return record.policy != null || record.idempotencyKey ? rulesFor(record.policy) : 0;
 }
 

@@ -59,3 +59,21 @@ t.test('a run expires in a pause, and behind its key', (t) =>
     }
   }),
 );
+
+t.test("retryNow ends the wait for a step's retry, which is no new start", (t) =>
+  onStage(async ({ client, worker, elapse }) => {
+    let tries = 0;
+    const flaky = (): number => {
+      if (++tries === 1) throw new Error('fails once');
+      return tries;
+    };
+    await worker({
+      p: (_: unknown, context: ProcessorContext) => context.step('s', flaky, { retry: { delaysMs: [600_000] } }),
+    });
+    const { id } = await client.runs.submit('a', { processor: 'p', startWithinMs: 5_000 });
+    await elapse(10_000);
+    await client.runs.retryNow(id);
+    await elapse(1_000);
+    t.match(await client.runs.get(id), { state: 'SUCCEEDED', attempt: 1 });
+  }),
+);

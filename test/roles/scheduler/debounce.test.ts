@@ -55,7 +55,7 @@ t.test('one successor waits while the run executes, sleeps and waits for its ret
       ids.add((await client.runs.submit('a', update(i + 1))).id);
     }
     const [id, ...others] = ids;
-    t.match((await client.runs.get(id!)).waitsFor, /^run \d+ with the same debounce key "k" to end$/);
+    t.equal((await client.runs.get(id!)).waitsFor, `run ${first.id} with the same debounce key "k" to end`);
     await client.runs.result(id!);
     t.same([seen, others], [[0, 3], []]);
   }),
@@ -80,10 +80,38 @@ t.test('a dead letter frees its key, and is replayed only while no other run has
     await client.runs.result(dead.id);
     await failing.stop();
     const next = await client.runs.submit('a', update(2));
-    await t.rejects(client.dead.replay(dead.id), { code: ErrorCode.CONFLICT, message: /has the debounce key "k"/ });
+    await t.rejects(client.dead.replay(dead.id), { code: ErrorCode.CONFLICT, message: /superseded .* key "k"/ });
     await client.runs.cancel(next.id);
     const replay = await client.dead.replay(dead.id);
     t.equal((await client.runs.submit('a', update(3))).id, replay.id);
+  }),
+);
+
+t.test('replaying all dead letters runs only the newest of a key', (t) =>
+  onStage(async ({ client, worker, elapse }) => {
+    const failing = await worker({ p: () => Promise.reject(new NonRetryable('bad')) });
+    for (const value of [1, 2, 3]) await client.runs.result((await client.runs.submit('a', update(value))).id);
+    await failing.stop();
+    const seen: number[] = [];
+    await worker({ p: (value: number) => void seen.push(value) });
+    for (const done of [1, 0]) {
+      t.match(await (await client.bulk.runs('a', 'replay')).apply(), { done, skipped: 2 });
+      await elapse(2_000);
+    }
+    t.same(seen, [3]);
+  }),
+);
+
+t.test('an update does not overtake an earlier one that uploads its arguments', (t) =>
+  onStage(async ({ client, worker }) => {
+    await worker({ p: (value: string) => value.length });
+    for (const submitLast of [
+      () => client.runs.submit('a', update('last')),
+      () => client.runs.submitMany('a', [update('last')]),
+    ]) {
+      const [{ id }] = await Promise.all([client.runs.submit('a', update('x'.repeat(100_000))), submitLast()]);
+      t.match(await client.runs.result(id), { value: 4 });
+    }
   }),
 );
 

@@ -3,6 +3,7 @@ import { Argument, type Command } from 'commander';
 import { runJson } from '../../../admin/operations/runs.js';
 import { ErrorCode, isTaskdError, TaskdError } from '../../../base/errors.js';
 import type { Selection } from '../../../client/jobs/bulk.js';
+import { supersededText } from '../../../model/debounce.js';
 import { deadStates } from '../../../model/run.js';
 import { InputError } from '../../../text/input-error.js';
 import { counted, parseCount, parseRunId } from '../../../text/quantities.js';
@@ -227,6 +228,7 @@ async function checkReplayable({ client }: CommandContext, id: string): Promise<
 /**
  * Replays dead runs and prints the new runs. If an error interrupts the replay, still prints the runs created so far.
  * With --all, skips runs that are no longer dead letters, for example because another client replayed them.
+ * Skipping a superseded dead letter is no failure, because a newer run has its work.
  * `Selection.apply` is not used, because it doesn't return the new runs.
  */
 async function replayRuns(
@@ -264,7 +266,7 @@ async function replayRuns(
         if (outcome.status === 'fulfilled') replayed.push({ run: outcome.value.id, replayOf: step[i]! });
         else if (all !== undefined && isTaskdError(outcome.reason, ErrorCode.CONFLICT, ErrorCode.NOT_FOUND)) {
           output.note(`skipped ${step[i]}: ${outcome.reason.message}`);
-          exitCode = exitCodeOf(outcome.reason);
+          if (!outcome.reason.message.includes(supersededText)) exitCode = exitCodeOf(outcome.reason);
         } else failures.push(outcome.reason);
       }
       if (failures.length > 0) throw failures[0];

@@ -110,7 +110,9 @@ export class Decider {
   #expireCompensations(monoMs: number): void {
     const { compensations, ownership } = this.#state;
     while (compensations.nextDueMs <= monoMs && this.#decisions.room > 0) {
-      const message = { epoch: ownership.epoch, run: compensations.takeNext() };
+      const run = compensations.takeNext();
+      if (run === undefined) continue;
+      const message = { epoch: ownership.epoch, run };
       this.#decisions.add(RecordType.COMPENSATION_EXPIRED, taskd.CompensationExpired.encode(message).finish());
     }
   }

@@ -3,6 +3,7 @@
  * the rules change. Each Acquire record specifies which rules apply to the records after it. If you change what replay
  * does, add a number here. Describe the change in the comment on `Acquire.rules` in scheduler-records.proto.
  */
+import { timingRules } from '../../../model/policy.js';
 
 /** The rules of the first release. Also the default if an Acquire record doesn't specify `rules`. */
 export const replayRulesFirst = 1;
@@ -44,7 +45,7 @@ export const replayRulesFullDisk = 14;
 /** Adds steps, signals and children. See steps/journal.ts. */
 export const replayRulesSteps = 15;
 /** Adds debounced runs, deadlines to start, pauses, and RunHurry. */
-export const replayRulesTiming = 16;
+export const replayRulesTiming: number = timingRules;
 
 /** The newest rules that this program knows. */
 export const replayRulesNewest: number = replayRulesTiming;

@@ -30,12 +30,15 @@ export function runView(shard: number, app: string, run: RunSnapshot): RunView {
     endedMs: run.endedMs,
     workerId: run.workerId,
     priority: run.priority,
-    waitsFor: run.waitsFor,
+    // The core doesn't know its shard, so it names a run only by its offset.
+    waitsFor: run.waitsFor.replace(earlierRun, `run ${shard}:`),
     timeoutMs: run.timeoutMs,
     delaysMs: [...run.delaysMs],
     links: run.links,
   };
 }
+
+const earlierRun = /^run (?=\d+ with the same debounce key)/;
 
 type ReadRecord = (offset: number) => Promise<StoredRecord | undefined>;
 

@@ -5,9 +5,12 @@
  * A submission with the key is an *update* of the key's newest run if that run is *open*: no worker can have begun it.
  * Otherwise it creates a run. Only the order of the log decides this. A dispatch takes the arguments when its RunLeased
  * is replayed, so it includes an update that the owner hadn't seen when it decided on the lease.
+ *
+ * A newer run of a key *supersedes* the key's older dead letters, unless it was cancelled. They can't be replayed, because
+ * their arguments would overwrite newer ones.
  */
 
-import type { taskd } from '../../../../net/wire/generated/messages.js';
+import { taskd } from '../../../../net/wire/generated/messages.js';
 import { packNumbers, unpackNumbers } from '../checkpoints/packed-numbers.js';
 import type { Journals } from '../steps/journal.js';
 import { Duplicates } from './idempotency-keys.js';
@@ -32,6 +35,8 @@ export class Debounces {
   readonly #byRow = new Map<number, Debounced>();
   /** The rows of each key's unfinished runs, oldest first. */
   readonly #lines = new Map<string, number[]>();
+  /** The row of each key's newest dead letter, until a newer run of the key succeeds. */
+  readonly #lastDead = new Map<string, number>();
   /** Maps the offsets of recent updates to their runs. */
   readonly updates: Duplicates = new Duplicates();
 
@@ -57,6 +62,11 @@ export class Debounces {
   /** Returns the row of the key's newest unfinished run, or 0. */
   newest(scope: string): number {
     return this.#lines.get(scope)?.at(-1) ?? 0;
+  }
+
+  isSuperseded(dead: number): boolean {
+    const scope = this.of(dead)?.scope;
+    return scope !== undefined && (this.#lines.has(scope) || this.#lastDead.get(scope) !== dead);
   }
 
   /** A run is open again after its first lease was returned unstarted. */
@@ -85,7 +95,9 @@ export class Debounces {
   ended(row: number): number {
     const scope = this.of(row)?.scope;
     if (scope === undefined) return 0;
-    if (!this.#runs.isDeadLetter(row)) this.forget(row);
+    if (this.#runs.isDeadLetter(row)) this.#lastDead.set(scope, row);
+    else this.forget(row);
+    if (this.#runs.state.get(row) === taskd.RunState.SUCCEEDED) this.#lastDead.delete(scope);
     const line = this.#lines.get(scope)!;
     const at = line.indexOf(row);
     line.splice(at, 1);
@@ -95,17 +107,29 @@ export class Debounces {
 
   /** Call this when a run stops being a dead letter. */
   forget(row: number): void {
+    const scope = this.of(row)?.scope;
+    if (scope === undefined) return;
+    if (this.#lastDead.get(scope) === row) this.#lastDead.delete(scope);
     this.#byRow.delete(row);
   }
 
   *saved(): Generator<taskd.SavedDebounce.$Properties> {
     for (const [row, { scope, sinceMs, leftMs }] of this.#byRow) {
-      yield { run: this.#runs.id.get(row), scope, sinceMs, leftMs: Number.isFinite(leftMs) ? leftMs : null };
+      const isLastDead = this.#lastDead.get(scope) === row;
+      yield {
+        run: this.#runs.id.get(row),
+        scope,
+        sinceMs,
+        leftMs: Number.isFinite(leftMs) ? leftMs : null,
+        isLastDead,
+      };
     }
   }
 
-  restore({ run, scope, sinceMs, leftMs }: taskd.SavedDebounce): void {
-    this.add(this.#runs.find(run), { scope, sinceMs, leftMs: leftMs ?? Number.POSITIVE_INFINITY });
+  restore({ run, scope, sinceMs, leftMs, isLastDead }: taskd.SavedDebounce): void {
+    const row = this.#runs.find(run);
+    if (isLastDead) this.#lastDead.set(scope, row);
+    this.add(row, { scope, sinceMs, leftMs: leftMs ?? Number.POSITIVE_INFINITY });
   }
 
   /** Returns nothing if there are no updates. */

@@ -3,11 +3,12 @@ import type { ShardState } from '../shard-state.js';
 import { Flag, Place } from './run-table.js';
 import type { RunWaiting } from './run-waiting.js';
 
-const { RunState } = taskd;
+const { RunState, StepKind } = taskd;
 
 /**
- * RunHurry: makes a run due that waits for its start time or for a retry. Returns why that is impossible, or ''. The
- * answer doesn't depend on whether the owner has made the run READY, because the log doesn't say so.
+ * RunHurry: makes a run due that waits for its start time or for a retry, also of a step. Returns why that is
+ * impossible, or ''. The answer doesn't depend on whether the owner has made the run READY, because the log
+ * doesn't say so.
  */
 export function hurry(state: ShardState, waiting: RunWaiting, run: number, appendMs: number): string {
   const { runs, journals, relations, deadlines, pastAttempts } = state;
@@ -15,7 +16,7 @@ export function hurry(state: ShardState, waiting: RunWaiting, run: number, appen
   if (row === 0 || !runs.isLive(row)) return 'it has ended';
   if (runs.isLeased(row)) return 'a worker has it already';
   if (runs.hasFlag(row, Flag.INVALID)) return 'it is invalid, and will be refused';
-  if (journals.isSuspended(row)) return 'it waits in one of its steps';
+  if (journals.isSuspended(row)) return hurrySteps(state, row, appendMs);
   if (relations.groups.has(row) && runs.due.get(row) <= appendMs) return 'it has begun, with its parts';
   if (runs.due.get(row) <= appendMs) return 'it is due already';
   runs.due.set(row, appendMs);
@@ -24,6 +25,19 @@ export function hurry(state: ShardState, waiting: RunWaiting, run: number, appen
   if (runs.state.get(row) !== RunState.READY && !runs.hasFlag(row, Flag.PARKED) && !runs.hasPlace(row, Place.HELD)) {
     waiting.stopWaiting(row);
     waiting.due(row);
+  }
+  return '';
+}
+
+/** Makes the retries of a suspended run's steps due. The owner then closes these waits with StepDue, as usual. */
+function hurrySteps({ journals, waitTimers }: ShardState, row: number, appendMs: number): string {
+  const journal = journals.of(row)!;
+  const retries = [...journal.waits!.values()].filter(({ kind }) => kind === StepKind.STEP_KIND_RETRY);
+  if (retries.length === 0) return 'it waits in one of its steps';
+  for (const wait of retries) {
+    waitTimers.disarm(wait);
+    wait.dueMs = Math.min(wait.dueMs, appendMs);
+    waitTimers.arm(journal, wait, appendMs);
   }
   return '';
 }

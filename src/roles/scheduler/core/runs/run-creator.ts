@@ -1,5 +1,6 @@
 import { ErrorCode } from '../../../../base/errors.js';
 import { nameLengthMax, runArgumentsBytesMax } from '../../../../base/limits.js';
+import { supersededText } from '../../../../model/debounce.js';
 import { taskd } from '../../../../net/wire/generated/messages.js';
 import { hasParts } from '../../../../net/wire/policy-rules.js';
 import type { StoredRecord } from '../../../../storage/batch/record.js';
@@ -199,10 +200,8 @@ export class RunCreator {
       return false;
     }
     const { debounces } = this.#state;
-    const scope = debounces.of(dead)?.scope;
-    if (scope !== undefined && debounces.newest(scope) !== 0) {
-      const problem = `an unfinished run has the debounce key ${debounces.quotedKey(dead)} of this dead letter`;
-      const message = `${problem}: let that run do the work and purge the dead letter, or cancel that run and replay again`;
+    if (debounces.isSuperseded(dead)) {
+      const message = `${supersededText} ${debounces.quotedKey(dead)}: purge it, or submit its arguments again if they are still right`;
       verdicts.set(id, { accepted: false, code: ErrorCode.CONFLICT, message });
       return false;
     }

@@ -4,6 +4,7 @@
  *
  * It ends when its processor has dealt with the cancel. A *final* cancel ends it sooner: a client's second cancel, or the
  * deletion of its app. At the time limit it becomes a dead letter, whose replay goes on compensating.
+ * A pause postpones that limit.
  */
 import { compensationMsMax } from '../../../../model/steps.js';
 import type { ReadyQueues } from '../dispatch/ready-queue.js';
@@ -82,10 +83,18 @@ export class Compensations {
     return this.#limits?.size ? this.#limits.values().next().value! : Number.POSITIVE_INFINITY;
   }
 
-  /** Returns the id of the run that `nextDueMs` is about. The caller must write its CompensationExpired. */
-  takeNext(): number {
+  /**
+   * Returns the id of the run that `nextDueMs` is about. The caller must write its CompensationExpired. If the run was
+   * paused for any of its time, gives it the whole time again, which keeps `#limits` in order, and returns undefined.
+   */
+  takeNext(): number | undefined {
+    const { runs, queues, logClock } = this.#state;
     const row = this.#limits!.keys().next().value!;
     this.#limits!.delete(row);
-    return this.#state.runs.id.get(row);
+    const { app, processor } = queues.of(row);
+    const openSinceMs = app.pauses?.openSinceMs(processor) ?? 0;
+    if (openSinceMs === 0 || logClock.nowMs - openSinceMs >= compensationMsMax) return runs.id.get(row);
+    this.#limits!.set(row, logClock.monoMs + compensationMsMax);
+    return undefined;
   }
 }

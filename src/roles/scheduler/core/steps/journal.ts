@@ -24,8 +24,8 @@ export interface Wait {
   readonly kind: taskd.StepKind;
   /** For a WAIT: the name of the signal. Otherwise the name of the step. */
   readonly name: string;
-  /** When the wait is due, by the wall clock. -1: never. */
-  readonly dueMs: number;
+  /** When the wait is due, by the wall clock. -1: never. A RunHurry can bring it forward. */
+  dueMs: number;
   /** For a wait with a delay: the append time at which it began. 0 for a wait until a time. */
   readonly sinceMs: number;
   /** The handle of its timer in `WaitTimers`, or 0. Only the owner has timers. */

@@ -111,6 +111,31 @@ t.test('a checkpoint has the keys, the successors, the updates and the records t
   t.equal(loaded.views.original(merged), successor);
 });
 
+t.test('a checkpoint knows which dead letters are superseded', async (t) => {
+  const h = owned();
+  h.worker();
+  const ended = (key: string, outcome: taskd.Outcome): number => {
+    h.client(update({ debounce: { key, delayMs: 100 }, retry: { attemptsMax: 1 } }));
+    h.pass(100);
+    const { run, token } = h.dispatch();
+    h.append([encode.report({ run, token, outcome })], BatchClass.WORKER);
+    h.settle();
+    return run;
+  };
+  const dead = ['mended', 'k', 'k'].map((key) => ended(key, Outcome.OUTCOME_FAILED));
+  ended('mended', Outcome.OUTCOME_SUCCEEDED);
+  const loaded = new ShardCore(h.nowMs, { planner: everyPlanner });
+  loaded.checkpoints.load(Buffer.concat(h.core.checkpoints.save()), h.nowMs);
+  const known = h.log.length;
+  const replays = dead.map((run) => h.client(encode.replay(run)));
+  for (const batch of h.log.slice(known)) loaded.replay(batch, h.nowMs);
+  for (const { views } of [h.core, loaded])
+    t.same(
+      replays.map((id) => views.run(id) !== undefined),
+      [false, false, true],
+    );
+});
+
 t.test('an invalid update is refused, and changes nothing', async (t) => {
   const h = owned();
   const run = h.client(update());

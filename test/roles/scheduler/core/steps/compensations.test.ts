@@ -180,6 +180,22 @@ t.test('the time limit begins with the first lease, and holds through a takeover
   t.end();
 });
 
+t.test('the time limit spares a paused run, and gives it time after the resume', (t) => {
+  const h = new TwinShard();
+  const lease = compensating(h);
+  h.suspend(lease);
+  h.client(encode.pauseApp({}));
+  h.pass(2 * compensationMsMax);
+  h.pass(compensationMsMax - 1_000);
+  h.client(encode.pauseApp({ resume: true }));
+  h.acquire('next');
+  h.pass(compensationMsMax - 1);
+  t.same(listed(h, RunState.CANCELLING), [lease.run]);
+  h.pass(compensationMsMax);
+  t.equal(h.state(lease.run), RunState.DEAD);
+  t.end();
+});
+
 t.test('the time limit stops an attempt that executes, and the error of a child names its own limit', (t) => {
   const h = new TwinShard();
   const parent = h.start();
