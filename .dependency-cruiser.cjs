@@ -45,7 +45,7 @@ const layers = {
   'roles/scheduler': { layers: [...shared, 'storage/state-machine'] },
 
   worker: { layers: ['client', 'embedded', ...shared, 'follow', 'runtime/node'] },
-  embedded: { layers: ['model', 'base'], packages: [node] },
+  embedded: { layers: ['model', 'runtime/node', 'base'], packages: [node] },
   client: { layers: [...shared, 'runtime/node'] },
   link: { layers: [...shared, 'runtime/node'] },
   discovery: { layers: ['model', ...net, 'timer', 'runtime', 'runtime/node', 'base'] },

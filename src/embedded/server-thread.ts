@@ -1,6 +1,7 @@
 import { Worker } from 'node:worker_threads';
 import { ErrorCode, TaskdError } from '../base/errors.js';
 import { thrownMessage } from '../base/thrown.js';
+import { toStandardError } from '../runtime/node/stderr-logger.js';
 import type { FromThread, Question, ThreadSettings, ToThread } from './thread-messages.js';
 
 /**
@@ -17,8 +18,9 @@ export class ServerThread {
   #hasEnded = false;
 
   constructor(settings: ThreadSettings) {
-    // The application's options, such as loaders and --input-type, are not meant for the server.
-    const options = { workerData: settings, execArgv: [], stdout: true, name: 'taskd server' };
+    // The application's options, such as loaders, preloads and --input-type, are not meant for the server.
+    const env = { ...process.env, NODE_OPTIONS: '' };
+    const options = { workerData: settings, execArgv: [], env, stdout: true, name: 'taskd server' };
     this.#thread = new Worker(new URL('../programs/server-thread/main.js', import.meta.url), options);
     this.#thread.on('message', (message: FromThread) => this.#received(message));
     this.#thread.on('error', (cause) => {
@@ -60,7 +62,7 @@ export class ServerThread {
         this.#asked.shift()!.reject(new TaskdError(message.failure.code, message.failure.message));
         break;
       case 'log':
-        process.stderr.write(message.line);
+        toStandardError(message.line);
         break;
       case 'failed':
         this.#failed(new TaskdError(message.failure.code, message.failure.message));
@@ -72,7 +74,7 @@ export class ServerThread {
     if (this.#failure !== undefined) return;
     this.#failure = error;
     // After the start, no call may be waiting that could report it.
-    if (this.#hasStarted) process.stderr.write(`taskd error: ${error.message}\n`);
+    if (this.#hasStarted) toStandardError(`taskd error: ${error.message}\n`);
   }
 
   #whyEnded(): TaskdError {

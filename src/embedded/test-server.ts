@@ -1,3 +1,4 @@
+import { rmSync } from 'node:fs';
 import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -22,8 +23,21 @@ export interface TestServer {
    * `Date.now()` in your process doesn't move.
    */
   advance(ms: number): Promise<void>;
-  /** Stops the server, and removes its folder. Stop workers and clients first. */
+  /** Stops the server, and removes its folder. Stop workers and clients first. The process's exit removes it too. */
   close(): Promise<void>;
+}
+
+/** The folders of the servers that are not closed. */
+const folders = new Set<string>();
+
+function removeFolders(): void {
+  for (const folder of folders) {
+    try {
+      rmSync(folder, { recursive: true, force: true, maxRetries: 3 });
+    } catch {
+      // The server's thread is still writing. A leftover folder must not change the exit code of the tests.
+    }
+  }
 }
 
 /**
@@ -35,7 +49,13 @@ export async function startTestServer(...given: unknown[]): Promise<TestServer> 
   if (given.length > 0) throw invalid('startTestServer has no options: for a fixed folder or port, use startServer');
   const dataFolder = await mkdtemp(join(tmpdir(), 'taskd-test-'));
   const thread = new ServerThread({ dataFolder, port: 0, adminPort: undefined, isForTests: true });
-  const remove = (): Promise<void> => rm(dataFolder, { recursive: true, force: true });
+  if (folders.size === 0) process.on('exit', removeFolders);
+  folders.add(dataFolder);
+  const remove = async (): Promise<void> => {
+    await rm(dataFolder, { recursive: true, force: true });
+    folders.delete(dataFolder);
+    if (folders.size === 0) process.off('exit', removeFolders);
+  };
   const address = await thread.ask({ kind: 'start' }).catch(async (error: unknown) => {
     await remove();
     throw error;

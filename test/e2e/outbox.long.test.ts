@@ -245,6 +245,74 @@ t.test('options pass through, and a delay counts from the call', async (t) => {
   );
 });
 
+t.test('a deadline to start counts from the call, and flush waits for the rows', async (t) => {
+  const pool = await newDatabase(t, 'deadlines');
+  const minuteMs = 60_000;
+  const cases = {
+    stale: { startWithinMs: 30 * minuteMs },
+    staleAfterDelay: { startWithinMs: 30 * minuteMs, delayMs: 10 * minuteMs },
+    staleAfterTime: { startWithinMs: 30 * minuteMs, runAtMs: Date.now() - 40 * minuteMs },
+    fresh: { startWithinMs: 90 * minuteMs },
+    freshAfterDelay: { startWithinMs: 30 * minuteMs, delayMs: 50 * minuteMs },
+    freshAfterTime: { startWithinMs: 30 * minuteMs, runAtMs: Date.now() - 10 * minuteMs },
+  };
+  const worker = new Worker({ servers, app: 'deadlines', logger: silentLogger, processors: { p: () => {} } });
+  await worker.start();
+  t.teardown(() => worker.drain());
+  for (const [idempotencyKey, options] of Object.entries(cases))
+    await outbox.submit(pool, 'deadlines', { processor: 'p', idempotencyKey, ...options });
+  await pool.query("UPDATE taskd_outbox SET created_at = created_at - interval '1 hour'");
+  const relay = outbox.relay(pool, client);
+  await relay.flush();
+  t.equal(await submitted('deadlines'), 6);
+  await relay.close();
+  await t.rejects(relay.flush(), { code: ErrorCode.CANCELLED });
+  for (const key of Object.keys(cases)) {
+    const { state } = await client.runs.result((await client.runs.withKey('deadlines', key))!.id);
+    t.equal(state, key.startsWith('stale') ? 'TIMED_OUT' : 'SUCCEEDED', key);
+  }
+});
+
+t.test('outbox.sql may run in many processes at once, and beside an open transaction', async (t) => {
+  const pool = await newDatabase(t, 'definitions');
+  for (const table of ['first', 'public.second']) {
+    const other = new Outbox({ table });
+    await Promise.all(Array.from({ length: 6 }, () => pool.query(other.sql)));
+    const transaction = await pool.connect();
+    await transaction.query('BEGIN');
+    await other.submit(transaction, 'a', { processor: 'p' });
+    await t.resolves(pool.query(`SET LOCAL lock_timeout = '1s'; ${other.sql}`));
+    await transaction.query('ROLLBACK');
+    transaction.release();
+  }
+});
+
+t.test('locked rows hold up neither the pool nor other apps', async (t) => {
+  const pool = await newDatabase(t, 'locks');
+  // In three apps the oldest row is locked, and in three the second one.
+  const apps = ['a', 'b', 'c', 'd', 'e', 'f'].map((name) => `locked-${name}`);
+  for (const app of [...apps, ...apps]) await outbox.submit(pool, app, { processor: 'p' });
+  const transaction = await pool.connect();
+  await transaction.query('BEGIN');
+  await transaction.query('SELECT FROM taskd_outbox WHERE id IN (1, 2, 3, 10, 11, 12) FOR UPDATE');
+  let refusedLocks = 0;
+  const query = (text: string, values: string[]): Promise<unknown> =>
+    pool.query(text, values).catch((error: { code: string }) => {
+      if (error.code === '55P03') refusedLocks++;
+      throw error;
+    });
+  const relay = outbox.relay({ query }, client);
+  await until(() => refusedLocks >= 3);
+  await outbox.submit(pool, 'unlocked', { processor: 'p' });
+  await until(async () => (await pool.query("SELECT FROM taskd_outbox WHERE app = 'unlocked'")).rows.length === 0);
+  t.strictSame((await pool.query('SELECT FROM pg_locks WHERE NOT granted')).rows, []);
+  await transaction.query('COMMIT');
+  transaction.release();
+  await relay.close();
+  await relayAll(pool);
+  t.strictSame(await Promise.all(apps.map(submitted)), [2, 2, 2, 2, 2, 2]);
+});
+
 t.test('a refused row keeps its error, blocks nothing, and can be retried', async (t) => {
   const pool = await newDatabase(t, 'refusals');
   const token = await keeper.invite(server.address, 'narrow', ['submit:allowed']);

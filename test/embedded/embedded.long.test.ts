@@ -1,5 +1,8 @@
-import { readFileSync, renameSync, writeFileSync } from 'node:fs';
+import { spawn } from 'node:child_process';
+import { once } from 'node:events';
+import { mkdtempSync, readdirSync, readFileSync, renameSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
+import { text } from 'node:stream/consumers';
 import { freePort, Program, root, runProgram, startTaskd } from '../../scripts/programs.js';
 import { TaskdClient } from '../../src/client/client.js';
 import { type ServerOptions, startServer } from '../../src/embedded/embedded.js';
@@ -44,6 +47,39 @@ t.test('a server leaves its host alone, and says why it cannot start or continue
     renameSync(data, join(folder, 'moved'));
   });
   await t.rejects(server.close(), { message: /has stopped.*was moved or deleted/ });
+});
+
+/** Runs a module whose standard error has no reader. Returns its exit code and its output. */
+async function runHost(code: string, env: NodeJS.ProcessEnv = {}): Promise<[number, string]> {
+  const host = spawn(process.execPath, ['--input-type=module', '-e', code], { cwd: folder, env });
+  host.stderr.destroy();
+  const [[exitCode], output] = await Promise.all([once(host, 'exit'), text(host.stdout)]);
+  return [exitCode, output];
+}
+
+t.test('a host survives the log of its server when standard error has no reader', async (t) => {
+  const code = `
+    import { startTestServer } from 'taskd/testing';
+    import { TaskdClient } from 'taskd/client';
+    const { servers, advance, close } = await startTestServer();
+    const client = new TaskdClient({ servers });
+    for (const app of ['a', 'b', 'c']) {
+      await client.runs.submit(app, { processor: 'absent' });
+      await advance(1000); // warns that the run has no worker
+    }
+    await client.close();
+    await close();
+    console.log('alive');`;
+  t.same(await runHost(code), [0, 'alive\n']);
+});
+
+t.test("the host's preloads run once, and its exit removes a test server's folder", async (t) => {
+  const preload = join(folder, 'preload.cjs');
+  writeFileSync(preload, "require('node:fs').writeSync(1, 'preloaded\\n');");
+  const env = { NODE_OPTIONS: `--require "${preload}"`, TMPDIR: mkdtempSync(join(folder, 'tmp-')) };
+  const code = "import { startTestServer } from 'taskd/testing'; await startTestServer(); process.exit();";
+  t.same(await runHost(code, env), [0, 'preloaded\n']);
+  t.same(readdirSync(env.TMPDIR), []);
 });
 
 t.test("the README's example keeps its data through a kill, and standalone opens its folder", async (t) => {

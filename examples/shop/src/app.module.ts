@@ -8,6 +8,7 @@ import {
   StandardSchemaValidationPipe,
 } from '@nestjs/common';
 import { APP_FILTER, APP_PIPE } from '@nestjs/core';
+import type { OutboxRelay } from 'taskd/outbox';
 import { Worker } from 'taskd/worker';
 import { AdminController } from './admin.controller.js';
 import { Database, tables } from './database.js';
@@ -53,6 +54,8 @@ export class AppModule
     };
   }
 
+  relay!: OutboxRelay;
+
   constructor(
     private readonly database: Database,
     private readonly outbox: TaskOutbox,
@@ -66,7 +69,7 @@ export class AppModule
   }
 
   async onApplicationBootstrap() {
-    this.outbox.relay(this.database, this.taskd);
+    this.relay = this.outbox.relay(this.database, this.taskd);
     await this.worker.start();
   }
 

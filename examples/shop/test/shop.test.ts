@@ -44,7 +44,7 @@ async function request(method: string, path: string, body?: object) {
 
 /** Waits until the relay has handed the outbox to taskd, and then lets `ms` pass there. */
 async function pass(ms: number) {
-  await expect.poll(async () => (await database.query('SELECT FROM taskd_outbox')).rows).toEqual([]);
+  await shop.get(AppModule).relay.flush();
   await server.advance(ms);
 }
 

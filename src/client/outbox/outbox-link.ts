@@ -66,8 +66,9 @@ export class OutboxLink {
     const keys = [...records.keys()];
     const stored = await Promise.all(
       keys.map((key, i) => {
-        const outboxRow = { key, readAt, after: keys[i - 1] ?? '' };
-        const value = taskd.RunSubmit.encode({ ...records.get(key), appId: app.appId, outboxRow }).finish();
+        const record = records.get(key)!;
+        const outboxRow = { ...record.outboxRow, key, readAt, after: keys[i - 1] ?? '' };
+        const value = taskd.RunSubmit.encode({ ...record, appId: app.appId, outboxRow }).finish();
         return this.#log.append(app, taskd.RecordType.RUN_SUBMIT, value).catch((error: unknown) => refuse(key, error));
       }),
     );
@@ -94,6 +95,7 @@ export class OutboxLink {
     } catch {
       throw invalid("the column submission can't be decoded: delete the row, and add rows only with outbox.submit");
     }
+    if (record.policy?.startWithinMs) record.outboxRow = { lateMs: Math.max(0, ageMs - (record.delayMs ?? 0)) };
     if (record.delayMs) record.delayMs = Math.max(0, record.delayMs - ageMs);
     return needsArtifact(record) ? this.#payloads.stored(app, record) : record;
   }

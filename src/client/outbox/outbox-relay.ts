@@ -9,25 +9,28 @@
  * 6. Delete them.
  *
  * A relay may stop after any step, for any time. The next one starts at step 1, and skips 3 and 4 for marked rows.
+ * A statement that has timed out ends its batch. If it takes effect later, that is the same as a relay that was paused.
  */
 
 import type { Timer } from '../../runtime/clock.js';
 import type { Runtime } from '../../runtime/runtime.js';
-import { within } from '../../runtime/waiting.js';
+import { elapse, within } from '../../runtime/waiting.js';
 import type { Database } from './database.js';
 import { isRefusal, type OutboxLink, type Outcome, type Position } from './outbox-link.js';
 import type { OutboxTable, Row } from './outbox-table.js';
+import { RelayPool } from './relay-pool.js';
 
 const pollMs = 100;
 /** The pause after the database has failed. After other errors, the relay waits until its claim has expired. */
 const failedPollMs = 1_000;
+const flushPollMs = 20;
 const warningPauseMs = 30_000;
 const closeWaitMs = 5_000;
 
 /** Submits the committed rows of an outbox. Create it with `outbox.relay`. */
 export class OutboxRelay {
   readonly #table: OutboxTable;
-  readonly #pool: Database;
+  readonly #pool: RelayPool;
   readonly #link: OutboxLink;
   readonly #runtime: Runtime;
   /** The running loops, by app. */
@@ -40,11 +43,23 @@ export class OutboxRelay {
   /** @internal */
   constructor(table: OutboxTable, pool: Database, link: OutboxLink) {
     this.#table = table;
-    this.#pool = pool;
+    this.#pool = new RelayPool(pool, link.runtime.clock);
     this.#link = link;
     this.#runtime = link.runtime;
     link.relays.add(this);
     this.#polling = this.#poll();
+  }
+
+  /**
+   * Resolves when each row that was committed before this call has been submitted or refused, by any relay. In a test,
+   * call it before the test server's `advance`.
+   *
+   * It keeps waiting while taskd is unavailable. It rejects if its own query fails, and with CANCELLED once the relay is
+   * closed.
+   */
+  async flush(): Promise<void> {
+    const lastId = await this.#table.lastId(this.#pool);
+    while (await this.#table.hasUnsubmitted(this.#pool, lastId)) await elapse(this.#runtime.clock, flushPollMs);
   }
 
   /**
@@ -56,6 +71,7 @@ export class OutboxRelay {
     this.#timer?.cancel();
     const { clock } = this.#runtime;
     await within(clock, clock.monotonicMs() + closeWaitMs, Promise.all([this.#polling, ...this.#loops.values()]));
+    this.#pool.close();
     this.#link.relays.delete(this);
   }
 

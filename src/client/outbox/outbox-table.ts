@@ -42,6 +42,8 @@ const idsAndKeys = (rows: readonly Row[]): string[] => [
 export class OutboxTable {
   readonly definition: string;
   readonly #name: string;
+  /** Like `isAmong`, but the statement fails at once if another transaction has locked one of the rows. */
+  readonly #isAmongNoWait: string;
 
   constructor(name: string) {
     if (typeof name !== 'string' || !/^([a-z_][a-z\d_]{0,62}\.)?[a-z_][a-z\d_]{0,54}$/.test(name)) {
@@ -50,7 +52,16 @@ export class OutboxTable {
       );
     }
     this.#name = name.replace(/\w+/g, '"$&"');
-    this.definition = `CREATE TABLE IF NOT EXISTS ${this.#name} (
+    this.#isAmongNoWait = `id = ANY (ARRAY(SELECT id FROM ${this.#name} WHERE ${isAmong} FOR UPDATE NOWAIT))`;
+    const [table, schema] = name.split('.').reverse();
+    // CREATE INDEX locks the table before it looks for the index, and IF NOT EXISTS doesn't see a concurrent creation.
+    this.definition = `DO $$ BEGIN
+PERFORM pg_advisory_xact_lock(hashtext('taskd outbox'));
+IF EXISTS (
+  SELECT FROM pg_indexes
+  WHERE schemaname = ${schema === undefined ? 'current_schema()' : `'${schema}'`} AND indexname = '${table}_pending'
+) THEN RETURN; END IF;
+CREATE TABLE IF NOT EXISTS ${this.#name} (
   id bigint GENERATED ALWAYS AS IDENTITY PRIMARY KEY,
   key uuid NOT NULL DEFAULT gen_random_uuid(),
   app text NOT NULL,
@@ -61,7 +72,8 @@ export class OutboxTable {
   is_submitted boolean NOT NULL DEFAULT false,
   error text
 );
-CREATE INDEX IF NOT EXISTS "${name.split('.').at(-1)}_pending" ON ${this.#name} (app, id) WHERE error IS NULL;
+CREATE INDEX IF NOT EXISTS "${table}_pending" ON ${this.#name} (app, id) WHERE error IS NULL;
+END $$;
 `;
   }
 
@@ -80,15 +92,17 @@ CREATE INDEX IF NOT EXISTS "${name.split('.').at(-1)}_pending" ON ${this.#name} 
   }
 
   /**
-   * Claims the app's oldest row for a short time. Returns false if there is none, or if it is claimed. Claims only keep
-   * relays from doing the same work: no guarantee depends on them.
+   * Claims the app's oldest row for a short time. Returns false if there is none, or if it is claimed or locked. Claims
+   * only keep relays from doing the same work: no guarantee depends on them.
    */
   async claim(database: Database, app: string): Promise<boolean> {
     const text = `WITH claimed AS (
-        UPDATE ${this.#name} SET claimed_at = now()
-        WHERE id = (SELECT id FROM ${this.#name} WHERE app = $1 AND error IS NULL ORDER BY id LIMIT 1)
-          AND (claimed_at IS NULL OR claimed_at NOT BETWEEN now() - ${claimTime} AND now() + ${claimTime})
-        RETURNING id
+        UPDATE ${this.#name} SET claimed_at = now() WHERE id = (
+          SELECT id FROM ${this.#name}
+          WHERE id = (SELECT id FROM ${this.#name} WHERE app = $1 AND error IS NULL ORDER BY id LIMIT 1)
+            AND (claimed_at IS NULL OR claimed_at NOT BETWEEN now() - ${claimTime} AND now() + ${claimTime})
+          FOR UPDATE SKIP LOCKED
+        ) RETURNING id
       ) SELECT id::text FROM claimed`;
     return (await select(database, text, app)).length > 0;
   }
@@ -116,19 +130,31 @@ CREATE INDEX IF NOT EXISTS "${name.split('.').at(-1)}_pending" ON ${this.#name} 
 
   /** The mark must survive a crash of the database, so this commit is synchronous whatever the session's setting. */
   async markSubmitted(database: Database, rows: readonly Row[]): Promise<void> {
-    const text = `WITH marked AS (UPDATE ${this.#name} SET is_submitted = true, error = NULL WHERE ${isAmong})
+    const text = `WITH marked AS (UPDATE ${this.#name} SET is_submitted = true, error = NULL WHERE ${this.#isAmongNoWait})
       SELECT set_config('synchronous_commit', 'on', true) WHERE current_setting('synchronous_commit') = 'off'`;
     await execute(database, text, ...idsAndKeys(rows));
   }
 
   async markRefused(database: Database, rows: readonly Row[], error: string): Promise<void> {
-    const text = `WITH refused AS (SELECT id FROM ${this.#name} WHERE ${isAmong})
+    const text = `WITH refused AS (SELECT id FROM ${this.#name} WHERE ${isAmong} FOR UPDATE NOWAIT)
       UPDATE ${this.#name} SET error = $3, claimed_at = NULL WHERE id IN (SELECT id FROM refused) AND NOT is_submitted`;
     await execute(database, text, ...idsAndKeys(rows), error.replaceAll('\0', ''));
   }
 
   async delete(database: Database, rows: readonly Row[]): Promise<void> {
-    await execute(database, `DELETE FROM ${this.#name} WHERE ${isAmong}`, ...idsAndKeys(rows));
+    await execute(database, `DELETE FROM ${this.#name} WHERE ${this.#isAmongNoWait}`, ...idsAndKeys(rows));
+  }
+
+  async lastId(database: Database): Promise<string> {
+    const [row] = await select<{ id: string }>(database, `SELECT coalesce(max(id), 0)::text AS id FROM ${this.#name}`);
+    return row!.id;
+  }
+
+  /** True if a row up to `lastId` is neither submitted nor refused. */
+  async hasUnsubmitted(database: Database, lastId: string): Promise<boolean> {
+    const text = `SELECT id::text FROM ${this.#name}
+      WHERE id <= $1::text::bigint AND error IS NULL AND NOT is_submitted LIMIT 1`;
+    return (await select(database, text, lastId)).length > 0;
   }
 
   async refused(database: Database): Promise<RefusedRow[]> {

@@ -31,7 +31,10 @@ const submitRemedy = 'put all settings into the third argument, such as { proces
  * The optional type parameter `T` is the map of tasks, as for `TaskdClient`.
  */
 export class Outbox<T extends TaskMap<T> = AnyTasks> {
-  /** The statements that create the table and its index, unless they exist. Put them into a migration. */
+  /**
+   * SQL that creates the table and its index, unless they exist. Put it into a migration, or run it at each start: it
+   * doesn't lock an existing table, and several processes may run it at once.
+   */
   readonly sql: string;
   readonly #table: OutboxTable;
   readonly #clock = new NodeClock();
@@ -50,8 +53,9 @@ export class Outbox<T extends TaskMap<T> = AnyTasks> {
    * Like `runs.submit`, but only inserts a row, so the run exists if and only if `transaction` commits. Needs no taskd
    * server. Rejects with INVALID or TOO_LARGE before it uses the transaction; the driver's errors pass through.
    *
-   * The rows of one transaction and app are submitted in the order of these calls. `delayMs` counts from this call. The
-   * run has no id yet: to find it later, give it an `idempotencyKey` and call `runs.withKey`.
+   * The rows of one transaction and app are submitted in the order of these calls. `delayMs` and `startWithinMs` count
+   * from this call. The run has no id yet: to find it later, give it an `idempotencyKey` and call
+   * `runs.withKey`.
    */
   async submit<P extends ProcessorName<T>>(
     transaction: Database,
@@ -69,6 +73,8 @@ export class Outbox<T extends TaskMap<T> = AnyTasks> {
   /**
    * Starts a relay, which submits committed rows with `client` and then deletes them. It looks for rows ten times a
    * second. After an error, it logs a warning with the client's logger and tries again. Any number of relays may run.
+   * A relay runs at most two statements at a time, and waits for no locked row. It gives up a statement after 10 s; this
+   * time doubles until the database answers again.
    *
    * `pool` must lead to the primary server, and commit each statement at once.
    */

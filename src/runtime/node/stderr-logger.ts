@@ -70,9 +70,17 @@ export class StderrLogger implements Logger {
   }
 }
 
-function toStandardError(line: string): void {
-  if (process.stderr.writableLength < waitingBytesMax) process.stderr.write(line);
+/** Drops the line if standard error is full or broken, for example because its reader has gone. */
+export function toStandardError(line: string): void {
+  if (process.stderr.writableLength < waitingBytesMax) process.stderr.write(line, afterWrite);
 }
+
+/** The stream emits 'error' after this callback. Without a listener, that would end the application. */
+function afterWrite(error: Error | null | undefined): void {
+  if (error) process.stderr.off('error', ignore).once('error', ignore);
+}
+
+function ignore(): void {}
 
 /** Formats fields as JSON. Replaces each error with its message, which `JSON.stringify` would omit. */
 function textOf(fields: object): string {

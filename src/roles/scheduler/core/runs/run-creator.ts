@@ -68,14 +68,14 @@ export class RunCreator {
     const row = tryDecode(taskd.OutboxRow, value.subarray(outboxRow.start, outboxRow.end));
     const keys = (this.#state.queues.app(appId).outboxKeys ??= new OutboxKeys());
     if (row === undefined || !keys.take(row, record.offset)) return false;
-    this.#submitted(record, true, appendMs, '');
+    this.#submitted(record, true, appendMs, '', row.lateMs);
     const problem = this.#state.bad.get(record.offset);
     if (problem !== undefined) keys.refuse(row.key, record.offset, problem);
     return true;
   }
 
   /** `#submit` has the record's fields if `isRead` is true. */
-  #submitted(record: Submission, isRead: boolean, appendMs: number, refusal: string): boolean {
+  #submitted(record: Submission, isRead: boolean, appendMs: number, refusal: string, lateMs = 0): boolean {
     const { runs, queues, specs, hasPolicies } = this.#state;
     const value = record.value ?? noBytes;
     const fields = this.#submit;
@@ -129,7 +129,12 @@ export class RunCreator {
     } else if (debounce !== undefined) this.#machine.debouncer.begin(row, scope, debounce, appendMs);
     else if (fields.runAtMs >= 0) this.#waiting.waitUntil(row, fields.runAtMs, appendMs);
     else this.#waiting.waitFor(row, RunState.SCHEDULED, Math.max(0, fields.delayMs), appendMs);
-    if (hasKeys && problem === '') this.#state.deadlines.begin(row, runs.due.get(row), fields.runAtMs > appendMs);
+    if (hasKeys && problem === '') {
+      const dueMs = runs.due.get(row);
+      // A row of an outbox may have become due while it waited in its table.
+      const firstDueMs = Math.min(dueMs, Math.max(0, fields.runAtMs, dueMs - lateMs));
+      this.#state.deadlines.begin(row, firstDueMs, fields.runAtMs > appendMs);
+    }
     return true;
   }
 
