@@ -8,6 +8,7 @@ import { jobRunProblem } from '../core/jobs/job-machine.js';
 import type { JobSnapshot, RunSnapshot } from '../core/queries/snapshots.js';
 import { argumentsOf, digestIn } from '../core/runs/arguments-cache.js';
 import { orphanError } from '../core/runs/orphans.js';
+import { lostMax, lostWorkerRemedy } from '../core/runs/retry-policy.js';
 
 type RunView = taskd.RunView.$Properties;
 
@@ -130,6 +131,8 @@ const codecsAboutRuns = new Map<number, { decode(value: Uint8Array): { readonly 
   [taskd.RecordType.COMPENSATION_EXPIRED, taskd.CompensationExpired],
 ]);
 
+const lostError = 'the lease was lost: its worker was not heard of any more';
+
 function errorWithoutReport({ state, attempt, lost }: RunEnd, type: number, value: Uint8Array): string {
   switch (type) {
     case taskd.RecordType.JOB_RUN:
@@ -157,9 +160,9 @@ function errorWithoutReport({ state, attempt, lost }: RunEnd, type: number, valu
       if (state === taskd.RunState.CANCELLED)
         return 'cancelled, but its worker did not confirm that the attempt stopped';
       // A lease that ends after its timeout does not count as lost.
-      return state === taskd.RunState.TIMED_OUT || lost === 0
-        ? 'the attempt timed out, and its processor did not stop'
-        : 'the lease was lost: its worker was not heard of any more';
+      if (state === taskd.RunState.TIMED_OUT || lost === 0)
+        return 'the attempt timed out, and its processor did not stop';
+      return state === taskd.RunState.DEAD && (lost ?? 0) > lostMax ? `${lostError}. ${lostWorkerRemedy}` : lostError;
     case taskd.RecordType.ATTEMPT_TIMED_OUT:
       return 'the attempt timed out';
     case taskd.RecordType.COMPENSATION_EXPIRED:

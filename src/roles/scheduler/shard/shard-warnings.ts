@@ -3,13 +3,14 @@ import { formatRunId } from '../../../model/run-id.js';
 import { RateLimitedLog } from '../../../net/rpc/rate-limited-log.js';
 import type { Runtime } from '../../../runtime/runtime.js';
 import type { Effect, Notice } from '../core/effects.js';
+import { lostWorkerRemedy } from '../core/runs/retry-policy.js';
 import type { ShardCore } from '../core/shard-core.js';
 
 /** A problem is logged when it first occurs, and then once per this many occurrences. */
 const logEach = 1_000;
 
 const notices: Readonly<Record<Notice, string>> = {
-  lost: "a run's worker exited or disconnected, or hangs: the run will be retried if it has attempts left and is not cancelled",
+  lost: `a run's worker exited or disconnected, or hangs: the run will be retried if it has attempts left and is not cancelled. ${lostWorkerRemedy}`,
   dead: 'a run failed for the last time and is a dead letter now: see `taskctl dlq show`',
 };
 
