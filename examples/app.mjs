@@ -2,7 +2,7 @@ import { TaskdClient } from 'taskd/client';
 import { startServer } from 'taskd/server';
 import { Worker } from 'taskd/worker';
 
-const { servers } = await startServer({ data: './taskd-data', port: 7400, adminPort: 7401 });
+const { servers, close } = await startServer({ data: './taskd-data', port: 7400, adminPort: 7401 });
 
 const worker = new Worker({
   servers,
@@ -12,6 +12,9 @@ const worker = new Worker({
 await worker.start();
 
 const client = new TaskdClient({ servers });
+const stop = () => worker.drain({ timeoutMs: 5_000 }).then(() => client.close().then(close));
+for (const signal of ['SIGINT', 'SIGTERM']) process.on(signal, stop);
+
 await client.jobs.put('hello', 'each-minute', { processor: 'greet', arguments: { name: 'cron' }, cron: '* * * * *' });
 const { id } = await client.runs.submit('hello', { processor: 'greet', arguments: { name: 'you' } });
 const run = await client.runs.result(id);

@@ -97,7 +97,7 @@ t.test("the README's example keeps its data through a kill, and standalone opens
       t.match((await runProgram('taskctl', ['jobs', 'ls', 'hello'], { environment })).out, 'each-minute');
       t.match(await (await fetch(`http://127.0.0.1:${adminPort}/api/v1/apps`)).text(), '"hello"');
     }
-    t.has(await app.stop(signal), { signal });
+    t.has(await app.stop(signal), signal === 'SIGKILL' ? { signal } : { code: 0 });
   }
   const { program, listen } = await startTaskd(['standalone', '--data', data, '--port', '0', '--admin-port', '0']);
   const client = new TaskdClient({ servers: [listen] });
