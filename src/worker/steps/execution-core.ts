@@ -102,7 +102,7 @@ export class ExecutionCore<A> {
   storedCount = 0;
   /** Set this when the attempt was stopped. No more steps begin. */
   isStopped = false;
-  /** Set this when the worker drains. The execution then suspends instead of beginning a step. */
+  /** Set this when the worker drains or the run is paused. The execution then suspends instead of beginning a step. */
   isDraining = false;
   /** True once the cancel was thrown into the processor. */
   isCancelHanded = false;

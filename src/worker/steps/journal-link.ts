@@ -42,7 +42,7 @@ export interface StoreAnswer {
   readonly length: number;
   /** Why the first step without an index was refused. */
   readonly refusal?: Refusal;
-  /** The worker is draining, so the execution must suspend instead of beginning another step. */
+  /** The worker is draining or the run is paused, so the execution must suspend instead of beginning another step. */
   readonly isDraining?: boolean;
 }
 

@@ -64,6 +64,8 @@ interface Lease {
   length: number;
   /** Since when a draining worker has been repeating a call for this lease. */
   stalledMs: number | undefined;
+  /** True once the owner wants the run back, because of a pause or for another worker. It then doesn't linger. */
+  isLeaving: boolean;
 }
 
 interface Sending {
@@ -105,11 +107,19 @@ export class SessionSteps implements StepHost<Attempt> {
   }
 
   linkOf(attempt: Attempt): JournalLink {
-    const lease: Lease = { attempt, sequence: 1, known: 0, length: attempt.journalStart.length, stalledMs: undefined };
+    const lease: Lease = {
+      attempt,
+      sequence: 1,
+      known: 0,
+      length: attempt.journalStart.length,
+      stalledMs: undefined,
+      isLeaving: false,
+    };
     return {
       store: (steps) => this.#store(lease, steps),
       read: (from) => this.#read(lease, from),
-      linger: (limitMs, mayBeAtWork) => this.#linger(lease, mayBeAtWork || !this.#session().skipsTime ? limitMs : 0),
+      linger: (limitMs, mayBeAtWork) =>
+        this.#linger(lease, mayBeAtWork || !(lease.isLeaving || this.#session().skipsTime) ? limitMs : 0),
       suspend: (known) => this.#events.suspended(attempt, known),
     };
   }
@@ -257,7 +267,7 @@ export class SessionSteps implements StepHost<Attempt> {
       );
   }
 
-  #answered(sending: Sending, { indexes, ids, length, code, message }: taskd.StoredSteps): void {
+  #answered(sending: Sending, { indexes, ids, length, code, message, isPaused, shouldMove }: taskd.StoredSteps): void {
     const { lease, resolve } = sending;
     const isRefused = code !== 0 && !passingCodes.includes(code as ErrorCode);
     if (!isRefused && indexes.length === 0) {
@@ -268,9 +278,10 @@ export class SessionSteps implements StepHost<Attempt> {
     lease.sequence += indexes.length;
     lease.length = Math.max(lease.length, length);
     lease.stalledMs = undefined;
+    if (isPaused || shouldMove) lease.isLeaving = true;
     lease.known = Math.max(lease.known, (indexes.at(-1) ?? -1) + 1);
     if (code === ErrorCode.CONFLICT) this.#events.leaseLost(lease.attempt);
-    const answer = { indexes, ids, length, isDraining: this.#core.isDraining };
+    const answer = { indexes, ids, length, isDraining: this.#core.isDraining || isPaused === true };
     resolve(isRefused ? { ...answer, refusal: { code: code as ErrorCode, message } } : answer);
   }
 

@@ -5,6 +5,7 @@ import type { CommittedBatch } from '../../../storage/state-machine/task-log.js'
 import { Checkpoints } from './checkpoints/checkpoints.js';
 import type { Allowance, DiskLimit } from './decider.js';
 import { Decider } from './decider.js';
+import { isFailedTry } from './dispatch/avoidance.js';
 import type { BlockedWorker } from './dispatch/blocked-workers.js';
 import type { PickerSource } from './dispatch/router.js';
 import type { Claim, Report, SessionInfo } from './dispatch/session.js';
@@ -25,7 +26,7 @@ import { endedRunsMaxDefault, type UnwrittenRuns } from './runs/ended-runs.js';
 import { Mark } from './runs/run-table.js';
 import { ShardState } from './shard-state.js';
 import type { Calls } from './steps/calls.js';
-import { type CheckedSteps, checkSteps, storedSteps } from './steps/step-requests.js';
+import { type CheckedSteps, checkSteps, leasedRow, storedSteps } from './steps/step-requests.js';
 import type { Refusal } from './steps/step-rules.js';
 import { TimeSkips } from './time-skips.js';
 
@@ -360,12 +361,22 @@ export class ShardCore {
    * been replayed, or if there are none, call `storedSteps`. Call this only while this process owns the shard.
    */
   checkSteps(appId: number, lease: taskd.LeaseSteps): CheckedSteps {
-    return checkSteps(this.#state, appId, lease);
+    const checked = checkSteps(this.#state, appId, lease);
+    if (checked.records.length === 0) return checked;
+    const row = leasedRow(this.#state, appId, lease);
+    // A repeated request begins with steps that are stored already, and those must not count twice.
+    const from = (this.#state.journals.of(row)?.stored?.length ?? 0) + 1 - lease.sequence;
+    for (let i = 0; i < checked.records.length; i++)
+      this.#owner.avoidance.tried(row, lease.steps[from + i] as taskd.Step);
+    return checked;
   }
 
   /** Returns the answer for the worker. `refusal` is that of `checkSteps`. */
   storedSteps(appId: number, lease: taskd.LeaseSteps, refusal: Refusal | undefined): taskd.StoredSteps.$Properties {
-    return storedSteps(this.#state, appId, lease, refusal);
+    const stored = storedSteps(this.#state, appId, lease, refusal);
+    const row = lease.steps.some(isFailedTry) ? leasedRow(this.#state, appId, lease) : 0;
+    if (row !== 0 && this.#owner.avoidance.shouldMove(row, this.#owner.monoMs)) stored.shouldMove = true;
+    return stored;
   }
 
   // Time.

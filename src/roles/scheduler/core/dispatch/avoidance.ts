@@ -8,6 +8,8 @@
  * 3. Not a worker on which the run has failed; with a sticky strategy, failed twice. If all others are busy, the run
  *    waits `patienceMs` for them, and the runs behind it go first.
  *
+ * A failed try of a step counts like a failed attempt.
+ *
  * None of this is in the log. It only guides the owner's choice of a worker.
  */
 import { taskd } from '../../../../net/wire/generated/messages.js';
@@ -21,7 +23,7 @@ import type { SessionTable } from './session-table.js';
 import type { Standing } from './standing.js';
 import { WorkerHealth } from './worker-health.js';
 
-const { Outcome } = taskd;
+const { Outcome, StepKind } = taskd;
 
 /** How long a retry waits for busy workers, before it goes to a worker on which it has failed. */
 const patienceMs = 5_000;
@@ -38,11 +40,13 @@ export interface Placed {
 export class Avoidance {
   readonly health: WorkerHealth;
   readonly #state: ShardState;
+  readonly #sessions: SessionTable;
   readonly #router: Router;
   readonly #failures: RunFailures;
 
   constructor(state: ShardState, sessions: SessionTable, router: Router, effects: EffectQueue) {
     this.#state = state;
+    this.#sessions = sessions;
     this.#router = router;
     this.#failures = new RunFailures(state);
     this.health = new WorkerHealth(state, sessions, effects);
@@ -62,10 +66,30 @@ export class Avoidance {
     // A run that only one worker may take can't move, and allows no comparison between workers.
     if (!isFailure || runs.isCancelledByCaller(row) || queue.route?.worker) return;
     if (isPostponed(report)) this.#failures.postponed(row);
-    else {
-      const key = isSticky(queue.route) ? runs.policyOf(row)?.key : '';
-      this.health.failed(session, queue, report, this.#failures.failed(row, session.info.workerId), key);
-    }
+    else this.#failed(row, session, queue, report);
+  }
+
+  /** Learns from a step that a leased run stores. The failure of a step's last try counts when the attempt reports it. */
+  tried(row: number, step: taskd.Step): void {
+    const { runs, queues, journals } = this.#state;
+    // Other results prove nothing: a broken worker may succeed in all steps before the one that it always fails.
+    const hasRecovered = step.kind === StepKind.STEP_KIND_RESULT && journals.of(row)?.tries?.has(step.name) === true;
+    if (!hasRecovered && !isFailedTry(step)) return;
+    const session = this.#holderOf(row);
+    const queue = queues.of(row);
+    if (session === undefined || runs.isCancelledByCaller(row) || queue.route?.worker) return;
+    if (hasRecovered) this.health.succeeded(session, queue, true);
+    else this.#failed(row, session, queue, { error: step.error });
+  }
+
+  #failed(row: number, session: Session, queue: ReadyQueue, report: Report): void {
+    const key = isSticky(queue.route) ? this.#state.runs.policyOf(row)?.key : '';
+    this.health.failed(session, queue, report, this.#failures.failed(row, session.info.workerId), key);
+  }
+
+  #holderOf(row: number): Session | undefined {
+    const holder = this.#state.runs.holder.get(row);
+    return holder === 0 ? undefined : this.#sessions.at(holder);
   }
 
   /** Learns from a report with `unfit`. Returns true if another worker should try the run, and no attempt counts. */
@@ -93,6 +117,14 @@ export class Avoidance {
   /** False if the run may go to any worker of its queue, as nearly all runs may. */
   applies(queue: ReadyQueue, row: number): boolean {
     return (this.health.isProbing(queue) || this.#failures.of(row) !== undefined) && !queue.route?.worker;
+  }
+
+  /** True if a leased run, one of whose steps has just failed a try, prefers another worker for the next try. */
+  shouldMove(row: number, monoMs: number): boolean {
+    const session = this.#holderOf(row);
+    const queue = this.#state.queues.of(row);
+    if (session === undefined || queue.route?.worker || !hasLeft(this.#failures.of(row), session, queue)) return false;
+    return this.#router.responsive(queue, monoMs).some((other) => other !== session);
   }
 
   /** Chooses a worker for the run in `first`. If that run waits for busy workers, chooses one for a run behind it. */
@@ -204,6 +236,11 @@ export class Avoidance {
 function hasLeft(failures: Failures | undefined, { info }: Session, { route }: ReadyQueue): boolean {
   const first = failures?.failedOn.indexOf(info.workerId) ?? -1;
   return first >= 0 && (!isSticky(route) || failures!.failedOn.includes(info.workerId, first + 1));
+}
+
+/** True if a step has failed and will be tried again, unless it has only asked to be called later. */
+export function isFailedTry({ kind, errorName }: taskd.Step.$Properties): boolean {
+  return kind === StepKind.STEP_KIND_RETRY && errorName !== 'RetryAfter';
 }
 
 /** True if the processor asked to be called again later, which says nothing about its worker. */

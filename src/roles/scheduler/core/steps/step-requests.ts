@@ -61,7 +61,9 @@ export function storedSteps(
   const journal = state.journals.of(row);
   const from = lease.sequence - 1;
   const indexes = from < 0 ? [] : (journal?.stored?.slice(from, from + lease.steps.length) ?? []);
-  const stored = { indexes, ids: indexes.map((index) => journal!.at(index).at), length: journal?.length ?? 0 };
+  const ids = indexes.map((index) => journal!.at(index).at);
+  const stored: taskd.StoredSteps.$Properties = { indexes, ids, length: journal?.length ?? 0 };
+  if (state.queues.of(row).isPaused) stored.isPaused = true;
   const missing = lease.steps[indexes.length] as taskd.Step | undefined;
   if (missing === undefined) return stored;
   // Replay refuses a checked step if a signal has used up the room in between.
@@ -69,7 +71,8 @@ export function storedSteps(
   return { ...stored, ...(stepRefusal(missing, usageOf(journal)) ?? refusal ?? unknown) };
 }
 
-function leasedRow({ runs, queues }: ShardState, appId: number, { run, token }: taskd.LeaseSteps): number {
+/** The row of the lease's run, or 0 if the lease has ended. */
+export function leasedRow({ runs, queues }: ShardState, appId: number, { run, token }: taskd.LeaseSteps): number {
   const row = runs.find(run);
   return row !== 0 && runs.isLeased(row) && runs.lease.get(row) === token && queues.of(row).app.id === appId ? row : 0;
 }
