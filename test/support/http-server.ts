@@ -36,6 +36,8 @@ export interface HttpServer {
   readonly servers: string;
   /** Sends a request to a path after `/api/v1`. */
   ask(method: string, path: string, question?: Question): Promise<Answer>;
+  /** Closes the API, as a server does when it begins to shut down. */
+  closeApi(): Promise<void>;
   /** Returns a connection string for a new token. */
   invite(...rights: string[]): Promise<string>;
 }
@@ -73,6 +75,7 @@ export async function openHttpServer(
     port,
     servers: `127.0.0.1:${roles.address.port}`,
     ask: (method, path, question) => send(port, method, path, question),
+    closeApi: () => api.close(),
     invite: (...rights) => keeper!.invite(roles.address, rights.join(' '), rights),
   };
 }

@@ -1,6 +1,8 @@
 /** Processors with a schema. The compiler must refuse the code after each `@ts-expect-error`. */
 import { z } from 'zod';
+import { z as z3 } from 'zod/v3';
 import type { StandardSchema, TaskdClient, TaskOf } from '../../src/client/client.js';
+import { withParsed } from '../../src/worker/processors/schema-check.js';
 import { runProcessor } from '../../src/worker/testing.js';
 import { type ProcessorContext, type Processors, Worker } from '../../src/worker/worker.js';
 import t from '../support/tap.js';
@@ -36,6 +38,15 @@ t.test('wrong arguments fail for good, and name their fields', async (t) => {
 t.test('a schema that throws fails only the attempt', async (t) => {
   const schema = byHand(() => Promise.reject(new Error('the database is away')));
   t.match(await errorOf(schema), { isRetryable: true, error: { message: 'the database is away' } });
+});
+
+t.test('an asynchronous check of zod runs once, and its error fails only the attempt', async (t) => {
+  let checks = 0;
+  const check = (): Promise<boolean> => Promise.reject(new Error(`check ${++checks} failed`));
+  for (const [i, schema] of [z.number().refine(check), z3.number().refine(check)].entries()) {
+    t.match(await errorOf(schema, 1), { isRetryable: true, error: { message: `check ${i + 1} failed` } });
+  }
+  t.equal(withParsed(z.number(), 1, String), '1', 'a synchronous schema stays synchronous');
 });
 
 t.test('a wrong processor is refused', async (t) => {

@@ -12,7 +12,7 @@ import { checkSite } from './guard.js';
 import { type CreateDriver, HttpWorkers } from './http-workers.js';
 import { parseJsonBody } from './json-body.js';
 import { openApi } from './openapi.js';
-import { checked, HttpProblem, problemOf } from './problems.js';
+import { checked, draining, HttpProblem, problemOf } from './problems.js';
 import type { ApiCall } from './route.js';
 import { RouteTable, routes } from './routes.js';
 
@@ -41,7 +41,7 @@ export class HttpApi {
   readonly #options: ApiOptions;
   readonly #clients: ApiClients;
   readonly #workers: HttpWorkers;
-  readonly #streams = new EventStreams();
+  readonly #streams: EventStreams = new EventStreams(() => this.#isClosed);
   #isClosed = false;
   readonly #table: RouteTable = new RouteTable(routes);
 
@@ -88,8 +88,7 @@ export class HttpApi {
     // Don't use `URL` here: it would resolve the path segments "." and "..".
     const [path] = url.split('?', 1) as [string];
     checkSite(method, headers, access !== undefined);
-    if (this.#isClosed)
-      throw new HttpProblem(503, 'DRAINING', 'this server is shutting down: use another one, or try again');
+    if (this.#isClosed) throw draining();
     if (path === `${prefix}/openapi.json` && method === 'GET') return { status: 200, body: openApi(routes) };
     const found = path.startsWith(`${prefix}/`) ? this.#table.find(method, path.slice(prefix.length)) : [];
     if (!('route' in found)) throw notFound(path, found);

@@ -2,7 +2,7 @@ import { once } from 'node:events';
 import type { ServerResponse } from 'node:http';
 import { setTimeout as elapse } from 'node:timers/promises';
 import { jsonText } from '../../text/json.js';
-import { HttpProblem, problemOf } from './problems.js';
+import { draining, HttpProblem, problemOf } from './problems.js';
 
 const streamsMax = 100;
 const checkMs = 1_000;
@@ -19,7 +19,13 @@ export interface ServerEvent {
 
 /** Answers with server-sent events. The cluster is polled only while a client is connected. */
 export class EventStreams {
+  readonly #isDraining: () => boolean;
   #count = 0;
+
+  /** `isDraining` tells whether the server is shutting down, which makes the sources of all streams fail. */
+  constructor(isDraining: () => boolean) {
+    this.#isDraining = isDraining;
+  }
 
   /**
    * Calls `read` every second. Sends the first result as an event, and then each result that differs from the previous
@@ -57,7 +63,8 @@ export class EventStreams {
           alive ??= setInterval(() => response.writableNeedDrain || response.write(':\n\n'), aliveMs);
           await write(response, gone, (id === undefined ? '' : `id: ${id}\n`) + eventText(name, jsonText(data)));
         }
-      } catch (error) {
+      } catch (cause) {
+        const error = this.#isDraining() ? draining() : cause;
         const { code, message } = problemOf(error);
         if (response.headersSent && !gone.aborted)
           response.write(eventText('failed', jsonText({ error: { code, message } })));

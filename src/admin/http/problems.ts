@@ -18,6 +18,10 @@ export class HttpProblem extends Error {
   }
 }
 
+export function draining(): HttpProblem {
+  return new HttpProblem(503, 'DRAINING', 'this server is shutting down: use another one, or try again');
+}
+
 const statuses: Readonly<Partial<Record<ErrorCode, number>>> = {
   [ErrorCode.INVALID]: 400,
   [ErrorCode.MALFORMED]: 400,

@@ -3,7 +3,10 @@ import type { AnyTasks, ProcessorName, TaskMap, ValueOf } from '../../model/task
 
 /** Options of `apps.events`. */
 export interface AppEventsOptions {
-  /** Continues after this cursor. Default: begins now, and creates the app if it doesn't exist. */
+  /**
+   * Continues after this cursor, and waits if the cluster is down. Default: begins now, which fails if the cluster is
+   * down, and creates the app if it doesn't exist.
+   */
   readonly after?: string | undefined;
   /** Ends the iteration at once, which then rejects with the signal's reason. */
   readonly signal?: AbortSignal | undefined;

@@ -2,14 +2,15 @@
  * Merges the ended runs of an app's shards. It holds at most one page of each shard, and reads only when the consumer
  * asks for an event. The cursor moves only when an event is handed over.
  */
-import { ErrorCode, invalid, isTaskdError, mayRepeat, TaskdError } from '../../base/errors.js';
-import { checkOptions, type OptionNames, shown } from '../../base/options.js';
+import { checkSignal, onAbort } from '../../base/abortable.js';
+import { ErrorCode, isTaskdError, mayRepeat, TaskdError } from '../../base/errors.js';
+import { checkOptions, type OptionNames } from '../../base/options.js';
 import type { App } from '../../link/schedulers.js';
 import { checkName } from '../../model/job-definition.js';
 import { type PayloadCodec, resultValue } from '../../model/payload.js';
 import { type Run, runOf } from '../../model/run.js';
 import type { taskd } from '../../net/wire/generated/messages.js';
-import type { Timer } from '../../runtime/clock.js';
+import { elapse } from '../../runtime/waiting.js';
 import type { LargePayloads } from '../artifacts/large-payloads.js';
 import type { AppEvent, AppEvents, AppEventsOptions } from './app-events.js';
 import { checkCursor, formatCursor, type Place, parseCursor } from './cursor.js';
@@ -26,10 +27,11 @@ export interface EventDeps extends EventSources {
 
 export class EventIterator implements AppEvents {
   readonly #deps: EventDeps;
-  readonly #signal: AbortSignal | undefined;
+  readonly #forgetSignal: (() => void) | undefined;
   readonly #shards = new Map<number, ShardEvents>();
   readonly #reading = new Set<ShardEvents>();
-  readonly #pauses = new Set<Timer>();
+  /** Aborted when the iteration is over. */
+  readonly #stop = new AbortController();
   /** Called when a step in the background or the whole iteration has ended. */
   readonly #waiting: (() => void)[] = [];
   /** Set when the iterator has begun. */
@@ -45,14 +47,12 @@ export class EventIterator implements AppEvents {
     checkOptions(options, 'the options of apps.events', optionNames);
     const { after, signal } = options;
     if (after !== undefined) checkCursor(after);
-    if (signal !== undefined && typeof signal?.addEventListener !== 'function') {
-      throw invalid(`signal is ${shown(signal)}: give an AbortSignal`);
-    }
     this.#deps = deps;
-    this.#signal = signal;
-    if (signal?.aborted) this.#abort();
+    const abort = (): void => this.#finish({ error: signal!.reason });
+    if (signal?.aborted) abort();
     else {
-      signal?.addEventListener('abort', this.#abort);
+      checkSignal(signal);
+      this.#forgetSignal = onAbort(signal, abort);
       this.#inBackground(this.#begin(appName, after));
     }
   }
@@ -78,13 +78,15 @@ export class EventIterator implements AppEvents {
     return done;
   }
 
-  readonly #abort = (): void => this.#finish({ error: this.#signal!.reason });
   readonly #isOver = (): boolean => this.#end !== undefined;
 
   async #begin(appName: string, after: string | undefined): Promise<void> {
-    const { app } = await this.#deps.schedulers.locate(appName, after === undefined);
+    // Without a cursor, waiting through an outage would move the beginning, and skip runs unnoticed.
+    const locate = () => this.#deps.schedulers.locate(appName, after === undefined);
+    const { app } = await (after === undefined ? locate() : this.#patiently(locate));
     for (const place of after === undefined ? [] : parseCursor(app, after)) this.#shard(app, place.shard, place);
-    const open = (shard: ShardEvents): Promise<void> => (after === undefined ? shard.skipToEnd() : shard.read(false));
+    const open = (shard: ShardEvents): Promise<void> =>
+      after === undefined ? shard.skipToEnd() : this.#patiently(() => shard.read(false));
     const home = this.#shard(app, app.shard);
     await open(home);
     await Promise.all(home.extraShards.map((shard) => open(this.#shard(app, shard))));
@@ -133,24 +135,17 @@ export class EventIterator implements AppEvents {
     return oldest;
   }
 
-  /** Repeats `step` for as long as the cluster is unavailable. */
-  async #patiently(step: () => Promise<unknown>): Promise<void> {
-    while (!this.#isOver()) {
+  /** Repeats `step` for as long as the cluster is unavailable. Rejects once the iteration is over. */
+  async #patiently<V>(step: () => Promise<V>): Promise<V> {
+    for (;;) {
       try {
-        await step();
-        return;
+        return await step();
       } catch (error) {
         // A shard whose disk has failed is back after its broker's restart.
         const isPassing = mayRepeat(error) || isTaskdError(error, ErrorCode.STORAGE_FAILED, ErrorCode.STORAGE_FULL);
-        if (!isPassing || this.#isOver()) throw error;
+        if (!isPassing) throw error;
       }
-      await new Promise<void>((resolve) => {
-        const timer = this.#deps.clock.timer(retryMs, () => {
-          this.#pauses.delete(timer);
-          resolve();
-        });
-        this.#pauses.add(timer);
-      });
+      await elapse(this.#deps.clock, retryMs, this.#stop.signal);
     }
   }
 
@@ -172,8 +167,8 @@ export class EventIterator implements AppEvents {
 
   #finish(end: { readonly error?: unknown }): void {
     this.#end ??= end;
-    this.#signal?.removeEventListener('abort', this.#abort);
-    for (const timer of this.#pauses) timer.cancel();
+    this.#forgetSignal?.();
+    this.#stop.abort();
     this.#wake();
   }
 }

@@ -51,7 +51,7 @@ export class RunWatch {
   }
 
   async *events(stop: AbortSignal): AsyncGenerator<RunEvent, void, undefined> {
-    let run = await this.#runs.find(this.#id);
+    let run = await this.#patiently(() => this.#runs.find(this.#id), stop);
     for (let shown: Run | undefined; !finalStates.has(run.state); ) {
       stop.throwIfAborted();
       const round = new AbortController();
@@ -94,11 +94,18 @@ export class RunWatch {
         return this.#runs.find(this.#id);
       }
     };
+    return this.#patiently(async () => {
+      const found = await poll();
+      if (found.createdMs !== seen.createdMs) throw dataReplaced();
+      return found;
+    }, signal);
+  }
+
+  /** Repeats `read` for as long as the cluster is unavailable. */
+  async #patiently(read: () => Promise<Run>, signal: AbortSignal): Promise<Run> {
     for (;;) {
       try {
-        const found = await poll();
-        if (found.createdMs !== seen.createdMs) throw dataReplaced();
-        return found;
+        return await read();
       } catch (error) {
         if (!mayRepeat(error)) throw error;
         await elapse(this.#clock, pauseMs, signal);

@@ -1,4 +1,4 @@
-import { type AbortOptions, abortable, abortableIterator } from '../../base/abortable.js';
+import { type AbortOptions, abortable, abortableIterator, checkSignal } from '../../base/abortable.js';
 import { ErrorCode, invalid, isTaskdError, mayRepeat, Retry, TaskdError } from '../../base/errors.js';
 import { checkInteger, countLimit } from '../../base/option-values.js';
 import { checkNotMisplaced, checkOptions, type OptionNames, shown } from '../../base/options.js';
@@ -181,15 +181,17 @@ export class Runs<T extends TaskMap<T> = AnyTasks> {
    * transaction: each run succeeds or fails as it would with `submit`. The runs are stored in the order given; in a
    * split app, that holds within each shard. They are encoded 2,000 at a time, so don't change them during the call.
    *
-   * If the servers fail, the runs that were not yet sent get NOT_SENT. The call itself rejects only if the app's name
-   * or the array is invalid, and nothing is stored then.
+   * If the servers fail, the runs that were not yet sent get NOT_SENT. So they do if `signal` is aborted: the call then
+   * waits for the runs that are under way, and resolves. It rejects only if an argument is invalid, and nothing is
+   * stored then.
    */
   async submitMany<P extends ProcessorName<T>>(
     appName: string,
     runs: readonly SubmissionFor<T, P>[],
-    misplaced?: never,
+    options: { readonly signal?: AbortSignal | undefined } = {},
   ): Promise<PromiseSettledResult<Submitted<P>>[]> {
-    checkNotMisplaced(misplaced, 'runs.submitMany', 'two', 'put the settings into each run');
+    checkOptions(options, 'runs.submitMany', { signal: true });
+    if (!options.signal?.aborted) checkSignal(options.signal);
     checkName(appName, 'the app');
     if (!Array.isArray(runs)) throw invalid(`runs is ${shown(runs)}: give an array of { processor, arguments }`);
     if (runs.length > manyRunsMax) {
@@ -199,6 +201,7 @@ export class Runs<T extends TaskMap<T> = AnyTasks> {
       [...runs],
       (run: Submission) => runSubmit(0, run, this.#clock, this.#codec),
       this.#submitter.queueOf(appName),
+      options.signal,
     );
     return this.#schedulers.command(outcomes) as Promise<PromiseSettledResult<Submitted<P>>[]>;
   }

@@ -22,6 +22,7 @@ export async function submitMany<R>(
   runs: readonly R[],
   recordOf: (run: R) => taskd.RunSubmit.$Properties,
   queue: (record: taskd.RunSubmit.$Properties) => Promise<Queued>,
+  signal?: AbortSignal,
 ): Promise<Outcome[]> {
   const outcomes: Outcome[] = [];
   /** The first failure that isn't the fault of its run. Each further window would wait for the same timeout. */
@@ -30,7 +31,8 @@ export async function submitMany<R>(
     if (mayRepeat(reason) || isTaskdError(reason, ErrorCode.OUTCOME_UNKNOWN)) outage ??= reason;
     return { status: 'rejected', reason };
   };
-  while (outcomes.length < runs.length && outage === undefined) {
+  const isStopped = (): boolean => outage !== undefined || signal?.aborted === true;
+  while (outcomes.length < runs.length && !isStopped()) {
     const window: (Outcome | Promise<Outcome>)[] = [];
     let bytes = 0;
     for (const run of runs.slice(outcomes.length, outcomes.length + windowRunsMax)) {
@@ -41,13 +43,14 @@ export async function submitMany<R>(
       } catch (error) {
         window.push(rejected(error));
       }
-      if (bytes >= windowBytesMax || outage !== undefined) break;
+      if (bytes >= windowBytesMax || isStopped()) break;
     }
     outcomes.push(...(await Promise.all(window)));
   }
-  if (outage === undefined) return outcomes;
-  const message = `the run was not sent, because an earlier one failed (${outage.message}): submit it again`;
-  const reason = new TaskdError(ErrorCode.NOT_SENT, message, { retry: Retry.SAME, cause: outage });
+  if (outcomes.length === runs.length) return outcomes;
+  const why = outage === undefined ? 'the call was aborted' : `an earlier one failed (${outage.message})`;
+  const message = `the run was not sent, because ${why}: submit it again`;
+  const reason = new TaskdError(ErrorCode.NOT_SENT, message, { retry: Retry.SAME, cause: outage ?? signal?.reason });
   while (outcomes.length < runs.length) outcomes.push({ status: 'rejected', reason });
   return outcomes;
 }

@@ -1,6 +1,7 @@
 /** Checks the arguments of a run against its processor's schema. */
 import type { SchemaIssue, SchemaResult, StandardSchema } from '../../model/standard-schema.js';
 import { NonRetryable } from '../attempts/run-error.js';
+import { checkWithZod, isZod } from './zod-check.js';
 
 const shownIssuesMax = 10;
 /** Messages can quote the arguments, which may be large. */
@@ -20,7 +21,7 @@ export function withParsed(schema: StandardSchema, args: unknown, use: (parsed: 
     if (result.issues) throw new NonRetryable(`the arguments don't match the schema: ${issuesText(result.issues)}`);
     return use(result.value);
   };
-  const result = schema['~standard'].validate(args);
+  const result = isZod(schema) ? checkWithZod(schema, args) : schema['~standard'].validate(args);
   // `instanceof` would miss a promise from another realm, as in Jest.
   return 'then' in result ? result.then(proceed) : proceed(result);
 }

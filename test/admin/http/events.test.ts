@@ -71,6 +71,8 @@ t.test('a client gets the ended runs of an app, and continues with Last-Event-ID
     await ask('POST', `/runs/${id}/cancel`, { headers, body: {} });
     return id;
   };
+  for (const method of ['HEAD', 'GET']) t.match(await ask(method, '/apps/shop/events', { headers }), { status: 404 });
+  await ask('POST', '/apps/shop/runs', { headers, body: { processor: 'p' } });
   const next = await follow({});
   const ready = await next();
   t.match(ready, { name: 'ready', data: { cursor: ready.id } });
@@ -81,4 +83,13 @@ t.test('a client gets the ended runs of an app, and continues with Last-Event-ID
   t.match([await resumed(), await resumed()], [{ name: 'ready' }, { data: { run: { id: ids[1] } } }]);
   t.match(await ask('GET', '/apps/shop/events?after=x', { headers }), { status: 400 });
   t.match(await ask('GET', '/apps/shop/events', { headers: await bearer('submit:mail') }), { status: 403 });
+});
+
+t.test('streams tell their clients that the server is shutting down', async (t) => {
+  const { ask, port, closeApi } = await openHttpServer(t);
+  const { id } = (await ask('POST', '/apps/shop/runs', { body: { processor: 'p' } })).body;
+  const paths = ['/apps/shop/events', `/runs/${id}/watch`];
+  const streams = await Promise.all(paths.map((path) => fetch(`http://127.0.0.1:${port}/api/v1${path}`)));
+  await closeApi();
+  for (const stream of streams) t.match(await stream.text(), /event: failed\n.*"DRAINING".*server is shutting down/);
 });

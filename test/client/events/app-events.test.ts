@@ -1,3 +1,4 @@
+import { getEventListeners } from 'node:events';
 import { type AppEvent, type AppEvents, ErrorCode } from '../../../src/client/client.js';
 import { NonRetryable } from '../../../src/worker/worker.js';
 import { onSplitStage, type SplitStage, shardOf } from '../../roles/scheduler/split/split-stage.js';
@@ -118,6 +119,16 @@ t.test('a signal and return end the iterator at once, and bad options are refuse
     t.throws(() => apps.events('a', { signal: stop as never }), { message: /give an AbortSignal/ });
     await apps.events('b').cursor();
     await t.rejects(apps.events('b', { after }).next(), { code: ErrorCode.INVALID, message: /another app/ });
+  }),
+);
+
+t.test('iterators share one listener on their signal, and remove it', (t) =>
+  onSplitStage(async ({ client }) => {
+    const { signal } = new AbortController();
+    const all = Array.from({ length: 12 }, () => client.apps.events('a', { signal }));
+    t.equal(getEventListeners(signal, 'abort').length, 1);
+    await Promise.all(all.map((events) => events.cursor().then(() => events.return())));
+    t.equal(getEventListeners(signal, 'abort').length, 0);
   }),
 );
 

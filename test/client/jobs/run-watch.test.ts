@@ -72,6 +72,19 @@ t.test('a watch lasts through a sleep and an outage', (t) =>
   }),
 );
 
+t.test('a watch, and events after a cursor, can begin during an outage', (t) =>
+  onStage(async ({ client, elapse, outage }) => {
+    const after = await client.apps.events('a').cursor();
+    const { id } = await client.runs.cancel((await client.runs.submit('a', { processor: 'p' })).id);
+    const down = outage(40_000);
+    await elapse(1_000);
+    const events = client.apps.events('a', { after });
+    const [seen, { value }] = await Promise.all([texts(client.runs.watch(id)), events.next(), down]);
+    t.same([seen.at(-1), value.run.id], ['end CANCELLED undefined', id]);
+    await events.return();
+  }),
+);
+
 t.test('aborted calls end at once, and free their places at the scheduler', (t) =>
   onStage(async ({ client, elapse, now }) => {
     const { id } = await client.runs.submit('a', { processor: 'p' });

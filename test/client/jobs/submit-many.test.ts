@@ -50,3 +50,22 @@ t.test('only one window is in memory, and none is sent after an outage', async (
     range(20).map((i) => (i < 8 ? 'stored' : i < 16 ? 'DEADLINE' : 'NOT_SENT')),
   );
 });
+
+t.test('an abort stops the sending, and each run still has its true outcome', (t) =>
+  onStage(async ({ client }) => {
+    const stop = new AbortController();
+    const toJSON = (): number => {
+      stop.abort('enough');
+      return 1;
+    };
+    const last = { processor: 'p', arguments: { toJSON } };
+    const runs = [{ processor: 'p' }, last, { processor: 'p' }];
+    const unsent = { status: 'rejected', reason: { code: ErrorCode.NOT_SENT, message: /aborted/, cause: 'enough' } };
+    const stored = { status: 'fulfilled' };
+    t.match(await client.runs.submitMany('a', runs, { signal: stop.signal }), [stored, stored, unsent]);
+    t.match(await client.runs.submitMany('a', runs, { signal: stop.signal }), [unsent, unsent, unsent]);
+    await t.rejects(client.runs.submitMany('a', runs, { signal: stop as never }), { message: /give an AbortSignal/ });
+    await t.rejects(client.runs.submitMany('a', runs, { priority: 1 } as never), { code: ErrorCode.INVALID });
+    t.equal((await client.runs.list('a')).length, 2);
+  }),
+);

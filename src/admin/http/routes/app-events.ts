@@ -19,7 +19,11 @@ export const appEventRoutes: readonly Route[] = [
     status: 200,
     event: z.strictObject({ cursor: z.string(), run: run.optional() }),
     handle: ({ client, path, query, lastEventId, gone, relay }) =>
-      relay(() => serverEvents(client.apps.events(path['app']!, { after: lastEventId ?? query.after, signal: gone }))),
+      relay(async function* () {
+        // This throws NOT_FOUND for an unknown app, which `events` would create.
+        await client.apps.limits(path['app']!);
+        yield* serverEvents(client.apps.events(path['app']!, { after: lastEventId ?? query.after, signal: gone }));
+      }),
   }),
 ];
 

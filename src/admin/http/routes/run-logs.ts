@@ -45,6 +45,8 @@ export const runLogRoutes: readonly Route[] = [
     ]),
     handle: ({ client, path, gone, relay }) =>
       relay(async function* () {
+        // A watch would wait for a cluster that is down, and the client would get no status meanwhile.
+        await client.runs.get(path['id']!);
         for await (const event of client.runs.watch(path['id']!, { signal: gone })) {
           yield { name: event.type, data: runEventJson(event) };
         }
