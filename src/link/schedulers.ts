@@ -282,13 +282,11 @@ export class Schedulers {
           if (this.#isClosed || unreachable.has(formatAddress(next))) break;
           if (signal?.aborted) throw signal.reason;
           try {
-            const { message } = await this.#network
-              .callerTo(next)
-              .call(method, request, {
-                deadlineMs: Math.min(leftMs, tryMs),
-                ...(payload && { payload }),
-                ...(signal && { signal }),
-              });
+            const { message } = await this.#network.callerTo(next).call(method, request, {
+              deadlineMs: Math.min(leftMs, tryMs),
+              ...(payload && { payload }),
+              ...(signal && { signal }),
+            });
             this.#network.report?.(next);
             this.#owners.set(shard ?? anyShard, next);
             return message;

@@ -179,7 +179,9 @@ Examples:
 function addRemove(apps: Command, withSession: WithSession): void {
   apps
     .command('rm <app>')
-    .description('cancel all runs of an app, and delete its jobs, dead letters, calendars, limits, pauses and idempotency keys')
+    .description(
+      'cancel all runs of an app, and delete its jobs, dead letters, calendars, limits, pauses and idempotency keys',
+    )
     .option('--yes', 'required; without it, the command only shows what would be deleted')
     .addHelpText('after', '\nExample:\n  taskctl apps rm mail --yes')
     .action((typed: string, { yes }: { readonly yes?: true }) =>
