@@ -46,6 +46,8 @@ export const replayRulesFullDisk = 14;
 export const replayRulesSteps = 15;
 /** Adds debounced runs, deadlines to start, pauses, and RunHurry. */
 export const replayRulesTiming: number = timingRules;
+/** Adds the authors of changes, and the description and owner of a job. */
+export const replayRulesTeam = 17;
 
 /** The newest rules that this program knows. */
-export const replayRulesNewest: number = replayRulesTiming;
+export const replayRulesNewest: number = replayRulesTeam;
