@@ -56,7 +56,7 @@ export class AppPauses {
     const what = `the ${verb} of the app`;
     const answers = await this.#schedulers.using(appName, !resume, 'manage', async (app) => {
       await this.#schedulers.awaitRules(app, timingRules, what);
-      const value = taskd.AppPause.encode({ appId: app.appId, processor: processor ?? '', resume }).finish();
+      const value = taskd.AppPause.encode({ appId: app.appId, processor: processor ?? '', pause: !resume }).finish();
       const stored = await this.#log.append(app, taskd.RecordType.APP_PAUSE, value);
       const endMs = this.#clock.monotonicMs() + confirmMsMax;
       const confirmed = async (shard: number): Promise<taskd.CheckPauseResponse> => {

@@ -28,14 +28,14 @@ export class AppMachine {
     return true;
   }
 
-  paused({ appId, processor, resume }: taskd.AppPause, offset: number, appendMs: number): boolean {
+  paused({ appId, processor, pause }: taskd.AppPause, offset: number, appendMs: number): boolean {
     if (processor.length > nameLengthMax) {
       return this.#refuse(offset, ErrorCode.INVALID, `a processor's name has at most ${nameLengthMax} characters`);
     }
     const app = this.#state.queues.app(appId);
     const pauses = app.pauses ?? new Pauses();
     const { names } = pauses;
-    if (resume) {
+    if (!pause) {
       if (processor !== wholeApp && names.has(wholeApp)) {
         const remedy = 'resume the app, or pause the other processors by name instead of the app';
         return this.#refuse(offset, ErrorCode.CONFLICT, `the whole app is paused, not just ${processor}: ${remedy}`);

@@ -386,7 +386,7 @@ t.test('a pause raises no alarm, and the time for the backlog begins with the re
   for (let i = 0; i < 3; i++) h.client(encode.submit({}));
   t.strictSame([...h.check(), ...pass(200_000), ...pass(200_000)], []);
   t.ok(h.core.views.job(appId, 'j')!.skipped > 0);
-  h.client(encode.pauseApp({ resume: true }));
+  h.client(encode.pauseApp({ pause: false }));
   t.strictSame([...h.check(), ...pass(9_000)], []);
   t.strictSame(pass(2_000), [`+noWorker/${appId}/p`]);
   t.strictSame(pass(50_000), [`+queueAge/${appId}`]);

@@ -68,7 +68,7 @@ export const encode = {
   }),
   pauseApp: (fields: taskd.IAppPause): NewRecord => ({
     type: RecordType.APP_PAUSE,
-    value: taskd.AppPause.encode({ appId, ...fields }).finish(),
+    value: taskd.AppPause.encode({ appId, pause: true, ...fields }).finish(),
   }),
   cancel: (run: number): NewRecord => ({
     type: RecordType.RUN_CANCEL,

@@ -15,7 +15,7 @@ t.test('a lease that was on its way to the log is not dispatched', (t) => {
   shard.pass(100, [session]);
   t.same(shard.take('dispatch'), []);
   t.match(shard.core.views.stats(appId), { ready: 1, workers: [{ leases: 0 }] });
-  shard.client(encode.pauseApp({ resume: true }));
+  shard.client(encode.pauseApp({ pause: false }));
   t.match(shard.dispatch(), { run, attempt: 1 });
   t.end();
 });
@@ -55,7 +55,7 @@ t.test('a checkpoint has the pauses, and the times of the resumes', (t) => {
   const shard = new Harness();
   shard.acquire();
   for (const processor of ['p', 'q']) shard.client(encode.pauseApp({ processor }));
-  shard.client(encode.pauseApp({ processor: 'q', resume: true }));
+  shard.client(encode.pauseApp({ processor: 'q', pause: false }));
   const { core } = new Harness();
   core.checkpoints.load(Buffer.concat(shard.core.checkpoints.save()), shard.nowMs);
   t.same(core.views.stats(appId).paused, { wholeApp: false, processors: ['p'] });

@@ -187,7 +187,7 @@ t.test('the time limit spares a paused run, and gives it time after the resume',
   h.client(encode.pauseApp({}));
   h.pass(2 * compensationMsMax);
   h.pass(compensationMsMax - 1_000);
-  h.client(encode.pauseApp({ resume: true }));
+  h.client(encode.pauseApp({ pause: false }));
   h.acquire('next');
   h.pass(compensationMsMax - 1);
   t.same(listed(h, RunState.CANCELLING), [lease.run]);
