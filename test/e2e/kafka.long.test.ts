@@ -177,6 +177,10 @@ async function testCluster(t: Test, url: string): Promise<void> {
   await worker.start();
   const run = async (value: unknown) =>
     client.runs.result((await client.runs.submit('shop', { processor: 'echo', arguments: value })).id);
+  const update = (value: unknown) =>
+    client.runs.submit('shop', { processor: 'echo', arguments: value, debounce: { key: 'k', delayMs: 500 } });
+  await update(1);
+  t.match(await client.runs.result((await update(2)).id), { value: 2 }, 'the last debounced update runs');
   const large = 'x'.repeat(2_000_000);
   const events = client.apps.events('shop');
   await events.cursor();
@@ -184,10 +188,6 @@ async function testCluster(t: Test, url: string): Promise<void> {
   const { cursor, run: ended } = (await events.next()).value;
   t.ok(ended.value === large, 'an event has the whole result');
   t.ok(first.value === large, 'large payloads go through the role artifacts');
-  const update = (value: unknown) =>
-    client.runs.submit('shop', { processor: 'echo', arguments: value, debounce: { key: 'k', delayMs: 500 } });
-  await update(1);
-  t.match(await client.runs.result((await update(2)).id), { value: 2 }, 'the last debounced update runs');
   await t.rejects(client.topics.list(), /runs on Kafka.*use a Kafka client/);
   await t.rejects(client.producer().send('orders', { value: 'x' }), /runs on Kafka/);
 
