@@ -17,10 +17,11 @@
  */
 import { ErrorCode, TaskdError } from '../../base/errors.js';
 import { nameLengthMax } from '../../base/limits.js';
+import { allows, allowsAll, isClusterName, type Verb, verbs } from '../../base/rights.js';
 import type { AuthRole, Method } from '../wire/methods.js';
 
-const verbs = ['manage', 'submit', 'work', 'produce', 'consume', 'register'] as const;
-export type Verb = (typeof verbs)[number];
+export type { Verb };
+
 const wholeRights: ReadonlySet<string> = new Set(['admin', 'node', 'view']);
 
 /**
@@ -75,11 +76,6 @@ export function isRight(text: string): boolean {
   return verbs.some((each) => each === verb) && more.length === 0 && /^[^*]+\*?$|^\*$/.test(name);
 }
 
-/** True for names that belong to the cluster itself. Only administrators and servers of the cluster may use them. */
-export function isClusterName(name: string): boolean {
-  return name.startsWith('taskd.') || name.startsWith('__');
-}
-
 /** If `right` has no effect, returns the reason. Otherwise returns undefined. */
 export function uselessRight(right: string): string | undefined {
   const name = right.slice(right.indexOf(':') + 1);
@@ -104,19 +100,12 @@ export class Principal {
     this.name = name;
     this.rights = rights;
     this.endedBy = endedBy;
-    this.isServer = rights.includes('admin') || rights.includes('node');
+    this.isServer = allowsAll(rights);
   }
 
   /** True if the token allows `verb` for the app, topic or service `name`. */
   may(verb: Verb, name: string): boolean {
-    if (this.isServer) return true;
-    // No pattern matches names that belong to the cluster itself, not even `*`.
-    if (isClusterName(name)) return false;
-    return this.rights.some((right) => {
-      if (!right.startsWith(`${verb}:`) && !(verb === 'submit' && right.startsWith('manage:'))) return false;
-      const pattern = right.slice(right.indexOf(':') + 1);
-      return pattern.endsWith('*') ? name.startsWith(pattern.slice(0, -1)) : name === pattern;
-    });
+    return this.isServer || allows(this.rights, verb, name);
   }
 
   /** Throws FORBIDDEN if the token doesn't allow `verb` for the app `app`. */

@@ -17,7 +17,8 @@
 import type { MetricSet } from '../../base/counters.js';
 import { ErrorCode, isTaskdError, Retry, TaskdError } from '../../base/errors.js';
 import type { Logger } from '../../base/logger.js';
-import { isClusterName, type Principal } from '../../net/rpc/access.js';
+import { isClusterName } from '../../base/rights.js';
+import type { Principal } from '../../net/rpc/access.js';
 import type { NodeIdentity } from '../../net/rpc/server.js';
 import type { Peer, ServerCall, ServiceRegistry } from '../../net/rpc/service.js';
 import type { taskd } from '../../net/wire/generated/messages.js';
