@@ -1,11 +1,16 @@
-import { createServer, type IncomingMessage, type Server, type ServerResponse } from 'node:http';
+import type { IncomingMessage, ServerResponse } from 'node:http';
 import { Counter, collectDefaultMetrics, Gauge, Registry } from 'prom-client';
 import type { Metric, MetricSet } from '../base/counters.js';
-import { ErrorCode, isTaskdError } from '../base/errors.js';
+import { type Logger, silentLogger } from '../base/logger.js';
 import type { AccessControl } from '../net/rpc/access.js';
-import { type Address, isLoopback } from '../runtime/net.js';
+import { type Address, isLoopback, type ServerIdentity } from '../runtime/net.js';
+import { AdminPort } from './admin-port.js';
 import type { HttpApi } from './http/api.js';
+import { notLocal, tokenAdvice, tokenIn } from './http/guard.js';
 import { servePage } from './http/pages.js';
+import { HttpProblem, problemOf } from './http/problems.js';
+import { type RequestSource, sourceOf, withoutPublicPath } from './http/request-source.js';
+import { SignInLimiter } from './http/sign-in-limiter.js';
 import { familyText } from './metric-text.js';
 
 /** The answer of `/healthz`. `/readyz` answers only with `status`. */
@@ -15,26 +20,35 @@ export interface Health {
   readonly roles: Readonly<Record<string, 'starting' | 'ready' | 'draining'>>;
 }
 
-const connectionsMax = 512;
+/** What the admin port needs to serve other machines. */
+export interface AdminOptions {
+  /** The server's current certificates. Undefined if security is off, or not set up yet. */
+  readonly identity?: () => ServerIdentity | undefined;
+  /** The value of `--public-url`. */
+  readonly publicUrl?: string | undefined;
+  readonly logger?: Logger;
+}
+
 const noTokens =
   'this port requires a token because other machines can reach it, but no token can be checked. If taskd is still starting, try again. If security is off, start taskd with --security on or with --admin-listen 127.0.0.1:7401';
-const notEncrypted =
-  'the HTTP API is not encrypted, so it answers only on loopback addresses: use an SSH tunnel, or a proxy with TLS on the machine that runs taskd';
+const paths = 'available paths: /, /api/v1/openapi.json, /metrics, /livez, /readyz and /healthz';
 
 /**
- * The admin port serves the following over plain HTTP:
+ * The admin port serves:
  * - the console at `/`, and the HTTP API
  * - `/metrics` for Prometheus
  * - `/livez`, `/readyz` and `/healthz` for probes
  *
- * The API answers only requests that arrive on a loopback address. Its tokens grant write access, so they must not
- * cross the network unencrypted.
+ * The API answers over TLS, and over plain HTTP on a loopback address. Its tokens grant write access, so they must not
+ * cross the network unencrypted. Without security, it answers only local requests.
  *
- * If the port also listens on other addresses, every request for `/metrics` or the API needs a token. This includes
- * requests on a loopback address, because a local proxy could have forwarded them from another machine.
+ * `/metrics` also takes a token over plain HTTP. It needs none for a local request, unless the port listens on other
+ * addresses or has a public address: a proxy that adds no header can't be told from a local client.
  */
 export class AdminServer {
-  readonly #server: Server;
+  readonly #port: AdminPort;
+  readonly #options: AdminOptions;
+  readonly #signIns: SignInLimiter;
   readonly #registry: Registry = new Registry();
   readonly #metrics: MetricSet;
   readonly #health: () => Health;
@@ -54,47 +68,42 @@ export class AdminServer {
     health: () => Health,
     access: () => AccessControl | undefined = () => undefined,
     api: () => Promise<HttpApi> | undefined = () => undefined,
+    options: AdminOptions = {},
   ) {
+    const { identity = () => undefined, logger = silentLogger } = options;
+    this.#options = options;
+    this.#signIns = new SignInLimiter(logger);
     this.#api = api;
     this.#metrics = metrics;
     this.#health = health;
     this.#access = access;
     collectDefaultMetrics({ register: this.#registry });
-    this.#server = createServer((request, response) => this.#serve(request, response));
-    this.#server.headersTimeout = 5_000;
-    this.#server.requestTimeout = 10_000;
-    this.#server.maxConnections = connectionsMax;
+    this.#port = new AdminPort((request, response) => this.#serve(request, response), identity, logger);
   }
 
   /** Starts listening, and resolves with the port number. On failure, rejects with the operating system's error. */
-  listen({ host, port }: Address): Promise<number> {
-    this.#isReachable = !isLoopback(host);
-    return new Promise((resolve, reject) => {
-      this.#server.once('error', reject);
-      this.#server.listen(port, host, () => {
-        this.#server.off('error', reject);
-        const address = this.#server.address();
-        resolve(typeof address === 'object' && address !== null ? address.port : port);
-      });
-    });
+  listen(address: Address): Promise<number> {
+    this.#isReachable = !isLoopback(address.host);
+    return this.#port.listen(address);
   }
 
   close(): void {
     if (this.#closed) return;
     this.#closed = true;
-    this.#server.close();
-    this.#server.closeAllConnections();
+    this.#port.close();
     this.#registry.clear();
   }
 
   #serve(request: IncomingMessage, response: ServerResponse): void {
-    const path = (request.url ?? '/').split('?')[0];
-    if (path === '/api' || path?.startsWith('/api/') === true) {
-      this.#answerApi(request, response);
+    const source = sourceOf(request, this.#options.publicUrl);
+    request.url = withoutPublicPath(request.url ?? '/', this.#options.publicUrl);
+    const path = request.url.split('?')[0]!;
+    if (path === '/api' || path.startsWith('/api/')) {
+      this.#answerApi(request, response, source);
     } else if (request.method !== 'GET' && request.method !== 'HEAD') {
-      answer(response, 405, 'text/plain', 'only GET and HEAD are allowed\n');
+      answer(response, 405, 'text/plain', `only GET and HEAD are allowed${pathAdvice(path, source)}\n`);
     } else if (path === '/metrics') {
-      this.#answerMetrics(request, response).catch((error: unknown) => {
+      this.#answerMetrics(request, response, source).catch((error: unknown) => {
         answer(response, 500, 'text/plain', `${error}\n`);
       });
     } else if (path === '/livez') {
@@ -105,34 +114,39 @@ export class AdminServer {
     } else if (path === '/healthz') {
       const now = this.#health();
       answer(response, now.status === 'ready' ? 200 : 503, 'application/json', `${JSON.stringify(now)}\n`);
-    } else if (!servePage(path!, response)) {
-      answer(
-        response,
-        404,
-        'text/plain',
-        'available paths: /, /api/v1/openapi.json, /metrics, /livez, /readyz and /healthz\n',
-      );
+    } else if (path === '/' && this.#needsHttps(request, source)) {
+      response.setHeader('location', httpsUrl(source));
+      answer(response, 307, 'text/plain', `the console is at ${httpsUrl(source)}\n`);
+    } else if (!servePage(path, response)) {
+      answer(response, 404, 'text/plain', `${paths}${pathAdvice(path, source)}\n`);
     }
   }
 
-  #answerApi(request: IncomingMessage, response: ServerResponse): void {
+  /** True for a browser that could use HTTPS, but doesn't. Behind a proxy, a redirect could loop. */
+  #needsHttps({ headers, httpVersion }: IncomingMessage, source: RequestSource): boolean {
+    const isBrowser = httpVersion !== '1.0' && headers.accept?.includes('text/html') === true;
+    return isBrowser && source.isExposed && !source.isProxied && this.#options.identity?.() !== undefined;
+  }
+
+  #answerApi(request: IncomingMessage, response: ServerResponse, source: RequestSource): void {
     const api = this.#api();
-    const { localAddress = '' } = request.socket;
-    if (!isLoopback(localAddress.replace('::ffff:', ''))) refuse(response, 403, 'FORBIDDEN', notEncrypted);
-    else if (this.#isReachable && this.#access() === undefined) refuse(response, 503, 'NOT_READY', noTokens);
-    else if (api === undefined) refuse(response, 503, 'NOT_READY', 'taskd is still starting: try again');
+    if (api === undefined) refuse(response, 503, 'NOT_READY', 'taskd is still starting: try again');
+    else if (source.isExposed) refuse(response, 403, 'FORBIDDEN', notEncrypted(source, this.#access() !== undefined));
     else {
       api
-        .then((loaded) => loaded.serve(request, response))
+        .then((loaded) => loaded.serve(request, response, source, this.#signIns))
         .catch((error: unknown) => refuse(response, 500, 'INTERNAL', `the API can't be loaded: ${error}`));
     }
   }
 
-  async #answerMetrics(request: IncomingMessage, response: ServerResponse): Promise<void> {
-    const refusal = this.#isReachable ? await this.#refusal(request) : undefined;
-    if (refusal !== undefined) {
-      if (refusal.status === 401) response.setHeader('www-authenticate', 'Bearer');
-      answer(response, refusal.status, 'text/plain', `${refusal.reason}\n`);
+  async #answerMetrics(request: IncomingMessage, response: ServerResponse, source: RequestSource): Promise<void> {
+    try {
+      await this.#admitToMetrics(request, source);
+    } catch (error) {
+      const { status, message, headers } = problemOf(error);
+      for (const [name, value] of Object.entries(headers)) response.setHeader(name, value);
+      if (status === 401) response.setHeader('www-authenticate', 'Bearer');
+      answer(response, status, 'text/plain', `${message}\n`);
       return;
     }
     // Roles add metrics while they start, and a broker's metrics come and go with its leadership.
@@ -143,23 +157,19 @@ export class AdminServer {
     answer(response, 200, this.#registry.contentType, ...parts);
   }
 
-  /** Why this request may not read the metrics; undefined if it may. */
-  async #refusal({ headers }: IncomingMessage): Promise<{ status: number; reason: string } | undefined> {
+  /** Rejects if this request may not read the metrics. */
+  async #admitToMetrics({ headers }: IncomingMessage, source: RequestSource): Promise<void> {
     const access = this.#access();
-    if (access === undefined) return { status: 503, reason: noTokens };
-    const [, token] = /^bearer +(\S+)$/i.exec(headers.authorization ?? '') ?? [];
-    if (token === undefined) {
-      const reason = 'send a token as "Authorization: Bearer TOKEN"; "taskctl tokens add NAME --view" issues one';
-      return { status: 401, reason };
+    if (access === undefined) {
+      if (this.#isReachable) throw new HttpProblem(503, 'NOT_READY', noTokens);
+      if (!source.isLocal) throw notLocal(headers, source);
+      return;
     }
-    try {
-      const principal = await access.check(token);
-      if (principal.isServer || principal.rights.includes('view')) return undefined;
-      return { status: 403, reason: principal.forbidden('reading the metrics', 'view').message };
-    } catch (error) {
-      if (isTaskdError(error, ErrorCode.UNAUTHENTICATED)) return { status: 401, reason: error.message };
-      throw error;
-    }
+    if (source.isLocal && !this.#isReachable && this.#options.publicUrl === undefined) return;
+    const token = tokenIn(headers);
+    if (token === undefined) throw new HttpProblem(401, 'UNAUTHENTICATED', tokenAdvice(headers, '--view'));
+    const principal = await this.#signIns.attempt(source.client, token, () => access.check(token));
+    if (!principal.isServer && !principal.rights.includes('view')) throw principal.forbidden('reading the metrics', 'view');
   }
 
   #show(all: readonly Metric[]): void {
@@ -200,8 +210,24 @@ export class AdminServer {
   }
 }
 
+function httpsUrl({ publicUrl }: RequestSource): string {
+  return publicUrl.replace(/^http:/, 'https:');
+}
+
+function notEncrypted(source: RequestSource, hasTokens: boolean): string {
+  if (!hasTokens) return 'security is off, so the HTTP API answers only on loopback: start taskd with --security on';
+  const remedy = source.isProxied ? 'let the proxy connect to taskd with https://' : `use ${httpsUrl(source)}`;
+  return `this connection is not encrypted, and the HTTP API takes no token over it: ${remedy}`;
+}
+
+/** Advice for a path that seems to have the prefix of a proxy. */
+function pathAdvice(path: string, { isProxied }: RequestSource): string {
+  if (!isProxied && !path.includes('/api/v1/')) return '';
+  return ". If a proxy serves taskd under a path, start taskd with that address, such as --public-url https://example.org/taskd/";
+}
+
 /** Answers a request for the API with an error in the API's format. */
-function refuse(response: ServerResponse, status: number, code: keyof typeof ErrorCode, message: string): void {
+function refuse(response: ServerResponse, status: number, code: string, message: string): void {
   answer(response, status, 'application/json', `${JSON.stringify({ error: { code, message } })}\n`);
 }
 

@@ -60,7 +60,8 @@ export class ByHost<T> {
   }
 }
 
-function networkOf(host: string): string {
+/** The key under which an address counts: an IPv4 address, or the first 64 bits of an IPv6 address. */
+export function networkOf(host: string): string {
   if (!host.includes(':')) return host;
   if (host.startsWith('::ffff:') && host.includes('.')) return host.slice('::ffff:'.length);
   const [head = '', tail] = host.split('::');

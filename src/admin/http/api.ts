@@ -8,13 +8,15 @@ import type { Clock } from '../../runtime/clock.js';
 import { jsonText, utf8Text } from '../../text/json.js';
 import { type ApiClient, ApiClients } from './api-clients.js';
 import { EventStreams } from './event-stream.js';
-import { checkSite } from './guard.js';
+import { checkSite, tokenAdvice, tokenIn } from './guard.js';
 import { type CreateDriver, HttpWorkers } from './http-workers.js';
 import { parseJsonBody } from './json-body.js';
 import { openApi } from './openapi.js';
 import { checked, draining, HttpProblem, problemOf } from './problems.js';
+import type { RequestSource } from './request-source.js';
 import type { ApiCall } from './route.js';
 import { RouteTable, routes } from './routes.js';
+import type { SignInLimiter } from './sign-in-limiter.js';
 
 const prefix = '/api/v1';
 export const bodyBytesMax: number = 1024 * 1024;
@@ -54,11 +56,11 @@ export class HttpApi {
   }
 
   /** Handles one request. Never rejects: errors are sent as HTTP responses. */
-  async serve(request: IncomingMessage, response: ServerResponse): Promise<void> {
+  async serve(request: IncomingMessage, response: ServerResponse, source: RequestSource, signIns: SignInLimiter): Promise<void> {
     const gone = new AbortController();
     response.once('close', () => gone.abort());
     try {
-      const { status, body } = await this.#answer(request, response, gone.signal);
+      const { status, body } = await this.#answer(request, response, source, signIns, gone.signal);
       send(response, status, body);
     } catch (error) {
       if (gone.signal.aborted) return;
@@ -79,6 +81,8 @@ export class HttpApi {
   async #answer(
     request: IncomingMessage,
     response: ServerResponse,
+    source: RequestSource,
+    signIns: SignInLimiter,
     gone: AbortSignal,
   ): Promise<{ status: number; body: unknown }> {
     const { headers, url = '/' } = request;
@@ -87,12 +91,15 @@ export class HttpApi {
     const method = request.method === 'HEAD' ? 'GET' : request.method!;
     // Don't use `URL` here: it would resolve the path segments "." and "..".
     const [path] = url.split('?', 1) as [string];
-    checkSite(method, headers, access !== undefined);
+    checkSite(method, headers, source, access !== undefined);
     if (this.#isClosed) throw draining();
-    if (path === `${prefix}/openapi.json` && method === 'GET') return { status: 200, body: openApi(routes) };
+    if (path === `${prefix}/openapi.json` && method === 'GET') {
+      if (!source.isLocal) await this.#token(request, source, signIns);
+      return { status: 200, body: openApi(routes) };
+    }
     const found = path.startsWith(`${prefix}/`) ? this.#table.find(method, path.slice(prefix.length)) : [];
     if (!('route' in found)) throw notFound(path, found);
-    const token = await this.#token(request);
+    const token = await this.#token(request, source, signIns);
     const { route, path: variables } = found;
     const query = checked(route.query ?? noQuery, queryOf(url.slice(path.length)), 'the query');
     const given = method === 'GET' ? undefined : await readBody(request);
@@ -109,18 +116,14 @@ export class HttpApi {
   }
 
   /** Resolves with the request's token, or with undefined if the cluster has no tokens. */
-  async #token({ headers }: IncomingMessage): Promise<string | undefined> {
+  async #token({ headers }: IncomingMessage, source: RequestSource, signIns: SignInLimiter): Promise<string | undefined> {
     const { access } = this.#options;
     if (access === undefined) return undefined;
-    const [, token] = /^bearer +(\S+)$/i.exec(headers.authorization ?? '') ?? [];
-    if (token === undefined) {
-      const remedy = '"taskctl tokens add NAME --submit APP" issues one';
-      const message = `send a token as "Authorization: Bearer TOKEN"; ${remedy}`;
-      throw new HttpProblem(401, 'UNAUTHENTICATED', message, challenge);
-    }
-    await access.check(token).catch((error: unknown) => {
+    const token = tokenIn(headers);
+    if (token === undefined) throw new HttpProblem(401, 'UNAUTHENTICATED', tokenAdvice(headers, '--submit APP'), challenge);
+    await signIns.attempt(source.client, token, () => access.check(token)).catch((error: unknown) => {
       const { status, code, message } = problemOf(error);
-      throw new HttpProblem(status, code, message, status === 401 ? challenge : {});
+      throw status === 401 ? new HttpProblem(status, code, message, challenge) : error;
     });
     return token;
   }

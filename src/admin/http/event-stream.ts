@@ -8,7 +8,8 @@ const streamsMax = 100;
 const checkMs = 1_000;
 /** Keep-alive interval. Proxies close connections that are idle for about a minute. */
 const aliveMs = 15_000;
-const streamHeaders = { 'content-type': 'text/event-stream', 'cache-control': 'no-store' };
+/** Without `X-Accel-Buffering`, nginx holds events back until its buffer is full. */
+const streamHeaders = { 'content-type': 'text/event-stream', 'cache-control': 'no-store', 'x-accel-buffering': 'no' };
 
 export interface ServerEvent {
   readonly name: string;

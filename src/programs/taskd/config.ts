@@ -37,6 +37,7 @@ import { kafkaFaults } from './kafka/kafka-rules.js';
 import { parseKafkaUrl, withoutPassword } from './kafka/kafka-url.js';
 import { parseBucketUrl } from './kafka/parse-bucket-url.js';
 import type { LogFormat, LogLevel } from './logs.js';
+import { parsePublicUrl } from './public-url.js';
 import { parseQuota, parseSizeQuota } from './quota-rates.js';
 import { type Command, clusterOnlySettings, flagOf, type SettingName, settings } from './settings.js';
 import { unknownVariables, withoutServiceLinks } from './variables.js';
@@ -49,6 +50,8 @@ export interface DaemonConfig extends ServerConfig {
   readonly alarmsFile?: string;
   /** Address of the HTTP API, `/metrics` and the health probes. Undefined if the admin port is off. */
   readonly adminListen: Address | undefined;
+  /** The address of the console for browsers and HTTP clients. It ends with a slash. */
+  readonly publicUrl?: string;
   readonly logLevel: LogLevel;
   readonly logFormat: LogFormat;
 }
@@ -164,6 +167,7 @@ const schema = z.object({
   artifactBucket: by(parseBucketUrl),
   adminListen: listenAddress.refine(({ port }) => port !== 0, 'must name a port; --admin-port 0 turns it off'),
   adminPort: by(parseCount(0, 65_535), '0 turns it off'),
+  publicUrl: by(parsePublicUrl),
   logLevel: by(parseChoice(['debug', 'info', 'warn', 'error', 'silent'])),
   logFormat: by(parseChoice(['auto', 'json', 'pretty'])),
 });
@@ -394,6 +398,7 @@ export function readConfig(
       quotas: values.artifactQuota ?? artifactDefaults.quotas,
     },
     adminListen: adminListen.port === 0 ? undefined : adminListen,
+    ...(values.publicUrl === undefined ? {} : { publicUrl: values.publicUrl }),
     logLevel: values.logLevel ?? 'info',
     logFormat: values.logFormat ?? 'auto',
   };

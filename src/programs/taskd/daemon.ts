@@ -45,6 +45,7 @@ export class Daemon {
       () => this.#health(),
       () => this.#server?.protection?.access,
       () => this.#openApi(),
+      { identity: () => this.#server?.protection?.identity, publicUrl: config.publicUrl, logger: this.#log },
     );
   }
 

@@ -51,6 +51,7 @@ export type SettingName =
   | 'artifactBucket'
   | 'adminListen'
   | 'adminPort'
+  | 'publicUrl'
   | 'logLevel'
   | 'logFormat';
 
@@ -259,13 +260,19 @@ export const settings: Readonly<Record<SettingName, Setting>> = {
   adminListen: {
     flag: '--admin-listen <host:port>',
     env: 'TASKD_ADMIN_LISTEN',
-    help: 'the address of the console, the HTTP API, /metrics, /livez and /readyz, such as 0.0.0.0:7401 (default: 127.0.0.1:7401)',
+    help: 'the address of the console, the HTTP API, /metrics, /livez and /readyz, such as 0.0.0.0:7401; with security on, the port also speaks HTTPS (default: 127.0.0.1:7401)',
     commands: both,
   },
   adminPort: {
     flag: '--admin-port <n>',
     env: 'TASKD_ADMIN_PORT',
     help: 'short for --admin-listen 127.0.0.1:<n>; 0 disables the admin listener',
+    commands: both,
+  },
+  publicUrl: {
+    flag: '--public-url <url>',
+    env: 'TASKD_PUBLIC_URL',
+    help: 'the address of the console for browsers and HTTP clients, such as https://ops.example.org/taskd/ behind a proxy (default: the address of the admin port)',
     commands: both,
   },
   logLevel: {

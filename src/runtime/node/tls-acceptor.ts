@@ -55,20 +55,21 @@ export class TlsAcceptor {
 
   /**
    * `accepted` gets the `TLSSocket` of each completed handshake, and the plain socket of each client that doesn't use
-   * TLS.
+   * TLS. `protocols` are the names for ALPN.
    */
   constructor(
     identity: ServerIdentity,
     logger: Logger,
     hostConnectionsMax: number,
     accepted: (socket: Socket) => void,
+    protocols: string[] = alpnProtocols,
   ) {
     this.#logger = logger;
     this.#hostConnectionsMax = hostConnectionsMax;
     this.#accepted = accepted;
     this.#server = tls.createServer({
       SNICallback: (name, choose) => choose(null, name === clusterServerName ? this.#cluster : undefined),
-      ALPNProtocols: alpnProtocols,
+      ALPNProtocols: protocols,
       handshakeTimeout: helloDeadlineMs,
       pauseOnConnect: true,
     });
@@ -145,7 +146,7 @@ export class TlsAcceptor {
       start = start.length === 0 ? chunk : Buffer.concat([start, chunk]);
       const isTls = start[0] === handshakeByte;
       if (isTls && start.length < helloStartBytes) return;
-      clearTimeout(timeout); // From here on, the TLS server or the RPC server enforces its own deadline.
+      clearTimeout(timeout); // From here on, the TLS server or the caller enforces its own deadline.
       socket.off('readable', read).off('end', left);
       if (isTls && start.readUIntBE(helloStartBytes - 3, 3) > preHelloBytesMax) {
         this.#warn(failedHandshake, host, `its hello is longer than ${preHelloBytesMax} bytes (preHelloBytesMax)`);
