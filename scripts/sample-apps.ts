@@ -54,23 +54,30 @@ async function fill(client: TaskdClient, jobCount: number): Promise<void> {
 
 /** Runs a server with the sample apps until `use` ends. The app `mail` gets jobs until there are `jobCount` in all. */
 export function withSampleApps<T>(jobCount: number, use: (server: TemporaryServer) => Promise<T>): Promise<T> {
-  return withServer(async (server) => {
-    const workers = jobs.map(
-      ([app, , processor], i) =>
-        new Worker({
-          servers: server.servers,
-          app,
-          workerId: `${app}-${i + 1}`,
-          logger: silentLogger,
-          processors: { [processor]: work },
-        }),
-    );
-    try {
-      await Promise.all(workers.map((worker) => worker.start()));
-      await fill(server.client, jobCount);
-      return await use(server);
-    } finally {
-      await Promise.all(workers.map((worker) => worker.stop()));
-    }
-  });
+  return withServer((server) => withSamples(server, jobCount, () => use(server)));
+}
+
+/** Adds the sample apps to a running server, and runs their workers until `use` ends. */
+export async function withSamples<T>(
+  server: Pick<TemporaryServer, 'servers' | 'client'>,
+  jobCount: number,
+  use: () => Promise<T>,
+): Promise<T> {
+  const workers = jobs.map(
+    ([app, , processor], i) =>
+      new Worker({
+        servers: server.servers,
+        app,
+        workerId: `${app}-${i + 1}`,
+        logger: silentLogger,
+        processors: { [processor]: work },
+      }),
+  );
+  try {
+    await Promise.all(workers.map((worker) => worker.start()));
+    await fill(server.client, jobCount);
+    return await use();
+  } finally {
+    await Promise.all(workers.map((worker) => worker.stop()));
+  }
 }

@@ -1,3 +1,4 @@
+import java.io.ByteArrayInputStream;
 import java.io.IOException;
 import java.net.URI;
 import java.net.URLEncoder;
@@ -6,21 +7,52 @@ import java.net.http.HttpRequest;
 import java.net.http.HttpRequest.BodyPublishers;
 import java.net.http.HttpResponse.BodyHandlers;
 import java.nio.charset.StandardCharsets;
+import java.security.GeneralSecurityException;
+import java.security.KeyStore;
+import java.security.cert.CertificateFactory;
+import java.util.Base64;
 import java.util.concurrent.Executors;
 import java.util.concurrent.TimeUnit;
 import java.util.regex.Matcher;
 import java.util.regex.Pattern;
+import javax.net.ssl.SSLContext;
+import javax.net.ssl.TrustManagerFactory;
+import javax.net.ssl.X509TrustManager;
 
 /**
  * A worker in Java that takes runs by HTTP. It needs only Java 17: java examples/http-worker/Worker.java
  *
- * <p>TASKD_HTTP is the address of the server's admin port, and TASKD_TOKEN a token, if the server demands one.
+ * <p>TASKD_HTTP is the string that "taskctl tokens add NAME --work hello --http" prints. It can also be only an address,
+ * with the token in TASKD_TOKEN if the server demands one.
  */
 public class Worker {
-  static final String SERVER = System.getenv().getOrDefault("TASKD_HTTP", "http://127.0.0.1:7401") + "/api/v1";
-  static final String TOKEN = System.getenv("TASKD_TOKEN");
-  static final HttpClient CLIENT = HttpClient.newBuilder().version(HttpClient.Version.HTTP_1_1).build();
+  static final URI GIVEN = URI.create(System.getenv().getOrDefault("TASKD_HTTP", "http://127.0.0.1:7401"));
+  static final String SERVER = GIVEN.toString().replaceAll("(?<=//)[^/]*@|/?(#.*)?$", "") + "/api/v1";
+  static final String TOKEN = GIVEN.getUserInfo() != null ? GIVEN.getUserInfo() : System.getenv("TASKD_TOKEN");
+  static final HttpClient CLIENT = HttpClient.newBuilder().version(HttpClient.Version.HTTP_1_1).sslContext(tls()).build();
   static volatile String worker;
+
+  /** Trusts the usual authorities, and the one after "#ca=". */
+  static SSLContext tls() {
+    try {
+      if (GIVEN.getFragment() == null) return SSLContext.getDefault();
+      var store = KeyStore.getInstance(KeyStore.getDefaultType());
+      store.load(null, null);
+      var trust = TrustManagerFactory.getInstance(TrustManagerFactory.getDefaultAlgorithm());
+      trust.init((KeyStore) null);
+      for (var usual : ((X509TrustManager) trust.getTrustManagers()[0]).getAcceptedIssuers()) {
+        store.setCertificateEntry("usual-" + store.size(), usual);
+      }
+      var bytes = new ByteArrayInputStream(Base64.getDecoder().decode(GIVEN.getFragment().substring("ca=".length())));
+      store.setCertificateEntry("taskd", CertificateFactory.getInstance("X.509").generateCertificate(bytes));
+      trust.init(store);
+      var context = SSLContext.getInstance("TLS");
+      context.init(null, trust.getTrustManagers(), null);
+      return context;
+    } catch (GeneralSecurityException | IOException error) {
+      throw new IllegalArgumentException("TASKD_HTTP is damaged: copy the whole string", error);
+    }
+  }
 
   /** The processor "shout". Its arguments and its result are JSON; a real program would use a JSON library. */
   static String shout(String json) {

@@ -2,12 +2,15 @@
 
     python3 examples/http-worker/worker.py            # runs "greet" of the app "hello" until Ctrl+C
 
-TASKD_HTTP is the address of the server's admin port, and TASKD_TOKEN a token, if the server demands one.
+TASKD_HTTP is the string that "taskctl tokens add NAME --work hello --http" prints: https://TOKEN@HOST:7401#ca=…
+It can also be only an address, with the token in TASKD_TOKEN if the server demands one.
 """
 
+import base64
 import json
 import os
 import signal
+import ssl
 import threading
 import time
 import traceback
@@ -15,8 +18,12 @@ import urllib.error
 import urllib.parse
 import urllib.request
 
-SERVER = os.environ.get("TASKD_HTTP", "http://127.0.0.1:7401") + "/api/v1"
-TOKEN = os.environ.get("TASKD_TOKEN")
+GIVEN = urllib.parse.urlsplit(os.environ.get("TASKD_HTTP", "http://127.0.0.1:7401"))
+SERVER = f"{GIVEN.scheme}://{GIVEN.netloc.rpartition('@')[2]}{GIVEN.path.rstrip('/')}/api/v1"
+TOKEN = GIVEN.username or os.environ.get("TASKD_TOKEN")
+TLS = ssl.create_default_context()
+if GIVEN.fragment:  # the certificate of the cluster's authority
+    TLS.load_verify_locations(cadata=base64.b64decode(GIVEN.fragment.removeprefix("ca=")))
 
 
 def greet(arguments):
@@ -32,7 +39,7 @@ def call(method, path, body=None):
         headers["Authorization"] = f"Bearer {TOKEN}"
     data = None if body is None else json.dumps(body).encode()
     request = urllib.request.Request(SERVER + path, data, headers, method=method)
-    with urllib.request.urlopen(request, timeout=60) as answer:
+    with urllib.request.urlopen(request, timeout=60, context=TLS) as answer:
         return json.loads(answer.read() or "null")
 
 

@@ -11,7 +11,7 @@ import type { BenchArguments, BenchResult } from './bench.js';
 /** An element to click, or a step without a click. */
 type Step = Locator | (() => Promise<void>);
 
-function actionsOn(page: Page): Record<string, readonly Step[]> {
+export function actionsOn(page: Page): Record<string, readonly Step[]> {
   const link = (name: string, within: Page | Locator = page): Locator =>
     within.getByRole('link', { name, exact: true });
   const button = (name: string, within: Page | Locator = page): Locator =>

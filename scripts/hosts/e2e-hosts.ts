@@ -67,7 +67,7 @@ async function strange(name: string, server: string, taskdServer: string): Promi
   }
 }
 
-/** The HTTP API is not encrypted, so it must not answer other hosts, not even with a valid token. */
+/** Without TLS, the HTTP API must not answer other hosts, not even with a valid token. */
 async function askApi(address: string, environment: Record<string, string>): Promise<void> {
   for (const [path, expected] of [
     ['/api/v1/apps', '403'],

@@ -6,8 +6,6 @@ import { ByHost } from '../runtime/by-host.js';
 import type { Address, ServerIdentity } from '../runtime/net.js';
 import { TlsAcceptor } from '../runtime/node/tls-acceptor.js';
 
-/** Beyond this, the oldest connection of the host with the most connections is closed. */
-export const connectionsMax = 2_048;
 const requestMs = 10_000;
 const logMs = 1_000;
 
@@ -20,12 +18,22 @@ export class AdminPort {
   readonly #http: HttpServer;
   readonly #identity: () => ServerIdentity | undefined;
   readonly #logger: Logger;
+  readonly #connectionsMax: number;
   readonly #open = new ByHost<Socket>();
   #tls: { readonly acceptor: TlsAcceptor; identity: ServerIdentity } | undefined;
   #loggedMs = Number.NEGATIVE_INFINITY;
 
-  /** `identity` is called for each new connection, so a renewed certificate is used at once. */
-  constructor(serve: RequestListener, identity: () => ServerIdentity | undefined, logger: Logger) {
+  /**
+   * `identity` is called for each new connection, so a renewed certificate is used at once. Beyond `connectionsMax`, the
+   * oldest connection of the host with the most connections is closed.
+   */
+  constructor(
+    serve: RequestListener,
+    identity: () => ServerIdentity | undefined,
+    logger: Logger,
+    connectionsMax = 2_048,
+  ) {
+    this.#connectionsMax = connectionsMax;
     this.#identity = identity;
     this.#logger = logger;
     this.#http = createHttpServer(
@@ -58,7 +66,7 @@ export class AdminPort {
     const host = socket.remoteAddress ?? '';
     this.#open.add(host, socket);
     socket.once('close', () => this.#open.delete(host, socket));
-    if (this.#open.size > connectionsMax) this.#makeRoom();
+    if (this.#open.size > this.#connectionsMax) this.#makeRoom();
     const acceptor = this.#acceptor();
     if (acceptor === undefined) this.#serve(socket);
     else acceptor.take(socket);
@@ -67,7 +75,7 @@ export class AdminPort {
   #makeRoom(): void {
     const socket = this.#open.surplus()!;
     this.#open.delete(socket.remoteAddress ?? '', socket);
-    this.#warn(socket.remoteAddress, `the port has ${connectionsMax} connections, and this host has the most`);
+    this.#warn(socket.remoteAddress, `the port has ${this.#connectionsMax} connections, and this host has the most`);
     socket.destroy();
   }
 

@@ -169,7 +169,8 @@ export class AdminServer {
     const token = tokenIn(headers);
     if (token === undefined) throw new HttpProblem(401, 'UNAUTHENTICATED', tokenAdvice(headers, '--view'));
     const principal = await this.#signIns.attempt(source.client, token, () => access.check(token));
-    if (!principal.isServer && !principal.rights.includes('view')) throw principal.forbidden('reading the metrics', 'view');
+    if (!principal.isServer && !principal.rights.includes('view'))
+      throw principal.forbidden('reading the metrics', 'view');
   }
 
   #show(all: readonly Metric[]): void {
@@ -223,7 +224,7 @@ function notEncrypted(source: RequestSource, hasTokens: boolean): string {
 /** Advice for a path that seems to have the prefix of a proxy. */
 function pathAdvice(path: string, { isProxied }: RequestSource): string {
   if (!isProxied && !path.includes('/api/v1/')) return '';
-  return ". If a proxy serves taskd under a path, start taskd with that address, such as --public-url https://example.org/taskd/";
+  return '. If a proxy serves taskd under a path, start taskd with that address, such as --public-url https://example.org/taskd/';
 }
 
 /** Answers a request for the API with an error in the API's format. */

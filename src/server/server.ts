@@ -6,7 +6,7 @@ import { dirname } from 'node:path';
 import type { MetricSet } from '../base/counters.js';
 import { ErrorCode, TaskdError } from '../base/errors.js';
 import { thrownMessage } from '../base/thrown.js';
-import type { ClusterEntry } from '../discovery/connection-string.js';
+import { type ClusterEntry, parseConnectionString } from '../discovery/connection-string.js';
 import type { AlarmOutlet } from '../model/alarm-rules.js';
 import type { AlarmOptions } from '../roles/scheduler/alarms/alarms.js';
 import { StallAlarm } from '../roles/scheduler/alarms/stall-alarm.js';
@@ -30,6 +30,7 @@ import { defaultNodeId, type RolesOptions, type RunningRoles, startRoles } from 
 import { adoptSealedKeys } from './security/backup-keys.js';
 import { BrokerKeys } from './security/broker-keys.js';
 import { hasClusterKeys, withoutSelf } from './security/creator.js';
+import { type HttpEntry, type HttpSettings, httpEntry } from './security/http-entry.js';
 import { ClusterKeeper } from './security/keeper.js';
 import { ClusterMember } from './security/member.js';
 import { refuseSecondKeys, withOtherBrokers } from './security/other-brokers.js';
@@ -39,7 +40,9 @@ import { reachable } from './security/reachable.js';
 import { SecurityFolder } from './security/security-folder.js';
 import { noteOtherBrokers, refuseBesideNotedBrokers } from './stray-broker.js';
 
-export interface ServerConfig extends Omit<RolesOptions, 'protection' | 'kafka' | 'bucket' | 'alarms' | 'cutOff'> {
+export interface ServerConfig
+  extends Omit<RolesOptions, 'protection' | 'kafka' | 'bucket' | 'alarms' | 'cutOff'>,
+    Omit<HttpSettings, 'advertise'> {
   readonly needsTokens: boolean;
   /** Absolute paths of the operator's certificate and its key. */
   readonly certificateFiles?: CertificateFiles;
@@ -63,6 +66,15 @@ export interface ServerConfig extends Omit<RolesOptions, 'protection' | 'kafka' 
   readonly minFreeShare?: number;
 }
 
+/** The strings with which other machines use a new cluster. */
+export interface Invitation {
+  readonly clients: string;
+  /** Undefined if the cluster needs no further servers. */
+  readonly nodes: string | undefined;
+  /** The token of `clients` for HTTP clients. Undefined if the admin port is off. */
+  readonly http: string | undefined;
+}
+
 /** What a server needs from the program that runs it. */
 export interface ServerOwner {
   readonly metrics: MetricSet;
@@ -71,7 +83,7 @@ export interface ServerOwner {
   /** Delivers the alarms. Default: no alarms. */
   readonly alarms?: AlarmOutlet | undefined;
   /** Gets the connection strings of a new cluster. They contain secrets, so they are not logged. */
-  invite(strings: { readonly clients: string; readonly nodes: string | undefined }): void;
+  invite(strings: Invitation): void;
   /** The server must not continue, and has logged why. If this returns, the server disconnects everyone and stops. */
   halt(cause: HaltCause): void;
 }
@@ -267,7 +279,9 @@ export class Server {
       if (roles.includes('nameserver')) await new SecurityFolder(dataFolder).remove('admin');
       return undefined;
     }
-    const cluster = await this.#joinOrCreate(nodeId, others);
+    const http = httpEntry(this.#config, certificate);
+    const cluster = await this.#joinOrCreate(nodeId, others, http);
+    if (http !== undefined && cluster instanceof ClusterKeeper) await cluster.serveHttp(http);
     const isReplica = others.length > 0;
     const keys = isReplica ? new BrokerKeys(runtime, cluster, { dataFolder, nodeId, others }) : cluster;
     this.#protection = new Protection(runtime, keys, certificate);
@@ -281,14 +295,24 @@ export class Server {
    * Returns a `ClusterKeeper` if this server creates the cluster, or has its keys in its data folder or in --keys.
    * Returns a `ClusterMember` if it joins a cluster. `others` are the other brokers, if this one is replicated.
    */
-  async #joinOrCreate(nodeId: string, others: readonly Address[]): Promise<ClusterKeeper | ClusterMember> {
+  async #joinOrCreate(
+    nodeId: string,
+    others: readonly Address[],
+    http: HttpEntry | undefined,
+  ): Promise<ClusterKeeper | ClusterMember> {
     const runtime = this.#runtime;
     const { dataFolder, join, roles, hasFolder, keysFolder } = this.#config;
     if (keysFolder !== undefined) return sharedKeeper(this.#kafka!, keysFolder, dataFolder);
     const isReplica = others.length > 0;
     if (join === undefined) await refuseSecondKeys(runtime, dataFolder, others);
     else if (!hasFolder || !(await hasClusterKeys(dataFolder, join, roles, isReplica))) {
-      return ClusterMember.join(runtime, withOtherBrokers(join, others), nodeId, hasFolder ? dataFolder : undefined);
+      return ClusterMember.join(
+        runtime,
+        withOtherBrokers(join, others),
+        nodeId,
+        hasFolder ? dataFolder : undefined,
+        http,
+      );
     } else if (!isReplica) {
       runtime.logger.warn({ dataFolder }, '--join (TASKD_JOIN) is ignored: this server created the cluster');
     }
@@ -302,6 +326,11 @@ export class Server {
     const servers = [own, ...otherNameServers(nameServers, own)];
     const clients = await keeper.invite(servers, 'clients and workers', ['submit:*', 'work:*']);
     const hasNodes = (roles.length < roleNames.length || brokers !== undefined) && kafka === undefined;
-    this.#owner.invite({ clients, nodes: hasNodes ? await keeper.invite(servers, 'nodes', ['node']) : undefined });
+    const http = keeper.httpString((parseConnectionString(clients) as ClusterEntry).credentials!.token);
+    this.#owner.invite({
+      clients,
+      http,
+      nodes: hasNodes ? await keeper.invite(servers, 'nodes', ['node']) : undefined,
+    });
   }
 }

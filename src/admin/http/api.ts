@@ -56,7 +56,12 @@ export class HttpApi {
   }
 
   /** Handles one request. Never rejects: errors are sent as HTTP responses. */
-  async serve(request: IncomingMessage, response: ServerResponse, source: RequestSource, signIns: SignInLimiter): Promise<void> {
+  async serve(
+    request: IncomingMessage,
+    response: ServerResponse,
+    source: RequestSource,
+    signIns: SignInLimiter,
+  ): Promise<void> {
     const gone = new AbortController();
     response.once('close', () => gone.abort());
     try {
@@ -116,15 +121,22 @@ export class HttpApi {
   }
 
   /** Resolves with the request's token, or with undefined if the cluster has no tokens. */
-  async #token({ headers }: IncomingMessage, source: RequestSource, signIns: SignInLimiter): Promise<string | undefined> {
+  async #token(
+    { headers }: IncomingMessage,
+    source: RequestSource,
+    signIns: SignInLimiter,
+  ): Promise<string | undefined> {
     const { access } = this.#options;
     if (access === undefined) return undefined;
     const token = tokenIn(headers);
-    if (token === undefined) throw new HttpProblem(401, 'UNAUTHENTICATED', tokenAdvice(headers, '--submit APP'), challenge);
-    await signIns.attempt(source.client, token, () => access.check(token)).catch((error: unknown) => {
-      const { status, code, message } = problemOf(error);
-      throw status === 401 ? new HttpProblem(status, code, message, challenge) : error;
-    });
+    if (token === undefined)
+      throw new HttpProblem(401, 'UNAUTHENTICATED', tokenAdvice(headers, '--submit APP'), challenge);
+    await signIns
+      .attempt(source.client, token, () => access.check(token))
+      .catch((error: unknown) => {
+        const { status, code, message } = problemOf(error);
+        throw status === 401 ? new HttpProblem(status, code, message, challenge) : error;
+      });
     return token;
   }
 }

@@ -43,7 +43,8 @@ export function sourceOf({ headers, httpVersion, socket }: ArrivedRequest, confi
   // By default, nginx adds no header and replaces `Host`. But it speaks HTTP/1.0, and passes the browser's `Origin` on.
   const isBareProxy =
     configuredUrl !== undefined &&
-    (httpVersion === '1.0' || (origin !== undefined && configuredUrl.startsWith(`${origin}/`) && !origin.endsWith(`/${host}`)));
+    (httpVersion === '1.0' ||
+      (origin !== undefined && configuredUrl.startsWith(`${origin}/`) && !origin.endsWith(`/${host}`)));
   const isProxied = isBareProxy || proxyHeaders.some((name) => headers[name] !== undefined);
   // HTTP/1.0 needs no `Host`. Browsers always send it.
   const isLocal = isOnLoopback && !isProxied && (host === '' || localHost.test(host));

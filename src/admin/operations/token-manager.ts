@@ -22,6 +22,8 @@ export interface NewToken {
   readonly view: TokenView;
   /** Contains the signed token, which is the secret. The server doesn't store the signed token. */
   readonly connectionString: string;
+  /** The same token for HTTP clients. Absent if the server that issued it has no admin port, or is of release 0.1.0. */
+  readonly httpString?: string;
 }
 
 /** The requests of `taskctl tokens`. Tests substitute their own implementation. */
@@ -51,10 +53,11 @@ export class TokenClient implements TokenManager {
     // doesn't leave an unusable token behind.
     const servers = await this.#nameServers();
     const request = { name, rights: [...rights], expiresMs: expiresMs ?? 0 };
-    const { token, view } = await this.#askKeeper(issueToken, request);
+    const { token, view, httpString } = await this.#askKeeper(issueToken, request);
     const { authority, clusterAuthority = authority } = this.#cluster.credentials ?? {};
     const credentials = { token, authority: clusterAuthority };
-    return { view: tokenView(view ?? {}), connectionString: formatConnectionString({ servers, credentials }) };
+    const connectionString = formatConnectionString({ servers, credentials });
+    return { view: tokenView(view ?? {}), connectionString, ...(httpString ? { httpString } : {}) };
   }
 
   async list(): Promise<readonly TokenView[]> {

@@ -48,10 +48,6 @@ export interface DaemonConfig extends ServerConfig {
   readonly staticInstancesFile: string | undefined;
   /** Absolute path of the file with the receivers and rules of alarms. */
   readonly alarmsFile?: string;
-  /** Address of the HTTP API, `/metrics` and the health probes. Undefined if the admin port is off. */
-  readonly adminListen: Address | undefined;
-  /** The address of the console for browsers and HTTP clients. It ends with a slash. */
-  readonly publicUrl?: string;
   readonly logLevel: LogLevel;
   readonly logFormat: LogFormat;
 }

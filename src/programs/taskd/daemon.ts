@@ -4,12 +4,12 @@ import type { HttpApi } from '../../admin/http/api.js';
 import { MetricSet } from '../../base/counters.js';
 import type { Logger } from '../../base/logger.js';
 import { thrownMessage } from '../../base/thrown.js';
-import { formatAddress } from '../../runtime/net.js';
+import { formatAddress, isLoopback } from '../../runtime/net.js';
 import type { NodeRuntime } from '../../runtime/node/node-runtime.js';
 import { nodeRuntime } from '../../runtime/node/node-runtime.js';
 import { logClockJumps } from '../../server/clock-jumps.js';
 import type { RunningRoles } from '../../server/roles.js';
-import { Server } from '../../server/server.js';
+import { type Invitation, Server } from '../../server/server.js';
 import { stopMsMax } from '../../server/server-defaults.js';
 import { ExitCode } from '../exit-codes.js';
 import type { DaemonConfig } from './config.js';
@@ -73,7 +73,7 @@ export class Daemon {
     this.#log.info(
       {
         listen: formatAddress(roles.address),
-        admin: config.adminListen === undefined ? 'off' : `http://${formatAddress(config.adminListen)}`,
+        admin: adminUrl(config),
         dataFolder: config.hasFolder ? config.dataFolder : 'none',
         roles: config.roles,
         nodeId: roles.nodeId,
@@ -104,7 +104,7 @@ export class Daemon {
       metrics: this.#metrics,
       environment: process.env,
       alarms: this.#alarms,
-      invite: ({ clients, nodes }) => printInvitation(clients, nodes),
+      invite: printInvitation,
       halt: (cause) => runtime.process.halt(cause),
     });
     return this.#server.start();
@@ -178,7 +178,12 @@ export class Daemon {
   }
 }
 
-function printInvitation(clients: string, nodes: string | undefined): void {
+function adminUrl({ adminListen, needsTokens }: DaemonConfig): string {
+  if (adminListen === undefined) return 'off';
+  return `${needsTokens && !isLoopback(adminListen.host) ? 'https' : 'http'}://${formatAddress(adminListen)}`;
+}
+
+function printInvitation({ clients, nodes, http }: Invitation): void {
   const lines = [
     'taskd: clients and workers on other machines connect with this line. Keep it secret.',
     `  export TASKD_SERVER='${clients}'`,
@@ -187,6 +192,12 @@ function printInvitation(clients: string, nodes: string | undefined): void {
     lines.push(
       'taskd: brokers, schedulers and name servers on other machines join with this line. Keep it secret.',
       `  export TASKD_JOIN='${nodes}'`,
+    );
+  }
+  if (http !== undefined) {
+    lines.push(
+      'taskd: HTTP clients and workers connect with this line. Keep it secret.',
+      `  export TASKD_HTTP='${http}'`,
     );
   }
   process.stdout.write(`${lines.join('\n')}\n`);

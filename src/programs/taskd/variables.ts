@@ -5,11 +5,12 @@ import { passphraseFileVariable, passphraseVariable } from '../../server/securit
 import { settings } from './settings.js';
 
 /**
- * Allowed variables that are not in `settings`. TASKD_SERVER is for taskctl. The Kafka password and a backup's
- * passphrase have no flag, because they are secrets.
+ * Allowed variables that are not in `settings`. TASKD_SERVER is for taskctl, and TASKD_HTTP for HTTP clients. The
+ * Kafka password and a backup's passphrase have no flag, because they are secrets.
  */
 const foreign: ReadonlySet<string> = new Set([
   'TASKD_SERVER',
+  'TASKD_HTTP',
   'TASKD_KAFKA_PASSWORD',
   passphraseVariable,
   passphraseFileVariable,

@@ -3,6 +3,7 @@
  * recognise it by the hash of its public key, which is part of the connection string.
  */
 import { generateKeyPairSync, webcrypto, X509Certificate } from 'node:crypto';
+import { isIP } from 'node:net';
 import type { TlsIdentity } from '../../runtime/net.js';
 import { keyHash } from '../../runtime/node/tls-client.js';
 
@@ -22,6 +23,8 @@ const renewDays = 30;
 const algorithm = { name: 'ECDSA', namedCurve: 'P-256', hash: 'SHA-256' };
 /** The OID of the extended key usage "TLS server authentication". */
 const serverUsage = '1.3.6.1.5.5.7.3.1';
+/** The most host names and addresses in one certificate. */
+export const hostsMax = 64;
 
 type X509 = typeof import('@peculiar/x509');
 
@@ -68,18 +71,20 @@ export async function createAuthority(nowMs: number): Promise<TlsIdentity> {
 
 /**
  * Returns a PEM chain: a new certificate for the server `name`, then the CA certificate. Rejects if `publicKey` is not
- * an EC key.
+ * an EC key. `hosts` are for clients that check the host name.
  */
 export async function issueCertificate(
   authority: TlsIdentity,
   name: string,
   publicKey: Uint8Array,
   nowMs: number,
+  hosts: readonly string[] = [],
 ): Promise<string> {
   const x509 = await load();
   const [authorityPem = ''] =
     /-----BEGIN CERTIFICATE-----[^-]+-----END CERTIFICATE-----/.exec(authority.certificate) ?? [];
   const issuer = new x509.X509Certificate(authorityPem);
+  const names = hosts.map((value) => ({ type: isIP(value) === 0 ? ('dns' as const) : ('ip' as const), value }));
   const certificate = await x509.X509CertificateGenerator.create({
     subject: [{ CN: [name] }],
     issuer: issuer.subject,
@@ -94,9 +99,26 @@ export async function issueCertificate(
       new x509.ExtendedKeyUsageExtension([serverUsage], true),
       // Strict verifiers, such as Python 3.13, demand key identifiers.
       await x509.AuthorityKeyIdentifierExtension.create(issuer.publicKey),
+      ...(names.length === 0 ? [] : [new x509.SubjectAlternativeNameExtension(names)]),
     ],
   });
   return `${certificate.toString('pem')}\n${authorityPem}\n`;
+}
+
+/** True for an IP address or a host name that a certificate can have. */
+export function isCertifiable(host: string): boolean {
+  return (isIP(host) !== 0 && !host.includes('%')) || (host.length <= 253 && /^[\w-]+(?:\.[\w-]+)*$/.test(host));
+}
+
+/** True if a client that connects to `host` accepts the names in `certificate`. */
+export function isFor(certificate: X509Certificate, host: string): boolean {
+  return (isIP(host) === 0 ? certificate.checkHost(host) : certificate.checkIP(host)) !== undefined;
+}
+
+/** True if the first certificate in `pem` lacks one of `hosts`. */
+export function lacksHost(pem: string, hosts: readonly string[]): boolean {
+  const certificate = new X509Certificate(pem);
+  return hosts.some((host) => !isFor(certificate, host));
 }
 
 /**

@@ -162,6 +162,8 @@ export class BrokerKeys {
     const { clock, logger } = this.#runtime;
     await storeKeyCopy(this.#folder, { authority, tokenKey }, readCopies(tokens));
     const keeper = await ClusterKeeper.open(this.#options.dataFolder, () => clock.wallMs(), logger, this.access);
+    const { http } = this.#cluster as ClusterMember;
+    if (http !== undefined) await keeper.serveHttp(http);
     if (this.#localAdmin !== undefined) await keeper.inviteLocalAdmin(...this.#localAdmin);
     this.#cluster = keeper;
     this.credentials.token = keeper.credentials.token;

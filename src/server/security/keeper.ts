@@ -24,12 +24,16 @@ import type { Address, Credentials, TlsIdentity } from '../../runtime/net.js';
 import {
   authorityHash,
   createAuthority,
+  hostsMax,
+  isCertifiable,
   isOnlyTooLong,
   isRenewalDue,
   issueCertificate,
   issuedMs,
+  lacksHost,
   newServerKey,
 } from './authority.js';
+import { type HttpEntry, httpString } from './http-entry.js';
 import { IssuedTokens, TokenFile, type TokenStore } from './issued-tokens.js';
 import { identityIn, optionalWrite, SecurityFolder, textOfIdentity } from './security-folder.js';
 import { viewOf } from './token-copies.js';
@@ -65,6 +69,7 @@ export class ClusterKeeper {
   readonly #issuer: TokenIssuer;
   readonly #now: () => number;
   readonly #logger: Logger;
+  #http: HttpEntry | undefined;
 
   private constructor(fields: {
     folder: SecurityFolder;
@@ -181,7 +186,23 @@ export class ClusterKeeper {
     const nowMs = this.#now();
     if (!isRenewalDue(certificate, nowMs)) return undefined;
     if (isOnlyTooLong(certificate, nowMs) && (await isRightTime?.(nowMs)) === false) return undefined;
-    const identity = await newIdentity(this.#authority, nowMs);
+    return this.#replaceIdentity(nowMs);
+  }
+
+  /** Sets the address for HTTP strings. Replaces this server's certificate if it lacks one of the hosts. */
+  async serveHttp(http: HttpEntry): Promise<void> {
+    this.#http = http;
+    const { certificate } = this.identity;
+    if (lacksHost(certificate, http.hosts)) await this.#replaceIdentity(Math.max(this.#now(), issuedMs(certificate)));
+  }
+
+  /** The token with this server's HTTP address. Undefined if it has none. */
+  httpString(token: string): string | undefined {
+    return this.#http && httpString(this.#http, token, this.#authority.certificate);
+  }
+
+  async #replaceIdentity(nowMs: number): Promise<TlsIdentity> {
+    const identity = await newIdentity(this.#authority, nowMs, this.#http?.hosts);
     await optionalWrite(this.#logger, this.#folder.write('server.pem', textOfIdentity(identity)));
     this.identity = identity;
     return this.identity;
@@ -226,7 +247,7 @@ export class ClusterKeeper {
       return result;
     };
     server.onCall(joinCluster, (request, call) =>
-      answer(call, this.#join(request.nodeId, Buffer.from(request.publicKey))),
+      answer(call, this.#join(request.nodeId, Buffer.from(request.publicKey), request.hosts)),
     );
     server.onCall(issueToken, ({ name, rights, expiresMs }, call) => {
       answer(
@@ -234,6 +255,7 @@ export class ClusterKeeper {
         change(() => this.#issue(name, rights, expiresMs === 0 ? undefined : expiresMs)).then(({ token, issued }) => ({
           token,
           view: viewOf(issued),
+          httpString: this.httpString(token) ?? '',
         })),
       );
     });
@@ -257,11 +279,18 @@ export class ClusterKeeper {
     this.access.revoked = new Set(this.tokens.revoked(this.#now()));
   }
 
-  async #join(nodeId: string, publicKey: Uint8Array): Promise<taskd.JoinResponse.$Properties> {
+  async #join(
+    nodeId: string,
+    publicKey: Uint8Array,
+    hosts: readonly string[],
+  ): Promise<taskd.JoinResponse.$Properties> {
     checkName(nodeId);
+    if (hosts.length > hostsMax || !hosts.every(isCertifiable)) {
+      throw new TaskdError(ErrorCode.INVALID, `a certificate can have up to ${hostsMax} host names and IP addresses`);
+    }
     // If this clock is behind, the new certificate must still last as long as the one that the caller has verified.
     const nowMs = Math.max(this.#now(), issuedMs(this.identity.certificate));
-    const certificate = await issueCertificate(this.#authority, nodeId, publicKey, nowMs);
+    const certificate = await issueCertificate(this.#authority, nodeId, publicKey, nowMs, hosts);
     return { certificate, tokenKey: this.#tokenKey, cluster: this.#cluster };
   }
 
@@ -304,9 +333,9 @@ function clusterName(authority: string): string {
   return authority.slice(-16);
 }
 
-async function newIdentity(authority: TlsIdentity, nowMs: number): Promise<TlsIdentity> {
+async function newIdentity(authority: TlsIdentity, nowMs: number, hosts?: readonly string[]): Promise<TlsIdentity> {
   const { key, publicKey } = newServerKey();
-  return { certificate: await issueCertificate(authority, 'taskd', publicKey, nowMs), key };
+  return { certificate: await issueCertificate(authority, 'taskd', publicKey, nowMs, hosts), key };
 }
 
 function checkName(name: string): void {

@@ -15,12 +15,15 @@ import { joinCluster, listRevocations, type Method } from '../../net/wire/method
 import type { Credentials } from '../../runtime/net.js';
 import { formatAddress, type TlsIdentity } from '../../runtime/net.js';
 import type { Runtime } from '../../runtime/runtime.js';
-import { authorityHash, isRenewalDue, newServerKey } from './authority.js';
+import { authorityHash, isRenewalDue, lacksHost, newServerKey } from './authority.js';
+import type { HttpEntry } from './http-entry.js';
 import { identityIn, optionalWrite, SecurityFolder, textOfIdentity } from './security-folder.js';
 import { TokenCheck } from './tokens.js';
 
 const dialMs = 3_000;
 const retryMs = 1_000;
+/** A keeper of an earlier release puts no hosts into a certificate. A member asks again after this long. */
+const hostsRetryMs = 60_000;
 
 /** What a member has after joining: its TLS identity, the cluster's name, and the public key that verifies tokens. */
 export interface Admission {
@@ -32,12 +35,14 @@ export interface Admission {
 export class ClusterMember {
   readonly access: TokenCheck;
   readonly credentials: Credentials;
+  readonly http: HttpEntry | undefined;
   identity: TlsIdentity;
   readonly #runtime: Runtime;
   readonly #entry: ClusterEntry;
   readonly #nodeId: string;
   readonly #folder: SecurityFolder | undefined;
   #polls = 0;
+  #renewedMs = Number.NEGATIVE_INFINITY;
 
   private constructor(
     runtime: Runtime,
@@ -45,7 +50,9 @@ export class ClusterMember {
     nodeId: string,
     folder: SecurityFolder | undefined,
     { identity, cluster, tokenKey }: Admission,
+    http: HttpEntry | undefined,
   ) {
+    this.http = http;
     this.#runtime = runtime;
     this.#entry = entry;
     this.#nodeId = nodeId;
@@ -71,6 +78,7 @@ export class ClusterMember {
     entry: ClusterEntry,
     nodeId: string,
     dataFolder: string | undefined,
+    http?: HttpEntry,
   ): Promise<ClusterMember> {
     const { credentials } = entry;
     if (credentials === undefined) {
@@ -85,13 +93,13 @@ export class ClusterMember {
     const kept = stored !== undefined && isOfCluster(stored, credentials) ? stored : undefined;
     const logged = new LoggedReasons();
     const create = async (admission: Admission): Promise<ClusterMember> => {
-      const member = new ClusterMember(runtime, { ...entry, credentials }, nodeId, folder, admission);
+      const member = new ClusterMember(runtime, { ...entry, credentials }, nodeId, folder, admission, http);
       member.access.revoked = new Set((await folder?.read('revoked'))?.split('\n').filter(Boolean));
       return member;
     };
     for (;;) {
       try {
-        const admission = await ask(runtime, { ...entry, credentials }, nodeId);
+        const admission = await ask(runtime, { ...entry, credentials }, nodeId, http);
         if (folder !== undefined) await optionalWrite(runtime.logger, keep(folder, admission));
         return await create(admission);
       } catch (error) {
@@ -123,13 +131,18 @@ export class ClusterMember {
   }
 
   /**
-   * Replaces this server's certificate if it expires soon, and returns the new identity. Returns undefined if no
+   * Replaces this server's certificate if it expires soon or lacks a host, and returns the new identity. Returns undefined if no
    * renewal is due. Rejects if no keeper can be reached.
    */
   async renewed(): Promise<TlsIdentity | undefined> {
-    if (!isRenewalDue(this.identity.certificate, this.#runtime.clock.wallMs())) return undefined;
+    const { clock } = this.#runtime;
+    const { certificate } = this.identity;
+    const mayAskForHosts = this.http !== undefined && clock.monotonicMs() - this.#renewedMs >= hostsRetryMs;
+    const wantsHosts = mayAskForHosts && lacksHost(certificate, this.http.hosts);
+    if (!wantsHosts && !isRenewalDue(certificate, clock.wallMs())) return undefined;
     const { credentials } = this;
-    const admission = await ask(this.#runtime, { ...this.#entry, credentials }, this.#nodeId);
+    const admission = await ask(this.#runtime, { ...this.#entry, credentials }, this.#nodeId, this.http);
+    this.#renewedMs = clock.monotonicMs();
     if (this.#folder !== undefined) await optionalWrite(this.#runtime.logger, keep(this.#folder, admission));
     this.identity = admission.identity;
     return this.identity;
@@ -174,11 +187,13 @@ async function ask(
   runtime: Runtime,
   entry: ClusterEntry & { readonly credentials: Credentials },
   nodeId: string,
+  http: HttpEntry | undefined,
 ): Promise<Admission> {
   const { key, publicKey } = newServerKey();
   const { certificate, tokenKey, cluster } = await callKeeper(runtime, entry, nodeId, joinCluster, {
     nodeId,
     publicKey,
+    hosts: [...(http?.hosts ?? [])],
   });
   return { identity: { certificate, key }, tokenKey, cluster };
 }

@@ -8,11 +8,11 @@
  * certificate, issued by the cluster's certificate authority. Clients that trust that authority can still connect.
  */
 import { createPrivateKey, type KeyObject, X509Certificate } from 'node:crypto';
-import { isIP } from 'node:net';
 import * as tls from 'node:tls';
 import type { Logger } from '../../base/logger.js';
 import type { TlsIdentity } from '../../runtime/net.js';
 import { readPem } from '../../runtime/node/pem.js';
+import { isFor } from './authority.js';
 
 /** OIDs of the extended key usages that allow use by a server: "TLS server" and "any usage". */
 const serverUsages: readonly string[] = ['1.3.6.1.5.5.7.3.1', '2.5.29.37.0'];
@@ -95,6 +95,12 @@ export class OwnCertificate {
 
   get path(): string {
     return this.#files.certificate;
+  }
+
+  /** Returns `host` if the certificate is for it, or else the first host name in the certificate. */
+  nameFor(host: string): string {
+    const { leaf } = this.#loaded;
+    return isFor(leaf, host) ? host : (/DNS:([\w.-]+)/.exec(leaf.subjectAltName ?? '')?.[1] ?? host);
   }
 
   /** Reads the files again, and resolves with true if `identity` has changed. */
@@ -216,8 +222,4 @@ function datesFault(
   }
   if (nowMs >= Date.parse(validFrom)) return undefined;
   return `the certificate in ${files.certificate} is valid only from ${at(validFrom)}: check this machine's clock`;
-}
-
-function isFor(leaf: X509Certificate, host: string): boolean {
-  return (isIP(host) === 0 ? leaf.checkHost(host) : leaf.checkIP(host)) !== undefined;
 }

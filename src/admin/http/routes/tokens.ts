@@ -13,6 +13,7 @@ const token = z.strictObject(tokenShape);
 const newToken = z.strictObject({
   ...tokenShape,
   connectionString: text.describe('Contains the secret, which is sent only once'),
+  httpString: text.optional().describe('The same secret, with the address and the authority for HTTP clients'),
 });
 
 function checkRights(rights: readonly string[]): void {
@@ -50,8 +51,8 @@ export const tokenRoutes: readonly Route[] = [
       checkRights(rights);
       const nowMs = Date.now();
       const expiresMs = lifeMs === undefined ? undefined : nowMs + lifeMs;
-      const { view, connectionString } = await issueNew(names.tokens, name, rights, expiresMs, nowMs);
-      return { ...tokenJson(view), connectionString };
+      const { view, ...strings } = await issueNew(names.tokens, name, rights, expiresMs, nowMs);
+      return { ...tokenJson(view), ...strings };
     },
   }),
   route({
@@ -64,7 +65,8 @@ export const tokenRoutes: readonly Route[] = [
     answer: z.strictObject({ ...newToken.shape, old: z.array(token).describe('Older tokens that are still valid') }),
     handle: async ({ names, path, body }) => {
       const { token, old } = await issueAgain(names.tokens, path['token']!, body.lifeMs, Date.now());
-      return { ...tokenJson(token.view), connectionString: token.connectionString, old: old.map(tokenJson) };
+      const { view, ...strings } = token;
+      return { ...tokenJson(view), ...strings, old: old.map(tokenJson) };
     },
   }),
   route({

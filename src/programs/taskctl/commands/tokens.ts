@@ -11,6 +11,7 @@ import type { WithNameServers } from './registry-session.js';
 
 type RightFlags = Readonly<Partial<Record<'admin' | 'node' | 'view', true> & Record<Verb, string[]>>>;
 
+const httpHelp = 'print the string for HTTP clients instead: https://TOKEN@HOST:PORT#ca=…';
 const wholeRights = ['admin', 'node', 'view'] as const;
 const namedRights: readonly (readonly [verb: Verb, what: string, help: string])[] = [
   ['manage', 'app', 'change the jobs of an app, and submit, see and cancel its runs'],
@@ -44,6 +45,7 @@ function addAdd(tokens: Command, withNameServers: WithNameServers): void {
   }
   add
     .option('--expires <duration>', 'the token expires after this time, such as 90d (default: never)', parsePeriod)
+    .option('--http', httpHelp)
     .addHelpText(
       'after',
       `
@@ -52,9 +54,10 @@ An app, topic or service name may end with the wildcard *. Quote it, so that the
 Examples:
   taskctl tokens add web --submit mail --submit reports --expires 90d
   taskctl tokens add workers --work 'mail-*'
+  taskctl tokens add python --work mail --http
   taskctl tokens add broker-2 --node`,
     )
-    .action((name: string, flags: RightFlags & { readonly expires?: number }) => {
+    .action((name: string, flags: RightFlags & { readonly expires?: number; readonly http?: true }) => {
       const rights = [
         ...wholeRights.filter((right) => flags[right] === true),
         ...namedRights.flatMap(([verb]) => flags[verb] ?? []),
@@ -65,7 +68,7 @@ Examples:
       }
       return withNameServers(async ({ names, output, nowMs }) => {
         const expiresMs = flags.expires === undefined ? undefined : nowMs + flags.expires;
-        showNew(output, await issueNew(names.tokens, name, rights, expiresMs, nowMs), nowMs);
+        showNew(output, await issueNew(names.tokens, name, rights, expiresMs, nowMs), nowMs, flags.http);
         return undefined;
       });
     });
@@ -107,18 +110,20 @@ function addRotate(tokens: Command, withNameServers: WithNameServers): void {
     .description('issue a new token with the rights of an old one; the old one stays valid until it is revoked')
     .option('--expires <duration>', 'lifetime of the new token (default: same as the old token)', parsePeriod)
     .option('--revoke-old-after <duration>', 'revoke the old token after this time, such as 1h', parsePeriod)
+    .option('--http', httpHelp)
     .addHelpText('after', '\nExample:\n  taskctl tokens rotate web --revoke-old-after 1h')
-    .action((name: string, flags: { readonly expires?: number; readonly revokeOldAfter?: number }) =>
-      withNameServers(async ({ names, output, nowMs }) => {
-        const { token, old } = await issueAgain(names.tokens, name, flags.expires, nowMs);
-        // Print the new token first. Revoking an old token may fail, and the new secret can't be retrieved later.
-        showNew(output, token, nowMs);
-        for (const { id } of old) {
-          if (flags.revokeOldAfter !== undefined) await names.tokens.revoke(id, flags.revokeOldAfter);
-          else output.understood(`the old token stays valid until "taskctl tokens revoke ${id}"`);
-        }
-        return undefined;
-      }),
+    .action(
+      (name: string, flags: { readonly expires?: number; readonly revokeOldAfter?: number; readonly http?: true }) =>
+        withNameServers(async ({ names, output, nowMs }) => {
+          const { token, old } = await issueAgain(names.tokens, name, flags.expires, nowMs);
+          // Print the new token first. Revoking an old token may fail, and the new secret can't be retrieved later.
+          showNew(output, token, nowMs, flags.http);
+          for (const { id } of old) {
+            if (flags.revokeOldAfter !== undefined) await names.tokens.revoke(id, flags.revokeOldAfter);
+            else output.understood(`the old token stays valid until "taskctl tokens revoke ${id}"`);
+          }
+          return undefined;
+        }),
     );
 }
 
@@ -138,10 +143,17 @@ function parseRight(verb: Verb): (text: string, before?: readonly string[]) => s
  * Prints only the connection string to standard output, so that scripts can store it. The explanation goes to standard
  * error.
  */
-function showNew(output: Output, { view, connectionString }: NewToken, nowMs: number): void {
+function showNew(output: Output, { view, ...strings }: NewToken, nowMs: number, isForHttp = false): void {
   const end = view.expiresMs === undefined ? 'does not expire' : `expires ${distance(view.expiresMs, nowMs)}`;
   output.understood(`the token "${view.name}" (${view.id}) allows ${view.rights.join(' ')} and ${end}; keep it secret`);
-  output.done(connectionString, { ...tokenJson(view), connectionString });
+  const { connectionString, httpString } = strings;
+  if (isForHttp && httpString === undefined) {
+    output.note(
+      "the server with the cluster's keys gave no HTTP address, so this is a connection string; its token is the part " +
+        'before the @. For an HTTP string, upgrade that server, and start it with --admin-listen or --public-url',
+    );
+  }
+  output.done((isForHttp ? httpString : undefined) ?? connectionString, { ...tokenJson(view), ...strings });
 }
 
 function columns(nowMs: number): Column<TokenView>[] {
