@@ -28,6 +28,8 @@ export interface KillAccount {
   readonly startedAfterSuccess: readonly string[];
   /** Acknowledged runs that are missing from the history or appear in it more than once. */
   readonly notOnceInHistory: readonly string[];
+  /** The steps of the chart whose number of successes differs from the history's. */
+  readonly wrongInChart: readonly string[];
 }
 
 /** `seed` determines the length of each round. `told` is called after each kill. */
@@ -100,6 +102,7 @@ export async function killRounds(rounds: number, seed: number, told: (text: stri
     }
     const notOnceInHistory = await checkHistory(client, acknowledged);
     await Promise.all(workers.map((worker) => worker.stop()));
+    const wrongInChart = await checkChart(client);
     await server.program.stop();
     return {
       kills: rounds,
@@ -110,6 +113,7 @@ export async function killRounds(rounds: number, seed: number, told: (text: stri
       lost,
       startedAfterSuccess,
       notOnceInHistory,
+      wrongInChart,
     };
   } finally {
     isOver = true;
@@ -117,6 +121,21 @@ export async function killRounds(rounds: number, seed: number, told: (text: stri
     for (const program of [server.program, ...workers]) if (program.isRunning) program.process.kill('SIGKILL');
     rmSync(folder, { recursive: true, force: true });
   }
+}
+
+/** Compares the chart with a search. Starts again if the history has grown in the meantime. */
+async function checkChart(client: TaskdClient): Promise<string[]> {
+  const newest = async (): Promise<string | undefined> => (await client.runs.historyPage({ limit: 1 })).runs[0]?.id;
+  const before = await newest();
+  const { points, stepMs } = await client.runs.chart({ periodMs: 3_600_000 });
+  const counts = points.map(() => 0);
+  for await (const { endedMs } of client.runs.history({ states: ['SUCCEEDED'], sinceMs: points[0]!.atMs })) {
+    counts[Math.floor((endedMs - points[0]!.atMs) / stepMs)]!++;
+  }
+  if ((await newest()) !== before) return checkChart(client);
+  return points.flatMap(({ atMs, succeeded }, i) =>
+    (succeeded ?? 0) === counts[i] ? [] : [`${new Date(atMs).toISOString()}: ${succeeded}, not ${counts[i]}`],
+  );
 }
 
 /** Returns the runs that are not exactly once in the history. Runs that have just ended get some time to arrive there. */

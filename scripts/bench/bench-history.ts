@@ -1,6 +1,7 @@
 /**
  * `npm run bench -- history [--runs N] [--dir DIR]`: fills the history of a broker with ended runs, restarts the broker,
- * and measures single pages of searches. The first pages after the start read the indexes from the disk.
+ * and measures whole charts and single pages of searches. The first ones after the start read from the disk. The runs
+ * belong to 100,000 jobs, and span 30 days.
  */
 import { existsSync, mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -10,7 +11,7 @@ import { fixedBrokers, TopicDirectory } from '../../src/link/topic-directory.js'
 import { Connections } from '../../src/net/rpc/connections.js';
 import { RpcServer } from '../../src/net/rpc/server.js';
 import { taskd } from '../../src/net/wire/generated/messages.js';
-import { searchHistory } from '../../src/net/wire/methods.js';
+import { chartHistory, searchHistory } from '../../src/net/wire/methods.js';
 import { SingleBroker } from '../../src/roles/broker/single-broker.js';
 import { nodeRuntime } from '../../src/runtime/node/node-runtime.js';
 import { SeededRandom } from '../../src/runtime/seeded-random.js';
@@ -18,13 +19,16 @@ import { BatchClass } from '../../src/storage/batch/header.js';
 import type { BenchArguments, BenchResult } from './bench.js';
 
 const { RunState } = taskd;
+const monthMs = 30 * 86_400_000;
 const random = new SeededRandom(1);
 const errors = ['connect ECONNREFUSED 10.0.0.7:5432', 'no space left on device', 'order is locked by user', 'timeout'];
 const runtime = nodeRuntime(silentLogger);
 
-function entry(i: number, startMs: number): { readonly value: Uint8Array } {
+function entry(i: number, endedMs: number): { readonly value: Uint8Array } {
   const isDead = random.below(50) === 0;
   const order = random.below(10_000_000);
+  const startedMs = endedMs - random.below(5_000);
+  const dueMs = startedMs - random.below(5_000);
   const run = {
     ...{
       shard: i % 16,
@@ -32,9 +36,9 @@ function entry(i: number, startMs: number): { readonly value: Uint8Array } {
       app: `app-${random.below(20)}`,
       processor: 'handle-order',
     },
-    ...{ job: random.below(3) === 0 ? `job-${random.below(300)}` : '', workerId: `worker-${random.below(50)}` },
-    ...{ attempt: 1, attemptsMax: 14, dueMs: startMs + i, createdMs: startMs + i, startedMs: startMs + i },
-    ...{ endedMs: startMs + i, state: isDead ? RunState.DEAD : RunState.SUCCEEDED },
+    ...{ job: `job-${random.below(random.below(3) === 0 ? 300 : 100_000)}`, workerId: `worker-${random.below(50)}` },
+    ...{ attempt: 1, attemptsMax: 14, dueMs, createdMs: dueMs, startedMs },
+    ...{ endedMs, state: isDead ? RunState.DEAD : RunState.SUCCEEDED },
     arguments: Buffer.from(`{"order":${order},"customer":"customer ${random.below(100_000)}","retry":false}`),
     result: Buffer.from(isDead ? '' : `{"order":${order},"total":${random.below(100_000)},"currency":"EUR"}`),
     error: isDead
@@ -60,9 +64,11 @@ async function start(dataFolder: string): Promise<{ broker: SingleBroker; server
 async function fill(broker: SingleBroker, runs: number): Promise<void> {
   const log = broker.taskLog(await broker.ensureTopic('taskd.history', 1), 0);
   await broker.historyEnds();
-  const startMs = Date.now() - runs;
+  const startMs = Date.now() - monthMs;
   for (let i = 0; i < runs; i += 500) {
-    const records = Array.from({ length: Math.min(500, runs - i) }, (_, k) => entry(i + k, startMs));
+    const records = Array.from({ length: Math.min(500, runs - i) }, (_, k) =>
+      entry(i + k, startMs + Math.floor(((i + k) * monthMs) / runs)),
+    );
     await log.append(records, BatchClass.OWNER);
   }
 }
@@ -86,7 +92,7 @@ export async function run(args: BenchArguments): Promise<BenchResult> {
     newest: {},
     'one app': { app: 'app-7' },
     'dead of a job': { states: [RunState.DEAD], job: 'job-17' },
-    'a worker, an old hour': { worker: 'worker-3', untilMs: nowMs - runs / 2 },
+    'a worker, an old hour': { worker: 'worker-3', untilMs: nowMs - monthMs / 2 },
     'a frequent error': { text: 'econnrefused' },
     'an order': { text: '"order":4711' },
     'no such text': { text: 'no such text' },
@@ -94,7 +100,24 @@ export async function run(args: BenchArguments): Promise<BenchResult> {
     'two letters': { text: 'zq' },
     'a run': { id: `3:${1_000 + 5 * Math.floor(runs / 64)}` },
   };
+  const charts = { 'all apps': {}, 'one app': { app: 'app-7' }, 'one job': { app: 'app-7', job: 'job-17' } };
   for (const round of ['first', 'next']) {
+    for (const [name, scope] of Object.entries(charts)) {
+      const askedMs = performance.now();
+      let before: number | null = null;
+      do
+        before =
+          (
+            (await topics.ask(chartHistory, {
+              ...scope,
+              periodMs: monthMs,
+              nowMs,
+              before,
+            })) as taskd.ChartHistoryResponse
+          ).next ?? null;
+      while (before !== null);
+      metrics[`${round}: chart of ${name} for 30 days, ms`] = performance.now() - askedMs;
+    }
     for (const [name, request] of Object.entries(searches)) {
       let worstMs = 0;
       let pages = 0;

@@ -93,6 +93,7 @@ export type {
 export type { DeadReplayOptions } from './jobs/dead-letters.js';
 export type { JobChange } from './jobs/job-change.js';
 export type { Period } from './jobs/jobs.js';
+export type { Chart, ChartOptions, ChartPoint } from './jobs/run-chart.js';
 export type { HistoryFilter, HistoryPage, HistoryPageOptions } from './jobs/run-history.js';
 export type { RunLogLine, RunLogOptions, RunLogPage, RunLogPageOptions, RunLogSource } from './jobs/run-logs.js';
 export type { KeyedRun, SignalOptions } from './jobs/run-steps.js';

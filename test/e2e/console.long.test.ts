@@ -10,6 +10,7 @@ import { Worker } from '../../src/worker/worker.js';
 import { type HttpReceiver, openHttpReceiver } from '../support/mock-receivers.js';
 import { MemoryLogger } from '../support/rpc-pair.js';
 import t, { type Test } from '../support/tap.js';
+import { useCharts } from './console-charts.js';
 import * as forms from './console-forms.js';
 import * as lists from './console-lists.js';
 import { usePolicies } from './console-policies.js';
@@ -373,6 +374,9 @@ t.test('the console', async (t) => {
   await t.test('the history finds runs by each filter', (t) => searchHistory(t, cluster, client));
   await t.test('hostile text harms no page, export or terminal', (t) => showHostileText(t, cluster, client));
   await t.test('Run again keeps the arguments, and a waiting run has no duration', (t) => runAgain(t, cluster, client));
+  await t.test('charts count runs and lead to them', async (t) =>
+    useCharts(t, await openPage(t, cluster), client, cluster.admin),
+  );
   await t.test('rows stay under the pointer', async (t) =>
     lists.keepRowsInPlace(t, await openPage(t, cluster), client),
   );

@@ -70,6 +70,24 @@ t.test('ended runs of all apps are found in the history, also after a restart', 
   await second.stop();
 });
 
+t.test('with the history off, a chart says so, and still has the runs that wait', async (t) => {
+  const server = await startStandalone(runtime, { dataFolder: newFolder(t), listen, shards: 4, writesHistory: false });
+  const client = new TaskdClient({ servers: [`127.0.0.1:${server.address.port}`] });
+  await client.jobs.put('shop', 'nightly', { processor: 'pack' });
+  await client.jobs.run('shop', 'nightly');
+  for (const app of ['shop', 'mail']) await client.runs.submit(app, { processor: 'pack' });
+  const later = await client.runs.submit('mail', { processor: 'pack', delayMs: 50_000 });
+  await client.runs.get(later.id);
+  await client.runs.get((await client.runs.submit('shop', { processor: 'pack' })).id);
+  const chart = await client.runs.chart();
+  t.match(chart, { isHistoryOff: true, completeSinceMs: null, backlogProblem: null });
+  t.match(chart.points.at(-1), { succeeded: null, failed: null, backlog: 4 });
+  t.equal((await client.runs.chart({ app: 'mail' })).points.at(-1)!.backlog, 1, 'a delayed run is not due');
+  t.equal((await client.runs.chart({ app: 'shop', job: 'nightly' })).points.at(-1)!.backlog, 1);
+  await client.close();
+  await server.stop();
+});
+
 t.test('the history has the ended runs of a data folder of the first release', async (t) => {
   const dataFolder = newFolder(t);
   const golden = fileURLToPath(new URL('../../../test/golden/', import.meta.url));

@@ -8,6 +8,7 @@ t.test('a standalone taskd that is killed three times under load loses no acknow
   t.strictSame(account.lost, []);
   t.strictSame(account.startedAfterSuccess, []);
   t.strictSame(account.notOnceInHistory, []);
+  t.strictSame(account.wrongInChart, []);
   t.equal(account.succeeded, account.acknowledged);
   t.comment(`${account.acknowledged} acknowledged, ${account.notAcknowledged} not, ${account.starts} starts`);
 });

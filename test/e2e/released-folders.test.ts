@@ -74,6 +74,9 @@ for (const release of readdirSync(releasesFolder)) {
         for (const [subject, answer] of Object.entries(answers.stored)) {
           t.strictSame(stored[subject], answer, `${when}: ${subject}`);
         }
+        const { points } = await client.runs.chart({ app: 'bulk', periodMs: 7 * 86_400_000 });
+        const charted = points.reduce((sum, { succeeded }) => sum + (succeeded ?? 0), 0);
+        t.equal(charted, answers.stored['history of bulk'].runs, `${when}: the chart`);
       };
 
       await start(times.reopenedMs);

@@ -4,6 +4,7 @@ import type { ConsumerStats } from '../../src/client/consumer/consumer.js';
 import type { DeadRecord } from '../../src/client/dead-records/dead-record.js';
 import type { AlarmList } from '../../src/client/jobs/alarms.js';
 import type { AppStats } from '../../src/client/jobs/apps.js';
+import type { Chart } from '../../src/client/jobs/run-chart.js';
 import type { RunLogLine } from '../../src/client/jobs/run-logs.js';
 import type { GroupDescription } from '../../src/client/topics/groups.js';
 import type { PartitionInfo, TopicInfo } from '../../src/client/topics/topics.js';
@@ -93,6 +94,22 @@ export const job: Job = {
   dialect: 'cron',
   problem: '',
   warning: '',
+};
+
+const chart: Chart = {
+  ...{ stepMs: 60_000, completeSinceMs: nowMs + 1, isHistoryOff: false, backlogProblem: null },
+  points: [
+    {
+      atMs: nowMs,
+      succeeded: 2,
+      failed: null,
+      backlog: 3,
+      waitMeanMs: 5,
+      waitMaxMs: 9,
+      durationMeanMs: 1,
+      durationMaxMs: 2,
+    },
+  ],
 };
 
 export const logLines: readonly RunLogLine[] = [
@@ -194,6 +211,7 @@ export function fakeClient(calls: unknown[][], failure?: Error): ControlClient {
       retryNow: answer('runs.retryNow', run),
       result: answer('runs.result', run),
       logPage: answer('runs.logPage', { lines: logLines, next: '7', isComplete: false }),
+      chart: answer('runs.chart', chart),
       historyPage: answer('runs.historyPage', { runs: [run], next: '7' }),
       history: async function* (...parameters) {
         calls.push(['runs.history', ...parameters]);

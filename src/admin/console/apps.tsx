@@ -2,6 +2,7 @@ import type { VNode } from 'preact';
 import { useState } from 'preact/hooks';
 import { NewestAlarms } from './alarms.js';
 import { get, pathOf } from './api.js';
+import { Charts } from './charts.js';
 import { workerColumns } from './cluster.js';
 import { recentFailuresLink } from './history.js';
 import { Answer, List } from './list.js';
@@ -124,6 +125,7 @@ export function Overview(): VNode {
       </header>
       {loaded.value && <Totals of={loaded.value} />}
       <NewestAlarms />
+      <Charts />
       <header class="subtitle">
         <h2>{text('apps')}</h2>
         {filter}

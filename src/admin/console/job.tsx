@@ -3,6 +3,7 @@ import { useState } from 'preact/hooks';
 import { pauseJob, removeJob, resumeJob } from './actions.js';
 import { get, pathOf } from './api.js';
 import { BackfillDialog } from './backfill-dialog.js';
+import { Charts } from './charts.js';
 import { JobGraph } from './graph.js';
 import { searchHistory } from './history-search.js';
 import { Policies, Skips } from './job-policies.js';
@@ -30,6 +31,7 @@ export function JobPage({ app, name, place }: { app: string; name: string; place
         <a href={linkTo(['apps', app, 'jobs'])}>{app}</a>
       </nav>
       <Answer of={loaded} show={(job) => <Details of={job} reload={loaded.reload} />} />
+      <Charts app={app} job={name} />
       <h2>{text('recentRuns')}</h2>
       <Runs app={app} job={name} place={place} />
     </>

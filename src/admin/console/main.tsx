@@ -4,6 +4,7 @@ import { Alarms } from './alarms.js';
 import { hasToken, signIn, signOut, whenSignInNeeded } from './api.js';
 import { AppSettings } from './app-settings.js';
 import { AllWorkers, Overview } from './apps.js';
+import { Charts } from './charts.js';
 import { guardClicks } from './click-guard.js';
 import { Servers, Workers } from './cluster.js';
 import { JobGraph } from './graph.js';
@@ -143,7 +144,7 @@ function Page({ place }: { place: Place }): VNode {
   return <p class="empty">{text('noSuchPage')}</p>;
 }
 
-const appPages = ['jobs', 'runs', 'graph', 'workers', 'settings'] as const;
+const appPages = ['jobs', 'runs', 'charts', 'graph', 'workers', 'settings'] as const;
 
 function App({ name, page, place }: { name: string; page: string; place: Place }): VNode {
   return (
@@ -163,6 +164,7 @@ function App({ name, page, place }: { name: string; page: string; place: Place }
       </header>
       {page === 'jobs' && <Jobs app={name} place={place} />}
       {page === 'runs' && <Runs app={name} place={place} />}
+      {page === 'charts' && <Charts app={name} />}
       {page === 'graph' && <JobGraph app={name} job={place.query['job']} />}
       {page === 'workers' && <Workers app={name} />}
       {page === 'settings' && <AppSettings app={name} />}

@@ -52,6 +52,25 @@ export interface Run {
   readonly warning?: string;
 }
 
+export interface ChartPoint {
+  readonly at: string;
+  readonly succeeded: number | null;
+  readonly failed: number | null;
+  readonly backlog: number | null;
+  readonly waitMeanMs: number | null;
+  readonly waitMaxMs: number | null;
+  readonly durationMeanMs: number | null;
+  readonly durationMaxMs: number | null;
+}
+
+export interface Chart {
+  readonly stepMs: number;
+  readonly points: readonly ChartPoint[];
+  readonly completeSince: string | null;
+  readonly historyOff: boolean;
+  readonly backlogProblem: string | null;
+}
+
 export interface Step {
   readonly name: string;
   readonly kind: 'step' | 'sleep' | 'waitFor' | 'call';

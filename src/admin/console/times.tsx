@@ -86,6 +86,13 @@ export function wallTime(at: string, zone: string): string {
   return formatted(at, { ...day, ...timeOfDay, timeZone: zone });
 }
 
+/** The date and the minute of `fromMs`, followed by the end of the span unless `lengthMs` is 0. */
+export function timeSpanText(fromMs: number, lengthMs: number): string {
+  const minute = { hour: '2-digit', minute: '2-digit', hourCycle: 'h23' } as const;
+  const from = formatted(new Date(fromMs).toISOString(), { month: 'short', day: 'numeric', ...minute });
+  return lengthMs === 0 ? from : `${from}–${formatted(new Date(fromMs + lengthMs).toISOString(), minute)}`;
+}
+
 /** Shows a relative time, such as "5 min. ago", with the full date and time as a tooltip. */
 export function Ago({ at }: { at: string | null }): VNode {
   if (at === null) return <span class="quiet">–</span>;

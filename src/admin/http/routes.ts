@@ -4,6 +4,7 @@ import { alarmRoutes } from './routes/alarms.js';
 import { appEventRoutes } from './routes/app-events.js';
 import { appSettingRoutes } from './routes/app-settings.js';
 import { bulkRoutes } from './routes/bulk.js';
+import { chartRoutes } from './routes/chart.js';
 import { clusterRoutes } from './routes/cluster.js';
 import { groupRoutes } from './routes/groups.js';
 import { jobGraphRoutes } from './routes/job-graph.js';
@@ -31,6 +32,7 @@ export const routes: readonly Route[] = [
   ...bulkRoutes,
   ...appSettingRoutes,
   ...appEventRoutes,
+  ...chartRoutes,
   ...runLogRoutes,
   ...runHistoryRoutes,
   ...workerRoutes,

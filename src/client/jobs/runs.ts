@@ -32,6 +32,7 @@ import { elapse } from '../../runtime/waiting.js';
 import type { LargePayloads } from '../artifacts/large-payloads.js';
 import type { TopicSource } from '../client-network.js';
 import { retryNow } from './retry-now.js';
+import { type Chart, type ChartOptions, runChart } from './run-chart.js';
 import { isFromLostLog, RunFolders, type RunRange } from './run-folders.js';
 import {
   type HistoryFilter,
@@ -382,6 +383,11 @@ export class Runs<T extends TaskMap<T> = AnyTasks> {
   /** Like `history`, but returns a single page, for callers that handle pagination themselves. */
   historyPage(options: HistoryPageOptions = {}): Promise<HistoryPage> {
     return abortable(options?.signal, () => historyPage(this.#brokers, options));
+  }
+
+  /** Successes, failures, backlog, waiting time and duration over time, for all apps, an app or a job. */
+  chart(options: ChartOptions = {}): Promise<Chart> {
+    return abortable(options?.signal, () => runChart(this.#brokers, this.#schedulers, options));
   }
 
   /** The runs of an app, newest first, without arguments and results. */

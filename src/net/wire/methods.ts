@@ -520,6 +520,13 @@ export const checkPause: MethodOf<typeof taskd.CheckPauseRequest, typeof taskd.C
   taskd.CheckPauseResponse,
   { role: 'observer', idempotent: true },
 );
+export const shardBacklog: MethodOf<typeof taskd.ShardBacklogRequest, typeof taskd.ShardBacklogResponse> = method(
+  0x0470,
+  'scheduler.backlog',
+  taskd.ShardBacklogRequest,
+  taskd.ShardBacklogResponse,
+  { role: 'observer', idempotent: true },
+);
 
 // 5: the scheduler, for workers
 export const attach: MethodOf<typeof taskd.AttachRequest, typeof taskd.SessionPush> = method(
@@ -691,6 +698,13 @@ export const searchHistory: MethodOf<typeof taskd.SearchHistoryRequest, typeof t
   taskd.SearchHistoryRequest,
   taskd.SearchHistoryResponse,
   { role: 'observer', idempotent: true, size: 'data' },
+);
+export const chartHistory: MethodOf<typeof taskd.ChartHistoryRequest, typeof taskd.ChartHistoryResponse> = method(
+  0x0808,
+  'history.chart',
+  taskd.ChartHistoryRequest,
+  taskd.ChartHistoryResponse,
+  { role: 'observer', idempotent: true },
 );
 
 // 9: artifacts, served by the broker

@@ -39,6 +39,7 @@ import { addLogs, type WithOffline } from './commands/logs.js';
 import { addNameServers } from './commands/name-servers.js';
 import { addProduce } from './commands/produce.js';
 import type { Screen, WithNameServers } from './commands/registry-session.js';
+import { addRunChart } from './commands/run-chart.js';
 import { addRunHistory } from './commands/run-history.js';
 import { addRunParts } from './commands/run-parts.js';
 import { addRunSteps } from './commands/run-steps.js';
@@ -170,6 +171,7 @@ export async function control(argv: readonly string[], world: ControlWorld): Pro
   const runs = addRuns(program, withSession);
   addRunParts(runs, withSession);
   addRunSteps(runs, withSession);
+  addRunChart(runs, withSession);
   addRunHistory(runs, withSession);
   addCalendars(program, withSession);
   addDeadLetters(program, withSession);

@@ -12,6 +12,7 @@ import type { taskd } from '../../net/wire/generated/messages.js';
 import {
   alterTopic,
   cancelDelayed,
+  chartHistory,
   checkMarks,
   createTopic,
   deleteTopic,
@@ -201,6 +202,7 @@ export abstract class Broker {
     }));
     this.#answer(historyEnds, async ({ history }) => ({ ends: await history.ends() }));
     this.handle(searchHistory, (parts, request, call) => parts.history.search(request, call));
+    this.handle(chartHistory, (parts, request, call) => parts.history.chart(request, call));
     this.handle(initProducer, (parts, _request, call) => parts.topics.initProducer(call));
     const { backups } = this.options;
     if (backups === undefined) return;

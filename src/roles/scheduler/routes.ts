@@ -6,6 +6,7 @@ import * as methods from '../../net/wire/methods.js';
 import type { Address } from '../../runtime/net.js';
 import type { ListedAlarm } from './alarms/direct-alarm.js';
 import { answerNamedArtifacts } from './queries/named-artifacts.js';
+import { answerShardBacklog } from './queries/shard-backlog.js';
 import { checkMayResolve, checkMayWork, mayCreateApp, mayViewApp } from './rights.js';
 import type { SchedulerDeps } from './scheduler-deps.js';
 import type { ShardDriver } from './shard/shard-driver.js';
@@ -116,6 +117,7 @@ function addShardRoutes(services: ServiceRegistry, deps: SchedulerDeps, schedule
   on(methods.listRuns, ({ queries }, driver, request, call) => queries.listRuns(driver, request, call));
   on(methods.listParts, ({ queries }, driver, request, call) => queries.listParts(driver, request, call));
   on(methods.appStats, ({ queries }, driver, request, call) => queries.appStats(driver, request, call));
+  on(methods.shardBacklog, answerShardBacklog);
   on(methods.appSettings, ({ queries }, driver, request, call) => queries.appSettings(driver, request, call));
   on(methods.namedArtifacts, (shards, driver, request, call) => {
     const app = shards.apps.nameOf(request.appId);

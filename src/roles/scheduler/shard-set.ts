@@ -60,6 +60,7 @@ export class ShardSet {
   readonly splits: Splits;
   readonly pauses: SharedPauses;
   readonly alarms: Alarms | undefined;
+  readonly isHistoryOff: boolean;
   /** What works on the drivers in the background, in the order of the starts. */
   readonly #tasks: readonly { start(): void; stop(): void | Promise<void> }[];
 
@@ -104,7 +105,8 @@ export class ShardSet {
     this.pauses = new SharedPauses(runtime.clock, apps, drivers, this.queries);
     const autoSplit = new AutoSplit(runtime, apps, drivers, meter, this.splits);
     this.alarms = options.alarms && new Alarms(runtime, deps, drivers, apps, options.alarms);
-    const history = options.writesHistory === false ? undefined : new HistoryWriter(runtime, deps, apps, drivers);
+    this.isHistoryOff = options.writesHistory === false;
+    const history = this.isHistoryOff ? undefined : new HistoryWriter(runtime, deps, apps, drivers);
     this.events = new EventService(runtime, deps, { jobsTopicId, apps, queries: this.queries, history });
     const cleaner = new Cleaner(runtime, drivers, history, options.cleanerPace ?? cleanerPace);
     this.#tasks = [this.alarms, this.pauses, autoSplit, history, cleaner].filter((task) => task !== undefined);

@@ -91,6 +91,7 @@ export class Gateway {
       return {};
     });
     services.onCall(methods.searchHistory, (request, call) => this.#parts.history.search(request, call));
+    services.onCall(methods.chartHistory, (request, call) => this.#parts.history.chart(request, call));
     services.onCall(methods.produce, (request, call) => this.produce(forServers(call.peer, request), call));
   }
 

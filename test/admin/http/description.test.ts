@@ -90,6 +90,9 @@ t.test('jobs, runs and workers are answered as described', async (t) => {
   while (past.body.runs.length < 2);
   const failure = { state: 'DEAD', error: /always/ };
   t.match(past.body.runs, [failure, { ...failure, id: dead.id }], 'the replay and the original');
+  const { body: chart } = await call('getChart', { app, periodMs: '3600000' });
+  t.match(chart, { stepMs: 60_000, historyOff: false, backlogProblem: null });
+  t.ok(chart.points.some(({ failed }: { failed: number }) => failed > 0));
 
   const job = 'night/ly';
   const definition = { processor: 'add', arguments: { a: 1, b: 1 }, cron: '0 3 * * *', attemptsMax: 3 };

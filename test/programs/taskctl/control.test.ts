@@ -141,6 +141,7 @@ t.test('each command calls the client with the values of its flags', async (t) =
       ['runs', 'history', '--state', 'dead', '--since', '2030-01-01T00:00:00Z', '--worker', 'w1', '--text', ' Refused'],
       [['runs.history', { states: ['DEAD'], sinceMs: Date.UTC(2030, 0, 1), worker: 'w1', text: ' Refused' }]],
     ],
+    [['runs', 'chart', '--app', 'mail', '--period', '1h'], [['runs.chart', { app: 'mail', periodMs: 3_600_000 }]]],
     [['runs', 'get', '3:17'], [['runs.get', '3:17']]],
     [['runs', 'cancel', '3:17'], [['runs.cancel', '3:17']]],
     [['dlq', 'ls', 'mail'], [['dead.list', 'mail', 50]]],

@@ -5,6 +5,7 @@ import type { Range } from '../../../net/wire/fields.js';
 import { taskd } from '../../../net/wire/generated/messages.js';
 import { type BlockHead, type EncodedBlock, type Ends, encodeBlock } from './block-file.js';
 import { type BlockIndex, blockRunsMax, type GrowingIndex, newIndex } from './block-index.js';
+import { type BlockTimes, decodeTimes, encodeTimes } from './block-times.js';
 import type { Entry } from './entry.js';
 import { foldSignatures, groupRuns, sign, signatureBytesMax } from './run-text.js';
 
@@ -32,6 +33,8 @@ export class BlockBuilder {
   untilMs = 0;
   storedMs = 0;
   readonly #index: GrowingIndex;
+  readonly #waitsMs: Float32Array;
+  readonly #durationsMs: Float32Array;
   /** Three tables that map names to indexes: one each for apps, jobs and workers. */
   readonly #names: readonly ByteInterner<number>[];
   /** Total entry bytes per app, indexed like the app names. */
@@ -46,6 +49,8 @@ export class BlockBuilder {
     this.base = base;
     this.end = base;
     this.#index = newIndex(spare === undefined ? undefined : spare.#index);
+    this.#waitsMs = spare === undefined ? new Float32Array(blockRunsMax) : spare.#waitsMs;
+    this.#durationsMs = spare === undefined ? new Float32Array(blockRunsMax) : spare.#durationsMs;
     this.#entries = spare === undefined ? Buffer.allocUnsafeSlow(entryBytesMax / 2) : spare.#entries;
     this.#names = this.#index.names.map(
       (names) => new ByteInterner((bytes) => (names as string[]).push(Buffer.from(bytes).toString()) - 1),
@@ -80,6 +85,8 @@ export class BlockBuilder {
     index.jobs[at] = this.#name(1, value, entry.job);
     index.workers[at] = this.#name(2, value, entry.worker);
     index.states[at] = entry.state;
+    this.#waitsMs[at] = entry.waitMs;
+    this.#durationsMs[at] = entry.durationMs;
     const signatureAt = Math.floor(at / groupRuns) * signatureBytesMax;
     sign(index.signatures, signatureAt, entry);
     index.count++;
@@ -113,6 +120,10 @@ export class BlockBuilder {
     return Promise.resolve({ ...this.#index });
   }
 
+  times(): Promise<BlockTimes> {
+    return Promise.resolve(decodeTimes(encodeTimes(this.#index, this.#waitsMs, this.#durationsMs), this.count));
+  }
+
   open(): Promise<this> {
     return Promise.resolve(this);
   }
@@ -135,6 +146,7 @@ export class BlockBuilder {
     return encodeBlock(
       this.#entries.subarray(0, this.#bytes),
       { ...this.#index, signatures, signatureBytes: size },
+      encodeTimes(this.#index, this.#waitsMs, this.#durationsMs),
       {
         ...{ base: this.base, end: this.end, fromMs, untilMs: this.untilMs, storedMs: this.storedMs },
         ...{ apps, dead: this.#dead, replays: this.#replays, artifacts: this.artifacts, ends },

@@ -5,6 +5,7 @@
  * ```
  * entries     the values of the records in taskd.history, one after another
  * index       see block-index.ts
+ * times       see block-times.ts; not in files of 0.1.0, which ignores them
  * head        JSON: see `BlockHead`
  * u32 length  of the head
  * u32 crc     CRC-32 of the head
@@ -15,6 +16,7 @@ import { readU32, writeU32 } from '../../../base/bytes.js';
 import { crc32 } from '../../../base/crc32.js';
 import type { FileHandle, Files } from '../../../runtime/files.js';
 import { type BlockIndex, decodeIndex, encodeIndex } from './block-index.js';
+import { type BlockTimes, decodeTimes, timesOfEntries } from './block-times.js';
 
 const magic = 0x544b_4831;
 const tailBytes = 12;
@@ -33,6 +35,8 @@ export interface BlockHead extends BlockRange {
   readonly indexBytes: number;
   readonly signatureBytes: number;
   readonly indexCrc: number;
+  readonly timesBytes?: number;
+  readonly timesCrc?: number;
   /** The earliest and latest end times of the block's runs. */
   readonly fromMs: number;
   readonly untilMs: number;
@@ -57,19 +61,30 @@ export interface EncodedBlock {
   readonly parts: readonly Uint8Array[];
 }
 
-export function encodeBlock(entries: Uint8Array, index: BlockIndex, fields: HeadFields): EncodedBlock {
+export function encodeBlock(
+  entries: Uint8Array,
+  index: BlockIndex,
+  times: Uint8Array,
+  fields: HeadFields,
+): EncodedBlock {
   const indexed = encodeIndex(index);
   const head: BlockHead = {
     ...fields,
     ...{ count: index.count, entryBytes: entries.length, indexBytes: indexed.length },
     ...{ signatureBytes: index.signatureBytes, indexCrc: crc32(indexed) },
+    ...{ timesBytes: times.length, timesCrc: crc32(times) },
   };
   const json = Buffer.from(JSON.stringify(head));
   const tail = new Uint8Array(tailBytes);
   writeU32(tail, 0, json.length);
   writeU32(tail, 4, crc32(json));
   writeU32(tail, 8, magic);
-  return { head, parts: [entries, indexed, json, tail] };
+  return { head, parts: [entries, indexed, times, json, tail] };
+}
+
+/** The size of a block's file, without its head. */
+export function blockBytes({ entryBytes, indexBytes, timesBytes = 0 }: BlockHead): number {
+  return entryBytes + indexBytes + timesBytes;
 }
 
 /**
@@ -178,6 +193,19 @@ export class BlockFile {
       const bytes = await readAt(handle, entryBytes, indexBytes);
       if (crc32(bytes) !== indexCrc) throw new Error('its index is damaged');
       return decodeIndex(bytes, count, signatureBytes);
+    } finally {
+      await handle.close();
+    }
+  }
+
+  /** If the file's times are missing or damaged, computes them from the entries, which is slower. */
+  async readTimes(): Promise<BlockTimes> {
+    const { entryBytes, indexBytes, timesBytes, timesCrc, count } = this.head;
+    const handle = await this.#files.open(this.path, 'read');
+    try {
+      const stored = timesBytes === undefined ? undefined : await readAt(handle, entryBytes + indexBytes, timesBytes);
+      if (stored !== undefined && crc32(stored) === timesCrc) return decodeTimes(stored, count);
+      return decodeTimes(timesOfEntries(await this.readIndex(), await readAt(handle, 0, entryBytes)), count);
     } finally {
       await handle.close();
     }

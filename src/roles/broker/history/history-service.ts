@@ -1,9 +1,11 @@
 import { ErrorCode, Retry, TaskdError } from '../../../base/errors.js';
+import { chartSpan } from '../../../model/chart.js';
 import { historyPageMax } from '../../../model/history-limits.js';
 import { parseRunId } from '../../../model/run-id.js';
 import type { ServerCall } from '../../../net/rpc/service.js';
 import type { taskd } from '../../../net/wire/generated/messages.js';
 import type { Clock, Timer } from '../../../runtime/clock.js';
+import { type ChartQuery, chartBlocks } from './chart.js';
 import type { HistoryStore } from './history-store.js';
 import { foldCase, runBits, textBits } from './run-text.js';
 import { type HistoryQuery, searchBlocks } from './search.js';
@@ -20,7 +22,7 @@ const retryMs = 10_000;
  */
 type OpenStore = (stopping: AbortSignal) => Promise<HistoryStore> | undefined;
 
-/** Serves history search requests. */
+/** Serves searches and charts of the history. */
 export class HistoryService {
   readonly #clock: Clock;
   readonly #open: OpenStore;
@@ -68,12 +70,31 @@ export class HistoryService {
 
   search(request: taskd.SearchHistoryRequest, call: ServerCall<taskd.SearchHistoryResponse.$Properties>): void {
     const query = queryOf(request, call);
+    this.#answer(call, () => this.#search(query));
+  }
+
+  chart(request: taskd.ChartHistoryRequest, call: ServerCall<taskd.ChartHistoryResponse.$Properties>): void {
+    const { app, job, periodMs } = request;
+    checkMaySee(app, call);
+    const { principal } = call.peer;
+    const nowMs = request.nowMs ?? Math.floor(this.#clock.wallMs());
+    const query: ChartQuery = {
+      span: chartSpan(periodMs, nowMs),
+      isWanted: (name) => (app === '' || name === app) && principal?.maySee(name) !== false,
+      job,
+      before: request.before ?? Number.POSITIVE_INFINITY,
+    };
+    this.#answer(call, async () => ({ nowMs, ...(await this.#chart(query)) }));
+  }
+
+  /** Replies with the result of `read`, or throws BUSY if too many calls are reading the history. */
+  #answer<A>(call: ServerCall<A>, read: () => Promise<A>): void {
     if (this.#searches >= searchesMax) {
       const options = { retry: Retry.AFTER, retryAfterMs: 100 };
       throw new TaskdError(ErrorCode.BUSY, `${searchesMax} history searches are already running`, options);
     }
     this.#searches++;
-    this.#search(query)
+    read()
       .then(
         (page) => call.reply(page),
         (error: unknown) => call.fail(error),
@@ -99,6 +120,17 @@ export class HistoryService {
     return { runs, next: next ?? null, ...(query.withPayloads && { hasPayloads: true }) };
   }
 
+  async #chart(query: ChartQuery): Promise<taskd.ChartHistoryResponse.$Properties> {
+    const store = await this.#opened();
+    const page = await chartBlocks(this.#clock, store?.blocks() ?? [], query, (block, error) =>
+      store!.failed(block, error),
+    );
+    // Ask afterwards, because retention may remove blocks in the meantime.
+    const sinceMs = Math.max(store?.completeSinceMs(query.isWanted) ?? Number.POSITIVE_INFINITY, page.damagedUntilMs);
+    const completeSinceMs = Number.isFinite(sinceMs) ? sinceMs : null;
+    return { steps: page.steps, backlog: page.backlog.toMessage(), completeSinceMs, next: page.next ?? null };
+  }
+
   async #opened(): Promise<HistoryStore | undefined> {
     // Refuse requests after `stop`. They would reopen the store, and nothing would close it.
     const { signal } = this.#stopping;
@@ -118,12 +150,16 @@ export class HistoryService {
   }
 }
 
-function queryOf(request: taskd.SearchHistoryRequest, { peer }: ServerCall<unknown>): HistoryQuery {
-  const { app, id, text } = request;
-  const { principal } = peer;
+function checkMaySee(app: string, { peer: { principal } }: ServerCall<unknown>): void {
   if (app !== '' && principal?.maySee(app) === false) {
     throw principal.forbidden(`viewing the app "${app}"`, `submit:${app} or view`);
   }
+}
+
+function queryOf(request: taskd.SearchHistoryRequest, call: ServerCall<unknown>): HistoryQuery {
+  const { app, id, text } = request;
+  const { principal } = call.peer;
+  checkMaySee(app, call);
   if (text.length > textLengthMax) {
     throw new TaskdError(
       ErrorCode.INVALID,

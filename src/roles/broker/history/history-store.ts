@@ -24,8 +24,19 @@ import type { CommittedBatch, LogSubscription, TaskLog } from '../../../storage/
 import { HistoryMirror } from '../mirror/history-mirror.js';
 import type { MirrorTerm } from '../mirror/mirror-term.js';
 import { BlockBuilder } from './block-builder.js';
-import { BlockFile, blockName, type Ends, type Gap, gapsIn, parseBlockName, uncovered } from './block-file.js';
-import type { BlockIndex } from './block-index.js';
+import { BlockCache } from './block-cache.js';
+import {
+  BlockFile,
+  blockBytes,
+  blockName,
+  type Ends,
+  type Gap,
+  gapsIn,
+  parseBlockName,
+  uncovered,
+} from './block-file.js';
+import type { ChartedBlock } from './chart.js';
+import { completeSinceMs } from './coverage.js';
 import { Entry } from './entry.js';
 import { HistoryRetention, type ReplaceBlocks } from './retention.js';
 import type { SearchedBlock } from './search.js';
@@ -44,7 +55,10 @@ export const historyDefaults: HistoryOptions = {
   retentionBytes: 1024 * 1024 * 1024,
 };
 
+/** The indexes for a million runs need about 40 MiB. */
 const indexBytesMax = 64 * 1024 * 1024;
+/** The times for a million runs need 22 MiB, plus the names of their jobs. */
+const timesBytesMax = 64 * 1024 * 1024;
 /** Stop reading the topic when more than this many full blocks are waiting to be written. */
 const fullBlocksMax = 4;
 /** Call `indexPending` when this many batches are pending. */
@@ -67,7 +81,18 @@ export class HistoryStore {
   readonly #retention: HistoryRetention;
   readonly #space: HistoryOptions['space'];
   readonly #mirror: HistoryMirror | undefined;
-  readonly #indexes = new IndexCache(indexBytesMax);
+  readonly #indexes = new BlockCache(
+    indexBytesMax,
+    (file) => file.readIndex(),
+    (head) => head.indexBytes,
+  );
+  /** Times that are computed from the entries are smaller than the index. */
+  readonly #times = new BlockCache(
+    timesBytesMax,
+    (file) => file.readTimes(),
+    (head) => head.timesBytes ?? head.indexBytes,
+  );
+  readonly #retentionBytes: number;
   /** Block files, oldest first. */
   #files: BlockFile[] = [];
   /** Batches that were read from the topic, but are not in a block yet. */
@@ -104,6 +129,7 @@ export class HistoryStore {
     this.#folder = folder;
     this.#log = log;
     this.#space = options.space;
+    this.#retentionBytes = options.retentionBytes;
     const ages = new AgeClock(runtime.clock);
     this.#retention = new HistoryRetention(runtime.files, folder, {
       bytesMax: options.retentionBytes,
@@ -182,17 +208,26 @@ export class HistoryStore {
   }
 
   /** Returns all blocks, newest first. */
-  blocks(): SearchedBlock[] {
+  blocks(): ChartedBlock[] {
     this.indexPending();
     const files = this.#files.map((file, i) => ({
       ...{ base: file.head.base, fromMs: file.head.fromMs, untilMs: file.head.untilMs },
       end: Math.min(file.head.end, this.#files[i + 1]?.head.base ?? this.writtenEnd),
+      overlaps: file.head.end > (this.#files[i + 1]?.head.base ?? this.writtenEnd),
       index: () => this.#indexes.get(file),
+      times: () => this.#times.get(file),
       open: () => file.openEntries(),
     }));
     const inMemory = [...this.#full.map(({ builder }) => builder), this.#open];
     for (const builder of inMemory) this.#searched.add(builder);
     return [...files, ...inMemory].reverse();
+  }
+
+  /** The history has all runs of the wanted apps that ended at this time or later. Infinite if it has no runs. */
+  completeSinceMs(isWanted: (app: string) => boolean): number {
+    const heads = this.#files.map(({ head }) => head);
+    const inMemory = [...this.#full.map(({ builder }) => builder.fromMs), this.#open.fromMs];
+    return Math.min(...inMemory, completeSinceMs(heads, this.writtenEnd, this.#retentionBytes, isWanted));
   }
 
   /**
@@ -406,7 +441,7 @@ export class HistoryStore {
     for (let next = this.#full[0]; next !== undefined; next = this.#full[0]) {
       const { head, parts } = next.builder.finish(next.ends);
       const path = `${this.#folder}/${blockName(head)}`;
-      const bytes = head.entryBytes + head.indexBytes;
+      const bytes = blockBytes(head);
       try {
         // A new leader may have many blocks to write. They must not take the room that the shards need for cleaning.
         if (this.#space?.fitsBesideReserve(bytes) === false) throw new FileError('ENOSPC', path);
@@ -436,7 +471,10 @@ export class HistoryStore {
   }
 
   readonly #replace: ReplaceBlocks = (old, fresh) => {
-    for (const file of old) this.#indexes.forget(file);
+    for (const file of old) {
+      this.#indexes.forget(file);
+      this.#times.forget(file);
+    }
     const at = this.#files.indexOf(old[0]!);
     this.#files.splice(at, old.length, ...(fresh === undefined ? [] : [fresh]));
     this.#mirror?.added();
@@ -482,41 +520,6 @@ export class HistoryStore {
   }
 }
 
-const fileBytes = ({ head }: BlockFile): number => (head.count === 0 ? 0 : head.entryBytes + head.indexBytes);
+const fileBytes = ({ head }: BlockFile): number => (head.count === 0 ? 0 : blockBytes(head));
 
 const damage = 'a history file is damaged: searches will miss its runs';
-
-/** An LRU cache for the indexes of the history's block files. The indexes for a million runs need about 40 MiB. */
-class IndexCache {
-  readonly #bytesMax: number;
-  /** Ordered from least to most recently used. */
-  readonly #indexes = new Map<BlockFile, Promise<BlockIndex>>();
-  #bytes = 0;
-
-  constructor(bytesMax: number) {
-    this.#bytesMax = bytesMax;
-  }
-
-  /** Reads the index if it isn't in memory. Rejects if it can't be read. */
-  get(file: BlockFile): Promise<BlockIndex> {
-    const known = this.#indexes.get(file);
-    if (known !== undefined) {
-      this.#indexes.delete(file);
-      this.#indexes.set(file, known);
-      return known;
-    }
-    const reading = file.readIndex();
-    reading.catch(() => this.forget(file));
-    this.#indexes.set(file, reading);
-    this.#bytes += file.head.indexBytes;
-    for (const [oldest] of this.#indexes) {
-      if (this.#bytes <= this.#bytesMax || oldest === file) break;
-      this.forget(oldest);
-    }
-    return reading;
-  }
-
-  forget(file: BlockFile): void {
-    if (this.#indexes.delete(file)) this.#bytes -= file.head.indexBytes;
-  }
-}

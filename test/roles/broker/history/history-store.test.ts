@@ -252,7 +252,7 @@ t.test('a damaged file is skipped and logged', async (t) => {
   await history.stop();
   const path = join(folder, readdirSync(folder)[0]!);
   const bytes = readFileSync(path);
-  bytes[bytes.length - 60_000]! ^= 1;
+  bytes[(await BlockFile.open(runtime.files, path)).head.entryBytes + 5]! ^= 1;
   writeFileSync(path, bytes);
   history = open();
   t.same(

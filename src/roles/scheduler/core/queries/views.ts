@@ -263,6 +263,26 @@ export class Views {
     for (const appId of this.#state.queues.apps.keys()) yield [appId, this.#stats(appId, activities.get(appId))];
   }
 
+  /**
+   * Calls `visit` with the latest wait of each unfinished run: from when it is due until its lease, or until infinity.
+   * A run that has started and now waits for a retry, a step or its parts has no such wait. `job` may be empty.
+   */
+  eachWait(isWanted: (appId: number) => boolean, job: string, visit: (fromMs: number, untilMs: number) => void): void {
+    const { runs, queues, jobs } = this.#state;
+    const wanted = new Set(
+      [...queues.apps.keys()].filter((id) => isWanted(id) && this.waitingRuns(id) + this.leaseCount(id) > 0),
+    );
+    if (wanted.size === 0) return;
+    runs.each((row) => {
+      if (!runs.isLive(row) || !wanted.has(queues.of(row).app.id)) return;
+      if (job !== '' && jobs.nameAt(runs.job.get(row)) !== job) return;
+      const fromMs = Math.max(runs.due.get(row), runs.created.get(row));
+      const startedMs = runs.started.get(row);
+      if (runs.isLeased(row)) visit(fromMs, startedMs);
+      else if (startedMs === 0 || runs.state.get(row) === RunState.READY) visit(fromMs, Number.POSITIVE_INFINITY);
+    });
+  }
+
   jobStats(): Iterable<JobStats> {
     return this.#state.stats.all();
   }

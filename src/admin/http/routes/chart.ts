@@ -1,0 +1,42 @@
+import { z } from 'zod';
+import { chartJson } from '../../operations/chart.js';
+import { given, type Route, route } from '../route.js';
+
+const number = (meaning: string): z.ZodType => z.number().nullable().describe(meaning);
+
+const point = z.strictObject({
+  at: z.string().describe('Start of the step. A run counts in the step in which it ended'),
+  succeeded: number('Null instead of 0 where the history is not complete'),
+  failed: number('Runs that ended as DEAD or TIMED_OUT. Null instead of 0 where the history is not complete'),
+  backlog: number('Most runs that were due but not with a worker, checked once a minute. Null if unknown'),
+  waitMeanMs: number("From when a run's last attempt was due until a worker got it. Null without such runs"),
+  waitMaxMs: number('The longest wait'),
+  durationMeanMs: number("From when a worker got a run's last attempt until the run ended. Null without such runs"),
+  durationMaxMs: number('The longest duration'),
+});
+
+export const chartRoutes: readonly Route[] = [
+  route({
+    method: 'GET',
+    path: '/chart',
+    id: 'getChart',
+    summary: 'Get successes, failures, backlog, waiting time and duration over time, for all apps, an app or a job.',
+    query: z.strictObject({
+      app: z.string().optional().describe('Default: all apps that the token may see'),
+      job: z.string().optional().describe('Needs "app"'),
+      periodMs: z.coerce.number().int().optional().describe('From an hour to 30 days. Default: 24 hours'),
+    }),
+    status: 200,
+    answer: z.strictObject({
+      stepMs: z.number().describe('Length of a step'),
+      points: z.array(point).describe('Oldest first. The last step contains the present'),
+      completeSince: z
+        .string()
+        .nullable()
+        .describe('Runs that ended earlier may be missing. Null if the history is empty or off'),
+      historyOff: z.boolean().describe('True if a scheduler runs with --history off'),
+      backlogProblem: z.string().nullable().describe('Why the backlog is unknown; null if it is known'),
+    }),
+    handle: async ({ client, query, gone }) => chartJson(await client.runs.chart(given({ ...query, signal: gone }))),
+  }),
+];

@@ -1,0 +1,144 @@
+import type { AbortOptions } from '../../base/abortable.js';
+import { ErrorCode, invalid, isTaskdError, TaskdError } from '../../base/errors.js';
+import { checkOptions, type OptionNames } from '../../base/options.js';
+import type { Ask } from '../../link/history-search.js';
+import type { Schedulers } from '../../link/schedulers.js';
+import { Backlog, chartSpan, checkChartPeriod } from '../../model/chart.js';
+import { checkName } from '../../model/job-definition.js';
+import type { taskd } from '../../net/wire/generated/messages.js';
+import { chartHistory, listApps, shardBacklog } from '../../net/wire/methods.js';
+
+export interface ChartOptions extends AbortOptions {
+  /** Default: all apps that the token may see. */
+  readonly app?: string;
+  /** Only the runs of this job. Needs `app`. */
+  readonly job?: string;
+  /** How far to look back, from an hour to 30 days. Default: 24 hours. */
+  readonly periodMs?: number;
+}
+
+/**
+ * One step of a chart. A run counts in the step in which it ended. Where the history is not complete, a count is a lower
+ * bound, and is null instead of 0.
+ */
+export interface ChartPoint {
+  /** Start of the step. */
+  readonly atMs: number;
+  readonly succeeded: number | null;
+  /** Runs that ended as DEAD or TIMED_OUT. An attempt that is retried doesn't count. */
+  readonly failed: number | null;
+  /**
+   * The highest number of runs that were due, but that no worker had got yet, at the end of a minute or at present. A
+   * run counts only with its latest wait, not with those before earlier attempts.
+   */
+  readonly backlog: number | null;
+  /** Time from when a run's last attempt was due until a worker got it. Null if no counted run had started. */
+  readonly waitMeanMs: number | null;
+  readonly waitMaxMs: number | null;
+  /** Time from when a worker got a run's last attempt until the run ended. Null if no counted run had started. */
+  readonly durationMeanMs: number | null;
+  readonly durationMaxMs: number | null;
+}
+
+export interface Chart {
+  /** Length of a step: from a minute for an hour, to 6 hours for 30 days. */
+  readonly stepMs: number;
+  /** Oldest first. The last step contains the present. */
+  readonly points: readonly ChartPoint[];
+  /** Runs that ended before this time may be missing from the history. Null if the history is empty or off. */
+  readonly completeSinceMs: number | null;
+  /** True if a scheduler of these apps runs with `--history off`. */
+  readonly isHistoryOff: boolean;
+  /** Set if the schedulers didn't say which runs are waiting. It gives the cause, and every `backlog` is null. */
+  readonly backlogProblem: string | null;
+}
+
+const optionNames: OptionNames<ChartOptions> = { app: true, job: true, periodMs: true, signal: true };
+const dayMs = 86_400_000;
+/** Short, because the other numbers are most needed when a scheduler is down. */
+const schedulerMsMax = 2_000;
+
+interface Query {
+  readonly app: string;
+  readonly job: string;
+  readonly periodMs: number;
+}
+
+/** @internal */
+export async function runChart(brokers: Ask, schedulers: Schedulers, options: ChartOptions): Promise<Chart> {
+  checkOptions(options, 'runs.chart', optionNames);
+  const { app = '', job = '', periodMs = dayMs } = options;
+  checkChartPeriod(periodMs);
+  if (app !== '') checkName(app, 'the app');
+  if (job !== '') checkName(job, 'the job');
+  if (job !== '' && app === '') throw invalid(`the job "${job}" has no app: give its app too`);
+  const query = { app, job, periodMs };
+  // Ask the history first. A run that ends between the two questions is then left out of the backlog, not counted twice.
+  const pages = await historyPages(brokers, query, options.signal);
+  const { nowMs } = pages[0]!;
+  const { shards, backlogProblem } = await unendedRuns(schedulers, query, nowMs);
+
+  const span = chartSpan(periodMs, nowMs);
+  const backlog = new Backlog(span);
+  for (const answer of [...pages, ...shards]) backlog.merge(answer.backlog);
+  const isHistoryOff = shards.some((shard) => shard.isHistoryOff);
+  const sinceMs = Math.max(...pages.map((page) => page.completeSinceMs ?? Number.POSITIVE_INFINITY));
+  const completeSinceMs = isHistoryOff || sinceMs === Number.POSITIVE_INFINITY ? null : sinceMs;
+  const points = backlog.peaks().map((peak, i) => {
+    const atMs = span.sinceMs + i * span.stepMs;
+    const steps = pages.map((page) => page.steps[i] as taskd.ChartStep);
+    const isComplete = completeSinceMs !== null && atMs >= completeSinceMs;
+    return pointOf(atMs, steps, backlogProblem === null ? peak : null, isComplete);
+  });
+  return { stepMs: span.stepMs, points, completeSinceMs, isHistoryOff, backlogProblem };
+}
+
+async function historyPages(brokers: Ask, query: Query, signal?: AbortSignal): Promise<taskd.ChartHistoryResponse[]> {
+  try {
+    const pages = [await brokers.ask(chartHistory, query)];
+    for (let { nowMs, next } = pages[0]!; next != null; { next } = pages.at(-1)!) {
+      signal?.throwIfAborted();
+      pages.push(await brokers.ask(chartHistory, { ...query, nowMs, before: next }));
+    }
+    return pages;
+  } catch (error) {
+    if (!isTaskdError(error, ErrorCode.UNKNOWN_METHOD)) throw error;
+    const message = 'the server that has the history runs an older release, which has no charts: update it';
+    throw new TaskdError(ErrorCode.UNKNOWN_METHOD, message, { cause: error });
+  }
+}
+
+/** Asks each shard that the apps use. */
+async function unendedRuns(
+  schedulers: Schedulers,
+  query: Query,
+  nowMs: number,
+): Promise<{ shards: taskd.ShardBacklogResponse[]; backlogProblem: string | null }> {
+  try {
+    const { apps } = await schedulers.ask(undefined, listApps, {}, schedulerMsMax);
+    const wanted = (apps as taskd.AppInfo[]).filter(({ name }) => query.app === '' || name === query.app);
+    const used = new Set(wanted.flatMap((app) => [app.shard, ...app.extraShards, ...app.mergingShards]));
+    const ask = (shard: number): Promise<taskd.ShardBacklogResponse> =>
+      schedulers.ask(shard, shardBacklog, { ...query, shard, nowMs }, schedulerMsMax);
+    return { shards: await Promise.all(Array.from(used, ask)), backlogProblem: null };
+  } catch (error) {
+    if (!isTaskdError(error) || error.code === ErrorCode.CANCELLED) throw error;
+    const isOld = error.code === ErrorCode.UNKNOWN_METHOD;
+    return { shards: [], backlogProblem: isOld ? 'a scheduler runs an older release: update it' : error.message };
+  }
+}
+
+/** `steps` has the same step from each page. */
+function pointOf(atMs: number, steps: taskd.ChartStep[], backlog: number | null, isComplete: boolean): ChartPoint {
+  type Field = 'succeeded' | 'failed' | 'started' | `${'wait' | 'duration'}${'Sum' | 'Max'}Ms`;
+  const sum = (field: Field): number => steps.reduce((total, step) => total + step[field], 0);
+  const known = (count: number | null): number | null => (count === 0 && !isComplete ? null : count);
+  const started = sum('started');
+  const mean = (field: Field): number | null => (started === 0 ? null : Math.round(sum(field) / started));
+  const max = (field: Field): number | null => (started === 0 ? null : Math.max(...steps.map((step) => step[field])));
+  return {
+    ...{ atMs, succeeded: known(sum('succeeded')), failed: known(sum('failed')), backlog: known(backlog) },
+    ...{ waitMeanMs: mean('waitSumMs'), waitMaxMs: max('waitMaxMs') },
+    ...{ durationMeanMs: mean('durationSumMs'), durationMaxMs: max('durationMaxMs') },
+  };
+}
