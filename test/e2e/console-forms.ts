@@ -17,7 +17,7 @@ export async function runShownArguments(t: Test, page: Page, client: TaskdClient
   await client.jobs.update('shown', 'job', { arguments: 'new' });
   await dialog.getByRole('button', { name: 'Run' }).click();
   await shown(page, 'The arguments of the job have changed');
-  t.equal(await dialog.getByRole('textbox').inputValue(), '"new"');
+  t.equal(await dialog.getByRole('textbox').inputValue(), 'new');
   await dialog.getByRole('button', { name: 'Run' }).click();
   await page.getByRole('heading', { name: /^Run \d/ }).waitFor();
   t.equal((await client.runs.list('shown')).length, 1);
@@ -26,6 +26,71 @@ export async function runShownArguments(t: Test, page: Page, client: TaskdClient
 async function save(page: Page, name: string): Promise<void> {
   await click(page, 'Save');
   await page.getByRole('heading', { name, exact: true }).waitFor();
+}
+
+/** The browser of `page` is in Shanghai. */
+export async function proposeValues(t: Test, page: Page, client: TaskdClient): Promise<void> {
+  await client.jobs.put('offers', 'old', { processor: 'export', cron: '0 2 1 1 *', arguments: Buffer.from('a=1') });
+  const old = await client.jobs.get('offers', 'old');
+  await visit(page, 'new-job');
+  await page.locator('#apps [value=offers]').waitFor({ state: 'attached' });
+  await field(page, 'app').fill('offers');
+  await page.locator('#processors [value=export]').waitFor({ state: 'attached' });
+  await field(page, 'name').fill('new');
+  await field(page, 'processor').fill('export');
+  await click(page, 'Daily at 02:00');
+  await field(page, 'arguments').fill('{"day": 1');
+  await click(page, 'Save');
+  await shown(page, 'This looks like JSON, but has an error');
+  await field(page, 'arguments').fill('day=1');
+  await save(page, 'new');
+  const made = await client.jobs.get('offers', 'new');
+  t.has(made, { cron: '0 2 * * *', zone: 'Asia/Shanghai' });
+  t.equal(client.decode(made.arguments), 'day=1');
+
+  await click(page, 'Run');
+  await field(page, 'arguments').fill('[urgent] all');
+  await click(page, 'Run');
+  await shown(page, 'This looks like JSON, but has an error');
+  await click(page, 'Use as plain text');
+  const request = page.waitForRequest('**/new/run');
+  await click(page, 'Run');
+  t.strictSame((await request).postDataJSON(), { arguments: '[urgent] all' });
+  await page.getByRole('heading', { name: /^Run \d/ }).waitFor();
+
+  await visit(page, 'apps/offers/edit/old');
+  await shown(page, '10:00:00 your time');
+  await field(page, 'priority').fill('1');
+  await save(page, 'old');
+  const edited = await client.jobs.get('offers', 'old');
+  t.strictSame([edited.zone, edited.arguments], [old.zone, old.arguments], 'an edit keeps the zone and the bytes');
+}
+
+export async function keepEdits(t: Test, page: Page): Promise<void> {
+  const questions: string[] = [];
+  let agrees = false;
+  page.on('dialog', (question) => {
+    questions.push(question.type());
+    void (agrees ? question.accept() : question.dismiss());
+  });
+  const refuse = async (leave: () => Promise<unknown>): Promise<void> => {
+    await Promise.all([page.waitForEvent('dialog'), leave()]);
+    await page.waitForFunction("location.hash === '#/new-job'");
+    t.equal(await field(page, 'name').inputValue(), 'draft');
+  };
+  const link = (name: string) => page.getByRole('link', { name, exact: true }).click();
+  await link('New job');
+  await link('Back');
+  await link('New job');
+  t.strictSame(questions, [], 'a form without edits is left at once');
+  await field(page, 'name').fill('draft');
+  await refuse(() => link('Back'));
+  await refuse(() => page.evaluate('history.back()'));
+  await refuse(() => page.evaluate('setTimeout(() => location.reload())'));
+  agrees = true;
+  await page.evaluate('history.back()');
+  await page.getByRole('heading', { name: 'Overview' }).waitFor();
+  t.strictSame(questions, ['confirm', 'confirm', 'beforeunload', 'confirm']);
 }
 
 export async function splitNames(t: Test, page: Page, client: TaskdClient): Promise<void> {
@@ -84,6 +149,7 @@ export async function resolveConflicts(t: Test, page: Page, client: TaskdClient)
   await shown(page, 'There is already a job both.');
   t.equal((await client.jobs.get('forms', 'both')).refusal, '', 'the existing job has no refusal');
 
+  page.once('dialog', (question) => question.accept());
   await visit(page, 'apps/forms/edit/both');
   await shown(page, 'Edit both');
   await field(page, 'timeoutMs').fill('5s');

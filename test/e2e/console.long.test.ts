@@ -96,8 +96,8 @@ async function open(t: Test): Promise<Cluster> {
 const button = (page: Page, name: string) => page.getByRole('button', { name, exact: true });
 
 /** Opens a page that fails the test if a script fails, or if the content security policy refuses anything. */
-async function openPage(t: Test, { browser, url, admin }: Cluster): Promise<Page> {
-  const page = await browser.newPage({ locale: 'en-US', timezoneId: 'UTC' });
+async function openPage(t: Test, { browser, url, admin }: Cluster, timezoneId = 'UTC'): Promise<Page> {
+  const page = await browser.newPage({ locale: 'en-US', timezoneId });
   t.teardown(() => page.close());
   page.on('pageerror', (error) => t.fail(`a script failed: ${error.message}`));
   page.on('console', (message) => {
@@ -384,6 +384,10 @@ t.test('the console', async (t) => {
   await t.test('Run uses the arguments that it shows', async (t) =>
     forms.runShownArguments(t, await openPage(t, cluster), client),
   );
+  await t.test('the form proposes a zone, schedules and names, and takes plain text', async (t) =>
+    forms.proposeValues(t, await openPage(t, cluster, 'Asia/Shanghai'), client),
+  );
+  await t.test('the form asks before it discards edits', async (t) => forms.keepEdits(t, await openPage(t, cluster)));
   await t.test('lists of names are split at commas', async (t) =>
     forms.splitNames(t, await openPage(t, cluster), client),
   );

@@ -2,7 +2,7 @@ import type { VNode } from 'preact';
 import { useEffect, useState } from 'preact/hooks';
 import { get, pathOf } from './api.js';
 import { text } from './texts.js';
-import { Ago, wallTime } from './times.js';
+import { Ago, browserZone, wallTime } from './times.js';
 
 /** Debounce delay between the last keystroke and the request to the server. */
 const quietMs = 250;
@@ -39,14 +39,18 @@ export function Fires({ cron, zone, dialect }: { cron: string; zone: string; dia
     <section class="fires">
       <h2>{text('fires')}</h2>
       <ol>
-        {answer.fires.map((at) => (
-          <li key={at}>
-            {wallTime(at, answer.zone!)}
-            <span class="quiet">
-              {answer.zone} · <Ago at={at} />
-            </span>
-          </li>
-        ))}
+        {answer.fires.map((at) => {
+          const [there, here] = [wallTime(at, answer.zone!), wallTime(at, browserZone)];
+          return (
+            <li key={at}>
+              {there}
+              <span class="quiet">
+                {answer.zone} · {here !== there && `${text('yourTime', here)} · `}
+                <Ago at={at} />
+              </span>
+            </li>
+          );
+        })}
       </ol>
       <p class="quiet">{text('firesNote')}</p>
     </section>

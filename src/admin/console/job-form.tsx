@@ -1,10 +1,11 @@
 import type { ComponentChildren, VNode } from 'preact';
 import { useState } from 'preact/hooks';
 import { ApiError, get, pathOf, send } from './api.js';
+import { CronPresets } from './cron-presets.js';
 import { Fires } from './fires.js';
 import { Answer } from './list.js';
 import { useLoaded } from './loading.js';
-import type { AppStats, Job } from './model.js';
+import type { Job } from './model.js';
 import { attempt, dismissNotice } from './notices.js';
 import { goIfStillHere, linkTo } from './router.js';
 import { SettingField } from './setting-field.js';
@@ -17,7 +18,10 @@ import {
   type SettingName,
   settings,
 } from './settings.js';
+import { NameSuggestions, Suggestions } from './suggestions.js';
 import { type TextKey, text } from './texts.js';
+import { browserZone } from './times.js';
+import { markSaved, useUnsavedEdits } from './unsaved.js';
 
 /** The ways to trigger a job. Each key except `none` is the name of a job setting. */
 const triggers = {
@@ -29,6 +33,7 @@ const triggers = {
 } as const;
 type Trigger = keyof typeof triggers;
 const scheduled = ['cron', 'everyMs', 'afterEndMs', 'after'] as const;
+const zones = [...new Set(['UTC', ...Intl.supportedValuesOf('timeZone')])];
 const strategies = ['least-dispatched', 'round-robin', 'random', 'consistent-hash', 'failover'];
 
 /** Extra HTML attributes for some of the inputs. */
@@ -76,11 +81,18 @@ export function JobForm({ app, job: loaded }: { app: string; job?: Job }): VNode
   /** The version of the job that saving changes. */
   const [job, setJob] = useState(loaded);
   const before = fieldsOf(job ?? {});
-  const [fields, setFields] = useState(before);
+  /** What the form shows until the user edits it. */
+  const initial = job === undefined ? { ...before, zone: browserZone } : before;
+  const initialTrigger = job === undefined ? 'cron' : triggerOf(before);
+  const [fields, setFields] = useState(initial);
   const [names, setNames] = useState({ app, name: job?.name ?? '' });
-  const [trigger, setTrigger] = useState<Trigger>(job === undefined ? 'cron' : triggerOf(before));
+  const [trigger, setTrigger] = useState<Trigger>(initialTrigger);
   const [isPaused, setPaused] = useState(false);
   const hidden = unusable(trigger, fields);
+  // The form has no zone field for these triggers, so a new job must not get the proposed zone.
+  if (job === undefined && (trigger === 'after' || trigger === 'none')) hidden.push('zone');
+  const isNamed = names.app !== app || names.name !== (job?.name ?? '');
+  useUnsavedEdits(isNamed || isPaused || trigger !== initialTrigger || changedNames(fields, initial).length > 0);
   const go = goIfStillHere();
   const path = pathOf(['apps', names.app, 'jobs', names.name]);
   const create = async (changes: Record<string, unknown>): Promise<Job> => {
@@ -117,7 +129,9 @@ export function JobForm({ app, job: loaded }: { app: string; job?: Job }): VNode
       const changes = changedSettings({ ...fields, ...Object.fromEntries(hidden.map((name) => [name, ''])) }, before);
       return job === undefined ? create(changes) : update(changes, job.version);
     });
-    if (saved !== undefined) go(['apps', saved.app, 'jobs', saved.name]);
+    if (saved === undefined) return;
+    markSaved();
+    go(['apps', saved.app, 'jobs', saved.name]);
   };
 
   const nameField = (name: 'app' | 'name', more: Record<string, unknown>): VNode => (
@@ -150,7 +164,7 @@ export function JobForm({ app, job: loaded }: { app: string; job?: Job }): VNode
         <h1>{job === undefined ? text('newJob') : text('editJob', job.name)}</h1>
       </header>
       <div class="fields">
-        {nameField('app', { disabled: app !== '', autofocus: app === '' })}
+        {nameField('app', { disabled: app !== '', autofocus: app === '', list: 'apps' })}
         {nameField('name', { disabled: job !== undefined, autofocus: app !== '' })}
         {field('processor')}
       </div>
@@ -166,6 +180,11 @@ export function JobForm({ app, job: loaded }: { app: string; job?: Job }): VNode
       {trigger === 'cron' && (
         <>
           {row(['cron', 'zone', 'dialect'])}
+          <CronPresets
+            cron={fields.cron.trim()}
+            dialect={fields.dialect}
+            onChoose={(cron) => setFields((old) => ({ ...old, cron }))}
+          />
           <Fires cron={fields.cron.trim()} zone={fields.zone.trim()} dialect={fields.dialect} />
         </>
       )}
@@ -202,8 +221,8 @@ export function JobForm({ app, job: loaded }: { app: string; job?: Job }): VNode
           {text('save')}
         </button>
       </div>
-      <Processors app={app} />
-      <Suggestions id="zones" values={Intl.supportedValuesOf('timeZone')} />
+      <NameSuggestions app={names.app} />
+      <Suggestions id="zones" values={zones} />
       <Suggestions id="strategies" values={strategies} />
     </form>
   );
@@ -217,28 +236,5 @@ function Group({ title, isUsed, children }: { title: TextKey; isUsed: boolean; c
       <summary>{text(title)}</summary>
       {isOpen && children}
     </details>
-  );
-}
-
-/** Suggests the processors of the workers that are connected now. */
-function Processors({ app }: { app: string }): VNode {
-  const path = pathOf(['apps', app]);
-  const { value } = useLoaded(
-    path,
-    10_000,
-    async (signal) => (app === '' ? [] : (await get<AppStats>(path, signal)).workers),
-    () => true,
-  );
-  const names = new Set(value?.flatMap(({ processors }) => processors));
-  return <Suggestions id="processors" values={[...names]} />;
-}
-
-function Suggestions({ id, values }: { id: string; values: readonly string[] }): VNode {
-  return (
-    <datalist id={id}>
-      {values.map((value) => (
-        <option key={value} value={value} />
-      ))}
-    </datalist>
   );
 }

@@ -1,5 +1,6 @@
 import { useEffect, useState } from 'preact/hooks';
 import { pathOf } from './api.js';
+import { mayLeave } from './unsaved.js';
 
 /** A parsed URL fragment. For `#/apps/mail/runs?state=DEAD`, `parts` is `['apps', 'mail', 'runs']`. */
 export interface Place {
@@ -20,7 +21,11 @@ function currentPlace(): Place {
 export function usePlace(): Place {
   const [place, setPlace] = useState(currentPlace);
   useEffect(() => {
-    const update = (): void => setPlace(currentPlace());
+    const update = ({ oldURL }: HashChangeEvent): void => {
+      // The address has already changed. `pushState` restores it without another event.
+      if (mayLeave()) setPlace(currentPlace());
+      else history.pushState(null, '', oldURL);
+    };
     addEventListener('hashchange', update);
     return () => removeEventListener('hashchange', update);
   }, []);

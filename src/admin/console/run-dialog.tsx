@@ -2,16 +2,18 @@ import type { VNode } from 'preact';
 import { useState } from 'preact/hooks';
 import { type Startable, startRun } from './actions.js';
 import { get, pathOf } from './api.js';
+import { argumentsText } from './arguments.js';
+import { ArgumentsField } from './arguments-field.js';
 import { Dialog } from './dialog.js';
-import { jsonText, parseJson } from './json.js';
 import type { Job } from './model.js';
 import { attempt } from './notices.js';
 import { goIfStillHere } from './router.js';
+import { parseArguments } from './settings.js';
 import { text } from './texts.js';
 
 type Arguments = Pick<Job, 'arguments' | 'argumentsBase64' | 'argumentsArtifact'>;
 
-const textOf = (of: Arguments): string => (of.arguments === null ? '' : jsonText(of.arguments, 2));
+const textOf = (of: Arguments): string => (of.arguments === null ? '' : argumentsText(of.arguments));
 
 function isSame(a: Arguments, b: Arguments): boolean {
   // Compare artifacts by digest, because lists omit their content.
@@ -45,6 +47,7 @@ export function RunDialog({ of, onClose }: RunDialogProps): VNode {
   };
   const start = async (event: Event): Promise<void> => {
     event.preventDefault();
+    setProblem('');
     // For a job, send empty input as null. Omitting `arguments` would make the job use its stored arguments.
     const none = of.job === null ? undefined : null;
     let changed: { arguments?: unknown } = {};
@@ -53,9 +56,9 @@ export function RunDialog({ of, onClose }: RunDialogProps): VNode {
       // already has those, and they might not be JSON. For "Run again", always send the arguments: they come from the
       // original run, and can differ from the job's.
       if (given !== before || of.job === null || of.id !== undefined)
-        changed = { arguments: given.trim() === '' ? none : parseJson(given) };
+        changed = { arguments: given.trim() === '' ? none : parseArguments(given) };
     } catch (error) {
-      setProblem(text('badJson', (error as Error).message));
+      setProblem((error as Error).message);
       return;
     }
     setStarting(true);
@@ -68,15 +71,7 @@ export function RunDialog({ of, onClose }: RunDialogProps): VNode {
   return (
     <Dialog title={text('runOnce', of.job ?? of.processor)} onClose={onClose}>
       <form onSubmit={start}>
-        <label>
-          {text('arguments')}
-          <textarea
-            rows={8}
-            spellcheck={false}
-            value={given}
-            onInput={(event) => setGiven(event.currentTarget.value)}
-          />
-        </label>
+        <ArgumentsField value={given} rows={8} onChange={setGiven} />
         {before === '' && stored.argumentsArtifact !== undefined && (
           <p class="quiet digest">{text('keepArtifact', stored.argumentsArtifact)}</p>
         )}

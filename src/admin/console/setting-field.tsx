@@ -1,4 +1,5 @@
 import type { VNode } from 'preact';
+import { ArgumentsField } from './arguments-field.js';
 import type { JobReference } from './model.js';
 import { type SettingName, settings } from './settings.js';
 import { text } from './texts.js';
@@ -19,6 +20,7 @@ export function SettingField({ name, value, onChange, more }: SettingFieldProps)
   const { title, kind, example, hint, choices } = settings[name];
   const { control } = kind;
   if (control === 'jobs') return <JobRows value={value} onChange={onChange} />;
+  if (control === 'arguments') return <ArgumentsField value={value} rows={4} onChange={onChange} />;
   if (control === 'checkbox') {
     return (
       <label class="switch">
@@ -44,8 +46,7 @@ export function SettingField({ name, value, onChange, more }: SettingFieldProps)
         </select>
       );
     }
-    if (control === 'lines' || control === 'json')
-      return <textarea {...common} rows={control === 'json' ? 6 : 2} spellcheck={false} value={value} />;
+    if (control === 'lines') return <textarea {...common} rows={2} spellcheck={false} value={value} />;
     const attributes: Record<string, unknown> = { type: control, step: 1, ...more };
     return <input {...common} autocomplete="off" value={value} {...attributes} />;
   };

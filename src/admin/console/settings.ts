@@ -1,5 +1,5 @@
 /** The settings of a job: how forms show them, and how their text becomes a value of the HTTP API. */
-import { jsonText, parseJson } from './json.js';
+import { argumentsText, readArguments } from './arguments.js';
 import type { Job, JobReference, Rate } from './model.js';
 import { type TextKey, text } from './texts.js';
 import { durationText, localTimeText, parseDuration, parseLocalTime } from './times.js';
@@ -9,7 +9,7 @@ import { durationText, localTimeText, parseDuration, parseLocalTime } from './ti
  * for the default. `parse` is never called with empty text, and `format` is never called for an unset value.
  */
 interface Kind {
-  readonly control: 'text' | 'number' | 'datetime-local' | 'checkbox' | 'lines' | 'json' | 'jobs';
+  readonly control: 'text' | 'number' | 'datetime-local' | 'checkbox' | 'lines' | 'arguments' | 'jobs';
   format(value: never): string;
   parse(given: string): unknown;
 }
@@ -25,12 +25,10 @@ export interface Setting {
   readonly choices?: Readonly<Record<string, TextKey>>;
 }
 
-function parseArguments(given: string): unknown {
-  try {
-    return parseJson(given);
-  } catch (error) {
-    throw new Error(text('badJson', (error as Error).message));
-  }
+export function parseArguments(given: string): unknown {
+  const reading = readArguments(given);
+  if (reading.form === 'broken') throw new Error(text('brokenArguments', text('useAsText')));
+  return reading.value;
 }
 
 /** Accepts only digits, because 1.000 is a thousand in many countries. */
@@ -68,7 +66,7 @@ const number: Kind = { control: 'number', format: String, parse: parseCount };
 const flag: Kind = { control: 'checkbox', format: String, parse: Boolean };
 const duration: Kind = { control: 'text', format: durationText, parse: parseDuration };
 const time: Kind = { control: 'datetime-local', format: localTimeText, parse: parseLocalTime };
-const json: Kind = { control: 'json', format: (value) => jsonText(value, 2), parse: parseArguments };
+const jsonOrText: Kind = { control: 'arguments', format: argumentsText, parse: parseArguments };
 const jobs: Kind = { control: 'jobs', format: (value) => JSON.stringify(value), parse: parseReferences };
 const rate: Kind = {
   control: 'text',
@@ -95,7 +93,7 @@ const names: Kind = {
 
 const table = {
   processor: { title: 'processor', kind: exact },
-  arguments: { title: 'arguments', kind: json, example: '{ }' },
+  arguments: { title: 'arguments', kind: jsonOrText },
   attemptsMax: { title: 'attemptsMax', kind: number, example: '14' },
   delaysMs: { title: 'delays', kind: durations, hint: 'delaysNote' },
   timeoutMs: { title: 'timeout', kind: duration, hint: 'noTimeout' },

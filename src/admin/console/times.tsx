@@ -4,6 +4,10 @@ import { languageTag, text } from './texts.js';
 
 const units = { ms: 1, s: 1_000, m: 60_000, h: 3_600_000, d: 86_400_000 } as const;
 
+const { timeZone } = Intl.DateTimeFormat().resolvedOptions();
+/** The browser's time zone. UTC if the browser can't tell. */
+export const browserZone: string = !timeZone || timeZone === 'Etc/Unknown' ? 'UTC' : timeZone;
+
 /** Formats a duration for display, for example `1.4 s`, `2 min 5 s` or `3 h 10 min`. */
 export function shownDuration(ms: number): string {
   if (ms < 1_000) return `${ms} ms`;

@@ -11,8 +11,9 @@ const { outputFiles } = buildSync({
   globalName: 'settings',
 });
 const browser = { localStorage: { getItem: () => 'en' }, document: { documentElement: {} } };
-const { parseField } = runInNewContext(`${outputFiles[0]!.text}; settings`, browser) as {
+const { parseField, fieldsOf } = runInNewContext(`${outputFiles[0]!.text}; settings`, browser) as {
   parseField(name: string, given: string): unknown;
+  fieldsOf(job: object): { arguments: string };
 };
 
 t.test("the console's number fields accept only digits", async (t) => {
@@ -26,6 +27,24 @@ t.test("the console's number fields accept only digits", async (t) => {
 t.test("the console's delays are separated by commas or line breaks", async (t) => {
   t.equal(String(parseField('delaysMs', '1m\n10s,\n\n1m 10s, 2s\n')), '60000,10000,70000,2000');
   t.throws(() => parseField('delaysMs', '1m,,2m'), { message: /not a duration/ });
+});
+
+t.test("the console's arguments are JSON or plain text, and broken JSON is refused", async (t) => {
+  for (const given of ['day=1, all', '007', '2030-01-01', ' 全部\n用户 ', '--to {day}', "it's late"]) {
+    t.equal(parseField('arguments', given), given);
+  }
+  t.equal(JSON.stringify(parseField('arguments', ' {"a": [1]}')), '{"a":[1]}');
+  for (const given of ['{a: 1}', '\n[1,]', '"a', 'a": 1}', '｛“a”：1｝', `'{"a":1}'`, '// all\n{"a":1}', '\ufeff{}']) {
+    t.throws(() => parseField('arguments', given), { message: /looks like JSON/ }, given);
+  }
+});
+
+t.test('the console reads back each string as it shows it', async (t) => {
+  t.equal(fieldsOf({ arguments: 'day=1' }).arguments, 'day=1');
+  t.equal(fieldsOf({ arguments: 'a\r\nb' }).arguments, '"a\\r\\nb"', 'a text field would drop the carriage return');
+  for (const value of ['', ' ', '5', 'true', 'null', '{"a":1}', '[urgent]', '"a"', 'a\nb']) {
+    t.equal(parseField('arguments', fieldsOf({ arguments: value }).arguments), value, value);
+  }
 });
 
 t.test('the console reads durations as taskctl does', async (t) => {

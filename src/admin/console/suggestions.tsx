@@ -1,0 +1,41 @@
+import type { VNode } from 'preact';
+import { get, pathOf } from './api.js';
+import { useLoaded } from './loading.js';
+import type { AppStats, Job } from './model.js';
+
+const retryMs = 10_000;
+
+export function Suggestions({ id, values }: { id: string; values: readonly string[] }): VNode {
+  return (
+    <datalist id={id}>
+      {values.map((value) => (
+        <option key={value} value={value} />
+      ))}
+    </datalist>
+  );
+}
+
+/** The lists `apps`, with all apps, and `processors`, with those of `app`. */
+export function NameSuggestions({ app }: { app: string }): VNode {
+  const load = (signal: AbortSignal) => get<{ apps: { name: string }[] }>('/apps', signal);
+  const apps = useLoaded('', retryMs, load, () => true).value?.apps.map(({ name }) => name) ?? [];
+  return (
+    <>
+      <Suggestions id="apps" values={apps} />
+      {apps.includes(app) && <Processors key={app} app={app} />}
+    </>
+  );
+}
+
+/** Suggests the processors of the connected workers, and those of the app's first page of jobs. */
+function Processors({ app }: { app: string }): VNode {
+  const load = async (signal: AbortSignal): Promise<string[]> => {
+    const [{ workers }, { jobs }] = await Promise.all([
+      get<AppStats>(pathOf(['apps', app]), signal),
+      get<{ jobs: Job[] }>(pathOf(['apps', app, 'jobs']), signal),
+    ]);
+    return [...workers.flatMap(({ processors }) => processors), ...jobs.map(({ processor }) => processor)];
+  };
+  const { value } = useLoaded(app, retryMs, load, () => true);
+  return <Suggestions id="processors" values={[...new Set(value)].sort()} />;
+}
