@@ -141,7 +141,7 @@ async function direct(): Promise<void> {
   await checkConsole(client, servers, plain);
   await client.close();
 
-  const flags = ['--role=scheduler', '--listen', '0.0.0.0:7400', '--admin-listen', '0.0.0.0:7401'];
+  const flags = ['--role=scheduler', '--node-id=second', '--listen', '0.0.0.0:7400', '--admin-listen', '0.0.0.0:7401'];
   await start([...program('second', 'taskd'), ...flags], /taskd is ready/, { TASKD_JOIN: servers });
   const other = `--cacert taskd-ca.pem ${bearer} https://${second}:7401/api/v1/tokens`;
   check('a server that has joined answers too', await curl(other), /"python".* 200$/s);
@@ -176,7 +176,10 @@ async function throughNginx(): Promise<void> {
   const nginx = await startNginx('server', location);
   await checkStranger(url);
   await checkWorker(client, /TASKD_HTTP='(.*)'/.exec(output)![1]!);
-  const events = await start(['curl', '-sSN', '-H', `X-Taskd-Token: ${TOKEN}`, `${url}api/v1/events`], /^data: /);
+  const events = await start(
+    ['curl', '-sSN', '-H', `X-Taskd-Token: ${TOKEN}`, `${url}api/v1/events?app=hello`],
+    /^data: /,
+  );
   check('an event passes at once', events.output, /^event: /);
   await events.stop();
   const put = `${bearer} -X PUT -H 'Content-Type: application/json' -d '{"processor":"p"}'`;
