@@ -35,6 +35,7 @@ export type { ProducerOptions } from '../link/producer/producer-options.js';
 export type { Debounce } from '../model/debounce.js';
 export type { Job, JobDialect, Skip, SkipReason } from '../model/job.js';
 export type { Dialect, JobDefinition, Submission, Work } from '../model/job-definition.js';
+export type { JobLabels } from '../model/job-labels.js';
 export type { Payload, PayloadCodec } from '../model/payload.js';
 export type { AppLimits, JobPolicy, JobReference, Rate, RunPolicy, Strategy } from '../model/policy.js';
 export type {

@@ -14,6 +14,7 @@ import { idempotencyMsMax, lengthProblem, runKeyBytesMax } from '../net/wire/pol
 import type { Clock } from '../runtime/clock.js';
 import { activeTraceparent } from '../runtime/node/tracing.js';
 import { addDebounce, type Debounce } from './debounce.js';
+import { checkedLabels, type JobLabels } from './job-labels.js';
 import { newNameProblem } from './name-rules.js';
 import { encodePayload, type Payload, type PayloadCodec } from './payload.js';
 import {
@@ -68,7 +69,7 @@ export interface Work extends RunPolicy {
 export type Dialect = 'cron' | 'quartz';
 
 /** The settings of a job, for `jobs.put`. */
-export interface JobDefinition extends Work, JobPolicy<number | DateLike> {
+export interface JobDefinition extends Work, JobLabels, JobPolicy<number | DateLike> {
   /** A cron expression of 5 or 6 fields. A job without any schedule runs only when `jobs.run` is called. */
   readonly cron?: string;
   /** Syntax of `cron`. Default 'cron'. */
@@ -144,6 +145,8 @@ export const submissionNames: OptionNames<Submission> = {
 };
 const jobNames: OptionNames<JobDefinition> = {
   ...workNames,
+  description: true,
+  owner: true,
   cron: true,
   dialect: true,
   zone: true,
@@ -173,6 +176,8 @@ const submissionRemedies = {
   cron: onlyJobs,
   zone: onlyJobs,
   paused: onlyJobs,
+  description: onlyJobs,
+  owner: onlyJobs,
   job: 'see jobs.run',
   jobId: 'did you mean idempotencyKey?',
   deduplication: 'did you mean debounce or idempotencyKey?',
@@ -299,6 +304,7 @@ export function jobPut(
     appId,
     name,
     ...workFields(job, codec),
+    ...checkedLabels(job),
     cron,
     zone,
     dialect: format1 in job ? taskd.CronDialect.CRON_DIALECT_FORMAT_1 : dialects[dialect]!,

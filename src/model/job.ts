@@ -1,4 +1,5 @@
 import { taskd } from '../net/wire/generated/messages.js';
+import { type JobLabels, labelsOf } from './job-labels.js';
 import { type JobPolicy, policyIn, type RunPolicy } from './policy.js';
 
 /**
@@ -26,8 +27,8 @@ export interface Skip {
   readonly count: number;
 }
 
-/** A snapshot of a job, as reported by the scheduler. Policy settings with default values are omitted. */
-export interface Job extends RunPolicy, JobPolicy {
+/** A snapshot of a job, as reported by the scheduler. Empty labels and default policies are omitted. */
+export interface Job extends JobLabels, RunPolicy, JobPolicy {
   readonly app: string;
   readonly name: string;
   readonly shard: number;
@@ -86,6 +87,7 @@ export function jobOf(view: taskd.JobView): Job {
   return {
     app: view.app,
     name: view.name,
+    ...labelsOf(view),
     shard: view.shard,
     generation: view.generation,
     version: view.version,

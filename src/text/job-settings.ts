@@ -219,6 +219,10 @@ const delays: Form = {
   parsePrinted: anyCount,
 };
 
+/** A description or an owner. It may be empty. */
+const label: Form = { placeholder: '<text>', isFreeText: true, parse: (text) => text, parseFlag: undamaged };
+
+const about = { group: 'About the job:', only: 'job' } as const;
 const when = { group: 'When the job fires:', only: 'job' } as const;
 const late = { group: 'Overlap and missed fires:', only: 'job' } as const;
 const tries = { group: 'Attempts:' };
@@ -229,6 +233,8 @@ const parts = { group: 'Parts:' };
 
 // biome-ignore format: one setting a row
 export const jobSettings: Readonly<Record<string, Setting>> = {
+  description: { ...about, ...label, help: 'what the job does, for people' },
+  owner: { ...about, ...label, help: 'the person or team to ask about the job' },
   cron: { ...when, placeholder: '<expression>', parse: parseCronText, help: 'when to run, in 5 or 6 fields' },
   dialect: { ...when, ...choice(['cron', 'quartz']), help: 'syntax of the cron expression: cron or quartz' },
   zone: { ...when, placeholder: '<name>', parse: parseZone, help: 'IANA time zone of the cron expression, the calendars, --start and --end (default: UTC)' },

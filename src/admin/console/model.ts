@@ -141,6 +141,8 @@ interface JobPolicies {
 export interface Job extends JobPolicies {
   readonly app: string;
   readonly name: string;
+  readonly description?: string;
+  readonly owner?: string;
   readonly version: number;
   readonly processor: string;
   readonly arguments: unknown;

@@ -111,6 +111,8 @@ export const mapSubmission: z.ZodType<MapBody> = z
 
 export interface JobBody extends WorkBody, Nullable<JobPolicyJson> {
   readonly processor: string;
+  readonly description?: string | null | undefined;
+  readonly owner?: string | null | undefined;
   readonly cron?: string | null | undefined;
   readonly zone?: string | null | undefined;
   readonly dialect?: 'cron' | 'quartz' | null | undefined;
@@ -119,6 +121,8 @@ export interface JobBody extends WorkBody, Nullable<JobPolicyJson> {
 }
 
 const jobShape = {
+  description: text.nullable().optional().describe('What the job does, for people. At most 1,024 bytes'),
+  owner: text.nullable().optional().describe('The person or team to ask about the job. At most 256 bytes'),
   ...workShape,
   cron: text
     .nullable()
@@ -180,6 +184,7 @@ export const run: z.ZodType = z.strictObject({
 
 export const job: z.ZodType = z.strictObject({
   ...{ app: text, name: text, version: count, processor: text, arguments: payload },
+  ...{ description: text.optional(), owner: text.optional() },
   argumentsBase64: text.optional().describe('The exact bytes, if they cannot be restored from "arguments"'),
   argumentsArtifact: artifact,
   ...{ cron: text.nullable(), zone: text.nullable(), dialect: z.enum(['format-1', 'cron', 'quartz']) },

@@ -73,6 +73,8 @@ A file is a list of complete jobs; omitted settings get their defaults. The keys
 except that --args is called "arguments":
   - app: reports
     name: nightly
+    description: Builds the sales report
+    owner: data team
     processor: build
     cron: "0 3 * * *"
     zone: Europe/Berlin

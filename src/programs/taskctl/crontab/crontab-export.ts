@@ -1,6 +1,7 @@
 /** Turns jobs into the lines of a crontab, and lists what cron can't do. */
 import { isTaskdError } from '../../../base/errors.js';
 import type { Job } from '../../../model/job.js';
+import { type JobLabels, labelsOf } from '../../../model/job-labels.js';
 import { printable } from '../../../text/output.js';
 import type { Finding } from '../import/draft.js';
 import { Refusal } from '../import/row.js';
@@ -29,7 +30,7 @@ interface Line {
   readonly differences: readonly Finding[];
 }
 
-export type Exported = { readonly name: string } & (Line | { readonly refusal: Finding });
+export type Exported = { readonly name: string } & JobLabels & (Line | { readonly refusal: Finding });
 
 /**
  * Job settings that a crontab line can't express. If `has(job)` is truthy, the job is still exported, and the reason
@@ -57,7 +58,7 @@ function hasOwnQueueMax(job: Job): boolean {
 export function exportJob(job: Job, options: ExportOptions): Exported {
   const { name } = job;
   try {
-    return { name, ...lineOf(job, options) };
+    return { name, ...labelsOf(job), ...lineOf(job, options) };
   } catch (error) {
     if (error instanceof Refusal) return { name, refusal: { reason: error.message, remedy: error.remedy } };
     if (!isTaskdError(error)) throw error;
@@ -119,8 +120,10 @@ function userColumn(named: string | undefined, { system, owner, defaultUser }: E
 export function crontabText(app: string, jobs: readonly Exported[], { system, owner, zone }: ExportOptions): string {
   const comment = (text: string): string => `# ${printable(text, ' ')}\n`;
   const heading = comment(`The jobs of the app ${app}, for ${system ? '/etc/cron.d' : owner}. Times are in ${zone}.`);
+  const about = ({ name, description, owner: person }: Exported): string =>
+    comment(`${name}${description ? `: ${description}` : ''}${person ? ` (owner: ${person})` : ''}`);
   const lines = jobs.map((each) =>
-    'line' in each ? `\n${comment(each.name)}${each.isActive ? '' : '# '}${each.line}\n` : '',
+    'line' in each ? `\n${about(each)}${each.isActive ? '' : '# '}${each.line}\n` : '',
   );
   return `${heading}SHELL=/bin/sh\n${lines.join('')}`;
 }

@@ -8,6 +8,8 @@ import { Refusal } from '../import/row.js';
 export interface Line {
   readonly number: number;
   readonly text: string;
+  /** The comment directly above the line, or empty. */
+  readonly comment: string;
   /** The variables that are set above the line. */
   readonly variables: ReadonlyMap<string, string>;
 }
@@ -45,15 +47,29 @@ const invisibleNames: Readonly<Record<string, string>> = {
   '\ufeff': 'a byte-order mark',
 };
 
+/**
+ * Matches a comment that describes nothing: an empty one, a rule, a heading of the columns, or a disabled line or
+ * variable. The last two may contain secrets.
+ */
+const noProse = /^(?:\P{L}*$|[*@|]|[\d,/*-]+\s+[\d,/*-]+\s|m(?:in|inute)?\s+h(?:our)?\s|\w+\s*=)/iu;
+
 export function linesOf(crontab: string): Line[] {
   const lines: Line[] = [];
   let variables = new Map<string, string>();
+  let comments: string[] = [];
   for (const [at, raw] of crontab.split('\n').entries()) {
     const text = raw.replace(/^[ \t]+/, '');
-    if (text === '' || text.startsWith('#')) continue;
+    if (text === '' || text.startsWith('#')) {
+      const words = text.replace(/^#+/, '').trim();
+      if (noProse.test(words)) comments = [];
+      else comments.push(words);
+      continue;
+    }
+    const comment = comments.join(' ');
+    comments = [];
     const variable = variableOf(text);
     if (variable === undefined) {
-      lines.push({ number: at + 1, text, variables });
+      lines.push({ number: at + 1, text, comment, variables });
       continue;
     }
     // Once there are too many variables, the import refuses all later lines, so don't collect any more variables.

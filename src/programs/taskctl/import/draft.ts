@@ -6,6 +6,7 @@
 import { isTaskdError } from '../../../base/errors.js';
 import { attemptsMax, type JobDefinition, timeoutMsMax } from '../../../model/job-definition.js';
 import { newNameProblem } from '../../../model/name-rules.js';
+import { labelBytesMax } from '../../../net/wire/policy-rules.js';
 import { InputError } from '../../../text/input-error.js';
 import { isoInstant } from '../../../text/shown-instants.js';
 import { planCron } from '../../../timer/cron-plan.js';
@@ -125,6 +126,16 @@ export class Draft {
         'no fire time is left, so it runs only on request',
       'unless the old scheduler has run it since, run it with "taskctl jobs run"',
     );
+  }
+
+  /** Sets the description or the owner, unless `text` is empty. Shortens a text that is too long. */
+  setLabel(name: keyof typeof labelBytesMax, text: string): void {
+    const controls = name === 'owner' ? /\p{Cc}+/gu : /(?![\t\n])\p{Cc}/gu;
+    const plain = text.replaceAll('\r\n', '\n').replace(controls, ' ').trim();
+    const { read } = new TextEncoder().encodeInto(plain, new Uint8Array(labelBytesMax[name]));
+    if (read > 0) this.job[name] = plain.slice(0, read);
+    if (read === plain.length) return;
+    this.differs(`its ${name} is cut to ${labelBytesMax[name]} bytes`, `write a shorter one with --${name}`);
   }
 
   setAttempts(attempts: number): void {

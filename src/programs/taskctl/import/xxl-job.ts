@@ -35,6 +35,8 @@ export function convertXxlJob(files: readonly InputFile[], options: ImportOption
     return draft.attempt(() => {
       // Called only for validation: throws if the name is not UTF-8.
       row.text(title);
+      draft.setLabel('description', row.word(title));
+      draft.setLabel('owner', row.word('author'));
       setWork(draft, id, row);
       setRoute(draft, row.word('executor_route_strategy'));
     });

@@ -18,6 +18,7 @@ import {
   replayRulesPolicies,
   replayRulesRequests,
   replayRulesSteps,
+  replayRulesTeam,
   replayRulesTiming,
 } from '../core/replay-rules.js';
 import { checkAccepted, type QueryService } from '../queries/query-service.js';
@@ -88,6 +89,8 @@ export class CommandService {
     if (request.submit?.debounce != null) checkRules(driver, replayRulesTiming, 'debounced runs');
     if ((request.submit ?? request.putJob)?.policy?.startWithinMs)
       checkRules(driver, replayRulesTiming, 'deadlines to start');
+    if (request.putJob?.description || request.putJob?.owner)
+      checkRules(driver, replayRulesTeam, 'descriptions and owners of jobs');
     if (request.command === 'signal') checkRules(driver, replayRulesSteps, 'signals');
     const key = requestId === '' ? '' : await commandKey(driver, record, requestId);
     const keyed = key === '' ? record : { ...record, key: Buffer.from(key) };

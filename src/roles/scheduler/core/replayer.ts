@@ -14,6 +14,7 @@ import {
   replayRulesFirst,
   replayRulesFullDisk,
   replayRulesRequests,
+  replayRulesTeam,
   replayRulesTiming,
 } from './replay-rules.js';
 import { hurry } from './runs/hurry.js';
@@ -233,6 +234,7 @@ export class Replayer {
         put.arguments = new Uint8Array(put.arguments);
         put.argumentsArtifact = this.#state.hasArtifacts ? put.argumentsArtifact.slice(0, digestTextLength) : '';
         if (!this.#state.hasPolicies) put.policy = put.jobPolicy = null;
+        if (this.#state.rules < replayRulesTeam) put.description = put.owner = null;
         return this.#jobs.proposed(put.appId, put.name, { offset, kind: 'put', put });
       }
       case RecordType.JOB_PAUSE:

@@ -91,6 +91,7 @@ export class QueryService {
       let argumentBytes = 0;
       for (const job of jobs.slice(0, max)) {
         if (request.withArguments) argumentBytes += job.arguments.length;
+        argumentBytes += Buffer.byteLength(job.description) + Buffer.byteLength(job.owner);
         if (job.policy ?? job.jobPolicy) argumentBytes += taskd.JobView.encode(jobView(0, '', job, false)).len;
         else argumentBytes += 16 * job.skips.length;
         if (argumentBytes > pageArgumentBytesMax && page.length > 0) break;

@@ -359,7 +359,7 @@ export class ShardSalvage {
     for (const job of this.#state.jobs.all()) {
       const { isInForce, version, appId, name } = job;
       if (!isInForce || this.#isInPlace(version) || this.#copies.has(version)) continue;
-      const put = taskd.JobPut.encode({ ...job.put, appId, name, arguments: job.arguments }).finish();
+      const put = taskd.JobPut.encode({ ...job.wholePut, appId, name }).finish();
       this.#copies.set(version, recordAt(version, RecordType.JOB_PUT, put));
     }
     await this.#restorePayloads();

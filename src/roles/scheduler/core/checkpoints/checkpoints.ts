@@ -367,7 +367,7 @@ function savedJob({ jobs }: ShardState, job: Job): taskd.SavedJob.$Properties {
     index: job.index,
     appId: job.appId,
     name: job.name,
-    put: job.put === undefined ? null : { ...job.put, arguments: job.arguments },
+    put: job.put === undefined ? null : job.wholePut,
     generation: Math.max(0, job.generation),
     version: Math.max(0, job.version),
     queue: job.queue,

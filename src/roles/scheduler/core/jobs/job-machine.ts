@@ -16,6 +16,7 @@ import type { RunCreator } from '../runs/run-creator.js';
 import type { RunMachine } from '../runs/run-machine.js';
 import { jobPayload, type ShardState } from '../shard-state.js';
 import { backfillEndMs } from './backfills.js';
+import { isSameSchedule } from './job-schedule.js';
 import type { Job, Proposal } from './job-table.js';
 import { liveRunsMax, overlaps } from './overlap.js';
 
@@ -36,6 +37,13 @@ export function jobRunProblem(message: taskd.JobRun, isOverlapping: boolean): st
   if (message.fireMs != null)
     return `the job has ${liveRunsMax} unfinished runs, which is the limit: backfill the rest later`;
   return 'the job has as many unfinished runs as its overlap setting allows (by default, one running and one waiting): try again later';
+}
+
+/** True if `put` changes the description or the owner of a job that is in force, and not its schedule. */
+function isRelabelling(job: Job, put: taskd.JobPut, dialect: taskd.CronDialect): boolean {
+  const hasSameLabels = (put.description ?? job.description) === job.description && (put.owner ?? job.owner) === job.owner;
+  if (hasSameLabels || !job.isInForce) return false;
+  return dialect === job.dialect && (put.paused || job.isHeld) === job.paused && isSameSchedule(put, job.put!);
 }
 
 export class JobMachine {
@@ -93,6 +101,7 @@ export class JobMachine {
     if (job === undefined) return false;
     const proposal = this.#state.jobs.takeProposal(job);
     const wasPaused = job.isInForce && job.paused;
+    const keepsFire = proposal.put !== undefined && isRelabelling(job, proposal.put, message.dialect);
     if (proposal.put !== undefined) {
       this.#putInForce(job, proposal.put, proposal.offset);
       job.dialect = message.dialect;
@@ -109,8 +118,11 @@ export class JobMachine {
     // the record, a run of the job may have started or ended, or a calendar may have changed. So ask the owner to
     // compute the next fire again.
     const { afterEndMs, calendars } = job.policy;
-    if (afterEndMs > 0 || calendars.length > 0) this.#state.jobs.replan(job);
-    this.#plan(job, message.nextFireMs ?? undefined, appendMs);
+    if (keepsFire) this.#arm(job, job.nextFireMs);
+    else {
+      if (afterEndMs > 0 || calendars.length > 0) this.#state.jobs.replan(job);
+      this.#plan(job, message.nextFireMs ?? undefined, appendMs);
+    }
     this.#decide(proposal.offset, true, 0, '');
     return true;
   }

@@ -36,12 +36,14 @@ export class Job {
   /** Offset of the JobPut in force, which is the latest one that was accepted. -1 if there is none. */
   version: number;
   /**
-   * The JobPut in force, without app, name, arguments and expected version. Jobs with equal settings can share this
-   * object.
+   * The JobPut in force, without app, name, arguments, labels and expected version. Jobs with equal settings can share
+   * this object.
    */
   put: taskd.JobPut | undefined;
   /** The arguments as a Latin-1 string, which takes 200 bytes less memory than a byte array. */
   #arguments = '';
+  description = '';
+  owner = '';
   /** The `jobPolicy` of `put`. */
   policy: taskd.JobPolicy = noJobPolicy;
   /** Index of the ready queue of its runs in `ShardState.queues`. */
@@ -144,6 +146,12 @@ export class Job {
 
   set arguments({ buffer, byteOffset, length }: Uint8Array) {
     this.#arguments = Buffer.from(buffer, byteOffset, length).toString('latin1');
+  }
+
+  /** `put` with the job's arguments and labels. */
+  get wholePut(): taskd.JobPut.$Properties {
+    const { put, description, owner } = this;
+    return { ...put, arguments: this.arguments, description: description || null, owner: owner || null };
   }
 
   /** Number of its unfinished runs. */
@@ -283,6 +291,8 @@ export class JobTable {
   define(job: Job, put: taskd.JobPut, version: number): void {
     this.#unlink(job);
     job.arguments = put.arguments;
+    job.description = put.description ?? job.description;
+    job.owner = put.owner ?? job.owner;
     job.put = this.#shared(put);
     job.policy = jobPolicyOf(job.put);
     job.version = version;
@@ -394,6 +404,8 @@ export class JobTable {
     appId: _app,
     name: _name,
     arguments: _arguments,
+    description: _description,
+    owner: _owner,
     expectedVersion: _version,
     isPausedCopied: _copied,
     ...settings

@@ -50,6 +50,8 @@ export interface RunSnapshot {
 export interface JobSnapshot {
   readonly appId: number;
   readonly name: string;
+  readonly description: string;
+  readonly owner: string;
   /** Offset of the JobPut that created the job. */
   readonly generation: number;
   /** Offset of the JobPut that has the job's current definition. */

@@ -475,6 +475,8 @@ export class Views {
     return {
       appId: job.appId,
       name: job.name,
+      description: job.description,
+      owner: job.owner,
       generation: job.generation,
       version: job.version,
       processor: put.processor,

@@ -1,0 +1,33 @@
+/** A job's *labels* are its description and its owner. They are for people, and have no effect on its runs. */
+
+import { invalid } from '../base/errors.js';
+import { shown } from '../base/options.js';
+import { labelsProblem } from '../net/wire/policy-rules.js';
+import { checkedText } from './policy.js';
+
+/** The version of the replay rules that labels need. */
+export const labelRules = 17;
+
+export interface JobLabels {
+  /** What the job does, for people. At most 1,024 bytes; it may have several lines. */
+  readonly description?: string;
+  /** The person or team to ask about the job. One line of at most 256 bytes. It grants no rights. */
+  readonly owner?: string;
+}
+
+/** Returns only the labels of `job`, without empty ones. */
+export function labelsOf({ description, owner }: JobLabels): JobLabels {
+  return { ...(description ? { description } : {}), ...(owner ? { owner } : {}) };
+}
+
+/** Returns both labels, empty where they are omitted. Throws INVALID. @internal */
+export function checkedLabels({ description = '', owner = '' }: JobLabels): Required<JobLabels> {
+  const labels = { description, owner };
+  for (const [name, value] of Object.entries(labels)) {
+    if (typeof value !== 'string') throw invalid(`${name} is ${shown(value)}: give a string`);
+    if (value !== '') checkedText(value, name);
+  }
+  const problem = labelsProblem(labels);
+  if (problem !== '') throw invalid(problem);
+  return labels;
+}
