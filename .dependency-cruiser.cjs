@@ -32,7 +32,7 @@ const layers = {
     layers: ['text', ...library, 'storage/log'],
     packages: ['zod', 'lossless-json', 'prom-client', 'nodemailer', node],
   },
-  'admin/console': { layers: ['base'], packages: ['preact', 'lossless-json', 'uplot'] },
+  'admin/console': { layers: ['timer', 'base'], packages: ['preact', 'cronstrue', 'lossless-json', 'uplot'] },
   processors: { layers: ['text', ...library], packages: ['zod', 'lossless-json', '@exodus/bytes', node] },
   text: { layers: library, packages: ['zod', 'yaml', 'lossless-json', 'string-width', node] },
 

@@ -31,7 +31,7 @@ function buildConsole(source) {
   }
   writeFileSync(join(built, 'page.html'), page);
   // The bundle contains these packages.
-  for (const name of ['preact', 'lossless-json', 'uplot']) {
+  for (const name of ['preact', 'cronstrue', 'lossless-json', 'uplot']) {
     const folder = join('node_modules', name);
     const license = ['LICENSE', 'LICENSE.md'].map((file) => join(folder, file)).find((path) => existsSync(path));
     writeFileSync(join(built, `${name}.LICENSE.txt`), readFileSync(license));

@@ -5,6 +5,7 @@
  * The same phases without runs follow. They show the console's own cost, which is less than the noise under load.
  *   --seconds S   length of a phase; default 6
  *   --rounds N    default 7
+ *   --jobs N      instead, measure the pages of jobs with N jobs: see job-pages.ts
  */
 import { readFileSync } from 'node:fs';
 import { setTimeout as elapse } from 'node:timers/promises';
@@ -12,6 +13,7 @@ import { Worker } from '../../src/worker/worker.js';
 import { browserMissing, startBrowser } from '../browser.js';
 import { withServer } from '../temporary-server.js';
 import type { BenchArguments, BenchResult } from './bench.js';
+import { measureJobPages } from './job-pages.js';
 import { percentile, steadyLoad } from './steady-load.js';
 
 const app = 'bench';
@@ -24,7 +26,11 @@ function cpuMs(pid: number): number {
   return (Number(fields[11]) + Number(fields[12])) * 10;
 }
 
-export function run(args: BenchArguments): Promise<BenchResult> {
+export async function run(args: BenchArguments): Promise<BenchResult> {
+  if (args['jobs'] !== undefined) {
+    const jobs = Number(args['jobs']);
+    return { name: 'console', metrics: await measureJobPages(jobs), config: { jobs } };
+  }
   if (browserMissing !== undefined) throw new Error(browserMissing);
   const seconds = Number(args['seconds'] ?? 6);
   const rounds = Number(args['rounds'] ?? 7);

@@ -33,7 +33,7 @@ export type { FullTopicConfig, TopicConfig } from '../base/topic-config.js';
 export type { Delivered } from '../link/producer/producer.js';
 export type { ProducerOptions } from '../link/producer/producer-options.js';
 export type { Debounce } from '../model/debounce.js';
-export type { Job, JobDialect, Skip, SkipReason } from '../model/job.js';
+export type { Job, JobDialect, RecentRun, Skip, SkipReason } from '../model/job.js';
 export type { Dialect, JobDefinition, Submission, Work } from '../model/job-definition.js';
 export type { JobLabels } from '../model/job-labels.js';
 export type { Payload, PayloadCodec } from '../model/payload.js';
@@ -92,6 +92,7 @@ export type {
   Selection,
 } from './jobs/bulk.js';
 export type { DeadReplayOptions } from './jobs/dead-letters.js';
+export type { JobSearch } from './jobs/job-search.js';
 export type { JobChange } from './jobs/job-change.js';
 export type { Period } from './jobs/jobs.js';
 export type { Chart, ChartOptions, ChartPoint } from './jobs/run-chart.js';

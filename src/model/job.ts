@@ -1,6 +1,8 @@
 import { taskd } from '../net/wire/generated/messages.js';
 import { type JobLabels, labelsOf } from './job-labels.js';
 import { type JobPolicy, policyIn, type RunPolicy } from './policy.js';
+import type { RunState } from './run.js';
+import { formatRunId } from './run-id.js';
 
 /**
  * How a job's cron expression is interpreted. `format-1` is the legacy dialect of taskd's first release. Jobs that were
@@ -25,6 +27,12 @@ export interface Skip {
    */
   readonly fireMs: number;
   readonly count: number;
+}
+
+/** A run in the snapshot of its job. `runs.get` has the details. */
+export interface RecentRun {
+  readonly id: string;
+  readonly state: RunState;
 }
 
 /** A snapshot of a job, as reported by the scheduler. Empty labels and default policies are omitted. */
@@ -62,6 +70,17 @@ export interface Job extends JobLabels, RunPolicy, JobPolicy {
   readonly skippedBy?: Readonly<Record<SkipReason, number>>;
   /** For a job with `after`: what its next fire waits for, as text. */
   readonly waitsFor?: string;
+  /** The 10 newest runs that have ended, newest first, without parts and refused runs. Absent if there are none. */
+  readonly recentRuns?: readonly RecentRun[];
+  /** When the first of `recentRuns` ended, in milliseconds since 1970. */
+  readonly lastEndedMs?: number;
+  /**
+   * True if the newest ended run is DEAD or TIMED_OUT. Cancelled runs don't count, and purging the dead letter changes
+   * nothing: the job is failing until a newer run or a replay succeeds. Absent if there are no `recentRuns`.
+   */
+  readonly failing?: boolean;
+  /** The oldest unfinished run, if there is one. */
+  readonly currentRun?: RecentRun;
   /** Why the last change to the job was rejected. Empty if it was accepted. */
   readonly refusal: string;
   /**
@@ -110,7 +129,19 @@ export function jobOf(view: taskd.JobView): Job {
     ...policyIn(view),
     ...(view.skips.length === 0 ? {} : skipsIn(view)),
     ...(view.waitsFor ? { waitsFor: view.waitsFor } : {}),
+    ...runsIn(view),
     ...(view.nextFireMs == null ? {} : { nextFireMs: view.nextFireMs }),
+  };
+}
+
+function runsIn({ shard, recentRuns, lastEndedMs, failing, currentRun }: taskd.JobView): Partial<Job> {
+  const runOf = ({ run, state }: taskd.RecentRun.$Properties): RecentRun => ({
+    id: formatRunId(shard, run!),
+    state: taskd.RunState[state!] as RunState,
+  });
+  return {
+    ...(recentRuns.length === 0 ? {} : { recentRuns: recentRuns.map(runOf), lastEndedMs, failing }),
+    ...(currentRun == null ? {} : { currentRun: runOf(currentRun) }),
   };
 }
 

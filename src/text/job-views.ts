@@ -12,6 +12,18 @@ export function jobColumns(nowMs: number, jobs: readonly Job[] = []): Column<Job
   return [...firstColumns(jobs), ['NEXT', (job) => next(job, distance(job.nextFireMs, nowMs))], ...lastColumns];
 }
 
+/** The columns of a search. */
+export function foundJobColumns(nowMs: number): Column<Job>[] {
+  return [
+    ['APP', (job) => job.app],
+    ['NAME', (job) => job.name],
+    ['LAST RUN', (job) => lastRunText(job, nowMs) || '-'],
+    ['NEXT', (job) => next(job, distance(job.nextFireMs, nowMs))],
+    ['OWNER', (job) => job.owner ?? '-'],
+    ['DESCRIPTION', (job) => job.description ?? '-', 'prose'],
+  ];
+}
+
 /**
  * The columns printed after jobs are changed. They include the full time of the next fire, so that the user can check
  * the cron expression.
@@ -64,7 +76,19 @@ export function noteJobs(output: Output, jobs: readonly Job[]): void {
 
 /** A job in JSON output. `taskctl jobs put --file` can read it. */
 export function jobJson(job: Job): Record<string, unknown> {
-  return { ...basicJson(job), ...policyJson(job) };
+  return { ...basicJson(job), ...policyJson(job), ...runsJson(job) };
+}
+
+function runsJson({ recentRuns, lastEndedMs, failing, currentRun }: Job): Record<string, unknown> {
+  return {
+    ...(recentRuns === undefined ? {} : { recentRuns, lastEnded: isoInstant(lastEndedMs), failing }),
+    ...(currentRun === undefined ? {} : { currentRun }),
+  };
+}
+
+function lastRunText({ recentRuns, lastEndedMs }: Job, nowMs: number): string {
+  const last = recentRuns?.[0];
+  return last === undefined ? '' : `${last.id} ${last.state} ${distance(lastEndedMs, nowMs)}`;
 }
 
 function basicJson(job: Job): Record<string, unknown> {
@@ -138,6 +162,8 @@ export function jobFields(job: Job, nowMs: number): Record<string, unknown> {
     priority: job.priority || '',
     ...shownSettings(policyOf(job), nowMs),
     waitsFor: job.waitsFor,
+    lastRun: lastRunText(job, nowMs),
+    failing: job.failing ? 'yes' : '',
     skips: job.skips?.map((skip) => skipText(skip, nowMs)).join('\n'),
   };
 }

@@ -12,6 +12,7 @@ import { MemoryLogger } from '../support/rpc-pair.js';
 import t, { type Test } from '../support/tap.js';
 import { useCharts } from './console-charts.js';
 import * as forms from './console-forms.js';
+import { findJobs } from './console-jobs.js';
 import * as lists from './console-lists.js';
 import { usePolicies } from './console-policies.js';
 import { useTimeline } from './console-steps.js';
@@ -32,6 +33,8 @@ interface Cluster {
   readonly url: string;
   /** A connection string with the right `admin`. */
   readonly admin: string;
+  /** A connection string that may only work for the app mail. */
+  readonly mailOnly: string;
 }
 
 async function open(t: Test): Promise<Cluster> {
@@ -59,8 +62,9 @@ async function open(t: Test): Promise<Cluster> {
     t.equal(added.code, 0, added.err);
     return added.out.trim().split('\n').at(-1)!;
   };
+  const mailOnly = await token('worker', '--work', 'mail');
   worker = new Worker({
-    servers: await token('worker', '--work', 'mail'),
+    servers: mailOnly,
     app: 'mail',
     logger: new MemoryLogger(),
     processors: {
@@ -86,6 +90,7 @@ async function open(t: Test): Promise<Cluster> {
   browser = await startBrowser();
   return {
     chat,
+    mailOnly,
     proceed: () => proceed!(),
     browser,
     url: `http://127.0.0.1:${adminPort}/`,
@@ -396,6 +401,9 @@ t.test('the console', async (t) => {
   );
   await t.test('arguments in an artifact are named', async (t) =>
     forms.nameArtifact(t, await openPage(t, cluster), client),
+  );
+  await t.test('jobs are found across apps, with their last results', async (t) =>
+    findJobs(t, await openPage(t, cluster), client, cluster.mailOnly),
   );
   await t.test('conflicts keep the job and the input', async (t) =>
     forms.resolveConflicts(t, await openPage(t, cluster), client),

@@ -43,6 +43,7 @@ const pages = [
   'guide/embedded.md',
   'guide/errors.md',
   'guide/events.md',
+  'guide/find-jobs.md',
   'guide/history.md',
   'guide/http-calls.md',
   'guide/idempotency.md',

@@ -12,6 +12,7 @@ import { ActionButton, Answer } from './list.js';
 import { useLoaded } from './loading.js';
 import type { Job, RunList } from './model.js';
 import { plainText } from './plain-text.js';
+import { LastResult, RunStrip } from './recent-runs.js';
 import { goIfStillHere, linkTo, type Place, refine } from './router.js';
 import { Block, Pair } from './run.js';
 import { RunDialog } from './run-dialog.js';
@@ -81,6 +82,7 @@ function Details({ of: job, reload }: { of: Job; reload: () => void }): VNode {
         </a>
         <ActionButton action={removeJob} row={job} name={name} onDone={() => go(['apps', app, 'jobs'])} />
       </header>
+      {job.description !== undefined && <p class="description">{plainText(job.description)}</p>}
       {job.problem !== null && <p class="problem">{text('problem', job.problem)}</p>}
       {job.refusal !== null && <p class="quiet">{text('changeRefused', job.refusal)}</p>}
       {job.warning !== null && <p class="why">{job.warning}</p>}
@@ -94,6 +96,13 @@ function Details({ of: job, reload }: { of: Job; reload: () => void }): VNode {
           <Schedule of={job} />
         </Pair>
         <Pair title={text('nextFire')}>{job.after === undefined || job.paused ? <NextFire of={job} /> : '–'}</Pair>
+        <Pair title={text('lastResult')}>
+          <LastResult of={job} />
+        </Pair>
+        <Pair title={text('runStrip')}>
+          <RunStrip of={job} />
+        </Pair>
+        {job.owner !== undefined && <Pair title={text('jobOwner')}>{plainText(job.owner)}</Pair>}
         <Pair title={text('processor')}>{job.processor}</Pair>
         <Pair title={text('attemptsMax')}>{job.attemptsMax || text('byDefault')}</Pair>
         <Pair title={text('delays')}>{job.delaysMs.map(durationText).join(', ') || text('byDefault')}</Pair>

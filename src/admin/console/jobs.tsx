@@ -1,12 +1,14 @@
 import type { VNode } from 'preact';
 import { useState } from 'preact/hooks';
 import { pauseJob, removeJob, resumeJob, runJob } from './actions.js';
-import { ApiError, get, pathOf } from './api.js';
+import { get, pathOf } from './api.js';
 import { BulkButton } from './bulk-dialog.js';
+import { cronInWords } from './cron-words.js';
 import { ActionButton, Answer, List, Pages } from './list.js';
 import { useLoaded } from './loading.js';
 import type { Job } from './model.js';
 import { plainText } from './plain-text.js';
+import { LastResult, RunStrip } from './recent-runs.js';
 import { linkTo, type Place, refine } from './router.js';
 import { RunDialog } from './run-dialog.js';
 import { text } from './texts.js';
@@ -20,47 +22,58 @@ interface JobPage {
   readonly next: string | null;
 }
 
-/**
- * Loads one page of the jobs whose names begin with `prefix`.
- *
- * The server has no prefix filter, but it lists jobs in name order. So this asks for the names after `prefix`, and ends
- * the list at the first name that doesn't match. A job named exactly `prefix` needs a separate request.
- */
-async function loadJobs(app: string, prefix: string, from: string | undefined, signal: AbortSignal): Promise<JobPage> {
-  const path = pathOf(['apps', app, 'jobs'], { after: from ?? prefix, limit: rowsMax });
-  const [page, same] = await Promise.all([
-    get<JobPage>(path, signal),
-    prefix === '' || from !== undefined ? undefined : findJob(app, prefix, signal),
-  ]);
-  const jobs = page.jobs.filter(({ name }) => name.startsWith(prefix));
-  const next = jobs.length === page.jobs.length ? page.next : null;
-  return { jobs: same === undefined ? jobs : [same, ...jobs], next };
+function Name({ of: { app, name, description, owner }, withApp }: { of: Job; withApp: boolean }): VNode {
+  return (
+    <span class="stack">
+      <a href={linkTo(['apps', app, 'jobs', name])}>{name}</a>
+      {description !== undefined && description !== name && <small class="cut">{plainText(description)}</small>}
+      {(withApp || owner !== undefined) && (
+        <small>
+          {withApp && <a href={linkTo(['apps', app, 'jobs'])}>{app}</a>}
+          {withApp && owner !== undefined && ' · '}
+          {owner !== undefined && <span title={text('jobOwner')}>{plainText(owner)}</span>}
+        </small>
+      )}
+    </span>
+  );
 }
 
-/** Resolves with undefined if there is no such job. */
-function findJob(app: string, name: string, signal: AbortSignal): Promise<Job | undefined> {
-  return get<Job>(pathOf(['apps', app, 'jobs', name]), signal).catch((error: unknown) => {
-    if (error instanceof ApiError && error.status === 404) return undefined;
-    throw error;
-  });
-}
-
-/** The jobs of an app. */
-export function Jobs({ app, place }: { app: string; place: Place }): VNode {
+/** The jobs of an app, or of all apps. */
+export function Jobs({ app, place }: { app?: string; place: Place }): VNode {
   const [started, setStarted] = useState<Job>();
-  const { name = '', from } = place.query;
-  const loaded = useLoaded(`${name}\n${from}`, refreshMs, (signal) => loadJobs(app, name, from, signal));
+  const { name = '', failing, from } = place.query;
+  const isFiltered = name !== '' || Boolean(failing);
+  const page = { after: from, limit: rowsMax };
+  // An app's plain list also works while its scheduler is of an older release.
+  const path =
+    app === undefined || isFiltered
+      ? pathOf(['jobs'], { app, text: name, failing, ...page })
+      : pathOf(['apps', app, 'jobs'], page);
+  const loaded = useLoaded(path, refreshMs, (signal) => get<JobPage>(path, signal));
   return (
     <>
-      <div class="filters">
+      {app === undefined && (
+        <header class="title">
+          <h1>{text('jobs')}</h1>
+        </header>
+      )}
+      <div class="filters job-filters">
         <input
           type="search"
           placeholder={text('filterJobs')}
           aria-label={text('filterJobs')}
           value={name}
-          onInput={(event) => refine(place.parts, { name: event.currentTarget.value })}
+          onInput={(event) => refine(place.parts, { name: event.currentTarget.value, failing })}
         />
-        <BulkButton app={app} kind="jobs" initial={{ action: 'pause', name: `${name}*` }} onChanged={loaded.reload} />
+        <label>
+          <input
+            type="checkbox"
+            checked={Boolean(failing)}
+            onChange={(event) => refine(place.parts, { name, failing: event.currentTarget.checked ? 'true' : '' })}
+          />
+          {text('onlyFailing')}
+        </label>
+        {app !== undefined && <BulkButton app={app} kind="jobs" initial={{ action: 'pause', name: name === '' ? '*' : `*${name}*` }} onChanged={loaded.reload} />}
         <a class="button main" href={linkTo(['new-job'], { app })}>
           {text('newJob')}
         </a>
@@ -71,13 +84,15 @@ export function Jobs({ app, place }: { app: string; place: Place }): VNode {
           <>
             <List
               rows={jobs}
-              nameOf={(job) => job.name}
-              empty="noJobs"
+              nameOf={(job) => (app === undefined ? `${job.app} / ${job.name}` : job.name)}
+              empty={isFiltered ? 'noJobsFound' : 'noJobs'}
               actions={[runJob, pauseJob, resumeJob, removeJob]}
               onChanged={loaded.reload}
               columns={[
-                { title: 'job', cell: (job) => <a href={linkTo(['apps', app, 'jobs', job.name])}>{job.name}</a> },
-                { title: 'processor', cell: ({ processor }) => processor },
+                { title: 'job', cell: (job) => <Name of={job} withApp={app === undefined} /> },
+                ...(app === undefined ? [] : [{ title: 'processor', cell: (job: Job) => job.processor } as const]),
+                { title: 'lastResult', cell: (job) => <LastResult of={job} /> },
+                { title: 'runStrip', cell: (job) => <RunStrip of={job} /> },
                 { title: 'schedule', cell: (job) => <Schedule of={job} /> },
                 { title: 'nextFire', cell: (job) => <NextFire of={job} /> },
               ]}
@@ -86,12 +101,12 @@ export function Jobs({ app, place }: { app: string; place: Place }): VNode {
                   <button type="button" onClick={() => setStarted(job)}>
                     {text('runNow')}
                   </button>
-                  <a class="button" href={linkTo(['apps', app, 'log', job.name])}>
+                  <a class="button" href={linkTo(['apps', job.app, 'log', job.name])}>
                     {text('log')}
                   </a>
                   <ActionButton action={pauseJob} row={job} name={job.name} onDone={loaded.reload} />
                   <ActionButton action={resumeJob} row={job} name={job.name} onDone={loaded.reload} />
-                  <a class="button" href={linkTo(['apps', app, 'edit', job.name])}>
+                  <a class="button" href={linkTo(['apps', job.app, 'edit', job.name])}>
                     {text('edit')}
                   </a>
                 </>
@@ -128,9 +143,13 @@ export function Schedule({ of: { app, cron, zone, dialect, everyMs, afterEndMs, 
     );
   }
   if (cron === null) return <span class="quiet">{text('onRequest')}</span>;
+  const words = cronInWords(cron, dialect);
   return (
-    <span>
-      <code>{cron}</code> <span class="quiet">{`${zone ?? 'UTC'}${dialect === 'quartz' ? ' · Quartz' : ''}`}</span>
+    <span class="stack">
+      {words !== cron && <span>{words}</span>}
+      <small>
+        <code>{cron}</code> <span>{`${zone ?? 'UTC'}${dialect === 'quartz' ? ' · Quartz' : ''}`}</span>
+      </small>
     </span>
   );
 }

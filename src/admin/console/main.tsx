@@ -86,6 +86,7 @@ function Console(): VNode {
 /** The sections in the top bar. Each is a list of pages, shown as tabs, and is named after its first page. */
 const sections = [
   ['overview'],
+  ['jobs'],
   ['history'],
   ['alarms'],
   ['workers'],
@@ -119,6 +120,7 @@ function Section({ page }: { page: TextKey }): VNode {
 function Page({ place }: { place: Place }): VNode {
   const [first, second = '', third, fourth] = place.parts;
   if (first === undefined || first === 'overview' || (first === 'apps' && second === '')) return <Overview />;
+  if (first === 'jobs') return <Jobs place={place} />;
   if (first === 'history') return <History place={place} />;
   if (first === 'alarms') return <Alarms />;
   if (first === 'workers') return <AllWorkers />;

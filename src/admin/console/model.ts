@@ -163,6 +163,10 @@ export interface Job extends JobPolicies {
   readonly skippedBy?: Readonly<Record<SkipReason, number>>;
   readonly waitsFor?: string;
   readonly refusal: string | null;
+  readonly recentRuns?: readonly Pick<Run, 'id' | 'state'>[];
+  readonly lastEnded?: string;
+  readonly failing?: boolean;
+  readonly currentRun?: Pick<Run, 'id' | 'state'>;
   readonly warning: string | null;
   readonly problem: string | null;
 }

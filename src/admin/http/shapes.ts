@@ -182,6 +182,8 @@ export const run: z.ZodType = z.strictObject({
     .describe('Set if the arguments or the result are null because they are no longer stored'),
 });
 
+const recentRun = z.strictObject({ id: text, state: z.enum(runStates) });
+
 export const job: z.ZodType = z.strictObject({
   ...{ app: text, name: text, version: count, processor: text, arguments: payload },
   ...{ description: text.optional(), owner: text.optional() },
@@ -192,6 +194,10 @@ export const job: z.ZodType = z.strictObject({
   ...{ paused: z.boolean(), nextFire: time, fires: count, skipped: count },
   ...{ refusal: text.nullable(), warning: text.nullable() },
   problem: text.nullable().describe('Why the job cannot fire'),
+  recentRuns: z.array(recentRun).optional().describe('The 10 newest runs that have ended, newest first'),
+  lastEnded: time.optional().describe('When the first of recentRuns ended'),
+  failing: z.boolean().optional().describe('The newest ended run is DEAD or TIMED_OUT. Cancelled runs do not count'),
+  currentRun: recentRun.optional().describe('The oldest unfinished run'),
   ...jobPolicyAnswer,
 });
 

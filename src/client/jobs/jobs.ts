@@ -14,6 +14,7 @@ import { taskd } from '../../net/wire/generated/messages.js';
 import { findRun, getJob, getRun, jobFires, listJobs } from '../../net/wire/methods.js';
 import { type LargePayloads, needsArtifact } from '../artifacts/large-payloads.js';
 import { changedJob, type JobChange, type JobChangeFor, jobChange } from './job-change.js';
+import { type JobPage, type JobSearch, searchPage } from './job-search.js';
 import type { ShardLog } from './shard-log.js';
 
 const pageMax = 1_000;
@@ -265,7 +266,7 @@ export class Jobs<T extends TaskMap<T> = AnyTasks> {
    * Like `list`, but ends early once the jobs have `bytesMax` of arguments. `hasMore` is true if further jobs exist.
    * @internal
    */
-  async page(appName: string, options: ListOptions, bytesMax: number): Promise<{ jobs: Job[]; hasMore: boolean }> {
+  async page(appName: string, options: ListOptions, bytesMax: number): Promise<JobPage> {
     checkOptions(options, 'jobs.list', listNames);
     const limit = countLimit(options.limit ?? Number.POSITIVE_INFINITY, 'limit');
     const first = options.after ?? '';
@@ -288,6 +289,19 @@ export class Jobs<T extends TaskMap<T> = AnyTasks> {
       }
       return { jobs, hasMore: true };
     });
+  }
+
+  /** Finds jobs in all apps that the token may see, or in one app. They are sorted by app, then by name. */
+  async search(search: JobSearch = {}): Promise<readonly Job[]> {
+    return (await abortable(search?.signal, () => this.searchPage(search, Number.POSITIVE_INFINITY))).jobs;
+  }
+
+  /**
+   * Like `search`, but ends early as `page` does.
+   * @internal
+   */
+  searchPage(search: JobSearch, bytesMax: number): Promise<JobPage> {
+    return searchPage(this.#schedulers, search, bytesMax);
   }
 
   /**

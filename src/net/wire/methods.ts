@@ -401,6 +401,13 @@ export const listJobs: MethodOf<typeof taskd.ListJobsRequest, typeof taskd.ListJ
   taskd.ListJobsResponse,
   { role: 'observer', idempotent: true },
 );
+export const searchJobs: MethodOf<typeof taskd.SearchJobsRequest, typeof taskd.ListJobsResponse> = method(
+  0x0448,
+  'scheduler.searchJobs',
+  taskd.SearchJobsRequest,
+  taskd.ListJobsResponse,
+  { role: 'observer', idempotent: true },
+);
 export const getRun: MethodOf<typeof taskd.GetRunRequest, typeof taskd.GetRunResponse> = method(
   0x0405,
   'scheduler.getRun',

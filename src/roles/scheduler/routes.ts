@@ -110,6 +110,7 @@ function addShardRoutes(services: ServiceRegistry, deps: SchedulerDeps, schedule
   }
   on(methods.getJob, ({ queries }, driver, request, call) => queries.getJob(driver, request, call));
   on(methods.listJobs, ({ queries }, driver, request, call) => queries.listJobs(driver, request, call));
+  on(methods.searchJobs, ({ queries }, driver, request, call) => queries.searchJobs(driver, request, call));
   on(methods.jobFires, ({ queries }, driver, request, call) => queries.jobFires(driver, request, call));
   on(methods.getRun, ({ queries }, driver, request, call) => queries.getRun(driver, request, call));
   on(methods.findRun, ({ queries }, driver, request, call) => queries.findRun(driver, request, call));

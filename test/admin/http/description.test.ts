@@ -105,6 +105,8 @@ t.test('jobs, runs and workers are answered as described', async (t) => {
   t.match((await call('getRun', { id: run.id, waitMs: '30000' })).body, { job, result: 7 });
   t.match((await call('getJob', { app, job })).body, { name: job });
   t.match((await call('listJobs', { app })).body, { jobs: [{ name: job }], next: null });
+  const found = { jobs: [{ name: job, recentRuns: [{ id: run.id, state: 'SUCCEEDED' }], failing: false }], next: null };
+  t.match((await call('searchJobs', { text: 'T/L', after: 'shop/night' })).body, found);
   await call('deleteJob', { app, job });
   t.equal((await call('previewFires', { cron: '0 3 * * *', count: '3' })).body.fires.length, 3);
 

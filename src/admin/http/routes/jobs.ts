@@ -1,5 +1,6 @@
 import { z } from 'zod';
 import { jobEndMs } from '../../../base/option-values.js';
+import type { Job } from '../../../model/job.js';
 import { jobJson } from '../../../text/job-views.js';
 import { planCron } from '../../../timer/cron-plan.js';
 import { instant } from '../instant-shape.js';
@@ -18,6 +19,14 @@ const page = z.strictObject({
   jobs: z.array(job),
   next: z.string().nullable().describe('Value of "after" for the next page; null if this is the last one'),
 });
+
+/** The position of a job in a search, as `APP/NAME`. In the app, `%` and `/` are percent-encoded. */
+const positionOf = ({ app, name }: Job): string => `${app.replace(/[%/]/g, encodeURIComponent)}/${name}`;
+
+function parsePosition(position: string): Pick<Job, 'app' | 'name'> {
+  const [app = '', ...name] = position.split('/');
+  return { app: app.replace(/%25|%2F/g, decodeURIComponent), name: name.join('/') };
+}
 
 const periodShape = {
   from: instant.describe('Start of the period'),
@@ -39,6 +48,26 @@ function changeOf({ arguments: args, attemptsMax, delaysMs, start, end, ...rest 
 }
 
 export const jobRoutes: readonly Route[] = [
+  route({
+    method: 'GET',
+    path: '/jobs',
+    id: 'searchJobs',
+    summary: 'Find jobs in all apps that the token may see, sorted by app and name.',
+    query: z.strictObject({
+      app: z.string().optional().describe('Only the jobs of this app'),
+      text: z.string().optional().describe("Any part of a job's name, description or owner, in any case"),
+      failing: z.enum(['true', 'false']).optional().describe('True: only jobs whose last run died or timed out'),
+      after: z.string().includes('/').optional().describe('The value of "next" from the previous page'),
+      limit: z.coerce.number().int().min(1).max(pageMax).default(100),
+    }),
+    status: 200,
+    answer: page,
+    handle: async ({ client, query: { failing, after, ...rest } }) => {
+      const search = given({ ...rest, failing: failing === 'true', after: after === undefined ? after : parsePosition(after) });
+      const { jobs, hasMore } = await client.jobs.searchPage(search, pageBytesMax);
+      return { jobs: jobs.map(jobJson), next: hasMore ? positionOf(jobs.at(-1)!) : null };
+    },
+  }),
   route({
     method: 'GET',
     path: '/apps/{app}/jobs',

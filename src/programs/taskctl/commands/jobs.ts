@@ -1,7 +1,9 @@
 import type { Command } from 'commander';
-import { jobColumns, jobFields, jobJson, noteJobs } from '../../../text/job-views.js';
+import type { Job } from '../../../model/job.js';
+import { parseText } from '../../../text/job-settings.js';
+import { foundJobColumns, jobColumns, jobFields, jobJson, noteJobs } from '../../../text/job-views.js';
 import { parseArguments } from '../../../text/json.js';
-import { parseCount, parseDuration } from '../../../text/quantities.js';
+import { counted, parseCount, parseDuration } from '../../../text/quantities.js';
 import { appName, jobNames } from '../new-names.js';
 import { appByApp } from './app-by-app.js';
 import { applyInBulk, type BulkFlags } from './bulk.js';
@@ -15,6 +17,13 @@ interface SelectFlags extends BulkFlags {
   readonly name?: string;
   readonly processor?: string;
   readonly all?: true;
+}
+
+interface ListFlags {
+  readonly search?: string;
+  readonly failing?: true;
+  readonly limit?: number;
+  readonly after?: string;
 }
 
 export function addJobs(program: Command, withSession: WithSession): void {
@@ -40,28 +49,37 @@ export function addJobs(program: Command, withSession: WithSession): void {
   jobs
     .command('ls [app]')
     .description('list the jobs of an app, or of all apps')
+    .option('--search <text>', 'only jobs with this text in their name, description or owner, in any case', parseText)
+    .option('--failing', 'only jobs whose last run died or timed out')
     .option('--limit <n>', 'maximum number of jobs per app; default: all', parseCount(1, 1_000_000))
     .option('--after <name>', 'only jobs whose names come after this one')
     .addHelpText(
       'after',
-      '\nExamples:\n  taskctl jobs ls\n  taskctl jobs ls mail --json\n  taskctl jobs ls mail --limit 100 --after digest',
+      '\nExamples:\n  taskctl jobs ls\n  taskctl jobs ls --failing\n  taskctl jobs ls --search invoice\n  taskctl jobs ls mail --json\n  taskctl jobs ls mail --limit 100 --after digest',
     )
-    .action((app: string | undefined, page: { readonly limit?: number; readonly after?: string }) =>
+    .action((app: string | undefined, { search: text, failing, ...page }: ListFlags) =>
       withSession(async (session) => {
         const { client, output, nowMs } = session;
+        const isSearch = text !== undefined || failing !== undefined;
+        const jobsOf = (app: string): Promise<readonly Job[]> =>
+          isSearch
+            ? client.jobs.search({ ...page, app, text: text ?? '', failing: failing ?? false, after: { app, name: page.after ?? '' } })
+            : client.jobs.list(app, page);
         const { found, exitCode } =
           app === undefined
-            ? await appByApp(session, ({ name }) => client.jobs.list(name, page))
-            : { found: [await client.jobs.list(await appName(client, app), page)], exitCode: undefined };
+            ? await appByApp(session, ({ name }) => jobsOf(name))
+            : { found: [await jobsOf(await appName(client, app))], exitCode: undefined };
         const list = found.flat();
         const where = app === undefined ? '' : ` in ${app}`;
         output.list(
           list,
-          jobColumns(nowMs, list),
+          isSearch ? foundJobColumns(nowMs) : jobColumns(nowMs, list),
           jobJson,
-          exitCode === undefined ? `no jobs${where}` : 'no other jobs',
+          exitCode === undefined ? `no ${isSearch ? 'such ' : ''}jobs${where}` : 'no other jobs',
         );
         noteJobs(output, list);
+        const dead = failing ? 0 : list.filter((job) => job.failing).length;
+        if (dead > 0) output.understood(`the last run of ${counted(dead, 'job')} died: see "taskctl jobs ls --failing"`);
         return exitCode;
       }),
     );

@@ -1,21 +1,16 @@
 import { ErrorCode, notReady, TaskdError } from '../../../base/errors.js';
-import { controlFrameBytesMax, metaBytesMax } from '../../../base/limits.js';
+import { metaBytesMax } from '../../../base/limits.js';
 import { formatRunId, restoreGapMin } from '../../../model/run-id.js';
 import type { Peer, ServerCall } from '../../../net/rpc/service.js';
 import { taskd } from '../../../net/wire/generated/messages.js';
 import type { Clock } from '../../../runtime/clock.js';
 import type { StoredRecord } from '../../../storage/batch/record.js';
 import type { AppDirectory } from '../apps/app-directory.js';
-import { checkMayViewApp } from '../rights.js';
+import { checkMayViewApp, mayViewApp } from '../rights.js';
 import type { ShardDriver } from '../shard/shard-driver.js';
+import { JobPage } from './job-page.js';
 import { jobView, listedRunView, runDetails, wholeRunView } from './run-view.js';
 
-const jobsPageMax = 500;
-/**
- * Size limit for one page of jobs, so that the page fits into a control frame. It counts the jobs' arguments, their
- * policies, and their lists of skipped fires.
- */
-const pageArgumentBytesMax = controlFrameBytesMax / 2;
 /** Maximum number of runs, parts or fires in one page. */
 const pageMax = 1_000;
 /** Limit on the results and errors in one page of parts, so that the page fits into the meta section of a frame. */
@@ -84,20 +79,23 @@ export class QueryService {
   listJobs(driver: ShardDriver, request: taskd.ListJobsRequest, call: ServerCall<taskd.IListJobsResponse>): void {
     this.checkMayView(request.appId, call.peer);
     this.whenApplied(driver, undefined, call, () => {
-      const max = Math.min(request.countMax || jobsPageMax, jobsPageMax);
-      const app = this.#apps.nameOf(request.appId);
-      const jobs = driver.core.views.jobs(request.appId, request.after, max + 1);
-      const page: taskd.JobView.$Properties[] = [];
-      let argumentBytes = 0;
-      for (const job of jobs.slice(0, max)) {
-        if (request.withArguments) argumentBytes += job.arguments.length;
-        argumentBytes += Buffer.byteLength(job.description) + Buffer.byteLength(job.owner);
-        if (job.policy ?? job.jobPolicy) argumentBytes += taskd.JobView.encode(jobView(0, '', job, false)).len;
-        else argumentBytes += 16 * job.skips.length;
-        if (argumentBytes > pageArgumentBytesMax && page.length > 0) break;
-        page.push(jobView(driver.shard, app, job, request.withArguments));
+      const { appId, after, countMax, withArguments } = request;
+      const page = new JobPage(driver, countMax, withArguments);
+      page.add(appId, this.#apps.nameOf(appId), after);
+      call.reply(page.answer);
+    });
+  }
+
+  searchJobs(driver: ShardDriver, request: taskd.SearchJobsRequest, call: ServerCall<taskd.IListJobsResponse>): void {
+    const { app, afterApp, after, countMax } = request;
+    if (app !== '') checkMayViewApp(app, call.peer);
+    this.whenApplied(driver, undefined, call, () => {
+      const page = new JobPage(driver, countMax, true, request);
+      for (const { name, appId, shard } of app === '' ? this.#apps.list() : [this.#apps.find(app) ?? []].flat()) {
+        if (shard !== driver.shard || name < afterApp || !mayViewApp(name, call.peer)) continue;
+        page.add(appId, name, name === afterApp ? after : '');
       }
-      call.reply({ jobs: page, more: jobs.length > page.length });
+      call.reply(page.answer);
     });
   }
 

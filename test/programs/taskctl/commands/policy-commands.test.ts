@@ -1,6 +1,7 @@
 import { join } from 'node:path';
 import type { ControlClient } from '../../../../src/admin/operations/control-client.js';
 import { silentLogger } from '../../../../src/base/logger.js';
+import type { JobSearch } from '../../../../src/client/client.js';
 import { withFormat1 } from '../../../../src/model/job-definition.js';
 import { jobPolicyNames, policyOf, runPolicyNames } from '../../../../src/model/policy.js';
 import { applyJobs } from '../../../../src/programs/taskctl/apply-jobs.js';
@@ -54,6 +55,32 @@ t.test('the table has every policy setting of the client', async (t) => {
     [],
   );
 });
+
+t.test('jobs are found by their labels and their last run, across apps', (t) =>
+  onStage(async (stage) => {
+    const { jobs, runs } = stage.client;
+    await stage.worker({ fail });
+    await jobs.put('c', 'Café', { processor: 'p', arguments: 'x'.repeat(60_000), description: 'Große\nΟΔΟΣΤ' });
+    for (const i of range(12)) await jobs.put('b', `big-${i}`, { processor: 'p', arguments: 'x'.repeat(60_000) });
+    await taskctl(stage, 'jobs put a bill --processor fail --description 每日对账ＡＢＣ --owner Ada');
+    await runs.result((await jobs.run('a', 'bill')).id);
+    const found = async (search: JobSearch): Promise<string[]> => (await jobs.search(search)).map(({ name }) => name);
+    for (const text of ['对账abc', 'ａｄＡ', ' IL ']) t.same(await found({ text }), ['bill'], text);
+    for (const text of ['CAFE\u0301', 'grosse οδος']) t.same(await found({ text }), ['Café'], text);
+    t.same(await found({ text: 'abc ada' }), []);
+    const all = await found({});
+    t.same(all, ['bill', ...range(12).map((i) => `big-${i}`).sort(), 'Café'], 'a shard answers in several pages');
+    t.same(await found({ after: { app: 'b', name: 'big-8' }, limit: 2 }), ['big-9', 'Café']);
+    t.match((await taskctl(stage, 'jobs ls --failing')).out, /^APP.*\na +bill +\d+:\d+ DEAD .* Ada +每日对账ＡＢＣ\n$/);
+    t.match((await taskctl(stage, 'jobs ls a')).err, 'the last run of 1 job died');
+
+    await taskctl(stage, 'jobs put a bill --priority 3 --owner none');
+    const [entry] = parseJobFile((await taskctl(stage, 'jobs ls a --json')).out, 'f');
+    t.same([entry!.job.description, entry!.job.owner], ['每日对账ＡＢＣ', undefined]);
+    t.equal((await jobs.put('a', 'bill', { processor: 'fail' })).description, undefined);
+    await t.rejects(jobs.update('a', 'bill', { owner: 'a\nb' }), /write one line/);
+  }),
+);
 
 t.test('flags set and reset the settings, and the JSON output is a valid file', (t) =>
   onStage(async (stage) => {

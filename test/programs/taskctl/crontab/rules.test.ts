@@ -38,6 +38,24 @@ function reportOf({ drafts, warnings }: CrontabConversion): string {
   return [...findings.map(({ reason, remedy }) => `${reason}; ${remedy}`), ...warnings].join('\n');
 }
 
+t.test('the comment above a line is its description, unless it is a heading or a disabled line', async (t) => {
+  const text = `# m h dom mon dow command
+0 1 * * * a
+MAILTO=ops@example.com
+# 0 2 * * * old --password secret
+# Backs up
+# the database
+0 2 * * * b
+# unrelated
+
+0 3 * * * c
+`;
+  t.same(
+    convert(text).drafts.map(({ job }) => [job.description, job.owner]),
+    [[undefined, 'shop'], ['Backs up the database', 'ops@example.com'], [undefined, 'ops@example.com']],
+  );
+});
+
 t.test('a system crontab gives pinned jobs, and scripts that only their users can read', async (t) => {
   const text = readFileSync(join(root, 'test', 'programs', 'taskctl', 'crontab', 'samples', 'system.crontab'), 'utf8');
   const converted = convert(text, { owner: undefined });

@@ -7,6 +7,18 @@ const once = { attemptsMax: 1 };
 const tries = (attemptsMax: number): object => ({ attemptsMax, delaysMs: [10_000] });
 const missing = (report: string, lines: readonly RegExp[]): RegExp[] => lines.filter((line) => !line.test(report));
 
+t.test('descriptions and owners are imported, and cut to their limits', async (t) => {
+  const xxl = [{ id: 1, jobDesc: '日结', author: '许\n雪里', glueType: 'BEAN', executorHandler: 'p', scheduleType: 'NONE' }];
+  t.same(convert('xxl-job', JSON.stringify(xxl), { app: 'a' }).labels, { 'a/日结': ['日结', '许 雪里'] });
+  const power = { jobName: 'j', jobDescription: '长'.repeat(400), processorInfo: 'p', processorType: 1, timeExpressionType: 1, executeType: 1 };
+  const { labels, report } = convert('powerjob', JSON.stringify([power]), { app: 'a' });
+  t.same(labels, { 'a/j': ['长'.repeat(341), undefined] }, report);
+  t.match(report, 'its description is cut to 1024 bytes');
+  const job = '<job><name>j</name><description>Sums up</description><job-class>p</job-class></job>';
+  const xml = `<job-scheduling-data><schedule>${job}</schedule></job-scheduling-data>`;
+  t.same(convert('quartz', xml, { app: 'a' }).labels, { 'a/j': ['Sums up', undefined] });
+});
+
 t.test('a dump of XXL-JOB', async (t) => {
   const { jobs, report } = convert('xxl-job', sample('xxl-job.sql'));
   const serial = { overlap: 'queue-all', strategy: 'failover', missed: 'skip' };

@@ -19,8 +19,9 @@ export const samplePath = (name: string): string =>
 export const sample = (name: string): Buffer => readFileSync(samplePath(name));
 
 export interface Converted {
-  /** The settings of the valid jobs, by `app/name`. */
+  /** The settings of the valid jobs, by `app/name`, without their labels. */
   readonly jobs: Record<string, Record<string, unknown>>;
+  readonly labels: Record<string, readonly [description: unknown, owner: unknown]>;
   /** One line for each finding: `name: reason`, or `name REFUSED: reason`. */
   readonly report: string;
 }
@@ -36,7 +37,8 @@ export function convert(system: System, data: Buffer | string, options: Partial<
     refusal ? [`${name} REFUSED: ${refusal.reason}`] : differences.map(({ reason }) => `${name}: ${reason}`),
   );
   return {
-    jobs: Object.fromEntries(entries.map(({ app, name, ...settings }) => [`${app}/${name}`, settings])),
+    jobs: Object.fromEntries(entries.map(({ app, name, description, owner, ...rest }) => [`${app}/${name}`, rest])),
+    labels: Object.fromEntries(entries.map((job) => [`${job['app']}/${job['name']}`, [job['description'], job['owner']]])),
     report: [...lines, ...warnings].join('\n'),
   };
 }

@@ -13,6 +13,7 @@ import { taskd } from '../../../../net/wire/generated/messages.js';
 import { Pauses } from '../dispatch/pauses.js';
 import type { App } from '../dispatch/ready-queue.js';
 import type { Job } from '../jobs/job-table.js';
+import { RecentRuns } from '../jobs/recent-runs.js';
 import { restoredSuccess } from '../jobs/successes.js';
 import { IdempotencyKeys } from '../runs/idempotency-keys.js';
 import { OutboxKeys } from '../runs/outbox-keys.js';
@@ -387,6 +388,7 @@ function savedJob({ jobs }: ShardState, job: Job): taskd.SavedJob.$Properties {
     skippedByReason: job.skippedByReason as number[],
     success: job.success ?? null,
     preempted: job.preempted,
+    recentRuns: job.recent?.saved() ?? null,
     newestRun: job.newestRun < 0 ? null : job.newestRun,
     turn: job.turn < 0 ? null : job.turn,
     inputs: job.inputs as taskd.Input[],
@@ -425,6 +427,9 @@ function restoreJob(state: ShardState, maps: IndexMaps, saved: taskd.SavedJob): 
   }
   if (saved.success != null) job.success = restoredSuccess(saved.success as taskd.SavedSuccess);
   job.preempted = saved.preempted;
+  if (saved.recentRuns.length > 0) job.recent = RecentRuns.restored(saved.recentRuns);
+  // An older release's checkpoint lacks the recent runs. Take them from the last success, and in `linkJob` from the runs.
+  else if (job.success !== undefined) job.ended(job.success.run, taskd.RunState.SUCCEEDED, job.success.endedMs);
   job.newestRun = saved.newestRun ?? -1;
   job.turn = saved.turn ?? -1;
   if (saved.inputs.length > 0) job.inputs = saved.inputs as taskd.Input[];
@@ -577,7 +582,10 @@ function link(state: ShardState, row: number): void {
 
 function linkJob({ runs, relations }: ShardState, row: number, job: Job): void {
   job.references++;
-  if (!runs.isLive(row)) return;
+  if (!runs.isLive(row)) {
+    if (!runs.hasTrait(row, Trait.PART)) job.ended(runs.id.get(row), runs.state.get(row), runs.timer.get(row));
+    return;
+  }
   if (runs.hasTrait(row, Trait.PART)) {
     if (runs.hasFlag(row, Flag.IS_REPLAY)) (job.replayedParts ??= new Set()).add(runs.id.get(row));
     return;

@@ -1,10 +1,12 @@
 import { murmur2 } from '../../../../base/murmur2.js';
+import { searchText } from '../../../../base/search-text.js';
 import { SortedSet } from '../../../../base/sorted-set.js';
 import { taskd } from '../../../../net/wire/generated/messages.js';
 import { noBytes } from '../hot-records.js';
 import type { RunList } from '../runs/run-list.js';
 import { HandledTimes } from './handled-times.js';
 import { jobPolicyOf, noJobPolicy } from './job-schedule.js';
+import { RecentRuns } from './recent-runs.js';
 import type { Success } from './success.js';
 
 const skipsMax = 20;
@@ -44,6 +46,8 @@ export class Job {
   #arguments = '';
   description = '';
   owner = '';
+  /** The `searchText` of the name and of each label, one on a line. */
+  searched = '';
   /** The `jobPolicy` of `put`. */
   policy: taskd.JobPolicy = noJobPolicy;
   /** Index of the ready queue of its runs in `ShardState.queues`. */
@@ -74,6 +78,8 @@ export class Job {
   skippedByReason: readonly number[] = none;
   /** The run that succeeded last. */
   success: Success | undefined;
+  /** Undefined until a run has ended. */
+  recent: RecentRuns | undefined;
   /** With `overlap: 'cancel-previous'`: number of fires in a row that cancelled an active run, with no success between. */
   preempted = 0;
   /** The id of the run that was created last, or -1. */
@@ -203,6 +209,11 @@ export class Job {
     return endMs === 0 ? dueMs : Math.min(dueMs, endMs);
   }
 
+  /** Call this when a run of the job has ended, unless it is a part. */
+  ended(run: number, state: taskd.RunState, endedMs: number): void {
+    if (state !== taskd.RunState.REFUSED) (this.recent ??= new RecentRuns()).add(run, state, endedMs);
+  }
+
   /** Records `count` fires that created no run. */
   skip(reason: taskd.SkipReason, fireMs: number, count: number): void {
     if (count === 0) return;
@@ -293,6 +304,7 @@ export class JobTable {
     job.arguments = put.arguments;
     job.description = put.description ?? job.description;
     job.owner = put.owner ?? job.owner;
+    job.searched = [job.name, job.description, job.owner].filter(Boolean).map(searchText).join('\n');
     job.put = this.#shared(put);
     job.policy = jobPolicyOf(job.put);
     job.version = version;
@@ -363,13 +375,14 @@ export class JobTable {
     this.#freeIfUnused(job);
   }
 
-  /** Returns a page of an app's jobs, sorted by name: at most `max` jobs with `name > after`. */
-  list(appId: number, after: string, max: number): Job[] {
+  /** Returns a page of an app's jobs, sorted by name: at most `max` jobs with `name > after` that match. */
+  list(appId: number, after: string, max: number, matches?: (job: Job) => boolean): Job[] {
     const page: Job[] = [];
+    const jobs = this.#byApp.get(appId);
     for (const name of this.#sortedNames.get(appId)?.above(after) ?? []) {
       if (page.length >= max) break;
-      const job = this.find(appId, name)!;
-      if (job.isInForce) page.push(job);
+      const job = jobs!.get(name)!;
+      if (job.isInForce && matches?.(job) !== false) page.push(job);
     }
     return page;
   }

@@ -81,6 +81,11 @@ export interface JobSnapshot {
   readonly jobPolicy: taskd.JobPolicy.$Properties | null;
   readonly skips: readonly taskd.Skip.$Properties[];
   readonly skippedByReason: readonly number[];
+  /** This field and the next three are those of `JobView`. */
+  readonly recentRuns: taskd.RecentRun.$Properties[];
+  readonly lastEndedMs: number;
+  readonly failing: boolean;
+  readonly currentRun: taskd.RecentRun.$Properties | null;
   /** For a job that runs after other jobs (`after`): what its next fire waits for, as text for users. May be empty. */
   readonly waitsFor: string;
 }

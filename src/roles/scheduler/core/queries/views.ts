@@ -121,8 +121,8 @@ export class Views {
   }
 
   /** Returns up to `max` jobs of an app, sorted by name. Pass the last name of the previous page as `after`. */
-  jobs(appId: number, after: string, max: number): JobSnapshot[] {
-    return this.#state.jobs.list(appId, after, max).map((job) => this.#job(job));
+  jobs(appId: number, after: string, max: number, matches?: (job: Job) => boolean): JobSnapshot[] {
+    return this.#state.jobs.list(appId, after, max, matches).map((job) => this.#job(job));
   }
 
   /**
@@ -471,6 +471,7 @@ export class Views {
 
   #job(job: Job): JobSnapshot {
     const put = job.put!;
+    const run = job.oldestLive;
     const spec = this.#state.specs.at(job.spec);
     return {
       appId: job.appId,
@@ -500,6 +501,10 @@ export class Views {
       jobPolicy: put.jobPolicy ?? null,
       skips: job.skips,
       skippedByReason: job.skippedByReason,
+      recentRuns: job.recent?.list() ?? [],
+      lastEndedMs: job.recent?.endedMs ?? 0,
+      failing: job.recent?.isFailing ?? false,
+      currentRun: run < 0 || run >= this.#state.uncommittedFrom ? null : { run, state: this.stateOf(run) },
       waitsFor: job.paused ? '' : this.#dependencies.waitsFor(job, this.#state.logClock.nowMs),
     };
   }

@@ -580,8 +580,10 @@ export class RunMachine {
     if (relations.groups.size > 0 && relations.awaitsReplay(runs, row)) relations.undecided.add(row);
     const part = relations.parts.get(row);
     if (part !== undefined) this.#partEnded(part, row, cause);
-    else if (state === RunState.SUCCEEDED && runs.job.get(row) !== 0) {
+    else if (runs.job.get(row) !== 0) {
       const job = jobs.at(runs.job.get(row));
+      if (!runs.hasTrait(row, Trait.PART)) job.ended(runs.id.get(row), state, appendMs);
+      if (state !== RunState.SUCCEEDED) return;
       job.success = successOf(this.#state, row);
       job.preempted = 0;
       if (job.isInForce) jobs.succeeded.add(job);

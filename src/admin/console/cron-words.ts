@@ -1,0 +1,15 @@
+import cronstrue from 'cronstrue';
+import 'cronstrue/locales/zh_CN';
+import { simplifiedCron } from './cron-simplify.js';
+import type { Job } from './model.js';
+import { languageTag } from './texts.js';
+
+/** Describes a cron expression in the console's language. Returns `cron` itself if words could be wrong or too long. */
+export function cronInWords(cron: string, dialect: Job['dialect']): string {
+  try {
+    const options = { locale: languageTag().replace('-', '_'), use24HourTimeFormat: true };
+    return cronstrue.toString(simplifiedCron(cron, dialect), options);
+  } catch {
+    return cron;
+  }
+}

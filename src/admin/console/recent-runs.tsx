@@ -1,0 +1,52 @@
+import type { VNode } from 'preact';
+import type { Job, RunState } from './model.js';
+import { linkTo } from './router.js';
+import { State } from './runs.js';
+import { text } from './texts.js';
+import { Ago } from './times.js';
+
+/** The class and the symbol of each state in the strip, so that colour is not the only difference. */
+const marks: Readonly<Partial<Record<RunState, readonly [kind: string, symbol: string]>>> = {
+  SUCCEEDED: ['good', '✓'],
+  DEAD: ['dead', '✕'],
+  TIMED_OUT: ['dead', '!'],
+  CANCELLED: ['', '–'],
+  RUNNING: ['running', '▸'],
+  RETRY_WAIT: ['waiting', '↻'],
+};
+
+/** The state of a job's newest ended run, and when it ended. */
+export function LastResult({ of: { recentRuns, lastEnded, failing } }: { of: Job }): VNode {
+  const last = recentRuns?.[0];
+  if (last === undefined) return <span class="quiet">–</span>;
+  return (
+    <span class="stack">
+      <a href={linkTo(['runs', last.id])}>
+        <State of={last} />
+      </a>
+      {failing && last.state === 'CANCELLED' && <span class="state dead">{text('failing')}</span>}
+      <small>
+        <Ago at={lastEnded!} />
+      </small>
+    </span>
+  );
+}
+
+/** A link to each of a job's recent runs, oldest first. Its unfinished run comes last. */
+export function RunStrip({ of: { recentRuns = [], currentRun } }: { of: Job }): VNode {
+  const runs = [...recentRuns.toReversed(), ...(currentRun === undefined ? [] : [currentRun])];
+  if (runs.length === 0) return <span class="quiet">–</span>;
+  return (
+    <span class="strip">
+      {runs.map(({ id, state }) => {
+        const [kind, symbol] = marks[state] ?? ['waiting', '…'];
+        const label = `${id} ${text(state)}`;
+        return (
+          <a key={id} class={kind} href={linkTo(['runs', id])} title={label} aria-label={label}>
+            {symbol}
+          </a>
+        );
+      })}
+    </span>
+  );
+}

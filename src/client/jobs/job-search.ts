@@ -1,0 +1,96 @@
+/** Finds jobs across apps: asks the home shard of each app, and merges the answers. */
+
+import type { AbortOptions } from '../../base/abortable.js';
+import { ErrorCode, invalid, isTaskdError, TaskdError } from '../../base/errors.js';
+import { checkBoolean, countLimit } from '../../base/option-values.js';
+import { checkOptions, type OptionNames, shown } from '../../base/options.js';
+import type { Schedulers } from '../../link/schedulers.js';
+import { type Job, jobOf } from '../../model/job.js';
+import type { taskd } from '../../net/wire/generated/messages.js';
+import { listApps, searchJobs } from '../../net/wire/methods.js';
+import { labelBytesMax } from '../../net/wire/policy-rules.js';
+
+/** Which jobs `jobs.search` returns. A job must match all that is given. */
+export interface JobSearch extends AbortOptions {
+  /** Default: all apps that the token may see. */
+  readonly app?: string;
+  /**
+   * Any part of the job's name, description or owner. Case doesn't matter, and neither do full-width or decomposed forms
+   * of a character.
+   */
+  readonly text?: string;
+  /** True: only jobs whose last run died. See `Job.failing`. */
+  readonly failing?: boolean;
+  /** Only jobs that sort after this one, such as the last job of the previous page. */
+  readonly after?: Pick<Job, 'app' | 'name'>;
+  /** Maximum number of jobs. Default: all. */
+  readonly limit?: number;
+}
+
+export interface JobPage {
+  readonly jobs: Job[];
+  readonly hasMore: boolean;
+}
+
+type Position = Pick<Job, 'app' | 'name'>;
+
+const pageMax = 500;
+const names: OptionNames<JobSearch> = { app: true, text: true, failing: true, after: true, limit: true, signal: true };
+
+const compareTexts = (a: string, b: string): number => Number(a > b) - Number(a < b);
+const compare = (a: Position, b: Position): number => compareTexts(a.app, b.app) || compareTexts(a.name, b.name);
+
+/** Ends early once the jobs have `bytesMax` of arguments. */
+export async function searchPage(schedulers: Schedulers, search: JobSearch, bytesMax: number): Promise<JobPage> {
+  checkSearch(search);
+  const limit = countLimit(search.limit ?? Number.POSITIVE_INFINITY, 'limit');
+  const { app, text = '', failing = false, after = { app: '', name: '' }, signal } = search;
+
+  const merge = async (shards: readonly number[], jobsTopicId: number): Promise<JobPage> => {
+    /** For each shard: the jobs that were read and not yet taken, last first, and where its next page begins. */
+    const sources = shards.map((shard) => ({ shard, read: [] as taskd.JobView[], after, more: true }));
+    const jobs: Job[] = [];
+    let bytes = 0;
+    const readMore = async (source: (typeof sources)[number]): Promise<void> => {
+      if (signal?.aborted) throw signal.reason;
+      const { shard, after: last } = source;
+      const countMax = Math.min(limit - jobs.length, pageMax);
+      const request = { shard, jobsTopicId, app: app ?? '', text, failing, countMax };
+      const answer = await schedulers.ask(shard, searchJobs, { ...request, afterApp: last.app, after: last.name });
+      source.read = (answer.jobs as taskd.JobView[]).toReversed();
+      source.after = source.read[0] ?? last;
+      source.more = answer.more && source.read.length > 0;
+    };
+    while (jobs.length < limit && bytes < bytesMax) {
+      await Promise.all(sources.filter(({ read, more }) => more && read.length === 0).map(readMore));
+      const filled = sources.filter(({ read }) => read.length > 0);
+      if (filled.length === 0) break;
+      const view = filled.reduce((a, b) => (compare(a.read.at(-1)!, b.read.at(-1)!) < 0 ? a : b)).read.pop()!;
+      jobs.push(jobOf(view));
+      bytes += view.arguments.length;
+    }
+    return { jobs, hasMore: sources.some(({ read, more }) => more || read.length > 0) };
+  };
+
+  try {
+    if (app !== undefined)
+      return await schedulers.using(app, false, undefined, ({ shard, jobsTopicId }) => merge([shard], jobsTopicId));
+    const { apps } = await schedulers.ask(undefined, listApps, {});
+    return await merge([...new Set((apps as taskd.AppInfo[]).map(({ shard }) => shard))], 0);
+  } catch (cause) {
+    if (!isTaskdError(cause, ErrorCode.UNKNOWN_METHOD)) throw cause;
+    const message = "a scheduler of an older release can't search jobs: update it, or list the jobs of one app";
+    throw new TaskdError(ErrorCode.UNKNOWN_METHOD, message, { cause });
+  }
+}
+
+function checkSearch(search: JobSearch): void {
+  checkOptions(search, 'jobs.search', names);
+  const { text = '', failing, after } = search;
+  checkBoolean(failing, 'failing');
+  if (typeof text !== 'string') throw invalid(`text is ${shown(text)}: give a string`);
+  if (text.length > labelBytesMax.description)
+    throw invalid(`text has ${text.length} characters; at most ${labelBytesMax.description} are allowed`);
+  if (after !== undefined && (typeof after?.app !== 'string' || typeof after.name !== 'string'))
+    throw invalid(`after is ${shown(after)}: give the last job of the previous page, or { app, name }`);
+}

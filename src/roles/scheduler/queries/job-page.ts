@@ -1,0 +1,47 @@
+import { controlFrameBytesMax } from '../../../base/limits.js';
+import { searchText } from '../../../base/search-text.js';
+import { taskd } from '../../../net/wire/generated/messages.js';
+import type { Job } from '../core/jobs/job-table.js';
+import type { ShardDriver } from '../shard/shard-driver.js';
+import { jobView } from './run-view.js';
+
+const jobsMax = 500;
+/** Size limit for the encoded jobs of a page, so that the page fits into a control frame. */
+const bytesMax = controlFrameBytesMax / 2;
+
+/** Collects one page of a shard's jobs, app by app. */
+export class JobPage {
+  readonly answer: { readonly jobs: taskd.JobView.$Properties[]; more: boolean } = { jobs: [], more: false };
+  readonly #driver: ShardDriver;
+  readonly #countMax: number;
+  readonly #withArguments: boolean;
+  readonly #matches: (job: Job) => boolean;
+  #bytes = 0;
+
+  constructor(
+    driver: ShardDriver,
+    countMax: number,
+    withArguments: boolean,
+    { text = '', failing = false }: { readonly text?: string; readonly failing?: boolean } = {},
+  ) {
+    this.#driver = driver;
+    this.#countMax = Math.min(countMax || jobsMax, jobsMax);
+    this.#withArguments = withArguments;
+    const part = searchText(text).trim();
+    this.#matches = (job) => (!failing || job.recent?.isFailing === true) && job.searched.includes(part);
+  }
+
+  /** Adds the app's matching jobs with `name > after`, as far as they fit. */
+  add(appId: number, app: string, after: string): void {
+    const { answer } = this;
+    if (answer.more) return;
+    const { core, shard } = this.#driver;
+    for (const job of core.views.jobs(appId, after, this.#countMax - answer.jobs.length + 1, this.#matches)) {
+      const view = jobView(shard, app, job, this.#withArguments);
+      this.#bytes += taskd.JobView.encode(view).len;
+      answer.more = answer.jobs.length === this.#countMax || (this.#bytes > bytesMax && answer.jobs.length > 0);
+      if (answer.more) return;
+      answer.jobs.push(view);
+    }
+  }
+}
