@@ -92,8 +92,8 @@ export type {
   Selection,
 } from './jobs/bulk.js';
 export type { DeadReplayOptions } from './jobs/dead-letters.js';
-export type { JobSearch } from './jobs/job-search.js';
 export type { JobChange } from './jobs/job-change.js';
+export type { JobSearch } from './jobs/job-search.js';
 export type { Period } from './jobs/jobs.js';
 export type { Chart, ChartOptions, ChartPoint } from './jobs/run-chart.js';
 export type { HistoryFilter, HistoryPage, HistoryPageOptions } from './jobs/run-history.js';

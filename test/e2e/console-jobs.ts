@@ -13,12 +13,14 @@ export async function findJobs(t: Test, page: Page, client: TaskdClient, mailOnl
 
   const limited = new TaskdClient({ servers: mailOnly });
   t.teardown(() => limited.close());
-  t.same((await limited.jobs.search({ text: '对账' })).map(({ app }) => app), ['mail']);
+  t.same(
+    (await limited.jobs.search({ text: '对账' })).map(({ app }) => app),
+    ['mail'],
+  );
   await t.rejects(limited.jobs.search({ app: 'shop/%2F' }), /viewing the app/);
 
   const rows = page.locator('tbody tr');
-  const rowCount = (count: number): Promise<void> =>
-    page.locator(`tbody tr:nth-child(${count}):last-child`).waitFor();
+  const rowCount = (count: number): Promise<void> => page.locator(`tbody tr:nth-child(${count}):last-child`).waitFor();
   await page.getByRole('link', { name: 'Jobs', exact: true }).first().click();
   await page.getByLabel('Search names').fill('ＬＯＶＥ');
   await rowCount(2);
@@ -28,7 +30,10 @@ export async function findJobs(t: Test, page: Page, client: TaskdClient, mailOnl
   ]);
   await page.getByLabel('Failing only').click();
   await rowCount(1);
-  await rows.locator('.strip').getByRole('link', { name: `${id} DEAD` }).click();
+  await rows
+    .locator('.strip')
+    .getByRole('link', { name: `${id} DEAD` })
+    .click();
   await page.waitForURL(`**/runs/${encodeURIComponent(id)}`);
   await client.jobs.remove('mail', 'ledger');
 }

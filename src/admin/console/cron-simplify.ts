@@ -52,7 +52,9 @@ const plainField = (text: string, field: Field): string => written(valuesOf(text
 function timeField(text: string, size: number): string {
   const values = valuesOf(text, { min: 0, max: size - 1 });
   const step = size / values.length;
-  return step > 1 && step < size && values.every((value, i) => value === i * step) ? `*/${step}` : written(values, size);
+  return step > 1 && step < size && values.every((value, i) => value === i * step)
+    ? `*/${step}`
+    : written(values, size);
 }
 
 function weekdayField(text: string, dialect: Job['dialect']): string {

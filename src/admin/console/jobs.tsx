@@ -73,7 +73,14 @@ export function Jobs({ app, place }: { app?: string; place: Place }): VNode {
           />
           {text('onlyFailing')}
         </label>
-        {app !== undefined && <BulkButton app={app} kind="jobs" initial={{ action: 'pause', name: name === '' ? '*' : `*${name}*` }} onChanged={loaded.reload} />}
+        {app !== undefined && (
+          <BulkButton
+            app={app}
+            kind="jobs"
+            initial={{ action: 'pause', name: name === '' ? '*' : `*${name}*` }}
+            onChanged={loaded.reload}
+          />
+        )}
         <a class="button main" href={linkTo(['new-job'], { app })}>
           {text('newJob')}
         </a>

@@ -24,7 +24,23 @@ t.test('what words would get wrong is rewritten or refused', async (t) => {
 });
 
 t.test('the simple form has the same fires, in each dialect', async (t) => {
-  const weekdays = ['0', '1', '7', 'L', '6L', 'fri#2', '2#3', '5-1', '0-7', '6-7', 'FRI-SUN', '*/2', '2/2', '2-7/2', '7-2/2'];
+  const weekdays = [
+    '0',
+    '1',
+    '7',
+    'L',
+    '6L',
+    'fri#2',
+    '2#3',
+    '5-1',
+    '0-7',
+    '6-7',
+    'FRI-SUN',
+    '*/2',
+    '2/2',
+    '2-7/2',
+    '7-2/2',
+  ];
   const days = ['L', 'LW', 'L-3', '15W', '*/10', '5/10', '28-2', '1-31', '1,15'];
   const crons = [
     ...weekdays.map((weekday) => `0 0 3 ? * ${weekday}`),

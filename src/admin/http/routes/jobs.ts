@@ -63,7 +63,11 @@ export const jobRoutes: readonly Route[] = [
     status: 200,
     answer: page,
     handle: async ({ client, query: { failing, after, ...rest } }) => {
-      const search = given({ ...rest, failing: failing === 'true', after: after === undefined ? after : parsePosition(after) });
+      const search = given({
+        ...rest,
+        failing: failing === 'true',
+        after: after === undefined ? after : parsePosition(after),
+      });
       const { jobs, hasMore } = await client.jobs.searchPage(search, pageBytesMax);
       return { jobs: jobs.map(jobJson), next: hasMore ? positionOf(jobs.at(-1)!) : null };
     },

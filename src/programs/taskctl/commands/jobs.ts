@@ -63,7 +63,13 @@ export function addJobs(program: Command, withSession: WithSession): void {
         const isSearch = text !== undefined || failing !== undefined;
         const jobsOf = (app: string): Promise<readonly Job[]> =>
           isSearch
-            ? client.jobs.search({ ...page, app, text: text ?? '', failing: failing ?? false, after: { app, name: page.after ?? '' } })
+            ? client.jobs.search({
+                ...page,
+                app,
+                text: text ?? '',
+                failing: failing ?? false,
+                after: { app, name: page.after ?? '' },
+              })
             : client.jobs.list(app, page);
         const { found, exitCode } =
           app === undefined
@@ -79,7 +85,8 @@ export function addJobs(program: Command, withSession: WithSession): void {
         );
         noteJobs(output, list);
         const dead = failing ? 0 : list.filter((job) => job.failing).length;
-        if (dead > 0) output.understood(`the last run of ${counted(dead, 'job')} died: see "taskctl jobs ls --failing"`);
+        if (dead > 0)
+          output.understood(`the last run of ${counted(dead, 'job')} died: see "taskctl jobs ls --failing"`);
         return exitCode;
       }),
     );

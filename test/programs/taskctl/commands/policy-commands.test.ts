@@ -69,7 +69,17 @@ t.test('jobs are found by their labels and their last run, across apps', (t) =>
     for (const text of ['CAFE\u0301', 'grosse οδος']) t.same(await found({ text }), ['Café'], text);
     t.same(await found({ text: 'abc ada' }), []);
     const all = await found({});
-    t.same(all, ['bill', ...range(12).map((i) => `big-${i}`).sort(), 'Café'], 'a shard answers in several pages');
+    t.same(
+      all,
+      [
+        'bill',
+        ...range(12)
+          .map((i) => `big-${i}`)
+          .sort(),
+        'Café',
+      ],
+      'a shard answers in several pages',
+    );
     t.same(await found({ after: { app: 'b', name: 'big-8' }, limit: 2 }), ['big-9', 'Café']);
     t.match((await taskctl(stage, 'jobs ls --failing')).out, /^APP.*\na +bill +\d+:\d+ DEAD .* Ada +每日对账ＡＢＣ\n$/);
     t.match((await taskctl(stage, 'jobs ls a')).err, 'the last run of 1 job died');

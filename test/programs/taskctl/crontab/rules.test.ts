@@ -52,7 +52,11 @@ MAILTO=ops@example.com
 `;
   t.same(
     convert(text).drafts.map(({ job }) => [job.description, job.owner]),
-    [[undefined, 'shop'], ['Backs up the database', 'ops@example.com'], [undefined, 'ops@example.com']],
+    [
+      [undefined, 'shop'],
+      ['Backs up the database', 'ops@example.com'],
+      [undefined, 'ops@example.com'],
+    ],
   );
 });
 
@@ -61,7 +65,7 @@ t.test('a system crontab gives pinned jobs, and scripts that only their users ca
   const converted = convert(text, { owner: undefined });
   const [hourly, sync, tidy, reboot] = converted.drafts;
   t.same(hourly!.job, {
-    ...{ processor: 'exec', arguments: { command: '/s/shop.hourly', user: 'root' }, worker: 'web1' },
+    ...{ processor: 'exec', arguments: { command: '/s/shop.hourly', user: 'root' }, worker: 'web1', owner: 'root' },
     ...{ cron: '17 * * * *', zone: 'Europe/Berlin', retry: { attemptsMax: 1 } },
     ...{ overlap: 'allow', queueMax: 3, missed: 'skip', missedWithinMs: 300_000 },
   });

@@ -8,9 +8,18 @@ const tries = (attemptsMax: number): object => ({ attemptsMax, delaysMs: [10_000
 const missing = (report: string, lines: readonly RegExp[]): RegExp[] => lines.filter((line) => !line.test(report));
 
 t.test('descriptions and owners are imported, and cut to their limits', async (t) => {
-  const xxl = [{ id: 1, jobDesc: '日结', author: '许\n雪里', glueType: 'BEAN', executorHandler: 'p', scheduleType: 'NONE' }];
+  const xxl = [
+    { id: 1, jobDesc: '日结', author: '许\n雪里', glueType: 'BEAN', executorHandler: 'p', scheduleType: 'NONE' },
+  ];
   t.same(convert('xxl-job', JSON.stringify(xxl), { app: 'a' }).labels, { 'a/日结': ['日结', '许 雪里'] });
-  const power = { jobName: 'j', jobDescription: '长'.repeat(400), processorInfo: 'p', processorType: 1, timeExpressionType: 1, executeType: 1 };
+  const power = {
+    jobName: 'j',
+    jobDescription: '长'.repeat(400),
+    processorInfo: 'p',
+    processorType: 1,
+    timeExpressionType: 1,
+    executeType: 1,
+  };
   const { labels, report } = convert('powerjob', JSON.stringify([power]), { app: 'a' });
   t.same(labels, { 'a/j': ['长'.repeat(341), undefined] }, report);
   t.match(report, 'its description is cut to 1024 bytes');
@@ -120,6 +129,7 @@ t.test('a dump of PowerJob with workflows', async (t) => {
 
 t.test("a job from PowerJob's console", async (t) => {
   t.strictSame(convert('powerjob', sample('powerjob.json'), { app: 'a' }), {
+    labels: { 'a/tidy': [undefined, undefined] },
     jobs: {
       'a/tidy': {
         ...{ processor: 'com.shop.Tidy', arguments: '{"days":7}', overlap: 'allow', end: iso(4e12) },

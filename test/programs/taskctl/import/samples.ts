@@ -38,7 +38,9 @@ export function convert(system: System, data: Buffer | string, options: Partial<
   );
   return {
     jobs: Object.fromEntries(entries.map(({ app, name, description, owner, ...rest }) => [`${app}/${name}`, rest])),
-    labels: Object.fromEntries(entries.map((job) => [`${job['app']}/${job['name']}`, [job['description'], job['owner']]])),
+    labels: Object.fromEntries(
+      entries.map((job) => [`${job['app']}/${job['name']}`, [job['description'], job['owner']]]),
+    ),
     report: [...lines, ...warnings].join('\n'),
   };
 }

@@ -41,7 +41,8 @@ export function jobRunProblem(message: taskd.JobRun, isOverlapping: boolean): st
 
 /** True if `put` changes the description or the owner of a job that is in force, and not its schedule. */
 function isRelabelling(job: Job, put: taskd.JobPut, dialect: taskd.CronDialect): boolean {
-  const hasSameLabels = (put.description ?? job.description) === job.description && (put.owner ?? job.owner) === job.owner;
+  const hasSameLabels =
+    (put.description ?? job.description) === job.description && (put.owner ?? job.owner) === job.owner;
   if (hasSameLabels || !job.isInForce) return false;
   return dialect === job.dialect && (put.paused || job.isHeld) === job.paused && isSameSchedule(put, job.put!);
 }

@@ -21,7 +21,9 @@ t.test('labels outlast a JobPut that lacks their fields, and a checkpoint', asyn
   t.same(labelsIn(loaded), ['每日对账', 'Ada']);
   h.client(encode.put({ description: '' }));
   t.same(labelsIn(h.core), ['', 'Ada']);
-  t.match(h.core.views.verdict(h.client(encode.put({ owner: '人'.repeat(86) }))), { message: /258 bytes; at most 256/ });
+  t.match(h.core.views.verdict(h.client(encode.put({ owner: '人'.repeat(86) }))), {
+    message: /258 bytes; at most 256/,
+  });
 });
 
 t.test('older rules have no labels', async (t) => {

@@ -11,7 +11,10 @@ t.test('the newest run that was not cancelled says whether a job is failing', as
   t.same([recent.isFailing, recent.endedMs], [true, 100], 'a slow older run hides nothing');
   for (let i = 2; i < 14; i++) recent.add(first + i, RunState.CANCELLED, 300);
   const restored = RecentRuns.restored(recent.saved());
-  t.same(restored.list().map(({ run }) => run! - first), [13, 12, 11, 10, 9, 8, 7, 6, 5, 4]);
+  t.same(
+    restored.list().map(({ run }) => run! - first),
+    [13, 12, 11, 10, 9, 8, 7, 6, 5, 4],
+  );
   t.equal(restored.isFailing, true);
   restored.add(first + 14, RunState.SUCCEEDED, 400);
   t.equal(restored.isFailing, false);
