@@ -30,7 +30,7 @@ const layers = {
   programs: { layers: ['text', 'follow', 'runtime/node', 'base'], packages: ['commander', 'picomatch', node] },
   admin: {
     layers: ['text', ...library, 'storage/log'],
-    packages: ['zod', 'lossless-json', 'prom-client', 'nodemailer', node],
+    packages: ['zod', 'lossless-json', 'prom-client', 'nodemailer', 'openid-client', node],
   },
   'admin/console': { layers: ['timer', 'base'], packages: ['preact', 'cronstrue', 'lossless-json', 'uplot'] },
   processors: { layers: ['text', ...library], packages: ['zod', 'lossless-json', '@exodus/bytes', node] },

@@ -15,6 +15,7 @@ import * as forms from './console-forms.js';
 import { findJobs } from './console-jobs.js';
 import * as lists from './console-lists.js';
 import { usePolicies } from './console-policies.js';
+import { signPeopleIn } from './console-signin.js';
 import { useTimeline } from './console-steps.js';
 
 const markup = '<img src=x onerror="document.title=1"> \u001b[31m=1+1';
@@ -112,11 +113,9 @@ async function openPage(t: Test, { browser, url, admin }: Cluster, timezoneId = 
     if (!request.url().startsWith(url)) t.fail(`requested ${request.url()}`);
   });
   await page.goto(url);
-  await page.getByLabel('Token or connection string').fill('no token ™');
-  await button(page, 'Sign in').click();
-  await page.getByText('This cluster requires a token').waitFor({ state: 'detached' });
   await page.getByLabel('Token or connection string').fill(`export TASKD_SERVER='${admin}'`);
   await button(page, 'Sign in').click();
+  await button(page, 'Sign out').waitFor();
   return page;
 }
 const shown = (page: Page, text: string | RegExp): Promise<void> => page.getByText(text).first().waitFor();
@@ -254,7 +253,7 @@ async function workWithJobs(t: Test, cluster: Cluster): Promise<void> {
   await page.getByRole('link', { name: 'daily' }).waitFor();
   await button(page, 'Sign out').click();
   await page.getByLabel('Token or connection string').waitFor();
-  t.notOk(await page.evaluate('sessionStorage.length'), 'signing out forgets the token');
+  t.strictSame(await page.context().cookies(), [], 'signing out removes the cookie');
 }
 
 async function searchHistory(t: Test, cluster: Cluster, client: TaskdClient): Promise<void> {
@@ -376,6 +375,7 @@ t.test('the console', async (t) => {
   const client = new TaskdClient({ servers: cluster.admin });
   t.teardown(() => client.close());
   await t.test('an administrator works with jobs and runs', (t) => workWithJobs(t, cluster));
+  await t.test('people sign in at a provider and by a link', (t) => signPeopleIn(t, cluster.browser));
   await t.test('the history finds runs by each filter', (t) => searchHistory(t, cluster, client));
   await t.test('hostile text harms no page, export or terminal', (t) => showHostileText(t, cluster, client));
   await t.test('Run again keeps the arguments, and a waiting run has no duration', (t) => runAgain(t, cluster, client));

@@ -5,6 +5,7 @@ import type {
   RegisteredInstance,
 } from '../../src/admin/operations/name-server-views.js';
 import type { NameServers, NodeAnswer, OpenWatch } from '../../src/admin/operations/name-servers.js';
+import { SessionManager } from '../../src/admin/operations/sessions.js';
 import type { TokenManager, TokenView } from '../../src/admin/operations/token-manager.js';
 import type { InstancesListener } from '../../src/discovery/registry.js';
 
@@ -72,6 +73,8 @@ export class FakeNameServers implements NameServers {
   onWatch: () => void = () => {};
   // test/e2e/connections.long.test.ts tries this command with a real server.
   readonly connections: NameServers['connections'] = async () => [];
+  // test/e2e/console-signin.ts tries these commands with a real server.
+  readonly sessions: SessionManager = new SessionManager(() => Promise.reject(new Error('no server has the keys')));
   readonly tokens: TokenManager = {
     list: async () => this.#answer(tokens, 'tokens.list'),
     issue: async (name, rights, expiresMs) => {

@@ -5,6 +5,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { AdminServer } from '../../src/admin/admin-server.js';
 import { clusterApi } from '../../src/admin/http/cluster-api.js';
+import type { ProviderSettings } from '../../src/admin/sign-in/provider-file.js';
 import { MetricSet } from '../../src/base/counters.js';
 import { silentLogger } from '../../src/base/logger.js';
 import type { AlarmOptions } from '../../src/roles/scheduler/alarms/alarms.js';
@@ -48,16 +49,24 @@ export async function openHttpServer(
     isProtected = false,
     workerSilentMs,
     alarms,
-  }: { isProtected?: boolean; workerSilentMs?: number; alarms?: AlarmOptions } = {},
+    provider,
+    now = () => Date.now(),
+  }: {
+    isProtected?: boolean;
+    workerSilentMs?: number;
+    alarms?: AlarmOptions;
+    provider?: ProviderSettings;
+    now?: () => number;
+  } = {},
 ): Promise<HttpServer> {
   const dataFolder = mkdtempSync(join(tmpdir(), 'taskd-http-'));
   const runtime = nodeRuntime(silentLogger);
-  const keeper = isProtected ? await ClusterKeeper.open(dataFolder, () => Date.now()) : undefined;
+  const keeper = isProtected ? await ClusterKeeper.open(dataFolder, now) : undefined;
   const protection = keeper === undefined ? undefined : new Protection(runtime, keeper);
   const listen = { host: '127.0.0.1', port: 0 };
   const options = { roles: roleNames, listen, dataFolder, nameServers: [], shards: 2, nodeId: undefined, protection };
   const roles = await startRoles(runtime, { ...options, alarms }, new MetricSet());
-  const api = clusterApi(runtime, roles.nameServers, protection, workerSilentMs);
+  const api = clusterApi(runtime, roles.nameServers, protection, { workerSilentMs, provider });
   const admin = new AdminServer(
     new MetricSet(),
     () => ({ status: 'ready', roles: {} }),

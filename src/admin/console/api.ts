@@ -1,6 +1,5 @@
 import { jsonText, parseJson } from './json.js';
 
-const tokenKey = 'taskd-token';
 /** Timeout of every request, including long polls. Other requests are normally answered within seconds. */
 const timeoutMs = 30_000;
 
@@ -8,38 +7,25 @@ const timeoutMs = 30_000;
 export class ApiError extends Error {
   /** The HTTP status; 0 if there was no answer. */
   readonly status: number;
+  readonly needsSignIn: boolean;
 
-  constructor(status: number, message: string) {
+  constructor(status: number, message: string, needsSignIn = false) {
     super(message);
     this.status = status;
+    this.needsSignIn = needsSignIn;
   }
 
   /** True if the same request would be refused again. */
   get isFinal(): boolean {
-    return [400, 403, 404].includes(this.status);
+    return [400, 403, 404].includes(this.status) && !this.needsSignIn;
   }
 }
 
-/** Called when the server requires a token or rejects the current one. `reason` is empty if no token was sent. */
-let onSignIn: (reason: string) => void = () => {};
+/** Called when a request is refused because it has no valid session. */
+let onSignIn: () => void = () => {};
 
-export function whenSignInNeeded(listener: (reason: string) => void): void {
+export function whenSignInNeeded(listener: () => void): void {
   onSignIn = listener;
-}
-
-export const hasToken = (): boolean => sessionStorage.getItem(tokenKey) !== null;
-
-/**
- * Stores the token. `given` is a bare token, or any text containing a connection string (`taskd://TOKEN@host:port`).
- */
-export function signIn(given: string): void {
-  const [, token = given] = /taskd:\/\/([^@]+)@/.exec(given) ?? [];
-  // Keep only visible ASCII. Other characters never occur in tokens and could make the HTTP header invalid.
-  sessionStorage.setItem(tokenKey, token.replace(/[^!-~]/g, ''));
-}
-
-export function signOut(): void {
-  sessionStorage.removeItem(tokenKey);
 }
 
 /** Builds a URL path and query. `['apps', 'a b']` becomes `/apps/a%20b`. Omits parameters whose value is empty. */
@@ -59,15 +45,11 @@ export function send<T>(method: 'POST' | 'PUT' | 'PATCH' | 'DELETE', path: strin
 }
 
 async function request<T>(method: string, path: string, body?: unknown, signal?: AbortSignal): Promise<T> {
-  const token = sessionStorage.getItem(tokenKey);
   const limit = AbortSignal.timeout(timeoutMs);
   const hasBody = method !== 'GET' && method !== 'DELETE';
   const response = await fetch(`api/v1${path}`, {
     method,
-    headers: {
-      ...(hasBody ? { 'content-type': 'application/json' } : {}),
-      ...(token === null ? {} : { authorization: `Bearer ${token}` }),
-    },
+    headers: hasBody ? { 'content-type': 'application/json' } : {},
     ...(hasBody ? { body: jsonText(body) } : {}),
     signal: signal === undefined ? limit : AbortSignal.any([signal, limit]),
   }).catch((error: unknown) => {
@@ -76,16 +58,18 @@ async function request<T>(method: string, path: string, body?: unknown, signal?:
   });
   const text = await response.text();
   if (response.ok) return (text === '' ? undefined : parseJson(text)) as T;
-  const message = messageOf(text) ?? `status ${response.status}`;
-  if (response.status === 401) onSignIn(token === null ? '' : message);
-  throw new ApiError(response.status, message);
+  const { code, message = `status ${response.status}` } = problemIn(text);
+  const error = new ApiError(response.status, message, code === 'UNAUTHENTICATED');
+  if (error.needsSignIn && path !== '/session') onSignIn();
+  throw error;
 }
 
-/** Extracts `error.message` from a JSON response body, falling back to the raw text. */
-function messageOf(text: string): string | undefined {
+/** Extracts `error` from a JSON response body, falling back to the raw text. */
+function problemIn(text: string): { code?: string; message?: string | undefined } {
   try {
-    return (parseJson(text) as { error: { message: string } }).error.message;
+    const { code, message } = (parseJson(text) as { error: { code: string; message: string } }).error;
+    return { code, message };
   } catch {
-    return text.trim() || undefined;
+    return { message: text.trim() || undefined };
   }
 }

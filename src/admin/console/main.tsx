@@ -1,7 +1,6 @@
 import { render, type VNode } from 'preact';
 import { useEffect, useState } from 'preact/hooks';
 import { Alarms } from './alarms.js';
-import { hasToken, signIn, signOut, whenSignInNeeded } from './api.js';
 import { AppSettings } from './app-settings.js';
 import { AllWorkers, Overview } from './apps.js';
 import { Charts } from './charts.js';
@@ -19,6 +18,9 @@ import { Notices } from './notices.js';
 import { linkTo, type Place, usePlace } from './router.js';
 import { RunPage } from './run.js';
 import { Runs } from './runs.js';
+import { useSession } from './session.js';
+import { Sessions } from './sessions.js';
+import { SignedIn, SignIn } from './sign-in.js';
 import { switchLanguage, type TextKey, text } from './texts.js';
 import { Tokens } from './tokens.js';
 import { TopicPage, Topics } from './topics.js';
@@ -26,27 +28,22 @@ import { TopicPage, Topics } from './topics.js';
 function Console(): VNode {
   const place = usePlace();
   const [, setLanguages] = useState(0);
-  /**
-   * The message in the sign-in form. The form is hidden while this is undefined. An empty string selects the default
-   * message, for a user without a token.
-   */
-  const [reason, setReason] = useState<string>();
-  useEffect(() => whenSignInNeeded(setReason), []);
+  const session = useSession();
+  const link = place.parts[0] === 'sign-in' ? place.query['link'] : undefined;
+  const out = session.state === 'out' ? session : undefined;
+  const isSigningIn = out !== undefined || link !== undefined;
+  const hasPages = session.state !== 'loading' && !isSigningIn;
   const [first = 'overview'] = place.parts;
   useEffect(() => {
     document.title = [...place.parts.slice(1).reverse(), 'taskd'].join(' · ');
   }, [place]);
-  const leave = (): void => {
-    signOut();
-    setReason('');
-  };
   return (
     <>
       <header class="top">
         <a class="brand" href="#/">
           taskd
         </a>
-        <nav>
+        <nav hidden={!hasPages}>
           {sections.map((names) => (
             <a key={names[0]} href={linkTo([names[0]])} aria-current={sectionOf(first) === names ? 'page' : undefined}>
               {text(names[0])}
@@ -54,7 +51,7 @@ function Console(): VNode {
           ))}
         </nav>
         <span class="gap" />
-        <Keys />
+        {hasPages && <Keys />}
         <button
           type="button"
           class="plain"
@@ -65,18 +62,11 @@ function Console(): VNode {
         >
           {text('language')}
         </button>
-        {hasToken() && reason === undefined && (
-          <button type="button" class="plain" onClick={leave}>
-            {text('signOut')}
-          </button>
-        )}
+        {session.state === 'in' && <SignedIn person={session.person} />}
       </header>
       <main>
-        {reason === undefined ? (
-          <Page key={place.parts.join('\n')} place={place} />
-        ) : (
-          <SignIn reason={reason} onDone={() => setReason(undefined)} />
-        )}
+        {hasPages && <Page key={place.parts.join('\n')} place={place} />}
+        {isSigningIn && <SignIn key={link} link={link} problem={out?.problem} hasEnded={out?.hasEnded === true} />}
       </main>
       <Notices />
     </>
@@ -91,7 +81,7 @@ const sections = [
   ['alarms'],
   ['workers'],
   ['topics', 'groups'],
-  ['servers', 'name-servers', 'tokens'],
+  ['servers', 'name-servers', 'tokens', 'sessions'],
 ] as const;
 const sectionOf = (page: string): readonly TextKey[] =>
   sections.find((names) => (names as readonly string[]).includes(page)) ?? sections[0];
@@ -110,6 +100,7 @@ function Section({ page }: { page: TextKey }): VNode {
       </header>
       {page === 'topics' && <Topics />}
       {page === 'groups' && <Groups />}
+      {page === 'sessions' && <Sessions />}
       {page === 'servers' && <Servers />}
       {page === 'name-servers' && <NameServers />}
       {page === 'tokens' && <Tokens />}
@@ -131,6 +122,7 @@ function Page({ place }: { place: Place }): VNode {
     first === 'groups' ||
     first === 'servers' ||
     first === 'name-servers' ||
+    first === 'sessions' ||
     first === 'tokens'
   ) {
     return <Section page={first} />;
@@ -171,38 +163,6 @@ function App({ name, page, place }: { name: string; page: string; place: Place }
       {page === 'workers' && <Workers app={name} />}
       {page === 'settings' && <AppSettings app={name} />}
     </>
-  );
-}
-
-function SignIn({ reason, onDone }: { reason: string; onDone: () => void }): VNode {
-  const [given, setGiven] = useState('');
-  return (
-    <form
-      class="sign-in"
-      onSubmit={(event) => {
-        event.preventDefault();
-        signIn(given);
-        onDone();
-      }}
-    >
-      <h1>{text('signIn')}</h1>
-      <p>{reason || text('signInWhy')}</p>
-      {reason === '' && <code>taskctl tokens add NAME --admin</code>}
-      <label>
-        {text('token')}
-        <input
-          type="password"
-          autocomplete="off"
-          required
-          value={given}
-          onInput={(event) => setGiven(event.currentTarget.value)}
-        />
-      </label>
-      <p class="quiet">{text('tokenKept')}</p>
-      <button type="submit" class="main">
-        {text('signIn')}
-      </button>
-    </form>
   );
 }
 

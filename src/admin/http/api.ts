@@ -3,29 +3,37 @@ import { z } from 'zod';
 import { ErrorCode, isTaskdError } from '../../base/errors.js';
 import type { Logger } from '../../base/logger.js';
 import { isTraceparent } from '../../base/traceparent.js';
-import type { AccessControl } from '../../net/rpc/access.js';
+import type { AccessControl, Principal } from '../../net/rpc/access.js';
 import type { Clock } from '../../runtime/clock.js';
 import { jsonText, utf8Text } from '../../text/json.js';
+import type { SignIn } from '../sign-in/sign-in.js';
 import { type ApiClient, ApiClients } from './api-clients.js';
-import { EventStreams } from './event-stream.js';
+import { EventStreams, failedEvent } from './event-stream.js';
 import { checkSite, tokenAdvice, tokenIn } from './guard.js';
 import { type CreateDriver, HttpWorkers } from './http-workers.js';
 import { parseJsonBody } from './json-body.js';
 import { openApi } from './openapi.js';
 import { checked, draining, HttpProblem, problemOf } from './problems.js';
 import type { RequestSource } from './request-source.js';
-import type { ApiCall } from './route.js';
+import type { ApiCall, OpenCall } from './route.js';
 import { RouteTable, routes } from './routes.js';
 import type { SignInLimiter } from './sign-in-limiter.js';
 
 const prefix = '/api/v1';
 export const bodyBytesMax: number = 1024 * 1024;
 const noQuery: z.ZodType = z.strictObject({});
-const challenge = { 'www-authenticate': 'Bearer' };
+const streamCheckMs = 500;
+
+interface Caller {
+  readonly token: string;
+  readonly principal: Principal;
+}
 
 export interface ApiOptions {
   /** Checks the tokens of requests. Undefined if the cluster has no tokens. */
   readonly access: AccessControl | undefined;
+  /** Undefined if the cluster has no tokens. */
+  readonly signIn: SignIn | undefined;
   /** Creates a client with the rights of the token. */
   connect(token: string | undefined): ApiClient;
   readonly createDriver: CreateDriver;
@@ -65,14 +73,15 @@ export class HttpApi {
     const gone = new AbortController();
     response.once('close', () => gone.abort());
     try {
-      const { status, body } = await this.#answer(request, response, source, signIns, gone.signal);
+      const { status, body } = await this.#answer(request, response, source, signIns, gone);
       send(response, status, body);
     } catch (error) {
       if (gone.signal.aborted) return;
       const { status, code, message, headers } = problemOf(error);
       if (status === 500) this.#options.logger.error({ error, path: request.url }, 'an HTTP API request failed');
       if (!response.headersSent) for (const [name, value] of Object.entries(headers)) response.setHeader(name, value);
-      send(response, status, { error: { code, message } });
+      if (status === 401 && !response.headersSent) response.setHeader('www-authenticate', 'Bearer');
+      send(response, status === 401 && hasProxyPassword(request) ? 403 : status, { error: { code, message } });
     }
   }
 
@@ -81,6 +90,7 @@ export class HttpApi {
     this.#isClosed = true;
     await this.#workers.close();
     await this.#clients.close();
+    await this.#options.signIn?.close();
   }
 
   async #answer(
@@ -88,8 +98,9 @@ export class HttpApi {
     response: ServerResponse,
     source: RequestSource,
     signIns: SignInLimiter,
-    gone: AbortSignal,
+    abort: AbortController,
   ): Promise<{ status: number; body: unknown }> {
+    const gone = abort.signal;
     const { headers, url = '/' } = request;
     const { access } = this.#options;
     // Treat HEAD as GET; Node.js omits the response body.
@@ -99,46 +110,71 @@ export class HttpApi {
     checkSite(method, headers, source, access !== undefined);
     if (this.#isClosed) throw draining();
     if (path === `${prefix}/openapi.json` && method === 'GET') {
-      if (!source.isLocal) await this.#token(request, source, signIns);
+      if (!source.isLocal) await this.#caller(request, source, signIns);
       return { status: 200, body: openApi(routes) };
     }
     const found = path.startsWith(`${prefix}/`) ? this.#table.find(method, path.slice(prefix.length)) : [];
     if (!('route' in found)) throw notFound(path, found);
-    const token = await this.#token(request, source, signIns);
     const { route, path: variables } = found;
+    const caller = route.isOpen ? undefined : await this.#caller(request, source, signIns);
+    const token = caller?.token;
+    const principal = caller?.principal;
     const query = checked(route.query ?? noQuery, queryOf(url.slice(path.length)), 'the query');
     const given = method === 'GET' ? undefined : await readBody(request);
     if (route.body === undefined) checkNoBody(given, `${method} ${route.path}`);
     const body = route.body === undefined ? undefined : checked(route.body, given, 'the body');
+    if (route.isOpen) {
+      const limited: OpenCall['limited'] = (secret, check) => signIns.attempt(source.client, secret, check);
+      const answer = await route.handle({ signIn: this.#options.signIn, response, body, limited });
+      return { status: route.status, body: answer };
+    }
+    if (route.event !== undefined && principal !== undefined) this.#endWith(principal, response, abort);
     const follow: ApiCall['follow'] = (name, read) => this.#streams.follow(response, gone, name, read);
     const relay: ApiCall['relay'] = (open) => this.#streams.relay(response, gone, open);
     const streams = { follow, relay, lastEventId: headers['last-event-id']?.toString() || undefined };
     const { traceparent: trace = '' } = headers;
     const traceparent = typeof trace === 'string' && isTraceparent(trace) ? trace : undefined;
-    const call = { token, workers: this.#workers, path: variables, query, body, traceparent, gone, ...streams };
+    const call = {
+      token,
+      principal,
+      workers: this.#workers,
+      path: variables,
+      query,
+      body,
+      traceparent,
+      gone,
+      ...streams,
+    };
     const answer = await this.#clients.use(token, (clients) => route.handle({ ...clients, ...call }));
     return { status: route.status, body: answer };
   }
 
-  /** Resolves with the request's token, or with undefined if the cluster has no tokens. */
-  async #token(
-    { headers }: IncomingMessage,
-    source: RequestSource,
-    signIns: SignInLimiter,
-  ): Promise<string | undefined> {
-    const { access } = this.#options;
+  /** Checks the request's token, or else its session. Resolves with undefined if the cluster has no tokens. */
+  async #caller(request: IncomingMessage, source: RequestSource, signIns: SignInLimiter): Promise<Caller | undefined> {
+    const { access, signIn } = this.#options;
     if (access === undefined) return undefined;
-    const token = tokenIn(headers);
+    const token = tokenIn(request.headers) ?? signIn?.tokenOf(request);
     if (token === undefined)
-      throw new HttpProblem(401, 'UNAUTHENTICATED', tokenAdvice(headers, '--submit APP'), challenge);
-    await signIns
-      .attempt(source.client, token, () => access.check(token))
-      .catch((error: unknown) => {
-        const { status, code, message } = problemOf(error);
-        throw status === 401 ? new HttpProblem(status, code, message, challenge) : error;
-      });
-    return token;
+      throw new HttpProblem(401, 'UNAUTHENTICATED', tokenAdvice(request.headers, '--submit APP'));
+    return { token, principal: await signIns.attempt(source.client, token, () => access.check(token)) };
   }
+
+  /** Ends an event stream when its token or session ends. Its source could be idle, or keep trying to reconnect. */
+  #endWith(principal: Principal, response: ServerResponse, gone: AbortController): void {
+    const timer = setInterval(() => {
+      const message = principal.endedBy(this.#options.clock.wallMs());
+      if (message === undefined || !response.headersSent || response.writableEnded) return;
+      response.write(failedEvent('UNAUTHENTICATED', message));
+      gone.abort();
+    }, streamCheckMs);
+    if (gone.signal.aborted) clearInterval(timer);
+    else gone.signal.addEventListener('abort', () => clearInterval(timer));
+  }
+}
+
+/** True for a browser that has given a password to a proxy. After a status 401, it would ask for that again. */
+function hasProxyPassword({ headers }: IncomingMessage): boolean {
+  return headers['sec-fetch-site'] !== undefined && /^basic /i.test(headers.authorization ?? '');
 }
 
 function notFound(path: string, methods: readonly string[]): HttpProblem {

@@ -8,7 +8,16 @@ import type { Runtime } from '../../runtime/runtime.js';
 import { ClusterLink } from '../../worker/cluster-link.js';
 import { WorkerDriver } from '../../worker/worker-driver.js';
 import { NameServerClient } from '../operations/name-servers.js';
+import type { ProviderSettings } from '../sign-in/provider-file.js';
+import { SignIn } from '../sign-in/sign-in.js';
 import { bodyBytesMax, HttpApi } from './api.js';
+
+interface Protection {
+  readonly access: AccessControl;
+  readonly credentials: Credentials;
+  /** The hash of the cluster's certificate authority. */
+  readonly authority: string;
+}
 
 /**
  * Creates the HTTP API of a server. The API connects to the cluster as an ordinary client, and authenticates with the
@@ -17,8 +26,8 @@ import { bodyBytesMax, HttpApi } from './api.js';
 export function clusterApi(
   runtime: Runtime,
   nameServers: readonly Address[],
-  protection: { readonly access: AccessControl; readonly credentials: Credentials } | undefined,
-  workerSilentMs?: number,
+  protection: Protection | undefined,
+  { workerSilentMs, provider }: { workerSilentMs?: number | undefined; provider?: ProviderSettings | undefined } = {},
 ): HttpApi {
   const serversFor = (token: string | undefined): string | readonly Address[] => {
     if (token === undefined) return nameServers;
@@ -26,6 +35,16 @@ export function clusterApi(
   };
   return new HttpApi({
     access: protection?.access,
+    signIn:
+      protection &&
+      new SignIn({
+        access: protection.access,
+        authority: protection.authority,
+        names: new NameServerClient({ servers: nameServers, credentials: protection.credentials }),
+        provider,
+        logger: runtime.logger,
+        clock: runtime.clock,
+      }),
     connect: (token) => {
       const client = new TaskdClient({ servers: serversFor(token), runtime, deliveryTimeoutMs: httpDeliveryTimeoutMs });
       // Limit the size of the payloads that are loaded from artifacts, here and in `createDriver`. Converting larger

@@ -67,8 +67,7 @@ export class EventStreams {
       } catch (cause) {
         const error = this.#isDraining() ? draining() : cause;
         const { code, message } = problemOf(error);
-        if (response.headersSent && !gone.aborted)
-          response.write(eventText('failed', jsonText({ error: { code, message } })));
+        if (response.headersSent && !gone.aborted) response.write(failedEvent(code, message));
         throw error;
       } finally {
         clearInterval(alive);
@@ -92,6 +91,11 @@ export class EventStreams {
 }
 
 const eventText = (name: string, json: string): string => `event: ${name}\ndata: ${json}\n\n`;
+
+/** The last event of a stream that ends with an error. */
+export function failedEvent(code: string, message: string): string {
+  return eventText('failed', jsonText({ error: { code, message } }));
+}
 
 async function write(response: ServerResponse, gone: AbortSignal, text: string): Promise<void> {
   if (!response.write(text)) await once(response, 'drain', { signal: gone });

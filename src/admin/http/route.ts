@@ -1,6 +1,9 @@
+import type { ServerResponse } from 'node:http';
 import type { z } from 'zod';
+import type { Principal } from '../../net/rpc/access.js';
 import type { ControlClient } from '../operations/control-client.js';
 import type { NameServers } from '../operations/name-servers.js';
+import type { SignIn } from '../sign-in/sign-in.js';
 import type { ServerEvent } from './event-stream.js';
 import type { HttpWorkers } from './http-workers.js';
 
@@ -14,6 +17,8 @@ export interface ApiCall<Q = unknown, B = unknown> {
   readonly names: NameServers;
   /** The request's access token. Undefined if the cluster doesn't use tokens. */
   readonly token: string | undefined;
+  /** The holder of `token`. */
+  readonly principal: Principal | undefined;
   readonly workers: HttpWorkers;
   /** The request's `traceparent` header, or undefined if it is missing or malformed. */
   readonly traceparent: string | undefined;
@@ -32,6 +37,16 @@ export interface ApiCall<Q = unknown, B = unknown> {
   readonly path: Readonly<Record<string, string>>;
   readonly query: Q;
   readonly body: B;
+}
+
+/** What the handler of a route that needs no token receives. */
+export interface OpenCall<B = unknown> {
+  /** Undefined if the cluster doesn't use tokens. */
+  readonly signIn: SignIn | undefined;
+  readonly response: ServerResponse;
+  readonly body: B;
+  /** Runs `check`, which verifies `secret`, under the limit on failed sign-ins. */
+  limited<T>(secret: string, check: () => Promise<T>): Promise<T>;
 }
 
 /**
@@ -53,7 +68,9 @@ export interface Route {
   readonly answer?: z.ZodType;
   /** If set, the response is a stream of server-sent events whose data matches this schema. */
   readonly event?: z.ZodType;
-  handle(call: ApiCall): Promise<unknown>;
+  /** True if the route needs no token. `handle` then gets an `OpenCall`. */
+  readonly isOpen?: true;
+  handle(call: ApiCall | OpenCall): Promise<unknown>;
 }
 
 /** Defines a route. Returns `definition` unchanged; it only infers the types of the query and the body for `handle`. */
@@ -65,6 +82,16 @@ export function route<Q, B>(
   },
 ): Route {
   return definition as Route;
+}
+
+/** Like `route`, for the routes that the sign-in page calls without a token. */
+export function openRoute<B>(
+  definition: Omit<Route, 'handle' | 'query' | 'body'> & {
+    readonly body?: z.ZodType<B>;
+    handle(call: OpenCall<B>): Promise<unknown>;
+  },
+): Route {
+  return { ...definition, isOpen: true } as Route;
 }
 
 /** Removes the fields that are undefined, because taskd's client library expects them to be absent. */

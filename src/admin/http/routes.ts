@@ -16,6 +16,7 @@ import { runHistoryRoutes } from './routes/run-history.js';
 import { runLogRoutes } from './routes/run-logs.js';
 import { runRoutes } from './routes/runs.js';
 import { serviceRoutes } from './routes/services.js';
+import { sessionRoutes } from './routes/sessions.js';
 import { stepRoutes } from './routes/steps.js';
 import { tokenRoutes } from './routes/tokens.js';
 import { topicRoutes } from './routes/topics.js';
@@ -45,6 +46,7 @@ export const routes: readonly Route[] = [
   ...serviceRoutes,
   ...nameServerRoutes,
   ...tokenRoutes,
+  ...sessionRoutes,
 ];
 
 /**

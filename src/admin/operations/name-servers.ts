@@ -47,6 +47,7 @@ import {
   serviceCount,
 } from './name-server-views.js';
 import { noPatience, type Patience } from './patience.js';
+import { SessionManager } from './sessions.js';
 import { TokenClient, type TokenManager } from './token-manager.js';
 
 /** Time limit for connecting. It is short because a person is waiting. */
@@ -105,6 +106,7 @@ export interface OpenWatch {
 /** The requests that taskctl sends to name servers. Tests substitute their own implementation. */
 export interface NameServers {
   readonly tokens: TokenManager;
+  readonly sessions: SessionManager;
   readonly brokers: BrokerManager;
   /**
    * Asks every name server of the cluster, including those discovered through other name servers. Rejects if none
@@ -140,6 +142,7 @@ export interface NameServers {
  */
 export class NameServerClient implements NameServers {
   readonly tokens: TokenManager;
+  readonly sessions: SessionManager;
   readonly brokers: BrokerManager;
   readonly #cluster: ClusterEntry;
   readonly #patience: Patience;
@@ -174,6 +177,7 @@ export class NameServerClient implements NameServers {
       (service) => this.#registered(service),
       () => elapse(this.#runtime.clock, settlingMs),
     );
+    this.sessions = new SessionManager((method, request) => patience(() => tokens.askKeeper(method, request)));
     this.tokens = {
       issue: (...token) => patience(() => tokens.issue(...token)),
       list: () => patience(() => tokens.list()),

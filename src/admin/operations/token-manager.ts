@@ -53,7 +53,7 @@ export class TokenClient implements TokenManager {
     // doesn't leave an unusable token behind.
     const servers = await this.#nameServers();
     const request = { name, rights: [...rights], expiresMs: expiresMs ?? 0 };
-    const { token, view, httpString } = await this.#askKeeper(issueToken, request);
+    const { token, view, httpString } = await this.askKeeper(issueToken, request);
     const { authority, clusterAuthority = authority } = this.#cluster.credentials ?? {};
     const credentials = { token, authority: clusterAuthority };
     const connectionString = formatConnectionString({ servers, credentials });
@@ -61,18 +61,18 @@ export class TokenClient implements TokenManager {
   }
 
   async list(): Promise<readonly TokenView[]> {
-    return (await this.#askKeeper(listTokens, {})).tokens.map(tokenView);
+    return (await this.askKeeper(listTokens, {})).tokens.map(tokenView);
   }
 
   async revoke(idOrName: string, afterMs = 0): Promise<readonly TokenView[]> {
-    return (await this.#askKeeper(revokeToken, { token: idOrName, afterMs })).tokens.map(tokenView);
+    return (await this.askKeeper(revokeToken, { token: idOrName, afterMs })).tokens.map(tokenView);
   }
 
   /**
    * Sends the request to a *keeper*: a server that has the cluster's keys and manages tokens. Tries the configured
    * servers in turn, then the name servers. Servers that are not keepers answer UNKNOWN_METHOD.
    */
-  async #askKeeper<Q, A, QIn, AIn>(method: Method<Q, A, QIn, AIn>, request: QIn): Promise<A> {
+  async askKeeper<Q, A, QIn, AIn>(method: Method<Q, A, QIn, AIn>, request: QIn): Promise<A> {
     const asked = new Set<string>();
     const failures: TaskdError[] = [];
     for (const find of [async () => this.#cluster.servers, this.#nameServers]) {
@@ -128,7 +128,7 @@ function isUnable(error: TaskdError): boolean {
   return isTaskdError(error, ErrorCode.NOT_READY, ErrorCode.STORAGE_FULL, ErrorCode.STORAGE_FAILED);
 }
 
-function tokenView(message: taskd.TokenView.$Properties): TokenView {
+export function tokenView(message: taskd.TokenView.$Properties): TokenView {
   return {
     id: message.id ?? '',
     name: message.name ?? '',

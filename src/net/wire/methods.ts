@@ -650,6 +650,34 @@ export const listRevocations: MethodOf<typeof taskd.RevocationsRequest, typeof t
   taskd.RevocationsResponse,
   { role: 'node', idempotent: true, size: 'data' },
 );
+export const beginSession: MethodOf<typeof taskd.BeginSessionRequest, typeof taskd.IssueTokenResponse> = method(
+  0x0609,
+  'security.beginSession',
+  taskd.BeginSessionRequest,
+  taskd.IssueTokenResponse,
+  { role: 'admin' },
+);
+export const issueLink: MethodOf<typeof taskd.IssueLinkRequest, typeof taskd.IssueLinkResponse> = method(
+  0x060a,
+  'security.issueLink',
+  taskd.IssueLinkRequest,
+  taskd.IssueLinkResponse,
+  { role: 'admin' },
+);
+export const listSessions: MethodOf<typeof taskd.ListTokensRequest, typeof taskd.ListTokensResponse> = method(
+  0x060b,
+  'security.listSessions',
+  taskd.ListTokensRequest,
+  taskd.ListTokensResponse,
+  { role: 'admin', idempotent: true, size: 'data' },
+);
+export const endSessions: MethodOf<typeof taskd.EndSessionsRequest, typeof taskd.ListTokensResponse> = method(
+  0x060c,
+  'security.endSessions',
+  taskd.EndSessionsRequest,
+  taskd.ListTokensResponse,
+  { role: 'admin', idempotent: true, size: 'data' },
+);
 
 // The next two methods are called between replicated brokers.
 export const compareTokens: MethodOf<typeof taskd.CompareTokensRequest, typeof taskd.CompareTokensResponse> = method(

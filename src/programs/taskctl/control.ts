@@ -45,6 +45,7 @@ import { addRunParts } from './commands/run-parts.js';
 import { addRunSteps } from './commands/run-steps.js';
 import { addRuns } from './commands/runs.js';
 import type { WithSession } from './commands/session.js';
+import { addSessions } from './commands/sessions.js';
 import { addTokens } from './commands/tokens.js';
 import { addTopics } from './commands/topics.js';
 
@@ -191,6 +192,7 @@ export async function control(argv: readonly string[], world: ControlWorld): Pro
   addApps(program, withSession);
   addNameServers(program, withNameServers);
   addTokens(program, withNameServers);
+  addSessions(program, withNameServers);
   addLogs(program, withOffline);
   addImport(program, withSession, withOffline, nowMs);
   addExport(program, withSession);

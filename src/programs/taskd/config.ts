@@ -48,6 +48,8 @@ export interface DaemonConfig extends ServerConfig {
   readonly staticInstancesFile: string | undefined;
   /** Absolute path of the file with the receivers and rules of alarms. */
   readonly alarmsFile?: string;
+  /** Absolute path of the file with the OpenID Connect provider. */
+  readonly signInFile?: string;
   readonly logLevel: LogLevel;
   readonly logFormat: LogFormat;
 }
@@ -148,6 +150,7 @@ const schema = z.object({
   discoveryCache: by(parsePath).refine((path) => !path.endsWith('/'), 'must name a file'),
   staticInstances: by(parsePath),
   alarms: by(parsePath),
+  signIn: by(parsePath),
   plugin: by((text) => text.split(',').map((path) => parsePath(path.trim()))),
   zeroCopy: by(parseChoice(['off', 'auto', 'on'])),
   autoCreate: by(parseSwitch),
@@ -339,6 +342,10 @@ export function readConfig(
         `(${settings.adminPort.env}) or --admin-listen, or --admin-port 0 for none`,
     );
   }
+  if (values.signIn !== undefined && (isUnprotected || adminListen.port === 0)) {
+    const lack = isUnprotected ? 'security is off: add --security on' : 'there is no console: remove --admin-port 0';
+    faults.push(`${origin.get('signIn')} is given, but ${lack}, or leave it out`);
+  }
   if (faults.length > 0) throw new ConfigError(faults);
   const data = values.data ?? 'taskd-data';
   // A scheduler-only process uses a data folder only if --data or --log is given. Without a folder, the discovery cache
@@ -373,6 +380,7 @@ export function readConfig(
     staticInstancesFile:
       values.staticInstances === undefined ? undefined : resolve(workingDirectory, values.staticInstances),
     ...(looksUp && cache !== undefined ? { discoveryCacheFile: resolve(workingDirectory, cache) } : {}),
+    ...(values.signIn === undefined ? {} : { signInFile: resolve(workingDirectory, values.signIn) }),
     ...(values.alarms === undefined ? {} : { alarmsFile: resolve(workingDirectory, values.alarms) }),
     ...(values.plugin === undefined
       ? {}

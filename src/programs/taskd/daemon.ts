@@ -1,6 +1,7 @@
 import { AdminServer, type Health } from '../../admin/admin-server.js';
 import type { FileOutlet } from '../../admin/alarms/file-outlet.js';
 import type { HttpApi } from '../../admin/http/api.js';
+import type { ProviderSettings } from '../../admin/sign-in/provider-file.js';
 import { MetricSet } from '../../base/counters.js';
 import type { Logger } from '../../base/logger.js';
 import { thrownMessage } from '../../base/thrown.js';
@@ -36,6 +37,7 @@ export class Daemon {
   #api: Promise<HttpApi> | undefined;
   #isTerminalClosed = false;
   #alarms: FileOutlet | undefined;
+  #provider: ProviderSettings | undefined;
 
   constructor(config: DaemonConfig) {
     this.#config = config;
@@ -84,7 +86,7 @@ export class Daemon {
   }
 
   async #start(runtime: NodeRuntime): Promise<RunningRoles> {
-    const { adminListen, staticInstancesFile, alarmsFile } = this.#config;
+    const { adminListen, staticInstancesFile, alarmsFile, signInFile } = this.#config;
     if (adminListen !== undefined) {
       await this.#admin.listen(adminListen).catch((cause: unknown) => {
         throw new AdminPortError(`the admin port can't be ${formatAddress(adminListen)}`, { cause });
@@ -98,6 +100,10 @@ export class Daemon {
     if (alarmsFile !== undefined) {
       const { FileOutlet } = await import('../../admin/alarms/file-outlet.js');
       this.#alarms = readSettingsFile(() => new FileOutlet(alarmsFile, process.env, this.#log));
+    }
+    if (signInFile !== undefined) {
+      const { readProviderFile } = await import('../../admin/sign-in/provider-file.js');
+      this.#provider = readSettingsFile(() => readProviderFile(signInFile, process.env));
     }
     const config = { ...this.#config, staticInstances };
     this.#server = new Server(runtime, config, {
@@ -118,7 +124,7 @@ export class Daemon {
     const { roles, protection } = this.#server ?? {};
     if (roles === undefined) return undefined;
     this.#api ??= import('../../admin/http/cluster-api.js').then(({ clusterApi }) =>
-      clusterApi(nodeRuntime(this.#log), roles.nameServers, protection),
+      clusterApi(nodeRuntime(this.#log), roles.nameServers, protection, { provider: this.#provider }),
     );
     return this.#api;
   }

@@ -36,6 +36,7 @@ export type SettingName =
   | 'staticInstances'
   | 'discoveryCache'
   | 'alarms'
+  | 'signIn'
   | 'plugin'
   | 'autoCreate'
   | 'produceQuota'
@@ -176,6 +177,12 @@ export const settings: Readonly<Record<SettingName, Setting>> = {
     flag: '--alarms <file>',
     env: 'TASKD_ALARMS',
     help: 'YAML file that says whom to notify when the cluster is not healthy, a run becomes a dead letter, a job does not fire, or a worker is missing',
+    commands: both,
+  },
+  signIn: {
+    flag: '--sign-in <file>',
+    env: 'TASKD_SIGN_IN',
+    help: 'YAML file with the OpenID Connect provider at which people sign in to the console, and the rights of its groups',
     commands: both,
   },
   plugin: {

@@ -22,6 +22,7 @@ import type { KafkaCluster } from './kafka-cluster.js';
 
 /** Maximum number of new or changed tokens in one record. Tokens with many rights must fit in `messageBytesMin` too. */
 const recordTokensMax = 32;
+const recordDropsMax = 256;
 
 export interface SharedKeys extends ClusterKeys {
   readonly hash: string;
@@ -127,7 +128,7 @@ class KafkaTokens implements TokenStore {
         kind: 'tokens',
         authority: this.#authority,
         put: put.splice(0, recordTokensMax),
-        drop: drop.splice(0),
+        drop: drop.splice(0, recordDropsMax),
       });
     }
   }

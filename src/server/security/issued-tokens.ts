@@ -1,9 +1,12 @@
 /**
  * The list of issued tokens. It holds each token's claims and revocation time, but not the secret token itself. `add`
  * and `revoke` resolve only after the changed list is on disk.
+ *
+ * The list also holds *sign-ins*: the sessions and links of sessions.ts. They are not listed or counted as tokens.
  */
 import { ErrorCode, isTaskdError, TaskdError } from '../../base/errors.js';
 import { nameLengthMax } from '../../base/limits.js';
+import { isSignInId, isStaleSignIn, parseSignInId } from '../../base/sign-in-ids.js';
 import type { SecurityFolder } from './security-folder.js';
 import { mergedTokens, newerTokens } from './token-copies.js';
 import type { IssuedToken, TokenClaims } from './tokens.js';
@@ -16,10 +19,18 @@ import type { IssuedToken, TokenClaims } from './tokens.js';
 const tokensMax = 10_000;
 /** Tokens are listed for this long after they expire. */
 const keptMs = 30 * 86_400_000;
+/** Stale sign-ins are dropped only above this number: if the clock is ahead, valid ones look stale. */
+const signInsKept = 500;
 
 const isRecent = ({ expiresMs = Infinity }: IssuedToken, nowMs: number): boolean => expiresMs >= nowMs - keptMs;
 const isDue = ({ isRevoked, revokedMs = Infinity }: IssuedToken, nowMs: number): boolean =>
   !isRevoked && revokedMs <= nowMs;
+
+const countTokens = (list: readonly IssuedToken[]): number => list.filter(({ id }) => !isSignInId(id)).length;
+
+function withoutStale(list: readonly IssuedToken[], nowMs: number): readonly IssuedToken[] {
+  return list.length - countTokens(list) <= signInsKept ? list : list.filter(({ id }) => !isStaleSignIn(id, nowMs));
+}
 
 /** Where the list is kept. */
 export interface TokenStore {
@@ -81,22 +92,29 @@ export class IssuedTokens {
   /** All tokens, except those that expired long ago. */
   listed(nowMs: number): readonly IssuedToken[] {
     return this.all
-      .filter((each) => isRecent(each, nowMs))
+      .filter((each) => isRecent(each, nowMs) && !isSignInId(each.id))
       .map((each) => (each.isRevoked ? { ...each, revokedMs: Math.min(each.revokedMs!, nowMs) } : each));
   }
 
   /**
    * Ids of revoked tokens. Includes revoked tokens that have expired, because a server whose clock is behind would
-   * otherwise still accept them.
+   * otherwise still accept them. Also includes the sessions that began with a revoked token.
    */
   revoked(nowMs: number): string[] {
-    return this.all.filter((each) => each.isRevoked || isDue(each, nowMs)).map(({ id }) => id);
+    const { all } = this;
+    const ids = new Set(all.filter((each) => each.isRevoked || isDue(each, nowMs)).map(({ id }) => id));
+    for (const { id } of all) if (ids.has(parseSignInId(id)?.source ?? '')) ids.add(id);
+    return [...ids];
   }
 
-  /** Sets `isRevoked` on every token whose `revokedMs` has passed, and saves the list. Repeats a failed save. */
+  /**
+   * Sets `isRevoked` on every token whose `revokedMs` has passed, drops stale sign-ins, and saves the list. Repeats a
+   * failed save.
+   */
   async settle(nowMs: number): Promise<void> {
-    if (!this.#store.isUnsaved && !this.all.some((each) => isDue(each, nowMs))) return;
-    await this.#save(this.all.map((each) => (isDue(each, nowMs) ? { ...each, isRevoked: true } : each)));
+    const kept = withoutStale(this.all, nowMs);
+    if (!this.#store.isUnsaved && kept.length === this.all.length && !kept.some((each) => isDue(each, nowMs))) return;
+    await this.#save(kept.map((each) => (isDue(each, nowMs) ? { ...each, isRevoked: true } : each)));
   }
 
   /** Resolves once the current list is durable. Retries a failed save. */
@@ -109,10 +127,10 @@ export class IssuedTokens {
   merge(others: readonly IssuedToken[], nowMs: number): boolean {
     const newer = newerTokens(others, this.all);
     if (newer.length === 0) return false;
-    const merged = mergedTokens(this.all, newer);
+    const merged = withoutStale(mergedTokens(this.all, newer), nowMs);
     // `others` can contain long-expired tokens that this list had already dropped, and merging adds them back. If the
     // merged list is too long, drop the long-expired tokens.
-    const kept = merged.length <= tokensMax ? merged : merged.filter((each) => isRecent(each, nowMs));
+    const kept = countTokens(merged) <= tokensMax ? merged : merged.filter((each) => isRecent(each, nowMs));
     // Ignore a failure here: `saved` and `settle` retry the save, and report the error.
     this.#save(kept).catch(() => {});
     return true;
@@ -121,15 +139,24 @@ export class IssuedTokens {
   async add(claims: TokenClaims, nowMs: number): Promise<IssuedToken> {
     // Drop expired tokens only when the list is full. Dropping is risky: if the clock is ahead, valid tokens look
     // expired.
-    const kept = this.all.length < tokensMax ? this.all : this.all.filter((each) => isRecent(each, nowMs));
-    if (kept.length >= tokensMax) {
+    const kept = countTokens(this.all) < tokensMax ? this.all : this.all.filter((each) => isRecent(each, nowMs));
+    if (countTokens(kept) >= tokensMax) {
       throw new TaskdError(
         ErrorCode.QUOTA,
         `the cluster has reached its limit of ${tokensMax} tokens. A token counts until ${keptMs / 86_400_000} days after it expires, ` +
           'even if it is revoked, and forever if it has no expiry. Wait for expired tokens to drop out, or replace ' +
-          'all keys, which invalidates every token (see docs/operate/security.md)',
+          'all keys, which invalidates every token (see docs/operate/leaked-keys.md)',
       );
     }
+    return this.#append(kept, claims);
+  }
+
+  /** The caller limits the number of sign-ins. */
+  addSignIn(claims: TokenClaims, nowMs: number): Promise<IssuedToken> {
+    return this.#append(withoutStale(this.all, nowMs), claims);
+  }
+
+  async #append(kept: readonly IssuedToken[], claims: TokenClaims): Promise<IssuedToken> {
     const token = { ...claims, revokedMs: undefined };
     try {
       await this.#save([...kept, token]);
@@ -146,12 +173,17 @@ export class IssuedTokens {
    * Rejects with NOT_FOUND if no token matches.
    */
   async revoke(idOrName: string, atMs: number): Promise<readonly IssuedToken[]> {
-    const isMeant = ({ id, name }: IssuedToken): boolean => id === idOrName || name === idOrName;
+    const isMeant = ({ id, name }: IssuedToken): boolean => !isSignInId(id) && (id === idOrName || name === idOrName);
     if (!this.all.some(isMeant)) {
       // Don't echo input that is too long to be a name, because it may be the secret token itself.
       const what = idOrName.length > nameLengthMax ? 'token with this id or name' : `token "${idOrName}"`;
       throw new TaskdError(ErrorCode.NOT_FOUND, `there is no ${what}: "taskctl tokens ls" lists them`);
     }
+    await this.revokeEach(isMeant, atMs);
+    return this.all.filter(isMeant);
+  }
+
+  async revokeEach(isMeant: (token: IssuedToken) => boolean, atMs: number): Promise<void> {
     try {
       await this.#save(
         this.all.map((each) => (isMeant(each) ? { ...each, revokedMs: Math.min(each.revokedMs ?? atMs, atMs) } : each)),
@@ -161,7 +193,6 @@ export class IssuedTokens {
       const text = 'the revocation is not stored, so it holds only until this server restarts';
       throw new TaskdError(cause.code, `${text}. ${cause.message}. Then revoke the token again`, { cause });
     }
-    return this.all.filter(isMeant);
   }
 
   #save(tokens: readonly IssuedToken[]): Promise<void> {

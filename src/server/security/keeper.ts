@@ -6,16 +6,18 @@
  * every server started with `--keys` is a keeper.
  */
 import { ErrorCode, TaskdError } from '../../base/errors.js';
-import { nameLengthMax } from '../../base/limits.js';
 import { type Logger, silentLogger } from '../../base/logger.js';
 import { formatConnectionString } from '../../discovery/connection-string.js';
-import { isRight } from '../../net/rpc/access.js';
 import type { ServerCall, ServiceRegistry } from '../../net/rpc/service.js';
 import type { taskd } from '../../net/wire/generated/messages.js';
 import {
+  beginSession,
+  endSessions,
+  issueLink,
   issueToken,
   joinCluster,
   listRevocations,
+  listSessions,
   listTokens,
   locateKeys,
   revokeToken,
@@ -36,9 +38,10 @@ import {
 import { type HttpEntry, httpString } from './http-entry.js';
 import { IssuedTokens, TokenFile, type TokenStore } from './issued-tokens.js';
 import { identityIn, optionalWrite, SecurityFolder, textOfIdentity } from './security-folder.js';
+import { Sessions } from './sessions.js';
 import { viewOf } from './token-copies.js';
 import type { IssuedToken } from './tokens.js';
-import { newTokenKey, publicTokenKey, TokenCheck, TokenIssuer } from './tokens.js';
+import { checkGrant, checkName, newTokenKey, publicTokenKey, TokenCheck, TokenIssuer } from './tokens.js';
 
 /** The private keys of a cluster. */
 export interface ClusterKeys {
@@ -271,6 +274,35 @@ export class ClusterKeeper {
         change(() => this.#revoke(token, afterMs)),
       ),
     );
+    const sessions = new Sessions(this.tokens, this.#issuer, this.access, this.#now);
+    server.onCall(beginSession, (request, call) => {
+      const begun = change(() => sessions.begin(request));
+      answer(
+        call,
+        begun.then(({ secret, issued }) => ({ token: secret, view: viewOf(issued) })),
+      );
+    });
+    server.onCall(issueLink, ({ name, rights }, call) => {
+      const consoleUrl = this.#http === undefined ? '' : `${this.#http.url}/`;
+      const link = change(() => sessions.issueLink(name, rights));
+      answer(
+        call,
+        link.then(({ secret, issued }) => ({ secret, view: viewOf(issued), consoleUrl })),
+      );
+    });
+    server.onCall(listSessions, (_, call) =>
+      answer(
+        call,
+        read(() => ({ tokens: sessions.list().map(viewOf) })),
+      ),
+    );
+    server.onCall(endSessions, ({ token }, call) => {
+      const ended = change(() => sessions.end(token).finally(() => this.#applyRevocations()));
+      answer(
+        call,
+        ended.then((list) => ({ tokens: list.map(viewOf) })),
+      );
+    });
     server.onCall(locateKeys, (_, call) => call.reply({ dataFolder: this.#folder.dataFolder }));
     server.onCall(listRevocations, (_, call) => call.reply({ ids: this.tokens.revoked(this.#now()) }));
   }
@@ -299,13 +331,7 @@ export class ClusterKeeper {
     rights: readonly string[],
     expiresMs: number | undefined,
   ): Promise<{ token: string; issued: IssuedToken }> {
-    checkName(name);
-    const wrong = rights.find((right) => !isRight(right));
-    if (wrong !== undefined || rights.length === 0) {
-      const what =
-        wrong === undefined ? 'a token needs at least one right' : `${JSON.stringify(wrong)} is not a valid right`;
-      throw new TaskdError(ErrorCode.INVALID, `${what}: use admin, node, view, or VERB:NAME, such as submit:mail`);
-    }
+    checkGrant(name, rights);
     const now = this.#now();
     if (expiresMs !== undefined && expiresMs <= now) {
       throw new TaskdError(ErrorCode.INVALID, "the token's expiry time has already passed: choose a later time");
@@ -336,9 +362,4 @@ function clusterName(authority: string): string {
 async function newIdentity(authority: TlsIdentity, nowMs: number, hosts?: readonly string[]): Promise<TlsIdentity> {
   const { key, publicKey } = newServerKey();
   return { certificate: await issueCertificate(authority, 'taskd', publicKey, nowMs, hosts), key };
-}
-
-function checkName(name: string): void {
-  if (name !== '' && name.length <= nameLengthMax && !/\p{C}/u.test(name)) return;
-  throw new TaskdError(ErrorCode.INVALID, `a name must have 1 to ${nameLengthMax} printable characters`);
 }

@@ -8,6 +8,7 @@
  */
 import { ErrorCode, isTaskdError, TaskdError } from '../../base/errors.js';
 import { LoggedReasons } from '../../base/logged-reasons.js';
+import { isStaleSignIn } from '../../base/sign-in-ids.js';
 import { isTokenRefused, isUnverifiedServer } from '../../base/unverified.js';
 import type { ClusterEntry } from '../../discovery/connection-string.js';
 import { type ClientIdentity, dial } from '../../net/rpc/connection.js';
@@ -154,7 +155,7 @@ export class ClusterMember {
    */
   async refresh(): Promise<void> {
     // A keeper that is cut off from the others can lack some revocations. So start each poll with a different keeper,
-    // and only ever add entries to this server's list.
+    // and drop no entry from this server's list, except for sessions that expired long ago.
     const { servers } = this.#entry;
     const first = this.#polls++ % servers.length;
     const entry = { servers: [...servers.slice(first), ...servers.slice(0, first)], credentials: this.credentials };
@@ -167,7 +168,8 @@ export class ClusterMember {
       },
     );
     this.access.outOfService = undefined;
-    this.access.revoked = new Set([...this.access.revoked, ...ids]);
+    const nowMs = this.#runtime.clock.wallMs();
+    this.access.revoked = new Set([...[...this.access.revoked].filter((id) => !isStaleSignIn(id, nowMs)), ...ids]);
     const text = [...this.access.revoked].join('\n');
     if (text === ((await this.#folder?.read('revoked')) ?? '')) return;
     // Persist the list, so that tokens stay revoked if this server restarts while no keeper answers.

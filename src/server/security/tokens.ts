@@ -5,6 +5,8 @@
 import { createPrivateKey, createPublicKey, generateKeyPairSync, type KeyObject, randomBytes } from 'node:crypto';
 import { decodeJwt, errors, type JWTPayload, jwtVerify, SignJWT } from 'jose';
 import { ErrorCode, Retry, TaskdError } from '../../base/errors.js';
+import { nameLengthMax } from '../../base/limits.js';
+import { isSignInId } from '../../base/sign-in-ids.js';
 import { type AccessControl, isRight, Principal } from '../../net/rpc/access.js';
 
 /** Maximum tolerated clock skew between machines. */
@@ -46,8 +48,8 @@ export class TokenIssuer {
     rights: readonly string[],
     nowMs: number,
     expiresMs?: number,
+    id: string = randomBytes(9).toString('base64url'),
   ): Promise<{ readonly token: string; readonly claims: TokenClaims }> {
-    const id = randomBytes(9).toString('base64url');
     const token = new SignJWT({ rights })
       .setProtectedHeader({ alg: 'EdDSA' })
       .setIssuer(this.#cluster)
@@ -100,15 +102,34 @@ export class TokenCheck implements AccessControl {
     }
     const endedBy = (wallMs: number): string | undefined => {
       if (this.outOfService !== undefined) return this.outOfService;
-      if (this.revoked.has(jti)) return `the token "${name}" was revoked: ask for a new one`;
+      if (this.revoked.has(jti)) {
+        if (isSignInId(jti)) return `the session of "${name}" was ended: sign in again`;
+        return `the token "${name}" was revoked: ask for a new one`;
+      }
       if (exp === undefined || wallMs < exp * 1_000 + clockToleranceMs) return undefined;
       const at = new Date(exp * 1_000).toISOString();
+      if (isSignInId(jti)) return `the session of "${name}" expired on ${at}: sign in again`;
       return `the token "${name}" expired on ${at}: ask for a new one, and check that the clocks are correct`;
     };
     const ended = endedBy(this.#now());
     if (ended !== undefined) throw refused(ended);
     return new Principal(name, rights, endedBy, jti);
   }
+}
+
+export function checkName(name: string): void {
+  if (name !== '' && name.length <= nameLengthMax && !/\p{C}/u.test(name)) return;
+  throw new TaskdError(ErrorCode.INVALID, `a name must have 1 to ${nameLengthMax} printable characters`);
+}
+
+/** Throws INVALID unless a token can have this name and these rights. */
+export function checkGrant(name: string, rights: readonly string[]): void {
+  checkName(name);
+  const wrong = rights.find((right) => !isRight(right));
+  if (wrong === undefined && rights.length > 0) return;
+  const what =
+    wrong === undefined ? 'a token needs at least one right' : `${JSON.stringify(wrong)} is not a valid right`;
+  throw new TaskdError(ErrorCode.INVALID, `${what}: use admin, node, view, or VERB:NAME, such as submit:mail`);
 }
 
 function isTextList(value: unknown): value is readonly string[] {

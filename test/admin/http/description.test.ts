@@ -7,6 +7,7 @@ import { TaskdClient } from '../../../src/client/client.js';
 import type { AlarmOutlet } from '../../../src/model/alarm-rules.js';
 import { NonRetryable, Worker } from '../../../src/worker/worker.js';
 import { type Answer, openHttpServer } from '../../support/http-server.js';
+import { openProvider } from '../../support/oidc-provider.js';
 import t from '../../support/tap.js';
 
 interface Operation {
@@ -18,7 +19,8 @@ const outlet: AlarmOutlet = {
   settings: { receivers: ['chat'], rules: [{ apps: ['*'], jobs: ['*'], limits: { dead: 0 }, receivers: ['chat'] }] },
   send: async () => {},
 };
-const server = await openHttpServer(t, { isProtected: true, alarms: { outlet, checkMs: 20 } });
+const provider = (await openProvider(t, [])).settings;
+const server = await openHttpServer(t, { isProtected: true, provider, alarms: { outlet, checkMs: 20 } });
 const servers = await server.invite('admin');
 const headers = { authorization: `Bearer ${/^taskd:\/\/(.*)@/.exec(servers)![1]}` };
 const description = (await server.ask('GET', '/openapi.json')).body;
@@ -321,6 +323,17 @@ t.test('services and tokens are answered as described', async (t) => {
   t.match((await call('rotateToken', { token: 'web' }, {})).body, { name: 'web', old: [{ id: token.id }] });
   t.match((await call('revokeToken', { token: token.id })).body.tokens, [{ id: token.id, revoked: /Z$/ }]);
   t.ok((await call('listTokens')).body.tokens.some(({ name }: { name: string }) => name === 'web'));
+});
+
+t.test('sessions are answered as described', async (t) => {
+  t.strictSame((await call('getSession')).body, { name: 'admin', rights: ['admin'] });
+  t.strictSame((await call('getProvider')).body, { provider: provider.issuer.host });
+  const { fragment } = (await call('issueLink', {}, { name: 'ann', rights: ['view'] })).body;
+  await call('signIn', {}, { link: fragment.split('=')[1] });
+  t.match((await call('listSessions')).body.sessions, [{ name: 'ann' }]);
+  t.match((await call('endSessions', { session: 'ann' })).body.sessions, [{ name: 'ann' }]);
+  await call('signOut');
+  t.match((await call('startSignIn', {}, { returnTo: 'http://127.0.0.1/' })).body.url, /code_challenge=/);
 });
 
 t.test("a report's result is described with the limit of a request body", async (t) => {

@@ -16,11 +16,11 @@ const newToken = z.strictObject({
   httpString: text.optional().describe('The same secret, with the address and the authority for HTTP clients'),
 });
 
-function checkRights(rights: readonly string[]): void {
+export function checkRights(rights: readonly string[]): void {
   for (const right of rights) {
     const problem = isRight(right)
       ? uselessRight(right)
-      : `"${right}" is not a valid right: see docs/operate/security.md`;
+      : `"${right}" is not a valid right: see docs/operate/tokens.md`;
     if (problem !== undefined) throw new HttpProblem(400, 'INVALID', problem);
   }
 }

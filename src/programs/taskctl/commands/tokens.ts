@@ -9,10 +9,16 @@ import { distance, pastDistance } from '../../../text/shown-instants.js';
 import { gathering } from '../../flag-rules.js';
 import type { WithNameServers } from './registry-session.js';
 
-type RightFlags = Readonly<Partial<Record<'admin' | 'node' | 'view', true> & Record<Verb, string[]>>>;
+type WholeRight = 'admin' | 'node' | 'view';
+export type RightFlags = Readonly<Partial<Record<WholeRight, true> & Record<Verb, string[]>>>;
 
 const httpHelp = 'print the string for HTTP clients instead: https://TOKEN@HOST:PORT#ca=…';
 const wholeRights = ['admin', 'node', 'view'] as const;
+const wholeHelp: Readonly<Record<WholeRight, string>> = {
+  admin: 'allow everything',
+  node: 'let a server join the cluster',
+  view: 'see all apps, runs, topics and groups',
+};
 const namedRights: readonly (readonly [verb: Verb, what: string, help: string])[] = [
   ['manage', 'app', 'change the jobs of an app, and submit, see and cancel its runs'],
   ['submit', 'app', 'submit, see and cancel the runs of an app'],
@@ -33,17 +39,31 @@ export function addTokens(program: Command, withNameServers: WithNameServers): v
   addRotate(tokens, withNameServers);
 }
 
+/** Adds a flag for each right in `whole`, and for each right that has a name. */
+export function addRightFlags(command: Command, whole: readonly WholeRight[]): Command {
+  for (const right of whole) command.option(`--${right}`, wholeHelp[right]);
+  for (const [verb, what, help] of namedRights) {
+    command.option(`--${verb} <${what}>`, `${help}; may be repeated`, gathering(parseRight(verb)));
+  }
+  return command;
+}
+
+/** Returns the rights that the flags of `addRightFlags` give. Ends the command if there are none. */
+export function rightsIn(command: Command, flags: RightFlags, whole: readonly WholeRight[], what: string): string[] {
+  const rights = [
+    ...whole.filter((right) => flags[right] === true),
+    ...namedRights.flatMap(([verb]) => flags[verb] ?? []),
+  ];
+  if (rights.length > 0) return rights;
+  const all = [...whole, ...namedRights.map(([verb]) => verb)].map((flag) => `--${flag}`).join(', ');
+  return command.error(`error: say what the ${what} allows, with one or more of ${all}`);
+}
+
 function addAdd(tokens: Command, withNameServers: WithNameServers): void {
   const add = tokens
     .command('add <name>')
-    .description('issue a token and print its connection string, which is shown only once')
-    .option('--admin', 'allow everything')
-    .option('--node', 'let a server join the cluster')
-    .option('--view', 'see all apps, runs, topics and groups');
-  for (const [verb, what, help] of namedRights) {
-    add.option(`--${verb} <${what}>`, `${help}; may be repeated`, gathering(parseRight(verb)));
-  }
-  add
+    .description('issue a token and print its connection string, which is shown only once');
+  addRightFlags(add, wholeRights)
     .option('--expires <duration>', 'the token expires after this time, such as 90d (default: never)', parsePeriod)
     .option('--http', httpHelp)
     .addHelpText(
@@ -58,14 +78,7 @@ Examples:
   taskctl tokens add broker-2 --node`,
     )
     .action((name: string, flags: RightFlags & { readonly expires?: number; readonly http?: true }) => {
-      const rights = [
-        ...wholeRights.filter((right) => flags[right] === true),
-        ...namedRights.flatMap(([verb]) => flags[verb] ?? []),
-      ];
-      if (rights.length === 0) {
-        const all = [...wholeRights, ...namedRights.map(([verb]) => verb)].map((flag) => `--${flag}`).join(', ');
-        add.error(`error: say what the token allows, with one or more of ${all}`);
-      }
+      const rights = rightsIn(add, flags, wholeRights, 'token');
       return withNameServers(async ({ names, output, nowMs }) => {
         const expiresMs = flags.expires === undefined ? undefined : nowMs + flags.expires;
         showNew(output, await issueNew(names.tokens, name, rights, expiresMs, nowMs), nowMs, flags.http);

@@ -1,0 +1,47 @@
+import type { VNode } from 'preact';
+import type { Action } from './actions.js';
+import { get, pathOf, send } from './api.js';
+import { ActionButton, Answer, List } from './list.js';
+import { useLoaded } from './loading.js';
+import { Ago } from './times.js';
+
+const refreshMs = 10_000;
+
+interface SessionRow {
+  readonly id: string;
+  readonly name: string;
+  readonly rights: readonly string[];
+  readonly began: string;
+  readonly expires: string;
+}
+
+const end: Action<SessionRow> = {
+  name: 'endSession',
+  question: 'endSessionSure',
+  applies: () => true,
+  perform: ({ id }) => send('DELETE', pathOf(['sessions', id])),
+};
+
+/** The page on which an administrator sees who is signed in, and ends sessions. */
+export function Sessions(): VNode {
+  const loaded = useLoaded('sessions', refreshMs, (signal) => get<{ sessions: SessionRow[] }>('/sessions', signal));
+  return (
+    <Answer
+      of={loaded}
+      show={({ sessions }) => (
+        <List
+          rows={sessions}
+          nameOf={({ id }) => id}
+          empty="noSessions"
+          columns={[
+            { title: 'name', cell: ({ name }) => name },
+            { title: 'rights', cell: ({ rights }) => rights.join(', ') },
+            { title: 'signedIn', cell: ({ began }) => <Ago at={began} /> },
+            { title: 'expires', cell: ({ expires }) => <Ago at={expires} /> },
+          ]}
+          buttons={(row) => <ActionButton action={end} row={row} name={row.name} onDone={loaded.reload} />}
+        />
+      )}
+    />
+  );
+}
