@@ -34,7 +34,7 @@ export interface ClientOptions {
   readonly logger?: AnyLogger;
   /** Clock, network and files. Tests replace them. */
   readonly runtime?: Runtime;
-  /** Identifies this client in broker logs and for quotas. Default: a random name. */
+  /** Identifies this client in broker logs, in the audit trail and for quotas. Default: a random name. */
   readonly clientId?: string;
   /**
    * Time limit for storing a submitted run, or a change to a job or run, in milliseconds. The client retries within

@@ -9,6 +9,7 @@ import type { AnyTasks, TaskMap } from '../model/tasks.js';
 import { Artifacts } from './artifacts/artifacts.js';
 import { LargePayloads } from './artifacts/large-payloads.js';
 import { Transfers } from './artifacts/transfers.js';
+import { Audit } from './audit/audit.js';
 import { type ClientNetwork, type ClientOptions, connect, type NodeInfo } from './client-network.js';
 import { Consumer } from './consumer/consumer.js';
 import type { ConsumerOptions } from './consumer/consumer-options.js';
@@ -32,6 +33,7 @@ export { ErrorCode, isTaskdError, TaskdError } from '../base/errors.js';
 export type { FullTopicConfig, TopicConfig } from '../base/topic-config.js';
 export type { Delivered } from '../link/producer/producer.js';
 export type { ProducerOptions } from '../link/producer/producer-options.js';
+export type { AuditAction, AuditKind } from '../model/audit-actions.js';
 export type { Debounce } from '../model/debounce.js';
 export type { Job, JobDialect, RecentRun, Skip, SkipReason } from '../model/job.js';
 export type { Dialect, JobDefinition, Submission, Work } from '../model/job-definition.js';
@@ -59,6 +61,8 @@ export type {
   StoredArtifact,
   VerifiedArtifacts,
 } from './artifacts/artifacts.js';
+export type { AuditFilter, AuditPage } from './audit/audit.js';
+export type { AuditEntry, AuditValue, JobVersion } from './audit/audit-entry.js';
 export type { ClientOptions, NodeInfo } from './client-network.js';
 export type { BlockingRecord } from './consumer/blocked-keys.js';
 export type { Consumer, ConsumerStats, PartitionOffset, PartitionStats } from './consumer/consumer.js';
@@ -143,10 +147,13 @@ export class TaskdClient<T extends TaskMap<T> = AnyTasks> {
   readonly calendars: Calendars;
   readonly bulk: Bulk;
   readonly alarms: Alarms;
+  readonly audit: Audit;
   readonly topics: Topics;
   readonly artifacts: Artifacts;
   /** @internal */
   readonly payloads: LargePayloads;
+  /** @internal */
+  readonly shardLog: ShardLog;
   /** @internal */
   readonly outboxLink: OutboxLink;
   readonly #network: ClientNetwork;
@@ -165,7 +172,8 @@ export class TaskdClient<T extends TaskMap<T> = AnyTasks> {
     this.#network = network;
     const schedulers = new Schedulers(network);
     this.#schedulers = schedulers;
-    const log = new ShardLog(network.sender, schedulers);
+    const log = new ShardLog(network.sender, schedulers, options.clientId ?? 'library');
+    this.shardLog = log;
 
     this.artifacts = new Artifacts(new Transfers(network.artifacts));
     this.payloads = new LargePayloads(schedulers, new Transfers(network.artifacts, options.deliveryTimeoutMs));
@@ -183,6 +191,7 @@ export class TaskdClient<T extends TaskMap<T> = AnyTasks> {
     this.calendars = new Calendars(schedulers, log);
     this.bulk = new Bulk(network.clock, this.jobs, this.runs, this.dead);
     this.alarms = new Alarms(schedulers);
+    this.audit = new Audit(network, schedulers);
     this.topics = new Topics(network.topics);
     this.outboxLink = new OutboxLink(network, schedulers, log, this.payloads);
   }

@@ -1,4 +1,5 @@
 /** Uses the console as an administrator does, in Chromium, with a cluster that has tokens. */
+
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -10,6 +11,7 @@ import { Worker } from '../../src/worker/worker.js';
 import { type HttpReceiver, openHttpReceiver } from '../support/mock-receivers.js';
 import { MemoryLogger } from '../support/rpc-pair.js';
 import t, { type Test } from '../support/tap.js';
+import { useAudit } from './console-audit.js';
 import { useCharts } from './console-charts.js';
 import * as forms from './console-forms.js';
 import { findJobs } from './console-jobs.js';
@@ -384,6 +386,9 @@ t.test('the console', async (t) => {
   );
   await t.test('rows stay under the pointer', async (t) =>
     lists.keepRowsInPlace(t, await openPage(t, cluster), client),
+  );
+  await t.test('the audit trail finds a deleted job, and restores it', async (t) =>
+    useAudit(t, await openPage(t, cluster), client),
   );
   await t.test('a double click acts once', async (t) => lists.ignoreDoubleClick(t, await openPage(t, cluster), client));
   await t.test('Run uses the arguments that it shows', async (t) =>

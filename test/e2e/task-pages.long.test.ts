@@ -20,6 +20,7 @@ const pages = [
   'operate/name-servers.md',
   'operate/agent.md',
   'operate/artifacts.md',
+  'operate/audit.md',
   'operate/charts.md',
   'operate/consumer-groups.md',
   'operate/instances.md',

@@ -239,6 +239,7 @@ export function fakeClient(calls: unknown[][], failure?: Error): ControlClient {
     calendars: {} as ControlClient['calendars'],
     // test/e2e/artifacts.long.test.ts tries these commands with a real server.
     artifacts: {} as ControlClient['artifacts'],
+    audit: { list: answer('audit.list', { entries: [] }) },
     alarms: {
       list: answer('alarms.list', alarms),
       test: answer('alarms.test', undefined),

@@ -129,6 +129,7 @@ export async function startRun(
   given: { arguments?: unknown },
 ): Promise<string | undefined> {
   const path = job === null ? pathOf(['apps', app, 'runs']) : pathOf(['apps', app, 'jobs', job, 'run']);
-  const body = job === null ? { processor, attemptsMax, delaysMs, timeoutMs, priority, key, ...given } : given;
+  const body =
+    job === null ? { processor, attemptsMax, delaysMs, timeoutMs, priority, key, byHand: true, ...given } : given;
   return (await attempt(() => send<{ id: string }>('POST', path, body)))?.id;
 }

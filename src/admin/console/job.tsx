@@ -7,6 +7,7 @@ import { Charts } from './charts.js';
 import { JobGraph } from './graph.js';
 import { searchHistory } from './history-search.js';
 import { Policies, Skips } from './job-policies.js';
+import { JobVersions } from './job-versions.js';
 import { NextFire, Schedule } from './jobs.js';
 import { ActionButton, Answer } from './list.js';
 import { useLoaded } from './loading.js';
@@ -35,6 +36,12 @@ export function JobPage({ app, name, place }: { app: string; name: string; place
       <Charts app={app} job={name} />
       <h2>{text('recentRuns')}</h2>
       <Runs app={app} job={name} place={place} />
+      <JobVersions
+        app={app}
+        name={name}
+        stamp={`${loaded.value?.version} ${loaded.value?.paused}`}
+        onRestored={loaded.reload}
+      />
     </>
   );
 }

@@ -3,6 +3,7 @@ import { useEffect, useState } from 'preact/hooks';
 import { Alarms } from './alarms.js';
 import { AppSettings } from './app-settings.js';
 import { AllWorkers, Overview } from './apps.js';
+import { Audit } from './audit.js';
 import { Charts } from './charts.js';
 import { guardClicks } from './click-guard.js';
 import { Servers, Workers } from './cluster.js';
@@ -79,6 +80,7 @@ const sections = [
   ['jobs'],
   ['history'],
   ['alarms'],
+  ['audit'],
   ['workers'],
   ['topics', 'groups'],
   ['servers', 'name-servers', 'tokens', 'sessions'],
@@ -114,6 +116,7 @@ function Page({ place }: { place: Place }): VNode {
   if (first === 'jobs') return <Jobs place={place} />;
   if (first === 'history') return <History place={place} />;
   if (first === 'alarms') return <Alarms />;
+  if (first === 'audit') return <Audit place={place} />;
   if (first === 'workers') return <AllWorkers />;
   if (first === 'topics' && second !== '') return <TopicPage name={second} />;
   if (first === 'groups' && second !== '') return <GroupPage name={second} />;

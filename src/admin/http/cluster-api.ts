@@ -50,6 +50,7 @@ export function clusterApi(
       // Limit the size of the payloads that are loaded from artifacts, here and in `createDriver`. Converting larger
       // payloads to JSON would block the event loop.
       client.payloads.loadedBytesMax = bodyBytesMax;
+      client.shardLog.via = 'HTTP API';
       return { client, names: new NameServerClient(parseServers(serversFor(token))) };
     },
     createDriver: (token, worker, { app, processors, slots, placement, steps }) => {

@@ -3,6 +3,7 @@ import type { Route } from './route.js';
 import { alarmRoutes } from './routes/alarms.js';
 import { appEventRoutes } from './routes/app-events.js';
 import { appSettingRoutes } from './routes/app-settings.js';
+import { auditRoutes } from './routes/audit.js';
 import { bulkRoutes } from './routes/bulk.js';
 import { chartRoutes } from './routes/chart.js';
 import { clusterRoutes } from './routes/cluster.js';
@@ -43,6 +44,7 @@ export const routes: readonly Route[] = [
   ...groupRoutes,
   ...clusterRoutes,
   ...alarmRoutes,
+  ...auditRoutes,
   ...serviceRoutes,
   ...nameServerRoutes,
   ...tokenRoutes,

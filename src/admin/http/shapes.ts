@@ -89,6 +89,11 @@ const submissionShape = z.strictObject({
 
 export const submission: z.ZodType<SubmissionBody> = submissionShape;
 
+export const singleSubmission: z.ZodType<SubmissionBody & { readonly byHand?: boolean | undefined }> =
+  submissionShape.extend({
+    byHand: z.boolean().optional().describe('A person has asked for this run, so the audit trail lists it'),
+  });
+
 export interface ChildBody extends Omit<SubmissionBody, 'idempotencyKey' | 'idempotencyMs' | 'debounce'> {
   readonly app?: string | undefined;
 }

@@ -1,4 +1,5 @@
 import type { Artifacts } from '../../client/artifacts/artifacts.js';
+import type { Audit } from '../../client/audit/audit.js';
 import type { NodeInfo } from '../../client/client-network.js';
 import type { Consumer } from '../../client/consumer/consumer.js';
 import type { ConsumerOptions } from '../../client/consumer/consumer-options.js';
@@ -25,6 +26,7 @@ export interface ControlClient {
   readonly groups: Pick<Groups, 'list' | 'describe' | 'reset' | 'remove' | 'removeAndListKept' | 'move'>;
   readonly apps: Pick<Apps, keyof Apps>;
   readonly alarms: Pick<Alarms, 'list' | 'test'>;
+  readonly audit: Pick<Audit, 'list'>;
   readonly artifacts: Pick<Artifacts, keyof Artifacts>;
   readonly topics: Pick<Topics, 'list' | 'create' | 'alter' | 'remove' | 'describe'>;
   producer(options?: { readonly deliveryTimeoutMs: number }): Pick<TopicProducer, 'send' | 'room' | 'flush'>;

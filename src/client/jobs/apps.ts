@@ -209,7 +209,8 @@ export class Apps<T extends TaskMap<T> = AnyTasks> {
   async #setGroups(appName: string, groups: number): Promise<readonly number[]> {
     return this.#schedulers.using(appName, false, 'manage', async (app) => {
       try {
-        return (await this.#schedulers.ask(app.shard, splitApp, { ...appFields(app), groups })).shards;
+        return (await this.#schedulers.ask(app.shard, splitApp, { ...appFields(app), groups, via: this.#log.via }))
+          .shards;
       } catch (cause) {
         if (!isTaskdError(cause, ErrorCode.UNKNOWN_METHOD)) throw cause;
         const message = "the app's scheduler is of an older release, which cannot split apps: update it first";

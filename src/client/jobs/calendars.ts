@@ -76,7 +76,8 @@ function dayNumber(text: unknown): number {
   throw invalid(`${shown(text)} is not a date: write 2030-12-31, or 12-31 for every year`);
 }
 
-function dayText(number: number): string {
+/** @internal */
+export function dayText(number: number): string {
   const digits = String(number).padStart(4, '0');
   return [digits.slice(0, -4), digits.slice(-4, -2), digits.slice(-2)].filter((part) => part !== '').join('-');
 }

@@ -1,6 +1,6 @@
 import { type AbortOptions, abortable } from '../../base/abortable.js';
 import { ErrorCode, invalid, isTaskdError, TaskdError } from '../../base/errors.js';
-import { countLimit, type DateLike, instantMs } from '../../base/option-values.js';
+import { checkInteger, countLimit, type DateLike, instantMs } from '../../base/option-values.js';
 import { checkNotMisplaced, checkOptions, type OptionNames } from '../../base/options.js';
 import { type App, appFields, type Schedulers, type Stored } from '../../link/schedulers.js';
 import { type Job, jobOf } from '../../model/job.js';
@@ -14,6 +14,7 @@ import { taskd } from '../../net/wire/generated/messages.js';
 import { findRun, getJob, getRun, jobFires, listJobs } from '../../net/wire/methods.js';
 import { type LargePayloads, needsArtifact } from '../artifacts/large-payloads.js';
 import { changedJob, type JobChange, type JobChangeFor, jobChange } from './job-change.js';
+import { restoringPut } from './job-restore.js';
 import { type JobPage, type JobSearch, searchPage } from './job-search.js';
 import type { ShardLog } from './shard-log.js';
 
@@ -124,6 +125,32 @@ export class Jobs<T extends TaskMap<T> = AnyTasks> {
     });
     if (paused === undefined) return updated;
     return paused ? this.pause(appName, name) : this.resume(appName, name);
+  }
+
+  /**
+   * Gives the job the settings of an earlier version, which `audit.list` shows. The result is a new version. A paused
+   * job stays paused, and a running one keeps running. A deleted job comes back as it was, without its runs.
+   *
+   * Rejects with NOT_FOUND if the audit trail doesn't have the version. Rejects with CONFLICT if another client changes
+   * the job at the same time, or if the version had other arguments than the job, of more than 16 KiB. The errors of
+   * `put` apply too.
+   */
+  async restore(appName: string, name: string, version: number): Promise<Job> {
+    checkName(name, 'the job');
+    checkInteger(version ?? null, 'version', 1, Number.MAX_SAFE_INTEGER);
+    return this.#schedulers.using(appName, false, 'manage', async (app) => {
+      const current = await this.#find(appName, name).catch((error: unknown) => {
+        if (!isTaskdError(error, ErrorCode.NOT_FOUND)) throw error;
+        return undefined;
+      });
+      const record = await restoringPut(this.#schedulers, { app: appName, name, version }, current);
+      // An artifact that nothing refers to is deleted after a while.
+      if (record.argumentsArtifact && (await this.#payloads.load(appName, record.argumentsArtifact)) === undefined) {
+        const cause = `the arguments of version ${version} were in the artifact ${record.argumentsArtifact}, which is gone`;
+        throw new TaskdError(ErrorCode.NOT_FOUND, `${cause}: put the job with its arguments again`);
+      }
+      return this.#put(app, name, record);
+    });
   }
 
   /**

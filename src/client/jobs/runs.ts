@@ -1,6 +1,6 @@
 import { type AbortOptions, abortable, abortableIterator, checkSignal } from '../../base/abortable.js';
 import { ErrorCode, invalid, isTaskdError, mayRepeat, Retry, TaskdError } from '../../base/errors.js';
-import { checkInteger, countLimit } from '../../base/option-values.js';
+import { checkBoolean, checkInteger, countLimit } from '../../base/option-values.js';
 import { checkNotMisplaced, checkOptions, type OptionNames, shown } from '../../base/options.js';
 import { runFromHistory } from '../../link/history-search.js';
 import { dataReplaced } from '../../link/log-mark.js';
@@ -54,6 +54,14 @@ import { type RunEvent, RunWatch } from './run-watch.js';
 import type { ShardLog } from './shard-log.js';
 import { manyRunsMax, submitMany } from './submit-many.js';
 import { Submitter } from './submitter.js';
+
+interface ByHand {
+  /**
+   * Says that a person has asked for this run, so that the audit trail lists it. `taskctl runs submit` and the console
+   * set it. Default: false.
+   */
+  readonly byHand?: boolean;
+}
 
 const longPollMs = 30_000;
 /** After this long, `result` finds out whether a processor awaits it. That is too slow to do for each call. */
@@ -164,17 +172,26 @@ export class Runs<T extends TaskMap<T> = AnyTasks> {
    */
   submit<P extends ProcessorName<T>>(
     appName: string,
-    submission: WorkFor<Submission, T, P>,
+    submission: WorkFor<Submission & ByHand, T, P>,
     misplaced?: never,
   ): Promise<Submitted<P>> {
     try {
       checkNotMisplaced(misplaced, 'runs.submit', 'two', submitRemedy);
+      if (submission?.byHand !== undefined) return this.#submitByHand(appName, submission) as Promise<Submitted<P>>;
       return this.#submitter.submit(appName, runSubmit(0, submission, this.#clock, this.#codec)) as Promise<
         Submitted<P>
       >;
     } catch (error) {
       return Promise.reject(error);
     }
+  }
+
+  #submitByHand(appName: string, { byHand, ...submission }: Submission & ByHand): Promise<Submitted> {
+    checkBoolean(byHand, 'byHand');
+    const submitter = byHand
+      ? new Submitter(this.#clock, this.#schedulers, this.#log.byHand(), this.#payloads, this.#folders)
+      : this.#submitter;
+    return submitter.submit(appName, runSubmit(0, submission, this.#clock, this.#codec));
   }
 
   /**

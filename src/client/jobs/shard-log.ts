@@ -1,10 +1,14 @@
 import { ErrorCode, isTaskdError } from '../../base/errors.js';
 import { dataReplaced, type LogMark } from '../../link/log-mark.js';
 import { type App, appFields, type Schedulers, type Stored } from '../../link/schedulers.js';
+import { authorHeaders } from '../../model/audit.js';
 import { policyRules } from '../../model/policy.js';
+import { taskd } from '../../net/wire/generated/messages.js';
 import { appSettings } from '../../net/wire/methods.js';
 import { BatchClass } from '../../storage/batch/header.js';
 import type { NewRecord } from '../../storage/batch/record.js';
+
+const { RecordType } = taskd;
 
 /** The methods of `Producer` that `ShardLog` needs. A record is on disk when `send` resolves. */
 export interface RecordSender {
@@ -20,17 +24,29 @@ export interface RecordSender {
 
 /** Appends a client's commands to the log of a shard. */
 export class ShardLog {
+  /** What this client says about itself in the audit trail. */
+  via: string;
   readonly #sender: RecordSender;
   readonly #schedulers: Schedulers;
+  readonly #isByHand: boolean;
 
-  constructor(sender: RecordSender, schedulers: Schedulers) {
+  constructor(sender: RecordSender, schedulers: Schedulers, via: string, isByHand = false) {
+    this.via = via;
+    this.#isByHand = isByHand;
     this.#schedulers = schedulers;
     this.#sender = sender;
   }
 
+  /** Returns a log whose submissions are listed in the audit trail too. */
+  byHand(): ShardLog {
+    return new ShardLog(this.#sender, this.#schedulers, this.via, true);
+  }
+
   /** Like `append`, but doesn't convert NOT_FOUND to DATA_REPLACED. Faster, because it avoids an extra promise. */
   send({ jobsTopicId, shard, mark }: App, type: number, value: Uint8Array): Promise<Stored> {
-    return this.#sender.send(jobsTopicId, shard, { type, value }, BatchClass.CLIENT, undefined, mark);
+    const isRoutine = type === RecordType.RUN_SUBMIT ? !this.#isByHand : type === RecordType.OUTBOX_RELEASE;
+    const record = isRoutine ? { type, value } : { type, value, headers: authorHeaders({ via: this.via }) };
+    return this.#sender.send(jobsTopicId, shard, record, BatchClass.CLIENT, undefined, mark);
   }
 
   /**

@@ -520,6 +520,13 @@ export const readEvents: MethodOf<typeof taskd.ReadEventsRequest, typeof taskd.R
   taskd.ReadEventsResponse,
   { role: 'observer', idempotent: true, size: 'data' },
 );
+export const readAudit: MethodOf<typeof taskd.ReadAuditRequest, typeof taskd.ReadAuditResponse> = method(
+  0x0428,
+  'scheduler.readAudit',
+  taskd.ReadAuditRequest,
+  taskd.ReadAuditResponse,
+  { role: 'observer', idempotent: true, size: 'data' },
+);
 export const checkPause: MethodOf<typeof taskd.CheckPauseRequest, typeof taskd.CheckPauseResponse> = method(
   0x0420,
   'scheduler.checkPause',

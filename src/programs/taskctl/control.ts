@@ -22,6 +22,7 @@ import { checkFlags, isGathering } from '../flag-rules.js';
 import { addAlarms } from './commands/alarms.js';
 import { addApps } from './commands/apps.js';
 import { addArtifacts } from './commands/artifacts.js';
+import { addAudit } from './commands/audit.js';
 import { addBackup, addRestore, type SecretSources } from './commands/backups.js';
 import { addBrokers } from './commands/brokers.js';
 import { addCalendars } from './commands/calendars.js';
@@ -177,6 +178,7 @@ export async function control(argv: readonly string[], world: ControlWorld): Pro
   addCalendars(program, withSession);
   addDeadLetters(program, withSession);
   addAlarms(program, withSession);
+  addAudit(program, withSession);
   addArtifacts(program, withSession, world.environment);
   addTopics(program, withSession);
   addDelayed(program, withSession);

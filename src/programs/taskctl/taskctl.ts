@@ -1,3 +1,4 @@
+import { hostname } from 'node:os';
 import { NameServerClient } from '../../admin/operations/name-servers.js';
 import { newPatience, type Patience } from '../../admin/operations/patience.js';
 import { ErrorCode, isTaskdError, TaskdError } from '../../base/errors.js';
@@ -84,6 +85,8 @@ async function reach(cluster: ClusterEntry): Promise<TaskdClient> {
     deliveryTimeoutMs,
     runtime: nodeRuntime(silentLogger),
   });
+  const user = process.env['USER'] ?? process.env['USERNAME'];
+  client.shardLog.via = `taskctl ${user ? `${user}@` : ''}${hostname()}`;
   try {
     await client.nodes();
     return client;

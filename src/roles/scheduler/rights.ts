@@ -10,6 +10,7 @@ import { taskd } from '../../net/wire/generated/messages.js';
 import { BatchClass, batchClass, headerBytes, readBatch } from '../../storage/batch/header.js';
 import { RecordError, readRecords, type StoredRecord } from '../../storage/batch/record.js';
 import type { AppDirectory } from './apps/app-directory.js';
+import { needsAuthor } from './audit/authors.js';
 import { noBytes, tryDecode } from './core/hot-records.js';
 import type { ShardCore } from './core/shard-core.js';
 
@@ -90,21 +91,29 @@ export class CommandCheck {
     this.#core = core;
   }
 
-  /** Throws FORBIDDEN if the token lacks the right for some record, and MALFORMED if one is unreadable. */
-  batches(payload: Uint8Array): void {
+  /**
+   * Throws FORBIDDEN if the token lacks the right for some record, and MALFORMED if one is unreadable. Returns true if
+   * a record needs an author.
+   */
+  batches(payload: Uint8Array): boolean {
+    let isAuthored = false;
     for (let at = 0; at < payload.length; ) {
       const header = readBatch(payload, at);
       if (typeof header === 'string') throw malformed(`a batch can't be read: ${header}`);
       const writer = batchClass(header);
       const body = payload.subarray(at + headerBytes, at + header.length);
       try {
-        readRecords(body, 0, header.recordCount, (record) => this.record(record, writer));
+        readRecords(body, 0, header.recordCount, (record) => {
+          this.record(record, writer);
+          isAuthored ||= needsAuthor(record);
+        });
       } catch (error) {
         if (error instanceof RecordError) throw malformed(error.message);
         throw error;
       }
       at += header.length;
     }
+    return isAuthored;
   }
 
   record({ type, value = noBytes }: Pick<StoredRecord, 'type' | 'value'>, writer: BatchClass): void {

@@ -85,6 +85,7 @@ function addClusterRoutes(services: ServiceRegistry, deps: SchedulerDeps, schedu
   services.onCall(methods.command, (request, call) => {
     opened(scheduler).commands.command(request, call, (shard) => driverFor(current(scheduler), { shard }));
   });
+  services.onCall(methods.readAudit, (request, call) => current(scheduler).audit.read(request, call));
   services.onCall(methods.listAlarms, (_request, call) => {
     const { alarms } = opened(scheduler);
     if (alarms === undefined) call.reply({});

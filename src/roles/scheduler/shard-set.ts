@@ -3,6 +3,7 @@ import type { Runtime } from '../../runtime/runtime.js';
 import { type AlarmOptions, Alarms } from './alarms/alarms.js';
 import { AppDirectory } from './apps/app-directory.js';
 import { type FitnessChecks, ShardAssignment } from './assignment/shard-assignment.js';
+import { AuditService } from './audit/audit-service.js';
 import { CommandService } from './commands/command-service.js';
 import { HistoryWriter } from './history/history-writer.js';
 import { RunLogs } from './history/run-logs.js';
@@ -54,6 +55,7 @@ export class ShardSet {
   readonly relay: CallRelay;
   readonly queries: QueryService;
   readonly commands: CommandService;
+  readonly audit: AuditService;
   readonly logs: RunLogs;
   readonly steps: StepReader;
   readonly events: EventService;
@@ -97,6 +99,7 @@ export class ShardSet {
     this.drivers = drivers;
     this.queries = new QueryService(runtime.clock, apps);
     this.commands = new CommandService(deps, jobsTopicId, apps, this.queries);
+    this.audit = new AuditService(runtime.logger, apps, drivers, this.queries);
     this.logs = new RunLogs(deps, runtime.clock, apps, this.queries);
     this.steps = new StepReader(runtime.clock, apps, this.queries);
     const meter = new LoadMeter(runtime, drivers);

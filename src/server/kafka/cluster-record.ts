@@ -145,5 +145,7 @@ export class ClusterRecords {
 function merged(known: TokenEntry | undefined, token: TokenEntry): TokenEntry {
   if (known?.revokedMs === undefined) return token;
   const revokedMs = Math.min(known.revokedMs, token.revokedMs ?? known.revokedMs);
-  return { ...token, revokedMs, isRevoked: known.isRevoked === true || token.isRevoked === true };
+  // The entry whose revocation counts also says who has revoked the token.
+  const winner = token.revokedMs === revokedMs ? token : known;
+  return { ...winner, revokedMs, isRevoked: known.isRevoked === true || token.isRevoked === true };
 }

@@ -8,8 +8,8 @@ import { ErrorCode, isTaskdError, TaskdError } from '../../base/errors.js';
 import { nameLengthMax } from '../../base/limits.js';
 import { isSignInId, isStaleSignIn, parseSignInId } from '../../base/sign-in-ids.js';
 import type { SecurityFolder } from './security-folder.js';
-import { mergedTokens, newerTokens } from './token-copies.js';
-import type { IssuedToken, TokenClaims } from './tokens.js';
+import { mergedTokens, newerTokens, withChanges } from './token-copies.js';
+import type { IssuedToken, TokenChange, TokenClaims } from './tokens.js';
 
 /**
  * Maximum length of the list. A token counts towards the limit until `keptMs` after it expires. Revoking a token
@@ -31,6 +31,9 @@ const countTokens = (list: readonly IssuedToken[]): number => list.filter(({ id 
 function withoutStale(list: readonly IssuedToken[], nowMs: number): readonly IssuedToken[] {
   return list.length - countTokens(list) <= signInsKept ? list : list.filter(({ id }) => !isStaleSignIn(id, nowMs));
 }
+
+/** Who changes the list, and when. */
+export type ChangedBy = Omit<TokenChange, 'revokedMs'>;
 
 /** Where the list is kept. */
 export interface TokenStore {
@@ -136,7 +139,7 @@ export class IssuedTokens {
     return true;
   }
 
-  async add(claims: TokenClaims, nowMs: number): Promise<IssuedToken> {
+  async add(claims: TokenClaims, nowMs: number, by?: ChangedBy): Promise<IssuedToken> {
     // Drop expired tokens only when the list is full. Dropping is risky: if the clock is ahead, valid tokens look
     // expired.
     const kept = countTokens(this.all) < tokensMax ? this.all : this.all.filter((each) => isRecent(each, nowMs));
@@ -148,7 +151,7 @@ export class IssuedTokens {
           'all keys, which invalidates every token (see docs/operate/leaked-keys.md)',
       );
     }
-    return this.#append(kept, claims);
+    return this.#append(kept, claims, by);
   }
 
   /** The caller limits the number of sign-ins. */
@@ -156,8 +159,8 @@ export class IssuedTokens {
     return this.#append(withoutStale(this.all, nowMs), claims);
   }
 
-  async #append(kept: readonly IssuedToken[], claims: TokenClaims): Promise<IssuedToken> {
-    const token = { ...claims, revokedMs: undefined };
+  async #append(kept: readonly IssuedToken[], claims: TokenClaims, by?: ChangedBy): Promise<IssuedToken> {
+    const token = withChanges({ ...claims, revokedMs: undefined }, by && [{ ...by, revokedMs: 0 }]);
     try {
       await this.#save([...kept, token]);
     } catch (error) {
@@ -172,22 +175,24 @@ export class IssuedTokens {
    * Revokes the tokens with this id or name at `atMs`. A token that already has an earlier revocation time keeps it.
    * Rejects with NOT_FOUND if no token matches.
    */
-  async revoke(idOrName: string, atMs: number): Promise<readonly IssuedToken[]> {
+  async revoke(idOrName: string, atMs: number, by?: ChangedBy): Promise<readonly IssuedToken[]> {
     const isMeant = ({ id, name }: IssuedToken): boolean => !isSignInId(id) && (id === idOrName || name === idOrName);
     if (!this.all.some(isMeant)) {
       // Don't echo input that is too long to be a name, because it may be the secret token itself.
       const what = idOrName.length > nameLengthMax ? 'token with this id or name' : `token "${idOrName}"`;
       throw new TaskdError(ErrorCode.NOT_FOUND, `there is no ${what}: "taskctl tokens ls" lists them`);
     }
-    await this.revokeEach(isMeant, atMs);
+    await this.revokeEach(isMeant, atMs, by);
     return this.all.filter(isMeant);
   }
 
-  async revokeEach(isMeant: (token: IssuedToken) => boolean, atMs: number): Promise<void> {
+  async revokeEach(isMeant: (token: IssuedToken) => boolean, atMs: number, by?: ChangedBy): Promise<void> {
+    const revoked = (token: IssuedToken): IssuedToken =>
+      (token.revokedMs ?? Infinity) <= atMs
+        ? token
+        : withChanges({ ...token, revokedMs: atMs }, by && [{ ...by, revokedMs: atMs }]);
     try {
-      await this.#save(
-        this.all.map((each) => (isMeant(each) ? { ...each, revokedMs: Math.min(each.revokedMs ?? atMs, atMs) } : each)),
-      );
+      await this.#save(this.all.map((each) => (isMeant(each) ? revoked(each) : each)));
     } catch (cause) {
       if (!this.#store.isUnsaved || !isTaskdError(cause)) throw cause;
       const text = 'the revocation is not stored, so it holds only until this server restarts';

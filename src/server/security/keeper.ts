@@ -8,7 +8,7 @@
 import { ErrorCode, TaskdError } from '../../base/errors.js';
 import { type Logger, silentLogger } from '../../base/logger.js';
 import { formatConnectionString } from '../../discovery/connection-string.js';
-import type { ServerCall, ServiceRegistry } from '../../net/rpc/service.js';
+import type { Peer, ServerCall, ServiceRegistry } from '../../net/rpc/service.js';
 import type { taskd } from '../../net/wire/generated/messages.js';
 import {
   beginSession,
@@ -36,7 +36,7 @@ import {
   newServerKey,
 } from './authority.js';
 import { type HttpEntry, httpString } from './http-entry.js';
-import { IssuedTokens, TokenFile, type TokenStore } from './issued-tokens.js';
+import { type ChangedBy, IssuedTokens, TokenFile, type TokenStore } from './issued-tokens.js';
 import { identityIn, optionalWrite, SecurityFolder, textOfIdentity } from './security-folder.js';
 import { Sessions } from './sessions.js';
 import { viewOf } from './token-copies.js';
@@ -255,23 +255,29 @@ export class ClusterKeeper {
     server.onCall(issueToken, ({ name, rights, expiresMs }, call) => {
       answer(
         call,
-        change(() => this.#issue(name, rights, expiresMs === 0 ? undefined : expiresMs)).then(({ token, issued }) => ({
-          token,
-          view: viewOf(issued),
-          httpString: this.httpString(token) ?? '',
-        })),
+        change(() => this.#issue(name, rights, expiresMs === 0 ? undefined : expiresMs, call.peer)).then(
+          ({ token, issued }) => ({
+            token,
+            view: viewOf(issued),
+            httpString: this.httpString(token) ?? '',
+          }),
+        ),
       );
     });
-    server.onCall(listTokens, (_, call) =>
+    server.onCall(listTokens, ({ forAudit }, call) =>
       answer(
         call,
-        read(() => ({ tokens: this.tokens.listed(this.#now()).map(viewOf) })),
+        read(() => ({
+          tokens: (forAudit ? this.tokens.all.filter(({ changes }) => changes) : this.tokens.listed(this.#now())).map(
+            viewOf,
+          ),
+        })),
       ),
     );
     server.onCall(revokeToken, ({ token, afterMs }, call) =>
       answer(
         call,
-        change(() => this.#revoke(token, afterMs)),
+        change(() => this.#revoke(token, afterMs, call.peer)),
       ),
     );
     const sessions = new Sessions(this.tokens, this.#issuer, this.access, this.#now);
@@ -330,6 +336,7 @@ export class ClusterKeeper {
     name: string,
     rights: readonly string[],
     expiresMs: number | undefined,
+    caller?: Peer,
   ): Promise<{ token: string; issued: IssuedToken }> {
     checkGrant(name, rights);
     const now = this.#now();
@@ -337,14 +344,20 @@ export class ClusterKeeper {
       throw new TaskdError(ErrorCode.INVALID, "the token's expiry time has already passed: choose a later time");
     }
     const { token, claims } = await this.#issuer.issue(name, rights, now, expiresMs);
-    return { token, issued: await this.tokens.add(claims, now) };
+    return { token, issued: await this.tokens.add(claims, now, changedBy(caller, now)) };
   }
 
-  async #revoke(idOrName: string, afterMs: number): Promise<taskd.RevokeTokenResponse.$Properties> {
-    const revoked = await this.tokens.revoke(idOrName, this.#now() + afterMs);
+  async #revoke(idOrName: string, afterMs: number, caller: Peer): Promise<taskd.RevokeTokenResponse.$Properties> {
+    const now = this.#now();
+    const revoked = await this.tokens.revoke(idOrName, now + afterMs, changedBy(caller, now));
     await this.refresh();
     return { tokens: revoked.map(viewOf) };
   }
+}
+
+function changedBy(caller: Peer | undefined, timeMs: number): ChangedBy | undefined {
+  const principal = caller?.principal;
+  return principal && { timeMs, who: principal.name, tokenId: principal.id };
 }
 
 export function answer<T>(call: ServerCall<T>, work: Promise<T>): void {

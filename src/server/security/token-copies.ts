@@ -5,7 +5,7 @@
  */
 import { createHash } from 'node:crypto';
 import type { taskd } from '../../net/wire/generated/messages.js';
-import type { IssuedToken } from './tokens.js';
+import type { IssuedToken, TokenChange } from './tokens.js';
 
 /** Caches the digest of each list. This is safe because lists are never changed in place. */
 const digests = new WeakMap<readonly IssuedToken[], Buffer>();
@@ -39,13 +39,31 @@ export function mergedTokens(own: readonly IssuedToken[], others: readonly Issue
   for (const other of others) {
     const known = byId.get(other.id) ?? other;
     const revokedMs = (other.revokedMs ?? Infinity) < (known.revokedMs ?? Infinity) ? other.revokedMs : known.revokedMs;
-    byId.set(other.id, { ...known, revokedMs, ...(other.isRevoked ? { isRevoked: true } : {}) });
+    byId.set(other.id, {
+      ...withChanges(known, other.changes),
+      revokedMs,
+      ...(other.isRevoked ? { isRevoked: true } : {}),
+    });
   }
   return [...byId.values()].sort((a, b) => a.issuedMs - b.issuedMs);
 }
 
-export function viewOf({ id, name, rights, issuedMs, expiresMs, revokedMs }: IssuedToken): taskd.TokenView.$Properties {
-  return { id, name, rights: [...rights], issuedMs, expiresMs: expiresMs ?? 0, revokedMs: revokedMs ?? 0 };
+/** A token keeps the first of its changes, and this many of the latest. */
+const laterChangesMax = 4;
+
+/** Returns the token with those of `more` that it doesn't have yet. */
+export function withChanges(token: IssuedToken, more: readonly TokenChange[] = []): IssuedToken {
+  if (more.length === 0) return token;
+  const byEffect = new Map([...more, ...(token.changes ?? [])].map((change) => [change.revokedMs, change]));
+  // The issue comes first. Each revocation takes effect earlier than the one before it.
+  const rank = ({ revokedMs }: TokenChange): number => revokedMs || Number.MAX_SAFE_INTEGER;
+  const [first, ...later] = [...byEffect.values()].sort((a, b) => rank(b) - rank(a));
+  return { ...token, changes: [first!, ...later.slice(-laterChangesMax)] };
+}
+
+export function viewOf(token: IssuedToken): taskd.TokenView.$Properties {
+  const { id, name, rights, issuedMs, expiresMs = 0, revokedMs = 0, changes } = token;
+  return { id, name, rights: [...rights], issuedMs, expiresMs, revokedMs, ...(changes && { changes: [...changes] }) };
 }
 
 export function writeCopies(tokens: readonly IssuedToken[]): taskd.TokenCopy.$Properties[] {
@@ -56,7 +74,16 @@ export function readCopies(copies: readonly taskd.TokenCopy.$Properties[]): Issu
   return copies.flatMap(({ view, isRevoked }) => {
     if (view == null) return [];
     const { id, name, rights, issuedMs, expiresMs, revokedMs } = view as taskd.TokenView;
-    const token = { id, name, rights, issuedMs, expiresMs: expiresMs || undefined, revokedMs: revokedMs || undefined };
+    const changes = ((view.changes ?? []) as taskd.TokenChange[]).map(({ timeMs, who, tokenId, revokedMs }) => ({
+      timeMs,
+      who,
+      tokenId,
+      revokedMs,
+    }));
+    const token = withChanges(
+      { id, name, rights, issuedMs, expiresMs: expiresMs || undefined, revokedMs: revokedMs || undefined },
+      changes,
+    );
     return isRevoked ? { ...token, revokedMs, isRevoked } : token;
   });
 }

@@ -145,4 +145,14 @@ export interface IssuedToken extends TokenClaims {
   readonly revokedMs: number | undefined;
   /** Set once `revokedMs` has passed, so that the token stays revoked even if the clock is set back. */
   readonly isRevoked?: boolean;
+  /** For the audit trail. Oldest first. */
+  readonly changes?: readonly TokenChange[];
+}
+
+/** See `TokenChange` in proto/security.proto. */
+export interface TokenChange {
+  readonly timeMs: number;
+  readonly who: string;
+  readonly tokenId: string;
+  readonly revokedMs: number;
 }

@@ -252,6 +252,14 @@ t.test('alarms are answered as described', async (t) => {
   await call('testReceiver', { receiver: 'chat' });
 });
 
+t.test('the audit trail is answered as described', async (t) => {
+  const place = { app: 'shop', job: 'audited' };
+  const { version } = (await call('putJob', place, { processor: 'add', priority: 3 })).body;
+  await call('deleteJob', place);
+  t.match((await call('listAudit')).body.entries[0], { who: 'admin', action: 'job.delete', before: { version } });
+  t.match((await call('restoreJob', place, { version })).body, { priority: 3 });
+});
+
 t.test('topics and groups are answered as described', async (t) => {
   const [topic, group] = ['orders', 'billing'];
   const created = await call('createTopic', { topic }, { partitions: 1, retentionMs: 60_000, retryDelaysMs: [1] });

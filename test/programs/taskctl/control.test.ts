@@ -118,20 +118,20 @@ t.test('each command calls the client with the values of its flags', async (t) =
     [['jobs', 'pause', 'mail', 'digest'], [['jobs.pause', 'mail', 'digest']]],
     [['jobs', 'resume', 'mail', 'digest'], [['jobs.resume', 'mail', 'digest']]],
     [['jobs', 'rm', 'mail', 'digest'], [['jobs.remove', 'mail', 'digest']]],
-    [['runs', 'submit', 'mail', 'send'], [['runs.submit', 'mail', { processor: 'send' }]]],
+    [['runs', 'submit', 'mail', 'send'], [['runs.submit', 'mail', { processor: 'send', byHand: true }]]],
     [
       ['runs', 'submit', 'mail', 'send', '--args', 'null', '--after', '2h', '--attempts', '1'],
       [
         [
           'runs.submit',
           'mail',
-          { processor: 'send', arguments: json('null'), delayMs: 7_200_000, retry: { attemptsMax: 1 } },
+          { processor: 'send', arguments: json('null'), delayMs: 7_200_000, retry: { attemptsMax: 1 }, byHand: true },
         ],
       ],
     ],
     [
       ['runs', 'submit', 'mail', 'send', '--at', '2030-01-31T08:00:00Z'],
-      [['runs.submit', 'mail', { processor: 'send', runAtMs: Date.UTC(2030, 0, 31, 8) }]],
+      [['runs.submit', 'mail', { processor: 'send', runAtMs: Date.UTC(2030, 0, 31, 8), byHand: true }]],
     ],
     [
       ['runs', 'ls', 'mail', '--state', 'running,Dead', '--job', 'digest', '--limit', '3'],

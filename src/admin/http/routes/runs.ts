@@ -5,7 +5,7 @@ import type { ControlClient } from '../../operations/control-client.js';
 import { runJson, runStates } from '../../operations/runs.js';
 import { HttpProblem } from '../problems.js';
 import { given, type Route, route } from '../route.js';
-import { newRun, run, submission, submitted, waitMs } from '../shapes.js';
+import { newRun, run, singleSubmission, submitted, waitMs } from '../shapes.js';
 import { submissionOf, submitEach } from '../submissions.js';
 
 const pageMax = 1_000;
@@ -64,7 +64,7 @@ export const runRoutes: readonly Route[] = [
     path: '/apps/{app}/runs',
     id: 'submitRun',
     summary: 'Submit a run. It is on disk when the answer arrives.',
-    body: submission,
+    body: singleSubmission,
     status: 201,
     answer: submitted,
     handle: ({ client, path, body, traceparent }) => client.runs.submit(path['app']!, submissionOf(body, traceparent)),

@@ -106,7 +106,7 @@ Examples:
           ...(debounce && { debounce }),
           ...clientOptions(flags, settingNames('run')),
         };
-        const run = await withFlagNames(client.runs.submit(name, submission));
+        const run = await withFlagNames(client.runs.submit(name, { ...submission, byHand: true }));
         if (at !== undefined && !run.isDuplicate) output.understood(`due ${shownInstant(at, nowMs)}`);
         return showSubmitted(session, run, flags.wait);
       });

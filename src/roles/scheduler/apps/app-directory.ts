@@ -3,6 +3,7 @@ import { nameLengthMax } from '../../../base/limits.js';
 import { newNameProblem } from '../../../model/name-rules.js';
 import { taskd } from '../../../net/wire/generated/messages.js';
 import { BatchClass } from '../../../storage/batch/header.js';
+import type { RecordHeader } from '../../../storage/batch/record.js';
 import { ShardRuntime } from '../../../storage/state-machine/shard-runtime.js';
 import type { TaskLog } from '../../../storage/state-machine/task-log.js';
 import { AppTable, appBind, appsMax, type BoundApp, isAppName } from './app-table.js';
@@ -72,8 +73,8 @@ export class AppDirectory {
    * Changes an app's extra shards by writing an `AppSplit`. Resolves with false if replay ignored the record as invalid
    * or outdated.
    */
-  async split(change: taskd.IAppSplit): Promise<boolean> {
-    const record = { type: taskd.RecordType.APP_SPLIT, value: taskd.AppSplit.encode(change).finish() };
+  async split(change: taskd.IAppSplit, headers: readonly RecordHeader[] = []): Promise<boolean> {
+    const record = { type: taskd.RecordType.APP_SPLIT, value: taskd.AppSplit.encode(change).finish(), headers };
     const [app] = await this.#runtime.write([record], BatchClass.OWNER);
     return app !== undefined;
   }

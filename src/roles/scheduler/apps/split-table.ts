@@ -1,7 +1,9 @@
+import { authorIn } from '../../../model/audit.js';
 import { taskd } from '../../../net/wire/generated/messages.js';
 import { BatchClass } from '../../../storage/batch/header.js';
 import type { StoredRecord } from '../../../storage/batch/record.js';
 import type { CommittedBatch } from '../../../storage/state-machine/task-log.js';
+import { AuditTrail } from '../core/audit/audit-trail.js';
 import { tryDecode } from '../core/hot-records.js';
 import type { BoundApp } from './app-table.js';
 
@@ -31,6 +33,8 @@ export interface Split {
 
 /** The splits of all apps, according to the topic taskd.apps. */
 export class SplitTable {
+  /** The splits and merges that clients have requested. */
+  readonly audit: AuditTrail = new AuditTrail();
   readonly #shards: number;
   readonly #appOf: (appId: number) => BoundApp | undefined;
   readonly #byAppId = new Map<number, Split>();
@@ -50,7 +54,7 @@ export class SplitTable {
 
   /** Applies an `AppSplit`, and returns its app. Returns undefined if the record is invalid or outdated. */
   replay(
-    { value, offset }: Pick<StoredRecord, 'value' | 'offset'>,
+    { value, offset, headers = [] }: Pick<StoredRecord, 'value' | 'offset'> & Partial<StoredRecord>,
     { batchClass, appendTimestampMs: appendMs }: Pick<CommittedBatch, 'batchClass' | 'appendTimestampMs'>,
   ): BoundApp | undefined {
     if (batchClass !== BatchClass.OWNER) return undefined;
@@ -64,6 +68,14 @@ export class SplitTable {
     const open = [...new Set(shards)];
     const used = [...new Set([...(before?.used ?? []), ...open])];
     this.#byAppId.set(appId, { app, offset, appendMs, open, used, byHand, limitPerSecond });
+    const author = authorIn(headers);
+    const [old, chosen] = [chosenShards(before), chosenShards(this.of(appId))];
+    if (author !== undefined && (old !== chosen || open.length !== (before?.open.length ?? 0))) {
+      const values = { before: { shards: old }, after: { shards: chosen } };
+      this.audit.add({ timeMs: appendMs, author, action: byHand ? 'app.split' : 'app.merge', appId, ...values });
+    }
     return app;
   }
 }
+
+const chosenShards = (split: Split | undefined): number => (split?.byHand ? split.open.length + 1 : 0);

@@ -1,7 +1,7 @@
 /**
  * Stores commands for clients that don't write to the log themselves. A command is a client's change to a job or run,
  * such as a submit or a cancel. `append` accepts whole batches of records, and `command` accepts a single command. Both
- * check the client's permissions, then store the records as if the client had written them.
+ * check the client's permissions, then store the records with the client as their author.
  */
 
 import { digestOf } from '../../../base/digest.js';
@@ -12,6 +12,8 @@ import { taskd } from '../../../net/wire/generated/messages.js';
 import { BatchClass } from '../../../storage/batch/header.js';
 import type { NewRecord } from '../../../storage/batch/record.js';
 import type { AppDirectory } from '../apps/app-directory.js';
+import { headersOf, isTypedSubmit, withAuthor } from '../audit/authors.js';
+import { isAuditedCommand } from '../core/audit/audit-recorder.js';
 import {
   replayRulesArtifacts,
   replayRulesBackfills,
@@ -58,7 +60,12 @@ export class CommandService {
   append(driver: ShardDriver, { batchClass, startId }: taskd.AppendRequest, call: ProduceCall): void {
     const { principal } = call.peer;
     if (!driver.isFollowing && !driver.isReadOnly) throw driver.notOwner();
-    if (principal !== undefined) new CommandCheck(principal, this.#apps, driver.core).batches(call.payload);
+    if (principal !== undefined) {
+      const isAuthored = new CommandCheck(principal, this.#apps, driver.core).batches(call.payload);
+      if (isAuthored || isTypedSubmit(call.peer, call.payload)) {
+        call = new InnerCall(call, call.reply.bind(call), withAuthor(call.payload, call.peer));
+      }
+    }
     this.#deps.produce({ topicId: this.#jobsTopicId, partition: driver.shard, batchClass, startId }, call);
   }
 
@@ -93,7 +100,8 @@ export class CommandService {
       checkRules(driver, replayRulesTeam, 'descriptions and owners of jobs');
     if (request.command === 'signal') checkRules(driver, replayRulesSteps, 'signals');
     const key = requestId === '' ? '' : await commandKey(driver, record, requestId);
-    const keyed = key === '' ? record : { ...record, key: Buffer.from(key) };
+    const authored = isAuditedCommand(record.type!) ? { ...record, headers: headersOf(call.peer) } : record;
+    const keyed = key === '' ? authored : { ...authored, key: Buffer.from(key) };
     const [offset = 0] = await this.#deps.taskLog(this.#jobsTopicId, shard).append([keyed], BatchClass.CLIENT);
     const answerFor = <A>(reply: (message: A) => void): ServerCall<A> => new InnerCall(call, reply);
     await new Promise<void>((resolve, reject) => {
@@ -248,15 +256,20 @@ function checkRules(driver: ShardDriver, rules: number, what: string): void {
   throw notReady(message, 1_000);
 }
 
-/** A query that this service makes while it handles a client's call. The answer goes to `reply`, not to the client. */
+/** A call that this service makes while it handles a client's call. The answer goes to `reply`. */
 class InnerCall<A> implements ServerCall<A> {
   readonly peer: ServerCall<A>['peer'];
-  readonly payload = new Uint8Array(0);
+  readonly payload: Uint8Array;
   readonly reply: (message: A) => void;
   fail: (error: unknown) => void;
-  readonly #outer: CommandCall;
+  readonly #outer: Omit<ServerCall<A>, 'reply'>;
 
-  constructor(outer: CommandCall, reply: (message: A) => void) {
+  constructor(
+    outer: Omit<ServerCall<A>, 'reply'>,
+    reply: (message: A) => void,
+    payload: Uint8Array = new Uint8Array(0),
+  ) {
+    this.payload = payload;
     this.peer = outer.peer;
     this.reply = reply;
     this.fail = (error) => outer.fail(error);

@@ -6,6 +6,7 @@ import { BatchClass } from '../../../storage/batch/header.js';
 import type { StoredRecord } from '../../../storage/batch/record.js';
 import type { CommittedBatch } from '../../../storage/state-machine/task-log.js';
 import { AppMachine } from './app-machine.js';
+import { applyAudited, isAudited } from './audit/audit-recorder.js';
 import { noBytes, tryDecode } from './hot-records.js';
 import { JobMachine } from './jobs/job-machine.js';
 import type { Job } from './jobs/job-table.js';
@@ -140,6 +141,8 @@ export class Replayer {
     let tookEffect = false;
     if (((writers[record.type] ?? 0) & (1 << batch.batchClass)) === 0) {
       this.#state.forbiddenRecords++;
+    } else if (isAudited(record) && this.#state.rules >= replayRulesTeam) {
+      tookEffect = !this.#isRepeat(record, batch.batchClass) && this.#applyAudited(record, batch.appendTimestampMs);
     } else {
       tookEffect = !this.#isRepeat(record, batch.batchClass) && this.#apply(record, batch.appendTimestampMs);
     }
@@ -155,6 +158,10 @@ export class Replayer {
   #isRepeat({ key, offset }: StoredRecord, writer: BatchClass): boolean {
     if (key === undefined || writer !== BatchClass.CLIENT || this.#state.rules < replayRulesRequests) return false;
     return !this.#state.requests.add(key, offset);
+  }
+
+  #applyAudited(record: StoredRecord, appendMs: number): boolean {
+    return applyAudited(this.#state, record, () => this.#apply(record, appendMs));
   }
 
   #apply(record: StoredRecord, appendMs: number): boolean {

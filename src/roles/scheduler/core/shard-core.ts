@@ -2,6 +2,8 @@ import { sameBytes } from '../../../base/bytes.js';
 import { taskd } from '../../../net/wire/generated/messages.js';
 import type { NewRecord, StoredRecord } from '../../../storage/batch/record.js';
 import type { CommittedBatch } from '../../../storage/state-machine/task-log.js';
+import { isAudited } from './audit/audit-recorder.js';
+import type { AuditTrail } from './audit/audit-trail.js';
 import { Checkpoints } from './checkpoints/checkpoints.js';
 import type { Allowance, DiskLimit } from './decider.js';
 import { Decider } from './decider.js';
@@ -83,6 +85,8 @@ export class ShardCore {
   readonly facts: AlarmFacts;
   /** For the readers of events. */
   readonly appEnds: AppEnds;
+  /** Who has changed what. Only replay changes it. */
+  readonly audit: AuditTrail;
   /** For the history writer. */
   readonly unwritten: UnwrittenRuns;
   /** For the cleaner and the loader. */
@@ -112,6 +116,7 @@ export class ShardCore {
     this.calls = this.#state.calls;
     this.skips = new TimeSkips(this.#state, this.#owner);
     this.appEnds = new AppEnds(this.#state);
+    this.audit = this.#state.audit;
     this.unwritten = this.#state.ended;
     this.checkpoints = new Checkpoints(this.#state, waiting);
     this.views = new Views(this.#state, this.#owner, planner, dependencies);
@@ -178,11 +183,12 @@ export class ShardCore {
    * A crash can safely lose the batch: it causes no effects, leases take effect only when read back, and queries hide
    * uncommitted runs. The exception is a batch with a request id (stored as a record's key), so such a batch is
    * refused. Otherwise a client's retry of the request could be acknowledged before the original is on disk. So is a
-   * batch that may update a debounced run, which queries don't hide. See `LogReader.preview`.
+   * batch that may update a debounced run, which queries don't hide, or add to the audit trail. See `LogReader.preview`.
    */
   preview(batch: CommittedBatch, monoMs: number): boolean {
     if (!this.#owner.isActive) return false;
     for (const { type, key } of batch.records) if (type !== RecordType.RUN_SUBMIT || key !== undefined) return false;
+    if (batch.records.some(isAudited)) return false;
     if (this.#state.debounces.size > 0 && batch.records.some(isDebounced)) return false;
     this.#state.uncommittedFrom = Math.min(this.#state.uncommittedFrom, batch.baseOffset);
     this.#apply(batch, this.#time(monoMs));

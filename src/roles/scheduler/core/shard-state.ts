@@ -1,6 +1,7 @@
 import { ByteInterner } from '../../../base/byte-interner.js';
 import { taskd } from '../../../net/wire/generated/messages.js';
 import { TimingWheel } from '../../../timer/timing-wheel.js';
+import { AuditTrail } from './audit/audit-trail.js';
 import { LogSpace } from './checkpoints/log-space.js';
 import { DetachedLeases } from './dispatch/detached-leases.js';
 import { ReadyQueues } from './dispatch/ready-queue.js';
@@ -133,6 +134,7 @@ export class ShardState {
   }));
   readonly detached: DetachedLeases = new DetachedLeases(this.runs);
   readonly verdicts: Verdicts = new Verdicts();
+  readonly audit: AuditTrail = new AuditTrail();
   readonly requests: RequestIds = new RequestIds();
   readonly ended: EndedRuns;
   readonly space: LogSpace = new LogSpace();

@@ -13,8 +13,10 @@ import { ErrorCode, notReady, Retry, TaskdError } from '../../../base/errors.js'
 import { appShardsMax } from '../../../base/limits.js';
 import type { ServerCall } from '../../../net/rpc/service.js';
 import type { taskd } from '../../../net/wire/generated/messages.js';
+import type { RecordHeader } from '../../../storage/batch/record.js';
 import type { AppDirectory } from '../apps/app-directory.js';
 import type { BoundApp } from '../apps/app-table.js';
+import { headersOf } from '../audit/authors.js';
 import { replayRulesCheckpoints } from '../core/replay-rules.js';
 import type { QueryService } from '../queries/query-service.js';
 import type { ShardDriver } from '../shard/shard-driver.js';
@@ -49,13 +51,13 @@ export class Splits {
 
   splitApp(
     driver: ShardDriver,
-    { appId, groups }: taskd.SplitAppRequest,
+    { appId, groups, via }: taskd.SplitAppRequest,
     call: ServerCall<taskd.ISplitAppResponse>,
   ): void {
     call.peer.principal?.demand('manage', this.#apps.nameOf(appId));
     this.#queries.whenApplied(driver, undefined, call, () => {
       if (driver.isReadOnly) throw driver.notOwner();
-      this.#setByHand(this.#appAt(driver, appId), groups).then(
+      this.#setByHand(this.#appAt(driver, appId), groups, headersOf(call.peer, via)).then(
         (shards) => call.reply({ shards }),
         (error: unknown) => call.fail(error),
       );
@@ -149,7 +151,7 @@ export class Splits {
    * Handles `SplitAppRequest`. `groups` is the requested number of shards, including the home shard. If `groups` is 0,
    * merges the app and re-enables automatic splitting. Resolves with the shards that take new runs, home shard first.
    */
-  async #setByHand(app: BoundApp, groups: number): Promise<number[]> {
+  async #setByHand(app: BoundApp, groups: number, author: readonly RecordHeader[]): Promise<number[]> {
     const { core } = this.#drivers[app.shard]!;
     const most = Math.min(appShardsMax, this.#drivers.length);
     if (groups > most) {
@@ -173,7 +175,8 @@ export class Splits {
       shards.push(next.shard);
     }
     const change = { appId: app.appId, replaces: before?.offset ?? 0, shards: shards.slice(1), byHand: groups > 0 };
-    if (!(await this.#apps.split(change))) throw tryAgain("another request changed the app's shards at the same time");
+    if (!(await this.#apps.split(change, author)))
+      throw tryAgain("another request changed the app's shards at the same time");
     return shards;
   }
 }

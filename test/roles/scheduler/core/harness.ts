@@ -31,7 +31,7 @@ export function stored(record: NewRecord, offset: number): StoredRecord {
     offset,
     key: record.key,
     value: record.value,
-    headers: [],
+    headers: record.headers ?? [],
     timestampDelta: 0,
     type: record.type ?? 0,
     deliverAtMs: 0,

@@ -10,6 +10,7 @@
 import type { ByteInterner } from '../../../../base/byte-interner.js';
 import { FieldReader, range } from '../../../../net/wire/fields.js';
 import { taskd } from '../../../../net/wire/generated/messages.js';
+import { bytesOf } from '../audit/audit-trail.js';
 import { Pauses } from '../dispatch/pauses.js';
 import type { App } from '../dispatch/ready-queue.js';
 import type { Job } from '../jobs/job-table.js';
@@ -104,6 +105,7 @@ export class Checkpoints {
   get weight(): number {
     const { runs, jobs, queues, requests } = this.#state;
     let weight = runs.size + runs.policies.size + requests.size + this.#state.journals.byRow.size;
+    weight += this.#state.audit.size;
     for (const _ of jobs.all()) weight += jobWeight;
     for (const app of queues.apps.values()) weight += app.idempotencyKeys?.size ?? 0;
     return weight;
@@ -229,6 +231,7 @@ export class Checkpoints {
     yield* partsOf('traces', state.traces.byRun, ([offset, text]) => ({ offset, text }));
     yield* partsOf('problems', state.bad, ([offset, text]) => ({ offset, text }));
     yield* partsOf('requestIds', state.requests.entries(), ([text, offset]) => ({ offset, text }));
+    yield* partsOf('audit', state.audit.saved(), bytesOf);
     yield* partsOf('verdicts', state.verdicts.entries(), ([offset, verdict]) => ({ offset, ...verdict }));
     yield { order: savedOrder(state, rows) };
   }
@@ -298,6 +301,7 @@ export class Checkpoints {
     for (const saved of part.attempts) state.pastAttempts.restore(saved);
     for (const { offset, text } of part.traces) state.traces.byRun.set(offset, text);
     for (const { offset, text } of part.problems) state.bad.set(offset, text);
+    for (const entry of part.audit) state.audit.restore(entry);
     for (const { offset, text } of part.requestIds) state.requests.addText(text, offset);
     for (const { offset, accepted, code, message } of part.verdicts)
       state.verdicts.set(offset, { accepted, code, message });
@@ -326,6 +330,7 @@ interface Decoded extends Record<(typeof tables)[number][0], taskd.SavedKey[]> {
   readonly traces: taskd.SavedText[];
   readonly problems: taskd.SavedText[];
   readonly requestIds: taskd.SavedText[];
+  readonly audit: Uint8Array[];
   readonly verdicts: taskd.SavedVerdict[];
   readonly order: taskd.SavedOrder | null;
 }
@@ -397,7 +402,12 @@ function savedJob({ jobs }: ShardState, job: Job): taskd.SavedJob.$Properties {
     refusal: job.refusal,
     refusedVersion: job.refusedVersion ?? null,
     idleSinceMs: job.idleSinceMs ?? null,
-    proposals: job.proposals.map(({ offset, kind, put }) => ({ offset, put: put ?? null, isPause: kind === 'pause' })),
+    proposals: job.proposals.map(({ offset, kind, put, author }) => ({
+      offset,
+      put: put ?? null,
+      isPause: kind === 'pause',
+      author: author ?? null,
+    })),
   };
 }
 
@@ -439,9 +449,9 @@ function restoreJob(state: ShardState, maps: IndexMaps, saved: taskd.SavedJob): 
   job.idleSinceMs = saved.idleSinceMs ?? undefined;
   jobs.fired(job, saved.missedMs);
   if (saved.isUnplanned) jobs.unplanned.add(job);
-  for (const { offset, put, isPause } of saved.proposals as taskd.SavedProposal[]) {
+  for (const { offset, put, isPause, author } of saved.proposals as taskd.SavedProposal[]) {
     const kind = put != null ? 'put' : isPause ? 'pause' : 'resume';
-    jobs.propose(job, { offset, kind, put: put == null ? undefined : ownPut(put) });
+    jobs.propose(job, { offset, kind, put: put == null ? undefined : ownPut(put), author: author ?? undefined });
   }
   job.nextFireMs = saved.nextFireMs ?? undefined;
   if (job.nextFireMs !== undefined) job.timer = wheel.add(job.nextDueMs, jobPayload(job.index));

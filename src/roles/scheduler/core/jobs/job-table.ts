@@ -18,6 +18,8 @@ export interface Proposal {
   readonly offset: number;
   readonly kind: 'put' | 'pause' | 'resume';
   readonly put: taskd.JobPut | undefined;
+  /** For the audit trail. */
+  author?: taskd.Author.$Properties | undefined;
 }
 
 /**

@@ -1,0 +1,106 @@
+/** The columns that the audit trail and the versions of a job share. */
+import type { VNode } from 'preact';
+import { jsonText } from './json.js';
+import type { Column } from './list.js';
+import { linkTo } from './router.js';
+import { type TextKey, text } from './texts.js';
+import { durationText, ShortTime } from './times.js';
+
+interface Change {
+  readonly field: string;
+  readonly before: unknown;
+  readonly after: unknown;
+}
+
+export interface Entry {
+  readonly id: string;
+  /** Null for a version that is older than the trail. */
+  readonly time: string | null;
+  readonly who: string | null;
+  readonly via: string | null;
+  readonly action: TextKey;
+  readonly app: string | null;
+  readonly name: string | null;
+  readonly run: string | null;
+  readonly before: { readonly version?: number } | null;
+  readonly after: { readonly version?: number } | null;
+  readonly changes: readonly Change[];
+}
+
+export interface AuditPage {
+  readonly entries: readonly Entry[];
+  readonly next: string | null;
+  readonly warning: string | null;
+}
+
+/** A longer value is cut, and opens on a click. */
+const shownLengthMax = 80;
+
+export const authorColumns: readonly Column<Entry>[] = [
+  { title: 'period', cell: ({ time }) => time && <ShortTime at={time} /> },
+  {
+    title: 'auditWho',
+    cell: ({ who, via }) => (
+      <span class="author">
+        {who !== null && <strong>{who}</strong>}
+        <small class="quiet">{via ?? (who === null && text('auditUnknown'))}</small>
+      </span>
+    ),
+  },
+  { title: 'action', cell: ({ action }) => text(action) },
+];
+
+export const changesColumn: Column<Entry> = { title: 'auditChange', cell: (entry) => <Changes of={entry} /> };
+
+/** The action says all about the field `paused` of these. */
+const pauses: readonly TextKey[] = ['job.pause', 'job.resume', 'app.pause', 'app.resume'];
+
+function Changes({ of: { action, changes } }: { of: Entry }): VNode {
+  const shown = changes.filter(({ field }) => field !== 'paused' || !pauses.includes(action));
+  if (shown.length === 0) return <span class="quiet">–</span>;
+  return (
+    <ul class="changes">
+      {shown.map(({ field, before, after }) => (
+        <li key={field}>
+          <span class="quiet">{labels[field] === undefined ? field : text(labels[field])}</span>
+          {before !== null && <Value field={field} of={before} as={field === 'state' ? 'span' : 'del'} />}
+          {before !== null && after !== null && field !== 'days' && '→'}
+          {after !== null && <Value field={field} of={after} as="ins" />}
+        </li>
+      ))}
+    </ul>
+  );
+}
+
+/** Other fields keep their names from the HTTP API. */
+const labels: Readonly<Record<string, TextKey>> = {
+  ...{ processor: 'processor', arguments: 'arguments', cron: 'schedule', zone: 'zone', priority: 'priority' },
+  ...{ attemptsMax: 'attemptsMax', delaysMs: 'delays', timeoutMs: 'timeout', rights: 'rights', expires: 'expires' },
+  ...{ state: 'auditState', newRun: 'auditNewRun', days: 'auditDays', omitted: 'auditOmitted' },
+};
+
+function Value({ field, of, as: Tag }: { field: string; of: unknown; as: 'del' | 'ins' | 'span' }): VNode {
+  const whole = valueText(field, of);
+  if (field === 'newRun')
+    return (
+      <a class="id" href={linkTo(['runs', whole])}>
+        {whole}
+      </a>
+    );
+  if (whole.length <= shownLengthMax) return <Tag>{whole}</Tag>;
+  return (
+    <details>
+      <summary>
+        <Tag>{whole.slice(0, shownLengthMax)}…</Tag>
+      </summary>
+      <pre>{whole}</pre>
+    </details>
+  );
+}
+
+function valueText(field: string, value: unknown): string {
+  if (field === 'arguments' || field === 'value') return jsonText(value);
+  if (Array.isArray(value)) return value.map((each) => valueText(field, each)).join(', ');
+  if (typeof value === 'number' && field.endsWith('Ms')) return durationText(value);
+  return typeof value === 'string' ? value : jsonText(value);
+}

@@ -1,0 +1,120 @@
+import type { VNode } from 'preact';
+import { get, pathOf } from './api.js';
+import { type AuditPage, authorColumns, changesColumn, type Entry } from './audit-entries.js';
+import { Answer, type Column, List, Pages } from './list.js';
+import { useLoaded } from './loading.js';
+import { isAdmin } from './rights.js';
+import { linkTo, type Place, refine } from './router.js';
+import { type TextKey, text } from './texts.js';
+
+const refreshMs = 10_000;
+const hourMs = 3_600_000;
+const periodsMs = new Map<TextKey, number>([
+  ['lastHour', hourMs],
+  ['lastDay', 24 * hourMs],
+  ['lastWeek', 7 * 24 * hourMs],
+]);
+const kinds: Readonly<Record<string, TextKey>> = {
+  ...{ job: 'jobs', run: 'runs', app: 'apps' },
+  ...{ calendar: 'calendars', limits: 'auditLimits', token: 'tokens' },
+};
+
+/** Who changed what, in all apps that the user may see. */
+export function Audit({ place }: { place: Place }): VNode {
+  const { app, name, who, kind, run, period, from } = place.query;
+  const loaded = useLoaded(JSON.stringify(place.query), refreshMs, (signal) => {
+    const periodMs = periodsMs.get(period as TextKey);
+    const since = periodMs === undefined ? undefined : new Date(Date.now() - periodMs).toJSON();
+    return get<AuditPage>(pathOf(['audit'], { app, name, who, kind, run, since, before: from }), signal);
+  });
+  return (
+    <>
+      <header class="title">
+        <h1>{text('auditTrail')}</h1>
+      </header>
+      <Filters place={place} />
+      <Answer
+        of={loaded}
+        show={({ entries, next, warning }) => (
+          <section class="audit">
+            {warning !== null && <p class="why">{warning}</p>}
+            <List
+              rows={entries}
+              nameOf={({ id }) => id}
+              empty="noAuditEntries"
+              columns={[...authorColumns, subjectColumn, changesColumn]}
+            />
+            <Pages place={place} next={next} />
+          </section>
+        )}
+      />
+    </>
+  );
+}
+
+function Filters({ place: { parts, query } }: { place: Place }): VNode {
+  const change = (name: string, value: string): void => refine(parts, { ...query, from: undefined, [name]: value });
+  const field = (name: string, title: TextKey): VNode => (
+    <input
+      type="search"
+      name={name}
+      placeholder={text(title)}
+      aria-label={text(title)}
+      value={query[name] ?? ''}
+      onInput={(event) => change(name, event.currentTarget.value)}
+    />
+  );
+  const choice = (name: string, title: TextKey, any: TextKey, options: readonly [string, TextKey][]): VNode => (
+    <select
+      aria-label={text(title)}
+      value={query[name] ?? ''}
+      onChange={(event) => change(name, event.currentTarget.value)}
+    >
+      <option value="">{text(any)}</option>
+      {options.map(([value, label]) => (
+        <option key={value} value={value}>
+          {text(label)}
+        </option>
+      ))}
+    </select>
+  );
+  return (
+    <search class="filters">
+      {field('who', 'auditWho')}
+      {choice(
+        'kind',
+        'auditSubject',
+        'auditAnything',
+        Object.entries(kinds).filter(([kind]) => kind !== 'token' || isAdmin()),
+      )}
+      {choice(
+        'period',
+        'period',
+        'anyTime',
+        Array.from(periodsMs.keys(), (name) => [name, name]),
+      )}
+      {field('app', 'app')}
+      {field('name', 'auditName')}
+    </search>
+  );
+}
+
+const subjectColumn: Column<Entry> = { title: 'auditSubject', cell: (entry) => <Subject of={entry} /> };
+
+function Subject({ of: { action, app, name, run } }: { of: Entry }): VNode {
+  if (app === null) return <span>{name}</span>;
+  const isJob = name !== null && !action.startsWith('calendar.');
+  const label = name === null ? app : `${app} / ${name}`;
+  return (
+    <span>
+      <a href={linkTo(isJob ? ['apps', app, 'jobs', name] : ['apps', app, run === null ? 'settings' : 'runs'])}>
+        {label}
+      </a>{' '}
+      {run !== null && (
+        <a class="id" href={linkTo(['runs', run])}>
+          {run}
+        </a>
+      )}
+    </span>
+  );
+}

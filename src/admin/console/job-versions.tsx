@@ -1,0 +1,92 @@
+import type { VNode } from 'preact';
+import { useState } from 'preact/hooks';
+import type { Action } from './actions.js';
+import { get, pathOf, send } from './api.js';
+import { type AuditPage, authorColumns, changesColumn, type Entry } from './audit-entries.js';
+import { ActionButton, Answer, List } from './list.js';
+import { useLoaded } from './loading.js';
+import { may } from './rights.js';
+import { linkTo } from './router.js';
+import { text } from './texts.js';
+
+const refreshMs = 10_000;
+const firstRows = 10;
+const rowsMax = 1_000;
+
+interface VersionsProps {
+  readonly app: string;
+  readonly name: string;
+  /** Changes whenever the job does. */
+  readonly stamp: string;
+  readonly onRestored: () => void;
+}
+
+const versionOf = ({ before, after }: Entry): number => (after ?? before)!.version!;
+
+/** A job's latest changes. A deleted job has them too. */
+export function JobVersions({ app, name, stamp, onRestored }: VersionsProps): VNode {
+  const [rows, setRows] = useState(firstRows);
+  const path = pathOf(['audit'], { app, name, kind: 'job', limit: String(rows) });
+  const loaded = useLoaded(`${path} ${stamp}`, refreshMs, (signal) => get<AuditPage>(path, signal));
+  const reload = (): void => {
+    loaded.reload();
+    onRestored();
+  };
+  return (
+    <section class="audit">
+      <h2>{text('versions')}</h2>
+      <Answer
+        of={loaded}
+        show={({ entries, next }) => (
+          <List
+            rows={next === null ? withEarlier(entries) : entries}
+            nameOf={({ id }) => id}
+            empty="noVersions"
+            columns={[{ title: 'version', cell: versionOf }, ...authorColumns, changesColumn]}
+            buttons={(entry) =>
+              entry === currentIn(entries) ? (
+                <span class="quiet">{text('currentVersion')}</span>
+              ) : (
+                may('manage', app) && (
+                  <ActionButton action={restore} row={entry} name={String(versionOf(entry))} onDone={reload} />
+                )
+              )
+            }
+          />
+        )}
+      />
+      <nav class="pages">
+        {loaded.value?.next != null && rows < rowsMax && (
+          <button type="button" onClick={() => setRows(10 * rows)}>
+            {text('olderVersions')}
+          </button>
+        )}
+        <a href={linkTo(['audit'], { app, name })}>{text('wholeAudit')}</a>
+      </nav>
+    </section>
+  );
+}
+
+/** If the trail begins with a change, adds the version that this change has replaced. */
+function withEarlier(entries: readonly Entry[]): readonly Entry[] {
+  const first = entries.findLast((entry) => !isPause(entry));
+  if (first?.action !== 'job.change') return entries;
+  const unknown = { time: null, who: null, via: null, changes: [] };
+  return [...entries, { ...first, ...unknown, id: '', action: 'earlierVersion', before: null, after: first.before }];
+}
+
+const isPause = ({ action }: Entry): boolean => action === 'job.pause' || action === 'job.resume';
+
+/** The entry that has made the job's settings what they are. */
+function currentIn(entries: readonly Entry[]): Entry | undefined {
+  const latest = entries.find((entry) => !isPause(entry));
+  return latest?.action === 'job.delete' ? undefined : latest;
+}
+
+const restore: Action<Entry> = {
+  name: 'restoreVersion',
+  question: 'restoreSure',
+  applies: (entry) => !isPause(entry),
+  perform: (entry) =>
+    send('POST', pathOf(['apps', entry.app!, 'jobs', entry.name!, 'restore']), { version: versionOf(entry) }),
+};

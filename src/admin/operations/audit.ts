@@ -1,0 +1,70 @@
+/** The entries of the audit trail as JSON, for the HTTP API and `taskctl`. */
+import type { AuditEntry, AuditValue, JobVersion } from '../../client/audit/audit-entry.js';
+import { jobJson } from '../../text/job-views.js';
+import { jsonText, payloadValue } from '../../text/json.js';
+import { isoInstant } from '../../text/shown-instants.js';
+
+type Fields = Record<string, unknown>;
+
+export interface FieldChange {
+  readonly field: string;
+  readonly before: unknown;
+  readonly after: unknown;
+}
+
+export function auditJson(entry: AuditEntry): Fields {
+  const { id, timeMs, who, tokenId, via, action, app, name, run, before, after } = entry;
+  return {
+    ...{ id, time: isoInstant(timeMs), who: who || null, tokenId: tokenId || null, via: via || null },
+    ...{ action, app: app || null, name: name || null, run: run || null },
+    before: before === undefined ? null : valueJson(before),
+    after: after === undefined ? null : valueJson(after),
+    changes: changesOf(entry),
+  };
+}
+
+/** The fields that differ. A field with its default is null. For `days`, only the removed and the added days are given. */
+export function changesOf(entry: AuditEntry): FieldChange[] {
+  const [before, after] = [entry.before, entry.after].map((value) => valueJson(value ?? {})) as [Fields, Fields];
+  if (entry.before?.days !== undefined && entry.after?.days !== undefined) {
+    const [old, now] = [new Set(entry.before.days), new Set(entry.after.days)];
+    before['days'] = [...old].filter((day) => !now.has(day));
+    after['days'] = [...now].filter((day) => !old.has(day));
+  }
+  return [...new Set([...Object.keys(before), ...Object.keys(after)])]
+    .filter((field) => field !== 'version')
+    .map((field) => ({ field, before: given(field, before[field]), after: given(field, after[field]) }))
+    .filter((change) => jsonText(change.before) !== jsonText(change.after));
+}
+
+/** What `jobJson` and `valueJson` show for a setting that wasn't given. */
+const defaults: Fields = { dialect: 'cron', attemptsMax: 0, priority: 0, paused: false };
+
+function given(field: string, value: unknown): unknown {
+  const isEmptyList = Array.isArray(value) && value.length === 0 && field !== 'arguments' && field !== 'value';
+  return value === undefined || value === defaults[field] || isEmptyList ? null : value;
+}
+
+function valueJson({ job, payload, omitted, limits, paused, dueMs, fireMs, token, ...plain }: AuditValue): Fields {
+  const payloadName = plain.signal === undefined ? 'arguments' : 'value';
+  return {
+    ...(job && settingsJson(job)),
+    ...plain,
+    ...(payload && { [payloadName]: payloadValue(payload) }),
+    ...(omitted && { omitted }),
+    ...limits,
+    ...(paused && { paused: paused.app, pausedProcessors: paused.processors }),
+    ...(dueMs !== undefined && { due: isoInstant(dueMs) }),
+    ...(fireMs !== undefined && { fire: isoInstant(fireMs) }),
+    ...(token && {
+      ...{ id: token.id, rights: token.rights },
+      ...{ expires: isoInstant(token.expiresMs), revoked: isoInstant(token.revokedMs) },
+    }),
+  };
+}
+
+function settingsJson(version: JobVersion): Fields {
+  const job = { ...version, shard: 0, generation: 0, fires: 0, skipped: 0, refusal: '', problem: '', warning: '' };
+  const { app, name, nextFire, fires, skipped, refusal, warning, problem, ...settings } = jobJson(job);
+  return settings;
+}

@@ -1,0 +1,17 @@
+/** The actions that the audit trail lists. */
+
+export const auditKinds = ['job', 'run', 'app', 'calendar', 'limits', 'token'] as const;
+/** What an entry of the audit trail is about. */
+export type AuditKind = (typeof auditKinds)[number];
+
+// biome-ignore format: one line for each kind
+export const auditActions = [
+  'job.create', 'job.change', 'job.pause', 'job.resume', 'job.delete',
+  'run.start', 'run.backfill', 'run.cancel', 'run.signal', 'run.hurry', 'run.replay', 'run.purge',
+  'app.pause', 'app.resume', 'app.split', 'app.merge', 'app.delete',
+  'calendar.create', 'calendar.change', 'calendar.delete',
+  'limits.change',
+  'token.issue', 'token.revoke',
+] as const;
+/** What was done. The part before the dot is the `AuditKind`. */
+export type AuditAction = (typeof auditActions)[number];

@@ -1,0 +1,112 @@
+/** Answers searches in the audit trails of all shards, and writes changes of settings to the server's log. */
+import { ErrorCode, notReady, Retry, TaskdError } from '../../../base/errors.js';
+import type { Logger } from '../../../base/logger.js';
+import { type AuditPosition, auditPageMax, firstShardSource, newestFirst, splitSource } from '../../../model/audit.js';
+import { parseRunId } from '../../../model/run-id.js';
+import type { Peer, ServerCall } from '../../../net/rpc/service.js';
+import { taskd } from '../../../net/wire/generated/messages.js';
+import type { AppDirectory } from '../apps/app-directory.js';
+import { type AuditTrail, bytesOf, type KeptEntry, type NewEntry } from '../core/audit/audit-trail.js';
+import { replayRulesTeam } from '../core/replay-rules.js';
+import type { QueryService } from '../queries/query-service.js';
+import { checkMayViewApp, mayViewApp } from '../rights.js';
+import type { ShardDriver } from '../shard/shard-driver.js';
+
+/** A page ends early at this size. */
+const pageBytesMax = 512 * 1024;
+
+interface Found extends AuditPosition {
+  readonly app: string;
+  readonly entry: KeptEntry;
+}
+
+export class AuditService {
+  readonly #apps: AppDirectory;
+  readonly #drivers: readonly ShardDriver[];
+  readonly #queries: QueryService;
+
+  constructor(logger: Logger, apps: AppDirectory, drivers: readonly ShardDriver[], queries: QueryService) {
+    this.#queries = queries;
+    this.#apps = apps;
+    this.#drivers = drivers;
+    for (const driver of drivers) {
+      driver.core.audit.onAdded = ({ author, action, appId, name, run }: NewEntry): void => {
+        if (!driver.core.isActive || !author?.name || run != null) return;
+        const who = { token: author.name, tokenId: author.tokenId };
+        logger.info({ ...who, action, app: apps.nameOf(appId ?? 0), about: name }, 'a setting was changed');
+      };
+    }
+  }
+
+  read(request: taskd.ReadAuditRequest, call: ServerCall<taskd.IReadAuditResponse>): void {
+    if (request.app !== '') checkMayViewApp(request.app, call.peer);
+    const answer = (): void => call.reply(this.#page(request, call.peer));
+    const home = this.#drivers[this.#apps.find(request.app)?.shard ?? -1];
+    if (home === undefined) answer();
+    else this.#queries.whenApplied(home, undefined, call, answer);
+  }
+
+  #page(request: taskd.ReadAuditRequest, peer: Peer): taskd.IReadAuditResponse {
+    const count = Math.min(request.countMax || auditPageMax, auditPageMax);
+    const found = this.#search(request, peer, count + 1);
+    let bytes = 0;
+    const page = found.slice(0, count).filter(({ entry }) => (bytes += entry.encoded.length) <= pageBytesMax);
+    return {
+      entries: page.map(({ source, app, entry }) => ({ source, app, entry: taskd.AuditEntry.decode(bytesOf(entry)) })),
+      more: page.length < found.length,
+      hasTokens: peer.principal?.isServer === true,
+    };
+  }
+
+  /** Returns the newest `count` entries that match. */
+  #search(request: taskd.ReadAuditRequest, peer: Peer, count: number): Found[] {
+    const { name, sinceMs } = request;
+    const before = request.before as AuditPosition | null | undefined;
+    const prefix = request.kind && `${request.kind}.`;
+    const who = request.who.toLowerCase();
+    const run = request.run === '' ? undefined : parseRunId(request.run);
+    let found: Found[] = [];
+    let oldestMs = sinceMs;
+    for (const [source, trail] of this.#trails(request.app)) {
+      const shard = source - firstShardSource;
+      if (run !== undefined && run.shard !== shard) continue;
+      for (const { appId, entries } of trail.series()) {
+        const app = this.#apps.withId(appId);
+        if (app === undefined || (request.app !== '' && app.name !== request.app)) continue;
+        if (!mayViewApp(app.name, peer) || !entries[0]!.who.toLowerCase().includes(who)) continue;
+        for (let i = entries.length - 1; i >= 0; i--) {
+          const entry = entries[i]!;
+          const { timeMs, sequence, action } = entry;
+          if (timeMs < oldestMs || !action.startsWith(prefix) || (name !== '' && entry.name !== name)) continue;
+          if (run !== undefined && entry.run !== run.run) continue;
+          // A split app is deleted in each of its shards.
+          if (action === 'app.delete' && shard !== app.shard) continue;
+          const candidate = { timeMs, source, sequence, app: app.name, entry };
+          if (before != null && newestFirst(before, candidate) >= 0) continue;
+          if (found.push(candidate) < 4 * count) continue;
+          found = found.sort(newestFirst).slice(0, count);
+          oldestMs = found.at(-1)!.timeMs;
+        }
+      }
+    }
+    return found.sort(newestFirst).slice(0, count);
+  }
+
+  /** The trails that can have entries of `app`, or all if it is empty. Throws NOT_READY if one is incomplete. */
+  #trails(name: string): [source: number, trail: AuditTrail][] {
+    if (!this.#apps.isCaughtUp) throw notReady('the scheduler is starting and is still reading the list of apps', 100);
+    const app = this.#apps.find(name);
+    const shards = app === undefined ? [] : [app.shard, ...this.#apps.extraShards(app.appId)];
+    const drivers = this.#drivers.filter(({ shard }) => name === '' || shards.includes(shard));
+    for (const { shard, core, isFollowing, isReadOnly, isDamaged } of drivers) {
+      if (isDamaged) continue;
+      if (!isFollowing && !isReadOnly) throw notReady(`the scheduler is still reading shard ${shard}: try again`, 100);
+      if (core.owner !== undefined && core.rules < replayRulesTeam) {
+        const text = 'the audit trail begins when no scheduler of an older release is running: update them first';
+        throw new TaskdError(ErrorCode.NOT_READY, text, { retry: Retry.NEVER });
+      }
+    }
+    const trails = drivers.map(({ shard, core }): [number, AuditTrail] => [firstShardSource + shard, core.audit]);
+    return [[splitSource, this.#apps.splits.audit], ...trails];
+  }
+}

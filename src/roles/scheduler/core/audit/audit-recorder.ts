@@ -1,0 +1,267 @@
+/**
+ * Adds the commands that replay applies to the shard's audit trail. It looks at the state before and after a record, so
+ * a command that is refused, repeated or changes nothing leaves no entry. The entry comes from the same record as the
+ * change, so no crash can keep one without the other.
+ */
+import { digestOf } from '../../../../base/digest.js';
+import { authorIn } from '../../../../model/audit.js';
+import type { AuditAction } from '../../../../model/audit-actions.js';
+import { attemptsDefault } from '../../../../model/retry-defaults.js';
+import { taskd } from '../../../../net/wire/generated/messages.js';
+import type { StoredRecord } from '../../../../storage/batch/record.js';
+import { noBytes, tryDecode } from '../hot-records.js';
+import type { Job } from '../jobs/job-table.js';
+import type { ShardState } from '../shard-state.js';
+import type { NewEntry } from './audit-trail.js';
+
+const { RecordType, RunState } = taskd;
+
+type Value = taskd.AuditValue.$Properties;
+/** An entry without its time. Its author is that of the record, unless it has its own. */
+type Change = Omit<NewEntry, 'timeMs'>;
+/** Called once the record has taken effect. Returns what it has changed. */
+type Changes = () => readonly Change[];
+
+const payloadBytesMax = 16 * 1024;
+
+/** True if the trail can get an entry from a client's record of this type, even if the record has no author. */
+export function isAuditedCommand(type: number): boolean {
+  return watchers.has(type) && type !== RecordType.RUN_SUBMIT && type !== RecordType.JOB_PLANNED;
+}
+
+/** True if replay must pass the record to `applyAudited`. */
+export function isAudited({ type, headers }: StoredRecord): boolean {
+  return type === RecordType.RUN_SUBMIT ? headers.length > 0 : isWatched[type] === 1;
+}
+
+/** Calls `apply`, which applies the record and returns true if it took effect. Returns that result. */
+export function applyAudited(state: ShardState, record: StoredRecord, apply: () => boolean): boolean {
+  const changes = watchers.get(record.type)!(state, record);
+  if (!apply()) return false;
+  const author = authorIn(record.headers) ?? null;
+  for (const change of changes?.() ?? []) state.audit.add({ author, ...change, timeMs: state.appendMs });
+  return true;
+}
+
+type Watcher = (state: ShardState, record: StoredRecord) => Changes | undefined;
+
+function watcher<M>(
+  codec: { decode(value: Uint8Array): M },
+  watch: (state: ShardState, message: M, record: StoredRecord) => Changes | undefined,
+): Watcher {
+  return (state, record) => {
+    const message = tryDecode(codec, record.value ?? noBytes);
+    return message === undefined ? undefined : watch(state, message, record);
+  };
+}
+
+// Jobs and apps.
+
+/** A proposal changes nothing until the owner accepts it, so it only keeps its author. */
+function proposed({ jobs }: ShardState, { appId, name }: taskd.JobPause, { headers }: StoredRecord): Changes {
+  return () => {
+    jobs.find(appId, name)!.proposals.at(-1)!.author = authorIn(headers);
+    return [];
+  };
+}
+
+function planned({ jobs }: ShardState, { appId, name }: taskd.JobPlanned): Changes | undefined {
+  const job = jobs.find(appId, name);
+  const proposal = job?.proposals[0];
+  if (job === undefined || proposal === undefined) return undefined;
+  const before = jobValue(job);
+  return () => {
+    const after = jobValue(job);
+    if (isSame(before, after)) return [];
+    const action = before === null ? 'job.create' : proposal.kind === 'put' ? 'job.change' : `job.${proposal.kind}`;
+    return [{ action: action as AuditAction, author: proposal.author ?? null, appId, name, before, after }];
+  };
+}
+
+function jobDeleted({ jobs }: ShardState, { appId, name }: taskd.JobDelete): Changes {
+  const changes = deletionOf(jobs.find(appId, name));
+  return () => changes;
+}
+
+function deletionOf(job: Job | undefined): Change[] {
+  return job?.isInForce ? [{ action: 'job.delete', appId: job.appId, name: job.name, before: jobValue(job) }] : [];
+}
+
+function jobValue(job: Job): Value | null {
+  if (!job.isInForce) return null;
+  const { retry, policy, jobPolicy } = job.put!;
+  // A setting that has its default must be encoded like an absent one. `jobs.update` spells out the attempts.
+  const attemptsMax = retry?.attemptsMax === attemptsDefault ? 0 : (retry?.attemptsMax ?? 0);
+  const delaysMs = retry?.delaysMs ?? [];
+  const settings = {
+    ...job.put,
+    description: job.description || null,
+    owner: job.owner || null,
+    dialect: job.dialect,
+    paused: job.paused,
+    retry: attemptsMax + delaysMs.length > 0 ? { attemptsMax, delaysMs } : null,
+    policy: policy && taskd.RunPolicy.encode(policy).len > 0 ? policy : null,
+    jobPolicy: jobPolicy && taskd.JobPolicy.encode(jobPolicy).len > 0 ? jobPolicy : null,
+  };
+  return { job: settings, version: job.version, ...payloadValue(job.arguments) };
+}
+
+function payloadValue(payload: Uint8Array | null | undefined): Value {
+  if (!payload?.length) return {};
+  if (payload.length <= payloadBytesMax) return { payload };
+  return { omittedBytes: payload.length, omittedDigest: digestOf(payload) };
+}
+
+function isSame(a: Value | null, b: Value | null): boolean {
+  if (a === null || b === null) return a === b;
+  const encoded = (value: Value): Uint8Array => taskd.AuditValue.encode({ ...value, version: null }).finish();
+  return Buffer.compare(encoded(a), encoded(b)) === 0;
+}
+
+/** Compares what `read` returns before and after the record. */
+function compared(read: () => Value | null, describe: (before: Value | null, after: Value | null) => Change): Changes {
+  const before = read();
+  return () => {
+    const after = read();
+    return isSame(before, after) ? [] : [{ ...describe(before, after), before, after }];
+  };
+}
+
+function limited({ queues }: ShardState, { appId }: Pick<taskd.AppLimits, 'appId'>): Changes {
+  const read = (): Value => {
+    const { concurrency, rate } = queues.apps.get(appId)?.limits ?? {};
+    return { limits: { concurrency: concurrency || null, rate: rate ?? null } };
+  };
+  return compared(read, () => ({ action: 'limits.change', appId }));
+}
+
+function paused({ queues }: ShardState, { appId, pause }: taskd.AppPause): Changes {
+  const read = (): Value => ({ paused: queues.apps.get(appId)?.pauses?.shown() ?? {} });
+  return compared(read, () => ({ action: pause ? 'app.pause' : 'app.resume', appId }));
+}
+
+function calendarChanged({ queues }: ShardState, appId: number, name: string): Changes {
+  const read = (): Value | null => {
+    const days = queues.apps.get(appId)?.calendars.get(name);
+    return days === undefined ? null : { calendar: { days: [...days].sort((a, b) => a - b) } };
+  };
+  return compared(read, (before, after) => {
+    const action = before === null ? 'calendar.create' : after === null ? 'calendar.delete' : 'calendar.change';
+    return { action, appId, name };
+  });
+}
+
+/** Each job, calendar and limit of the app gets its own entry, which has its last value. */
+function appDeleted(state: ShardState, { appId }: taskd.AppDelete): Changes | undefined {
+  const app = state.queues.apps.get(appId);
+  if (app?.isDeleted) return undefined;
+  const jobs = state.jobs.ofApp(appId).sort((a, b) => a.generation - b.generation);
+  const deletions = jobs.flatMap(deletionOf);
+  const calendars = [...(app?.calendars.keys() ?? [])].map((name) => calendarChanged(state, appId, name));
+  const others = [...calendars, limited(state, { appId })];
+  return () => [...deletions, ...others.flatMap((changes) => changes()), { action: 'app.delete', appId }];
+}
+
+// Runs.
+
+/** Returns the fields of an entry that name a run, or undefined if there is no such run. */
+function aboutRun({ runs, queues, jobs }: ShardState, run: number): Omit<Change, 'action'> | undefined {
+  const row = runs.find(run);
+  if (row === 0) return undefined;
+  const job = runs.job.get(row);
+  return { appId: queues.of(row).app.id, name: job === 0 ? '' : jobs.at(job).name, run };
+}
+
+/** The log doesn't say whether a waiting run is due, so the trail has fewer states than a run. */
+function stateOf({ runs }: ShardState, run: number): string {
+  const row = runs.find(run);
+  if (runs.state.get(row) === RunState.CANCELLING) return 'cancelling';
+  if (runs.isLive(row)) return runs.isLeased(row) ? 'running' : 'waiting';
+  return runs.isDeadLetter(row) ? 'dead' : 'ended';
+}
+
+function started(state: ShardState, run: number, action: AuditAction, given: Value): Changes {
+  return () => {
+    const { runs, queues, bad } = state;
+    const row = runs.find(run);
+    if (row === 0 || runs.state.get(row) === RunState.REFUSED || bad.has(run)) return [];
+    return [{ action, ...aboutRun(state, run), after: { processor: queues.of(row).processor, ...given } }];
+  };
+}
+
+function submitted(state: ShardState, submit: taskd.RunSubmit, record: StoredRecord): Changes | undefined {
+  if (submit.parent != null || authorIn(record.headers) === undefined) return undefined;
+  return started(state, record.offset, 'run.start', payloadValue(submit.arguments));
+}
+
+function jobRun(state: ShardState, message: taskd.JobRun, { offset }: StoredRecord): Changes {
+  const fireMs = message.fireMs ?? null;
+  const action = fireMs === null ? 'run.start' : 'run.backfill';
+  return started(state, offset, action, { fireMs, ...payloadValue(message.arguments) });
+}
+
+function onRun(state: ShardState, run: number, action: AuditAction, after: Value | null): Changes | undefined {
+  const about = aboutRun(state, run);
+  if (about === undefined) return undefined;
+  const before = { state: stateOf(state, run) };
+  return () => [{ action, ...about, before, after }];
+}
+
+function cancelled(state: ShardState, { run, isSecond }: taskd.RunCancel): Changes | undefined {
+  const row = state.runs.find(run);
+  if (row === 0 || (stateOf(state, run) === 'cancelling' && !isSecond)) return undefined;
+  return onRun(state, run, 'run.cancel', null);
+}
+
+function hurried(state: ShardState, { run }: taskd.RunHurry): Changes | undefined {
+  const about = aboutRun(state, run);
+  if (about === undefined) return undefined;
+  const row = state.runs.find(run);
+  // A suspended run has no due time: each of its steps has one.
+  const before = state.journals.isSuspended(row) ? null : { dueMs: state.runs.due.get(row) };
+  return () => [{ action: 'run.hurry', ...about, before, after: { dueMs: state.appendMs } }];
+}
+
+function signalled(state: ShardState, { run, name, value }: taskd.RunSignal): Changes | undefined {
+  // The signal may go to the run's replay, even if the run itself is forgotten.
+  const row = state.journals.rowFor(run);
+  if (row === 0) return undefined;
+  const about = aboutRun(state, state.runs.id.get(row));
+  return () => [{ action: 'run.signal', ...about, after: { signal: name, ...payloadValue(value) } }];
+}
+
+const watchers: ReadonlyMap<number, Watcher> = new Map([
+  [RecordType.JOB_PUT, watcher<taskd.JobPause>(taskd.JobPause, proposed)],
+  [RecordType.JOB_PAUSE, watcher<taskd.JobPause>(taskd.JobPause, proposed)],
+  [RecordType.JOB_RESUME, watcher<taskd.JobPause>(taskd.JobPause, proposed)],
+  [RecordType.JOB_PLANNED, watcher<taskd.JobPlanned>(taskd.JobPlanned, planned)],
+  [RecordType.JOB_DELETE, watcher<taskd.JobDelete>(taskd.JobDelete, jobDeleted)],
+  [RecordType.APP_LIMITS, watcher<taskd.AppLimits>(taskd.AppLimits, limited)],
+  [RecordType.APP_PAUSE, watcher<taskd.AppPause>(taskd.AppPause, paused)],
+  [RecordType.APP_DELETE, watcher<taskd.AppDelete>(taskd.AppDelete, appDeleted)],
+  [
+    RecordType.CALENDAR_PUT,
+    watcher<taskd.CalendarPut>(taskd.CalendarPut, (state, { appId, calendar }) =>
+      calendarChanged(state, appId, calendar?.name ?? ''),
+    ),
+  ],
+  [RecordType.RUN_SUBMIT, watcher<taskd.RunSubmit>(taskd.RunSubmit, submitted)],
+  [RecordType.JOB_RUN, watcher<taskd.JobRun>(taskd.JobRun, jobRun)],
+  [RecordType.RUN_CANCEL, watcher<taskd.RunCancel>(taskd.RunCancel, cancelled)],
+  [RecordType.RUN_HURRY, watcher<taskd.RunHurry>(taskd.RunHurry, hurried)],
+  [RecordType.RUN_SIGNAL, watcher<taskd.RunSignal>(taskd.RunSignal, signalled)],
+  [
+    RecordType.RUN_REPLAY,
+    watcher<taskd.RunReplay>(taskd.RunReplay, (state, { run }, { offset }) =>
+      onRun(state, run, 'run.replay', { newRun: offset }),
+    ),
+  ],
+  [
+    RecordType.RUN_DISCARD,
+    watcher<taskd.RunDiscard>(taskd.RunDiscard, (state, { run }) => onRun(state, run, 'run.purge', null)),
+  ],
+]);
+
+/** `watchers.has`, for the path of every record. */
+const isWatched = new Uint8Array(128);
+for (const type of watchers.keys()) isWatched[type] = 1;

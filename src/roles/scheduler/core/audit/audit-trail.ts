@@ -1,0 +1,126 @@
+/**
+ * The audit entries of one log, in a bounded amount of memory.
+ *
+ * A *series* has the entries of one author in one app: either those about runs, or those about settings. A full trail
+ * drops the oldest entries of its largest series. So an application that signals runs all day displaces only its own
+ * signals. If no series is large, the oldest entry of all goes.
+ */
+import type { AuditAction } from '../../../../model/audit-actions.js';
+import { taskd } from '../../../../net/wire/generated/messages.js';
+
+/** Part of the replay rules: all schedulers must keep the same entries. */
+export const trailBytesMax: number = 4 * 1024 * 1024;
+/** Estimated memory of an entry, besides its encoding. */
+const overheadBytes = 160;
+/** A series above this size gives way before the others. */
+const largeBytes = trailBytesMax / 16;
+/** Entries are dropped in steps of this size, because each step sorts the series. */
+const stepBytes = trailBytesMax / 64;
+
+/** An entry, with the fields that searches need. */
+export interface KeptEntry {
+  readonly sequence: number;
+  readonly timeMs: number;
+  readonly action: string;
+  readonly name: string;
+  /** The run that the entry is about, or -1. */
+  readonly run: number;
+  /** The author's name, or `Author.via` if there is none. */
+  readonly who: string;
+  /** The encoded `AuditEntry` as a Latin-1 string, which takes less memory than a byte array. */
+  readonly encoded: string;
+}
+
+export interface Series {
+  readonly key: string;
+  readonly appId: number;
+  /** Oldest first. Never empty. */
+  readonly entries: KeptEntry[];
+  bytes: number;
+}
+
+export type NewEntry = Omit<taskd.AuditEntry.$Properties, 'sequence' | 'action'> & { readonly action: AuditAction };
+
+export const bytesOf = ({ encoded }: KeptEntry): Uint8Array => Buffer.from(encoded, 'latin1');
+const sizeOf = ({ encoded }: KeptEntry): number => encoded.length + overheadBytes;
+
+export class AuditTrail {
+  /** Called for each new entry, but not for those of a checkpoint. */
+  onAdded: (entry: NewEntry) => void = () => {};
+  readonly #series = new Map<string, Series>();
+  #bytes = 0;
+  #size = 0;
+  /** The newest entry is never dropped, so a checkpoint has this number too. */
+  #sequence = 0;
+
+  get size(): number {
+    return this.#size;
+  }
+
+  series(): Iterable<Series> {
+    return this.#series.values();
+  }
+
+  add(entry: NewEntry): void {
+    const numbered = { ...entry, sequence: this.#sequence + 1 };
+    this.#keep(numbered, taskd.AuditEntry.encode(numbered).finish());
+    if (this.#bytes > trailBytesMax) this.#makeRoom();
+    this.onAdded(entry);
+  }
+
+  /** The entries for a checkpoint, oldest first. */
+  saved(): KeptEntry[] {
+    return [...this.#series.values()].flatMap(({ entries }) => entries).sort((a, b) => a.sequence - b.sequence);
+  }
+
+  restore(bytes: Uint8Array): void {
+    this.#keep(taskd.AuditEntry.decode(bytes), bytes);
+  }
+
+  #keep(entry: taskd.AuditEntry.$Properties, bytes: Uint8Array): void {
+    const { author } = entry;
+    const appId = entry.appId ?? 0;
+    const kept: KeptEntry = {
+      sequence: entry.sequence!,
+      timeMs: entry.timeMs ?? 0,
+      action: entry.action!,
+      name: entry.name ?? '',
+      run: entry.run ?? -1,
+      who: author?.name || author?.via || '',
+      encoded: Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length).toString('latin1'),
+    };
+    const key = `${appId} ${kept.run < 0} ${kept.who}`;
+    const series = this.#series.get(key) ?? { key, appId, entries: [], bytes: 0 };
+    this.#series.set(key, series);
+    series.entries.push(kept);
+    series.bytes += sizeOf(kept);
+    this.#bytes += sizeOf(kept);
+    this.#size++;
+    this.#sequence = kept.sequence;
+  }
+
+  #makeRoom(): void {
+    const all = [...this.#series.values()];
+    // Break ties by age, because the order of the map differs after a checkpoint.
+    const largest = all.sort((a, b) => b.bytes - a.bytes || a.entries[0]!.sequence - b.entries[0]!.sequence)[0]!;
+    const isLarge = largest.bytes > largeBytes;
+    let excess = this.#bytes - trailBytesMax + stepBytes;
+    let keptFrom = 0;
+    for (const entry of isLarge ? largest.entries : this.saved()) {
+      if (excess <= 0 || entry.sequence === this.#sequence) break;
+      excess -= sizeOf(entry);
+      keptFrom = entry.sequence + 1;
+    }
+    for (const series of isLarge ? [largest] : all) this.#dropBefore(series, keptFrom);
+  }
+
+  #dropBefore(series: Series, sequence: number): void {
+    const count = series.entries.findIndex((entry) => entry.sequence >= sequence);
+    for (const entry of series.entries.splice(0, count < 0 ? series.entries.length : count)) {
+      series.bytes -= sizeOf(entry);
+      this.#bytes -= sizeOf(entry);
+      this.#size--;
+    }
+    if (series.entries.length === 0) this.#series.delete(series.key);
+  }
+}

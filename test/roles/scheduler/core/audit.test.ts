@@ -1,0 +1,89 @@
+import { authorHeaders } from '../../../../src/model/audit.js';
+import { taskd } from '../../../../src/net/wire/generated/messages.js';
+import { AuditTrail, bytesOf, trailBytesMax } from '../../../../src/roles/scheduler/core/audit/audit-trail.js';
+import { replayRulesTeam } from '../../../../src/roles/scheduler/core/replay-rules.js';
+import { ShardCore } from '../../../../src/roles/scheduler/core/shard-core.js';
+import { BatchClass } from '../../../../src/storage/batch/header.js';
+import type { NewRecord } from '../../../../src/storage/batch/record.js';
+import t from '../../../support/tap.js';
+import { appId, encode, everyPlanner, Harness, Outcome } from './harness.js';
+
+const by = (name: string, record: NewRecord): NewRecord => ({ ...record, headers: authorHeaders({ name }) });
+const lines = ({ audit }: ShardCore): string[] => audit.saved().map(({ who, action }) => `${who} ${action}`);
+const { RecordType } = taskd;
+
+function owned(rules?: number): Harness {
+  const h = new Harness();
+  h.acquire('me', rules);
+  return h;
+}
+
+t.test('only commands that change something get an entry', (t) => {
+  const h = owned();
+  h.client(by('ann', encode.put({})));
+  h.client(by('same', encode.put({ retry: {}, priority: 0 })));
+  h.client(by('refused', encode.put({ priority: 1, expectedVersion: 0 })));
+  h.client(by('bob', encode.put({ priority: 2 })));
+  for (const name of ['cat', 'again']) h.client(by(name, encode.pause()));
+  for (const name of ['dan', 'again']) h.client(by(name, encode.pauseApp({})));
+  for (const name of ['eve', 'again']) h.client(by(name, encode.remove()));
+  t.strictSame(lines(h.core), ['ann job.create', 'bob job.change', 'cat job.pause', 'dan app.pause', 'eve job.delete']);
+  const { before, after } = taskd.AuditEntry.decode(bytesOf(h.core.audit.saved()[1]!));
+  t.strictSame([before!.job!.priority, after!.job!.priority], [0, 2]);
+  t.strictSame(h.replica().audit.saved(), h.core.audit.saved());
+  t.end();
+});
+
+t.test('a submission is listed only if it has an author', (t) => {
+  const h = owned();
+  const worker = h.worker();
+  h.client(encode.submit({}));
+  const { run, token } = h.dispatch();
+  h.report(worker, { run, token, outcome: Outcome.OUTCOME_FAILED, nonRetryable: true });
+  const replay = h.client(by('ann', encode.replay(run)));
+  h.client(by('again', encode.replay(run)));
+  const signal = taskd.RunSignal.encode({ run: replay, name: 'go' }).finish();
+  h.client(by('bob', { type: RecordType.RUN_SIGNAL, value: signal }));
+  const later = h.client(by('cat', encode.submit({ processor: 'other', delayMs: 60_000 })));
+  h.client(by('dan', { type: RecordType.RUN_HURRY, value: taskd.RunHurry.encode({ run: later }).finish() }));
+  for (const name of ['eve', 'again']) h.client(by(name, encode.cancel(later)));
+  t.strictSame(lines(h.core), ['ann run.replay', 'bob run.signal', 'cat run.start', 'dan run.hurry', 'eve run.cancel']);
+  t.end();
+});
+
+t.test('a checkpoint keeps the trail of a deleted app, and the author of a waiting change', (t) => {
+  const h = owned();
+  h.client(by('ann', encode.put({})));
+  h.client(by('bob', { type: RecordType.APP_DELETE, value: taskd.AppDelete.encode({ appId }).finish() }));
+  h.append([by('cat', encode.put({}))], BatchClass.CLIENT);
+  const loaded = new ShardCore(h.nowMs, { planner: everyPlanner });
+  loaded.checkpoints.load(Buffer.concat(h.core.checkpoints.save()), h.nowMs);
+  h.settle();
+  loaded.replay(h.log.at(-1)!, h.nowMs);
+  t.strictSame(lines(loaded), ['ann job.create', 'bob job.delete', 'bob app.delete', 'cat job.create']);
+  t.strictSame(loaded.audit.saved(), h.core.audit.saved());
+  t.end();
+});
+
+t.test('older rules keep no trail', (t) => {
+  const h = owned(replayRulesTeam - 1);
+  h.client(by('ann', encode.put({})));
+  t.strictSame(lines(h.core), []);
+  t.end();
+});
+
+t.test('a full trail drops the entries of its busiest author, or else the oldest', (t) => {
+  const trail = new AuditTrail();
+  const after = { payload: new Uint8Array(10_000) };
+  const add = (name: string): void => trail.add({ action: 'run.signal', appId, run: 1, author: { name }, after });
+  const bytes = (): number => trail.saved().reduce((sum, { encoded }) => sum + encoded.length, 0);
+  add('person');
+  for (let i = 0; i < 1_000; i++) add('application');
+  t.equal(trail.saved()[0]!.who, 'person');
+  t.ok(bytes() <= trailBytesMax && bytes() > trailBytesMax * 0.9);
+  for (let i = 0; i < 1_000; i++) add(`author ${i}`);
+  t.match(trail.saved()[0]!.who, /^author/);
+  t.equal(trail.saved().at(-1)!.who, 'author 999');
+  t.ok(bytes() <= trailBytesMax);
+  t.end();
+});
