@@ -6,6 +6,8 @@
  *   --seconds S   length of a phase; default 6
  *   --rounds N    default 7
  *   --jobs N      instead, measure the pages of jobs with N jobs: see job-pages.ts
+ *   --failures    instead, times the page of failures, with --dead N dead letters (default 100,000) in each of
+ *                 --shards N (default 16), and --ended N other ended runs (default 1,000,000)
  */
 import { readFileSync } from 'node:fs';
 import { setTimeout as elapse } from 'node:timers/promises';
@@ -13,6 +15,7 @@ import { Worker } from '../../src/worker/worker.js';
 import { browserMissing, startBrowser } from '../browser.js';
 import { withServer } from '../temporary-server.js';
 import type { BenchArguments, BenchResult } from './bench.js';
+import { measureFailures } from './console-failures.js';
 import { measureJobPages } from './job-pages.js';
 import { percentile, steadyLoad } from './steady-load.js';
 
@@ -31,6 +34,7 @@ export async function run(args: BenchArguments): Promise<BenchResult> {
     const jobs = Number(args['jobs']);
     return { name: 'console', metrics: await measureJobPages(jobs), config: { jobs } };
   }
+  if (args['failures']) return measureFailures(args);
   if (browserMissing !== undefined) throw new Error(browserMissing);
   const seconds = Number(args['seconds'] ?? 6);
   const rounds = Number(args['rounds'] ?? 7);

@@ -96,6 +96,7 @@ export type {
   Selection,
 } from './jobs/bulk.js';
 export type { DeadReplayOptions } from './jobs/dead-letters.js';
+export type { FailureFilter, FailureGroup, Failures } from './jobs/failures.js';
 export type { JobChange } from './jobs/job-change.js';
 export type { JobSearch } from './jobs/job-search.js';
 export type { Period } from './jobs/jobs.js';

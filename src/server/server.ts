@@ -98,6 +98,7 @@ export class Server {
   readonly #config: ServerConfig;
   readonly #owner: ServerOwner;
   readonly #cutOff = new AbortController();
+  #http: HttpEntry | undefined;
   #protection: Protection | undefined;
   #kafka: KafkaCluster | undefined;
   #bucket: OpenBucket | undefined;
@@ -115,6 +116,15 @@ export class Server {
   /** The server's TLS and token checks. Undefined if security is off, or not set up yet. */
   get protection(): Protection | undefined {
     return this.#protection;
+  }
+
+  /** The best known address of the console, ending with a slash. Undefined if there is none, or before the start. */
+  get consoleUrl(): string | undefined {
+    const { publicUrl, needsTokens, adminListen } = this.#config;
+    if (publicUrl !== undefined) return publicUrl;
+    // Without tokens, the console answers only on loopback.
+    const isServed = adminListen !== undefined && (needsTokens || isLoopback(adminListen.host));
+    return isServed && this.#http !== undefined ? `${this.#http.url}/` : undefined;
   }
 
   /** Undefined until the roles have started. */
@@ -151,6 +161,7 @@ export class Server {
     }
     const space = await this.#space();
     const certificate = await this.#ownCertificate();
+    this.#http = httpEntry(config, certificate);
     const nodeId = config.nodeId ?? defaultNodeId(runtime, config.listen);
     const alarms = this.#startAlarms(nodeId);
     this.#bucket = config.bucket && (await openBucket(runtime.clock, config.bucket, this.#owner.environment));
@@ -279,7 +290,7 @@ export class Server {
       if (roles.includes('nameserver')) await new SecurityFolder(dataFolder).remove('admin');
       return undefined;
     }
-    const http = httpEntry(this.#config, certificate);
+    const http = this.#http;
     const cluster = await this.#joinOrCreate(nodeId, others, http);
     if (http !== undefined && cluster instanceof ClusterKeeper) await cluster.serveHttp(http);
     const isReplica = others.length > 0;

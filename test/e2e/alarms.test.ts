@@ -53,6 +53,7 @@ t.test('taskd reads the file of --alarms at its start, and again on SIGHUP', asy
   const write = (name: string): void =>
     writeFileSync(path, `receivers:\n  ${name}: { type: slack, url: "${hook.url}/s3cret" }\n`);
   const argv = ['standalone', '--data', join(folder, 'data'), '--port', '0', '--admin-port', '0', '--alarms', path];
+  argv.push('--public-url', 'https://ops.example.org/taskd');
   writeFileSync(path, 'receivers:\n  chat: { type: slack, url: s3cret }\n');
   const refused = await runProgram('taskd', argv);
   t.match(refused, { code: 2, err: /^taskd: --alarms: .*alarms.yaml:2, receivers.chat.url: must be a URL/ });
@@ -63,6 +64,7 @@ t.test('taskd reads the file of --alarms at its start, and again on SIGHUP', asy
   const client = new TaskdClient({ servers: [listen] });
   t.teardown(() => client.close());
   await client.alarms.test('chat');
+  t.match(hook.received[0]!.text, '"url":"https://ops.example.org/taskd/#/alarms"');
   write('team');
   const read = program.waitFor('the new file', (line) =>
     line.includes('--alarms file was reloaded') ? line : undefined,

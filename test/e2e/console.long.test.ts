@@ -13,6 +13,7 @@ import { MemoryLogger } from '../support/rpc-pair.js';
 import t, { type Test } from '../support/tap.js';
 import { useAudit } from './console-audit.js';
 import { useCharts } from './console-charts.js';
+import { replayGroup } from './console-failures.js';
 import * as forms from './console-forms.js';
 import { findJobs } from './console-jobs.js';
 import * as lists from './console-lists.js';
@@ -220,7 +221,7 @@ async function workWithJobs(t: Test, cluster: Cluster): Promise<void> {
 
   await page.getByRole('row', { name: 'weekly' }).getByRole('link', { name: 'Log' }).click();
   await shown(page, 'Replay of');
-  await page.keyboard.press('4');
+  await page.keyboard.press('6');
   await shown(page, 'Runs / capacity');
 
   await page.getByRole('link', { name: 'Topics' }).click();
@@ -383,6 +384,9 @@ t.test('the console', async (t) => {
   await t.test('Run again keeps the arguments, and a waiting run has no duration', (t) => runAgain(t, cluster, client));
   await t.test('charts count runs and lead to them', async (t) =>
     useCharts(t, await openPage(t, cluster), client, cluster.admin),
+  );
+  await t.test('failures are grouped, and one group is replayed', async (t) =>
+    replayGroup(t, await openPage(t, cluster), client, cluster.admin),
   );
   await t.test('rows stay under the pointer', async (t) =>
     lists.keepRowsInPlace(t, await openPage(t, cluster), client),

@@ -36,6 +36,7 @@ const pages = [
   'guide/cron.md',
   'guide/custom-picker.md',
   'guide/dead-letters.md',
+  'guide/failures.md',
   'guide/deadlines.md',
   'guide/debounce.md',
   'guide/delay.md',

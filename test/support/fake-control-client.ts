@@ -151,6 +151,11 @@ export const stats: AppStats = {
   ...{ failedAttemptsTotal: 8, lostTotal: 9, cancelledTotal: 10, expiredTotal: 12, replayedTotal: 11, workers: [] },
 };
 
+const failureGroup = {
+  ...{ id: '9f2c41d07be3', app: 'mail', job: '', processor: 'send', error: 'no\nhost', lastRun: '3:17' },
+  ...{ count: 2, isPartial: false, firstMs: nowMs - 9_000, lastMs: nowMs - 4_500 },
+};
+
 export const alarms: AlarmList = {
   alarms: [
     {
@@ -227,6 +232,7 @@ export function fakeClient(calls: unknown[][], failure?: Error): ControlClient {
     dead: {
       ...({} as ControlClient['dead']),
       list: answer('dead.list', [run]),
+      failures: answer('dead.failures', { groups: [failureGroup], total: 2, unread: 0, problems: [] }),
       get: answer('dead.get', run),
       replay: answer('dead.replay', { id: '3:19' }),
     },

@@ -4,12 +4,19 @@ import type { AlarmChange, AlarmMessage } from '../../model/alarm-rules.js';
 import { printable } from '../../text/output.js';
 import { duration } from '../../text/quantities.js';
 import { isoInstant } from '../../text/shown-instants.js';
+import { alarmUrl, type LinkedMessage } from './alarm-links.js';
 
 /**
  * The fields needed to describe an alarm. If `count` is above 0, the alarm is a summary: it stands for `count` dead
  * runs that did not each get an alarm.
  */
 export type DescribedAlarm = Omit<Alarm, 'receivers'> & { readonly count?: number };
+
+/** A line of a message, and the page of the console that shows more about it. */
+export interface Entry {
+  readonly text: string;
+  readonly url?: string | undefined;
+}
 
 const partLengthMax = 300;
 const nouns: Readonly<Record<string, readonly [one: string, many: string]>> = {
@@ -81,12 +88,42 @@ export function describe({ alarm }: AlarmChange): DescribedAlarm {
   return { kind, app, job, processor, run: id, sinceMs, error, limit, ready, count, ...(worker ? { worker } : {}) };
 }
 
+/** Returns a message as lines of plain text. Each link has its own line. See `entriesOf`. */
+export function linesOf(message: LinkedMessage, sizeMax: number, sizeOf: (text: string) => number): string[] {
+  return entriesOf(message, sizeMax, sizeOf).flatMap(({ text, url }) => (url === undefined ? [text] : [text, url]));
+}
+
 /**
- * Returns the lines of a message, limited to a total size of `sizeMax` as measured by `sizeOf`. If some alarms don't
- * fit, the last line says how many were omitted.
+ * Returns the entries of a message, limited to a total size of `sizeMax` as measured by `sizeOf`. If some alarms don't
+ * fit, the last entry says how many were omitted. A link is never cut.
  */
-export function linesOf(message: AlarmMessage, sizeMax: number, sizeOf: (text: string) => number): string[] {
-  if (message.kind === 'test') return ['This receiver gets alarms from taskd.'];
+export function entriesOf(message: LinkedMessage, sizeMax: number, sizeOf: (text: string) => number): Entry[] {
+  const url = message.consoleUrl && `${message.consoleUrl}#/alarms`;
+  if (message.kind === 'test') return [{ text: 'This receiver gets alarms from taskd.', url }];
+  const aboutServers = serverLines(message, sizeMax, sizeOf);
+  if (aboutServers !== undefined) return aboutServers.map((text) => ({ text }));
+  const linkSize = (link: string | undefined): number => (link === undefined ? 0 : sizeOf(link) + 1);
+  const entries: Entry[] = [];
+  let size = sizeOf(more(message.count)) + linkSize(url);
+  let left = message.count;
+  for (const change of message.alarms) {
+    const { reason } = change;
+    const alarm = describe(change);
+    const line = message.isOver ? [subjectOf(alarm), reason].filter(Boolean).join(': ') : lineOf(alarm);
+    const own = alarmUrl(message, change.alarm);
+    // Percent-encoding can make the link of a long name larger than the whole message may be.
+    const link = linkSize(own) > sizeMax / 2 ? url : own;
+    const room = sizeMax - size - linkSize(link) - 1;
+    if (sizeOf(line) > room && entries.length > 0) break;
+    entries.push({ text: cutTo(line, Math.max(room, partLengthMax), sizeOf), url: link });
+    size += sizeOf(line) + linkSize(link) + 1;
+    left -= alarm.count || 1;
+  }
+  return left > 0 ? [...entries, { text: more(left), url }] : entries;
+}
+
+/** Returns undefined unless the message is about servers. */
+function serverLines(message: AlarmMessage, sizeMax: number, sizeOf: (text: string) => number): string[] | undefined {
   if (message.kind === 'unhealthy') return problemLines(message, sizeMax, sizeOf);
   const sender = message.server ? [`Scheduler: ${plain(message.server)}`] : [];
   if (message.kind === 'stalled') {
@@ -99,20 +136,7 @@ export function linesOf(message: AlarmMessage, sizeMax: number, sizeOf: (text: s
       'A scheduler reaches no name server, or no broker is registered. Check "taskctl nodes", and the network to the name servers.';
     return [message.isOver ? 'The scheduler and a broker are registered again.' : remedy, ...sender];
   }
-  const lines: string[] = [];
-  let size = sizeOf(more(message.count));
-  let left = message.count;
-  for (const change of message.alarms) {
-    const { reason } = change;
-    const alarm = describe(change);
-    const line = message.isOver ? [subjectOf(alarm), reason].filter(Boolean).join(': ') : lineOf(alarm);
-    const room = sizeMax - size - 1;
-    if (sizeOf(line) > room && lines.length > 0) break;
-    lines.push(cutTo(line, room, sizeOf));
-    size += sizeOf(line) + 1;
-    left -= alarm.count || 1;
-  }
-  return left > 0 ? [...lines, more(left)] : lines;
+  return undefined;
 }
 
 function problemLines(message: AlarmMessage, sizeMax: number, sizeOf: (text: string) => number): string[] {

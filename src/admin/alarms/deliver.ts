@@ -1,12 +1,12 @@
 import { once } from 'node:events';
 import { connect } from 'node:net';
 import { hostname } from 'node:os';
-import type { AlarmMessage } from '../../model/alarm-rules.js';
 import { isLoopback } from '../../runtime/net.js';
 import { addressAttempts } from '../../runtime/node/address-attempts.js';
 import { sendRequest } from '../../runtime/node/http-request.js';
 import type { Proxies } from '../../runtime/node/proxies.js';
 import { version } from '../../text/version.js';
+import type { LinkedMessage } from './alarm-links.js';
 import { linesOf, titleOf } from './alarm-text.js';
 import { greetingName } from './greeting-name.js';
 import { type HttpMessage, httpMessage, refusalIn } from './http-formats.js';
@@ -25,7 +25,7 @@ const mailLengthMax = 50_000;
  */
 export async function deliver(
   receiver: Receiver,
-  message: AlarmMessage,
+  message: LinkedMessage,
   proxies: Proxies,
 ): Promise<string | undefined> {
   try {
@@ -71,7 +71,7 @@ async function post(
 /** Sends plain text, so that no mail program interprets users' text as HTML. */
 async function sendMail(
   { server, helo, user, password, from, to }: MailReceiver,
-  message: AlarmMessage,
+  message: LinkedMessage,
 ): Promise<string | undefined> {
   const { createTransport } = await import('nodemailer');
   // nodemailer can't abort a mail that it is sending. Pass it our own socket, which the timeout can destroy.

@@ -10,10 +10,17 @@ export class FileOutlet implements AlarmOutlet {
   readonly #environment: Readonly<Record<string, string | undefined>>;
   readonly #logger: Logger;
   readonly #proxies: Proxies;
+  readonly #consoleUrl: () => string | undefined;
   #file: AlarmFile;
 
-  /** Throws INVALID if the file or a proxy's variable is invalid. */
-  constructor(path: string, environment: Readonly<Record<string, string | undefined>>, logger: Logger) {
+  /** Throws INVALID if the file or a proxy's variable is invalid. Messages link to `consoleUrl`. */
+  constructor(
+    path: string,
+    environment: Readonly<Record<string, string | undefined>>,
+    logger: Logger,
+    consoleUrl: () => string | undefined = () => undefined,
+  ) {
+    this.#consoleUrl = consoleUrl;
     this.#path = path;
     this.#environment = environment;
     this.#logger = logger;
@@ -39,7 +46,7 @@ export class FileOutlet implements AlarmOutlet {
   async send(name: string, message: AlarmMessage): Promise<void> {
     const receiver = this.#file.receivers.get(name);
     if (receiver === undefined) throw new Error('the receiver is no longer in the --alarms file');
-    const problem = await deliver(receiver, message, this.#proxies);
+    const problem = await deliver(receiver, { ...message, consoleUrl: this.#consoleUrl() }, this.#proxies);
     if (problem === undefined) return;
     // Only some recipients of a mail were refused. Throw only for a test message: for a real alarm, throwing would
     // cause a retry, and the other recipients would get the alarm twice.

@@ -3,9 +3,9 @@
  * user-supplied text from being interpreted as markup.
  */
 import { createHmac } from 'node:crypto';
-import type { AlarmMessage } from '../../model/alarm-rules.js';
 import { isoInstant } from '../../text/shown-instants.js';
-import { describe, linesOf, titleOf } from './alarm-text.js';
+import { alarmUrl, type LinkedMessage } from './alarm-links.js';
+import { describe, entriesOf, linesOf, titleOf } from './alarm-text.js';
 import type { MailReceiver, Receiver } from './receiver.js';
 
 export type HttpReceiver = Exclude<Receiver, MailReceiver>;
@@ -27,8 +27,9 @@ const wecomBytesMax = 2_000;
  * size of the text.
  */
 const chatBytesMax = 8_000;
+const linkText = 'Open in taskd';
 
-export function httpMessage(receiver: HttpReceiver, message: AlarmMessage, nowMs: number): HttpMessage {
+export function httpMessage(receiver: HttpReceiver, message: LinkedMessage, nowMs: number): HttpMessage {
   const { url } = receiver;
   switch (receiver.type) {
     case 'webhook':
@@ -75,7 +76,7 @@ export function refusalIn({ type }: HttpReceiver, status: number, text: string):
  * followed by the base64 HMAC-SHA256 of `id.timestamp.body`. The timestamp is in seconds. The id stays the same across
  * retries.
  */
-function webhook(url: URL, key: Uint8Array, message: AlarmMessage, nowMs: number): HttpMessage {
+function webhook(url: URL, key: Uint8Array, message: LinkedMessage, nowMs: number): HttpMessage {
   const timestamp = Math.floor(nowMs / 1_000);
   const body = webhookBody(message);
   const signature = createHmac('sha256', key).update(`${message.id}.${timestamp}.${body}`).digest('base64');
@@ -91,7 +92,7 @@ function webhook(url: URL, key: Uint8Array, message: AlarmMessage, nowMs: number
   };
 }
 
-function webhookBody(message: AlarmMessage): string {
+function webhookBody(message: LinkedMessage): string {
   const { kind, isOver, atMs, count } = message;
   const type = kind === 'test' ? 'alarm.test' : isOver ? 'alarm.over' : 'alarm.began';
   const alarms = message.alarms.map((change) => {
@@ -100,6 +101,7 @@ function webhookBody(message: AlarmMessage): string {
       ...{ app, job: job || null, processor: processor || null, run: run || null, since: isoInstant(sinceMs) },
       ...{ error: error || null, limit: limit || null, ready: ready || null, count: count || 1 },
       reason: change.reason || null,
+      url: alarmUrl(message, change.alarm) ?? null,
       worker,
     };
   });
@@ -114,26 +116,32 @@ function webhookBody(message: AlarmMessage): string {
 }
 
 /**
- * Slack (docs.slack.dev, text object): user-supplied text goes only into `plain_text` objects, where markup is ignored.
- * Slack does parse markup in the top-level `text` field (used for notifications), so that field holds only the title.
+ * Slack (docs.slack.dev, text object and rich text block): user-supplied text goes only into `plain_text` objects and
+ * `text` elements, where markup is ignored. Only rich text can have links beside such text. Slack does parse markup in
+ * the top-level `text` field (used for notifications), so that field holds only the title.
  */
-function slackBody(message: AlarmMessage): object {
+function slackBody(message: LinkedMessage): object {
   const title = titleOf(message);
-  const text = linesOf(message, slackLengthMax, (line) => line.length).join('\n');
-  return {
-    text: title,
-    blocks: [
-      { type: 'header', text: { type: 'plain_text', text: title, emoji: false } },
-      { type: 'section', text: { type: 'plain_text', text, emoji: false } },
+  const entries = entriesOf(message, slackLengthMax, (line) => line.length);
+  const plain = (text: string): object => ({ type: 'plain_text', text, emoji: false });
+  const sections = entries.map(({ text, url }) => ({
+    type: 'rich_text_section',
+    elements: [
+      { type: 'text', text: `${text} ` },
+      { type: 'link', url, text: linkText },
     ],
-  };
+  }));
+  const body = entries.every(({ url }) => url !== undefined)
+    ? { type: 'rich_text', elements: sections }
+    : { type: 'section', text: plain(entries.map(({ text }) => text).join('\n')) };
+  return { text: title, blocks: [{ type: 'header', text: plain(title) }, body] };
 }
 
 /**
  * WeCom (developer.work.weixin.qq.com, path 91770): `<@userid>` mentions a member even in plain text, so insert a space
  * after the `<`.
  */
-function wecomText(message: AlarmMessage): string {
+function wecomText(message: LinkedMessage): string {
   return textOf(message, wecomBytesMax, (line) => line.replaceAll('<@', '< @'));
 }
 
@@ -163,13 +171,15 @@ function feishuSignature(secret: string | undefined, nowMs: number): object {
  * Uses Feishu's message type `post`, which shows text verbatim. The simpler message type `text` would treat `<at …>` as
  * a mention of a person.
  */
-function feishuBody(message: AlarmMessage): object {
-  const lines = linesOf(message, chatBytesMax, Buffer.byteLength);
-  const content = lines.map((text) => [{ tag: 'text', text }]);
+function feishuBody(message: LinkedMessage): object {
+  const content = entriesOf(message, chatBytesMax, Buffer.byteLength).map(({ text, url }) => [
+    { tag: 'text', text: url === undefined ? text : `${text} ` },
+    ...(url === undefined ? [] : [{ tag: 'a', text: linkText, href: url }]),
+  ]);
   return { msg_type: 'post', content: { post: { zh_cn: { title: titleOf(message), content } } } };
 }
 
-function textOf(message: AlarmMessage, bytesMax: number, escaped = (line: string): string => line): string {
+function textOf(message: LinkedMessage, bytesMax: number, escaped = (line: string): string => line): string {
   const lines = linesOf(message, bytesMax - 100, (line) => Buffer.byteLength(escaped(line)));
   return [titleOf(message), ...lines.map(escaped)].join('\n');
 }

@@ -66,7 +66,13 @@ function bodyOf({ state, ...fields }: BulkFields): object {
   };
 }
 
-function BulkDialog({ app, kind, initial, onChanged, onClose }: BulkProps & { onClose: () => void }): VNode {
+interface BulkDialogProps extends BulkProps {
+  /** If set, the dialog counts `initial` at once, and shows `about` instead of the fields. */
+  readonly fixed?: { readonly title: string; readonly about: string };
+  readonly onClose: () => void;
+}
+
+export function BulkDialog({ app, kind, initial, fixed, onChanged, onClose }: BulkDialogProps): VNode {
   const [fields, setFields] = useState(initial);
   const [counted, setCounted] = useState<Step>();
   const [progress, setProgress] = useState<Pick<Step, 'done' | 'skipped' | 'remaining'>>();
@@ -102,6 +108,9 @@ function BulkDialog({ app, kind, initial, onChanged, onClose }: BulkProps & { on
     await work().catch((error: Error) => setProblem(error.message));
     setBusy(false);
   };
+  useEffect(() => {
+    if (fixed) void busyWith(countMatches);
+  }, []);
   const change = (changed: Record<string, string>): void => {
     setFields({ ...fields, ...changed });
     setCounted(undefined);
@@ -125,7 +134,7 @@ function BulkDialog({ app, kind, initial, onChanged, onClose }: BulkProps & { on
   );
   const states: readonly TextKey[] = fields.action === 'cancel' ? cancelStates : deadStates;
   return (
-    <Dialog title={text(kind === 'jobs' ? 'bulkJobs' : 'bulkRuns', app)} onClose={onClose}>
+    <Dialog title={fixed?.title ?? text(kind === 'jobs' ? 'bulkJobs' : 'bulkRuns', app)} onClose={onClose}>
       <form
         class="stack"
         onSubmit={(event) => {
@@ -133,20 +142,25 @@ function BulkDialog({ app, kind, initial, onChanged, onClose }: BulkProps & { on
           void busyWith(countMatches);
         }}
       >
-        <fieldset class="fields" disabled={isBusy}>
-          {select('action', Object.entries(kinds[kind].actions))}
-          {kind === 'runs' && select('state', [['', 'anyState'], ...states.map((state) => [state, state] as const)])}
-          {Object.entries(kinds[kind].fields).map(([name, title]) => (
-            <label key={name}>
-              {text(title)}
-              <input
-                {...(isTime(name) ? { type: 'datetime-local' } : { type: 'text' })}
-                value={fields[name] ?? ''}
-                onInput={(event) => change({ [name]: event.currentTarget.value })}
-              />
-            </label>
-          ))}
-        </fieldset>
+        {fixed && <p class="problem">{fixed.about}</p>}
+        {!fixed && fields['failure'] && <p class="why">{text('oneFailure')}</p>}
+        {fixed && isBusy && !progress && <p class="quiet">{text('loading')}</p>}
+        {!fixed && (
+          <fieldset class="fields" disabled={isBusy}>
+            {select('action', Object.entries(kinds[kind].actions))}
+            {kind === 'runs' && select('state', [['', 'anyState'], ...states.map((state) => [state, state] as const)])}
+            {Object.entries(kinds[kind].fields).map(([name, title]) => (
+              <label key={name}>
+                {text(title)}
+                <input
+                  {...(isTime(name) ? { type: 'datetime-local' } : { type: 'text' })}
+                  value={fields[name] ?? ''}
+                  onInput={(event) => change({ [name]: event.currentTarget.value })}
+                />
+              </label>
+            ))}
+          </fieldset>
+        )}
         {counted && <Matches of={counted} />}
         {counted?.next && fields.action === 'remove' && <p class="why">{text('removeJobsNote')}</p>}
         {counted?.next && fields.action === 'purge' && <p class="why">{text('purgeNote')}</p>}
@@ -156,9 +170,11 @@ function BulkDialog({ app, kind, initial, onChanged, onClose }: BulkProps & { on
           <button type="button" onClick={isBusy && progress ? stop : onClose}>
             {text(isBusy && progress ? 'stop' : 'close')}
           </button>
-          <button type="submit" class={counted?.next ? undefined : 'main'} disabled={isBusy}>
-            {text('countMatches')}
-          </button>
+          {(!fixed || problem) && (
+            <button type="submit" class={counted?.next ? undefined : 'main'} disabled={isBusy}>
+              {text('countMatches')}
+            </button>
+          )}
           {counted?.next && (
             <button type="button" class="main" disabled={isBusy} onClick={() => busyWith(() => apply(counted))}>
               {`${actionTitle} (${count(counted.matched)})`}

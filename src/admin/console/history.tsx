@@ -7,10 +7,9 @@ import { ActionButton, Answer, List, Pages } from './list.js';
 import { useLoaded } from './loading.js';
 import { deadStates, finalStates, type Run } from './model.js';
 import { notify } from './notices.js';
-import { firstLine } from './plain-text.js';
 import { count } from './quantities.js';
 import { linkTo, type Place, refine } from './router.js';
-import { ofWhat, State, Took } from './runs.js';
+import { lastError, ofWhat, State, Took } from './runs.js';
 import { type TextKey, text } from './texts.js';
 import { ShortTime } from './times.js';
 
@@ -87,7 +86,7 @@ function Filters({ place: { parts, query } }: { place: Place }): VNode {
         onChange={(event) => change({ state: event.currentTarget.value })}
       >
         <option value="">{text('anyState')}</option>
-        <option value="failed">{text('failures')}</option>
+        <option value="failed">{text('failedStates')}</option>
         {finalStates.map((name) => (
           <option key={name} value={name}>
             {text(name)}
@@ -169,7 +168,7 @@ function EndedRuns({ runs, onChanged }: { runs: readonly Run[]; onChanged: () =>
         { title: 'ended', cell: ({ ended }) => ended && <ShortTime at={ended} /> },
         { title: 'took', cell: (run) => <Took of={run} /> },
         { title: 'worker', cell: ({ worker }) => worker },
-        { title: 'error', cell: ({ error }) => error && <span class="cut">{firstLine(error)}</span> },
+        lastError,
       ]}
       buttons={(run) => <ActionButton action={replayRun} row={run} name={run.id} onDone={onChanged} />}
     />

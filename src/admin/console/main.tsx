@@ -7,6 +7,7 @@ import { Audit } from './audit.js';
 import { Charts } from './charts.js';
 import { guardClicks } from './click-guard.js';
 import { Servers, Workers } from './cluster.js';
+import { Failures } from './failures.js';
 import { JobGraph } from './graph.js';
 import { GroupPage, Groups } from './groups.js';
 import { History } from './history.js';
@@ -78,6 +79,7 @@ function Console(): VNode {
 const sections = [
   ['overview'],
   ['jobs'],
+  ['failures'],
   ['history'],
   ['alarms'],
   ['audit'],
@@ -115,6 +117,7 @@ function Page({ place }: { place: Place }): VNode {
   if (first === undefined || first === 'overview' || (first === 'apps' && second === '')) return <Overview />;
   if (first === 'jobs') return <Jobs place={place} />;
   if (first === 'history') return <History place={place} />;
+  if (first === 'failures') return <Failures place={place} />;
   if (first === 'alarms') return <Alarms />;
   if (first === 'audit') return <Audit place={place} />;
   if (first === 'workers') return <AllWorkers />;

@@ -5,7 +5,7 @@ import { BulkButton, type BulkFields } from './bulk-dialog.js';
 import { ActionButton, Answer, type Column, List, Pages } from './list.js';
 import { useLoaded } from './loading.js';
 import { activeStates, deadStates, type Run, type RunList, runStates, waitingStates } from './model.js';
-import { plainText } from './plain-text.js';
+import { firstLine, plainText } from './plain-text.js';
 import { go, linkTo, type Place } from './router.js';
 import { type TextKey, text } from './texts.js';
 import { Ago, shownDuration } from './times.js';
@@ -30,16 +30,17 @@ function bulkFields(state: string): BulkFields {
 
 /** Lists the runs of an app, newest first. If `job` is given, lists only that job's runs. */
 export function Runs({ app, place, job }: { app: string; place: Place; job?: string }): VNode {
-  const { state = '', from } = place.query;
+  const { state = '', from, failure } = place.query;
   const ofJob = job ?? place.query['job'];
   const path = pathOf(['apps', app, 'runs'], {
     state: groups[state as TextKey]?.join(',') ?? state,
     job: ofJob,
+    failure,
     before: from,
   });
   const loaded = useLoaded(path, refreshMs, (signal) => get<RunList>(path, signal));
   const filterBy = (change: Record<string, string>): void => {
-    go(place.parts, { ...place.query, from: undefined, ...change });
+    go(place.parts, { ...place.query, from: undefined, failure: undefined, ...change });
   };
   return (
     <>
@@ -73,12 +74,17 @@ export function Runs({ app, place, job }: { app: string; place: Place; job?: str
         <BulkButton
           app={app}
           kind="runs"
-          initial={{ ...bulkFields(state), job: ofJob ?? '' }}
+          initial={{ ...bulkFields(state), job: ofJob ?? '', failure: failure ?? '' }}
           onChanged={loaded.reload}
         />
         <span class="gap" />
         <a href={linkTo(['history'], { app, job: ofJob })}>{text('olderRuns')}</a>
       </div>
+      {failure && (
+        <p class="why">
+          {text('oneFailure')} <a href={linkTo(['failures'], { app })}>{text('allFailures')}</a>
+        </p>
+      )}
       <Answer
         of={loaded}
         show={({ runs, next }) => (
@@ -103,7 +109,8 @@ export function Runs({ app, place, job }: { app: string; place: Place; job?: str
                 { title: 'due', cell: ({ due }) => <Ago at={due} /> },
                 { title: 'took', cell: (run) => <Took of={run} /> },
                 { title: 'worker', cell: ({ worker }) => worker ?? <span class="quiet">–</span> },
-                { title: 'why', cell: ({ waitsFor }) => waitsFor && <span class="cut">{plainText(waitsFor)}</span> },
+                ...(state === 'dead' ? [] : [why]),
+                lastError,
               ]}
               buttons={(run) => (
                 <>
@@ -120,7 +127,17 @@ export function Runs({ app, place, job }: { app: string; place: Place; job?: str
   );
 }
 
-export const ofWhat: Column<Run> = {
+const why: Column<Run> = {
+  title: 'why',
+  cell: ({ waitsFor }) => waitsFor && <span class="cut">{plainText(waitsFor)}</span>,
+};
+
+export const lastError: Column<Run> = {
+  title: 'error',
+  cell: ({ error }) => error && <span class="cut">{firstLine(error)}</span>,
+};
+
+export const ofWhat: Column<Pick<Run, 'app' | 'job' | 'processor'>> = {
   title: 'job',
   cell: ({ app, job, processor }) =>
     job === null ? <span class="quiet">{processor}</span> : <a href={linkTo(['apps', app, 'jobs', job])}>{job}</a>,

@@ -7,6 +7,7 @@ import { auditRoutes } from './routes/audit.js';
 import { bulkRoutes } from './routes/bulk.js';
 import { chartRoutes } from './routes/chart.js';
 import { clusterRoutes } from './routes/cluster.js';
+import { failureRoutes } from './routes/failures.js';
 import { groupRoutes } from './routes/groups.js';
 import { jobGraphRoutes } from './routes/job-graph.js';
 import { jobRoutes } from './routes/jobs.js';
@@ -29,6 +30,7 @@ export const routes: readonly Route[] = [
   ...jobRoutes,
   ...jobGraphRoutes,
   ...runRoutes,
+  ...failureRoutes,
   ...partRoutes,
   ...stepRoutes,
   ...bulkRoutes,

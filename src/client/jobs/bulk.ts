@@ -30,6 +30,8 @@ export interface RunSelector {
   readonly job?: string;
   readonly processor?: string;
   readonly key?: string;
+  /** Only the dead letters of this group: the `id` of one of `dead.failures`. */
+  readonly failure?: string;
   /** Only runs that were created at this time or later. */
   readonly sinceMs?: number | DateLike;
   /** Only runs that were created before this time. */
@@ -65,6 +67,7 @@ const runSelectorNames: OptionNames<RunSelector> = {
   job: true,
   processor: true,
   key: true,
+  failure: true,
   sinceMs: true,
   untilMs: true,
 };
@@ -112,7 +115,7 @@ export class Bulk {
     checkAction(action, runActions);
     checkFilter(filter, runSelectorNames);
     const allowed = action === 'cancel' ? cancellable : deadStates;
-    const { states = allowed, job = '', processor, key } = copyOptions(filter);
+    const { states = allowed, job = '', processor, key, failure } = copyOptions(filter);
     if (!Array.isArray(states) || states.length === 0 || states.some((state) => !allowed.includes(state))) {
       throw invalid(
         `${action} applies to runs in the states ${allowed.join(', ')}: give an array with one or more of these states`,
@@ -127,6 +130,7 @@ export class Bulk {
         states,
         job,
         limit: pageRuns,
+        ...(failure === undefined ? {} : { failure }),
         ...(before === undefined ? {} : { before }),
       });
       for (const run of page) {

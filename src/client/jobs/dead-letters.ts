@@ -5,6 +5,7 @@ import { deadStates, type Run } from '../../model/run.js';
 import { formatRunId, parseRunId } from '../../model/run-id.js';
 import { taskd } from '../../net/wire/generated/messages.js';
 import { appSettings, getRun } from '../../net/wire/methods.js';
+import { type FailureFilter, type Failures, failuresOf } from './failures.js';
 import type { RunFilter, Runs } from './runs.js';
 import type { ShardLog } from './shard-log.js';
 
@@ -37,10 +38,24 @@ export class DeadLetters {
   }
 
   /** Lists the app's dead letters, newest first. `limit` is 1,000 by default. A number as `options` means `limit`. */
-  async list(appName: string, options: Pick<RunFilter, 'limit' | 'signal'> | number = {}): Promise<readonly Run[]> {
+  async list(
+    appName: string,
+    options: Pick<RunFilter, 'failure' | 'limit' | 'signal'> | number = {},
+  ): Promise<readonly Run[]> {
     const given = typeof options === 'object' && options !== null ? options : { limit: options };
-    checkOptions(given, 'dead.list', { limit: true, signal: true });
+    checkOptions(given, 'dead.list', { failure: true, limit: true, signal: true });
     return this.#runs.list(appName, { ...given, states: deadStates });
+  }
+
+  /**
+   * Groups the dead letters of all apps that the token may see, and returns the 100 groups that failed last. The runs of
+   * a group have the same app and job (or processor, if they have no job), and errors that differ only in ids, numbers,
+   * times, mail addresses and stack traces. Only the first 300 characters of what remains are compared.
+   *
+   * Doesn't wait for a scheduler that still has many errors to read, or for a shard that is down: see `isPartial`.
+   */
+  failures(filter: FailureFilter = {}): Promise<Failures> {
+    return failuresOf(this.#schedulers, filter);
   }
 
   /**

@@ -10,6 +10,7 @@ import { checkName, runSubmit, type Submission, submissionNames, type WorkFor } 
 import { encodePayload, itemsDigest, type Payload, type PayloadCodec, resultValue } from '../../model/payload.js';
 import { checkedText } from '../../model/policy.js';
 import {
+  deadStates,
   finalStates,
   type Part,
   partOf,
@@ -25,12 +26,13 @@ import { formatRunId, parseRunId, type RunKey } from '../../model/run-id.js';
 import type { RunStep, RunTimeline } from '../../model/steps.js';
 import type { AnyTasks, ProcessorName, RunId, TaskMap, ValueOf } from '../../model/tasks.js';
 import { taskd } from '../../net/wire/generated/messages.js';
-import { checkShardMarks, findRun, getRun, listParts, listRuns } from '../../net/wire/methods.js';
+import { checkShardMarks, failedRuns, findRun, getRun, listParts, listRuns } from '../../net/wire/methods.js';
 import { mapItemsMax } from '../../net/wire/policy-rules.js';
 import type { Clock } from '../../runtime/clock.js';
 import { elapse } from '../../runtime/waiting.js';
 import type { LargePayloads } from '../artifacts/large-payloads.js';
 import type { TopicSource } from '../client-network.js';
+import { explainOldScheduler, parseFailureId } from './failures.js';
 import { retryNow } from './retry-now.js';
 import { type Chart, type ChartOptions, runChart } from './run-chart.js';
 import { isFromLostLog, RunFolders, type RunRange } from './run-folders.js';
@@ -72,6 +74,8 @@ export interface RunFilter extends AbortOptions {
   /** Only runs in these states. Default: all. */
   readonly states?: readonly RunState[];
   readonly job?: string;
+  /** Only the dead letters of this group: the `id` of one of `dead.failures`. */
+  readonly failure?: string;
   /** Maximum number of runs. Default 1,000. */
   readonly limit?: number;
   /** Returns only runs that are older than the run with this id. */
@@ -91,7 +95,14 @@ export interface PartsOptions extends AbortOptions {
 const resultNames: OptionNames<ResultOptions> = { timeoutMs: true, signal: true };
 const partsNames: OptionNames<PartsOptions> = { from: true, signal: true };
 const watchNames: OptionNames<AbortOptions> = { signal: true };
-const filterNames: OptionNames<RunFilter> = { states: true, job: true, limit: true, before: true, signal: true };
+const filterNames: OptionNames<RunFilter> = {
+  states: true,
+  job: true,
+  failure: true,
+  limit: true,
+  before: true,
+  signal: true,
+};
 const filterRemedies = { state: "write states: ['DEAD']" };
 /** How many times `result` asks again for a missing run while the scheduler may still be reading a replaced broker. */
 const missesMax = 15;
@@ -416,7 +427,11 @@ export class Runs<T extends TaskMap<T> = AnyTasks> {
     const limit = countLimit(filter.limit ?? runsPageMax, 'limit');
     if (filter.job !== undefined && filter.job !== '') checkName(filter.job, 'the job');
     const before = filter.before === undefined ? undefined : parseRunId(filter.before);
-    const query = { states, job: filter.job ?? '', limit, before, signal: filter.signal };
+    const failure = filter.failure === undefined ? 0 : parseFailureId(filter.failure);
+    if (failure !== 0 && wanted.some((state) => !deadStates.includes(state))) {
+      throw invalid(`failure selects dead letters, so it applies only to the states ${deadStates.join(' and ')}`);
+    }
+    const query = { states, job: filter.job ?? '', failure, limit, before, signal: filter.signal };
     return abortable(query.signal, () =>
       this.#schedulers.using(appName, false, undefined, (app) =>
         runList(this.#schedulers, app, query, (id) => this.find(id)),
@@ -677,6 +692,8 @@ function outdatedScheduler(id: string): TaskdError {
 interface RunQuery {
   readonly states: taskd.RunState[];
   readonly job: string;
+  /** 0: any run. */
+  readonly failure: number;
   readonly limit: number;
   readonly before: RunKey | undefined;
   readonly signal: AbortSignal | undefined;
@@ -692,7 +709,7 @@ interface RunQuery {
 async function runList(
   schedulers: Schedulers,
   app: App,
-  { states, job, limit, before, signal }: RunQuery,
+  { states, job, failure, limit, before, signal }: RunQuery,
   find: (id: string) => Promise<Run>,
 ): Promise<Run[]> {
   let last: Promise<Run> | undefined;
@@ -709,7 +726,9 @@ async function runList(
       if (signal?.aborted) throw signal.reason;
       const countMax = Math.min(limit - runs.length, runsPageMax);
       const request = { ...appFields(app), shard, states, job, countMax, ...bound };
-      const answer = await schedulers.ask(shard, listRuns, request);
+      const answer = await (failure === 0
+        ? schedulers.ask(shard, listRuns, request)
+        : schedulers.ask(shard, failedRuns, { ...request, failure }).catch(explainOldScheduler));
       if (shard === app.shard) extraShards = answer.extraShards;
       for (const view of answer.runs) runs.push(runOf(view as taskd.RunView));
       if (answer.nextBefore == null) break;

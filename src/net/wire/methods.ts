@@ -422,6 +422,20 @@ export const listRuns: MethodOf<typeof taskd.ListRunsRequest, typeof taskd.ListR
   taskd.ListRunsResponse,
   { role: 'observer', idempotent: true, size: 'data' },
 );
+export const listFailures: MethodOf<typeof taskd.ListFailuresRequest, typeof taskd.ListFailuresResponse> = method(
+  0x0450,
+  'scheduler.listFailures',
+  taskd.ListFailuresRequest,
+  taskd.ListFailuresResponse,
+  { role: 'observer', idempotent: true, size: 'data' },
+);
+export const failedRuns: MethodOf<typeof taskd.ListRunsRequest, typeof taskd.ListRunsResponse> = method(
+  0x0451,
+  'scheduler.failedRuns',
+  taskd.ListRunsRequest,
+  taskd.ListRunsResponse,
+  { role: 'observer', idempotent: true, size: 'data' },
+);
 export const appStats: MethodOf<typeof taskd.AppStatsRequest, typeof taskd.AppStatsResponse> = method(
   0x0407,
   'scheduler.appStats',

@@ -99,7 +99,8 @@ export class Daemon {
     }
     if (alarmsFile !== undefined) {
       const { FileOutlet } = await import('../../admin/alarms/file-outlet.js');
-      this.#alarms = readSettingsFile(() => new FileOutlet(alarmsFile, process.env, this.#log));
+      const consoleUrl = (): string | undefined => this.#server?.consoleUrl;
+      this.#alarms = readSettingsFile(() => new FileOutlet(alarmsFile, process.env, this.#log, consoleUrl));
     }
     if (signInFile !== undefined) {
       const { readProviderFile } = await import('../../admin/sign-in/provider-file.js');

@@ -117,6 +117,8 @@ function addShardRoutes(services: ServiceRegistry, deps: SchedulerDeps, schedule
   on(methods.findRun, ({ queries }, driver, request, call) => queries.findRun(driver, request, call));
   on(methods.outboxRows, ({ queries }, driver, request, call) => queries.outboxRows(driver, request, call));
   on(methods.listRuns, ({ queries }, driver, request, call) => queries.listRuns(driver, request, call));
+  on(methods.listFailures, ({ failures }, driver, request, call) => failures.list(driver, request, call));
+  on(methods.failedRuns, ({ failures }, driver, request, call) => failures.runs(driver, request, call));
   on(methods.listParts, ({ queries }, driver, request, call) => queries.listParts(driver, request, call));
   on(methods.appStats, ({ queries }, driver, request, call) => queries.appStats(driver, request, call));
   on(methods.shardBacklog, answerShardBacklog);

@@ -8,6 +8,7 @@ import { CommandService } from './commands/command-service.js';
 import { HistoryWriter } from './history/history-writer.js';
 import { RunLogs } from './history/run-logs.js';
 import { EventService } from './queries/event-service.js';
+import { FailureService } from './queries/failure-service.js';
 import { QueryService } from './queries/query-service.js';
 import type { SchedulerDeps, TopicInfo } from './scheduler-deps.js';
 import { CallRelay } from './shard/call-relay.js';
@@ -54,6 +55,7 @@ export class ShardSet {
   readonly drivers: readonly ShardDriver[];
   readonly relay: CallRelay;
   readonly queries: QueryService;
+  readonly failures: FailureService;
   readonly commands: CommandService;
   readonly audit: AuditService;
   readonly logs: RunLogs;
@@ -98,6 +100,7 @@ export class ShardSet {
     );
     this.drivers = drivers;
     this.queries = new QueryService(runtime.clock, apps);
+    this.failures = new FailureService(runtime.clock, apps, this.queries);
     this.commands = new CommandService(deps, jobsTopicId, apps, this.queries);
     this.audit = new AuditService(runtime.logger, apps, drivers, this.queries);
     this.logs = new RunLogs(deps, runtime.clock, apps, this.queries);

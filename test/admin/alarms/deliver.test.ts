@@ -134,6 +134,51 @@ t.test('Feishu gets a signed post of plain texts', async (t) => {
   t.ok(content.post.zh_cn.content.flat().every(({ tag }: { tag: string }) => tag === 'text'));
 });
 
+t.test('each type of receiver gets a link to the run', async (t) => {
+  const server = await openHttpReceiver(t);
+  const url = new URL(`${server.url}/hook`);
+  const consoleUrl = 'https://ops.example.org/taskd/';
+  const link = `${consoleUrl}#/runs/3:17`;
+  const message = { ...messageOf(500), consoleUrl };
+  const sent = async (receiver: Receiver, given = message) => {
+    await deliver(receiver, given);
+    return JSON.parse(server.received.at(-1)!.text);
+  };
+  t.equal((await sent({ type: 'webhook', url, secret: Buffer.alloc(24) })).data.alarms[0].url, link);
+  const { blocks } = await sent({ type: 'slack', url });
+  t.match(blocks[1].elements[0].elements, [
+    { type: 'text', text: /<!channel>/ },
+    { type: 'link', url: link },
+  ]);
+  const { post } = (await sent({ type: 'feishu', url, secret: undefined })).content;
+  t.match(post.zh_cn.content[0], [{ tag: 'text' }, { tag: 'a', href: link }]);
+  t.equal((await sent({ type: 'dingtalk', url, secret: undefined })).text.content.split('\n')[2], link);
+  const long = '漢'.repeat(300);
+  const { content } = (
+    await sent({ type: 'wecom', url }, { ...messageOf(2, { error: long, job: long, app: long }), consoleUrl })
+  ).text;
+  t.ok(Buffer.byteLength(content) <= 2_048);
+  t.strictSame(
+    content.split('\n').slice(2),
+    [link, 'and 1 more: taskctl alarms ls', `${consoleUrl}#/alarms`],
+    'only text is cut',
+  );
+
+  const { port, mails } = await openSmtpReceiver(t);
+  const account = { user: 'taskd', password: 'right', from: 'taskd@example.org', to: ['ops@example.org'] };
+  await deliver({ type: 'mail', server: { host: '127.0.0.1', port }, ...account }, message);
+  t.ok(mails[0]!.replaceAll('=\r\n', '').includes(`\r\n${link}\r\n`));
+
+  const pages = { skipped: 'apps/mail/jobs/a%20%28b%29', badWorker: 'apps/mail/workers', dead: 'failures?app=mail' };
+  for (const [kind, page] of Object.entries(pages)) {
+    const { text } = await sent(
+      { type: 'wecom', url },
+      { ...messageOf(1, { kind, run: null, job: 'a (b)' }), consoleUrl },
+    );
+    t.equal(text.content.split('\n')[2], `${consoleUrl}#/${page}`);
+  }
+});
+
 t.test('a mail is plain text, and its headers contain nothing of users', async (t) => {
   const { port, mails } = await openSmtpReceiver(t);
   const receiver: MailReceiver = {

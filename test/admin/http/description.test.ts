@@ -90,8 +90,8 @@ t.test('jobs, runs and workers are answered as described', async (t) => {
   let past: Answer;
   do past = await call('searchHistory', { app, text: 'always', state: 'dead', since: '2020-01-01T00:00:00Z' });
   while (past.body.runs.length < 2);
-  const failure = { state: 'DEAD', error: /always/ };
-  t.match(past.body.runs, [failure, { ...failure, id: dead.id }], 'the replay and the original');
+  const deadRun = { state: 'DEAD', error: /always/ };
+  t.match(past.body.runs, [deadRun, { ...deadRun, id: dead.id }], 'the replay and the original');
   const { body: chart } = await call('getChart', { app, periodMs: '3600000' });
   t.match(chart, { stepMs: 60_000, historyOff: false, backlogProblem: null });
   t.ok(chart.points.some(({ failed }: { failed: number }) => failed > 0));
@@ -125,6 +125,12 @@ t.test('jobs, runs and workers are answered as described', async (t) => {
   t.match((await call('getRunLogs', { id })).body.lines, [{ text: 'one' }, { text: 'two' }, { progress: 0.5 }]);
 
   const [letter] = (await call('listRuns', { app, state: 'dead' })).body.runs;
+  const [{ id: failure, lastRun }] = (await call('listFailures', { app })).body.groups;
+  t.equal(lastRun, letter.id);
+  t.match((await call('changeRuns', { app }, { action: 'replay', failure, dryRun: true })).body, {
+    sample: [letter.id],
+  });
+  t.match((await call('listRuns', { app, failure: '000000000001' })).body, { runs: [] });
   const { replayed } = (await call('replayRuns', { app })).body;
   t.match(replayed, [{ replayOf: letter.id }]);
   await call('getRun', { id: replayed[0].run, waitMs: '30000' });

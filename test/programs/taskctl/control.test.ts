@@ -145,6 +145,12 @@ t.test('each command calls the client with the values of its flags', async (t) =
     [['runs', 'get', '3:17'], [['runs.get', '3:17']]],
     [['runs', 'cancel', '3:17'], [['runs.cancel', '3:17']]],
     [['dlq', 'ls', 'mail'], [['dead.list', 'mail', 50]]],
+    [['dlq', 'failures', 'mail', '--job=digest'], [['dead.failures', { app: 'mail', job: 'digest' }]]],
+    [['dlq', 'ls', 'mail', '--failure=9f2c41d07be3'], [['dead.list', 'mail', { limit: 50, failure: '9f2c41d07be3' }]]],
+    [
+      ['dlq', 'replay', '--all=mail', '--failure=9f2c41d07be3', '--dry-run'],
+      [['bulk.runs', 'mail', 'replay', { failure: '9f2c41d07be3' }]],
+    ],
     [['dlq', 'show', '3:17'], [['dead.get', '3:17']]],
     [
       ['dlq', 'replay', '3:17', '--dry-run'],
@@ -235,7 +241,7 @@ t.test('each command calls the client with the values of its flags', async (t) =
     t.notMatch(plain.out, /undefined|\[object/);
     const json = await taskctl([...argv, '--json']);
     const document: unknown = JSON.parse(json.out);
-    const isList = ['ls', 'history', 'receivers'].some((name) => argv.includes(name));
+    const isList = ['ls', 'history', 'receivers', 'failures'].some((name) => argv.includes(name));
     t.equal(Array.isArray(document), isList || argv[0] === 'nodes' || argv[1] === 'replay');
   }
 });
@@ -365,7 +371,7 @@ t.test('help has examples for each command', async (t) => {
   const commands = [
     ...['put', 'ls', 'get', 'pause', 'resume', 'rm', 'fires', 'backfill', 'graph'].map((verb) => ['jobs', verb]),
     ...['submit', 'ls', 'get', 'cancel', 'map', 'parts'].map((verb) => ['runs', verb]),
-    ...['ls', 'show', 'replay', 'purge'].map((verb) => ['dlq', verb]),
+    ...['ls', 'failures', 'show', 'replay', 'purge'].map((verb) => ['dlq', verb]),
     ...['put', 'get', 'ls', 'rm'].map((verb) => ['calendars', verb]),
     ...['limits', 'rm'].map((verb) => ['apps', verb]),
     ['topics', 'ls'],

@@ -37,6 +37,7 @@ const runsBody = z.strictObject({
   job: z.string().optional().describe('Only runs of this job'),
   processor: z.string().optional().describe('Only runs with this processor'),
   key: z.string().optional().describe('Only runs with this key'),
+  failure: z.string().optional().describe('Only the dead runs of this group from GET /failures'),
   since: instant.optional().describe('Only runs that were created at this time or later'),
   until: instant.optional().describe('Only runs that were created before this time. Default: now'),
   ...stepShape,
@@ -99,7 +100,7 @@ export const bulkRoutes: readonly Route[] = [
     answer: answerFor(runsBody),
     handle: async ({ client, path, body, gone }) => {
       const app = path['app']!;
-      const { action, states, job, processor, key, since } = body;
+      const { action, states, job, processor, key, failure, since } = body;
       // Pin `until` to a fixed time, so that later steps exclude runs created from now on. Otherwise a bulk replay
       // might never end: each replay creates a new run, and if that run fails too, the next step would replay it.
       //
@@ -110,7 +111,7 @@ export const bulkRoutes: readonly Route[] = [
       const untilMs = Math.min(nowMs, body.until === undefined ? nowMs : Date.parse(body.until));
       const sinceMs = since === undefined ? undefined : Date.parse(since);
       const pinned = { ...body, until: new Date(untilMs).toISOString() };
-      const filter = given({ states, job, processor, key, sinceMs, untilMs });
+      const filter = given({ states, job, processor, key, failure, sinceMs, untilMs });
       return step(pinned, gone, () => client.bulk.runs(app, action, filter));
     },
   }),

@@ -22,6 +22,7 @@ const filter = z.strictObject({
     .optional()
     .describe(`States, separated by commas: ${runStates.join(', ')}`),
   job: z.string().optional().describe('Only runs of this job'),
+  failure: z.string().optional().describe('Only the dead runs of this group from GET /failures'),
   before: z.string().optional().describe('Only runs that are older than the run with this id'),
   limit: z.coerce.number().int().min(1).max(pageMax).default(50),
 });
@@ -98,10 +99,10 @@ export const runRoutes: readonly Route[] = [
     status: 200,
     answer: page,
     handle: async ({ client, path, query }) => {
-      const { state, job, before, limit } = query;
+      const { state, job, failure, before, limit } = query;
       const runs = await client.runs.list(path['app']!, {
         limit,
-        ...given({ states: state, job, before }),
+        ...given({ states: state, job, failure, before }),
       });
       return { runs: runs.map(runJson), next: runs.length < limit ? null : runs.at(-1)!.id };
     },

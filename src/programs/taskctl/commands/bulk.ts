@@ -20,6 +20,7 @@ export interface RunFilterFlags {
   readonly job?: string;
   readonly processor?: string;
   readonly key?: string;
+  readonly failure?: string;
   readonly since?: number;
   readonly until?: number;
 }
@@ -50,7 +51,7 @@ export async function selectRuns(
   { client, output, nowMs }: CommandContext,
   app: string,
   action: RunAction,
-  { state, job, processor, key, since, until }: RunFilterFlags,
+  { state, job, processor, key, failure, since, until }: RunFilterFlags,
 ): Promise<Selection> {
   if (since !== undefined) output.understood(`created since ${shownInstant(since, nowMs)}`);
   if (until !== undefined) output.understood(`created before ${shownInstant(until, nowMs)}`);
@@ -59,6 +60,7 @@ export async function selectRuns(
     ...(job === undefined ? {} : { job: (await jobNames(client, app, job))[1] }),
     ...(processor === undefined ? {} : { processor }),
     ...(key === undefined ? {} : { key }),
+    ...(failure === undefined ? {} : { failure }),
     ...(since === undefined ? {} : { sinceMs: since }),
     ...(until === undefined ? {} : { untilMs: until }),
   });

@@ -31,8 +31,14 @@ import {
   replayDeadRecords,
   showDeadRecord,
 } from './dead-records.js';
+import { addFailures } from './failures.js';
 import { parseStates, runColumns, runFields } from './runs.js';
 import type { CommandContext, WithSession } from './session.js';
+
+interface ListFlags extends DeadFlags {
+  readonly limit: number;
+  readonly failure?: string;
+}
 
 /** The flags of `replay` and `purge`. */
 interface ChangeFlags extends DeadFlags, RunFilterFlags, BulkFlags {
@@ -58,23 +64,31 @@ export function addDeadLetters(program: Command, withSession: WithSession): void
     dlq
       .command('ls [app]')
       .description('list the dead letters of an app (newest first) or of a group (newest last)')
-      .option('--limit <n>', 'maximum number to list', parseCount(1, 10_000), 50),
+      .option('--limit <n>', 'maximum number to list', parseCount(1, 10_000), 50)
+      .option('--failure <id>', 'with an app: only the runs of this group from "dlq failures"'),
   )
     .addHelpText(
       'after',
       "\nExamples:\n  taskctl dlq ls mail\n  taskctl dlq ls --group billing --error 'no such customer'",
     )
-    .action(async (app: string | undefined, flags: DeadFlags & { readonly limit: number }, command: Command) => {
+    .action(async (app: string | undefined, flags: ListFlags, command: Command) => {
       const group = oneOf(command, app, flags, '<app>');
+      const { failure, limit } = flags;
+      if (group !== undefined && failure !== undefined) command.error('error: --failure can only be used with an app');
       await withSession(async (session) => {
-        if (group !== undefined) return listDeadRecords(session, group, filterOf(session, flags), flags.limit);
+        if (group !== undefined) return listDeadRecords(session, group, filterOf(session, flags), limit);
         const { client, output, nowMs } = session;
-        const list = await client.dead.list(await appName(client, app!), flags.limit);
+        const list = await client.dead.list(
+          await appName(client, app!),
+          failure === undefined ? limit : { limit, failure },
+        );
         output.list(list, runColumns(nowMs), runJson, `no dead letters in ${app}`);
-        output.noteLimit(list.length, flags.limit);
+        output.noteLimit(list.length, limit);
         return undefined;
       });
     });
+
+  addFailures(dlq, withSession);
 
   dlq
     .command('show')
@@ -106,6 +120,7 @@ Examples:
   taskctl dlq replay 3:1742 --from-step charge
   taskctl dlq replay --all mail
   taskctl dlq replay --all mail --job digest --since "2h ago"
+  taskctl dlq replay --all mail --failure 9f2c41d07be3
   taskctl dlq replay dlq.billing.orders/2:17
   taskctl dlq replay --group billing --topic orders --dry-run`,
     )
@@ -177,7 +192,8 @@ function addChange(dlq: Command, verb: string): Command {
       '--state <list>',
       `with --all: only runs in these states: ${deadStates.join(', ')}`,
       parseStates(deadStates),
-    );
+    )
+    .option('--failure <id>', 'with --all: only the runs of this group from "dlq failures"');
   return addFilter(addRunFilter(command, '--all'), '; with --all: only runs created in that period');
 }
 
@@ -200,6 +216,7 @@ function checkTarget(command: Command, id: string | undefined, flags: ChangeFlag
   if (all === undefined && (state ?? job ?? processor ?? key) !== undefined) {
     command.error('error: --state, --job, --processor and --key can only be used with --all');
   }
+  if (all === undefined && flags.failure !== undefined) command.error('error: --failure can only be used with --all');
   return group;
 }
 

@@ -5,7 +5,7 @@
  */
 
 import { ErrorCode, notReady, TaskdError } from '../../../base/errors.js';
-import { thrownMessage, withoutStack } from '../../../base/thrown.js';
+import { thrownMessage } from '../../../base/thrown.js';
 import { type AlarmOutlet, AlarmRules } from '../../../model/alarm-rules.js';
 import { alarmsTopicName } from '../../../model/system-topics.js';
 import type { ServerCall } from '../../../net/rpc/service.js';
@@ -16,7 +16,7 @@ import { BatchClass } from '../../../storage/batch/header.js';
 import { ShardRuntime } from '../../../storage/state-machine/shard-runtime.js';
 import type { AppDirectory } from '../apps/app-directory.js';
 import type { QueueFact } from '../core/queries/alarm-facts.js';
-import { wholeRunView } from '../queries/run-view.js';
+import { readErrors } from '../queries/run-errors.js';
 import { mayViewApp } from '../rights.js';
 import type { SchedulerDeps } from '../scheduler-deps.js';
 import type { ShardDriver } from '../shard/shard-driver.js';
@@ -34,8 +34,6 @@ export const alarmsRetentionMs: number = 30 * 24 * 3_600_000;
 /** How often each shard is checked. A condition that clears between two checks may go unreported. */
 const checkMs = 5_000;
 const reopenMs = 1_000;
-/** Maximum number of dead runs whose error messages are read from the log in one check. */
-const errorsMax = 20;
 const errorLengthMax = 300;
 /** Maximum total size of the alarms in one response. Keeps the response within the frame size limit. */
 const answerBytesMax = 512 * 1024;
@@ -230,12 +228,15 @@ export class Alarms {
     };
   }
 
-  /** Adds the run's error message to new `dead` alarms, for at most `errorsMax` runs. */
+  /** Adds the run's error to each new `dead` alarm. A check raises at most 500 of them for a shard. */
   async #addErrors(changes: readonly taskd.AlarmRecord.$Properties[]): Promise<void> {
     const dead = changes.flatMap(({ began }) => (began?.kind === 'dead' && began.run != null ? [began] : []));
     await Promise.all(
-      dead.slice(0, errorsMax).map(async (alarm) => {
-        alarm.error = await errorOf(this.#drivers[alarm.shard!]!, alarm.run!);
+      [...new Set(dead.map(({ shard }) => shard!))].map(async (shard) => {
+        const alarms = dead.filter((alarm) => alarm.shard === shard);
+        const runs = alarms.map(({ run }) => run!);
+        const errors = await readErrors(this.#drivers[shard]!, runs, errorLengthMax);
+        for (const [i, alarm] of alarms.entries()) alarm.error = errors[i]!;
       }),
     );
   }
@@ -266,22 +267,5 @@ export class Alarms {
   #assertReady(): void {
     if (this.#log?.isCaughtUp === true) return;
     throw notReady('the scheduler is starting and is still reading the alarms', 200);
-  }
-}
-
-/**
- * Reads the beginning of a run's error from the log, without the stack trace. Resolves with '' if the run has no error
- * or the error can't be read.
- */
-async function errorOf({ shard, core, records }: ShardDriver, run: number): Promise<string> {
-  const found = core.views.run(run);
-  if (found === undefined) return '';
-  try {
-    const { error } = await wholeRunView(shard, '', { ...found, isReplay: false, argumentsAt: -1 }, (offset) =>
-      records.at(offset),
-    );
-    return withoutStack(error ?? '').slice(0, errorLengthMax);
-  } catch {
-    return '';
   }
 }

@@ -21,6 +21,7 @@ import { JobPlanner, type Planner } from './jobs/job-planner.js';
 import { Owner } from './owner.js';
 import { AlarmFacts } from './queries/alarm-facts.js';
 import { AppEnds } from './queries/app-ends.js';
+import { FailureGroups } from './queries/failure-groups.js';
 import { Views } from './queries/views.js';
 import { Replayer } from './replayer.js';
 import { deadLettersMax } from './runs/dead-letters.js';
@@ -83,6 +84,8 @@ export class ShardCore {
   readonly views: Views;
   /** Read-only queries for alarms. */
   readonly facts: AlarmFacts;
+  /** The dead letters, grouped by their errors. */
+  readonly failures: FailureGroups;
   /** For the readers of events. */
   readonly appEnds: AppEnds;
   /** Who has changed what. Only replay changes it. */
@@ -115,6 +118,7 @@ export class ShardCore {
     this.#decider = new Decider(this.#state, this.#owner, waiting, jobs, allowance);
     this.calls = this.#state.calls;
     this.skips = new TimeSkips(this.#state, this.#owner);
+    this.failures = new FailureGroups(this.#state);
     this.appEnds = new AppEnds(this.#state);
     this.audit = this.#state.audit;
     this.unwritten = this.#state.ended;

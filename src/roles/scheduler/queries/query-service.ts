@@ -136,6 +136,7 @@ export class QueryService {
         appId: request.appId,
         states: request.states,
         job: request.job,
+        failure: request.failure || undefined,
         before: request.before ?? (beforeMs == null ? undefined : driver.core.views.offsetAt(beforeMs)),
         max: Math.min(request.countMax || pageMax, pageMax),
       });

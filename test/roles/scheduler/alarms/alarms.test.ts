@@ -63,6 +63,25 @@ t.test('a dead run is reported once, and its replay once, also if the scheduler 
   await rig.close();
 });
 
+t.test('each alarm has its error, also if many runs die between two checks', async (t) => {
+  const rig = new Rig();
+  rig.alarms = { outlet: new Outlet(), checkMs: 100 };
+  await rig.startScheduler();
+  const client = rig.client();
+  await Promise.all(Array.from({ length: 60 }, () => client.runs.submit('shop', { processor: 'bill' })));
+  const worker = rig.worker('shop', { bill: (_, { runId }) => Promise.reject(new NonRetryable(runId)) });
+  await worker.start();
+  let { alarms } = await client.alarms.list();
+  while (alarms.length < 60) ({ alarms } = await client.alarms.list());
+  t.strictSame(
+    alarms.filter(({ run, error }) => error !== `NonRetryable: ${run}`),
+    [],
+  );
+  await worker.stop();
+  await client.close();
+  await rig.close();
+});
+
 t.test('a message that fails is sent again, and the failure is visible', async (t) => {
   const outlet = new Outlet({ noWorker: 0 });
   outlet.problem = 'it is down';

@@ -84,6 +84,7 @@ export class App {
   }
 
   addDead(runs: RunTable, row: number): void {
+    runs.failure.set(row, 0);
     this.dead.push(runs, row);
     this.deadIds.add(runs.id.get(row));
   }

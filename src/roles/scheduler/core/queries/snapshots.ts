@@ -104,6 +104,8 @@ export interface RunFilter {
   readonly states: readonly taskd.RunState[];
   /** Selects only runs of the job with this name. If empty, runs of any job and runs without a job are selected. */
   readonly job: string;
+  /** Selects only the dead letters of this failure group. The page ends before a dead letter that has no group yet. */
+  readonly failure?: number | undefined;
   /** Selects only runs whose id is below this value. Undefined: start with the newest run. */
   readonly before: number | undefined;
   readonly max: number;

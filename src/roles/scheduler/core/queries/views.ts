@@ -92,12 +92,14 @@ export class Views {
     let last = before;
     let nextBefore: number | undefined;
     const consider = (row: number): boolean => {
-      if (found.length >= filter.max || checked++ >= checkedMax) {
+      const isUngrouped = filter.failure !== undefined && runs.failure.get(row) === 0;
+      if (found.length >= filter.max || checked++ >= checkedMax || isUngrouped) {
         nextBefore = last;
         return false;
       }
       last = runs.id.get(row);
       if (queues.of(row).app.id !== filter.appId) return true;
+      if (filter.failure !== undefined && runs.failure.get(row) !== filter.failure) return true;
       if (filter.states.length > 0 && !filter.states.includes(this.#stateOf(row))) return true;
       if (filter.job !== '' && jobs.nameAt(runs.job.get(row)) !== filter.job) return true;
       // When filtering by state, skip dead letters that were replayed or dropped, even though their state is still DEAD
@@ -107,7 +109,7 @@ export class Views {
       return true;
     };
     if (!this.#mayMatch(filter)) return { runs: found, nextBefore };
-    if (filter.states.length > 0 && filter.states.every(isDead)) {
+    if (filter.failure !== undefined || (filter.states.length > 0 && filter.states.every(isDead))) {
       for (const id of queues.apps.get(filter.appId)!.deadIds.below(before)) if (!consider(runs.find(id))) break;
     } else {
       runs.walkDown(before, consider);

@@ -1,0 +1,39 @@
+import { z } from 'zod';
+import { failureJson } from '../../operations/failures.js';
+import { given, type Route, route } from '../route.js';
+
+const text = z.string();
+
+const group = z.strictObject({
+  id: text.describe('The value of "failure" for listing the runs of the app, and for replaying them in bulk'),
+  ...{ app: text, job: text.nullable(), processor: text },
+  error: text.nullable().describe('The beginning of the latest error, without its stack trace'),
+  lastRun: text,
+  count: z.int(),
+  partial: z.boolean().describe('True if the group may have more runs than "count"'),
+  ...{ first: z.iso.datetime(), last: z.iso.datetime() },
+});
+
+export const failureRoutes: readonly Route[] = [
+  route({
+    method: 'GET',
+    path: '/failures',
+    id: 'listFailures',
+    summary: 'List the dead runs of all apps, grouped by job and error.',
+    query: z.strictObject({
+      app: text.optional().describe('Only runs of this app'),
+      job: text.optional().describe('Only runs of this job'),
+    }),
+    status: 200,
+    answer: z.strictObject({
+      groups: z.array(group).describe('The 100 groups that failed last, newest first'),
+      total: z.int().describe('Number of dead runs that match, including those that are in none of these groups'),
+      unread: z.int().describe('How many of them are in no group yet, because their errors are being read: ask again'),
+      problems: z.array(text).describe('For each shard that has not answered, the reason'),
+    }),
+    handle: async ({ client, query }) => {
+      const { groups, ...counts } = await client.dead.failures(given(query));
+      return { groups: groups.map(failureJson), ...counts };
+    },
+  }),
+];

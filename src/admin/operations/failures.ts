@@ -1,0 +1,11 @@
+import type { FailureGroup } from '../../client/jobs/failures.js';
+import { isoInstant } from '../../text/shown-instants.js';
+
+/** A group of failures in JSON output. */
+export function failureJson(group: FailureGroup): Record<string, unknown> {
+  const { id, app, job, processor, error, lastRun, count, isPartial, firstMs, lastMs } = group;
+  return {
+    ...{ id, app, job: job || null, processor, error: error || null, lastRun },
+    ...{ count, partial: isPartial, first: isoInstant(firstMs), last: isoInstant(lastMs) },
+  };
+}

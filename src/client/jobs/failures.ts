@@ -1,0 +1,121 @@
+/** Asks the shards for their groups of dead letters, and merges the answers. */
+import { ErrorCode, invalid, isTaskdError, TaskdError } from '../../base/errors.js';
+import { checkOptions, type OptionNames, shown } from '../../base/options.js';
+import { thrownMessage } from '../../base/thrown.js';
+import type { Schedulers } from '../../link/schedulers.js';
+import { checkName } from '../../model/job-definition.js';
+import { formatRunId } from '../../model/run-id.js';
+import type { taskd } from '../../net/wire/generated/messages.js';
+import { listApps, listFailures } from '../../net/wire/methods.js';
+
+const groupsMax = 100;
+/** How long to wait for one shard. The other shards' failures matter most while one is down. */
+const shardDeadlineMs = 4_000;
+
+export interface FailureFilter {
+  /** Default: all apps that the token may see. */
+  readonly app?: string;
+  readonly job?: string;
+}
+
+/** The dead letters of one job or processor that have the same error. */
+export interface FailureGroup {
+  /** Identifies the group within its app. Pass it as `failure` to `dead.list` or `bulk.runs`. */
+  readonly id: string;
+  readonly app: string;
+  /** Empty if the runs have no job. */
+  readonly job: string;
+  readonly processor: string;
+  /** The first 300 characters of the latest error, without its stack trace. */
+  readonly error: string;
+  /** The id of the run that failed last. */
+  readonly lastRun: string;
+  readonly count: number;
+  /** True if the group may have more runs than `count`, and may have begun before `firstMs`. */
+  readonly isPartial: boolean;
+  readonly firstMs: number;
+  readonly lastMs: number;
+}
+
+export interface Failures {
+  /** Latest failure first. */
+  readonly groups: readonly FailureGroup[];
+  /** Number of dead letters that match the filter, in the shards that have answered. */
+  readonly total: number;
+  /** How many of them are in no group yet, because the schedulers are still reading their errors. Ask again. */
+  readonly unread: number;
+  /** For each shard that has not answered, the reason. */
+  readonly problems: readonly string[];
+}
+
+const filterNames: OptionNames<FailureFilter> = { app: true, job: true };
+
+export async function failuresOf(schedulers: Schedulers, filter: FailureFilter): Promise<Failures> {
+  checkOptions(filter, 'the filter', filterNames);
+  const { app, job } = filter;
+  if (job !== undefined) checkName(job, 'the job');
+  const apps =
+    app === undefined
+      ? (await schedulers.ask(undefined, listApps, {})).apps
+      : [(await schedulers.locate(app, false)).app];
+  const asked = new Set<number>();
+  const answers = new Map<number, taskd.ListFailuresResponse>();
+  const errors = new Map<number, unknown>();
+  const ask = async (shard: number): Promise<void> => {
+    if (asked.has(shard)) return;
+    asked.add(shard);
+    try {
+      const request = { shard, app: app ?? '', job: job ?? '' };
+      const answer = await schedulers.ask(shard, listFailures, request, shardDeadlineMs).catch(explainOldScheduler);
+      answers.set(shard, answer);
+      await Promise.all(answer.extraShards.map(ask));
+    } catch (error) {
+      errors.set(shard, error);
+    }
+  };
+  await Promise.all(apps.map(({ shard }) => ask(shard ?? 0)));
+  if (answers.size === 0 && errors.size > 0) throw [...errors.values()][0];
+  const problems = [...errors].map(([shard, error]) => `shard ${shard}: ${thrownMessage(error)}`);
+  return mergeFailures(answers, problems);
+}
+
+/** Adds up the groups of split apps. `answers` is by shard. */
+export function mergeFailures(answers: ReadonlyMap<number, taskd.ListFailuresResponse>, problems: string[]): Failures {
+  const all = [...answers].flatMap(([shard, { groups }]) =>
+    (groups as taskd.FailureGroup[]).map((group) => ({ shard, group })),
+  );
+  const byGroup = new Map<string, typeof all>();
+  for (const piece of all.sort((a, b) => b.group.lastMs - a.group.lastMs)) {
+    const key = `${piece.group.id} ${piece.group.app}`;
+    byGroup.set(key, [...(byGroup.get(key) ?? []), piece]);
+  }
+  const groups = [...byGroup.values()].slice(0, groupsMax).map((pieces): FailureGroup => {
+    const { shard, group } = pieces[0]!;
+    const { app, job, processor, error, lastMs } = group;
+    const mayHaveMore = [...answers].some(
+      ([other, { incompleteApps }]) => incompleteApps.includes(app) && !pieces.some((piece) => piece.shard === other),
+    );
+    return {
+      ...{ id: group.id.toString(16).padStart(12, '0'), app, job, processor, error },
+      lastRun: formatRunId(shard, group.lastRun),
+      count: pieces.reduce((sum, piece) => sum + piece.group.count, 0),
+      isPartial: mayHaveMore || problems.length > 0 || pieces.some((piece) => piece.group.isPartial),
+      firstMs: Math.min(...pieces.map((piece) => piece.group.firstMs)),
+      lastMs,
+    };
+  });
+  const sum = (name: 'total' | 'unread'): number => [...answers.values()].reduce((n, answer) => n + answer[name], 0);
+  return { groups, total: sum('total'), unread: sum('unread'), problems };
+}
+
+export function parseFailureId(id: string): number {
+  const value = typeof id === 'string' && /^[\da-f]{12}$/i.test(id) ? Number.parseInt(id, 16) : 0;
+  if (value > 0) return value;
+  throw invalid(`failure is ${shown(id)}: give the id of a group of failures, such as 9f2c41d07be3`);
+}
+
+export function explainOldScheduler(cause: unknown): never {
+  if (!isTaskdError(cause, ErrorCode.UNKNOWN_METHOD)) throw cause;
+  const message = 'the scheduler is of an older release, which cannot group failures: update it first';
+  throw new TaskdError(ErrorCode.NOT_READY, message, { cause });
+}

@@ -1,0 +1,35 @@
+import { silentLogger } from '../../../src/base/logger.js';
+import { TaskdClient } from '../../../src/client/client.js';
+import { NonRetryable, Worker } from '../../../src/worker/worker.js';
+import { openHttpServer } from '../../support/http-server.js';
+import t from '../../support/tap.js';
+
+t.test('a split app has one group for all its shards, which only its own tokens see', async (t) => {
+  const server = await openHttpServer(t, { isProtected: true });
+  const [servers, other] = [await server.invite('admin'), await server.invite('submit:other')];
+  const get = (path: string, as: string) =>
+    server.ask('GET', path, { headers: { authorization: `Bearer ${/^taskd:\/\/(.*)@/.exec(as)![1]}` } });
+  const client = new TaskdClient({ servers });
+  t.teardown(() => client.close());
+  await client.runs.submit('other', { processor: 'absent' });
+  await client.runs.submit('shop', { processor: 'absent' });
+  await client.apps.split('shop', 2);
+  const fail = (): Promise<never> => Promise.reject(new NonRetryable('no money'));
+  const worker = new Worker({ servers, app: 'shop', logger: silentLogger, processors: { fail } });
+  await worker.start();
+  t.teardown(() => worker.stop());
+  const ids: string[] = [];
+  while (new Set(ids.map((id) => id.split(':')[0])).size < 2) {
+    ids.push((await client.runs.result((await client.runs.submit('shop', { processor: 'fail' })).id)).id);
+  }
+
+  let { body } = await get('/failures', servers);
+  while (body.unread > 0) ({ body } = await get('/failures', servers));
+  t.match(body, { groups: [{ app: 'shop', count: ids.length, partial: false }], total: ids.length });
+  const runs = `/apps/shop/runs?failure=${body.groups[0].id}&limit=1000`;
+  t.equal((await get(runs, servers)).body.runs.length, Math.min(ids.length, 1_000));
+
+  t.match((await get('/failures', other)).body, { groups: [], total: 0 });
+  t.equal((await get('/failures?app=shop', other)).status, 403);
+  t.equal((await get(runs, other)).status, 403);
+});

@@ -1,0 +1,34 @@
+import { errorPattern } from '../../../../../src/roles/scheduler/core/queries/error-pattern.js';
+import t from '../../../../support/tap.js';
+
+t.test('errors that differ only in ids, numbers or times have one pattern', (t) => {
+  for (const errors of [
+    ['order 7 is locked', 'order 1,234 is locked', 'order -1.5 is locked', 'order 3:17 is locked'],
+    ['no ORD-7', 'no ORD-12345'],
+    ['connect ECONNREFUSED 10.0.0.7:5432', 'connect ECONNREFUSED 192.168.10.20:6432'],
+    ['host web1 is down', 'host web1234 is down'],
+    ['no 3f2b8c1e-9a4d-4e7b-8c21-5d6e7f8a9b0c', 'no ABCDEFAB-CDEF-4ABC-ABCD-ABCDEFABCDEF', 'no deadbeef', 'no 0x1f'],
+    ['no cus_NffrFeUfNV2Hib', 'no cus_QwErTyUiOpAsDf', 'no cus_9s6xkzknpiz8i3'],
+    ['no V1StGXR8_Z5jdHi6B-myT', 'no 01ARZ3NDEKTSV4RRFFQ69G5FAV', 'no clh3am8fz0000qwer5678abcd'],
+    ['took 900ms', 'took 1.2 s', 'took 3 minutes'],
+    ['at 2030-01-31T23:59:59.123Z', 'at 2030-02-01T00:00:00+08:00', 'at 2030/2/1 9:05 PM', 'at 1896134400000'],
+    ['at Thu Jan 31 2030 23:59:59 GMT+0000', 'at Fri Feb 01 2030 00:00:00 GMT+0800'],
+    ['at Thu, 31 Jan 2030 23:59:59 GMT', 'at Fri, 01 Feb 2030 00:00:00 GMT'],
+    ['ann@example.org bounced', 'b.c+d@mail.example.com bounced'],
+    ['订单7在1月31日超时', '订单12345在12月1日超时'],
+    [`7 ${'long '.repeat(99)}`, `123456789 ${'long '.repeat(99)}`],
+  ]) {
+    t.strictSame([...new Set(errors.map(errorPattern))], [errorPattern(errors[0]!)]);
+  }
+  t.end();
+});
+
+t.test('other differences remain', (t) => {
+  const errors = [
+    ...['connect ECONNREFUSED', 'connect ETIMEDOUT', 'ERR_SOCKET_CLOSED', 'ERR_STREAM_DESTROYED'],
+    ...['host db1 is down', 'host cache1 is down', 'S3UploadError', 'Http2SessionError'],
+    ...['getCustomerById is not a function', 'getInvoiceById is not a function', '订单超时', '库存不足', ''],
+  ];
+  t.equal(new Set(errors.map(errorPattern)).size, errors.length);
+  t.end();
+});
