@@ -155,8 +155,8 @@ export class IssuedTokens {
   }
 
   /** The caller limits the number of sign-ins. */
-  addSignIn(claims: TokenClaims, nowMs: number): Promise<IssuedToken> {
-    return this.#append(withoutStale(this.all, nowMs), claims);
+  addSignIn(claims: TokenClaims, nowMs: number, by?: ChangedBy): Promise<IssuedToken> {
+    return this.#append(withoutStale(this.all, nowMs), claims, by);
   }
 
   async #append(kept: readonly IssuedToken[], claims: TokenClaims, by?: ChangedBy): Promise<IssuedToken> {

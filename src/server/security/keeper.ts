@@ -290,7 +290,7 @@ export class ClusterKeeper {
     });
     server.onCall(issueLink, ({ name, rights }, call) => {
       const consoleUrl = this.#http === undefined ? '' : `${this.#http.url}/`;
-      const link = change(() => sessions.issueLink(name, rights));
+      const link = change(() => sessions.issueLink(name, rights, changedBy(call.peer, this.#now())));
       answer(
         call,
         link.then(({ secret, issued }) => ({ secret, view: viewOf(issued), consoleUrl })),

@@ -8,7 +8,7 @@ import { decodeJwt } from 'jose';
 import { ErrorCode, invalid, TaskdError } from '../../base/errors.js';
 import { formatSignInId, isSignInId, parseSignInId } from '../../base/sign-in-ids.js';
 import type { AccessControl } from '../../net/rpc/access.js';
-import type { IssuedTokens } from './issued-tokens.js';
+import type { ChangedBy, IssuedTokens } from './issued-tokens.js';
 import { checkGrant, type IssuedToken, type TokenIssuer } from './tokens.js';
 
 const sessionMs = 12 * 3_600_000;
@@ -64,14 +64,14 @@ export class Sessions {
     });
   }
 
-  issueLink(name: string, rights: readonly string[]): Promise<NewSignIn> {
+  issueLink(name: string, rights: readonly string[], by?: ChangedBy): Promise<NewSignIn> {
     return this.#inTurn(async () => {
       this.#checkRoom(name, rights);
       const secret = randomBytes(24).toString('base64url');
       const issuedMs = this.#now();
       const expiresMs = issuedMs + linkMs;
       const id = formatSignInId({ kind: 'link', expiresMs, nonce: nonceOf(secret) });
-      return { secret, issued: await this.#tokens.addSignIn({ id, name, rights, issuedMs, expiresMs }, issuedMs) };
+      return { secret, issued: await this.#tokens.addSignIn({ id, name, rights, issuedMs, expiresMs }, issuedMs, by) };
     });
   }
 
