@@ -232,7 +232,11 @@ export const appStats: z.ZodType = z.strictObject({
   ...{ lostTotal: count, cancelledTotal: count, expiredTotal: count, replayedTotal: count, paused },
   workers: z.array(
     z.strictObject({
-      ...{ workerId: text, incarnation: count, capacity: count, leases: count },
+      ...{ workerId: text, incarnation: count },
+      slots: count.describe('How many runs the worker can execute at once'),
+      busy: count.describe('How many of its slots are in use'),
+      capacity: count.describe('Its slots and its prefetch'),
+      leases: count.describe('The runs that it executes or has prefetched'),
       ...{ processors: z.array(text), peer: text },
       ...{ tags: z.array(text).optional(), zone: text.optional() },
       heldBack: z

@@ -3,6 +3,7 @@
 import { ErrorCode, TaskdError } from '../../base/errors.js';
 import { schedulersGroup } from '../../model/group-partition.js';
 import { jobsTopicName } from '../../model/system-topics.js';
+import { needing } from '../../net/rpc/access.js';
 import type { ControlClient } from './control-client.js';
 
 /** Interval at which `moveApp` polls for the new owner. */
@@ -22,11 +23,12 @@ export interface AppOwner {
  * only that app.
  */
 export async function appOwners(client: ControlClient, app?: string): Promise<AppOwner[]> {
+  // First, because its refusal names the missing right, whereas the list of apps would just lack the app.
+  const owners = await ownersOf(client);
   const wanted = (await client.apps.list()).filter(({ name }) => app === undefined || name === app);
   if (app !== undefined && wanted.length === 0) {
     throw new TaskdError(ErrorCode.NOT_FOUND, `there is no app "${app}": see taskctl apps ls`);
   }
-  const owners = await ownersOf(client);
   return wanted.flatMap(({ name, shard: home, split }) =>
     (split ? [...split.shards, ...split.merging] : [home]).map((shard) => ({
       name,
@@ -38,7 +40,7 @@ export async function appOwners(client: ControlClient, app?: string): Promise<Ap
 
 /** Moves the home shard of an app to a scheduler. Rejects with DEADLINE if the move takes more than about 5 s. */
 export async function moveApp(client: ControlClient, app: string, node: string): Promise<AppOwner> {
-  const { name, shard } = (await appOwners(client, app))[0]!;
+  const { name, shard } = (await needing('admin', appOwners(client, app)))[0]!;
   await move(client, shard, node);
   let owners = await ownersOf(client);
   for (let i = 0; i < looksMax && owners.get(shard) !== node; i++) {
@@ -54,12 +56,12 @@ export async function moveApp(client: ControlClient, app: string, node: string):
 
 /** Maps each shard to the node id of its scheduler. */
 async function ownersOf(client: ControlClient): Promise<Map<number, string>> {
-  const { partitions } = await client.groups.describe(schedulersGroup);
+  const { partitions } = await needing('view', client.groups.describe(schedulersGroup));
   return new Map(partitions.map(({ partition, memberId }) => [partition, nodeOf(memberId)]));
 }
 
 export async function move(client: ControlClient, shard: number, node: string): Promise<void> {
-  const { members } = await client.groups.describe(schedulersGroup);
+  const { members } = await needing('admin', client.groups.describe(schedulersGroup));
   const member = members.find(({ memberId }) => nodeOf(memberId) === node);
   if (member === undefined) {
     const nodes = members.map(({ memberId }) => nodeOf(memberId)).join(', ');

@@ -48,9 +48,13 @@ export interface HeldBack {
 export interface AttachedWorker {
   readonly workerId: string;
   readonly incarnation: number;
-  /** Maximum number of runs that can be leased to this worker at once. */
+  /** Number of runs that the worker can execute at once. */
+  readonly slots: number;
+  /** Number of slots in use. A scheduler of an older release can't tell: `slots` and `busy` then include the prefetch. */
+  readonly busy: number;
+  /** Maximum number of runs that can be leased to this worker at once: its slots and its prefetch. */
   readonly capacity: number;
-  /** Current number of leases. */
+  /** Current number of leases: the runs that the worker executes, and those that it has prefetched. */
   readonly leases: number;
   readonly processors: readonly string[];
   /** The worker's tags. Absent if it has none. */
@@ -246,20 +250,23 @@ async function statsOf(schedulers: Schedulers, app: App): Promise<AppStats> {
   };
 }
 
-/** Merges the shards' worker lists. A worker connected to several shards appears once, with its leases summed. */
+/** Merges the shards' worker lists. A worker connected to several shards appears once, with its runs summed. */
 function workersOf(answers: readonly taskd.AppStatsResponse[]): AttachedWorker[] {
-  const workers: (AttachedWorker & { leases: number; heldBack?: readonly HeldBack[] })[] = [];
+  const workers: (AttachedWorker & { leases: number; busy: number; heldBack?: readonly HeldBack[] })[] = [];
   for (const answer of answers) {
     const earlier = new Map(workers.map((worker) => [`${worker.incarnation} ${worker.workerId}`, worker]));
     for (const view of answer.workers as taskd.WorkerView[]) {
       const { workerId, incarnation, capacity, leases, processors, peer, tags, zone } = view;
       const known = earlier.get(`${incarnation} ${workerId}`);
+      const { slots, busy } = view.slots === 0 ? { slots: capacity, busy: leases } : view;
       if (known !== undefined) known.leases += leases;
       else {
         const placement = { ...(tags.length === 0 ? {} : { tags }), ...(zone === '' ? {} : { zone }) };
-        workers.push({ workerId, incarnation, capacity, leases, processors, peer, ...placement });
+        workers.push({ workerId, incarnation, slots, busy: 0, capacity, leases, processors, peer, ...placement });
       }
       const worker = known ?? workers.at(-1)!;
+      // A slot is free again before the scheduler has stored the end of its run.
+      worker.busy = Math.min(worker.slots, worker.busy + busy);
       for (const { processor, failures, sinceMs, error } of view.heldBack as taskd.HeldBack[]) {
         const { heldBack = [] } = worker;
         if (heldBack.some((each) => each.processor === processor)) continue;

@@ -3,6 +3,7 @@ import { checkFunction, checkInteger, type DateLike, instantMs } from '../../bas
 import { checkOptions, copyOptions, type OptionNames, shown } from '../../base/options.js';
 import { checkedText } from '../../model/policy.js';
 import { deadStates, type RunState } from '../../model/run.js';
+import { needing } from '../../net/rpc/access.js';
 import type { Clock } from '../../runtime/clock.js';
 import { elapse } from '../../runtime/waiting.js';
 import type { DeadLetters } from './dead-letters.js';
@@ -17,6 +18,9 @@ export const jobActions = ['pause', 'resume', 'remove'] as const;
 export const runActions = ['cancel', 'replay', 'purge'] as const;
 export type JobAction = (typeof jobActions)[number];
 export type RunAction = (typeof runActions)[number];
+
+/** The verb of the right that an action needs. @internal */
+export const verbFor = (action: RunAction): 'manage' | 'submit' => (action === 'purge' ? 'manage' : 'submit');
 
 export interface JobSelector {
   /** A pattern for the job's name, in which `*` matches any text. */
@@ -99,7 +103,7 @@ export class Bulk {
     checkAction(action, jobActions);
     checkFilter(filter, jobSelectorNames);
     const { name = '*', processor } = filter;
-    const jobs = (await this.#jobs.list(app)).filter(
+    const jobs = (await needing('manage', this.#jobs.list(app))).filter(
       (job) =>
         matches(job.name, name) &&
         (processor ?? job.processor) === job.processor &&
@@ -126,13 +130,14 @@ export class Bulk {
     /** Maps the id of each matching run to its parent's id, or to '' if it has no parent. */
     const found = new Map<string, string>();
     for (let before: string | undefined; ; ) {
-      const page = await this.#runs.list(app, {
+      const listing = this.#runs.list(app, {
         states,
         job,
         limit: pageRuns,
         ...(failure === undefined ? {} : { failure }),
         ...(before === undefined ? {} : { before }),
       });
+      const page = await needing(verbFor(action), listing);
       for (const run of page) {
         const isInTime = run.createdMs >= sinceMs && run.createdMs < untilMs;
         if (isInTime && (processor ?? run.processor) === run.processor && (key ?? run.key) === run.key)

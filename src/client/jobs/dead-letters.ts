@@ -3,6 +3,7 @@ import { checkOptions, type OptionNames } from '../../base/options.js';
 import { appFields, type Schedulers } from '../../link/schedulers.js';
 import { deadStates, type Run } from '../../model/run.js';
 import { formatRunId, parseRunId } from '../../model/run-id.js';
+import { needing } from '../../net/rpc/access.js';
 import { taskd } from '../../net/wire/generated/messages.js';
 import { appSettings, getRun } from '../../net/wire/methods.js';
 import { type FailureFilter, type Failures, failuresOf } from './failures.js';
@@ -82,7 +83,7 @@ export class DeadLetters {
     if (typeof options !== 'number') checkOptions(options, 'dead.replay', replayNames);
     const { fromStep: name } = options;
     const storing = this.#schedulers.current(async () => {
-      const app = await this.#schedulers.app(dead(await this.#runs.find(id)).app, false);
+      const app = await this.#schedulers.app(dead(await needing('submit', this.#runs.find(id))).app, false);
       const fromStep = name === undefined ? null : await this.#runs.stepId(id, name);
       const value = taskd.RunReplay.encode({ run, fromStep }).finish();
       const stored = await this.#log.append({ ...app, shard }, taskd.RecordType.RUN_REPLAY, value);
@@ -113,7 +114,7 @@ export class DeadLetters {
   async purge(id: string): Promise<void> {
     const { shard, run } = parseRunId(id);
     const value = taskd.RunDiscard.encode({ run }).finish();
-    await this.#schedulers.using(dead(await this.#runs.find(id)).app, false, 'manage', (app) =>
+    await this.#schedulers.using(dead(await needing('manage', this.#runs.find(id))).app, false, 'manage', (app) =>
       this.#log.command({ ...app, shard }, `the purge of run ${id}`, taskd.RecordType.RUN_DISCARD, value),
     );
   }

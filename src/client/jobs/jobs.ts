@@ -10,6 +10,7 @@ import { encodePayload, type PayloadCodec } from '../../model/payload.js';
 import { policyRules, rulesFor } from '../../model/policy.js';
 import { formatRunId } from '../../model/run-id.js';
 import type { AnyTasks, ProcessorName, TaskMap } from '../../model/tasks.js';
+import { needing } from '../../net/rpc/access.js';
 import { taskd } from '../../net/wire/generated/messages.js';
 import { findRun, getJob, getRun, jobFires, listJobs } from '../../net/wire/methods.js';
 import { type LargePayloads, needsArtifact } from '../artifacts/large-payloads.js';
@@ -247,7 +248,7 @@ export class Jobs<T extends TaskMap<T> = AnyTasks> {
     name: string,
     period: Period,
   ): Promise<{ readonly id: string; readonly fireMs: number }[]> {
-    const fires = await this.backfillFires(appName, name, period);
+    const fires = await needing('submit', this.backfillFires(appName, name, period));
     return this.#schedulers.using(appName, false, 'submit', async (app) => {
       await this.#schedulers.awaitRules(app, policyRules, 'jobs.backfill');
       const stored = await Promise.all(
@@ -381,7 +382,7 @@ export class Jobs<T extends TaskMap<T> = AnyTasks> {
       await this.#schedulers.awaitRules(app, labelRules, 'a description or an owner');
     record.appId = app.appId;
     const value = taskd.JobPut.encode(
-      needsArtifact(record) ? await this.#payloads.stored(app, record) : record,
+      needsArtifact(record) ? await needing('manage', this.#payloads.stored(app, record)) : record,
     ).finish();
     return this.#decided(name, { app, ...(await this.#log.append(app, taskd.RecordType.JOB_PUT, value)) });
   }

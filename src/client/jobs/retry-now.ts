@@ -3,6 +3,7 @@ import { appFields, type Schedulers } from '../../link/schedulers.js';
 import { timingRules } from '../../model/policy.js';
 import { deadStates, finalStates, type Run } from '../../model/run.js';
 import { parseRunId } from '../../model/run-id.js';
+import { needing } from '../../net/rpc/access.js';
 import { taskd } from '../../net/wire/generated/messages.js';
 import { appSettings } from '../../net/wire/methods.js';
 import type { ShardLog } from './shard-log.js';
@@ -16,7 +17,7 @@ export async function retryNow(
 ): Promise<Run> {
   const { shard, run } = parseRunId(id);
   const storing = schedulers.current(async () => {
-    const before = await find();
+    const before = await needing('submit', find());
     if (finalStates.has(before.state)) throw refusal(before, 'it has ended');
     const home = await schedulers.app(before.app, false);
     await schedulers.awaitRules(home, timingRules, 'runs.retryNow');

@@ -6,6 +6,7 @@ import { encodePayload, type Payload, type PayloadCodec, resultValue } from '../
 import { checkedText } from '../../model/policy.js';
 import { formatRunId, parseRunId } from '../../model/run-id.js';
 import { type PastAttempt, type RunStep, type RunTimeline, stepNameLengthMax } from '../../model/steps.js';
+import { needing } from '../../net/rpc/access.js';
 import { taskd } from '../../net/wire/generated/messages.js';
 import { appSettings, findRun, readSteps } from '../../net/wire/methods.js';
 import { type LargePayloads, needsArtifact } from '../artifacts/large-payloads.js';
@@ -87,14 +88,16 @@ export class RunSteps {
       arguments: encodePayload(given, `the contents of signal ${shown(name)}`, this.#codec),
     };
     const storing = this.#schedulers.current(async () => {
-      const id = typeof target === 'object' && target !== null ? await this.#withKey(target) : target;
+      const id =
+        typeof target === 'object' && target !== null ? await needing('submit', this.#withKey(target)) : target;
       const { shard, run } = parseRunId(id);
-      const head = await this.#page(id, noEntry, (state) => {
+      const reading = this.#page(id, noEntry, (state) => {
         return new TaskdError(
           ErrorCode.CONFLICT,
           `run ${id} is already ${state}: only an unfinished run takes signals`,
         );
       });
+      const head = await needing('submit', reading);
       if (head.rules < signalRules) {
         throw notReady('signals are unavailable while a scheduler of an older release is running: update it', 1_000);
       }

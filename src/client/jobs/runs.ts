@@ -25,6 +25,7 @@ import {
 import { formatRunId, parseRunId, type RunKey } from '../../model/run-id.js';
 import type { RunStep, RunTimeline } from '../../model/steps.js';
 import type { AnyTasks, ProcessorName, RunId, TaskMap, ValueOf } from '../../model/tasks.js';
+import { needing } from '../../net/rpc/access.js';
 import { taskd } from '../../net/wire/generated/messages.js';
 import { checkShardMarks, failedRuns, findRun, getRun, listParts, listRuns } from '../../net/wire/methods.js';
 import { mapItemsMax } from '../../net/wire/policy-rules.js';
@@ -458,7 +459,7 @@ export class Runs<T extends TaskMap<T> = AnyTasks> {
   async cancelIn(id: string, states: readonly RunState[] | undefined): Promise<Run> {
     const { shard, run } = parseRunId(id);
     const storing = this.#schedulers.current(async () => {
-      const { app: appName, state } = await this.find(id);
+      const { app: appName, state } = await needing('submit', this.find(id));
       if (finalStates.has(state)) {
         const message = `run ${id} is already ${state}: only an unfinished run can be cancelled`;
         throw new TaskdError(ErrorCode.CONFLICT, message);

@@ -15,7 +15,7 @@
  *
  * A `*` at the end of a name matches any characters: `submit:*`, `work:mail-*`.
  */
-import { ErrorCode, TaskdError } from '../../base/errors.js';
+import { ErrorCode, isTaskdError, TaskdError } from '../../base/errors.js';
 import { nameLengthMax } from '../../base/limits.js';
 import { allows, allowsAll, isClusterName, type Verb, verbs } from '../../base/rights.js';
 import type { AuthRole, Method } from '../wire/methods.js';
@@ -118,6 +118,13 @@ export class Principal {
     return this.rights.includes('view') || this.may('submit', app) || this.may('work', app);
   }
 
+  /** True if the token has a verb that grants `role`, for any name. */
+  hasRole(role: AuthRole): boolean {
+    const wanted = verbsOf[role];
+    if (this.isServer || wanted === undefined) return true;
+    return wanted.some((verb) => this.rights.some((right) => right.startsWith(`${verb}:`)));
+  }
+
   /**
    * Returns an error if the token has no right for this method, otherwise undefined. Only the verb is checked here,
    * such as `submit` in `submit:mail`. The method's handler must check whether the token has the right for the
@@ -125,21 +132,47 @@ export class Principal {
    * service.
    */
   refusal(method: Method, read: () => unknown): TaskdError | undefined {
-    const wanted = verbsOf[method.role];
-    if (this.isServer || wanted === undefined) return undefined;
-    if (wanted.some((verb) => this.rights.some((right) => right.startsWith(`${verb}:`)))) return undefined;
-    const [verb] = wanted;
+    if (this.hasRole(method.role)) return undefined;
+    const verb = verbsOf[method.role]?.[0];
     return this.forbidden(method.name, verb === undefined ? 'admin' : `${verb}:${nameIn(read) ?? sampleNames[verb]}`);
   }
 
   /** Creates the error for a call that needs the right `wanted`. */
   forbidden(what: string, wanted: string): TaskdError {
     const rights = this.rights.join(' ');
-    const text = `the token "${this.name}" does not allow ${what}: it has the rights ${rights}, and this needs ${wanted}`;
-    const remedy =
-      "use an administrator's token, or run taskctl on the machine of a server with the cluster's keys. There, " +
-      "run it as the same user as taskd, set TASKD_DATA to taskd's data folder, and unset TASKD_SERVER";
-    return new TaskdError(ErrorCode.FORBIDDEN, wanted === 'admin' ? `${text}: ${remedy}` : text);
+    return refusalFor(`the token "${this.name}" does not allow ${what}: it has the rights ${rights}`, wanted);
+  }
+}
+
+const beforeWanted = ', and this needs ';
+
+function refusalFor(problem: string, wanted: string): TaskdError {
+  const text = problem + beforeWanted + wanted;
+  const remedy =
+    "use an administrator's token, or run taskctl on the machine of a server with the cluster's keys. There, " +
+    "run it as the same user as taskd, set TASKD_DATA to taskd's data folder, and unset TASKD_SERVER";
+  return new TaskdError(ErrorCode.FORBIDDEN, wanted === 'admin' ? `${text}: ${remedy}` : text);
+}
+
+/**
+ * Awaits an early step of an operation, such as the lookup before a change. A server that refuses the step names the
+ * rights for that step alone, and the operation would still fail with them. So the refusal is changed to name `right`,
+ * which must allow the whole operation. The name of the app or topic is taken from the refusal, because a caller that
+ * has only a run's id doesn't know it.
+ */
+export async function needing<T>(
+  right: 'admin' | 'view' | 'manage' | 'submit' | 'consume',
+  step: Promise<T>,
+): Promise<T> {
+  try {
+    return await step;
+  } catch (error) {
+    if (!isTaskdError(error, ErrorCode.FORBIDDEN)) throw error;
+    const [problem = '', wanted] = error.message.split(beforeWanted);
+    if (wanted === undefined) throw error;
+    if (wholeRights.has(right)) throw refusalFor(problem, right);
+    const name = /(?:^submit|consume):(.+?)(?: or view)?$/.exec(wanted)?.[1];
+    throw name === undefined ? error : refusalFor(problem, `${right}:${name}`);
   }
 }
 

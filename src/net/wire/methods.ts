@@ -448,14 +448,16 @@ export const appendRecords: MethodOf<typeof taskd.AppendRequest, typeof taskd.Pr
   'scheduler.append',
   taskd.AppendRequest,
   taskd.ProduceResponse,
-  { role: 'submitter', idempotent: true, size: 'data', deadlineMs: 30_000 },
+  // The right depends on the records, so the handler checks it, and can name the missing one.
+  { role: 'observer', idempotent: true, size: 'data', deadlineMs: 30_000 },
 );
 export const command: MethodOf<typeof taskd.CommandRequest, typeof taskd.CommandResponse> = method(
   0x0409,
   'scheduler.command',
   taskd.CommandRequest,
   taskd.CommandResponse,
-  { role: 'submitter' },
+  // The handler checks the right, as for `scheduler.append`.
+  { role: 'observer' },
 );
 export const readRunLogs: MethodOf<typeof taskd.ReadRunLogsRequest, typeof taskd.ReadRunLogsResponse> = method(
   0x040a,
@@ -504,7 +506,8 @@ export const splitApp: MethodOf<typeof taskd.SplitAppRequest, typeof taskd.Split
   'scheduler.splitApp',
   taskd.SplitAppRequest,
   taskd.SplitAppResponse,
-  { role: 'submitter', idempotent: true },
+  // The handler requires `manage`.
+  { role: 'observer', idempotent: true },
 );
 export const submitTargets: MethodOf<typeof taskd.SubmitTargetsRequest, typeof taskd.SubmitTargetsResponse> = method(
   0x0411,
@@ -803,7 +806,8 @@ export const listArtifacts: MethodOf<typeof taskd.ListArtifactsRequest, typeof t
 );
 export const collectArtifacts: MethodOf<typeof taskd.CollectArtifactsRequest, typeof taskd.CollectArtifactsResponse> =
   method(0x0906, 'artifacts.collect', taskd.CollectArtifactsRequest, taskd.CollectArtifactsResponse, {
-    role: 'submitter',
+    // The handler requires `manage`.
+    role: 'observer',
     idempotent: true,
     deadlineMs: longMs,
   });

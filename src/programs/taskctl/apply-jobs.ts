@@ -8,6 +8,7 @@ import type { Job } from '../../model/job.js';
 import { type JobDefinition, jobPut, withFormat1 } from '../../model/job-definition.js';
 import { labelsOf } from '../../model/job-labels.js';
 import { policyOf } from '../../model/policy.js';
+import { needing } from '../../net/rpc/access.js';
 import { planCron } from '../../timer/cron-plan.js';
 import { ExitCode, exitCodeOf } from '../exit-codes.js';
 import type { JobFileEntry } from './job-file.js';
@@ -92,7 +93,7 @@ async function check(client: ControlClient, entry: JobFileEntry): Promise<Step> 
 
 async function checkCalendar(client: ControlClient, app: string, name: string): Promise<void> {
   try {
-    if ((await client.calendars.list(app)).includes(name)) return;
+    if ((await needing('manage', client.calendars.list(app))).includes(name)) return;
   } catch (error) {
     if (!isTaskdError(error, ErrorCode.NOT_FOUND)) throw error;
   }

@@ -113,6 +113,7 @@ export class CommandCheck {
       }
       at += header.length;
     }
+    this.#demandAnyApp();
     return isAuthored;
   }
 
@@ -128,7 +129,13 @@ export class CommandCheck {
     const about = tryDecode(rule.codec, value);
     if (about === undefined) throw malformed(`a record of type ${type} can't be decoded`);
     const appId = about.appId ?? this.#appOf(about.run ?? 0);
-    if (appId !== undefined) this.#demand(rule.verb, appId);
+    if (appId === undefined) this.#demandAnyApp(rule.verb);
+    else this.#demand(rule.verb, appId);
+  }
+
+  /** Records that concern no app have no effect. They still take space, so a token that may only read can't store them. */
+  #demandAnyApp(verb: Verb = 'submit'): void {
+    if (!this.#principal.hasRole('submitter')) throw this.#principal.forbidden('storing commands', `${verb}:APP`);
   }
 
   #demand(verb: Verb, appId: number): void {

@@ -523,7 +523,15 @@ t.test('dlq replay --all succeeds if it skips only superseded dead letters', asy
 
 t.test('apps workers says which worker is held back, and why', async (t) => {
   const client = fakeClient([]);
-  const worker = { incarnation: 1, capacity: 8, leases: 2, processors: ['send'], peer: '127.0.0.1:5000' };
+  const worker = {
+    incarnation: 1,
+    slots: 4,
+    busy: 1,
+    capacity: 8,
+    leases: 2,
+    processors: ['send'],
+    peer: '127.0.0.1:5000',
+  };
   const heldBack = [{ processor: 'send', failures: 7, sinceMs: nowMs, error: 'wrong password' }];
   const workers = [
     { ...worker, workerId: 'one', heldBack },
@@ -542,5 +550,5 @@ t.test('apps workers says which worker is held back, and why', async (t) => {
     nameServers: noNameServers,
     connect: async () => client,
   });
-  t.match(out, /^one .* 2 +send +held back for send after 7 failures: wrong password\ntwo .* ok$/m);
+  t.match(out, /^one .* 1\/4 +2 +send +held back for send after 7 failures: wrong password\ntwo .* ok$/m);
 });

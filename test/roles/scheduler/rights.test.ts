@@ -1,5 +1,6 @@
 import { ErrorCode } from '../../../src/base/errors.js';
 import { Principal } from '../../../src/net/rpc/access.js';
+import { taskd } from '../../../src/net/wire/generated/messages.js';
 import { CommandCheck } from '../../../src/roles/scheduler/rights.js';
 import { BatchClass } from '../../../src/storage/batch/header.js';
 import t from '../../support/tap.js';
@@ -28,4 +29,17 @@ t.test("a worker's records need the right to work for the app of the lease", (t)
     }
   }
   t.end();
+});
+
+t.test('a token that may only read stores no records, not even those without an effect', async (t) => {
+  const h = new Harness();
+  h.acquire();
+  h.client(encode.submit({}));
+  const check = (right: string) =>
+    new CommandCheck(new Principal('v', [right], () => undefined), { nameOf: () => 'shop' }, h.core);
+  // No run has this id.
+  const cancel = { type: taskd.RecordType.RUN_CANCEL, value: taskd.RunCancel.encode({ run: 0 }).finish() };
+  t.doesNotThrow(() => check('submit:mail').record(cancel, BatchClass.CLIENT));
+  t.throws(() => check('view').record(cancel, BatchClass.CLIENT), { code: ErrorCode.FORBIDDEN });
+  t.throws(() => check('view').batches(new Uint8Array(0)), { code: ErrorCode.FORBIDDEN });
 });

@@ -3,7 +3,8 @@
  * the next one. Each step repeats the search, and the items that were already changed no longer match.
  */
 import { z } from 'zod';
-import { jobActions, runActions, type Selection } from '../../../client/jobs/bulk.js';
+import { jobActions, runActions, type Selection, verbFor } from '../../../client/jobs/bulk.js';
+import { needing } from '../../../net/rpc/access.js';
 import { runStates } from '../../operations/runs.js';
 import { instant } from '../instant-shape.js';
 import { given, type Route, route } from '../route.js';
@@ -106,7 +107,7 @@ export const bulkRoutes: readonly Route[] = [
       //
       // Creation times come from the broker's clock, which can be ahead of ours, so make sure that `nowMs` is after the
       // creation of the newest run.
-      const [newest] = await client.runs.list(app, { limit: 1 });
+      const [newest] = await needing(verbFor(action), client.runs.list(app, { limit: 1 }));
       const nowMs = Math.max(Date.now(), (newest?.createdMs ?? 0) + 1);
       const untilMs = Math.min(nowMs, body.until === undefined ? nowMs : Date.parse(body.until));
       const sinceMs = since === undefined ? undefined : Date.parse(since);

@@ -1,5 +1,6 @@
 import { z } from 'zod';
 import type { Position } from '../../../client/consumer/positions.js';
+import { needing } from '../../../net/rpc/access.js';
 import { recordJson } from '../../../text/record-format.js';
 import { instant } from '../instant-shape.js';
 import { HttpProblem } from '../problems.js';
@@ -35,7 +36,7 @@ async function readPage({ client, path, query, gone }: ApiCall<Range>): Promise<
   const topic = path['topic']!;
   const from = beginning(query);
   // Check that the topic exists, because consuming from a mistyped name could create a topic.
-  const { states } = await client.topics.describe(topic);
+  const { states } = await needing('consume', client.topics.describe(topic));
   if (query.partition >= states.length) {
     throw new HttpProblem(404, 'NOT_FOUND', `topic ${topic} only has partitions 0 to ${states.length - 1}`);
   }

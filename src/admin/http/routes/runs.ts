@@ -1,6 +1,7 @@
 import { z } from 'zod';
 import { ErrorCode, isTaskdError } from '../../../base/errors.js';
 import { deadStates, finalStates, type Run, type RunState } from '../../../model/run.js';
+import { needing } from '../../../net/rpc/access.js';
 import type { ControlClient } from '../../operations/control-client.js';
 import { runJson, runStates } from '../../operations/runs.js';
 import { HttpProblem } from '../problems.js';
@@ -178,7 +179,7 @@ export const runRoutes: readonly Route[] = [
     answer: z.strictObject({ replayed: z.array(z.strictObject({ run: z.string(), replayOf: z.string() })) }),
     handle: async ({ client, path, gone }) => {
       const replayed: { run: string; replayOf: string }[] = [];
-      const dead = await client.dead.list(path['app']!, Number.POSITIVE_INFINITY);
+      const dead = await needing('submit', client.dead.list(path['app']!, Number.POSITIVE_INFINITY));
       for (let from = 0; from < dead.length; from += parallelMax) {
         gone.throwIfAborted();
         const made = await Promise.all(dead.slice(from, from + parallelMax).map(({ id }) => replay(client, id)));

@@ -4,6 +4,7 @@ import { ErrorCode, isTaskdError, TaskdError } from '../../../base/errors.js';
 import { appShardsMax } from '../../../base/limits.js';
 import type { Paused } from '../../../client/jobs/app-pauses.js';
 import type { AppSplit, AttachedWorker } from '../../../client/jobs/apps.js';
+import { needing } from '../../../net/rpc/access.js';
 import { shownSettings } from '../../../text/job-settings.js';
 import { counted, parseCount } from '../../../text/quantities.js';
 import { appName, processorName } from '../new-names.js';
@@ -93,13 +94,17 @@ function addWorkers(apps: Command, withSession: WithSession): void {
   apps
     .command('workers <app>')
     .description('list the connected workers of an app, and say which are held back because they keep failing')
-    .addHelpText('after', '\nExample:\n  taskctl apps workers mail')
+    .addHelpText(
+      'after',
+      '\nBUSY is the slots in use, of all slots. RUNS also counts prefetched runs.\n\nExample:\n  taskctl apps workers mail',
+    )
     .action((typed: string) =>
       withSession(async ({ client, output }) => {
         const { workers } = await client.apps.stats(await appName(client, typed));
         const columns = [
           ['WORKER', (row: AttachedWorker) => row.workerId],
           ['ADDRESS', (row: AttachedWorker) => row.peer],
+          ['BUSY', (row: AttachedWorker) => `${row.busy}/${row.slots}`],
           ['RUNS', (row: AttachedWorker) => row.leases],
           ['PROCESSORS', (row: AttachedWorker) => row.processors.join(',')],
           ['STATE', stateOf, 'prose'],
@@ -158,7 +163,8 @@ Examples:
         const app = await appName(client, typed);
         const change = changedOptions(flags, names);
         const isChange = Object.keys(change).length > 0;
-        const before = await client.apps.limits(app).catch((error: unknown) => {
+        const reading = client.apps.limits(app);
+        const before = await (isChange ? needing('manage', reading) : reading).catch((error: unknown) => {
           // If the user is changing limits, the app doesn't have to exist yet: `setLimits` below creates it.
           if (!isChange || !isTaskdError(error, ErrorCode.NOT_FOUND)) throw error;
         });
@@ -187,7 +193,7 @@ function addRemove(apps: Command, withSession: WithSession): void {
     .action((typed: string, { yes }: { readonly yes?: true }) =>
       withSession(async ({ client, output }) => {
         const app = await appName(client, typed);
-        const { scheduled, ready, running, retryWait, dead } = await client.apps.stats(app);
+        const { scheduled, ready, running, retryWait, dead } = await needing('manage', client.apps.stats(app));
         const jobs = counted((await client.jobs.list(app)).length, 'job');
         const runs = counted(scheduled + ready + running + retryWait, 'unfinished run');
         const contents = `${jobs}, ${runs} and ${counted(dead, 'dead letter')}`;

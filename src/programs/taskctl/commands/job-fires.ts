@@ -1,5 +1,6 @@
 /** `jobs fires` and `jobs backfill`: list a job's scheduled times in a period, or create runs for them. */
 import type { Command } from 'commander';
+import { needing } from '../../../net/rpc/access.js';
 import { periodMsMax } from '../../../net/wire/policy-rules.js';
 import { type JobTime, jobInstant, jobTimeHelp, parseJobTime } from '../../../text/instants.js';
 import { fireText } from '../../../text/job-views.js';
@@ -72,7 +73,7 @@ ${jobTimeHelp}`,
     .action((app: string, name: string, flags: BackfillFlags) =>
       withSession(async (session) => {
         const { client, output, nowMs } = session;
-        const job = await client.jobs.get(...(await jobNames(client, app, name)));
+        const job = await needing('submit', client.jobs.get(...(await jobNames(client, app, name))));
         const [from, to] = [jobInstant('--from', flags.from, job), jobInstant('--to', flags.to, job)];
         const period = { fromMs: from, toMs: to };
         const fires = await client.jobs.backfillFires(job.app, job.name, period);

@@ -1,9 +1,10 @@
 import type { Command } from 'commander';
-import { ErrorCode, TaskdError } from '../../../base/errors.js';
+import { ErrorCode, isTaskdError, TaskdError } from '../../../base/errors.js';
 import type { JobChange } from '../../../client/jobs/job-change.js';
 import type { Job } from '../../../model/job.js';
 import type { JobDefinition } from '../../../model/job-definition.js';
 import { resultValue } from '../../../model/payload.js';
+import { needing } from '../../../net/rpc/access.js';
 import { InputError } from '../../../text/input-error.js';
 import { jobTimeHelp } from '../../../text/instants.js';
 import { optionName, scheduleNames, settingNames, withInstants } from '../../../text/job-settings.js';
@@ -134,6 +135,10 @@ async function putOne(session: CommandContext, app: string, name: string, given:
   let job: Job;
   if (before === undefined) {
     if (flags.processor === undefined) {
+      // `findJob` also finds nothing if the token may not see the app.
+      await needing('manage', client.jobs.get(app, name)).catch((error: unknown) => {
+        if (isTaskdError(error, ErrorCode.FORBIDDEN)) throw error;
+      });
       throw new InputError(`there is no job ${app}/${name}; to create it, give --processor`);
     }
     const newApp = await appName(client, app);

@@ -8,10 +8,10 @@
  */
 
 import type { TaskdError } from '../../../base/errors.js';
+import { isClusterName } from '../../../base/rights.js';
 import { isDelayTopic } from '../../../model/delay-level.js';
 import { groupsTopic } from '../../../model/group-partition.js';
 import { retriedTopic } from '../../../model/retry-ladder.js';
-import { isClusterName } from '../../../base/rights.js';
 import type { Principal } from '../../../net/rpc/access.js';
 
 export type TopicUse = 'produce' | 'consume';

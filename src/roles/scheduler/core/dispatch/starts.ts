@@ -109,6 +109,14 @@ export class Starts {
     }
   }
 
+  /** Counts the leases of a session that occupy a slot of its worker. */
+  startedBy({ leases }: Session): number {
+    const { runs } = this.#state;
+    let started = 0;
+    for (let row = leases.head; row !== 0; row = runs.next.get(row)) if (!this.isWaiting(row)) started++;
+    return started;
+  }
+
   /** True if a leased run still waits for a free slot at its worker, as far as this process knows. */
   isWaiting(row: number): boolean {
     const { runs } = this.#state;

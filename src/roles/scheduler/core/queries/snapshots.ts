@@ -126,6 +126,9 @@ export interface WorkerSnapshot {
   readonly sessionId: number;
   readonly capacity: number;
   readonly leases: number;
+  readonly slots: number;
+  /** Number of leases that the worker has started. */
+  readonly busy: number;
   readonly processors: readonly string[];
   readonly tags: readonly string[];
   readonly zone: string;

@@ -365,6 +365,8 @@ export class Views {
         sessionId,
         capacity,
         leases: inUse,
+        slots: Math.min(info.slots || capacity, capacity),
+        busy: this.#owner.starts.startedBy(session),
         processors,
         tags,
         zone,
