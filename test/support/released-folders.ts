@@ -110,7 +110,8 @@ async function askApp(client: TaskdClient, app: string): Promise<Record<string, 
   const group = await client.groups.describe(app);
   const records = await all(client.consumer({ topics: [app], from: 'earliest', stopAtEnd: true }).records());
   return {
-    jobs: await client.jobs.list(app),
+    // In 0.1.0, a job says nothing about its runs.
+    jobs: (await client.jobs.list(app)).map(({ recentRuns, lastEndedMs, failing, currentRun, ...job }) => job),
     runs,
     parts: await Promise.all(parents.map(({ id }) => all(client.runs.parts(id)))),
     'idempotency key': (await client.runs.withKey(app, 'order-17'))?.id,

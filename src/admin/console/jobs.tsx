@@ -24,7 +24,7 @@ interface JobPage {
 
 function Name({ of: { app, name, description, owner }, withApp }: { of: Job; withApp: boolean }): VNode {
   return (
-    <span class="stack">
+    <span class="stacked">
       <a href={linkTo(['apps', app, 'jobs', name])}>{name}</a>
       {description !== undefined && description !== name && <small class="cut">{plainText(description)}</small>}
       {(withApp || owner !== undefined) && (
@@ -152,7 +152,7 @@ export function Schedule({ of: { app, cron, zone, dialect, everyMs, afterEndMs, 
   if (cron === null) return <span class="quiet">{text('onRequest')}</span>;
   const words = cronInWords(cron, dialect);
   return (
-    <span class="stack">
+    <span class="stacked">
       {words !== cron && <span>{words}</span>}
       <small>
         <code>{cron}</code> <span>{`${zone ?? 'UTC'}${dialect === 'quartz' ? ' · Quartz' : ''}`}</span>

@@ -15,12 +15,17 @@ const marks: Readonly<Partial<Record<RunState, readonly [kind: string, symbol: s
   RETRY_WAIT: ['waiting', '↻'],
 };
 
-/** The state of a job's newest ended run, and when it ended. */
-export function LastResult({ of: { recentRuns, lastEnded, failing } }: { of: Job }): VNode {
+/** The state of a job's newest ended run, and when it ended. A run whose attempts are failing is shown too. */
+export function LastResult({ of: { recentRuns, lastEnded, failing, currentRun } }: { of: Job }): VNode {
   const last = recentRuns?.[0];
-  if (last === undefined) return <span class="quiet">–</span>;
+  const retry = currentRun?.state === 'RETRY_WAIT' && (
+    <a href={linkTo(['runs', currentRun.id])}>
+      <State of={currentRun} />
+    </a>
+  );
+  if (last === undefined) return retry || <span class="quiet">–</span>;
   return (
-    <span class="stack">
+    <span class="stacked">
       <a href={linkTo(['runs', last.id])}>
         <State of={last} />
       </a>
@@ -28,6 +33,7 @@ export function LastResult({ of: { recentRuns, lastEnded, failing } }: { of: Job
       <small>
         <Ago at={lastEnded!} />
       </small>
+      {retry}
     </span>
   );
 }
