@@ -87,7 +87,7 @@ const rules: Record<string, Edit[]> = {
   'a backfill costs no fire': edit('jobs/fire-room', '? delayedRunsMax : 0', '? 0 : 0'),
 
   'a success is used once': edit('jobs/job-machine', 'job.inputs = inputs;', ''),
-  'only successes count': edit('runs/run-machine', 'state === RunState.SUCCEEDED && runs.job', 'runs.job'),
+  'only successes count': edit('runs/run-machine', 'if (state !== RunState.SUCCEEDED)', 'if (false)'),
   'a newer run makes a success stale': edit('jobs/dependencies', 'hasRunAfter(upstream.job, success.cause);', 'false;'),
   "successes during a pause don't count": edit('jobs/dependencies', ' && !isFromPause', ''),
   'a later job learns the fire': edit('jobs/successes', 'fireMs: relations.fireMs.get(row) ?? null', 'fireMs: null'),
