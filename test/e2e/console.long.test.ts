@@ -20,6 +20,7 @@ import * as lists from './console-lists.js';
 import { usePolicies } from './console-policies.js';
 import { signPeopleIn } from './console-signin.js';
 import { useTimeline } from './console-steps.js';
+import * as views from './console-views.js';
 
 const markup = '<img src=x onerror="document.title=1"> \u001b[31m=1+1';
 /** Sets a terminal's title, clears its screen, and reverses the text. */
@@ -222,7 +223,7 @@ async function workWithJobs(t: Test, cluster: Cluster): Promise<void> {
   await page.getByRole('row', { name: 'weekly' }).getByRole('link', { name: 'Log' }).click();
   await shown(page, 'Replay of');
   await page.keyboard.press('6');
-  await shown(page, 'Runs / capacity');
+  await shown(page, 'Busy slots');
 
   await page.getByRole('link', { name: 'Topics' }).click();
   await page.getByRole('link', { name: 'taskd.jobs', exact: true }).click();
@@ -387,6 +388,13 @@ t.test('the console', async (t) => {
   );
   await t.test('failures are grouped, and one group is replayed', async (t) =>
     replayGroup(t, await openPage(t, cluster), client, cluster.admin),
+  );
+  await t.test('views: a long log is searched and paged', async (t) =>
+    views.readLog(t, await openPage(t, cluster), client),
+  );
+  await t.test('views: a graph fits the window', async (t) => views.fitGraph(t, await openPage(t, cluster), client));
+  await t.test('views: buttons follow the rights', async (t) =>
+    views.followRights(t, await openPage(t, cluster), client),
   );
   await t.test('rows stay under the pointer', async (t) =>
     lists.keepRowsInPlace(t, await openPage(t, cluster), client),

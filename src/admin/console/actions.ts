@@ -1,12 +1,15 @@
 import { pathOf, send } from './api.js';
 import { canCancel, isDead, type Job, type Run } from './model.js';
 import { attempt, notify } from './notices.js';
+import { may } from './rights.js';
 import { type TextKey, text } from './texts.js';
 
 /** An operation on one or more rows of a list. */
 export interface Action<T> {
   readonly name: TextKey;
   applies(row: T): boolean;
+  /** True if the user has the right to do this to the row. */
+  isAllowed?(row: T): boolean;
   perform(row: T): Promise<unknown>;
   /**
    * Confirmation prompt shown before the action. `{0}` is replaced by the row's name if the action applies to one row,
@@ -15,16 +18,25 @@ export interface Action<T> {
   readonly question?: TextKey;
 }
 
+/** True if the action applies to the row, and the user has the right for it. */
+export const isOffered = <T>(action: Action<T>, row: T): boolean =>
+  action.applies(row) && action.isAllowed?.(row) !== false;
+
+const mayManage = ({ app }: { app: string }): boolean => may('manage', app);
+const maySubmit = ({ app }: { app: string }): boolean => may('submit', app);
+
 const jobPath = ({ app, name }: Job): string => pathOf(['apps', app, 'jobs', name]);
 
 export const pauseJob: Action<Job> = {
   name: 'pause',
+  isAllowed: mayManage,
   applies: ({ paused }) => !paused,
   perform: (job) => send('PATCH', jobPath(job), { paused: true }),
 };
 
 export const resumeJob: Action<Job> = {
   name: 'resume',
+  isAllowed: mayManage,
   applies: ({ paused }) => paused,
   perform: (job) => send('PATCH', jobPath(job), { paused: false }),
 };
@@ -32,12 +44,14 @@ export const resumeJob: Action<Job> = {
 /** Runs a job with its stored arguments. */
 export const runJob: Action<Job> = {
   name: 'runNow',
+  isAllowed: maySubmit,
   applies: () => true,
   perform: (job) => send('POST', `${jobPath(job)}/run`),
 };
 
 export const removeJob: Action<Job> = {
   name: 'remove',
+  isAllowed: mayManage,
   question: 'removeSure',
   applies: () => true,
   perform: (job) => send('DELETE', jobPath(job)),
@@ -45,12 +59,14 @@ export const removeJob: Action<Job> = {
 
 export const cancelRun: Action<Run> = {
   name: 'cancelRun',
+  isAllowed: maySubmit,
   applies: canCancel,
   perform: ({ id }) => send('POST', pathOf(['runs', id, 'cancel'])),
 };
 
 export const retryNow: Action<Run> = {
   name: 'retryNow',
+  isAllowed: maySubmit,
   applies: ({ state }) => state === 'RETRY_WAIT' || state === 'SCHEDULED',
   perform: ({ id }) => send('POST', pathOf(['runs', id, 'retry-now'])),
 };
@@ -65,12 +81,14 @@ export const endRun: Action<Run> = {
 
 export const replayRun: Action<Run> = {
   name: 'replay',
+  isAllowed: maySubmit,
   applies: isDead,
   perform: ({ id }) => send<{ id: string }>('POST', pathOf(['runs', id, 'replay'])),
 };
 
 export const purgeRun: Action<Run> = {
   name: 'purge',
+  isAllowed: mayManage,
   question: 'purgeSure',
   applies: isDead,
   perform: ({ id }) => send('POST', pathOf(['runs', id, 'purge'])),
@@ -87,7 +105,7 @@ export async function performAll<T>(
   rows: readonly T[],
   nameOf: (row: T) => string,
 ): Promise<boolean> {
-  const left = rows.filter(action.applies);
+  const left = rows.filter((row) => isOffered(action, row));
   const what = left.length === 1 ? nameOf(left[0]!) : String(left.length);
   if (action.question !== undefined && !confirm(text(action.question, what))) return false;
   const done: string[] = [];

@@ -5,6 +5,7 @@ import { ActionButton, Answer, List } from './list.js';
 import { type Loaded, useLoaded } from './loading.js';
 import { firstLine } from './plain-text.js';
 import { count } from './quantities.js';
+import { isAdmin, may } from './rights.js';
 import { linkTo } from './router.js';
 import { text } from './texts.js';
 import { Ago, shownDuration } from './times.js';
@@ -53,12 +54,14 @@ interface AlarmList {
 
 const replay: Action<Alarm> = {
   name: 'replay',
+  isAllowed: ({ app }) => may('submit', app),
   applies: ({ kind, run }) => kind === 'dead' && run !== null,
   perform: ({ run }) => send('POST', pathOf(['runs', run!, 'replay'])),
 };
 
 const sendTrial: Action<Receiver> = {
   name: 'sendTrial',
+  isAllowed: isAdmin,
   applies: () => true,
   perform: ({ name }) => send('POST', pathOf(['alarms', 'receivers', name, 'test'])),
 };

@@ -8,7 +8,9 @@ import { useLoaded } from './loading.js';
 import type { Job } from './model.js';
 import { attempt, notify } from './notices.js';
 import { Pauses } from './pauses.js';
+import { may } from './rights.js';
 import { goIfStillHere } from './router.js';
+import { Pair } from './run.js';
 import { SettingField } from './setting-field.js';
 import { fieldsOf, parseField } from './settings.js';
 import { text } from './texts.js';
@@ -31,19 +33,23 @@ export function AppSettings({ app }: { app: string }): VNode {
     <div class="settings">
       <Pauses app={app} />
       <h2>{text('appLimits')}</h2>
-      <Answer of={limits} show={(value) => <LimitsForm path={path} of={value} />} />
+      <Answer of={limits} show={(value) => <LimitsForm path={path} of={value} mayChange={may('manage', app)} />} />
       <Calendars app={app} />
-      <h2>{text('removeApp')}</h2>
-      <p class="quiet">{text('removeAppNote')}</p>
-      <button type="button" class="danger" onClick={() => setAsking(true)}>
-        {text('removeApp')}
-      </button>
+      {may('manage', app) && (
+        <>
+          <h2>{text('removeApp')}</h2>
+          <p class="quiet">{text('removeAppNote')}</p>
+          <button type="button" class="danger" onClick={() => setAsking(true)}>
+            {text('removeApp')}
+          </button>
+        </>
+      )}
       {isAsking && <RemoveDialog app={app} onClose={() => setAsking(false)} />}
     </div>
   );
 }
 
-function LimitsForm({ path, of }: { path: string; of: Limits }): VNode {
+function LimitsForm({ path, of, mayChange }: { path: string; of: Limits; mayChange: boolean }): VNode {
   const [fields, setFields] = useState(fieldsOf(of));
   const save = (event: Event): Promise<void> => {
     event.preventDefault();
@@ -52,6 +58,17 @@ function LimitsForm({ path, of }: { path: string; of: Limits }): VNode {
       notify(text('limitsSaved'));
     });
   };
+  if (!mayChange) {
+    return (
+      <dl>
+        {limitNames.map((name) => (
+          <Pair key={name} title={text(name)}>
+            {fields[name] || text('noLimit')}
+          </Pair>
+        ))}
+      </dl>
+    );
+  }
   return (
     <form class="limits" onSubmit={save}>
       {limitNames.map((name) => (

@@ -9,6 +9,7 @@ import { Answer, List } from './list.js';
 import { type Loaded, useLoaded } from './loading.js';
 import type { AppStats } from './model.js';
 import { PauseButton, PauseMark } from './pauses.js';
+import { may } from './rights.js';
 import { linkTo } from './router.js';
 import { type TextKey, text } from './texts.js';
 
@@ -119,9 +120,11 @@ export function Overview(): VNode {
         <a class="button" href={recentFailuresLink}>
           {text('recentFailures')}
         </a>
-        <a class="button main" href={linkTo(['new-job'])}>
-          {text('newJob')}
-        </a>
+        {may('manage') && (
+          <a class="button main" href={linkTo(['new-job'])}>
+            {text('newJob')}
+          </a>
+        )}
       </header>
       {loaded.value && <Totals of={loaded.value} />}
       <NewestAlarms />

@@ -4,6 +4,7 @@ import { pathOf, send } from './api.js';
 import { Dialog } from './dialog.js';
 import { deadStates, waitingStates } from './model.js';
 import { count } from './quantities.js';
+import { may } from './rights.js';
 import { type TextKey, text } from './texts.js';
 import { parseLocalTime } from './times.js';
 
@@ -46,8 +47,9 @@ interface BulkProps {
 }
 
 /** Opens a dialog that applies one action to all jobs or runs that match a filter. */
-export function BulkButton(props: BulkProps): VNode {
+export function BulkButton(props: BulkProps): VNode | null {
   const [isOpen, setOpen] = useState(false);
+  if (!may(props.kind === 'jobs' ? 'manage' : 'submit', props.app)) return null;
   return (
     <>
       <button type="button" onClick={() => setOpen(true)}>
@@ -132,6 +134,7 @@ export function BulkDialog({ app, kind, initial, fixed, onChanged, onClose }: Bu
       </select>
     </label>
   );
+  const actions = Object.entries(kinds[kind].actions).filter(([action]) => action !== 'purge' || may('manage', app));
   const states: readonly TextKey[] = fields.action === 'cancel' ? cancelStates : deadStates;
   return (
     <Dialog title={fixed?.title ?? text(kind === 'jobs' ? 'bulkJobs' : 'bulkRuns', app)} onClose={onClose}>
@@ -147,7 +150,7 @@ export function BulkDialog({ app, kind, initial, fixed, onChanged, onClose }: Bu
         {fixed && isBusy && !progress && <p class="quiet">{text('loading')}</p>}
         {!fixed && (
           <fieldset class="fields" disabled={isBusy}>
-            {select('action', Object.entries(kinds[kind].actions))}
+            {select('action', actions)}
             {kind === 'runs' && select('state', [['', 'anyState'], ...states.map((state) => [state, state] as const)])}
             {Object.entries(kinds[kind].fields).map(([name, title]) => (
               <label key={name}>

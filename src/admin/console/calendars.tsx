@@ -8,6 +8,7 @@ import { Dialog } from './dialog.js';
 import { ActionButton, Answer, List } from './list.js';
 import { useLoaded } from './loading.js';
 import { attempt } from './notices.js';
+import { may } from './rights.js';
 import { text } from './texts.js';
 
 const refreshMs = 10_000;
@@ -33,6 +34,7 @@ export function Calendars({ app }: { app: string }): VNode {
     name: 'remove',
     question: 'removeCalendarSure',
     applies: () => true,
+    isAllowed: () => may('manage', app),
     perform: (name) => send('DELETE', calendarPath(app, name)),
   };
   const edit = (name: string): Promise<void> =>
@@ -45,9 +47,11 @@ export function Calendars({ app }: { app: string }): VNode {
     <>
       <header class="subtitle">
         <h2>{text('calendars')}</h2>
-        <button type="button" onClick={() => setEdited({ name: '', days: [] })}>
-          {text('newCalendar')}
-        </button>
+        {may('manage', app) && (
+          <button type="button" onClick={() => setEdited({ name: '', days: [] })}>
+            {text('newCalendar')}
+          </button>
+        )}
       </header>
       <Answer
         of={loaded}
@@ -60,7 +64,7 @@ export function Calendars({ app }: { app: string }): VNode {
             buttons={(name) => (
               <>
                 <button type="button" onClick={() => edit(name)}>
-                  {text('edit')}
+                  {text(may('manage', app) ? 'edit' : 'showDays')}
                 </button>
                 <ActionButton action={remove} row={name} name={name} onDone={loaded.reload} />
               </>
@@ -86,6 +90,7 @@ function CalendarDialog({ app, of, taken, onClose }: CalendarDialogProps): VNode
   const [days, setDays] = useState(of.days.join('\n'));
   const [problem, setProblem] = useState('');
   const isNew = of.name === '';
+  const mayChange = may('manage', app);
   const save = async (event: Event): Promise<void> => {
     event.preventDefault();
     if (isNew && taken.includes(name)) {
@@ -98,7 +103,7 @@ function CalendarDialog({ app, of, taken, onClose }: CalendarDialogProps): VNode
     await send('PUT', calendarPath(app, name), body).then(onClose, (error: Error) => setProblem(error.message));
   };
   return (
-    <Dialog title={isNew ? text('newCalendar') : text('editJob', name)} onClose={onClose}>
+    <Dialog title={isNew ? text('newCalendar') : mayChange ? text('editJob', name) : name} onClose={onClose}>
       <form class="stack" onSubmit={save}>
         <label>
           {text('name')}
@@ -106,7 +111,13 @@ function CalendarDialog({ app, of, taken, onClose }: CalendarDialogProps): VNode
         </label>
         <label>
           {text('days')}
-          <textarea rows={10} spellcheck={false} value={days} onInput={(event) => setDays(event.currentTarget.value)} />
+          <textarea
+            readOnly={!mayChange}
+            rows={10}
+            spellcheck={false}
+            value={days}
+            onInput={(event) => setDays(event.currentTarget.value)}
+          />
         </label>
         <p class="quiet">{text('daysNote')}</p>
         {problem && <p class="problem">{problem}</p>}
@@ -114,9 +125,11 @@ function CalendarDialog({ app, of, taken, onClose }: CalendarDialogProps): VNode
           <button type="button" onClick={onClose}>
             {text('back')}
           </button>
-          <button type="submit" class="main">
-            {text('save')}
-          </button>
+          {mayChange && (
+            <button type="submit" class="main">
+              {text('save')}
+            </button>
+          )}
         </div>
       </form>
     </Dialog>

@@ -10,7 +10,7 @@ const refreshMs = 5_000;
 
 export const workerColumns: readonly Column<AppWorker>[] = [
   { title: 'worker', cell: ({ workerId }) => workerId },
-  { title: 'load', cell: ({ leases, capacity }) => <Load used={leases} of={capacity} /> },
+  { title: 'load', cell: ({ busy, slots }) => <Load used={busy} of={slots} /> },
   { title: 'processors', cell: (worker) => <Processors worker={worker} /> },
   { title: 'tags', cell: ({ tags }) => tags?.join(', ') },
   { title: 'zoneOfWorker', cell: ({ zone }) => zone },
@@ -47,7 +47,7 @@ function Processors({ worker: { processors, heldBack = [] } }: { worker: AppWork
 function Load({ used, of }: { used: number; of: number }): VNode {
   return (
     <span class="load">
-      <meter max={Math.max(1, of)} value={used} /> {used} / {of}
+      <meter aria-label={text('load')} max={Math.max(1, of)} value={used} /> {used} / {of}
     </span>
   );
 }

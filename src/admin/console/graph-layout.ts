@@ -1,11 +1,13 @@
 /**
  * Lays out a graph of jobs. Each job is a box, and each dependency is an arrow. The boxes are placed in columns, so
- * that every arrow points to the right and crosses no box.
+ * that every arrow points to the right and crosses no box. A layout that runs downward is computed in the same way, with
+ * the axes swapped.
  */
 
 export const boxWidth = 200;
 export const boxHeight = 64;
-const columnGap = 56;
+/** The smallest scale at which the text in a box is easy to read. */
+export const readableScale = 0.8;
 const rowGap = 16;
 /** Height of a *lane*: the space that a column reserves for an arrow that passes through that column. */
 const laneHeight = 4;
@@ -46,8 +48,30 @@ export function separate(edges: Edges): Edges[] {
   return [...new Set(groupOf.values())].map((ids) => new Map(ids.toSorted().map((id) => [id, known(id)])));
 }
 
-/** Lays out one connected component, as returned by `separate`. */
-export function layOut(edges: Edges): Layout {
+/** The sizes of a direction, before its axes are swapped. */
+interface Direction {
+  readonly columnWidth: number;
+  readonly columnGap: number;
+  readonly slotHeight: number;
+  readonly point: (x: number, y: number) => readonly [x: number, y: number];
+}
+
+const rightward: Direction = { columnWidth: boxWidth, columnGap: 56, slotHeight: boxHeight, point: (x, y) => [x, y] };
+const downward: Direction = { columnWidth: boxHeight, columnGap: 40, slotHeight: boxWidth, point: (x, y) => [y, x] };
+
+/**
+ * Lays out one connected component, as returned by `separate`. It runs to the right, unless it would then have to be
+ * made too small for `widthMax`, and is narrower if it runs downward.
+ */
+export function layOut(edges: Edges, widthMax: number): Layout {
+  const usual = layOutIn(edges, rightward);
+  if (usual.width * readableScale <= widthMax) return usual;
+  const turned = layOutIn(edges, downward);
+  return turned.width < usual.width ? turned : usual;
+}
+
+function layOutIn(edges: Edges, direction: Direction): Layout {
+  const { columnGap, slotHeight, point } = direction;
   const columns: Slot[][] = [];
   const add = (column: number, height: number, sources: Slot[]): Slot => {
     const slot = { column, height, sources, y: 0 };
@@ -62,7 +86,7 @@ export function layOut(edges: Edges): Layout {
     if (entered.has(id)) return boxes.has(id) ? [boxes.get(id)!] : [];
     entered.add(id);
     const earlier = edges.get(id)!.flatMap(place);
-    const box = add(Math.max(-1, ...earlier.map(({ column }) => column)) + 1, boxHeight, []);
+    const box = add(Math.max(-1, ...earlier.map(({ column }) => column)) + 1, slotHeight, []);
     for (const source of earlier) {
       const route = [source];
       for (let at = source.column + 1; at < box.column; at++) route.push(add(at, laneHeight, [route.at(-1)!]));
@@ -86,20 +110,28 @@ export function layOut(edges: Edges): Layout {
       top += slot.height + rowGap;
     }
   }
+  const size = point(left(columns.length, direction) - columnGap, height);
   return {
-    width: left(columns.length) - columnGap,
-    height,
-    boxes: new Map([...boxes].map(([id, { column, y }]) => [id, { x: left(column), y: y - boxHeight / 2 }])),
-    arrows: routes.map(pathData),
+    width: size[0],
+    height: size[1],
+    boxes: new Map(
+      [...boxes].map(([id, slot]) => {
+        const [x, y] = point(left(slot.column, direction), slot.y - slotHeight / 2);
+        return [id, { x, y }];
+      }),
+    ),
+    arrows: routes.map((route) => pathData(route, direction)),
   };
 }
 
-const left = (column: number): number => column * (boxWidth + columnGap);
+const left = (column: number, { columnWidth, columnGap }: Direction): number => column * (columnWidth + columnGap);
 
-function pathData(route: readonly Slot[]): string {
+function pathData(route: readonly Slot[], direction: Direction): string {
+  const { columnGap, point } = direction;
   const curves = route.slice(1).map(({ column, y }, i) => {
-    const [x, fromY] = [left(column), route[i]!.y];
-    return `L${x - columnGap} ${fromY} C${x - columnGap / 2} ${fromY} ${x - columnGap / 2} ${y} ${x - 8} ${y} H${x}`;
+    const [x, fromY] = [left(column, direction), route[i]!.y];
+    const bend = x - columnGap / 2;
+    return `L${point(x - columnGap, fromY)} C${point(bend, fromY)} ${point(bend, y)} ${point(x - 8, y)} L${point(x, y)}`;
   });
   return `M${curves.join(' ').slice(1)}`;
 }

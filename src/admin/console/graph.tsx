@@ -1,7 +1,8 @@
 import type { VNode } from 'preact';
+import { useLayoutEffect, useRef, useState } from 'preact/hooks';
 import { replayRun } from './actions.js';
 import { get, pathOf } from './api.js';
-import { boxHeight, boxWidth, type Layout, layOut, separate } from './graph-layout.js';
+import { boxHeight, boxWidth, type Edges, layOut, readableScale, separate } from './graph-layout.js';
 import { ActionButton, Answer } from './list.js';
 import { useLoaded } from './loading.js';
 import { isDead, type Run, type RunList } from './model.js';
@@ -77,28 +78,53 @@ function Pictures({ jobs, focus }: { jobs: readonly GraphJob[]; focus: Focus }):
     <>
       {runs.error && <p class="problem">{runs.error.message}</p>}
       {separate(new Map(jobs.map((job) => [keyOf(job), job.after.map(keyOf)]))).map((edges) => (
-        <Picture key={[...edges.keys()][0]} layout={layOut(edges)} box={box} />
+        <Picture key={[...edges.keys()][0]} edges={edges} box={box} />
       ))}
     </>
   );
 }
 
-function Picture({ layout, box }: { layout: Layout; box: (key: string) => VNode }): VNode {
+/** Draws one connected graph, scaled down to the width of the window if necessary. */
+function Picture({ edges, box }: { edges: Edges; box: (key: string) => VNode }): VNode {
+  const frame = useRef<HTMLDivElement>(null);
+  const [room, setRoom] = useState(Number.POSITIVE_INFINITY);
+  const [isActualSize, setActualSize] = useState(false);
+  useLayoutEffect(() => {
+    const measure = (): void => setRoom(frame.current!.clientWidth);
+    measure();
+    addEventListener('resize', measure);
+    return () => removeEventListener('resize', measure);
+  }, []);
+  const layout = layOut(edges, room);
+  const { width, height } = layout;
+  const isTooSmall = width * readableScale > room;
   return (
     <figure class="graph">
-      <svg width={layout.width} height={layout.height} aria-label={text('graph')}>
-        <marker id="arrow" markerWidth="6" markerHeight="6" refX="6" refY="3" orient="auto">
-          <polygon points="0,0 6,3 0,6" />
-        </marker>
-        {layout.arrows.map((data) => (
-          <path key={data} d={data} marker-end="url(#arrow)" />
-        ))}
-        {[...layout.boxes].map(([key, { x, y }]) => (
-          <foreignObject key={key} x={x} y={y} width={boxWidth} height={boxHeight}>
-            {box(key)}
-          </foreignObject>
-        ))}
-      </svg>
+      {isTooSmall && (
+        <button type="button" onClick={() => setActualSize(!isActualSize)}>
+          {text(isActualSize ? 'fitGraph' : 'actualSize')}
+        </button>
+      )}
+      <div ref={frame}>
+        <svg
+          width={width}
+          viewBox={`0 0 ${width} ${height}`}
+          class={isTooSmall && isActualSize ? undefined : 'fitted'}
+          aria-label={text('graph')}
+        >
+          <marker id="arrow" markerWidth="6" markerHeight="6" refX="6" refY="3" orient="auto">
+            <polygon points="0,0 6,3 0,6" />
+          </marker>
+          {layout.arrows.map((data) => (
+            <path key={data} d={data} marker-end="url(#arrow)" />
+          ))}
+          {[...layout.boxes].map(([key, { x, y }]) => (
+            <foreignObject key={key} x={x} y={y} width={boxWidth} height={boxHeight}>
+              {box(key)}
+            </foreignObject>
+          ))}
+        </svg>
+      </div>
     </figure>
   );
 }

@@ -14,6 +14,7 @@ import { useLoaded } from './loading.js';
 import type { Job, RunList } from './model.js';
 import { plainText } from './plain-text.js';
 import { LastResult, RunStrip } from './recent-runs.js';
+import { may } from './rights.js';
 import { goIfStillHere, linkTo, type Place, refine } from './router.js';
 import { Block, Pair } from './run.js';
 import { RunDialog } from './run-dialog.js';
@@ -69,12 +70,14 @@ function Details({ of: job, reload }: { of: Job; reload: () => void }): VNode {
       <header class="title">
         <h1>{name}</h1>
         <span class="gap" />
-        <button type="button" class="main" onClick={() => setAsking(true)}>
-          {text('runNow')}
-        </button>
+        {may('submit', app) && (
+          <button type="button" class="main" onClick={() => setAsking(true)}>
+            {text('runNow')}
+          </button>
+        )}
         <ActionButton action={pauseJob} row={job} name={name} onDone={reload} />
         <ActionButton action={resumeJob} row={job} name={name} onDone={reload} />
-        {(job.cron !== null || job.everyMs !== undefined) && (
+        {(job.cron !== null || job.everyMs !== undefined) && may('submit', app) && (
           <button type="button" onClick={() => setBackfilling(true)}>
             {text('backfill')}
           </button>
@@ -84,9 +87,11 @@ function Details({ of: job, reload }: { of: Job; reload: () => void }): VNode {
             {text('graph')}
           </a>
         )}
-        <a class="button" href={linkTo(['apps', app, 'edit', name])}>
-          {text('edit')}
-        </a>
+        {may('manage', app) && (
+          <a class="button" href={linkTo(['apps', app, 'edit', name])}>
+            {text('edit')}
+          </a>
+        )}
         <ActionButton action={removeJob} row={job} name={name} onDone={() => go(['apps', app, 'jobs'])} />
       </header>
       {job.description !== undefined && <p class="description">{plainText(job.description)}</p>}

@@ -9,6 +9,7 @@ import { useLoaded } from './loading.js';
 import type { Job } from './model.js';
 import { plainText } from './plain-text.js';
 import { LastResult, RunStrip } from './recent-runs.js';
+import { may } from './rights.js';
 import { linkTo, type Place, refine } from './router.js';
 import { RunDialog } from './run-dialog.js';
 import { text } from './texts.js';
@@ -81,9 +82,11 @@ export function Jobs({ app, place }: { app?: string; place: Place }): VNode {
             onChanged={loaded.reload}
           />
         )}
-        <a class="button main" href={linkTo(['new-job'], { app })}>
-          {text('newJob')}
-        </a>
+        {may('manage', app) && (
+          <a class="button main" href={linkTo(['new-job'], { app })}>
+            {text('newJob')}
+          </a>
+        )}
       </div>
       <Answer
         of={loaded}
@@ -105,17 +108,21 @@ export function Jobs({ app, place }: { app?: string; place: Place }): VNode {
               ]}
               buttons={(job) => (
                 <>
-                  <button type="button" onClick={() => setStarted(job)}>
-                    {text('runNow')}
-                  </button>
+                  {may('submit', job.app) && (
+                    <button type="button" onClick={() => setStarted(job)}>
+                      {text('runNow')}
+                    </button>
+                  )}
                   <a class="button" href={linkTo(['apps', job.app, 'log', job.name])}>
                     {text('log')}
                   </a>
                   <ActionButton action={pauseJob} row={job} name={job.name} onDone={loaded.reload} />
                   <ActionButton action={resumeJob} row={job} name={job.name} onDone={loaded.reload} />
-                  <a class="button" href={linkTo(['apps', job.app, 'edit', job.name])}>
-                    {text('edit')}
-                  </a>
+                  {may('manage', job.app) && (
+                    <a class="button" href={linkTo(['apps', job.app, 'edit', job.name])}>
+                      {text('edit')}
+                    </a>
+                  )}
                 </>
               )}
             />

@@ -1,6 +1,6 @@
 import type { ComponentChildren, VNode } from 'preact';
 import { useState } from 'preact/hooks';
-import { type Action, performAll } from './actions.js';
+import { type Action, isOffered, performAll } from './actions.js';
 import { ApiError } from './api.js';
 import { useHeldRows } from './held-rows.js';
 import type { Loaded } from './loading.js';
@@ -19,17 +19,18 @@ interface ListProps<T> {
   readonly columns: readonly Column<T>[];
   /** Shown if there are no rows. */
   readonly empty: TextKey;
-  /** Bulk actions for the selected rows. Row selection is disabled if there are no actions. */
+  /** Bulk actions for the selected rows. Row selection is disabled if the user may do none of them. */
   readonly actions?: readonly Action<T>[];
   readonly buttons?: (row: T) => ComponentChildren;
   readonly onChanged?: () => void;
 }
 
 /** A table whose rows can be selected for bulk actions. On narrow screens, each row is shown as a card. */
-export function List<T>({ rows, nameOf, columns, empty, actions = [], buttons, onChanged }: ListProps<T>): VNode {
+export function List<T>({ rows, nameOf, columns, empty, actions: all = [], buttons, onChanged }: ListProps<T>): VNode {
   const [names, setNames] = useState<ReadonlySet<string>>(new Set());
   const { shown, gone, isBehind, heights, handlers } = useHeldRows(rows, nameOf);
   if (shown.length === 0) return <p class="empty">{text(empty)}</p>;
+  const actions = all.filter((action) => shown.some((row) => action.isAllowed?.(row) !== false));
   const selected = shown.filter((row) => names.has(nameOf(row)));
   const toggle = (name: string): void => {
     const next = new Set(names);
@@ -50,7 +51,7 @@ export function List<T>({ rows, nameOf, columns, empty, actions = [], buttons, o
             <button
               type="button"
               key={action.name}
-              disabled={!selected.some(action.applies)}
+              disabled={!selected.some((row) => isOffered(action, row))}
               onClick={() => perform(action)}
             >
               {text(action.name)}
@@ -145,7 +146,7 @@ export function ActionButton<T>({ action, row, name, onDone }: ActionButtonProps
   const [isBusy, setBusy] = useState(false);
   // Stay disabled until the row is reloaded. A held row that has left the list is never reloaded.
   const [doneRow, setDoneRow] = useState<T>();
-  if (!action.applies(row)) return null;
+  if (!isOffered(action, row)) return null;
   const perform = async (): Promise<void> => {
     setBusy(true);
     const tracked = (each: T) => action.perform(each).then(() => setDoneRow(each));

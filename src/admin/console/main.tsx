@@ -17,6 +17,7 @@ import { Jobs } from './jobs.js';
 import { Keys } from './keys.js';
 import { NameServers } from './name-servers.js';
 import { Notices } from './notices.js';
+import { isAdmin, may, mayViewAll } from './rights.js';
 import { linkTo, type Place, usePlace } from './router.js';
 import { RunPage } from './run.js';
 import { Runs } from './runs.js';
@@ -46,11 +47,17 @@ function Console(): VNode {
           taskd
         </a>
         <nav hidden={!hasPages}>
-          {sections.map((names) => (
-            <a key={names[0]} href={linkTo([names[0]])} aria-current={sectionOf(first) === names ? 'page' : undefined}>
-              {text(names[0])}
-            </a>
-          ))}
+          {sections
+            .filter(([name]) => isPageOffered(name))
+            .map((names) => (
+              <a
+                key={names[0]}
+                href={linkTo([names[0]])}
+                aria-current={sectionOf(first) === names ? 'page' : undefined}
+              >
+                {text(names[0])}
+              </a>
+            ))}
         </nav>
         <span class="gap" />
         {hasPages && <Keys />}
@@ -90,24 +97,38 @@ const sections = [
 const sectionOf = (page: string): readonly TextKey[] =>
   sections.find((names) => (names as readonly string[]).includes(page)) ?? sections[0];
 
+/** False for a page on which the user's rights would show nothing. */
+function isPageOffered(page: string): boolean {
+  if (page === 'tokens' || page === 'sessions') return isAdmin();
+  if (page === 'topics') return mayViewAll() || may('produce') || may('consume');
+  return page !== 'groups' || mayViewAll() || may('consume');
+}
+
+/** Replaces a page that the user has reached by its address, but may not use. */
+function Needs({ right }: { right: string }): VNode {
+  return <p class="empty">{text('needsRight', right)}</p>;
+}
+
 function Section({ page }: { page: TextKey }): VNode {
   return (
     <>
       <header class="title">
         <nav class="tabs">
-          {sectionOf(page).map((name) => (
-            <a key={name} href={linkTo([name])} aria-current={name === page ? 'page' : undefined}>
-              {text(name)}
-            </a>
-          ))}
+          {sectionOf(page)
+            .filter(isPageOffered)
+            .map((name) => (
+              <a key={name} href={linkTo([name])} aria-current={name === page ? 'page' : undefined}>
+                {text(name)}
+              </a>
+            ))}
         </nav>
       </header>
       {page === 'topics' && <Topics />}
       {page === 'groups' && <Groups />}
-      {page === 'sessions' && <Sessions />}
+      {page === 'sessions' && (isAdmin() ? <Sessions /> : <Needs right="admin" />)}
       {page === 'servers' && <Servers />}
       {page === 'name-servers' && <NameServers />}
-      {page === 'tokens' && <Tokens />}
+      {page === 'tokens' && (isAdmin() ? <Tokens /> : <Needs right="admin" />)}
     </>
   );
 }
@@ -134,6 +155,10 @@ function Page({ place }: { place: Place }): VNode {
     return <Section page={first} />;
   }
   if (first === 'runs') return <RunPage id={second} place={place} />;
+  const edited = third === 'edit' ? second : place.query['app'] || undefined;
+  if ((first === 'new-job' || third === 'edit') && !may('manage', edited)) {
+    return <Needs right={`manage:${edited ?? 'APP'}`} />;
+  }
   if (first === 'new-job') return <JobForm app={place.query['app'] ?? ''} />;
   if (first === 'apps' && third === 'edit' && fourth !== undefined) return <EditJob app={second} name={fourth} />;
   if (first === 'apps' && third === 'log' && fourth !== undefined) return <LatestRun app={second} job={fourth} />;

@@ -173,8 +173,8 @@ export interface Job extends JobPolicies {
 
 export interface AppWorker {
   readonly workerId: string;
-  readonly capacity: number;
-  readonly leases: number;
+  readonly slots: number;
+  readonly busy: number;
   readonly processors: readonly string[];
   readonly tags?: readonly string[];
   readonly zone?: string;

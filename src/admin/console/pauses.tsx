@@ -5,6 +5,7 @@ import { Answer, List } from './list.js';
 import { useLoaded } from './loading.js';
 import type { AppStats, Paused } from './model.js';
 import { attempt, notify } from './notices.js';
+import { may } from './rights.js';
 import { text } from './texts.js';
 
 const refreshMs = 5_000;
@@ -24,8 +25,9 @@ interface ButtonProps {
   readonly onDone: () => void;
 }
 
-export function PauseButton({ app, processor, isPaused, onDone }: ButtonProps): VNode {
+export function PauseButton({ app, processor, isPaused, onDone }: ButtonProps): VNode | null {
   const [isBusy, setBusy] = useState(false);
+  if (!may('manage', app)) return null;
   const verb = isPaused ? 'resume' : 'pause';
   const name = processor ?? app;
   const change = async (): Promise<void> => {

@@ -10,6 +10,7 @@ import { attempt } from './notices.js';
 import { Parts } from './parts.js';
 import { plainText } from './plain-text.js';
 import { size } from './quantities.js';
+import { may } from './rights.js';
 import { goIfStillHere, linkTo, type Place } from './router.js';
 import { RunDialog } from './run-dialog.js';
 import { RunLog } from './run-log.js';
@@ -60,15 +61,17 @@ function Details({ of: run, place, reload }: { of: Run; place: Place; reload: ()
         <span class="gap" />
         <ActionButton action={retryNow} row={run} name={run.id} onDone={reload} />
         <ActionButton action={cancelRun} row={run} name={run.id} onDone={reload} />
-        {isDead(run) && (
+        {isDead(run) && may('submit', run.app) && (
           <button type="button" class="main" onClick={replay}>
             {text('replay')}
           </button>
         )}
         <ActionButton action={purgeRun} row={run} name={run.id} onDone={reload} />
-        <button type="button" disabled={!canRunAgain(run)} onClick={() => setAsking(true)}>
-          {text('runAgain')}
-        </button>
+        {may('submit', run.app) && (
+          <button type="button" disabled={!canRunAgain(run)} onClick={() => setAsking(true)}>
+            {text('runAgain')}
+          </button>
+        )}
       </header>
       {run.waitsFor && (
         <p class="why">

@@ -8,6 +8,7 @@ import { isDead, isOver, type Run, type Step, type Timeline } from './model.js';
 import { attempt } from './notices.js';
 import { firstLine, plainText } from './plain-text.js';
 import { count } from './quantities.js';
+import { may } from './rights.js';
 import { goIfStillHere, linkTo } from './router.js';
 import { State } from './runs.js';
 import { SignalDialog } from './signal-dialog.js';
@@ -58,7 +59,7 @@ export function RunTimeline({ run, onChanged }: { run: Run; onChanged: () => voi
         <h2>{text('timeline')}</h2>
         <span class="gap" />
         {steps.length > 0 && <ActionButton action={endRun} row={run} name={run.id} onDone={reload} />}
-        {(!isOver(run) || (isDead(run) && steps.length > 0)) && (
+        {(!isOver(run) || (isDead(run) && steps.length > 0)) && may('submit', run.app) && (
           <button type="button" onClick={() => setSignalling(true)}>
             {text('sendSignal')}
           </button>
@@ -132,7 +133,7 @@ function Rows({ run, rows }: { run: Run; rows: readonly Row[] }): VNode {
         nameOf={({ id }) => id}
         empty="none"
         columns={columnsOf(run, shown)}
-        {...(isDead(run) && rows.some(({ kind }) => kind === 'step') ? { buttons } : {})}
+        {...(isDead(run) && may('submit', run.app) && rows.some(({ kind }) => kind === 'step') ? { buttons } : {})}
       />
     </>
   );
