@@ -27,6 +27,14 @@ const jobs = [
   ['search', 'reindex', 'index', '15 2 * * *', undefined],
 ] as const;
 
+const labels = {
+  invoices: { description: 'Charges the orders of the day before', owner: 'Payments' },
+  dunning: { description: 'Reminds customers of unpaid bills', owner: 'Payments' },
+  digest: { description: 'Tells each user what is new', owner: 'Mei Lin' },
+  newsletter: { description: 'Sends the monthly letter', owner: 'Marketing' },
+  reindex: { description: 'Rebuilds the product index', owner: 'Jonas Weber' },
+} as const;
+
 async function fill(client: TaskdClient, jobCount: number): Promise<void> {
   const common = { zone: 'Europe/Berlin', arguments: { region: 'eu' }, retry: { attemptsMax: 1 } };
   const more = jobCount - jobs.length;
@@ -43,7 +51,7 @@ async function fill(client: TaskdClient, jobCount: number): Promise<void> {
     );
   }
   for (const [app, name, processor, cron, error] of jobs) {
-    await client.jobs.put(app, name, { ...common, processor, cron });
+    await client.jobs.put(app, name, { ...common, ...labels[name], processor, cron });
     for (const order of [{}, {}, { error }]) {
       await client.runs.result((await client.jobs.run(app, name, { arguments: { region: 'eu', ...order } })).id);
     }

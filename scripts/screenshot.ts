@@ -1,6 +1,6 @@
 /**
  * Takes pictures of the console with sample apps.
- *   node build/scripts/screenshot.js [FILE]         the picture in the README; default: docs/operate/console.png
+ *   node build/scripts/screenshot.js                the pictures of the README and the manual, in docs/operate/
  *   node build/scripts/screenshot.js --all FOLDER   the main pages with 100,000 jobs: light, dark, narrow and Chinese
  */
 import { join } from 'node:path';
@@ -10,7 +10,7 @@ import { browserMissing, startBrowser } from './browser.js';
 import { root } from './programs.js';
 import { withSampleApps } from './sample-apps.js';
 
-const light = { viewport: { width: 1200, height: 720 }, locale: 'en-US' };
+const light = { viewport: { width: 1200, height: 720 }, locale: 'en-US', timezoneId: 'Europe/Berlin' };
 const looks = {
   light,
   dark: { ...light, colorScheme: 'dark' },
@@ -21,6 +21,7 @@ const looks = {
 /** The address of each page, and an element that appears when it is complete. */
 const pages = {
   overview: ['', 'main:has(.totals) .alarms tr:nth-child(3)'],
+  jobs: ['jobs', 'tbody tr'],
   history: ['history', 'tbody tr'],
   alarms: ['alarms', 'tbody tr'],
   'jobs-100000': ['apps/mail/jobs?name=report-0990', 'tbody tr'],
@@ -44,14 +45,22 @@ async function photograph(
   process.stdout.write(`${file}\n`);
 }
 
-const { values, positionals } = parseArgs({ options: { all: { type: 'string' } }, allowPositionals: true });
-const [file = join(root, 'docs', 'operate', 'console.png')] = positionals;
+async function photographForManual(page: Page, url: string): Promise<void> {
+  const file = (name: string): string => join(root, 'docs', 'operate', `${name}.png`);
+  await photograph(page, url, pages.overview, file('console'));
+  await page.setViewportSize({ width: 1200, height: 560 });
+  await photograph(page, url, pages.jobs, file('console-jobs'));
+  await page.setViewportSize({ width: 900, height: 800 });
+  await photograph(page, url, pages.edit, file('console-form'));
+}
+
+const { values } = parseArgs({ options: { all: { type: 'string' } } });
 const folder = values.all;
 if (browserMissing !== undefined) throw new Error(browserMissing);
-await withSampleApps(folder === undefined ? 10 : 100_000, async ({ url }) => {
+await withSampleApps(folder === undefined ? 5 : 100_000, async ({ url }) => {
   const browser = await startBrowser();
   try {
-    if (folder === undefined) return await photograph(await browser.newPage(light), url, pages.overview, file);
+    if (folder === undefined) return await photographForManual(await browser.newPage(light), url);
     for (const [look, options] of Object.entries(looks)) {
       const page = await browser.newPage(options);
       for (const [name, shown] of Object.entries(pages))

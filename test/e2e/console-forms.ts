@@ -38,14 +38,17 @@ export async function proposeValues(t: Test, page: Page, client: TaskdClient): P
   await page.locator('#processors [value=export]').waitFor({ state: 'attached' });
   await field(page, 'name').fill('new');
   await field(page, 'processor').fill('export');
+  await field(page, 'description').fill('Exports the orders');
+  await field(page, 'owner').fill('数据组');
   await click(page, 'Daily at 02:00');
+  await page.locator('.fires').getByText('At 02:00').waitFor();
   await field(page, 'arguments').fill('{"day": 1');
   await click(page, 'Save');
   await shown(page, 'This looks like JSON, but has an error');
   await field(page, 'arguments').fill('day=1');
   await save(page, 'new');
   const made = await client.jobs.get('offers', 'new');
-  t.has(made, { cron: '0 2 * * *', zone: 'Asia/Shanghai' });
+  t.has(made, { cron: '0 2 * * *', zone: 'Asia/Shanghai', description: 'Exports the orders', owner: '数据组' });
   t.equal(client.decode(made.arguments), 'day=1');
 
   await click(page, 'Run');
@@ -66,7 +69,8 @@ export async function proposeValues(t: Test, page: Page, client: TaskdClient): P
   t.strictSame([edited.zone, edited.arguments], [old.zone, old.arguments], 'an edit keeps the zone and the bytes');
 }
 
-export async function keepEdits(t: Test, page: Page): Promise<void> {
+/** `servers` is a connection string with the right `admin`. */
+export async function keepEdits(t: Test, page: Page, servers: string): Promise<void> {
   const questions: string[] = [];
   let agrees = false;
   page.on('dialog', (question) => {
@@ -87,10 +91,21 @@ export async function keepEdits(t: Test, page: Page): Promise<void> {
   await refuse(() => link('Back'));
   await refuse(() => page.evaluate('history.back()'));
   await refuse(() => page.evaluate('setTimeout(() => location.reload())'));
+  await refuse(() => click(page, 'Sign out'));
+
+  await page.context().clearCookies();
+  await field(page, 'app').fill('drafts');
+  await field(page, 'processor').fill('absent');
+  await click(page, 'Save');
+  await page.getByLabel('Token or connection string').fill(servers);
+  await click(page, 'Sign in');
+  await field(page, 'name').waitFor();
+  t.equal(await field(page, 'name').inputValue(), 'draft', 'the edits outlast the session');
+
   agrees = true;
   await page.evaluate('history.back()');
   await page.getByRole('heading', { name: 'Overview' }).waitFor();
-  t.strictSame(questions, ['confirm', 'confirm', 'beforeunload', 'confirm']);
+  t.strictSame(questions, ['confirm', 'confirm', 'beforeunload', 'confirm', 'confirm']);
 }
 
 export async function splitNames(t: Test, page: Page, client: TaskdClient): Promise<void> {

@@ -17,6 +17,7 @@ import { replayGroup } from './console-failures.js';
 import * as forms from './console-forms.js';
 import { findJobs } from './console-jobs.js';
 import * as lists from './console-lists.js';
+import { visitAllPages } from './console-pages.js';
 import { usePolicies } from './console-policies.js';
 import { signPeopleIn } from './console-signin.js';
 import { useTimeline } from './console-steps.js';
@@ -222,7 +223,7 @@ async function workWithJobs(t: Test, cluster: Cluster): Promise<void> {
 
   await page.getByRole('row', { name: 'weekly' }).getByRole('link', { name: 'Log' }).click();
   await shown(page, 'Replay of');
-  await page.keyboard.press('6');
+  await page.keyboard.press('7');
   await shown(page, 'Busy slots');
 
   await page.getByRole('link', { name: 'Topics' }).click();
@@ -409,7 +410,9 @@ t.test('the console', async (t) => {
   await t.test('the form proposes a zone, schedules and names, and takes plain text', async (t) =>
     forms.proposeValues(t, await openPage(t, cluster, 'Asia/Shanghai'), client),
   );
-  await t.test('the form asks before it discards edits', async (t) => forms.keepEdits(t, await openPage(t, cluster)));
+  await t.test('the form asks before it discards edits', async (t) =>
+    forms.keepEdits(t, await openPage(t, cluster), cluster.admin),
+  );
   await t.test('lists of names are split at commas', async (t) =>
     forms.splitNames(t, await openPage(t, cluster), client),
   );
@@ -427,6 +430,9 @@ t.test('the console', async (t) => {
   );
   await t.test('the timeline shows steps, sends signals and replays from a step', async (t) =>
     useTimeline(t, await openPage(t, cluster), client, cluster.admin),
+  );
+  await t.test('every page passes axe-core, fits a phone, and keeps text as text', async (t) =>
+    visitAllPages(t, await openPage(t, cluster), client, cluster.admin),
   );
   await t.test('policies are edited and shown', async (t) => usePolicies(t, await openPage(t, cluster), client));
 });

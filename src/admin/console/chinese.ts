@@ -72,6 +72,8 @@ export const chinese: Readonly<Record<TextKey, string>> = {
   onlyFailing: '只看失败的',
   failing: '失败未恢复',
   noJobsFound: '没有符合条件的任务。',
+  jobDescription: '描述',
+  ownerNote: '个人或团队',
   jobOwner: '负责人',
   lastResult: '上次结果',
   runStrip: '最近运行',

@@ -71,6 +71,8 @@ export const english = {
   onlyFailing: 'Failing only',
   failing: 'FAILING',
   noJobsFound: 'No job matches.',
+  jobDescription: 'Description',
+  ownerNote: 'a person or a team',
   jobOwner: 'Owner',
   lastResult: 'Last result',
   runStrip: 'Recent runs',

@@ -1,6 +1,7 @@
 import type { VNode } from 'preact';
 import { useEffect, useState } from 'preact/hooks';
 import { get, pathOf } from './api.js';
+import { cronInWords } from './cron-words.js';
 import { text } from './texts.js';
 import { Ago, browserZone, wallTime } from './times.js';
 
@@ -9,7 +10,9 @@ const quietMs = 250;
 
 /** Shows a cron expression's next fire times in `zone`, or the error if the server rejects the expression. */
 export function Fires({ cron, zone, dialect }: { cron: string; zone: string; dialect: string }): VNode {
-  const [answer, setAnswer] = useState<{ fires?: readonly string[]; zone?: string; problem?: string }>({});
+  const [answer, setAnswer] = useState<{ fires?: readonly string[]; zone?: string; cron?: string; problem?: string }>(
+    {},
+  );
   useEffect(() => {
     if (cron === '') {
       setAnswer({});
@@ -20,7 +23,7 @@ export function Fires({ cron, zone, dialect }: { cron: string; zone: string; dia
       const path = pathOf(['fires'], { cron, zone, dialect });
       try {
         const { fires } = await get<{ fires: string[] }>(path, controller.signal);
-        setAnswer({ fires, zone: zone || 'UTC' });
+        setAnswer({ fires, zone: zone || 'UTC', cron });
       } catch (error) {
         if (!controller.signal.aborted) setAnswer({ problem: (error as Error).message });
       }
@@ -37,6 +40,7 @@ export function Fires({ cron, zone, dialect }: { cron: string; zone: string; dia
   if (answer.fires.length === 0) return <p class="problem">{text('noFires')}</p>;
   return (
     <section class="fires">
+      <p class="words">{cronInWords(answer.cron!, dialect === 'quartz' ? 'quartz' : 'cron')}</p>
       <h2>{text('fires')}</h2>
       <ol>
         {answer.fires.map((at) => {

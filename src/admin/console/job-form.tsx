@@ -168,6 +168,7 @@ export function JobForm({ app, job: loaded }: { app: string; job?: Job }): VNode
         {nameField('name', { disabled: job !== undefined, autofocus: app !== '' })}
         {field('processor')}
       </div>
+      <div class="fields about">{[field('description'), field('owner')]}</div>
       <fieldset class="row">
         <legend>{text('trigger')}</legend>
         {(Object.keys(triggers) as Trigger[]).map((name) => (

@@ -9,7 +9,7 @@ const keys: readonly (readonly [string, TextKey])[] = [
   ['x', 'keySelect'],
   ['/', 'keyFilter'],
   ['Esc', 'keyLeave'],
-  ['1 … 8', 'keySection'],
+  ['1 … 9', 'keySection'],
   ['?', 'keyHelp'],
 ];
 

@@ -27,6 +27,7 @@ import { SignedIn, SignIn } from './sign-in.js';
 import { switchLanguage, type TextKey, text } from './texts.js';
 import { Tokens } from './tokens.js';
 import { TopicPage, Topics } from './topics.js';
+import { hasUnsavedEdits } from './unsaved.js';
 
 function Console(): VNode {
   const place = usePlace();
@@ -36,6 +37,8 @@ function Console(): VNode {
   const out = session.state === 'out' ? session : undefined;
   const isSigningIn = out !== undefined || link !== undefined;
   const hasPages = session.state !== 'loading' && !isSigningIn;
+  // If the session ends during an edit, the form stays hidden until the user has signed in again.
+  const keepsForm = out?.hasEnded === true && hasUnsavedEdits();
   const [first = 'overview'] = place.parts;
   useEffect(() => {
     document.title = [...place.parts.slice(1).reverse(), 'taskd'].join(' · ');
@@ -74,7 +77,7 @@ function Console(): VNode {
         {session.state === 'in' && <SignedIn person={session.person} />}
       </header>
       <main>
-        {hasPages && <Page key={place.parts.join('\n')} place={place} />}
+        {(hasPages || keepsForm) && <Page key={place.parts.join('\n')} place={place} />}
         {isSigningIn && <SignIn key={link} link={link} problem={out?.problem} hasEnded={out?.hasEnded === true} />}
       </main>
       <Notices />

@@ -187,7 +187,8 @@ export function Block({ title, value, isError, fullBytes, artifact }: BlockProps
       {value === null || value === undefined ? (
         <p class="quiet digest">{artifact === undefined ? text('none') : text('inArtifact', artifact)}</p>
       ) : (
-        <pre>{typeof value === 'string' ? plainText(value) : jsonText(value, 2)}</pre>
+        // biome-ignore lint/a11y/noNoninteractiveTabindex: the keyboard must be able to scroll it.
+        <pre tabIndex={0}>{typeof value === 'string' ? plainText(value) : jsonText(value, 2)}</pre>
       )}
     </section>
   );

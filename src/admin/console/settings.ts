@@ -62,6 +62,7 @@ function parseNames(line: string): string[] {
 
 const exact: Kind = { control: 'text', format: String, parse: (given) => given };
 const trimmed: Kind = { ...exact, parse: (given) => given.trim() };
+const prose: Kind = { ...trimmed, control: 'lines' };
 const number: Kind = { control: 'number', format: String, parse: parseCount };
 const flag: Kind = { control: 'checkbox', format: String, parse: Boolean };
 const duration: Kind = { control: 'text', format: durationText, parse: parseDuration };
@@ -93,6 +94,8 @@ const names: Kind = {
 
 const table = {
   processor: { title: 'processor', kind: exact },
+  description: { title: 'jobDescription', kind: prose },
+  owner: { title: 'jobOwner', kind: trimmed, hint: 'ownerNote' },
   arguments: { title: 'arguments', kind: jsonOrText },
   attemptsMax: { title: 'attemptsMax', kind: number, example: '14' },
   delaysMs: { title: 'delays', kind: durations, hint: 'delaysNote' },

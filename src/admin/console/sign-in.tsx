@@ -5,6 +5,7 @@ import { useLoaded } from './loading.js';
 import { attempt } from './notices.js';
 import { goToProvider, type Person, signIn, signOut } from './session.js';
 import { text } from './texts.js';
+import { mayLeave } from './unsaved.js';
 
 const retryMs = 2_000;
 
@@ -96,7 +97,7 @@ export function SignedIn({ person: { name, rights } }: { person: Person }): VNod
       <span class="person" title={`${name}: ${rights.join(', ')}`}>
         {name}
       </span>
-      <button type="button" class="plain" onClick={() => attempt(signOut)}>
+      <button type="button" class="plain" onClick={() => mayLeave() && attempt(signOut)}>
         {text('signOut')}
       </button>
     </>

@@ -4,6 +4,8 @@ import { text } from './texts.js';
 
 let hasEdits = false;
 
+export const hasUnsavedEdits = (): boolean => hasEdits;
+
 /** Returns true if there are no unsaved edits, or if the user agrees to discard them. */
 export function mayLeave(): boolean {
   if (hasEdits && confirm(text('discardEdits'))) hasEdits = false;
