@@ -75,6 +75,7 @@ function Changes({ of: { action, changes } }: { of: Entry }): VNode {
 /** Other fields keep their names from the HTTP API. */
 const labels: Readonly<Record<string, TextKey>> = {
   ...{ processor: 'processor', arguments: 'arguments', cron: 'schedule', zone: 'zone', priority: 'priority' },
+  ...{ description: 'jobDescription', owner: 'jobOwner' },
   ...{ attemptsMax: 'attemptsMax', delaysMs: 'delays', timeoutMs: 'timeout', rights: 'rights', expires: 'expires' },
   ...{ state: 'auditState', newRun: 'auditNewRun', days: 'auditDays', omitted: 'auditOmitted' },
 };

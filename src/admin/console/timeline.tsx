@@ -142,7 +142,7 @@ function Rows({ run, rows }: { run: Run; rows: readonly Row[] }): VNode {
 const stepStates: Readonly<Record<Step['state'], readonly [TextKey, colour: string]>> = {
   waiting: ['waiting', 'waiting'],
   succeeded: ['succeeded', 'good'],
-  failed: ['failures', 'dead'],
+  failed: ['failedStates', 'dead'],
   'timed-out': ['timedOut', ''],
   cancelled: ['cancelled', ''],
 };
@@ -150,7 +150,7 @@ const stepStates: Readonly<Record<Step['state'], readonly [TextKey, colour: stri
 /** The state of a step or of a past attempt. */
 function stateOf(row: Row): readonly [TextKey, colour: string] | undefined {
   if (row.kind === 'step') return stepStates[row.step.state];
-  if (row.kind === 'attempt') return row.past && [row.past.isLost ? 'lostWorker' : 'failures', 'dead'];
+  if (row.kind === 'attempt') return row.past && [row.past.isLost ? 'lostWorker' : 'failedStates', 'dead'];
   return row.kind === 'inbox' || row.endMs === undefined ? stepStates.waiting : undefined;
 }
 
