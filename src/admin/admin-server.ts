@@ -40,7 +40,8 @@ const paths = 'available paths: /, /api/v1/openapi.json, /metrics, /livez, /read
  * - `/livez`, `/readyz` and `/healthz` for probes
  *
  * The API answers over TLS, and over plain HTTP on a loopback address. Its tokens grant write access, so they must not
- * cross the network unencrypted. Without security, it answers only local requests.
+ * cross the network unencrypted. Without security, it answers only local requests, and none if the port listens on
+ * other addresses: a proxy on this machine can look like a local client.
  *
  * `/metrics` also takes a token over plain HTTP. It needs none for a local request, unless the port listens on other
  * addresses or has a public address: a proxy that adds no header can't be told from a local client.
@@ -131,7 +132,8 @@ export class AdminServer {
   #answerApi(request: IncomingMessage, response: ServerResponse, source: RequestSource): void {
     const api = this.#api();
     if (api === undefined) refuse(response, 503, 'NOT_READY', 'taskd is still starting: try again');
-    else if (source.isExposed) refuse(response, 403, 'FORBIDDEN', notEncrypted(source, this.#access() !== undefined));
+    else if (this.#isReachable && this.#access() === undefined) refuse(response, 503, 'NOT_READY', noTokens);
+    else if (source.isExposed) refuse(response, 403, 'FORBIDDEN', notEncrypted(source));
     else {
       api
         .then((loaded) => loaded.serve(request, response, source, this.#signIns))
@@ -215,8 +217,7 @@ function httpsUrl({ publicUrl }: RequestSource): string {
   return publicUrl.replace(/^http:/, 'https:');
 }
 
-function notEncrypted(source: RequestSource, hasTokens: boolean): string {
-  if (!hasTokens) return 'security is off, so the HTTP API answers only on loopback: start taskd with --security on';
+function notEncrypted(source: RequestSource): string {
   const remedy = source.isProxied ? 'let the proxy connect to taskd with https://' : `use ${httpsUrl(source)}`;
   return `this connection is not encrypted, and the HTTP API takes no token over it: ${remedy}`;
 }

@@ -1,4 +1,5 @@
 import { AdminServer, type Health } from '../../src/admin/admin-server.js';
+import type { HttpApi } from '../../src/admin/http/api.js';
 import { MetricSet } from '../../src/base/counters.js';
 import type { AccessControl } from '../../src/net/rpc/access.js';
 import { newTokenKey, publicTokenKey, TokenCheck, TokenIssuer } from '../../src/server/security/tokens.js';
@@ -89,6 +90,15 @@ t.test('while the server starts, the API answers with a JSON error and Retry-Aft
   const response = await fetch(`http://127.0.0.1:${port}/api/v1/apps`);
   t.same([response.status, response.headers.get('retry-after')], [503, '1']);
   t.match(await response.json(), { error: { code: 'NOT_READY', message: /still starting/ } });
+});
+
+t.test('without security, a port that other hosts can reach refuses the API on loopback too', async (t) => {
+  const api = async () => ({}) as HttpApi;
+  const admin = new AdminServer(new MetricSet(), () => ({ status: 'ready', roles: {} }), undefined, api);
+  const port = await admin.listen({ host: '127.1', port: 0 });
+  t.teardown(() => admin.close());
+  const response = await fetch(`http://127.0.0.1:${port}/api/v1/apps`);
+  t.match([response.status, await response.text()], [503, /--security on/]);
 });
 
 t.test('listening on a port that is in use fails with EADDRINUSE', async (t) => {

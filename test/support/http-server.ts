@@ -50,12 +50,14 @@ export async function openHttpServer(
     workerSilentMs,
     alarms,
     provider,
+    publicUrl,
     now = () => Date.now(),
   }: {
     isProtected?: boolean;
     workerSilentMs?: number;
     alarms?: AlarmOptions;
     provider?: ProviderSettings;
+    publicUrl?: string;
     now?: () => number;
   } = {},
 ): Promise<HttpServer> {
@@ -72,6 +74,7 @@ export async function openHttpServer(
     () => ({ status: 'ready', roles: {} }),
     () => protection?.access,
     async () => api,
+    { publicUrl },
   );
   const port = await admin.listen(listen);
   t.teardown(async () => {

@@ -21,6 +21,8 @@ import type { SignInLimiter } from './sign-in-limiter.js';
 
 const prefix = '/api/v1';
 export const bodyBytesMax: number = 1024 * 1024;
+/** The limit for routes that need no token. */
+const openBodyBytesMax = 16 * 1024;
 const noQuery: z.ZodType = z.strictObject({});
 const streamCheckMs = 500;
 
@@ -120,10 +122,11 @@ export class HttpApi {
     const token = caller?.token;
     const principal = caller?.principal;
     const query = checked(route.query ?? noQuery, queryOf(url.slice(path.length)), 'the query');
-    const given = method === 'GET' ? undefined : await readBody(request);
+    const given = method === 'GET' ? undefined : await readBody(request, route.isOpen === true);
     if (route.body === undefined) checkNoBody(given, `${method} ${route.path}`);
     const body = route.body === undefined ? undefined : checked(route.body, given, 'the body');
     if (route.isOpen) {
+      if (method === 'POST') checkSignInEncrypted(request, source);
       const limited: OpenCall['limited'] = (secret, check) => signIns.attempt(source.client, secret, check);
       const answer = await route.handle({ signIn: this.#options.signIn, response, body, limited });
       return { status: route.status, body: answer };
@@ -177,6 +180,14 @@ function hasProxyPassword({ headers }: IncomingMessage): boolean {
   return headers['sec-fetch-site'] !== undefined && /^basic /i.test(headers.authorization ?? '');
 }
 
+/** Refuses to sign in over plain HTTP if the public address has HTTPS. The cookie would cross the network unencrypted. */
+function checkSignInEncrypted({ headers }: IncomingMessage, { isEncrypted, publicUrl }: RequestSource): void {
+  // A browser's `Origin` is right even if an inner proxy reports its own scheme.
+  if (!publicUrl.startsWith('https:') || (headers.origin?.startsWith('https:') ?? isEncrypted)) return;
+  const remedy = `open ${publicUrl}. If you did, let the proxy send "X-Forwarded-Proto: https"`;
+  throw new HttpProblem(403, 'FORBIDDEN', `signing in needs HTTPS, but this request used plain HTTP: ${remedy}`);
+}
+
 function notFound(path: string, methods: readonly string[]): HttpProblem {
   if (methods.length === 0) return new HttpProblem(404, 'NOT_FOUND', `there is no ${path}: see ${prefix}/openapi.json`);
   const allow = methods.join(', ');
@@ -202,27 +213,26 @@ function queryOf(text: string): Record<string, string> {
 }
 
 /**
- * If a body exceeds `bodyBytesMax`, the server still reads and discards it, up to this size, before it responds with an
+ * If a body exceeds its limit, the server still reads and discards it, up to this size, before it responds with an
  * error. Some HTTP clients, such as Java's, don't read the response until they have sent the whole body. They would
  * miss the error if the server stopped reading earlier.
  */
 const discardedBytesMax = 64 * 1024 * 1024;
 
-async function readBody(request: IncomingMessage): Promise<unknown> {
+async function readBody(request: IncomingMessage, isOpen: boolean): Promise<unknown> {
+  const bytesMax = isOpen ? openBodyBytesMax : bodyBytesMax;
   const chunks: Buffer[] = [];
   let bytes = 0;
   // Don't destroy the request when the loop exits early, or the client would never get the error response.
   for await (const chunk of request.iterator({ destroyOnReturn: false }) as AsyncIterable<Buffer>) {
     bytes += chunk.length;
-    if (bytes <= bodyBytesMax) chunks.push(chunk);
+    if (bytes <= bytesMax) chunks.push(chunk);
     else if (bytes > discardedBytesMax) break;
   }
-  if (bytes > bodyBytesMax)
-    throw new HttpProblem(
-      413,
-      'TOO_LARGE',
-      `the body is larger than ${bodyBytesMax} bytes: store the data elsewhere, such as in an artifact`,
-    );
+  if (bytes > bytesMax) {
+    const remedy = isOpen ? 'send only what signing in needs' : 'store the data elsewhere, such as in an artifact';
+    throw new HttpProblem(413, 'TOO_LARGE', `the body is larger than ${bytesMax} bytes: ${remedy}`);
+  }
   const text = utf8Text(Buffer.concat(chunks))?.replace(/^\ufeff/, '');
   if (text === undefined) throw new HttpProblem(400, 'INVALID', 'the body is not UTF-8: encode it as UTF-8');
   if (text.trim() === '') return undefined;

@@ -5,7 +5,7 @@
 import * as oidc from 'openid-client';
 import type { Clock } from '../../runtime/clock.js';
 import { HttpProblem } from '../http/problems.js';
-import { type Claims, groupsIn, type Person, personOf } from './person.js';
+import { type Claims, groupsIn, type Person, personOf, withUserInfo } from './person.js';
 import type { ProviderSettings } from './provider-file.js';
 
 const timeoutSeconds = 8;
@@ -60,7 +60,8 @@ export class Provider {
       // A provider may keep the profile and the groups out of the ID token.
       const isComplete = own['email'] !== undefined && groupsIn(own, this.#settings.groupsClaim).length > 0;
       const needsInfo = !isComplete && config.serverMetadata().userinfo_endpoint !== undefined;
-      claims = needsInfo ? { ...(await oidc.fetchUserInfo(config, tokens.access_token, own.sub)), ...own } : own;
+      const info = needsInfo ? await oidc.fetchUserInfo(config, tokens.access_token, own.sub) : {};
+      claims = withUserInfo(own, info, this.#settings.groupsClaim);
     } catch (error) {
       throw this.#problemOf(error);
     }

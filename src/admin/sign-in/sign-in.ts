@@ -60,7 +60,7 @@ export class SignIn {
     return this.#session.read(request);
   }
 
-  /** Begins a session, and sets its cookie. */
+  /** Begins a session, and sets its cookie. Ends the session that the cookie held before. */
   async begin(response: ServerResponse, proof: Proof): Promise<Person> {
     const { logger } = this.#options;
     const by = 'token' in proof ? 'token' : 'link' in proof ? 'link' : 'provider';
@@ -68,21 +68,19 @@ export class SignIn {
     if ('token' in proof) person = await this.#beginWithToken(response, proof.token);
     else person = await this.#begin(response, 'link' in proof ? proof : await this.#identify(response, proof.answer));
     logger.info({ person: person.name, rights: person.rights, by }, 'a person signed in');
+    await this.#endReplaced(response.req);
     return person;
   }
 
   /** Ends the request's session, if it has one. Clears the cookie even if that fails. */
   async end(response: ServerResponse): Promise<void> {
-    const { access, names } = this.#options;
     const token = this.#session.read(response.req);
     if (token === undefined) return;
     this.#session.clear(response);
     try {
-      const { id } = await access.check(token);
-      if (isSignInId(id)) await names.sessions.end(id);
+      await this.#endSession(token);
     } catch (error) {
       const { status, code, message } = problemOf(error);
-      if (status === 401) return;
       const text = 'this browser is signed out, but a copy of its cookie would work until "taskctl sessions end"';
       throw new HttpProblem(status, code, `${text}: ${message}`);
     }
@@ -97,6 +95,27 @@ export class SignIn {
 
   close(): Promise<void> {
     return this.#options.names.close();
+  }
+
+  /** Does nothing for an ordinary token, or for one that is refused already. */
+  async #endSession(token: string): Promise<void> {
+    const { access, names } = this.#options;
+    try {
+      const { id } = await access.check(token);
+      if (isSignInId(id)) await names.sessions.end(id);
+    } catch (error) {
+      if (problemOf(error).status !== 401) throw error;
+    }
+  }
+
+  /** Never rejects: a person must be able to sign in while the keepers are down. */
+  async #endReplaced(request: IncomingMessage): Promise<void> {
+    const token = this.#session.read(request);
+    if (token === undefined) return;
+    await this.#endSession(token).catch((error: unknown) => {
+      const text = 'a replaced session could not be ended: end it with "taskctl sessions end"';
+      this.#options.logger.warn({ reason: problemOf(error).message }, text);
+    });
   }
 
   async #begin(response: ServerResponse, source: SessionSource): Promise<Person> {

@@ -4,7 +4,7 @@ import { ErrorCode, TaskdError } from '../../../src/base/errors.js';
 import { silentLogger } from '../../../src/base/logger.js';
 import t from '../../support/tap.js';
 
-t.test('a host may try 20 wrong secrets a minute, and locks no signed-in neighbour out', async (t) => {
+t.test('a host may try 20 wrong secrets a minute, and locks no neighbour out', async (t) => {
   let nowMs = 0;
   const limiter = new SignInLimiter(silentLogger, () => nowMs);
   const status = (client: string, secret: string): Promise<number> =>
@@ -19,9 +19,10 @@ t.test('a host may try 20 wrong secrets a minute, and locks no signed-in neighbo
   t.equal(await status('fd00::1', 'right'), 200, "a repeated secret counts once, and the server's faults never");
   for (let i = 0; i < 18; i++) await status('fd00::1', `wrong ${i}`);
   t.equal(await status('fd00::1', 'the twentieth'), 401);
-  t.equal(await status('fd00::2', 'right too'), 429, 'a /64 is one host');
+  t.equal(await status('fd00::2', 'one more'), 429, 'a /64 is one host');
+  t.equal(await status('fd00::2', 'right too'), 200, 'a valid secret passes, even a new one');
   t.equal(await status('fd00::1', 'right'), 200);
   t.equal(await status('10.0.0.1', 'wrong'), 401);
   nowMs = 60_000;
-  t.equal(await status('fd00::2', 'right too'), 200);
+  t.equal(await status('fd00::2', 'one more'), 401);
 });

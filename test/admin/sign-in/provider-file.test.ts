@@ -1,5 +1,5 @@
 import { writeFileSync } from 'node:fs';
-import { personOf } from '../../../src/admin/sign-in/person.js';
+import { personOf, withUserInfo } from '../../../src/admin/sign-in/person.js';
 import { readProviderFile } from '../../../src/admin/sign-in/provider-file.js';
 import t from '../../support/tap.js';
 
@@ -22,5 +22,8 @@ t.test('claims give a name and rights', async (t) => {
   const settings = read(`${good}groupsClaim: realm_access.roles\n`);
   const claims = { sub: '7', email: 'boss@example.org', realm_access: { roles: ['mail', 'constructor'] } };
   t.strictSame(personOf(claims, settings), { name: 'boss@example.org', rights: ['view', 'manage:mail-*'] });
-  t.match(personOf({ ...claims, email_verified: false }, settings), { name: '7' });
+  t.match(personOf({ ...claims, email_verified: false, preferred_username: claims.email }, settings), { name: '7' });
+  const own = { sub: '7', email_verified: true, realm_access: { roles: [] } };
+  const merged = withUserInfo(own, { ...claims, email_verified: false }, settings.groupsClaim);
+  t.strictSame(personOf(merged, settings), { name: '7', rights: ['view', 'manage:mail-*'] });
 });

@@ -8,7 +8,7 @@ const provider = await openProvider(t, [returnTo]);
 provider.isDown = true;
 let aheadMs = 0;
 const now = (): number => Date.now() + aheadMs;
-const server = await openHttpServer(t, { isProtected: true, provider: provider.settings, now });
+const server = await openHttpServer(t, { isProtected: true, provider: provider.settings, publicUrl: returnTo, now });
 const tokenFor = async (...rights: string[]) => /^taskd:\/\/(.*)@/.exec(await server.invite(...rights))![1]!;
 const admin = { headers: { authorization: `Bearer ${await tokenFor('admin')}` } };
 
@@ -39,6 +39,29 @@ t.test('a token begins a session, which signing out ends', async (t) => {
   t.match(cookiesOf(await server.ask('DELETE', '/session', browser)), [/=; Max-Age=0;/]);
   t.match(await server.ask('GET', '/apps', browser), refusal(/session of "view" was ended: sign in again/));
   t.match(await server.ask('GET', '/apps', { headers: { authorization: `Bearer ${token}` } }), { status: 200 });
+});
+
+t.test('a new sign-in ends the session that it replaces, and a failed one does not', async (t) => {
+  const token = await tokenFor('submit:mail');
+  const first = browserOf(await signIn({ token }));
+  t.match(await signIn({ token: 'wrong' }, first.headers), { status: 401 });
+  t.match(await server.ask('GET', '/session', first), { status: 200 });
+  const second = browserOf(await signIn({ token }, first.headers));
+  t.match(await server.ask('GET', '/session', first), refusal(/was ended/));
+  t.match(await server.ask('GET', '/session', second), { status: 200 });
+});
+
+t.test('with an HTTPS public address, plain HTTP gets no cookie', async (t) => {
+  const token = await tokenFor('submit:shop');
+  const plain = await signIn({ token }, { 'x-forwarded-proto': 'http' });
+  t.match(plain, refusal(/needs HTTPS.*open https:\/\/ops.example.org\/taskd\//, 403));
+  t.same(cookiesOf(plain), []);
+  const headers = { 'x-forwarded-proto': 'https', origin: 'https://ops.example.org' };
+  t.match(cookiesOf(await signIn({ token }, headers)), [/; Secure$/]);
+});
+
+t.test("a stranger's body is limited to 16 KiB", async (t) => {
+  t.match(await signIn({ token: 'x'.repeat(16_384) }), refusal(/larger than 16384 bytes/, 413));
 });
 
 t.test("another site can't use the cookie", async (t) => {
@@ -100,8 +123,8 @@ t.test("a provider's answer that doesn't fit is refused", async (t) => {
     t.match(answer, refusal(message));
     t.notMatch(cookiesOf(answer).join(), /taskd-session/);
   }
-  provider.claims = {};
-  t.match(await throughProvider('ann'), { status: 201 }, 'only the changed claims were wrong');
+  provider.claims = { groups: [] };
+  t.match(await throughProvider('ann'), { status: 201 }, 'an empty claim leaves the groups to UserInfo');
 });
 
 t.test('a session expires', async (t) => {
