@@ -132,8 +132,8 @@ export class AdminServer {
   #answerApi(request: IncomingMessage, response: ServerResponse, source: RequestSource): void {
     const api = this.#api();
     if (api === undefined) refuse(response, 503, 'NOT_READY', 'taskd is still starting: try again');
+    else if (source.isExposed) refuse(response, 403, 'FORBIDDEN', notEncrypted(source, this.#access() !== undefined));
     else if (this.#isReachable && this.#access() === undefined) refuse(response, 503, 'NOT_READY', noTokens);
-    else if (source.isExposed) refuse(response, 403, 'FORBIDDEN', notEncrypted(source));
     else {
       api
         .then((loaded) => loaded.serve(request, response, source, this.#signIns))
@@ -217,7 +217,8 @@ function httpsUrl({ publicUrl }: RequestSource): string {
   return publicUrl.replace(/^http:/, 'https:');
 }
 
-function notEncrypted(source: RequestSource): string {
+function notEncrypted(source: RequestSource, hasTokens: boolean): string {
+  if (!hasTokens) return 'security is off, so the HTTP API answers only on loopback: start taskd with --security on';
   const remedy = source.isProxied ? 'let the proxy connect to taskd with https://' : `use ${httpsUrl(source)}`;
   return `this connection is not encrypted, and the HTTP API takes no token over it: ${remedy}`;
 }
