@@ -40,6 +40,8 @@ export interface RunSelector {
   readonly sinceMs?: number | DateLike;
   /** Only runs that were created before this time. */
   readonly untilMs?: number | DateLike;
+  /** Only runs that died before this time. @internal */
+  readonly diedUntilMs?: number;
 }
 
 export interface BulkProgress {
@@ -62,6 +64,8 @@ export interface ApplyOptions {
 export interface Selection {
   /** For jobs: their names, sorted. For runs: their ids, oldest run first. */
   readonly ids: readonly string[];
+  /** When the last of the selected runs died, or 0. @internal */
+  readonly lastDiedMs?: number;
   apply(options?: ApplyOptions): Promise<BulkProgress>;
 }
 
@@ -74,6 +78,7 @@ const runSelectorNames: OptionNames<RunSelector> = {
   failure: true,
   sinceMs: true,
   untilMs: true,
+  diedUntilMs: true,
 };
 const applyNames: OptionNames<ApplyOptions> = { onProgress: true, perSecond: true, signal: true };
 const cancellable: readonly RunState[] = ['SCHEDULED', 'READY', 'RUNNING', 'RETRY_WAIT'];
@@ -119,7 +124,14 @@ export class Bulk {
     checkAction(action, runActions);
     checkFilter(filter, runSelectorNames);
     const allowed = action === 'cancel' ? cancellable : deadStates;
-    const { states = allowed, job = '', processor, key, failure } = copyOptions(filter);
+    const {
+      states = allowed,
+      job = '',
+      processor,
+      key,
+      failure,
+      diedUntilMs = Number.POSITIVE_INFINITY,
+    } = copyOptions(filter);
     if (!Array.isArray(states) || states.length === 0 || states.some((state) => !allowed.includes(state))) {
       throw invalid(
         `${action} applies to runs in the states ${allowed.join(', ')}: give an array with one or more of these states`,
@@ -129,6 +141,7 @@ export class Bulk {
     const untilMs = filter.untilMs === undefined ? Number.POSITIVE_INFINITY : instantMs(filter.untilMs, 'untilMs');
     /** Maps the id of each matching run to its parent's id, or to '' if it has no parent. */
     const found = new Map<string, string>();
+    let lastDiedMs = 0;
     for (let before: string | undefined; ; ) {
       const listing = this.#runs.list(app, {
         states,
@@ -139,9 +152,11 @@ export class Bulk {
       });
       const page = await needing(verbFor(action), listing);
       for (const run of page) {
-        const isInTime = run.createdMs >= sinceMs && run.createdMs < untilMs;
-        if (isInTime && (processor ?? run.processor) === run.processor && (key ?? run.key) === run.key)
+        const isInTime = run.createdMs >= sinceMs && run.createdMs < untilMs && run.endedMs < diedUntilMs;
+        if (isInTime && (processor ?? run.processor) === run.processor && (key ?? run.key) === run.key) {
           found.set(run.id, run.part?.parent ?? '');
+          lastDiedMs = Math.max(lastDiedMs, run.endedMs);
+        }
       }
       if (page.length < pageRuns) break;
       before = page.at(-1)!.id;
@@ -150,9 +165,10 @@ export class Bulk {
     const ids = [...found.keys()].filter((id) => action === 'purge' || !found.has(found.get(id)!));
     // A run whose time has come since the selection still waits, so it still qualifies.
     const qualifying = states.some((state) => state !== 'RUNNING') ? [...states, 'READY' as const] : states;
-    return this.#selection(ids.reverse(), (id) =>
+    const selection = this.#selection(ids.reverse(), (id) =>
       action === 'cancel' ? this.#runs.cancelIn(id, qualifying) : this.#dead[action](id),
     );
+    return { ...selection, lastDiedMs };
   }
 
   #selection(ids: readonly string[], change: (id: string) => Promise<unknown>): Selection {

@@ -29,6 +29,13 @@ t.test('a split app has one group for all its shards, which only its own tokens 
   const runs = `/apps/shop/runs?failure=${body.groups[0].id}&limit=1000`;
   t.equal((await get(runs, servers)).body.runs.length, Math.min(ids.length, 1_000));
 
+  const headers = { authorization: `Bearer ${/^taskd:\/\/(.*)@/.exec(servers)![1]}` };
+  const step = async (body: object) => (await server.ask('POST', '/apps/shop/bulk/runs', { headers, body })).body;
+  const { next } = await step({ action: 'replay', failure: body.groups[0].id, dryRun: true });
+  t.equal((await step({ ...next, dryRun: true })).matched, ids.length);
+  const diedUntil = new Date(Date.parse(next.diedUntil) - 1).toISOString();
+  t.ok((await step({ ...next, diedUntil, dryRun: true })).matched < ids.length, 'the time of death is pinned');
+
   t.match((await get('/failures', other)).body, { groups: [], total: 0 });
   t.equal((await get('/failures?app=shop', other)).status, 403);
   t.equal((await get(runs, other)).status, 403);

@@ -66,3 +66,20 @@ t.test('a parent stands for its parts', (t) =>
     t.equal((await client.bulk.runs('a', 'cancel', { states: ['READY'] })).ids.length, 3);
   }),
 );
+
+t.test('a selection can be repeated without the older runs that have died since', (t) =>
+  onStage(async ({ client, worker, elapse }) => {
+    const fail = (): never => {
+      throw new NonRetryable('no');
+    };
+    await client.runs.submit('a', { processor: 'late' });
+    const { id } = await client.runs.submit('a', { processor: 'early' });
+    await worker({ early: fail });
+    await elapse(1_000);
+    const { lastDiedMs } = await client.bulk.runs('a', 'replay');
+    await worker({ late: fail });
+    await elapse(1_000);
+    t.equal((await client.bulk.runs('a', 'replay')).ids.length, 2);
+    t.same((await client.bulk.runs('a', 'replay', { diedUntilMs: lastDiedMs! + 1 })).ids, [id]);
+  }),
+);

@@ -41,6 +41,9 @@ const runsBody = z.strictObject({
   failure: z.string().optional().describe('Only the dead runs of this group from GET /failures'),
   since: instant.optional().describe('Only runs that were created at this time or later'),
   until: instant.optional().describe('Only runs that were created before this time. Default: now'),
+  diedUntil: instant
+    .optional()
+    .describe('Only runs that died before this time. With `failure`, the first step sets it in `next`'),
   ...stepShape,
 });
 
@@ -55,9 +58,13 @@ const answerFor = (body: z.ZodType): z.ZodType =>
   });
 
 /** Runs one step: finds the matching items, then changes them until the time is up or the caller disconnects. */
-async function step({ dryRun, ...next }: Step, gone: AbortSignal, select: () => Promise<Selection>): Promise<object> {
+async function step(
+  { dryRun, ...next }: Step,
+  gone: AbortSignal,
+  select: () => Promise<Selection & { readonly pins?: object }>,
+): Promise<object> {
   const beganMs = performance.now();
-  const { ids, apply } = await select();
+  const { ids, apply, pins } = await select();
   const selectedMs = performance.now();
   // Each step repeats the search. By default, allow at least as much time for changes as the search took, so that
   // searching takes at most half of the total time.
@@ -74,7 +81,7 @@ async function step({ dryRun, ...next }: Step, gone: AbortSignal, select: () => 
   const { total, done, skipped } = await apply({ signal, onProgress, ...given({ perSecond: next.perSecond }) });
   const remaining = total - done - skipped;
   const sample = ids.slice(0, sampleMax);
-  return { matched: total, sample, done, skipped, remaining, next: remaining === 0 ? null : next };
+  return { matched: total, sample, done, skipped, remaining, next: remaining === 0 ? null : { ...next, ...pins } };
 }
 
 export const bulkRoutes: readonly Route[] = [
@@ -112,8 +119,15 @@ export const bulkRoutes: readonly Route[] = [
       const untilMs = Math.min(nowMs, body.until === undefined ? nowMs : Date.parse(body.until));
       const sinceMs = since === undefined ? undefined : Date.parse(since);
       const pinned = { ...body, until: new Date(untilMs).toISOString() };
-      const filter = given({ states, job, processor, key, failure, sinceMs, untilMs });
-      return step(pinned, gone, () => client.bulk.runs(app, action, filter));
+      const diedUntilMs = body.diedUntil === undefined ? undefined : Date.parse(body.diedUntil);
+      const filter = given({ states, job, processor, key, failure, sinceMs, untilMs, diedUntilMs });
+      return step(pinned, gone, async () => {
+        const selection = await client.bulk.runs(app, action, filter);
+        if (failure === undefined) return selection;
+        // Older runs can still die and join the group, so also pin the time of death. Take it from the runs, because
+        // our clock can differ from the broker's.
+        return { ...selection, pins: { diedUntil: new Date(selection.lastDiedMs! + 1).toISOString() } };
+      });
     },
   }),
 ];

@@ -72,6 +72,23 @@ t.test('older rules keep no trail', (t) => {
   t.end();
 });
 
+t.test('entries about runs and about settings never displace each other', (t) => {
+  const after = { payload: new Uint8Array(10_000) };
+  const deletion = { action: 'job.delete', name: 'payroll' } as const;
+  const signal = { action: 'run.signal', run: 1 } as const;
+  for (const [rare, frequent] of [
+    [deletion, signal],
+    [signal, deletion],
+  ] as const) {
+    const trail = new AuditTrail();
+    trail.add({ ...rare, appId });
+    for (let i = 0; i < 1_000; i++) trail.add({ ...frequent, appId: i % 40, after });
+    t.equal(trail.saved()[0]!.action, rare.action);
+    t.ok(trail.size < 500);
+  }
+  t.end();
+});
+
 t.test('a full trail drops the entries of its busiest author, or else the oldest', (t) => {
   const trail = new AuditTrail();
   const after = { payload: new Uint8Array(10_000) };

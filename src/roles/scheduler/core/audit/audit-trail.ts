@@ -1,14 +1,14 @@
 /**
  * The audit entries of one log, in a bounded amount of memory.
  *
- * A *series* has the entries of one author in one app: either those about runs, or those about settings. A full trail
- * drops the oldest entries of its largest series. So an application that signals runs all day displaces only its own
- * signals. If no series is large, the oldest entry of all goes.
+ * Entries about runs and entries about settings each have their own budget, and never displace each other. A *series*
+ * has the entries of one author in one app on one of these topics. A topic that is over its budget drops the oldest
+ * entries of its largest series. If no series is large, it drops its oldest entries.
  */
 import type { AuditAction } from '../../../../model/audit-actions.js';
 import { taskd } from '../../../../net/wire/generated/messages.js';
 
-/** Part of the replay rules: all schedulers must keep the same entries. */
+/** The budget of each topic. Part of the replay rules: all schedulers must keep the same entries. */
 export const trailBytesMax: number = 4 * 1024 * 1024;
 /** Estimated memory of an entry, besides its encoding. */
 const overheadBytes = 160;
@@ -31,8 +31,11 @@ export interface KeptEntry {
   readonly encoded: string;
 }
 
+type Topic = 'runs' | 'settings';
+
 export interface Series {
   readonly key: string;
+  readonly topic: Topic;
   readonly appId: number;
   /** Oldest first. Never empty. */
   readonly entries: KeptEntry[];
@@ -43,12 +46,14 @@ export type NewEntry = Omit<taskd.AuditEntry.$Properties, 'sequence' | 'action'>
 
 export const bytesOf = ({ encoded }: KeptEntry): Uint8Array => Buffer.from(encoded, 'latin1');
 const sizeOf = ({ encoded }: KeptEntry): number => encoded.length + overheadBytes;
+const oldestFirst = (all: readonly Series[]): KeptEntry[] =>
+  all.flatMap(({ entries }) => entries).sort((a, b) => a.sequence - b.sequence);
 
 export class AuditTrail {
   /** Called for each new entry, but not for those of a checkpoint. */
   onAdded: (entry: NewEntry) => void = () => {};
   readonly #series = new Map<string, Series>();
-  #bytes = 0;
+  readonly #bytes: Record<Topic, number> = { runs: 0, settings: 0 };
   #size = 0;
   /** The newest entry is never dropped, so a checkpoint has this number too. */
   #sequence = 0;
@@ -63,21 +68,21 @@ export class AuditTrail {
 
   add(entry: NewEntry): void {
     const numbered = { ...entry, sequence: this.#sequence + 1 };
-    this.#keep(numbered, taskd.AuditEntry.encode(numbered).finish());
-    if (this.#bytes > trailBytesMax) this.#makeRoom();
+    const { topic } = this.#keep(numbered, taskd.AuditEntry.encode(numbered).finish());
+    if (this.#bytes[topic] > trailBytesMax) this.#makeRoom(topic);
     this.onAdded(entry);
   }
 
   /** The entries for a checkpoint, oldest first. */
   saved(): KeptEntry[] {
-    return [...this.#series.values()].flatMap(({ entries }) => entries).sort((a, b) => a.sequence - b.sequence);
+    return oldestFirst([...this.#series.values()]);
   }
 
   restore(bytes: Uint8Array): void {
     this.#keep(taskd.AuditEntry.decode(bytes), bytes);
   }
 
-  #keep(entry: taskd.AuditEntry.$Properties, bytes: Uint8Array): void {
+  #keep(entry: taskd.AuditEntry.$Properties, bytes: Uint8Array): Series {
     const { author } = entry;
     const appId = entry.appId ?? 0;
     const kept: KeptEntry = {
@@ -89,24 +94,26 @@ export class AuditTrail {
       who: author?.name || author?.via || '',
       encoded: Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length).toString('latin1'),
     };
-    const key = `${appId} ${kept.run < 0} ${kept.who}`;
-    const series = this.#series.get(key) ?? { key, appId, entries: [], bytes: 0 };
+    const topic = kept.run < 0 ? 'settings' : 'runs';
+    const key = `${appId} ${topic} ${kept.who}`;
+    const series: Series = this.#series.get(key) ?? { key, topic, appId, entries: [], bytes: 0 };
     this.#series.set(key, series);
     series.entries.push(kept);
     series.bytes += sizeOf(kept);
-    this.#bytes += sizeOf(kept);
+    this.#bytes[topic] += sizeOf(kept);
     this.#size++;
     this.#sequence = kept.sequence;
+    return series;
   }
 
-  #makeRoom(): void {
-    const all = [...this.#series.values()];
+  #makeRoom(topic: Topic): void {
+    const all = [...this.#series.values()].filter((series) => series.topic === topic);
     // Break ties by age, because the order of the map differs after a checkpoint.
     const largest = all.sort((a, b) => b.bytes - a.bytes || a.entries[0]!.sequence - b.entries[0]!.sequence)[0]!;
     const isLarge = largest.bytes > largeBytes;
-    let excess = this.#bytes - trailBytesMax + stepBytes;
+    let excess = this.#bytes[topic] - trailBytesMax + stepBytes;
     let keptFrom = 0;
-    for (const entry of isLarge ? largest.entries : this.saved()) {
+    for (const entry of isLarge ? largest.entries : oldestFirst(all)) {
       if (excess <= 0 || entry.sequence === this.#sequence) break;
       excess -= sizeOf(entry);
       keptFrom = entry.sequence + 1;
@@ -118,7 +125,7 @@ export class AuditTrail {
     const count = series.entries.findIndex((entry) => entry.sequence >= sequence);
     for (const entry of series.entries.splice(0, count < 0 ? series.entries.length : count)) {
       series.bytes -= sizeOf(entry);
-      this.#bytes -= sizeOf(entry);
+      this.#bytes[series.topic] -= sizeOf(entry);
       this.#size--;
     }
     if (series.entries.length === 0) this.#series.delete(series.key);

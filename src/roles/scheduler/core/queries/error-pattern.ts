@@ -16,14 +16,21 @@ const hex = /^(?:0x[\da-f]+|(?=.*\d)[\da-f]{4,}|[\da-f]{7,})$/i;
 const unit = /# ?(?:[nuµm]?s|[mhd]|min|(?:milli)?seconds?|minutes?|hours?|days?|[kKMGT]i?B|bytes?|[AP]M)\b/g;
 /** Numbers that belong together, as in a date, a decimal or an IP address. */
 const numbers = /-?#(?:[-+:.,/_ ]{0,3}#)*/g;
+/** As in `HTTP 404`, `HTTP/1.1 503`, `status code 429` or `"statusCode":500`. */
+const statusCode =
+  /\b(?:HTTP(?:\/[\d.]{1,3})?(?: ?error)?|status(?:[ _]?code)?|answered(?: with)?)[ :="(]{1,4}([1-5]\d\d)\b(?!\.\d)/i;
+/** As in `exit code 1`, `exit status 2` or `exited with code 137`. */
+const exitCode = /\bexit(?:ed)?(?: with)?(?:[ _]?(?:code|status))?[ :="(]{1,4}(-?\d{1,10})\b/i;
 
 /**
  * Replaces ids, numbers and times with `#`. `order 17 timed out after 1.5 s` becomes `order # timed out after #`.
+ * The first status code and the first exit code are appended, because they tell causes apart.
  *
  * The ids of failure groups are made from the result. If it changes, saved links to groups find nothing.
  */
 export function errorPattern(error: string): string {
-  return (error.includes('@') ? error.replace(address, '#') : error)
+  const codes = [statusCode, exitCode].flatMap((code) => code.exec(error)?.[1] ?? []);
+  const text = (error.includes('@') ? error.replace(address, '#') : error)
     .replace(/\s+/g, ' ')
     .replace(dayName, '#')
     .replace(isoTime, '#')
@@ -34,6 +41,7 @@ export function errorPattern(error: string): string {
     .replace(numbers, '#')
     .trim()
     .slice(0, patternLengthMax);
+  return [text, ...codes].join(' ');
 }
 
 /** Names in camel case have far fewer capitals than random letters have. */

@@ -4,6 +4,8 @@ import t from '../../../../support/tap.js';
 t.test('errors that differ only in ids, numbers or times have one pattern', (t) => {
   for (const errors of [
     ['order 7 is locked', 'order 1,234 is locked', 'order -1.5 is locked', 'order 3:17 is locked'],
+    ['HTTP 503 for order 404', 'HTTP 503 for order 7'],
+    ['exit code 1 after 2 s', 'exit code 1 after 137 s'],
     ['no ORD-7', 'no ORD-12345'],
     ['connect ECONNREFUSED 10.0.0.7:5432', 'connect ECONNREFUSED 192.168.10.20:6432'],
     ['host web1 is down', 'host web1234 is down'],
@@ -26,6 +28,11 @@ t.test('errors that differ only in ids, numbers or times have one pattern', (t) 
 t.test('other differences remain', (t) => {
   const errors = [
     ...['connect ECONNREFUSED', 'connect ETIMEDOUT', 'ERR_SOCKET_CLOSED', 'ERR_STREAM_DESTROYED'],
+    ...['HTTP ', 'GET / answered ', 'HTTP/1.1 ', 'failed with status code ', '"statusCode":'].flatMap((text) => [
+      `${text}404`,
+      `${text}503`,
+    ]),
+    ...['exit code ', 'exit status ', 'sh exited with '].flatMap((text) => [`${text}1`, `${text}137`]),
     ...['host db1 is down', 'host cache1 is down', 'S3UploadError', 'Http2SessionError'],
     ...['getCustomerById is not a function', 'getInvoiceById is not a function', '订单超时', '库存不足', ''],
   ];
