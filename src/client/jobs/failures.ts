@@ -50,6 +50,7 @@ export interface Failures {
 
 const filterNames: OptionNames<FailureFilter> = { app: true, job: true };
 
+/** @internal */
 export async function failuresOf(schedulers: Schedulers, filter: FailureFilter): Promise<Failures> {
   checkOptions(filter, 'the filter', filterNames);
   const { app, job } = filter;
@@ -79,7 +80,7 @@ export async function failuresOf(schedulers: Schedulers, filter: FailureFilter):
   return mergeFailures(answers, problems);
 }
 
-/** Adds up the groups of split apps. `answers` is by shard. */
+/** @internal Adds up the groups of split apps. `answers` is by shard. */
 export function mergeFailures(answers: ReadonlyMap<number, taskd.ListFailuresResponse>, problems: string[]): Failures {
   const all = [...answers].flatMap(([shard, { groups }]) =>
     (groups as taskd.FailureGroup[]).map((group) => ({ shard, group })),
