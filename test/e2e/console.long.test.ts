@@ -215,7 +215,7 @@ async function workWithJobs(t: Test, cluster: Cluster): Promise<void> {
   await page.getByRole('heading', { name: 'daily' }).waitFor();
 
   await page.getByRole('link', { name: 'mail' }).click();
-  await page.getByRole('link', { name: 'daily' }).waitFor();
+  await page.getByRole('checkbox', { name: 'weekly' }).waitFor();
   for (const key of ['j', 'x', 'j', 'x']) await page.keyboard.press(key);
   await page.getByRole('toolbar').getByRole('button', { name: 'Resume' }).click();
   await shown(page, 'Resume: 1 done');
@@ -331,7 +331,13 @@ async function runAgain(t: Test, cluster: Cluster, client: TaskdClient): Promise
   t.ok(page.url().endsWith(single.id), 'a late answer leaves the user on the page opened since');
   const submitted = page.waitForRequest((request) => request.method() === 'POST');
   await page.getByRole('dialog').getByRole('button', { name: 'Run' }).click();
-  t.strictSame((await submitted).postDataJSON(), { processor: 'absent', ...retry, timeoutMs: 500, priority: 4 });
+  t.strictSame((await submitted).postDataJSON(), {
+    processor: 'absent',
+    ...retry,
+    timeoutMs: 500,
+    priority: 4,
+    byHand: true,
+  });
 }
 
 async function showHostileText(t: Test, cluster: Cluster, client: TaskdClient): Promise<void> {

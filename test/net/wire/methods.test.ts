@@ -57,12 +57,9 @@ t.test('the table of methods in docs/internals/protocol.md matches the code', (t
   const rows = [...text.matchAll(/^\| (0x[0-9a-f]{4}) +\| (\S+) +\| (\w+) +\| (\w+) +\|/gm)].map((row) => row.slice(1));
   t.same(
     rows,
-    [...methods.values()].sort((a, b) => a.id - b.id).map(({ id, name, shape, size }) => [
-      `0x${id.toString(16).padStart(4, '0')}`,
-      name,
-      shape,
-      size,
-    ]),
+    [...methods.values()]
+      .sort((a, b) => a.id - b.id)
+      .map(({ id, name, shape, size }) => [`0x${id.toString(16).padStart(4, '0')}`, name, shape, size]),
   );
   t.end();
 });
