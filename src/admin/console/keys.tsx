@@ -15,7 +15,8 @@ const keys: readonly (readonly [string, TextKey])[] = [
 
 /** Moves the focus to the link of the next or previous row. */
 function moveBy(step: 1 | -1): void {
-  const links = [...document.querySelectorAll<HTMLElement>('tbody td:not(.check, .buttons) > a:first-child')];
+  const cells = 'tbody :is(td:not(.check, .buttons), td > .stacked)';
+  const links = [...document.querySelectorAll<HTMLElement>(`${cells} > a:first-child`)];
   const rows = [...new Map(links.reverse().map((link) => [link.closest('tr'), link])).values()].reverse();
   const row = document.activeElement?.closest('tr');
   const now = rows.findIndex((link) => link.closest('tr') === row);
