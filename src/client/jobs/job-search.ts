@@ -40,7 +40,7 @@ const names: OptionNames<JobSearch> = { app: true, text: true, failing: true, af
 const compareTexts = (a: string, b: string): number => Number(a > b) - Number(a < b);
 const compare = (a: Position, b: Position): number => compareTexts(a.app, b.app) || compareTexts(a.name, b.name);
 
-/** Ends early once the jobs have `bytesMax` of arguments. */
+/** @internal Ends early once the jobs have `bytesMax` of arguments. */
 export async function searchPage(schedulers: Schedulers, search: JobSearch, bytesMax: number): Promise<JobPage> {
   checkSearch(search);
   const limit = countLimit(search.limit ?? Number.POSITIVE_INFINITY, 'limit');
