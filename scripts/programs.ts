@@ -3,6 +3,7 @@
  * the location of the clone and the working directory don't matter.
  */
 import { type ChildProcess, spawn } from 'node:child_process';
+import { randomInt } from 'node:crypto';
 import { connect, createServer } from 'node:net';
 import { dirname, join } from 'node:path';
 import { createInterface } from 'node:readline';
@@ -145,15 +146,24 @@ export function runProgram(
   });
 }
 
-/** A port on 127.0.0.1 that was free a moment ago. For settings that don't accept 0. */
-export function freePort(): Promise<number> {
-  return new Promise((resolve, reject) => {
-    const server = createServer().once('error', reject);
-    server.listen(0, '127.0.0.1', () => {
-      const address = server.address();
-      server.close(() => resolve(typeof address === 'object' && address !== null ? address.port : 0));
+const givenPorts = new Set<number>();
+
+/**
+ * A port on 127.0.0.1 that was free a moment ago. For settings that don't accept 0. It is below the ports that the system
+ * hands out, because another process could get one of those while a server restarts.
+ */
+export async function freePort(): Promise<number> {
+  for (let tries = 0; tries < 100; tries++) {
+    const port = randomInt(12_000, 32_768);
+    if (givenPorts.has(port)) continue;
+    givenPorts.add(port);
+    const isFree = await new Promise<boolean>((resolve) => {
+      const server = createServer().once('error', () => resolve(false));
+      server.listen(port, '127.0.0.1', () => server.close(() => resolve(true)));
     });
-  });
+    if (isFree) return port;
+  }
+  throw new Error('none of 100 ports could be opened on 127.0.0.1: check that the loopback interface is up');
 }
 
 /** True if a process accepts connections at this port of 127.0.0.1. */

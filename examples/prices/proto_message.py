@@ -54,6 +54,7 @@ NUMBER = Scalar(VARINT, 0, varint, int)
 SCALARS = {
     "uint32": NUMBER,
     "uint64": NUMBER,
+    "sint32": Scalar(VARINT, 0, lambda n: varint((n << 1) ^ (n >> 31)), lambda n: (n >> 1) ^ -(n & 1)),
     "bool": Scalar(VARINT, False, varint, bool),
     "string": Scalar(BYTES, "", str.encode, bytes.decode),
     "bytes": Scalar(BYTES, b"", bytes, bytes),

@@ -220,8 +220,8 @@ async function testCluster(t: Test, url: string): Promise<void> {
   t.match(await client.runs.result(late.id), { state: 'TIMED_OUT', error: /^expired: / });
   t.equal((await run(2)).value, 2, 'the other scheduler has taken over');
   for (const each of [events, client.apps.events('shop', { after: cursor })]) {
-    const values = [(await each.next()).value.run.value, (await each.next()).value.run.value];
-    t.same(values, [1, 2], 'events continue after the takeover');
+    const runs = [(await each.next()).value.run, (await each.next()).value.run, (await each.next()).value.run];
+    t.match(runs, [{ value: 1 }, { id: late.id }, { value: 2 }], 'events continue after the takeover');
     await each.return();
   }
   t.match((await control(adminB!, 'runs', 'logs', first.id)).out, /hello/);
