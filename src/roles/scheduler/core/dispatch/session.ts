@@ -113,7 +113,7 @@ export class Session {
   pausedUntilMs: number = Number.NEGATIVE_INFINITY;
   /** Set when a lease expires or the worker hangs. The session's pings and claims are never answered again. */
   isFenced = false;
-  /** Set when the worker is told to open a new session, because it holds paused runs. See recalls.ts. */
+  /** Set when the owner asks a worker that holds paused runs to open a new session. See recalls.ts. */
   isRecalled = false;
   /** When a ping was last answered. Monotonic clock. */
   lastPongMs: number = Number.NEGATIVE_INFINITY;

@@ -88,7 +88,7 @@ export class RunMachine {
     if (row === 0 || runs.isCancelled(row) || (token == null && !runs.isWaiting(row))) return false;
     if (token == null) this.waiting.stopWaiting(row);
     else {
-      // The worker keeps a slot for the lease until it is told to stop.
+      // The worker keeps a slot for the lease until it receives the cancel.
       observer.cancelling(row);
       this.#endLease(row);
       gates.refund(row);
