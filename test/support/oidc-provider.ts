@@ -6,6 +6,7 @@ import type { AddressInfo } from 'node:net';
 import { decodeJwt, SignJWT } from 'jose';
 import Provider from 'oidc-provider';
 import type { ProviderSettings } from '../../src/admin/sign-in/provider-file.js';
+import { Proxies } from '../../src/runtime/node/proxies.js';
 
 const people: Readonly<Record<string, readonly string[]>> = {
   ann: ['ops'],
@@ -53,7 +54,14 @@ export async function openProvider(
     ['all', ['view']],
   ]);
   const opened: TestProvider = {
-    settings: { issuer: new URL(issuer), clientId: 'taskd', clientSecret: 'a secret', groupsClaim: 'groups', groups },
+    settings: {
+      issuer: new URL(issuer),
+      clientId: 'taskd',
+      clientSecret: 'a secret',
+      groupsClaim: 'groups',
+      groups,
+      proxies: new Proxies({}),
+    },
     claims: undefined,
     isDown: false,
     visit: (url, person) => visit(new URL(url), person),

@@ -3,6 +3,7 @@ import { z } from 'zod';
 import { invalid } from '../../base/errors.js';
 import { isRight, uselessRight } from '../../net/rpc/access.js';
 import { isLoopback } from '../../runtime/net.js';
+import { Proxies } from '../../runtime/node/proxies.js';
 import type { Environment } from '../../runtime/process.js';
 import { InputError } from '../../text/input-error.js';
 import { attempt, parseSettingsFile, secretSetting, unlessMissing } from '../../text/settings-file.js';
@@ -18,6 +19,8 @@ export interface ProviderSettings {
   readonly groupsClaim: string;
   /** The rights of each group. A person gets the rights of all their groups. */
   readonly groups: ReadonlyMap<string, readonly string[]>;
+  /** From the environment, not from the file. */
+  readonly proxies: Proxies;
 }
 
 const fileBytesMax = 1024 * 1024;
@@ -26,13 +29,14 @@ const fileBytesMax = 1024 * 1024;
 export function readProviderFile(path: string, environment: Environment): ProviderSettings {
   try {
     const text = readTextFile(path, fileBytesMax);
-    return parseSettingsFile(text, path, schemaOf(path, environment), 'docs/operate/sign-in.md');
+    const settings = parseSettingsFile(text, path, schemaOf(path, environment), 'docs/operate/sign-in.md');
+    return { ...settings, proxies: new Proxies(environment) };
   } catch (error) {
     throw error instanceof InputError ? invalid(`--sign-in: ${error.message}`) : error;
   }
 }
 
-function schemaOf(path: string, environment: Environment): z.ZodType<ProviderSettings> {
+function schemaOf(path: string, environment: Environment): z.ZodType<Omit<ProviderSettings, 'proxies'>> {
   const word = z
     .union([z.string(), z.number().transform(String)], { error: unlessMissing('must be text') })
     .pipe(z.string().trim().min(1, 'it is empty'));

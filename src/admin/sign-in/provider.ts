@@ -6,6 +6,7 @@ import * as oidc from 'openid-client';
 import type { Clock } from '../../runtime/clock.js';
 import { HttpProblem } from '../http/problems.js';
 import { type Claims, groupsIn, type Person, personOf, withUserInfo } from './person.js';
+import { fetchThrough } from './provider-fetch.js';
 import type { ProviderSettings } from './provider-file.js';
 
 const timeoutSeconds = 8;
@@ -71,11 +72,12 @@ export class Provider {
   #config(): Promise<oidc.Configuration> {
     const atMs = this.#clock.monotonicMs();
     if (this.#discovery !== undefined && atMs - this.#discovery.atMs < discoveryMs) return this.#discovery.config;
-    const { issuer, clientId, clientSecret } = this.#settings;
+    const { issuer, clientId, clientSecret, proxies } = this.#settings;
     const execute = [oidc.enableNonRepudiationChecks];
     if (issuer.protocol === 'http:') execute.push(oidc.allowInsecureRequests);
+    const options = { execute, timeout: timeoutSeconds, [oidc.customFetch]: fetchThrough(proxies) };
     const config = oidc
-      .discovery(issuer, clientId, undefined, authentication(clientSecret), { execute, timeout: timeoutSeconds })
+      .discovery(issuer, clientId, undefined, authentication(clientSecret), options)
       .catch((error: unknown) => {
         this.#discovery = undefined;
         throw this.#problemOf(error);

@@ -1,4 +1,4 @@
-/** Sends one HTTP request, directly or through a proxy. Alarms and HTTP jobs both use it. */
+/** Sends one HTTP request, directly or through a proxy. Alarms, HTTP jobs and sign-in use it. */
 import { type Agent, type IncomingMessage, request as requestHttp, STATUS_CODES } from 'node:http';
 import { request as requestHttps } from 'node:https';
 import { addressAttempts } from './address-attempts.js';

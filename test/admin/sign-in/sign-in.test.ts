@@ -1,5 +1,10 @@
 /** Signs in through the HTTP API of a real server. */
+import { Provider } from '../../../src/admin/sign-in/provider.js';
+import { silentLogger } from '../../../src/base/logger.js';
+import { nodeRuntime } from '../../../src/runtime/node/node-runtime.js';
+import { Proxies } from '../../../src/runtime/node/proxies.js';
 import { type Answer, openHttpServer } from '../../support/http-server.js';
+import { openProxy } from '../../support/mock-proxy.js';
 import { openProvider } from '../../support/oidc-provider.js';
 import t from '../../support/tap.js';
 
@@ -131,4 +136,20 @@ t.test('a session expires', async (t) => {
   const browser = browserOf(await signIn({ token: await tokenFor('work:mail') }));
   aheadMs = 13 * 3_600_000;
   t.match(await server.ask('GET', '/session', browser), refusal(/session of "work:mail" expired on .*sign in again/));
+});
+
+t.test('requests to the provider follow the proxy variables', async (t) => {
+  const proxy = await openProxy(t);
+  const signInWith = async (more: object) => {
+    const proxies = new Proxies({ NODE_USE_ENV_PROXY: '1', HTTP_PROXY: proxy.url, ...more });
+    const client = new Provider({ ...provider.settings, proxies }, nodeRuntime(silentLogger).clock);
+    const { url, attempt } = await client.start(returnTo);
+    return client.finish(attempt, await provider.visit(url, 'ann'));
+  };
+  provider.claims = undefined;
+  t.match(await signInWith({}), { rights: ['admin'] });
+  t.match(proxy.seen, [/^GET .*openid-configuration$/, /^POST .*token$/, /^GET .*jwks$/, /^GET .*me$/]);
+  proxy.refusal = 407;
+  await t.rejects(signInWith({}), /the proxy .* answered 407 .*password in HTTP_PROXY/);
+  t.match(await signInWith({ NO_PROXY: '127.0.0.1' }), { rights: ['admin'] });
 });
