@@ -14,6 +14,8 @@ export interface AuditPosition {
   readonly sequence: number;
 }
 
+export const entryId = ({ timeMs, source, sequence }: AuditPosition): string => `${timeMs}-${source}-${sequence}`;
+
 export function newestFirst(a: AuditPosition, b: AuditPosition): number {
   return b.timeMs - a.timeMs || b.source - a.source || b.sequence - a.sequence;
 }

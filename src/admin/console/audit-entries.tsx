@@ -2,7 +2,9 @@
 import type { VNode } from 'preact';
 import { jsonText } from './json.js';
 import type { Column } from './list.js';
+import { size } from './quantities.js';
 import { linkTo } from './router.js';
+import { type Setting, settings } from './settings.js';
 import { type TextKey, text } from './texts.js';
 import { durationText, ShortTime } from './times.js';
 
@@ -25,12 +27,17 @@ export interface Entry {
   readonly before: { readonly version?: number } | null;
   readonly after: { readonly version?: number } | null;
   readonly changes: readonly Change[];
+  readonly valuesDropped: boolean;
 }
 
 export interface AuditPage {
   readonly entries: readonly Entry[];
   readonly next: string | null;
   readonly warning: string | null;
+}
+
+export function Gaps({ warning }: Pick<AuditPage, 'warning'>): VNode | null {
+  return warning === null ? null : <p class="why">{text('auditIncomplete', warning)}</p>;
 }
 
 /** A longer value is cut, and opens on a click. */
@@ -55,14 +62,15 @@ export const changesColumn: Column<Entry> = { title: 'auditChange', cell: (entry
 /** The action says all about the field `paused` of these. */
 const pauses: readonly TextKey[] = ['job.pause', 'job.resume', 'app.pause', 'app.resume'];
 
-function Changes({ of: { action, changes } }: { of: Entry }): VNode {
+function Changes({ of: { action, changes, valuesDropped } }: { of: Entry }): VNode {
+  if (valuesDropped) return <span class="quiet">{text('auditDropped')}</span>;
   const shown = changes.filter(({ field }) => field !== 'paused' || !pauses.includes(action));
   if (shown.length === 0) return <span class="quiet">–</span>;
   return (
     <ul class="changes">
       {shown.map(({ field, before, after }) => (
         <li key={field}>
-          <span class="quiet">{labels[field] === undefined ? field : text(labels[field])}</span>
+          <span class="quiet">{translated(labels[field] ?? jobSettings[field]?.title, field)}</span>
           {before !== null && <Value field={field} of={before} as={field === 'state' ? 'span' : 'del'} />}
           {before !== null && after !== null && field !== 'days' && '→'}
           {after !== null && <Value field={field} of={after} as="ins" />}
@@ -72,12 +80,20 @@ function Changes({ of: { action, changes } }: { of: Entry }): VNode {
   );
 }
 
-/** Other fields keep their names from the HTTP API. */
+const jobSettings: Readonly<Record<string, Setting>> = settings;
+const translated = (key: TextKey | undefined, otherwise: string): string => (key === undefined ? otherwise : text(key));
+
+/** The other fields are settings of a job, and have their titles from its form. */
 const labels: Readonly<Record<string, TextKey>> = {
-  ...{ processor: 'processor', arguments: 'arguments', cron: 'schedule', zone: 'zone', priority: 'priority' },
-  ...{ description: 'jobDescription', owner: 'jobOwner' },
-  ...{ attemptsMax: 'attemptsMax', delaysMs: 'delays', timeoutMs: 'timeout', rights: 'rights', expires: 'expires' },
+  ...{ cron: 'schedule', rights: 'rights', expires: 'expires', revoked: 'auditRevoked', id: 'auditTokenId' },
+  ...{ argumentsBase64: 'auditBase64', argumentsArtifact: 'auditArtifact', shards: 'auditShards' },
+  ...{ paused: 'auditPaused', pausedProcessors: 'auditPausedProcessors' },
+  ...{ due: 'due', fire: 'fire', signal: 'auditSignal', value: 'value' },
   ...{ state: 'auditState', newRun: 'auditNewRun', days: 'auditDays', omitted: 'auditOmitted' },
+};
+
+const states: Readonly<Record<string, TextKey>> = {
+  ...{ waiting: 'waiting', running: 'running', cancelling: 'CANCELLING', dead: 'dead', ended: 'auditEnded' },
 };
 
 function Value({ field, of, as: Tag }: { field: string; of: unknown; as: 'del' | 'ins' | 'span' }): VNode {
@@ -103,5 +119,12 @@ function valueText(field: string, value: unknown): string {
   if (field === 'arguments' || field === 'value') return jsonText(value);
   if (Array.isArray(value)) return value.map((each) => valueText(field, each)).join(', ');
   if (typeof value === 'number' && field.endsWith('Ms')) return durationText(value);
-  return typeof value === 'string' ? value : jsonText(value);
+  if (value === true) return text('yes');
+  if (field === 'rate') return settings.rate.kind.format(value as never);
+  if (field === 'omitted') {
+    const { bytes, sha256 } = value as { bytes: number; sha256: string };
+    return `${size(bytes)}, SHA-256 ${sha256}`;
+  }
+  if (typeof value !== 'string') return jsonText(value);
+  return translated((field === 'state' ? states : jobSettings[field]?.choices)?.[value], value);
 }

@@ -1,6 +1,6 @@
 import type { VNode } from 'preact';
 import { get, pathOf } from './api.js';
-import { type AuditPage, authorColumns, changesColumn, type Entry } from './audit-entries.js';
+import { type AuditPage, authorColumns, changesColumn, type Entry, Gaps } from './audit-entries.js';
 import { Answer, type Column, List, Pages } from './list.js';
 import { useLoaded } from './loading.js';
 import { isAdmin } from './rights.js';
@@ -37,7 +37,7 @@ export function Audit({ place }: { place: Place }): VNode {
         of={loaded}
         show={({ entries, next, warning }) => (
           <section class="audit">
-            {warning !== null && <p class="why">{warning}</p>}
+            <Gaps warning={warning} />
             <List
               rows={entries}
               nameOf={({ id }) => id}

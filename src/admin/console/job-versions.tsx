@@ -2,7 +2,7 @@ import type { VNode } from 'preact';
 import { useState } from 'preact/hooks';
 import type { Action } from './actions.js';
 import { get, pathOf, send } from './api.js';
-import { type AuditPage, authorColumns, changesColumn, type Entry } from './audit-entries.js';
+import { type AuditPage, authorColumns, changesColumn, type Entry, Gaps } from './audit-entries.js';
 import { ActionButton, Answer, List } from './list.js';
 import { useLoaded } from './loading.js';
 import { may } from './rights.js';
@@ -21,7 +21,7 @@ interface VersionsProps {
   readonly onRestored: () => void;
 }
 
-const versionOf = ({ before, after }: Entry): number => (after ?? before)!.version!;
+const versionOf = ({ before, after }: Entry): number | undefined => (after ?? before)?.version;
 
 /** A job's latest changes. A deleted job has them too. */
 export function JobVersions({ app, name, stamp, onRestored }: VersionsProps): VNode {
@@ -35,6 +35,7 @@ export function JobVersions({ app, name, stamp, onRestored }: VersionsProps): VN
   return (
     <section class="audit">
       <h2>{text('versions')}</h2>
+      <Gaps warning={loaded.value?.warning ?? null} />
       <Answer
         of={loaded}
         show={({ entries, next }) => (
@@ -42,7 +43,7 @@ export function JobVersions({ app, name, stamp, onRestored }: VersionsProps): VN
             rows={next === null ? withEarlier(entries) : entries}
             nameOf={({ id }) => id}
             empty="noVersions"
-            columns={[{ title: 'version', cell: versionOf }, ...authorColumns, changesColumn]}
+            columns={[{ title: 'version', cell: (entry) => versionOf(entry) ?? '–' }, ...authorColumns, changesColumn]}
             buttons={(entry) =>
               entry === currentIn(entries) ? (
                 <span class="quiet">{text('currentVersion')}</span>
@@ -70,7 +71,7 @@ export function JobVersions({ app, name, stamp, onRestored }: VersionsProps): VN
 /** If the trail begins with a change, adds the version that this change has replaced. */
 function withEarlier(entries: readonly Entry[]): readonly Entry[] {
   const first = entries.findLast((entry) => !isPause(entry));
-  if (first?.action !== 'job.change') return entries;
+  if (first?.action !== 'job.change' || first.valuesDropped) return entries;
   const unknown = { time: null, who: null, via: null, changes: [] };
   return [...entries, { ...first, ...unknown, id: '', action: 'earlierVersion', before: null, after: first.before }];
 }
@@ -86,7 +87,7 @@ function currentIn(entries: readonly Entry[]): Entry | undefined {
 const restore: Action<Entry> = {
   name: 'restoreVersion',
   question: 'restoreSure',
-  applies: (entry) => !isPause(entry),
+  applies: (entry) => !isPause(entry) && !entry.valuesDropped,
   perform: (entry) =>
     send('POST', pathOf(['apps', entry.app!, 'jobs', entry.name!, 'restore']), { version: versionOf(entry) }),
 };

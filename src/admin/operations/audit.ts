@@ -20,6 +20,7 @@ export function auditJson(entry: AuditEntry): Fields {
     before: before === undefined ? null : valueJson(before),
     after: after === undefined ? null : valueJson(after),
     changes: changesOf(entry),
+    valuesDropped: entry.valuesDropped === true,
   };
 }
 

@@ -65,6 +65,8 @@ export interface AuditEntry {
   readonly before?: AuditValue;
   /** Absent if the thing was deleted, cancelled or purged. */
   readonly after?: AuditValue;
+  /** Set if the trail has dropped `before` and `after` to make room. */
+  readonly valuesDropped?: true;
 }
 
 /** An entry with its place in the order of all entries. @internal */
@@ -74,7 +76,7 @@ export interface PlacedEntry extends AuditPosition {
 
 /** @internal */
 export function placedEntry({ source, app, entry }: taskd.ListedAuditEntry): PlacedEntry {
-  const { timeMs, sequence, author, action, name, run, before, after } = entry as taskd.AuditEntry;
+  const { timeMs, sequence, author, action, name, run, before, after, valuesDropped } = entry as taskd.AuditEntry;
   const shard = source - firstShardSource;
   const converted = (value: taskd.AuditValue.$Properties): AuditValue =>
     auditValue(value as taskd.AuditValue, shard, app, name);
@@ -85,6 +87,7 @@ export function placedEntry({ source, app, entry }: taskd.ListedAuditEntry): Pla
       ...{ action: action as AuditAction, app, name, run: run == null ? '' : formatRunId(shard, run) },
       ...(before && { before: converted(before) }),
       ...(after && { after: converted(after) }),
+      ...(valuesDropped && { valuesDropped }),
     },
   };
 }

@@ -2,7 +2,7 @@ import { ErrorCode, invalid, isTaskdError, TaskdError } from '../../base/errors.
 import { checkInteger, type DateLike, instantMs } from '../../base/option-values.js';
 import { checkOptions, type OptionNames, shown } from '../../base/options.js';
 import type { Schedulers } from '../../link/schedulers.js';
-import { type AuditPosition, auditPageMax, newestFirst } from '../../model/audit.js';
+import { type AuditPosition, auditPageMax, entryId, newestFirst } from '../../model/audit.js';
 import { type AuditKind, auditKinds } from '../../model/audit-actions.js';
 import { checkName } from '../../model/job-definition.js';
 import { parseRunId } from '../../model/run-id.js';
@@ -37,7 +37,7 @@ export interface AuditPage {
   readonly entries: readonly AuditEntry[];
   /** Pass it as `before` to get the next page. Absent on the last page. */
   readonly next?: string;
-  /** Set if the changes of tokens are missing, because no server with the cluster's keys has answered. */
+  /** Set if entries may be missing. Says which and why, such as a shard whose log is damaged or doesn't answer. */
   readonly warning?: string;
 }
 
@@ -82,11 +82,12 @@ export class Audit {
     const entries = all
       .sort(newestFirst)
       .slice(0, countMax)
-      .map(({ timeMs, source, sequence, entry }) => ({ id: `${timeMs}-${source}-${sequence}`, ...entry }));
+      .map((each) => ({ id: entryId(each), ...each.entry }));
+    const gaps = tokens === undefined ? [...answer.gaps, noTokens] : answer.gaps;
     return {
       entries,
       ...((answer.more || all.length > countMax) && { next: entries.at(-1)!.id }),
-      ...(tokens === undefined && { warning: noTokens }),
+      ...(gaps.length > 0 && { warning: gaps.join('; ') }),
     };
   }
 }

@@ -37,14 +37,14 @@ async function findVersion(
   version: number,
 ): Promise<taskd.AuditValue> {
   for (let before: taskd.IAuditPosition | null = null; ; ) {
-    const { entries, more } = await askAudit(schedulers, { app, kind: 'job', name, before });
+    const { entries, more, gaps } = await askAudit(schedulers, { app, kind: 'job', name, before });
     for (const { source, entry } of entries as taskd.ListedAuditEntry[]) {
       const found = [entry!.after, entry!.before].find((value) => value?.version === version);
       if (found != null) return found as taskd.AuditValue;
       before = { timeMs: entry!.timeMs!, source, sequence: entry!.sequence! };
     }
     if (more) continue;
-    const remedy = `"taskctl jobs versions ${app} ${name}" lists those that it has`;
+    const remedy = gaps.join('; ') || `"taskctl jobs versions ${app} ${name}" lists those that it has`;
     throw new TaskdError(ErrorCode.NOT_FOUND, `the audit trail has no version ${version} of job ${name}: ${remedy}`);
   }
 }

@@ -4,6 +4,7 @@ import { type AlarmOptions, Alarms } from './alarms/alarms.js';
 import { AppDirectory } from './apps/app-directory.js';
 import { type FitnessChecks, ShardAssignment } from './assignment/shard-assignment.js';
 import { AuditService } from './audit/audit-service.js';
+import { logEntries } from './audit/entry-log.js';
 import { CommandService } from './commands/command-service.js';
 import { HistoryWriter } from './history/history-writer.js';
 import { RunLogs } from './history/run-logs.js';
@@ -102,7 +103,9 @@ export class ShardSet {
     this.queries = new QueryService(runtime.clock, apps);
     this.failures = new FailureService(runtime.clock, apps, this.queries);
     this.commands = new CommandService(deps, jobsTopicId, apps, this.queries);
-    this.audit = new AuditService(runtime.logger, apps, drivers, this.queries);
+    this.audit = new AuditService(apps, drivers, this.queries);
+    const cores = drivers.map(({ core }) => core);
+    logEntries(runtime.logger, apps, cores);
     this.logs = new RunLogs(deps, runtime.clock, apps, this.queries);
     this.steps = new StepReader(runtime.clock, apps, this.queries);
     const meter = new LoadMeter(runtime, drivers);

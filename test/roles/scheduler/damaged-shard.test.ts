@@ -1,6 +1,9 @@
 import { ErrorCode, Retry, TaskdError } from '../../../src/base/errors.js';
 import type { ServerCall } from '../../../src/net/rpc/service.js';
+import { taskd } from '../../../src/net/wire/generated/messages.js';
 import type { AppDirectory } from '../../../src/roles/scheduler/apps/app-directory.js';
+import { AuditService } from '../../../src/roles/scheduler/audit/audit-service.js';
+import { AuditTrail } from '../../../src/roles/scheduler/core/audit/audit-trail.js';
 import { QueryService } from '../../../src/roles/scheduler/queries/query-service.js';
 import { ShardDriver } from '../../../src/roles/scheduler/shard/shard-driver.js';
 import { nodeRuntime } from '../../../src/runtime/node/node-runtime.js';
@@ -116,5 +119,28 @@ t.test("if a shard's Acquire can't be written, queries are answered while its lo
   await clock.advance(1_000);
   const [unchecked] = await Promise.all([ask(), clock.advance(1_000)]);
   t.match(unchecked, notReady, 'another scheduler may own the shard by now');
+  await driver.stop();
+});
+
+t.test('the audit trail names a shard whose log is silent or damaged', async (t) => {
+  const clock = new ManualClock();
+  const { driver, reader } = driverOn(() => new Promise(() => {}), clock);
+  const apps = {
+    isCaughtUp: true,
+    find: () => undefined,
+    splits: { audit: new AuditTrail() },
+  } as unknown as AppDirectory;
+  const audit = new AuditService(apps, [driver], new QueryService(clock, apps));
+  const gaps = (filter: taskd.ReadAuditRequest.$Properties = {}): Promise<unknown> =>
+    new Promise((resolve) => {
+      const call = { peer: {}, reply: ({ gaps }: taskd.IReadAuditResponse) => resolve(gaps) };
+      audit.read(new taskd.ReadAuditRequest(filter), call as unknown as ServerCall<taskd.IReadAuditResponse>);
+    });
+  reader.caughtUp(0, clock.ms);
+  await clock.advance(3_000);
+  t.match(await gaps(), [/of shard 15 may be missing, because the log doesn't answer/]);
+  reader.trouble?.(damaged);
+  t.match(await gaps(), [/of shard 15 may be missing, because the log is damaged/]);
+  t.strictSame(await gaps({ run: '3:1' }), [], 'the run is in another shard');
   await driver.stop();
 });

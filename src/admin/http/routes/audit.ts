@@ -28,6 +28,7 @@ const entry = z.strictObject({
   changes: z
     .array(z.strictObject({ field: text, before: z.unknown(), after: z.unknown() }))
     .describe('The fields that differ; null is the default. For "days", the days that were removed and added'),
+  valuesDropped: z.boolean().describe('The trail has dropped the old and new value to make room'),
 });
 
 export const auditRoutes: readonly Route[] = [
@@ -51,7 +52,7 @@ export const auditRoutes: readonly Route[] = [
     answer: z.strictObject({
       entries: z.array(entry),
       next: text.nullable().describe('Value of "before" for the next page; null if this is the last one'),
-      warning: text.nullable().describe('Why the changes of tokens are missing'),
+      warning: text.nullable().describe('Which entries may be missing, and why. Null if the page is complete'),
     }),
     handle: async ({ client, query: { since, until, ...others } }) => {
       const page = await client.audit.list(given({ ...others, sinceMs: since, untilMs: until }));

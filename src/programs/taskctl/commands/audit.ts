@@ -30,14 +30,15 @@ const what: Column<AuditEntry> = [
   'WHAT',
   ({ app, name, run }) => `${[app, name].filter(Boolean).join('/')} ${run}`.trim(),
 ];
-const version: Column<AuditEntry> = ['VERSION', ({ before, after }) => (after ?? before)!.job!.version];
+const version: Column<AuditEntry> = ['VERSION', ({ before, after }) => (after ?? before)?.job?.version ?? '-'];
 const replaces: Column<AuditEntry> = [
   'REPLACES',
-  ({ action, before }) => (action === 'job.change' ? before!.job!.version : '-'),
+  ({ action, before }) => (action === 'job.change' ? before?.job?.version : undefined) ?? '-',
 ];
 const change: Column<AuditEntry> = ['CHANGE', changeText, 'prose'];
 
 function changeText(entry: AuditEntry): string {
+  if (entry.valuesDropped) return '(values dropped to make room)';
   const shown = (value: unknown): string =>
     value === null ? '-' : cut(jsonText(value).slice(0, 1_000), valueWidthMax);
   const texts = changesOf(entry).map(({ field, before, after }) => {
@@ -56,14 +57,16 @@ async function list(
   columns: readonly Column<AuditEntry>[],
 ): Promise<undefined> {
   const found: AuditEntry[] = [];
+  const warnings = new Set<string>();
   let from: { before?: string } | undefined = {};
   while (from !== undefined && found.length < limit) {
     const page = await client.audit.list({ ...filter, ...from, limit: Math.min(limit - found.length, pageMax) });
-    if (page.warning !== undefined) output.note(page.warning);
+    if (page.warning !== undefined) warnings.add(page.warning);
     found.push(...page.entries);
     from = page.next === undefined ? undefined : { before: page.next };
   }
   output.list(found, columns, auditJson, 'no matching entries in the audit trail');
+  for (const warning of warnings) output.note(warning);
   if (from !== undefined) output.noteLimit(found.length, limit);
   return undefined;
 }

@@ -1,16 +1,16 @@
-/** Answers searches in the audit trails of all shards, and writes changes of settings to the server's log. */
+/** Answers searches in the audit trails of all shards. */
 import { ErrorCode, notReady, Retry, TaskdError } from '../../../base/errors.js';
-import type { Logger } from '../../../base/logger.js';
 import { type AuditPosition, auditPageMax, firstShardSource, newestFirst, splitSource } from '../../../model/audit.js';
 import { parseRunId } from '../../../model/run-id.js';
 import type { Peer, ServerCall } from '../../../net/rpc/service.js';
 import { taskd } from '../../../net/wire/generated/messages.js';
 import type { AppDirectory } from '../apps/app-directory.js';
-import { type AuditTrail, bytesOf, type KeptEntry, type NewEntry } from '../core/audit/audit-trail.js';
+import { type AuditTrail, bytesOf, type KeptEntry } from '../core/audit/audit-trail.js';
 import { replayRulesTeam } from '../core/replay-rules.js';
 import type { QueryService } from '../queries/query-service.js';
 import { checkMayViewApp, mayViewApp } from '../rights.js';
 import type { ShardDriver } from '../shard/shard-driver.js';
+import { gapsIn, hasGap } from './gaps.js';
 
 /** A page ends early at this size. */
 const pageBytesMax = 512 * 1024;
@@ -25,17 +25,10 @@ export class AuditService {
   readonly #drivers: readonly ShardDriver[];
   readonly #queries: QueryService;
 
-  constructor(logger: Logger, apps: AppDirectory, drivers: readonly ShardDriver[], queries: QueryService) {
+  constructor(apps: AppDirectory, drivers: readonly ShardDriver[], queries: QueryService) {
     this.#queries = queries;
     this.#apps = apps;
     this.#drivers = drivers;
-    for (const driver of drivers) {
-      driver.core.audit.onAdded = ({ author, action, appId, name, run }: NewEntry): void => {
-        if (!driver.core.isActive || !author?.name || run != null) return;
-        const who = { token: author.name, tokenId: author.tokenId };
-        logger.info({ ...who, action, app: apps.nameOf(appId ?? 0), about: name }, 'a setting was changed');
-      };
-    }
   }
 
   read(request: taskd.ReadAuditRequest, call: ServerCall<taskd.IReadAuditResponse>): void {
@@ -48,18 +41,20 @@ export class AuditService {
 
   #page(request: taskd.ReadAuditRequest, peer: Peer): taskd.IReadAuditResponse {
     const count = Math.min(request.countMax || auditPageMax, auditPageMax);
-    const found = this.#search(request, peer, count + 1);
+    const drivers = this.#driversFor(request);
+    const found = this.#search(request, drivers, peer, count + 1);
     let bytes = 0;
     const page = found.slice(0, count).filter(({ entry }) => (bytes += entry.encoded.length) <= pageBytesMax);
     return {
       entries: page.map(({ source, app, entry }) => ({ source, app, entry: taskd.AuditEntry.decode(bytesOf(entry)) })),
       more: page.length < found.length,
       hasTokens: peer.principal?.isServer === true,
+      gaps: gapsIn(drivers),
     };
   }
 
   /** Returns the newest `count` entries that match. */
-  #search(request: taskd.ReadAuditRequest, peer: Peer, count: number): Found[] {
+  #search(request: taskd.ReadAuditRequest, drivers: readonly ShardDriver[], peer: Peer, count: number): Found[] {
     const { name, sinceMs } = request;
     const before = request.before as AuditPosition | null | undefined;
     const prefix = request.kind && `${request.kind}.`;
@@ -67,7 +62,9 @@ export class AuditService {
     const run = request.run === '' ? undefined : parseRunId(request.run);
     let found: Found[] = [];
     let oldestMs = sinceMs;
-    for (const [source, trail] of this.#trails(request.app)) {
+    const trails = drivers.map(({ shard, core }): [number, AuditTrail] => [firstShardSource + shard, core.audit]);
+    trails.push([splitSource, this.#apps.splits.audit]);
+    for (const [source, trail] of trails) {
       const shard = source - firstShardSource;
       if (run !== undefined && run.shard !== shard) continue;
       for (const { appId, entries } of trail.series()) {
@@ -92,21 +89,22 @@ export class AuditService {
     return found.sort(newestFirst).slice(0, count);
   }
 
-  /** The trails that can have entries of `app`, or all if it is empty. Throws NOT_READY if one is incomplete. */
-  #trails(name: string): [source: number, trail: AuditTrail][] {
+  /** The shards that can have matching entries. Throws NOT_READY if one is still being read. */
+  #driversFor({ app: name, run, kind }: taskd.ReadAuditRequest): ShardDriver[] {
+    if (kind === 'token') return [];
     if (!this.#apps.isCaughtUp) throw notReady('the scheduler is starting and is still reading the list of apps', 100);
     const app = this.#apps.find(name);
     const shards = app === undefined ? [] : [app.shard, ...this.#apps.extraShards(app.appId)];
-    const drivers = this.#drivers.filter(({ shard }) => name === '' || shards.includes(shard));
-    for (const { shard, core, isFollowing, isReadOnly, isDamaged } of drivers) {
-      if (isDamaged) continue;
+    const drivers = this.#drivers
+      .filter(({ shard }) => name === '' || shards.includes(shard))
+      .filter(({ shard }) => run === '' || shard === parseRunId(run).shard);
+    for (const { shard, core, isFollowing, isReadOnly } of drivers.filter((driver) => !hasGap(driver))) {
       if (!isFollowing && !isReadOnly) throw notReady(`the scheduler is still reading shard ${shard}: try again`, 100);
       if (core.owner !== undefined && core.rules < replayRulesTeam) {
         const text = 'the audit trail begins when no scheduler of an older release is running: update them first';
         throw new TaskdError(ErrorCode.NOT_READY, text, { retry: Retry.NEVER });
       }
     }
-    const trails = drivers.map(({ shard, core }): [number, AuditTrail] => [firstShardSource + shard, core.audit]);
-    return [[splitSource, this.#apps.splits.audit], ...trails];
+    return drivers;
   }
 }

@@ -1,5 +1,6 @@
 import { sameBytes } from '../../../base/bytes.js';
 import { taskd } from '../../../net/wire/generated/messages.js';
+import { BatchClass } from '../../../storage/batch/header.js';
 import type { NewRecord, StoredRecord } from '../../../storage/batch/record.js';
 import type { CommittedBatch } from '../../../storage/state-machine/task-log.js';
 import { isAudited } from './audit/audit-recorder.js';
@@ -32,6 +33,9 @@ import type { Calls } from './steps/calls.js';
 import { type CheckedSteps, checkSteps, leasedRow, storedSteps } from './steps/step-requests.js';
 import type { Refusal } from './steps/step-rules.js';
 import { TimeSkips } from './time-skips.js';
+
+/** An owner that writes a decision is assumed to have logged the audit entries that are older than this. */
+const ownerLagMsMax = 60_000;
 
 const { RecordType } = taskd;
 
@@ -90,6 +94,8 @@ export class ShardCore {
   readonly appEnds: AppEnds;
   /** Who has changed what. Only replay changes it. */
   readonly audit: AuditTrail;
+  /** The append time of the last decision that an earlier owner has written. */
+  #otherOwnerMs = 0;
   /** For the history writer. */
   readonly unwritten: UnwrittenRuns;
   /** For the cleaner and the loader. */
@@ -232,7 +238,7 @@ export class ShardCore {
    */
   release(): NewRecord | undefined {
     if (!this.#owner.isActive) return undefined;
-    const value = taskd.Release.encode({ epoch: this.epoch }).finish();
+    const value = taskd.Release.encode({ epoch: this.epoch, auditLogged: this.audit.logged }).finish();
     this.#drop();
     return { type: RecordType.RELEASE, value };
   }
@@ -485,9 +491,12 @@ export class ShardCore {
     if (record.type === RecordType.ACQUIRE) {
       this.#afterAcquire(record, tookEffect, batch.appendTimestampMs);
     } else if (record.type === RecordType.RELEASE) {
+      if (tookEffect) this.audit.markLogged(tryDecode(taskd.Release, record.value ?? noBytes)?.auditLogged ?? 0);
       if (tookEffect && owner.isActive) this.#depose();
     } else if (owner.isActive) {
       owner.replayed(record, batch.batchClass, tookEffect, this.#replayer);
+    } else if (tookEffect && batch.batchClass === BatchClass.OWNER) {
+      this.#otherOwnerMs = batch.appendTimestampMs;
     }
   }
 
@@ -497,6 +506,7 @@ export class ShardCore {
       this.#nonce = undefined;
       if (tookEffect) {
         this.#owner.activate(appendMs);
+        this.audit.repeatUnlogged(this.#otherOwnerMs - ownerLagMsMax);
         this.#effects.add({ kind: 'active', epoch: record.offset });
       } else {
         this.#drop();

@@ -1,5 +1,8 @@
+import { silentLogger } from '../../../../src/base/logger.js';
 import { authorHeaders } from '../../../../src/model/audit.js';
 import { taskd } from '../../../../src/net/wire/generated/messages.js';
+import { SplitTable } from '../../../../src/roles/scheduler/apps/split-table.js';
+import { logEntries } from '../../../../src/roles/scheduler/audit/entry-log.js';
 import { AuditTrail, bytesOf, trailBytesMax } from '../../../../src/roles/scheduler/core/audit/audit-trail.js';
 import { replayRulesTeam } from '../../../../src/roles/scheduler/core/replay-rules.js';
 import { ShardCore } from '../../../../src/roles/scheduler/core/shard-core.js';
@@ -10,6 +13,7 @@ import { appId, encode, everyPlanner, Harness, Outcome } from './harness.js';
 
 const by = (name: string, record: NewRecord): NewRecord => ({ ...record, headers: authorHeaders({ name }) });
 const lines = ({ audit }: ShardCore): string[] => audit.saved().map(({ who, action }) => `${who} ${action}`);
+const decoded = (trail: AuditTrail) => trail.saved().map((entry) => taskd.AuditEntry.decode(bytesOf(entry)));
 const { RecordType } = taskd;
 
 function owned(rules?: number): Harness {
@@ -72,35 +76,71 @@ t.test('older rules keep no trail', (t) => {
   t.end();
 });
 
-t.test('entries about runs and about settings never displace each other', (t) => {
+t.test('deletions, other settings and runs never displace each other', (t) => {
   const after = { payload: new Uint8Array(10_000) };
   const deletion = { action: 'job.delete', name: 'payroll' } as const;
   const signal = { action: 'run.signal', run: 1 } as const;
   for (const [rare, frequent] of [
     [deletion, signal],
     [signal, deletion],
+    [deletion, { action: 'job.change' }],
   ] as const) {
     const trail = new AuditTrail();
-    trail.add({ ...rare, appId });
+    trail.add({ ...rare, appId, after });
     for (let i = 0; i < 1_000; i++) trail.add({ ...frequent, appId: i % 40, after });
-    t.equal(trail.saved()[0]!.action, rare.action);
-    t.ok(trail.size < 500);
+    t.match(decoded(trail)[0], { action: rare.action, valuesDropped: false });
+    t.ok(decoded(trail)[1]!.valuesDropped);
   }
   t.end();
 });
 
-t.test('a full trail drops the entries of its busiest author, or else the oldest', (t) => {
+t.test('a full trail drops the values of its busiest author, or else the oldest', (t) => {
   const trail = new AuditTrail();
   const after = { payload: new Uint8Array(10_000) };
   const add = (name: string): void => trail.add({ action: 'run.signal', appId, run: 1, author: { name }, after });
   const bytes = (): number => trail.saved().reduce((sum, { encoded }) => sum + encoded.length, 0);
   add('person');
   for (let i = 0; i < 1_000; i++) add('application');
-  t.equal(trail.saved()[0]!.who, 'person');
-  t.ok(bytes() <= trailBytesMax && bytes() > trailBytesMax * 0.9);
+  const firstWhole = () => decoded(trail).find(({ after }) => after != null)!.author!.name;
+  t.equal(firstWhole(), 'person');
+  t.ok(bytes() <= trailBytesMax && bytes() > trailBytesMax * 0.8);
   for (let i = 0; i < 1_000; i++) add(`author ${i}`);
-  t.match(trail.saved()[0]!.who, /^author/);
+  t.match(firstWhole(), /^author/);
+  t.equal(trail.size, 2_001);
   t.equal(trail.saved().at(-1)!.who, 'author 999');
   t.ok(bytes() <= trailBytesMax);
+  t.end();
+});
+
+t.test('entries without values go last, and a restored trail keeps the same ones', (t) => {
+  const [trail, copy] = [new AuditTrail(), new AuditTrail()];
+  const edit = (i: number) =>
+    ({ action: 'job.change', appId, author: { name: `${i % 3}` }, after: { payload: new Uint8Array(500) } }) as const;
+  for (let i = 0; i < 10_000; i++) trail.add(edit(i));
+  t.equal(trail.size, 10_000);
+  for (const entry of trail.saved()) copy.restore(bytesOf(entry));
+  for (let i = 0; i < 7_000; i++) for (const each of [trail, copy]) each.add(edit(i));
+  t.ok(trail.size < 17_000);
+  t.ok(decoded(trail).at(-2_000)!.after, 'new entries keep their values');
+  t.ok(JSON.stringify(copy.saved()) === JSON.stringify(trail.saved()));
+  t.end();
+});
+
+t.test('each entry is logged once, also if it was written while the shard had no owner', (t) => {
+  const logged: string[] = [];
+  const logger = { ...silentLogger, info: ({ who }: { who?: string }) => void logged.push(who!) };
+  const splits = new SplitTable(1, () => undefined);
+  const apps = { nameOf: () => 'app', withId: () => undefined, isCaughtUp: true, splits };
+  const h = owned();
+  const next = new ShardCore(h.nowMs, { planner: everyPlanner });
+  for (const core of [h.core, next]) logEntries(logger, apps, [core]);
+  h.client(by('ann', encode.submit({ delayMs: 60_000 })));
+  h.append([h.core.release()!], BatchClass.OWNER);
+  h.client(by('bob', encode.pauseApp({})));
+  for (const batch of h.log) next.replay(batch, h.nowMs);
+  t.strictSame(logged, ['ann']);
+  h.append([next.acquire('next', 'host', 1, new Uint8Array(16).fill(9), replayRulesTeam)], BatchClass.OWNER);
+  next.replay(h.log.at(-1)!, h.nowMs);
+  t.strictSame(logged, ['ann', 'bob']);
   t.end();
 });

@@ -1,9 +1,12 @@
 /**
  * The audit entries of one log, in a bounded amount of memory.
  *
- * Entries about runs and entries about settings each have their own budget, and never displace each other. A *series*
- * has the entries of one author in one app on one of these topics. A topic that is over its budget drops the oldest
- * entries of its largest series. If no series is large, it drops its oldest entries.
+ * There are three topics: runs, deletions and other settings. Each has its own budget, so they never displace each other.
+ * A topic that is over its budget drops the old and new values of entries, which leaves them *bare*: who, what and when.
+ * It drops bare entries only once they fill half of the budget.
+ *
+ * A *series* has the whole or the bare entries of one author in one app on one topic. Room is made from the oldest
+ * entries of the largest series. If no series is large, it is made from the oldest of all.
  */
 import type { AuditAction } from '../../../../model/audit-actions.js';
 import { taskd } from '../../../../net/wire/generated/messages.js';
@@ -31,11 +34,12 @@ export interface KeptEntry {
   readonly encoded: string;
 }
 
-type Topic = 'runs' | 'settings';
+type Topic = 'runs' | 'deletions' | 'settings';
 
 export interface Series {
   readonly key: string;
   readonly topic: Topic;
+  readonly isBare: boolean;
   readonly appId: number;
   /** Oldest first. Never empty. */
   readonly entries: KeptEntry[];
@@ -50,16 +54,34 @@ const oldestFirst = (all: readonly Series[]): KeptEntry[] =>
   all.flatMap(({ entries }) => entries).sort((a, b) => a.sequence - b.sequence);
 
 export class AuditTrail {
-  /** Called for each new entry, but not for those of a checkpoint. */
-  onAdded: (entry: NewEntry) => void = () => {};
+  /** Called for each new entry, but not for those of a checkpoint. See also `repeatUnlogged`. */
+  onAdded: (entry: taskd.AuditEntry.$Properties) => void = () => {};
   readonly #series = new Map<string, Series>();
-  readonly #bytes: Record<Topic, number> = { runs: 0, settings: 0 };
+  readonly #bytes: Record<Topic, number> = { runs: 0, deletions: 0, settings: 0 };
   #size = 0;
   /** The newest entry is never dropped, so a checkpoint has this number too. */
   #sequence = 0;
+  #logged = 0;
 
   get size(): number {
     return this.#size;
+  }
+
+  /** The entries up to this sequence are known to be in some server's log. Differs between schedulers. */
+  get logged(): number {
+    return this.#logged;
+  }
+
+  markLogged(sequence: number): void {
+    this.#logged = Math.max(this.#logged, Math.min(sequence, this.#sequence));
+  }
+
+  /** Calls `onAdded` again for the entries after `logged`. Those before `sinceMs` count as logged. */
+  repeatUnlogged(sinceMs: number): void {
+    if (this.#logged === this.#sequence) return;
+    const unlogged = this.saved().filter(({ sequence, timeMs }) => sequence > this.#logged && timeMs >= sinceMs);
+    for (const entry of unlogged) this.onAdded(taskd.AuditEntry.decode(bytesOf(entry)));
+    this.markLogged(this.#sequence);
   }
 
   series(): Iterable<Series> {
@@ -69,8 +91,8 @@ export class AuditTrail {
   add(entry: NewEntry): void {
     const numbered = { ...entry, sequence: this.#sequence + 1 };
     const { topic } = this.#keep(numbered, taskd.AuditEntry.encode(numbered).finish());
-    if (this.#bytes[topic] > trailBytesMax) this.#makeRoom(topic);
-    this.onAdded(entry);
+    while (this.#bytes[topic] > trailBytesMax) if (!this.#makeRoom(topic)) break;
+    this.onAdded(numbered);
   }
 
   /** The entries for a checkpoint, oldest first. */
@@ -80,6 +102,8 @@ export class AuditTrail {
 
   restore(bytes: Uint8Array): void {
     this.#keep(taskd.AuditEntry.decode(bytes), bytes);
+    // An owner has written the checkpoint.
+    this.markLogged(this.#sequence);
   }
 
   #keep(entry: taskd.AuditEntry.$Properties, bytes: Uint8Array): Series {
@@ -94,24 +118,28 @@ export class AuditTrail {
       who: author?.name || author?.via || '',
       encoded: Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length).toString('latin1'),
     };
-    const topic = kept.run < 0 ? 'settings' : 'runs';
-    const key = `${appId} ${topic} ${kept.who}`;
-    const series: Series = this.#series.get(key) ?? { key, topic, appId, entries: [], bytes: 0 };
+    const topic = kept.run >= 0 ? 'runs' : kept.action.endsWith('.delete') ? 'deletions' : 'settings';
+    const isBare = entry.valuesDropped === true;
+    const key = `${appId} ${topic} ${isBare} ${kept.who}`;
+    const series: Series = this.#series.get(key) ?? { key, topic, isBare, appId, entries: [], bytes: 0 };
     this.#series.set(key, series);
     series.entries.push(kept);
     series.bytes += sizeOf(kept);
     this.#bytes[topic] += sizeOf(kept);
     this.#size++;
-    this.#sequence = kept.sequence;
+    this.#sequence = Math.max(this.#sequence, kept.sequence);
     return series;
   }
 
-  #makeRoom(topic: Topic): void {
-    const all = [...this.#series.values()].filter((series) => series.topic === topic);
+  /** Makes one step of entries bare, or drops one step of bare entries. Returns false if it found none. */
+  #makeRoom(topic: Topic): boolean {
+    const ofTopic = [...this.#series.values()].filter((series) => series.topic === topic);
+    const dropsBare = ofTopic.reduce((sum, { isBare, bytes }) => sum + (isBare ? bytes : 0), 0) > trailBytesMax / 2;
+    const all = ofTopic.filter(({ isBare }) => isBare === dropsBare);
     // Break ties by age, because the order of the map differs after a checkpoint.
     const largest = all.sort((a, b) => b.bytes - a.bytes || a.entries[0]!.sequence - b.entries[0]!.sequence)[0]!;
     const isLarge = largest.bytes > largeBytes;
-    let excess = this.#bytes[topic] - trailBytesMax + stepBytes;
+    let excess = stepBytes;
     let keptFrom = 0;
     for (const entry of isLarge ? largest.entries : oldestFirst(all)) {
       if (excess <= 0 || entry.sequence === this.#sequence) break;
@@ -119,14 +147,19 @@ export class AuditTrail {
       keptFrom = entry.sequence + 1;
     }
     for (const series of isLarge ? [largest] : all) this.#dropBefore(series, keptFrom);
+    return keptFrom > 0;
   }
 
+  /** Whole entries move to their bare series. */
   #dropBefore(series: Series, sequence: number): void {
     const count = series.entries.findIndex((entry) => entry.sequence >= sequence);
     for (const entry of series.entries.splice(0, count < 0 ? series.entries.length : count)) {
       series.bytes -= sizeOf(entry);
       this.#bytes[series.topic] -= sizeOf(entry);
       this.#size--;
+      if (series.isBare) continue;
+      const bare = { ...taskd.AuditEntry.decode(bytesOf(entry)), before: null, after: null, valuesDropped: true };
+      this.#keep(bare, taskd.AuditEntry.encode(bare).finish());
     }
     if (series.entries.length === 0) this.#series.delete(series.key);
   }
