@@ -35,6 +35,8 @@ export interface JobPage {
 type Position = Pick<Job, 'app' | 'name'>;
 
 const pageMax = 500;
+/** Each request to a shard asks for this many times as many jobs as the one before. */
+const pageGrowth = 4;
 const names: OptionNames<JobSearch> = { app: true, text: true, failing: true, after: true, limit: true, signal: true };
 
 const compareTexts = (a: string, b: string): number => Number(a > b) - Number(a < b);
@@ -47,14 +49,17 @@ export async function searchPage(schedulers: Schedulers, search: JobSearch, byte
   const { app, text = '', failing = false, after = { app: '', name: '' }, signal } = search;
 
   const merge = async (shards: readonly number[], jobsTopicId: number): Promise<JobPage> => {
-    /** For each shard: the jobs that were read and not yet taken, last first, and where its next page begins. */
-    const sources = shards.map((shard) => ({ shard, read: [] as taskd.JobView[], after, more: true }));
+    // Most jobs of a page usually come from one shard. So ask each shard for its share first, and for more as needed.
+    const share = Math.ceil(Math.min(limit, pageMax) / shards.length);
+    /** For each shard: the jobs that were read and not yet taken, last first, and its next page's start and size. */
+    const sources = shards.map((shard) => ({ shard, read: [] as taskd.JobView[], after, size: share, more: true }));
     const jobs: Job[] = [];
     let bytes = 0;
     const readMore = async (source: (typeof sources)[number]): Promise<void> => {
       if (signal?.aborted) throw signal.reason;
       const { shard, after: last } = source;
-      const countMax = Math.min(limit - jobs.length, pageMax);
+      const countMax = Math.min(limit - jobs.length, source.size);
+      source.size = Math.min(source.size * pageGrowth, pageMax);
       const request = { shard, jobsTopicId, app: app ?? '', text, failing, countMax };
       const answer = await schedulers.ask(shard, searchJobs, { ...request, afterApp: last.app, after: last.name });
       source.read = (answer.jobs as taskd.JobView[]).toReversed();

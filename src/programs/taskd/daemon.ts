@@ -19,6 +19,11 @@ import { openLog } from './logs.js';
 import { AdminPortError, explainStart, readSettingsFile } from './start-errors.js';
 import { readStaticInstances } from './static-instances.js';
 
+/** The code of the HTTP API is loaded this long after the start, unless a request needs it earlier. */
+const apiLoadDelayMs = 10_000;
+const loadApi = (): Promise<typeof import('../../admin/http/cluster-api.js')> =>
+  import('../../admin/http/cluster-api.js');
+
 /**
  * The process around a `Server`: its log, its admin port, signals and exit codes.
  *
@@ -83,6 +88,8 @@ export class Daemon {
       },
       'taskd is ready',
     );
+    // If loading fails, the first request reports it.
+    if (config.adminListen !== undefined) setTimeout(() => void loadApi().catch(() => {}), apiLoadDelayMs).unref();
   }
 
   async #start(runtime: NodeRuntime): Promise<RunningRoles> {
@@ -117,14 +124,11 @@ export class Daemon {
     return this.#server.start();
   }
 
-  /**
-   * Returns the HTTP API, or undefined until the roles have started. Loads the API on the first request, so that
-   * loading doesn't delay startup.
-   */
+  /** Returns the HTTP API, or undefined until the roles have started. Loading it earlier would delay the start. */
   #openApi(): Promise<HttpApi> | undefined {
     const { roles, protection } = this.#server ?? {};
     if (roles === undefined) return undefined;
-    this.#api ??= import('../../admin/http/cluster-api.js').then(({ clusterApi }) =>
+    this.#api ??= loadApi().then(({ clusterApi }) =>
       clusterApi(nodeRuntime(this.#log), roles.nameServers, protection, { provider: this.#provider }),
     );
     return this.#api;

@@ -67,7 +67,7 @@ export class Job {
    */
   isHeld = false;
   /** The log's time at which the current pause began. 0 if the job isn't paused, or if a checkpoint lacked the time. */
-  pausedMs = 0;
+  pausedMs: number;
   nextFireMs: number | undefined;
   readonly handled: HandledTimes = new HandledTimes();
   /** Handle of the job's timer in `ShardState.wheel`, or 0. */
@@ -108,7 +108,7 @@ export class Job {
   refusal = '';
   refusedVersion: number | undefined;
   /** The ids of the job's unfinished runs. To save memory, a single id is stored as a number, and -1 means none. */
-  #live: number | Set<number> = -1;
+  #live: number | Set<number>;
   /** A job's runs take turns to execute (see job-turns.ts). This is the id of the run whose turn it is, or -1. */
   turn: number;
   /** The ids of runs that execute without the turn, because they began while the job allowed overlaps. */
@@ -139,8 +139,8 @@ export class Job {
     this.name = name;
     // Assign these fields here, not in their declarations, so that V8 doesn't type them as small integers. If it did,
     // then the first double stored in such a field would make V8 change the layout of every existing job object.
-    this.generation = this.version = this.newestRun = this.turn = -1;
-    this.timer = this.missedMs = 0;
+    this.generation = this.version = this.newestRun = this.turn = this.#live = -1;
+    this.timer = this.missedMs = this.pausedMs = 0;
   }
 
   get isInForce(): boolean {
