@@ -58,6 +58,24 @@ export async function testLogs(t: Test, kafka: LocalKafka): Promise<void> {
     t.strictSame(await types(log), offsets);
   });
 
+  await t.test("the cluster's log is trimmed, and a new server still learns all of it", async (t) => {
+    const first = await connected(t, kafka.url('logs'));
+    await first.write({ kind: 'authority', hash: 'h', replaces: undefined });
+    for (const id of ['a', 'b']) {
+      await cluster.refresh();
+      await first.compact();
+      await first.write({ kind: 'tokens', authority: 'h', put: [{ id, revokedMs: 1 }], drop: [] });
+    }
+    const second = await connected(t, kafka.url('logs'));
+    const { brokers, offsets } = second.client;
+    const { topics } = await brokers.describe(['logs.cluster']);
+    const [partition] = brokers.follow(topics[0]!, [0], { inSyncMin: 1, messageBytesMax: recordBytesMax });
+    t.ok((await offsets.start(partition!)) > 0);
+    await cluster.refresh();
+    t.equal(second.records.toText(), cluster.records.toText());
+    t.strictSame([...second.records.tokens.keys()], ['a', 'b']);
+  });
+
   await t.test('the largest records fit', async (t) => {
     const log = await newLog();
     const value = new Uint8Array(recordBytesMax - 16);

@@ -1,7 +1,7 @@
 /**
  * The state that is stored in the Kafka topic `PREFIX.cluster`, where PREFIX is the prefix of this cluster's topic
  * names. It says which Kafka topics belong to the cluster, and identifies the cluster's certificate authority and
- * tokens. Pure. The values of the records are JSON. The topic holds no secrets, and is never trimmed.
+ * tokens. Pure. The values of the records are JSON. The topic holds no secrets. cluster-snapshots.ts keeps it short.
  *
  * The cluster also has a *phase*, which tracks `taskd move` into and out of Kafka. Each arrow is labelled with the kind
  * of record that changes the phase. `reopened` aborts an export: it leads from `exporting` back to `open`.
@@ -92,6 +92,19 @@ export class ClusterRecords {
   bucket: string | undefined;
   readonly topics: Map<string, OwnTopic> = new Map<string, OwnTopic>();
   readonly tokens: Map<string, TokenEntry> = new Map<string, TokenEntry>();
+
+  /** The whole state, for `restore`. */
+  toText(): string {
+    return JSON.stringify({ ...this, topics: [...this.topics.values()], tokens: [...this.tokens.values()] });
+  }
+
+  /** Fills an empty state with the result of `toText`. */
+  restore(text: string): void {
+    const { topics, tokens, ...rest } = JSON.parse(text) as { topics: OwnTopic[]; tokens: TokenEntry[] };
+    Object.assign(this, rest);
+    for (const topic of topics) this.topics.set(topic.name, topic);
+    for (const token of tokens) this.tokens.set(token.id, token);
+  }
 
   /** Applies a record to the state. Ignores a record of an unknown kind. */
   replay(record: StoredRecord): void {

@@ -24,6 +24,7 @@ import { BatchClass } from '../../storage/batch/header.js';
 import { ShardRuntime } from '../../storage/state-machine/shard-runtime.js';
 import type { TopicLimits } from './brokers.js';
 import { type ClusterChange, ClusterRecords, jsonRecord, type OwnTopic } from './cluster-record.js';
+import { ClusterSnapshots } from './cluster-snapshots.js';
 import { type KafkaAccess, refusal, unavailable } from './connection.js';
 import { KafkaClient } from './kafka-client.js';
 import { KafkaTaskLog } from './kafka-task-log.js';
@@ -95,6 +96,10 @@ export class KafkaCluster {
   /** What is wrong with the settings of open topics, by their names in Kafka. */
   readonly #unsafe = new Map<string, string>();
   #log: ShardRuntime<void> | undefined;
+  #ownLog: KafkaTaskLog | undefined;
+  #snapshots: ClusterSnapshots | undefined;
+  /** True in a server, except while it compacts the cluster's log. */
+  #mayCompact = false;
   /**
    * Pending calls of `refresh`. Each waits for a *check* that begins at `sinceMs` or later. A check reads the cluster's
    * log up to its current end.
@@ -132,10 +137,11 @@ export class KafkaCluster {
     const [start, end] = await this.#persist(() =>
       Promise.all([offsets.start(log!.partition), offsets.end(log!.partition)]),
     );
-    if (start > 0) throw this.#foreign(log!.partition.topic);
+    this.#ownLog = log;
+    this.#snapshots = new ClusterSnapshots(this.records, start);
     this.#log = new ShardRuntime(log!, {
       replay: (record) => {
-        this.records.replay(record);
+        this.#snapshots!.replay(record);
         this.#onRecord();
       },
       caughtUp: (_next, beganMs) => {
@@ -143,12 +149,16 @@ export class KafkaCluster {
         for (const each of this.#refreshing)
           if (each.sinceMs <= beganMs && this.#refreshing.delete(each)) each.resolve();
       },
-      lost: () => {
-        this.client.runtime.logger.error({}, "Kafka has lost records about this cluster's topics or tokens; exiting");
+      lost: (logStart) => {
+        const text =
+          logStart > this.#log!.nextOffset
+            ? "records about this cluster's topics or tokens were trimmed before this process read them: start it again"
+            : "Kafka has lost records about this cluster's topics or tokens; exiting";
+        this.client.runtime.logger.error({}, text);
         this.client.runtime.process.halt('failed');
       },
     });
-    this.#log.start();
+    this.#log.start(start);
     await this.refresh();
     if (end > 0 && this.records.phase === 'new') throw this.#foreign(log!.partition.topic);
     this.#planRecheck();
@@ -176,6 +186,7 @@ export class KafkaCluster {
   serve(): void {
     const { runtime, queues } = this.client;
     const { authority } = this.records;
+    this.#mayCompact = true;
     this.#onRecord = () => {
       const isMoved = this.records.phase !== 'open';
       if (!isMoved && (authority === undefined || authority === this.records.authority)) return;
@@ -206,6 +217,17 @@ export class KafkaCluster {
   /** Resolves when the change is stored, and `records` includes it. */
   async write(change: ClusterChange): Promise<void> {
     await this.#log!.write([jsonRecord(change)], BatchClass.OWNER);
+  }
+
+  /**
+   * Appends a snapshot to the cluster's log, then deletes the records before the *previous* snapshot. So a server that
+   * lags still finds its next record. If this stops halfway, the next call makes up for it.
+   */
+  async compact(): Promise<void> {
+    const previousAt = this.#snapshots!.latestAt;
+    const parts = this.#snapshots!.take(this.#log!.nextOffset, this.client.runtime.random.below(2 ** 30));
+    await this.#log!.write(parts, BatchClass.OWNER);
+    await this.#ownLog!.trimBefore(previousAt);
   }
 
   /**
@@ -389,7 +411,17 @@ export class KafkaCluster {
     this.#timer = this.client.runtime.clock.timer(recheckMs, () => {
       this.#planRecheck();
       for (const [, [log]] of this.#opened) void this.#recheck(log!.partition.topic, false);
+      if (this.#mayCompact && this.#snapshots!.isDue(this.#log!.nextOffset)) void this.#compactOrWarn();
     });
+  }
+
+  async #compactOrWarn(): Promise<void> {
+    this.#mayCompact = false;
+    await this.compact().catch((error: Error) => {
+      const fields = { topic: this.#ownLog!.partition.topic, reason: error.message };
+      this.client.runtime.logger.warn(fields, 'old records of a Kafka topic could not be trimmed');
+    });
+    this.#mayCompact = true;
   }
 
   /**
