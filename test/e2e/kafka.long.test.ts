@@ -27,6 +27,7 @@ import { compileCapPolicy, testLimits } from './kafka-limits.js';
 import { expiringListener, testLogins } from './kafka-logins.js';
 import { connected, testLogs, testLostRecords } from './kafka-logs.js';
 import { testMoves } from './kafka-move.js';
+import { testTwoServers } from './two-servers.js';
 
 const folder = mkdtempSync(join(tmpdir(), 'taskd-on-kafka-'));
 t.teardown(() => rmSync(folder, { recursive: true, force: true }));
@@ -135,6 +136,7 @@ async function testCluster(t: Test, url: string): Promise<void> {
   const keys = join(folder, 'keys');
   t.match(await runProgram('taskd', ['keys', keys, '--log', url]), { code: 0 });
   const addresses = [`127.0.0.1:${await freePort()}`, `127.0.0.1:${await freePort()}`];
+  const adminPorts: Record<string, number> = { a: await freePort(), b: await freePort() };
   const flags = (name: string, role: string): string[] => [
     ...[`--role=nameserver,${role}`, '--log', url, '--shards', '4', '--data', join(folder, name), '--node-id', name],
     ...['--security', 'on', '--admin-port', '0', '--log-format', 'json'],
@@ -142,6 +144,7 @@ async function testCluster(t: Test, url: string): Promise<void> {
   const start = async (name: string, role: string, listen: string): Promise<Taskd> => {
     const taskd = await startTaskd([
       ...flags(name, role),
+      ...['--admin-port', String(adminPorts[name])],
       '--keys',
       keys,
       '--listen',
@@ -211,6 +214,9 @@ async function testCluster(t: Test, url: string): Promise<void> {
     await t.rejects(send(withToken, { baseSequence: 1 }), { code: ErrorCode.FORBIDDEN });
   });
 
+  await t.test('a person works through both servers', (t) =>
+    testTwoServers(t, adminPorts['a']!, adminPorts['b']!, adminA!),
+  );
   t.match(await stranger, { code: 8, err: /another cluster uses kafka:.*--name-servers/ });
   t.match(await control(adminB!, 'apps', 'owners', 'shop', '--to', 'a'), { code: 0, out: /shop +\d+ +a/ });
   t.equal((await run(1)).value, 1);

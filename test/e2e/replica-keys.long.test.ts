@@ -7,13 +7,18 @@ import { NameServerClient } from '../../src/admin/operations/name-servers.js';
 import { parseServers } from '../../src/discovery/name-servers.js';
 import { LocalAdmin } from '../../src/programs/taskctl/local-admin.js';
 import t from '../support/tap.js';
+import { testTwoServers } from './two-servers.js';
 
 t.test('tokens work after the first of three servers has lost its disk, and it joins again', async (t) => {
   const folder = mkdtempSync(join(tmpdir(), 'taskd-replica-keys-'));
   const addresses = (await Promise.all([freePort(), freePort(), freePort()])).map((port) => `127.0.0.1:${port}`);
   const dataOf = (i: number): string => join(folder, String(i));
-  const shared = ['--role=nameserver,broker', '--brokers', addresses.join(), '--admin-port', '0', '--security', 'on'];
-  const argvOf = (i: number): string[] => [...shared, '--listen', addresses[i]!, '--data', dataOf(i)];
+  const shared = ['--role=nameserver,broker,scheduler', '--brokers', addresses.join(), '--shards=2', '--security=on'];
+  const adminPorts = [0, await freePort(), await freePort()] as const;
+  const argvOf = (i: number): string[] => [
+    ...shared,
+    ...['--listen', addresses[i]!, '--admin-port', String(adminPorts[i]), '--data', dataOf(i)],
+  ];
   const first = new Program('taskd', join(root, 'bin', 'taskd.cjs'), argvOf(0));
   const programs = [first];
   const clients: NameServerClient[] = [];
@@ -39,6 +44,10 @@ t.test('tokens work after the first of three servers has lost its disk, and it j
   await Promise.all([start(1, printed), start(2, printed)]);
   const before = await adminOf(0);
   await healthy(before);
+  const admin = await before.tokens.issue('root', ['admin'], undefined);
+  await t.test('a person works through two servers', (t) =>
+    testTwoServers(t, adminPorts[1], adminPorts[2], admin.connectionString),
+  );
   await before.tokens.revoke('nodes');
   await first.stop('SIGKILL');
   t.match(await runProgram('taskd', argvOf(0).toSpliced(1, 2)), { code: 8, err: /add --brokers/ });
