@@ -1,42 +1,46 @@
 /** The page of the HTTP operations, from the same description that a server sends as openapi.json. */
 import { openApi } from '../../src/admin/http/openapi.js';
-import { routes } from '../../src/admin/http/routes.js';
+import { routesByTag } from '../../src/admin/http/routes.js';
 import { code, type Page, page, plain, table } from './markdown.js';
 
-interface Fields {
-  readonly properties?: Readonly<Record<string, unknown>>;
-  readonly required?: readonly string[];
+interface Body {
+  readonly content?: { readonly 'application/json'?: { readonly schema: { readonly $ref: string } } };
 }
 
 interface Operation {
   readonly parameters: readonly { readonly name: string; readonly in: string; readonly required: boolean }[];
-  readonly requestBody?: { readonly content: { readonly 'application/json': { readonly schema: Fields } } };
+  readonly requestBody?: Body;
+  readonly responses: Readonly<Record<number, Body>>;
 }
 
-/** The names of an operation's query parameters and body fields. */
+function schemaName(body: Body | undefined): string[] {
+  const name = body?.content?.['application/json']?.schema.$ref.split('/').at(-1);
+  return name === undefined || name === 'EmptyRequest' ? [] : [name];
+}
+
+/** An operation's query parameters, and the name of its body. */
 function inputsOf({ parameters, requestBody }: Operation): string {
-  const { properties = {}, required = [] } = requestBody?.content['application/json'].schema ?? {};
-  const name = (text: string, isRequired: boolean): string => (isRequired ? `**${code(text)}**` : code(text));
-  const inputs = {
-    query: parameters.filter((each) => each.in === 'query').map((each) => name(each.name, each.required)),
-    body: Object.keys(properties).map((field) => name(field, required.includes(field))),
-  };
-  return Object.entries(inputs)
-    .filter(([, names]) => names.length > 0)
-    .map(([place, names]) => `${place}: ${names.join(', ')}`)
-    .join('; ');
+  const query = parameters.filter((each) => each.in === 'query');
+  const names = query.map(({ name, required }) => (required ? `**${code(name)}**` : code(name)));
+  return [...names, ...schemaName(requestBody)].join(', ');
 }
 
 export function httpPage(): Page {
-  const { paths } = openApi(routes) as { paths: Record<string, Record<string, Operation>> };
-  const rows = routes.map(({ method, path, summary }) => [
-    code(`${method} ${path}`),
-    plain(summary),
-    inputsOf(paths[path]![method.toLowerCase()]!),
-  ]);
+  const { paths } = openApi(routesByTag) as { paths: Record<string, Record<string, Operation>> };
+  const rows = Object.values(routesByTag)
+    .flat()
+    .map(({ method, path, summary, status }) => {
+      const operation = paths[path]![method.toLowerCase()]!;
+      return [
+        code(`${method} ${path}`),
+        plain(summary),
+        inputsOf(operation),
+        schemaName(operation.responses[status]).join(),
+      ];
+    });
   return page('http.md', 'HTTP operations', 'the routes', [
-    'All paths begin with `/api/v1`. Required inputs are bold. A server describes each field of the requests and\n' +
-      'answers at `/api/v1/openapi.json`. [The HTTP API](../guide/http.md) explains access, pages and errors.',
-    table(['operation', 'effect', 'inputs'], rows),
+    'All paths begin with `/api/v1`. Required query parameters are bold. Names such as Run are schemas in\n' +
+      '`/api/v1/openapi.json`, which describes each field. [The HTTP API](../guide/http.md) explains access, pages and errors.',
+    table(['operation', 'effect', 'query and body', 'answer'], rows),
   ]);
 }

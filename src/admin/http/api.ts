@@ -16,7 +16,7 @@ import { openApi } from './openapi.js';
 import { checked, draining, HttpProblem, problemOf } from './problems.js';
 import type { RequestSource } from './request-source.js';
 import type { ApiCall, OpenCall } from './route.js';
-import { RouteTable, routes } from './routes.js';
+import { RouteTable, routes, routesByTag } from './routes.js';
 import type { SignInLimiter } from './sign-in-limiter.js';
 
 const prefix = '/api/v1';
@@ -113,7 +113,7 @@ export class HttpApi {
     if (this.#isClosed) throw draining();
     if (path === `${prefix}/openapi.json` && method === 'GET') {
       if (!source.isLocal) await this.#caller(request, source, signIns);
-      return { status: 200, body: openApi(routes) };
+      return { status: 200, body: openApi(routesByTag) };
     }
     const found = path.startsWith(`${prefix}/`) ? this.#table.find(method, path.slice(prefix.length)) : [];
     if (!('route' in found)) throw notFound(path, found);

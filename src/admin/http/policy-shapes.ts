@@ -4,6 +4,7 @@ import { skipReasons } from '../../model/job.js';
 import { type JobPolicy, missedNames, overlapNames, type RunPolicy } from '../../model/policy.js';
 import { strategies } from '../../net/wire/policy-rules.js';
 import { instant } from './instant-shape.js';
+import { namedEnum, namedObject } from './named-shapes.js';
 
 const text = z.string();
 const names = z.array(text);
@@ -17,7 +18,12 @@ export type Nullable<T> = { readonly [K in keyof T]?: T[K] | null | undefined };
 
 type Shape<T> = { readonly [K in keyof T]-?: z.ZodType<Exclude<T[K], undefined>> };
 
-export const rate: Shape<RunPolicy>['rate'] = z.strictObject({ count: z.int(), perMs: z.int() });
+export const jobReference: z.ZodType<{ app: string; job: string }> = namedObject('JobReference', {
+  app: text,
+  job: text,
+});
+
+export const rate: Shape<RunPolicy>['rate'] = namedObject('Rate', { count: z.int(), perMs: z.int() });
 
 export const runPolicy: Shape<RunPolicy> = {
   key: text.describe('What the run is about, such as a customer. Keys take turns, and limits apply per key'),
@@ -42,7 +48,7 @@ export const jobPolicy: Shape<JobPolicyJson> = {
   everyMs: z.int().describe('Fire at this interval, counted from "start" or from 1970'),
   afterEndMs: z.int().describe('Fire at once, and then this long after each run has ended'),
   after: z
-    .array(z.union([text, z.strictObject({ app: text, job: text })], 'must be a name, or { "app": …, "job": … }'))
+    .array(z.union([text, jobReference], 'must be a name, or { "app": …, "job": … }').meta({ id: 'UpstreamJob' }))
     .describe('Fire when each of these jobs has succeeded since the last fire'),
   afterWithinMs: z.int().describe('Successes that are older than this do not count for "after"'),
   sharedWith: names.describe('Other apps whose jobs may run after this job and read its results'),
@@ -50,11 +56,13 @@ export const jobPolicy: Shape<JobPolicyJson> = {
   end: instant.describe('No fires after this time'),
   jitterMs: z.int().describe('Delay each fire by up to this long'),
   calendars: names.describe('No fires on the days of these calendars'),
-  overlap: z
-    .enum(overlapNames)
-    .describe('What happens if the job fires while an earlier run is unfinished. Default queue-one'),
+  overlap: namedEnum('OverlapPolicy', overlapNames).describe(
+    'What happens if the job fires while an earlier run is unfinished. Default queue-one',
+  ),
   queueMax: z.int().describe('Maximum number of runs if "overlap" is queue-all or allow. Default 1,000'),
-  missed: z.enum(missedNames).describe('What happens to fires that are more than a minute late. Default once'),
+  missed: namedEnum('MissedPolicy', missedNames).describe(
+    'What happens to fires that are more than a minute late. Default once',
+  ),
   missedWithinMs: z.int().describe('Skip fires that are late by more than this'),
 };
 
@@ -73,17 +81,21 @@ export const jobPolicyAnswer: z.ZodRawShape = z
     ...runPolicy,
     ...jobPolicy,
     skips: z
-      .array(z.strictObject({ reason: z.enum(skipReasons), fire: instant.nullable(), count }))
+      .array(namedObject('Skip', { reason: namedEnum('SkipReason', skipReasons), fire: instant.nullable(), count }))
       .describe('The last 20 times that fires were skipped, oldest first'),
-    skippedBy: z.record(z.enum(skipReasons), count).describe('The number of skipped fires for each reason'),
+    skippedBy: namedObject('SkipCounts', Object.fromEntries(skipReasons.map((reason) => [reason, count]))).describe(
+      'The number of skipped fires for each reason',
+    ),
     waitsFor: text.describe('For a job with "after": what its next fire waits for'),
   })
   .partial().shape;
 
-export const partOf: z.ZodType = z
-  .strictObject({ parent: text, index: count, total: count })
-  .describe("For a part: its parent's id, and its index among the parts, counted from 0");
+export const partOf: z.ZodType = namedObject('PartPosition', { parent: text, index: count, total: count }).describe(
+  "For a part: its parent's id, and its index among the parts, counted from 0",
+);
 
-export const partCounts: z.ZodType = z
-  .strictObject({ total: count, succeeded: count, failed: count })
-  .describe('For a parent: how its parts have ended so far');
+export const partCounts: z.ZodType = namedObject('PartCounts', {
+  total: count,
+  succeeded: count,
+  failed: count,
+}).describe('For a parent: how its parts have ended so far');

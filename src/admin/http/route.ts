@@ -62,6 +62,8 @@ export interface Route {
   readonly summary: string;
   readonly query?: z.ZodType;
   readonly body?: z.ZodType;
+  /** Replaces `body` in the OpenAPI description, if `handle` checks parts of the body itself. */
+  readonly describedBody?: z.ZodType;
   /** Status of a successful answer. */
   readonly status: 200 | 201 | 204;
   /** Schema of the answer's body. Undefined if the answer has no body. */

@@ -6,7 +6,7 @@ import { appSettingRoutes } from './routes/app-settings.js';
 import { auditRoutes } from './routes/audit.js';
 import { bulkRoutes } from './routes/bulk.js';
 import { chartRoutes } from './routes/chart.js';
-import { clusterRoutes } from './routes/cluster.js';
+import { appRoutes, clusterRoutes } from './routes/cluster.js';
 import { failureRoutes } from './routes/failures.js';
 import { groupRoutes } from './routes/groups.js';
 import { jobGraphRoutes } from './routes/job-graph.js';
@@ -25,33 +25,23 @@ import { topicRoutes } from './routes/topics.js';
 import { workerStepRoutes } from './routes/worker-steps.js';
 import { workerRoutes } from './routes/workers.js';
 
+/** The operations by their OpenAPI tag. A generated client has a class or a module for each tag. */
+export const routesByTag: Readonly<Record<string, readonly Route[]>> = {
+  Jobs: [...jobRoutes, ...jobGraphRoutes],
+  Runs: [...runRoutes, ...failureRoutes, ...partRoutes, ...stepRoutes, ...runLogRoutes, ...runHistoryRoutes],
+  Apps: [...appRoutes, ...appSettingRoutes, ...bulkRoutes, ...appEventRoutes],
+  Workers: [...workerRoutes, ...workerStepRoutes],
+  Topics: [...topicRoutes, ...recordRoutes],
+  Groups: groupRoutes,
+  Cluster: [...clusterRoutes, ...nameServerRoutes],
+  Monitoring: [...chartRoutes, ...alarmRoutes],
+  Audit: auditRoutes,
+  Services: serviceRoutes,
+  Access: [...tokenRoutes, ...sessionRoutes],
+};
+
 /** All operations of the HTTP API. */
-export const routes: readonly Route[] = [
-  ...jobRoutes,
-  ...jobGraphRoutes,
-  ...runRoutes,
-  ...failureRoutes,
-  ...partRoutes,
-  ...stepRoutes,
-  ...bulkRoutes,
-  ...appSettingRoutes,
-  ...appEventRoutes,
-  ...chartRoutes,
-  ...runLogRoutes,
-  ...runHistoryRoutes,
-  ...workerRoutes,
-  ...workerStepRoutes,
-  ...topicRoutes,
-  ...recordRoutes,
-  ...groupRoutes,
-  ...clusterRoutes,
-  ...alarmRoutes,
-  ...auditRoutes,
-  ...serviceRoutes,
-  ...nameServerRoutes,
-  ...tokenRoutes,
-  ...sessionRoutes,
-];
+export const routes: readonly Route[] = Object.values(routesByTag).flat();
 
 /**
  * The routing table. `find` returns the route for a method and a path. If there is none, it returns the methods that

@@ -4,7 +4,9 @@ import { z } from 'zod';
 import type { Debounce } from '../../model/debounce.js';
 import type { RunPolicy } from '../../model/policy.js';
 import { runStates } from '../operations/runs.js';
+import { stepKinds, stepStates } from '../operations/steps.js';
 import { instant } from './instant-shape.js';
+import { namedEnum, namedObject } from './named-shapes.js';
 import {
   type JobPolicyJson,
   jobPolicy,
@@ -27,6 +29,19 @@ export function waitMs(what: string): z.ZodType<number> {
 const text = z.string();
 const count = z.int().min(0);
 const time = instant.nullable();
+export const runState: z.ZodType<(typeof runStates)[number]> = namedEnum('RunState', runStates);
+export const stepKind: z.ZodType<(typeof stepKinds)[number]> = namedEnum('StepKind', stepKinds);
+export const stepState: z.ZodType<(typeof stepStates)[number]> = namedEnum('StepState', stepStates);
+export const cronDialect: z.ZodType<'cron' | 'quartz'> = namedEnum('CronDialect', ['cron', 'quartz']);
+export const errorDetail: z.ZodType = namedObject('ErrorDetail', { code: text, message: text });
+
+/** The key, the value or a header of a record. */
+export const bytes: z.ZodType<string | { base64: string }> = z
+  .union([text, namedObject('Binary', { base64: z.base64() })], {
+    error: 'must be text or { "base64": … }: to store JSON, send it as text, such as "{\\"id\\":1}"',
+  })
+  .meta({ id: 'Bytes', description: 'Text, or binary data as { "base64": … }' });
+
 const artifact = text.optional().describe('For a value above 64 KiB: the digest of the artifact that holds it');
 export const payload: z.ZodType = z
   .unknown()
@@ -73,26 +88,26 @@ export interface SubmissionBody extends OneOffBody {
   readonly delayMs?: number | undefined;
 }
 
-const submissionShape = z.strictObject({
+const submissionShape = namedObject('Submission', {
   ...oneOffShape,
   runAt: instant.optional().describe('Earliest start. Default: now'),
   delayMs: z.int().optional().describe('Delay before the start, instead of runAt'),
-  debounce: z
-    .strictObject({
-      key: text.describe('Each processor of the app has its own keys'),
-      delayMs: z.int().describe('The run is due when the key has had no submission for this long'),
-      maxDelayMs: z.int().optional().describe('The latest due time, after the first submission. Default: no limit'),
-    })
+  debounce: namedObject('Debounce', {
+    key: text.describe('Each processor of the app has its own keys'),
+    delayMs: z.int().describe('The run is due when the key has had no submission for this long'),
+    maxDelayMs: z.int().optional().describe('The latest due time, after the first submission. Default: no limit'),
+  })
     .optional()
     .describe('Merges the submissions with one key into one run, which gets the last arguments'),
 });
 
 export const submission: z.ZodType<SubmissionBody> = submissionShape;
 
-export const singleSubmission: z.ZodType<SubmissionBody & { readonly byHand?: boolean | undefined }> =
-  submissionShape.extend({
+export const singleSubmission: z.ZodType<SubmissionBody & { readonly byHand?: boolean | undefined }> = submissionShape
+  .extend({
     byHand: z.boolean().optional().describe('A person has asked for this run, so the audit trail lists it'),
-  });
+  })
+  .meta({ id: 'RunSubmission' });
 
 export interface ChildBody extends Omit<SubmissionBody, 'idempotencyKey' | 'idempotencyMs' | 'debounce'> {
   readonly app?: string | undefined;
@@ -100,7 +115,8 @@ export interface ChildBody extends Omit<SubmissionBody, 'idempotencyKey' | 'idem
 
 export const childSubmission: z.ZodType<ChildBody> = submissionShape
   .omit({ idempotencyKey: true, idempotencyMs: true, debounce: true })
-  .extend({ app: text.optional().describe("The child's app. Default: the parent's") });
+  .extend({ app: text.optional().describe("The child's app. Default: the parent's") })
+  .meta({ id: 'ChildSubmission' });
 
 export interface MapBody extends Omit<OneOffBody, 'parts' | 'broadcast'> {
   readonly items: unknown[];
@@ -112,7 +128,8 @@ export const mapSubmission: z.ZodType<MapBody> = z
     arguments: z.unknown().optional().describe('Arguments for the summary: any JSON value'),
     items: z.array(z.unknown()).describe('The arguments of each part: any JSON values'),
   })
-  .omit({ parts: true, broadcast: true });
+  .omit({ parts: true, broadcast: true })
+  .meta({ id: 'MapSubmission' });
 
 export interface JobBody extends WorkBody, Nullable<JobPolicyJson> {
   readonly processor: string;
@@ -134,7 +151,7 @@ const jobShape = {
     .optional()
     .describe('A cron expression. A job has at most one of cron, everyMs, afterEndMs and after'),
   zone: text.nullable().optional().describe('IANA time zone of the cron expression and of the calendars. Default UTC'),
-  dialect: z.enum(['cron', 'quartz']).nullable().optional().describe('Syntax of the cron expression. Default cron'),
+  dialect: cronDialect.nullable().optional().describe('Syntax of the cron expression. Default cron'),
   ...nullable<JobPolicyJson>(jobPolicy),
   paused: z.boolean().optional().describe('True: the job does not fire'),
   expectedVersion: z
@@ -143,16 +160,19 @@ const jobShape = {
     .describe('The request fails with 409 if the job has a different version. 0 means that the job must not exist yet'),
 };
 
-export const jobDefinition: z.ZodType<JobBody> = z.strictObject({ processor, ...jobShape });
+export const jobDefinition: z.ZodType<JobBody> = namedObject('JobDefinition', { processor, ...jobShape });
 
 export type JobChangeBody = Omit<JobBody, 'processor'> & { readonly processor?: string | undefined };
 
 /** The body of a request that changes a job. Omitted settings stay as they are. */
-export const jobChange: z.ZodType<JobChangeBody> = z.strictObject({ processor: processor.optional(), ...jobShape });
+export const jobChange: z.ZodType<JobChangeBody> = namedObject('JobChange', {
+  processor: processor.optional(),
+  ...jobShape,
+});
 
-export const newRun: z.ZodType = z.strictObject({ id: text.describe('Id of the new run, such as 3:1742') });
+export const newRun: z.ZodType = namedObject('NewRun', { id: text.describe('Id of the new run, such as 3:1742') });
 
-export const submitted: z.ZodType = z.strictObject({
+export const submitted: z.ZodType = namedObject('Submitted', {
   id: text.describe('Id of the run, such as 3:1742'),
   isDuplicate: z
     .boolean()
@@ -160,8 +180,8 @@ export const submitted: z.ZodType = z.strictObject({
     .describe('Set if an earlier run has the idempotency key. "id" then refers to that run'),
 });
 
-export const run: z.ZodType = z.strictObject({
-  ...{ id: text, app: text, job: text.nullable(), processor: text, state: z.enum(runStates) },
+export const run: z.ZodType = namedObject('Run', {
+  ...{ id: text, app: text, job: text.nullable(), processor: text, state: runState },
   ...{ attempt: count, attemptsMax: count, priority: count },
   delaysMs: z.array(count).optional().describe('Set if the run does not have the default delays'),
   timeoutMs: count.optional().describe('Set if the attempts of the run have a time limit'),
@@ -187,14 +207,14 @@ export const run: z.ZodType = z.strictObject({
     .describe('Set if the arguments or the result are null because they are no longer stored'),
 });
 
-const recentRun = z.strictObject({ id: text, state: z.enum(runStates) });
+const recentRun = namedObject('RunSummary', { id: text, state: runState });
 
-export const job: z.ZodType = z.strictObject({
+export const job: z.ZodType = namedObject('Job', {
   ...{ app: text, name: text, version: count, processor: text, arguments: payload },
   ...{ description: text.optional(), owner: text.optional() },
   argumentsBase64: text.optional().describe('The exact bytes, if they cannot be restored from "arguments"'),
   argumentsArtifact: artifact,
-  ...{ cron: text.nullable(), zone: text.nullable(), dialect: z.enum(['format-1', 'cron', 'quartz']) },
+  ...{ cron: text.nullable(), zone: text.nullable(), dialect: namedEnum('JobDialect', ['format-1', 'cron', 'quartz']) },
   ...{ attemptsMax: count, delaysMs: z.array(count), timeoutMs: count.nullable(), priority: count },
   ...{ paused: z.boolean(), nextFire: time, fires: count, skipped: count },
   ...{ refusal: text.nullable(), warning: text.nullable() },
@@ -206,32 +226,30 @@ export const job: z.ZodType = z.strictObject({
   ...jobPolicyAnswer,
 });
 
-export const paused: z.ZodType = z
-  .strictObject({
-    app: z.boolean().describe('The whole app is paused'),
-    processors: z.array(text).describe('The processors that were paused by name'),
-  })
+export const paused: z.ZodType = namedObject('Pauses', {
+  app: z.boolean().describe('The whole app is paused'),
+  processors: z.array(text).describe('The processors that were paused by name'),
+})
   .optional()
   .describe('Absent if nothing in the app is paused');
 
-export const app: z.ZodType = z.strictObject({
+export const app: z.ZodType = namedObject('App', {
   ...{ name: text, appId: count, shard: count, paused },
-  split: z
-    .strictObject({
-      shards: z.array(count).describe('The shards that take new runs, home shard first'),
-      merging: z.array(count).describe('Shards that take no new runs, but still have unfinished ones'),
-      byHand: z.boolean(),
-    })
+  split: namedObject('AppSplit', {
+    shards: z.array(count).describe('The shards that take new runs, home shard first'),
+    merging: z.array(count).describe('Shards that take no new runs, but still have unfinished ones'),
+    byHand: z.boolean(),
+  })
     .optional()
     .describe('Only for an app that is split, is being merged, or has a fixed number of shards'),
 });
 
-export const appStats: z.ZodType = z.strictObject({
+export const appStats: z.ZodType = namedObject('AppStats', {
   ...{ scheduled: count, ready: count, running: count, retryWait: count, dead: count },
   ...{ submittedTotal: count, succeededTotal: count, failedAttemptsTotal: count },
   ...{ lostTotal: count, cancelledTotal: count, expiredTotal: count, replayedTotal: count, paused },
   workers: z.array(
-    z.strictObject({
+    namedObject('Worker', {
       ...{ workerId: text, incarnation: count },
       slots: count.describe('How many runs the worker can execute at once'),
       busy: count.describe('How many of its slots are in use'),
@@ -240,14 +258,14 @@ export const appStats: z.ZodType = z.strictObject({
       ...{ processors: z.array(text), peer: text },
       ...{ tags: z.array(text).optional(), zone: text.optional() },
       heldBack: z
-        .array(z.strictObject({ processor: text, failures: count, sinceMs: count, error: text }))
+        .array(namedObject('HeldBackProcessor', { processor: text, failures: count, sinceMs: count, error: text }))
         .optional()
         .describe('The processors that this worker fails where others succeed. It gets only probes of them.'),
     }),
   ),
 });
 
-export const server: z.ZodType = z.strictObject({
+export const server: z.ZodType = namedObject('Server', {
   ...{ service: text, instanceId: text, addresses: z.array(text), health: text },
   metadata: z.record(text, text),
 });

@@ -12,7 +12,9 @@ import t from '../../support/tap.js';
 
 interface Operation {
   readonly operationId: string;
-  readonly responses: Readonly<Record<string, { readonly content?: Record<string, { readonly schema: object }> }>>;
+  readonly responses: Readonly<
+    Record<string, { readonly content?: Record<string, { readonly schema: { $ref: string } }> }>
+  >;
 }
 
 const outlet: AlarmOutlet = {
@@ -31,6 +33,12 @@ for (const [path, methods] of Object.entries<Record<string, Operation>>(descript
   }
 }
 const ajv = new Ajv2020({ strict: false, validateFormats: false });
+// The description lets answers have more fields, for the sake of later versions. This version must describe them all.
+const closed = Object.entries<object>(description.components.schemas).map(([name, schema]) => [
+  name,
+  'properties' in schema ? { ...schema, additionalProperties: false } : schema,
+]);
+ajv.addSchema({ components: { schemas: Object.fromEntries(closed) } }, 'api');
 const called = new Set<string>();
 
 /** Calls an operation, and compares the answer with its description. */
@@ -46,7 +54,7 @@ async function call(id: string, values: Record<string, string> = {}, body?: unkn
   if (response === undefined) throw new Error(`${id} answered ${answer.status}: ${answer.text}`);
   const schema = response.content?.['application/json']?.schema;
   if (schema === undefined) t.equal(answer.text, '', `${id}: no body`);
-  else t.ok(ajv.validate(schema, answer.body), `${id}: ${ajv.errorsText()}\n${answer.text}`);
+  else t.ok(ajv.validate(`api${schema.$ref}`, answer.body), `${id}: ${ajv.errorsText()}\n${answer.text}`);
   called.add(id);
   return answer;
 }
@@ -351,9 +359,10 @@ t.test('sessions are answered as described', async (t) => {
 });
 
 t.test("a report's result is described with the limit of a request body", async (t) => {
-  const { requestBody } =
-    description.paths[[...operations.values()].find(({ path }) => path.endsWith('/reports'))!.path].post;
-  t.match(JSON.stringify(requestBody), `limited to ${bodyBytesMax / 2 ** 20} MiB`);
+  t.match(
+    description.components.schemas.Report.properties.result.description,
+    `limited to ${bodyBytesMax / 2 ** 20} MiB`,
+  );
 });
 
 t.test('many runs are answered as described', async (t) => {

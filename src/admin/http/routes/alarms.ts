@@ -1,13 +1,14 @@
 import { z } from 'zod';
 import { alarmKinds, directAlarmKinds } from '../../../model/alarm-rules.js';
 import { alarmJson, receiverJson } from '../../operations/alarms.js';
+import { namedEnum, namedObject } from '../named-shapes.js';
 import { type Route, route } from '../route.js';
 
 const text = z.string();
 const time = z.iso.datetime();
 
-const alarm = z.strictObject({
-  kind: z.enum([...alarmKinds, ...directAlarmKinds]),
+const alarm = namedObject('Alarm', {
+  kind: namedEnum('AlarmKind', [...alarmKinds, ...directAlarmKinds]),
   server: text
     .optional()
     .describe(
@@ -24,7 +25,7 @@ const alarm = z.strictObject({
   receivers: z.array(text),
 });
 
-const receiver = z.strictObject({
+const receiver = namedObject('AlarmReceiver', {
   name: text,
   waiting: z.int().describe('Number of unsent notifications about the start or end of an alarm'),
   error: text.nullable().describe('Why the last message could not be delivered'),
@@ -38,7 +39,7 @@ export const alarmRoutes: readonly Route[] = [
     id: 'listAlarms',
     summary: 'List the active alarms, newest first, and the state of their receivers.',
     status: 200,
-    answer: z.strictObject({
+    answer: namedObject('AlarmList', {
       alarms: z.array(alarm),
       more: z.int().describe('Number of older alarms that are not in the list'),
       receivers: z.array(receiver),

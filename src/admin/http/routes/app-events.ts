@@ -3,6 +3,7 @@ import { ErrorCode, isTaskdError } from '../../../base/errors.js';
 import type { AppEvents } from '../../../client/events/app-events.js';
 import { appEventJson } from '../../operations/runs.js';
 import type { ServerEvent } from '../event-stream.js';
+import { namedObject } from '../named-shapes.js';
 import { HttpProblem } from '../problems.js';
 import { type Route, route } from '../route.js';
 import { run } from '../shapes.js';
@@ -17,7 +18,7 @@ export const appEventRoutes: readonly Route[] = [
       after: z.string().optional().describe('Continue after this cursor. The header Last-Event-ID overrides it'),
     }),
     status: 200,
-    event: z.strictObject({ cursor: z.string(), run: run.optional() }),
+    event: namedObject('AppEvent', { cursor: z.string(), run: run.optional() }),
     handle: ({ client, path, query, lastEventId, gone, relay }) =>
       relay(async function* () {
         // This throws NOT_FOUND for an unknown app, which `events` would create.

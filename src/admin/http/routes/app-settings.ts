@@ -1,5 +1,6 @@
 import { z } from 'zod';
 import { appShardsMax } from '../../../base/limits.js';
+import { namedObject } from '../named-shapes.js';
 import { rate } from '../policy-shapes.js';
 import { type Route, route } from '../route.js';
 import { paused } from '../shapes.js';
@@ -9,21 +10,21 @@ const limitsPath = '/apps/{app}/limits';
 const splitPath = '/apps/{app}/split';
 const calendarPath = '/apps/{app}/calendars/{calendar}';
 
-const limits = z.strictObject({
+const limits = namedObject('AppLimits', {
   concurrency: z.int().nullish().describe("Maximum number of the app's runs at the same time. Default: no limit"),
   rate: rate.nullish().describe('At most "count" attempts in any period of "perMs". Default: no limit'),
 });
 
-const pauseScope = z.strictObject({
+const pauseScope = namedObject('PauseScope', {
   processor: z.string().nullish().describe('Only the runs of this processor. Default: the whole app'),
 });
 
-const pauseResult = z.strictObject({
+const pauseResult = namedObject('PauseResult', {
   paused,
   warning: z.string().optional().describe('A name looks mistyped: no worker, job or run has it'),
 });
 
-const calendar = z.strictObject({
+const calendar = namedObject('JobCalendar', {
   days: z.array(z.string()).describe('Dates such as 2030-12-31, or 12-31 for every year'),
 });
 
@@ -83,11 +84,13 @@ export const appSettingRoutes: readonly Route[] = [
     path: splitPath,
     id: 'splitApp',
     summary: 'Spread the new runs of an app over several shards, until it is merged.',
-    body: z.strictObject({
+    body: namedObject('SplitRequest', {
       groups: z.int().min(1).max(appShardsMax).describe('Number of shards. 1 prevents automatic splits'),
     }),
     status: 200,
-    answer: z.strictObject({ shards: z.array(z.int()).describe('The shards that take new runs, home shard first') }),
+    answer: namedObject('SplitResult', {
+      shards: z.array(z.int()).describe('The shards that take new runs, home shard first'),
+    }),
     handle: async ({ client, path, body }) => ({ shards: await client.apps.split(path['app']!, body.groups) }),
   }),
   route({
@@ -104,7 +107,7 @@ export const appSettingRoutes: readonly Route[] = [
     id: 'listCalendars',
     summary: 'List the names of the calendars of an app.',
     status: 200,
-    answer: z.strictObject({ calendars: z.array(z.string()) }),
+    answer: namedObject('CalendarList', { calendars: z.array(z.string()) }),
     handle: async ({ client, path }) => ({ calendars: await client.calendars.list(path['app']!) }),
   }),
   route({

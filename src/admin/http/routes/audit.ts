@@ -4,6 +4,7 @@ import { auditActions, auditKinds } from '../../../model/audit-actions.js';
 import { jobJson } from '../../../text/job-views.js';
 import { auditJson } from '../../operations/audit.js';
 import { instant } from '../instant-shape.js';
+import { namedEnum, namedObject } from '../named-shapes.js';
 import { given, type Route, route } from '../route.js';
 import { job } from '../shapes.js';
 
@@ -11,7 +12,7 @@ const text = z.string();
 const instantMs = instant.transform((time) => Date.parse(time));
 const value = z.record(text, z.unknown()).nullable();
 
-const entry = z.strictObject({
+const entry = namedObject('AuditEntry', {
   id: text,
   time: z.iso.datetime(),
   who: text
@@ -19,14 +20,14 @@ const entry = z.strictObject({
     .describe('The name of the token or person, as the server has verified it. Null without security'),
   tokenId: text.nullable(),
   via: text.nullable().describe('What the client has said about itself. Not verified'),
-  action: z.enum(auditActions),
+  action: namedEnum('AuditAction', auditActions),
   app: text.nullable(),
   name: text.nullable().describe('The job, calendar or token, or the job of the run'),
   run: text.nullable(),
   before: value.describe('The old value. That of a job has the settings and the version of the job'),
   after: value.describe('The new value'),
   changes: z
-    .array(z.strictObject({ field: text, before: z.unknown(), after: z.unknown() }))
+    .array(namedObject('FieldChange', { field: text, before: z.unknown(), after: z.unknown() }))
     .describe('The fields that differ; null is the default. For "days", the days that were removed and added'),
   valuesDropped: z.boolean().describe('The trail has dropped the old and new value to make room'),
 });
@@ -39,7 +40,7 @@ export const auditRoutes: readonly Route[] = [
     summary: 'List who changed what, newest first. With app, name and kind=job, these are the versions of a job.',
     query: z.strictObject({
       app: text.optional(),
-      kind: z.enum(auditKinds).optional(),
+      kind: namedEnum('AuditKind', auditKinds).optional(),
       name: text.optional().describe('Name of a job, calendar or token'),
       run: text.optional().describe('Id of a run'),
       who: text.optional().describe('Part of "who", or of "via" in entries without it'),
@@ -49,7 +50,7 @@ export const auditRoutes: readonly Route[] = [
       limit: z.coerce.number().int().min(1).max(auditPageMax).default(50),
     }),
     status: 200,
-    answer: z.strictObject({
+    answer: namedObject('AuditPage', {
       entries: z.array(entry),
       next: text.nullable().describe('Value of "before" for the next page; null if this is the last one'),
       warning: text.nullable().describe('Which entries may be missing, and why. Null if the page is complete'),
@@ -64,7 +65,7 @@ export const auditRoutes: readonly Route[] = [
     path: '/apps/{app}/jobs/{job}/restore',
     id: 'restoreJob',
     summary: 'Give a job the settings of an earlier version, or bring a deleted job back.',
-    body: z.strictObject({ version: z.int().min(1).describe('A version from the audit trail') }),
+    body: namedObject('RestoreRequest', { version: z.int().min(1).describe('A version from the audit trail') }),
     status: 200,
     answer: job,
     handle: async ({ client, path, body }) =>

@@ -5,10 +5,10 @@
 import { z } from 'zod';
 import { jobActions, runActions, type Selection, verbFor } from '../../../client/jobs/bulk.js';
 import { needing } from '../../../net/rpc/access.js';
-import { runStates } from '../../operations/runs.js';
 import { instant } from '../instant-shape.js';
+import { namedEnum, namedObject } from '../named-shapes.js';
 import { given, type Route, route } from '../route.js';
-import { waitMsMax } from '../shapes.js';
+import { runState, waitMsMax } from '../shapes.js';
 
 const sampleMax = 20;
 const stepMsDefault = 2_000;
@@ -25,16 +25,16 @@ const stepShape = {
 };
 type Step = z.infer<z.ZodObject<typeof stepShape>>;
 
-const jobsBody = z.strictObject({
-  action: z.enum(jobActions),
+const jobsBody = namedObject('BulkJobsRequest', {
+  action: namedEnum('BulkJobAction', jobActions),
   name: z.string().optional().describe('Only jobs with this name; * stands for any text'),
   processor: z.string().optional().describe('Only jobs with this processor'),
   ...stepShape,
 });
 
-const runsBody = z.strictObject({
-  action: z.enum(runActions).describe('"replay" and "purge" apply to dead runs'),
-  states: z.array(z.enum(runStates)).optional().describe('Default: all states to which the action applies'),
+const runsBody = namedObject('BulkRunsRequest', {
+  action: namedEnum('BulkRunAction', runActions).describe('"replay" and "purge" apply to dead runs'),
+  states: z.array(runState).optional().describe('Default: all states to which the action applies'),
   job: z.string().optional().describe('Only runs of this job'),
   processor: z.string().optional().describe('Only runs with this processor'),
   key: z.string().optional().describe('Only runs with this key'),
@@ -47,8 +47,8 @@ const runsBody = z.strictObject({
   ...stepShape,
 });
 
-const answerFor = (body: z.ZodType): z.ZodType =>
-  z.strictObject({
+const answerFor = (name: string, body: z.ZodType): z.ZodType =>
+  namedObject(name, {
     matched: z.int().min(0).describe('How many matched the filter when this step began'),
     sample: z.array(z.string()).describe(`The names or ids of the first ${sampleMax} of them`),
     done: z.int().min(0).describe('How many this step has changed'),
@@ -92,7 +92,7 @@ export const bulkRoutes: readonly Route[] = [
     summary: 'Count, pause, resume or remove the jobs that match a filter, in steps.',
     body: jobsBody,
     status: 200,
-    answer: answerFor(jobsBody),
+    answer: answerFor('BulkJobsResult', jobsBody),
     handle: ({ client, path, body, gone }) => {
       const { action, name, processor } = body;
       return step(body, gone, () => client.bulk.jobs(path['app']!, action, given({ name, processor })));
@@ -105,7 +105,7 @@ export const bulkRoutes: readonly Route[] = [
     summary: 'Count, cancel, replay or purge the runs that match a filter, in steps.',
     body: runsBody,
     status: 200,
-    answer: answerFor(runsBody),
+    answer: answerFor('BulkRunsResult', runsBody),
     handle: async ({ client, path, body, gone }) => {
       const app = path['app']!;
       const { action, states, job, processor, key, failure, since } = body;

@@ -1,10 +1,11 @@
 import { z } from 'zod';
 import { chartJson } from '../../operations/chart.js';
+import { namedObject } from '../named-shapes.js';
 import { given, type Route, route } from '../route.js';
 
 const number = (meaning: string): z.ZodType => z.number().nullable().describe(meaning);
 
-const point = z.strictObject({
+const point = namedObject('ChartPoint', {
   at: z.string().describe('Start of the step. A run counts in the step in which it ended'),
   succeeded: number('Null instead of 0 where the history is not complete'),
   failed: number('Runs that ended as DEAD or TIMED_OUT. Null instead of 0 where the history is not complete'),
@@ -27,7 +28,7 @@ export const chartRoutes: readonly Route[] = [
       periodMs: z.coerce.number().int().optional().describe('From an hour to 30 days. Default: 24 hours'),
     }),
     status: 200,
-    answer: z.strictObject({
+    answer: namedObject('Chart', {
       stepMs: z.number().describe('Length of a step'),
       points: z.array(point).describe('Oldest first. The last step contains the present'),
       completeSince: z

@@ -1,22 +1,28 @@
 import { z } from 'zod';
 import { appOwners, moveApp } from '../../operations/apps.js';
 import { healthJson } from '../../operations/broker-manager.js';
+import { namedEnum, namedObject } from '../named-shapes.js';
 import { type Route, route } from '../route.js';
 import { app, appStats, server } from '../shapes.js';
 
-const owner = z.strictObject({
+const owner = namedObject('AppOwner', {
   name: z.string(),
   shard: z.int(),
   scheduler: z.string().describe('Node id; empty if the shard is currently unassigned'),
 });
 
-const health = z.strictObject({
+const health = namedObject('ClusterHealth', {
   healthy: z.boolean(),
-  kind: z.enum(['single', 'replicated', 'kafka']),
+  kind: namedEnum('ClusterKind', ['single', 'replicated', 'kafka']),
   partitions: z.int().nullable().describe('Null unless the brokers are replicated'),
   brokers: z.array(
-    z.strictObject({
-      ...{ id: z.int(), address: z.string(), role: z.enum(['leader', 'follower']), problem: z.string() },
+    namedObject('BrokerHealth', {
+      ...{
+        id: z.int(),
+        address: z.string(),
+        role: namedEnum('BrokerRole', ['leader', 'follower']),
+        problem: z.string(),
+      },
       ...{ up: z.boolean(), awaited: z.boolean(), drained: z.boolean() },
     }),
   ),
@@ -24,14 +30,14 @@ const health = z.strictObject({
   steps: z.array(z.string()).describe('What an operator has yet to do. These are no problems'),
 });
 
-export const clusterRoutes: readonly Route[] = [
+export const appRoutes: readonly Route[] = [
   route({
     method: 'GET',
     path: '/apps',
     id: 'listApps',
     summary: 'List all apps.',
     status: 200,
-    answer: z.strictObject({ apps: z.array(app) }),
+    answer: namedObject('AppList', { apps: z.array(app) }),
     handle: async ({ client }) => ({ apps: await client.apps.list() }),
   }),
   route({
@@ -45,11 +51,24 @@ export const clusterRoutes: readonly Route[] = [
   }),
   route({
     method: 'GET',
+    path: '/events',
+    id: 'followApp',
+    summary: "Get an event when an app's workers or run counts change.",
+    query: z.strictObject({ app: z.string() }),
+    status: 200,
+    event: appStats,
+    handle: ({ client, query, follow }) => follow('app', () => client.apps.stats(query.app)),
+  }),
+];
+
+export const clusterRoutes: readonly Route[] = [
+  route({
+    method: 'GET',
     path: '/owners',
     id: 'listOwners',
     summary: 'Show which scheduler handles which app.',
     status: 200,
-    answer: z.strictObject({ apps: z.array(owner) }),
+    answer: namedObject('AppOwnerList', { apps: z.array(owner) }),
     handle: async ({ client }) => ({ apps: await appOwners(client) }),
   }),
   route({
@@ -57,7 +76,7 @@ export const clusterRoutes: readonly Route[] = [
     path: '/owners/{app}',
     id: 'moveApp',
     summary: 'Move an app, and all apps that share its shard, to a scheduler.',
-    body: z.strictObject({ scheduler: z.string().describe('Node id') }),
+    body: namedObject('MoveRequest', { scheduler: z.string().describe('Node id') }),
     status: 200,
     answer: owner,
     handle: ({ client, path, body }) => moveApp(client, path['app']!, body.scheduler),
@@ -68,7 +87,7 @@ export const clusterRoutes: readonly Route[] = [
     id: 'listServers',
     summary: 'List the servers of the cluster, and all other registered instances.',
     status: 200,
-    answer: z.strictObject({ servers: z.array(server) }),
+    answer: namedObject('ServerList', { servers: z.array(server) }),
     handle: async ({ client }) => ({ servers: await client.nodes() }),
   }),
   route({
@@ -79,15 +98,5 @@ export const clusterRoutes: readonly Route[] = [
     status: 200,
     answer: health,
     handle: async ({ names }) => healthJson(await names.brokers.health()),
-  }),
-  route({
-    method: 'GET',
-    path: '/events',
-    id: 'followApp',
-    summary: "Get an event when an app's workers or run counts change.",
-    query: z.strictObject({ app: z.string() }),
-    status: 200,
-    event: appStats,
-    handle: ({ client, query, follow }) => follow('app', () => client.apps.stats(query.app)),
   }),
 ];

@@ -1,10 +1,11 @@
 import { z } from 'zod';
 import { failureJson } from '../../operations/failures.js';
+import { namedObject } from '../named-shapes.js';
 import { given, type Route, route } from '../route.js';
 
 const text = z.string();
 
-const group = z.strictObject({
+const group = namedObject('FailureGroup', {
   id: text.describe('The value of "failure" for listing the runs of the app, and for replaying them in bulk'),
   ...{ app: text, job: text.nullable(), processor: text },
   error: text.nullable().describe('The beginning of the latest error, without its stack trace'),
@@ -25,7 +26,7 @@ export const failureRoutes: readonly Route[] = [
       job: text.optional().describe('Only runs of this job'),
     }),
     status: 200,
-    answer: z.strictObject({
+    answer: namedObject('FailureList', {
       groups: z.array(group).describe('The 100 groups that failed last, newest first'),
       total: z.int().describe('Number of dead runs that match, including those that are in none of these groups'),
       unread: z.int().describe('How many of them are in no group yet, because their errors are being read: ask again'),

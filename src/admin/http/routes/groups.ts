@@ -3,7 +3,9 @@ import type { Position } from '../../../client/consumer/positions.js';
 import type { DeadFilter } from '../../../client/dead-records/dead-topic.js';
 import { changeJson, deadJson, groupJson } from '../../operations/groups.js';
 import { instant } from '../instant-shape.js';
+import { namedEnum, namedObject } from '../named-shapes.js';
 import { given, type Route, route } from '../route.js';
+import { bytes } from '../shapes.js';
 
 const deadMax = 1_000;
 const groupPath = '/groups/{group}';
@@ -11,27 +13,26 @@ const groupPath = '/groups/{group}';
 const text = z.string();
 const count = z.int().min(0);
 const time = instant.nullable();
-const state = z.enum(['EMPTY', 'STABLE', 'MOVING']);
+const state = namedEnum('GroupState', ['EMPTY', 'STABLE', 'MOVING']);
 
-const topicPartition = z.strictObject({ topic: text, partition: count });
-const group = z.strictObject({
+const topicPartition = namedObject('TopicPartition', { topic: text, partition: count });
+const group = namedObject('Group', {
   ...{ name: text, state, assignor: text, lag: count },
   members: z.array(
-    z.strictObject({
+    namedObject('GroupMember', {
       ...{ memberId: text, instanceId: text, clientId: text, host: text, topics: z.array(text) },
       ...{ partitions: z.array(topicPartition), heardAgoMs: count },
     }),
   ),
   partitions: z.array(
-    z.strictObject({
+    namedObject('GroupPartition', {
       ...{ topic: text, partition: count, committed: count.nullable() },
       ...{ logStart: count, logEnd: count, lag: count, memberId: text },
     }),
   ),
 });
 
-const bytes = z.union([text, z.strictObject({ base64: text })]);
-const dead = z.strictObject({
+const dead = namedObject('DeadRecord', {
   ...{ id: text, group: text, topic: text, partition: count, offset: count, attempts: count },
   ...{ firstError: text, lastError: text, firstFailedAt: time, lastFailedAt: time },
   ...{ replayOf: text.nullable(), key: bytes.nullable(), value: bytes.nullable() },
@@ -64,11 +65,13 @@ const msOf = (text: string | undefined): number | undefined => (text === undefin
 const filterOf = ({ ids, topic, error, since, before }: Filter): DeadFilter =>
   given({ ids, topic, error, sinceMs: msOf(since), beforeMs: msOf(before) });
 
-const position = z.union([
-  z.enum(['earliest', 'latest']),
-  z.strictObject({ time: instant }),
-  z.strictObject({ offset: count }),
-]);
+const position = z
+  .union([
+    namedEnum('EdgePosition', ['earliest', 'latest']),
+    namedObject('TimePosition', { time: instant }),
+    namedObject('OffsetPosition', { offset: count }),
+  ])
+  .meta({ id: 'Position' });
 
 function positionOf(to: z.infer<typeof position>): Position {
   return typeof to === 'object' && 'time' in to ? { timeMs: Date.parse(to.time) } : to;
@@ -82,8 +85,8 @@ export const groupRoutes: readonly Route[] = [
     summary: 'List the consumer groups.',
     query: z.strictObject({ prefix: text.default('').describe('Only groups whose names begin with this text') }),
     status: 200,
-    answer: z.strictObject({
-      groups: z.array(z.strictObject({ name: text, state, members: count, assignor: text })),
+    answer: namedObject('GroupList', {
+      groups: z.array(namedObject('GroupSummary', { name: text, state, members: count, assignor: text })),
     }),
     handle: async ({ client, query }) => ({ groups: await client.groups.list(query.prefix) }),
   }),
@@ -101,15 +104,15 @@ export const groupRoutes: readonly Route[] = [
     path: `${groupPath}/reset`,
     id: 'resetGroup',
     summary: 'Reset the offsets of a group. The group must have no members.',
-    body: z.strictObject({
+    body: namedObject('ResetRequest', {
       topic: text,
       to: position.describe('The start or end of the log, the first record at or after a given time, or an offset'),
       partitions: z.array(count).optional().describe('Default: all'),
       dryRun: z.boolean().default(false).describe('If true, report what would change without changing it'),
     }),
     status: 200,
-    answer: z.strictObject({
-      changes: z.array(z.strictObject({ partition: count, from: count.nullable(), to: count })),
+    answer: namedObject('ResetResult', {
+      changes: z.array(namedObject('OffsetChange', { partition: count, from: count.nullable(), to: count })),
     }),
     handle: async ({ client, path, body }) => {
       const reset = given({ ...body, to: positionOf(body.to) });
@@ -131,7 +134,7 @@ export const groupRoutes: readonly Route[] = [
     summary: 'List records that the consumers of a group could not process, newest last.',
     query: z.strictObject({ ...filter, limit: z.coerce.number().int().min(1).max(deadMax).default(50) }),
     status: 200,
-    answer: z.strictObject({ dead: z.array(dead) }),
+    answer: namedObject('DeadRecordList', { dead: z.array(dead) }),
     handle: async ({ client, path, query }) => ({
       dead: (await client.deadRecords.list(path['group']!, filterOf(query), query.limit)).map(deadJson),
     }),
@@ -150,13 +153,14 @@ export const groupRoutes: readonly Route[] = [
     path: `${groupPath}/dead/replay`,
     id: 'replayDeadRecords',
     summary: 'Send dead letters back to their group. Each of them is replayed only once.',
-    body: z
-      .strictObject({ ...selection, perSecond: z.int().min(1).default(100).describe('Maximum records per second') })
-      .prefault({}),
+    body: namedObject('ReplayRecordsRequest', {
+      ...selection,
+      perSecond: z.int().min(1).default(100).describe('Maximum records per second'),
+    }).prefault({}),
     status: 200,
-    answer: z.strictObject({
+    answer: namedObject('ReplayRecordsResult', {
       replayed: z.array(text),
-      skipped: z.array(z.strictObject({ id: text, why: text })),
+      skipped: z.array(namedObject('SkippedRecord', { id: text, why: text })),
     }),
     handle: ({ client, path, body }) => {
       const { perSecond, dryRun } = body;
@@ -168,9 +172,9 @@ export const groupRoutes: readonly Route[] = [
     path: `${groupPath}/dead/purge`,
     id: 'purgeDeadRecords',
     summary: 'Discard dead letters of a group.',
-    body: z.strictObject(selection).prefault({}),
+    body: namedObject('PurgeRecordsRequest', selection).prefault({}),
     status: 200,
-    answer: z.strictObject({ purged: z.array(text) }),
+    answer: namedObject('PurgeRecordsResult', { purged: z.array(text) }),
     handle: async ({ client, path, body }) => ({
       purged: await client.deadRecords.purge(path['group']!, filterOf(body), { dryRun: body.dryRun }),
     }),

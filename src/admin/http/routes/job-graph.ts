@@ -2,19 +2,22 @@ import { z } from 'zod';
 import { ErrorCode, isTaskdError } from '../../../base/errors.js';
 import type { Job } from '../../../model/job.js';
 import type { ControlClient } from '../../operations/control-client.js';
+import { namedObject } from '../named-shapes.js';
+import { jobReference } from '../policy-shapes.js';
 import { type Route, route } from '../route.js';
 
 const jobsMax = 100;
 
-const reference = z.strictObject({ app: z.string(), job: z.string() });
-const node = reference.extend({
-  after: z.array(reference),
+const node = namedObject('JobGraphNode', {
+  app: z.string(),
+  job: z.string(),
+  after: z.array(jobReference),
   problem: z
     .string()
     .nullable()
     .describe("Why the job can't be shown: it doesn't exist, or the token is not allowed to see it"),
 });
-type Reference = z.infer<typeof reference>;
+type Reference = z.infer<typeof jobReference>;
 type Node = z.infer<typeof node>;
 
 const keyOf = ({ app, job }: Reference): string => JSON.stringify([app, job]);
@@ -73,7 +76,7 @@ export const jobGraphRoutes: readonly Route[] = [
     summary: 'List the jobs of an app that run after other jobs, and those other jobs.',
     query: z.strictObject({ job: z.string().optional().describe('Only this job and the jobs connected to it') }),
     status: 200,
-    answer: z.strictObject({
+    answer: namedObject('JobGraph', {
       jobs: z.array(node),
       isCut: z.boolean().describe(`True if the list was truncated at ${jobsMax} jobs. Give "job" to see others`),
     }),

@@ -4,8 +4,9 @@ import type { Job } from '../../../model/job.js';
 import { jobJson } from '../../../text/job-views.js';
 import { planCron } from '../../../timer/cron-plan.js';
 import { instant } from '../instant-shape.js';
+import { namedObject } from '../named-shapes.js';
 import { given, type Route, route } from '../route.js';
-import { type JobChangeBody, job, jobChange, jobDefinition, newRun } from '../shapes.js';
+import { cronDialect, type JobChangeBody, job, jobChange, jobDefinition, newRun } from '../shapes.js';
 import { jsonBytes, workOf } from '../work-body.js';
 
 const pageMax = 1_000;
@@ -15,7 +16,7 @@ const firesMax = 100;
 const jobFiresMax = 10_000;
 const jobPath = '/apps/{app}/jobs/{job}';
 
-const page = z.strictObject({
+const page = namedObject('JobPage', {
   jobs: z.array(job),
   next: z.string().nullable().describe('Value of "after" for the next page; null if this is the last one'),
 });
@@ -135,9 +136,9 @@ export const jobRoutes: readonly Route[] = [
     path: `${jobPath}/run`,
     id: 'runJob',
     summary: 'Run a job now, in addition to its schedule.',
-    body: z
-      .strictObject({ arguments: z.unknown().optional().describe("Overrides the job's arguments; null means none") })
-      .optional(),
+    body: namedObject('RunJobRequest', {
+      arguments: z.unknown().optional().describe("Overrides the job's arguments; null means none"),
+    }).optional(),
     status: 201,
     answer: newRun,
     handle: ({ client, path, body }) =>
@@ -154,7 +155,7 @@ export const jobRoutes: readonly Route[] = [
     summary: "List the times of a job's schedule in a period, past or future.",
     query: z.strictObject({ ...periodShape, limit: z.coerce.number().int().min(1).max(jobFiresMax).default(100) }),
     status: 200,
-    answer: z.strictObject({
+    answer: namedObject('FirePage', {
       fires: z.array(z.iso.datetime()),
       next: z.iso.datetime().nullable().describe('Value of "from" for the next page; null if this is the last one'),
     }),
@@ -170,9 +171,11 @@ export const jobRoutes: readonly Route[] = [
     id: 'backfillJob',
     summary:
       "Create a run for each past time of a job's schedule in a period, unless it has an unfinished one. More than 10,000 are refused.",
-    body: z.strictObject(periodShape),
+    body: namedObject('BackfillRequest', periodShape),
     status: 201,
-    answer: z.strictObject({ runs: z.array(z.strictObject({ id: z.string(), fire: z.iso.datetime() })) }),
+    answer: namedObject('BackfillResult', {
+      runs: z.array(namedObject('BackfilledRun', { id: z.string(), fire: z.iso.datetime() })),
+    }),
     handle: async ({ client, path, body }) => {
       const period = { fromMs: Date.parse(body.from), toMs: Date.parse(body.to) };
       const runs = await client.jobs.backfill(path['app']!, path['job']!, period);
@@ -187,11 +190,11 @@ export const jobRoutes: readonly Route[] = [
     query: z.strictObject({
       cron: z.string(),
       zone: z.string().default('UTC'),
-      dialect: z.enum(['cron', 'quartz']).default('cron'),
+      dialect: cronDialect.default('cron'),
       count: z.coerce.number().int().min(1).max(firesMax).default(5),
     }),
     status: 200,
-    answer: z.strictObject({ fires: z.array(z.iso.datetime()) }),
+    answer: namedObject('FireList', { fires: z.array(z.iso.datetime()) }),
     handle: async ({ query: { cron, zone, dialect, count } }) => {
       const plan = planCron(cron, zone, dialect);
       const fires: string[] = [];

@@ -1,17 +1,18 @@
 import { z } from 'zod';
-import { partJson, runStates } from '../../operations/runs.js';
+import { partJson } from '../../operations/runs.js';
+import { namedObject } from '../named-shapes.js';
 import { type Route, route } from '../route.js';
-import { mapSubmission, payload, submitted } from '../shapes.js';
+import { mapSubmission, payload, runState, submitted } from '../shapes.js';
 import { jsonBytes, workOf } from '../work-body.js';
 
 const pageMax = 1_000;
 /** A page ends once its results total at least this many bytes. */
 const pageBytesMax = 4 * 1024 * 1024;
 
-const part = z.strictObject({
+const part = namedObject('Part', {
   index: z.int().min(0),
   id: z.string().nullable().describe("The id of the part's latest run; null until the part is created"),
-  state: z.enum(runStates).nullable(),
+  state: runState.nullable(),
   result: payload,
   error: z.string().nullable(),
   worker: z.string().nullable().describe("For a broadcast: the part's worker"),
@@ -43,7 +44,7 @@ export const partRoutes: readonly Route[] = [
       limit: z.coerce.number().int().min(1).max(pageMax).default(100),
     }),
     status: 200,
-    answer: z.strictObject({
+    answer: namedObject('PartPage', {
       parts: z.array(part),
       next: z.int().nullable().describe('Value of "from" for the next page; null if this is the last one'),
     }),

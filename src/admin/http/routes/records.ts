@@ -3,17 +3,18 @@ import type { Position } from '../../../client/consumer/positions.js';
 import { needing } from '../../../net/rpc/access.js';
 import { recordJson } from '../../../text/record-format.js';
 import { instant } from '../instant-shape.js';
+import { namedObject } from '../named-shapes.js';
 import { HttpProblem } from '../problems.js';
 import { type ApiCall, type Route, route } from '../route.js';
+import { bytes } from '../shapes.js';
 
 /** A page ends once its records total at least this many bytes. */
 const pageBytes = 1024 * 1024;
 
 const text = z.string();
 const count = z.int().min(0);
-const bytes = z.union([text, z.strictObject({ base64: z.base64() })]);
 
-const record = z.strictObject({
+const record = namedObject('TopicRecord', {
   ...{ topic: text, partition: count, offset: count, time: z.iso.datetime().nullable(), attempt: count },
   ...{ key: bytes.nullable(), value: bytes.nullable(), headers: z.record(text, bytes) },
 });
@@ -68,7 +69,7 @@ export const recordRoutes: readonly Route[] = [
     summary: 'Read the records of a partition, oldest first, without a group.',
     query: range,
     status: 200,
-    answer: z.strictObject({
+    answer: namedObject('RecordPage', {
       records: z.array(record),
       next: count.nullable().describe('Value of "offset" for the next page; null at the end of the partition'),
     }),

@@ -3,6 +3,7 @@ import { historyPageMax } from '../../../model/history-limits.js';
 import type { RunState } from '../../../model/run.js';
 import { endedStates, runJson } from '../../operations/runs.js';
 import { instant } from '../instant-shape.js';
+import { namedObject } from '../named-shapes.js';
 import { given, type Route, route } from '../route.js';
 import { run } from '../shapes.js';
 
@@ -31,7 +32,7 @@ export const runHistoryRoutes: readonly Route[] = [
       limit: z.coerce.number().int().min(1).max(historyPageMax).default(50),
     }),
     status: 200,
-    answer: z.strictObject({
+    answer: namedObject('HistoryPage', {
       runs: z.array(run).describe('May be empty even if there is a next page, because each search has a time limit'),
       next: z.string().nullable().describe('Value of "before" for the next page; null if this is the last one'),
     }),

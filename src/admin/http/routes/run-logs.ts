@@ -1,14 +1,15 @@
 import { z } from 'zod';
 import { logLineJson, runEventJson } from '../../operations/runs.js';
+import { namedEnum, namedObject } from '../named-shapes.js';
 import { given, type Route, route } from '../route.js';
 import { run, waitMs } from '../shapes.js';
 
-const line = z.strictObject({
+const line = namedObject('LogLine', {
   time: z.iso.datetime().describe("When the line was written, by the worker's clock"),
   attempt: z.int().min(1),
-  source: z
-    .enum(['log', 'stdout', 'stderr', 'progress', 'cut'])
-    .describe('Where the line comes from. "cut": the text says how many lines are missing here'),
+  source: namedEnum('LogSource', ['log', 'stdout', 'stderr', 'progress', 'cut']).describe(
+    'Where the line comes from. "cut": the text says how many lines are missing here',
+  ),
   text: z.string(),
   progress: z.number().nullable().describe('Fraction of the run completed, 0 to 1; only for the source "progress"'),
 });
@@ -24,7 +25,7 @@ export const runLogRoutes: readonly Route[] = [
       waitMs: waitMs('Maximum time to wait if there are no lines yet'),
     }),
     status: 200,
-    answer: z.strictObject({
+    answer: namedObject('LogPage', {
       lines: z.array(line).describe('Empty: there are no more lines now'),
       next: z.string().nullable().describe('Value of "after" for the next page; null if the log is complete'),
     }),
@@ -39,10 +40,11 @@ export const runLogRoutes: readonly Route[] = [
     id: 'watchRun',
     summary: "Stream a run's states, progress and log lines as server-sent events. The last event is named end.",
     status: 200,
-    event: z.union([
-      z.strictObject({ type: z.enum(['state', 'end']), run }),
-      line.extend({ type: z.enum(['progress', 'log']) }),
-    ]),
+    event: namedObject('RunEvent', {
+      type: namedEnum('RunEventType', ['state', 'end', 'progress', 'log']),
+      run: run.optional().describe('For "state" and "end". The other types have the fields of a log line'),
+      ...line.partial().shape,
+    }),
     handle: ({ client, path, gone, relay }) =>
       relay(async function* () {
         // A watch would wait for a cluster that is down, and the client would get no status meanwhile.

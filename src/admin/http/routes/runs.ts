@@ -4,9 +4,10 @@ import { deadStates, finalStates, type Run, type RunState } from '../../../model
 import { needing } from '../../../net/rpc/access.js';
 import type { ControlClient } from '../../operations/control-client.js';
 import { runJson, runStates } from '../../operations/runs.js';
+import { namedObject } from '../named-shapes.js';
 import { HttpProblem } from '../problems.js';
 import { given, type Route, route } from '../route.js';
-import { newRun, run, singleSubmission, submitted, waitMs } from '../shapes.js';
+import { errorDetail, newRun, run, singleSubmission, submission, submitted, waitMs } from '../shapes.js';
 import { submissionOf, submitEach } from '../submissions.js';
 
 const pageMax = 1_000;
@@ -28,19 +29,23 @@ const filter = z.strictObject({
   limit: z.coerce.number().int().min(1).max(pageMax).default(50),
 });
 
-const page = z.strictObject({
+const page = namedObject('RunPage', {
   runs: z.array(run),
   next: z.string().nullable().describe('Value of "before" for the next page; null if this is the last one'),
+});
+
+const outcome = namedObject('SubmitOutcome', {
+  id: z.string().optional().describe('Id of the run, unless it was refused'),
+  isDuplicate: z.boolean().optional().describe('Set if an earlier run has the idempotency key'),
+  error: errorDetail.optional().describe('Why the run was refused'),
 });
 
 /** The body is optional. As for requests without fields, `null`, `""` and `[]` count as none. */
 const replayBody = z.preprocess(
   (body) => (body === null || body === '' || (Array.isArray(body) && body.length === 0) ? undefined : body),
-  z
-    .strictObject({
-      fromStep: z.string().optional().describe('Run this step and all later ones again. Default: keep finished steps'),
-    })
-    .optional(),
+  namedObject('ReplayRequest', {
+    fromStep: z.string().optional().describe('Run this step and all later ones again. Default: keep finished steps'),
+  }).optional(),
 );
 
 /** Waits up to `waitMs` for the run to end, then returns it in its current state. */
@@ -76,16 +81,11 @@ export const runRoutes: readonly Route[] = [
     path: '/apps/{app}/runs/many',
     id: 'submitRuns',
     summary: "Submit many runs in order. Each has its own outcome, so a bad run doesn't stop the others.",
-    body: z.strictObject({
-      runs: z.array(z.unknown()).max(manyMax).describe('Each is like the body of POST /apps/{app}/runs'),
-    }),
+    body: z.strictObject({ runs: z.array(z.unknown()).max(manyMax) }),
+    describedBody: namedObject('SubmissionList', { runs: z.array(submission).max(manyMax) }),
     status: 200,
-    answer: z.strictObject({
-      outcomes: z
-        .array(
-          z.union([submitted, z.strictObject({ error: z.strictObject({ code: z.string(), message: z.string() }) })]),
-        )
-        .describe('One for each run, in the same order'),
+    answer: namedObject('SubmitOutcomeList', {
+      outcomes: z.array(outcome).describe('One for each run, in the same order'),
     }),
     handle: async ({ client, path, body, traceparent }) => ({
       outcomes: await submitEach(client, path['app']!, body.runs, (each) => each, traceparent),
@@ -176,7 +176,9 @@ export const runRoutes: readonly Route[] = [
     id: 'replayRuns',
     summary: 'Replay all dead runs of an app in one request.',
     status: 200,
-    answer: z.strictObject({ replayed: z.array(z.strictObject({ run: z.string(), replayOf: z.string() })) }),
+    answer: namedObject('ReplayedRunList', {
+      replayed: z.array(namedObject('ReplayedRun', { run: z.string(), replayOf: z.string() })),
+    }),
     handle: async ({ client, path, gone }) => {
       const replayed: { run: string; replayOf: string }[] = [];
       const dead = await needing('submit', client.dead.list(path['app']!, Number.POSITIVE_INFINITY));

@@ -2,11 +2,12 @@ import { z } from 'zod';
 import { ErrorCode, isTaskdError } from '../../../base/errors.js';
 import { defaultNamespace } from '../../../discovery/instance.js';
 import { instancesOf, overrideInstance, overrideJson, registeredJson } from '../../operations/services.js';
+import { namedEnum, namedObject } from '../named-shapes.js';
 import { given, type Route, route } from '../route.js';
 
 const text = z.string();
 const count = z.int().min(0);
-const mode = z.enum(['enabled', 'draining', 'disabled']);
+const mode = namedEnum('InstanceMode', ['enabled', 'draining', 'disabled']);
 const isFrozen = z.boolean().describe('True if the list may be stale because name servers cannot reach each other');
 
 const scope = {
@@ -14,20 +15,20 @@ const scope = {
   group: text.default('').describe('Default: the unnamed group'),
 };
 
-const override = z.strictObject({
+const override = namedObject('InstanceOverride', {
   ...{ namespace: text, group: text, service: text, instanceId: text, mode },
   weight: count.nullable().describe('Null if the instance keeps its registered weight'),
   ...{ nodeId: text, at: z.iso.datetime().nullable() },
 });
 
-const instance = z.strictObject({
+const instance = namedObject('Instance', {
   ...{ namespace: text, group: text, service: text, instanceId: text, addresses: z.array(text), zone: text },
   ...{ weight: count, tags: z.array(text), metadata: z.record(text, text), incarnation: count },
-  health: z.enum(['up', 'suspect', 'draining', 'disabled']),
+  health: namedEnum('InstanceHealth', ['up', 'suspect', 'draining', 'disabled']),
   ...{ owner: text, version: text, override: override.nullable() },
 });
 
-const service = z.strictObject({
+const service = namedObject('Service', {
   ...{ namespace: text, group: text, service: text, instances: count, healthy: count, isProtected: z.boolean() },
 });
 
@@ -35,7 +36,7 @@ const selection = z.strictObject({
   ...scope,
   selector: text.default('').describe('Only instances that match, such as zone=east,!canary'),
 });
-const instanceList = z.strictObject({ instances: z.array(instance), isFrozen });
+const instanceList = namedObject('InstanceList', { instances: z.array(instance), isFrozen });
 
 export const serviceRoutes: readonly Route[] = [
   route({
@@ -45,7 +46,7 @@ export const serviceRoutes: readonly Route[] = [
     summary: 'List the services that have instances.',
     query: z.strictObject({ namespace: text.default('').describe('Default: all namespaces') }),
     status: 200,
-    answer: z.strictObject({ services: z.array(service), isFrozen }),
+    answer: namedObject('ServiceList', { services: z.array(service), isFrozen }),
     handle: async ({ names, query }) => {
       const { items, isFrozen } = await names.services(query.namespace);
       return { services: items, isFrozen };
@@ -90,7 +91,7 @@ export const serviceRoutes: readonly Route[] = [
     id: 'overrideInstance',
     summary: 'Drain, disable or enable an instance, or set its weight.',
     query: z.strictObject(scope),
-    body: z.strictObject({
+    body: namedObject('OverrideRequest', {
       mode: mode.optional(),
       weight: z.int().min(1).max(10_000).nullable().optional().describe('Null restores the registered weight'),
     }),
@@ -115,7 +116,7 @@ export const serviceRoutes: readonly Route[] = [
     summary: 'List the overrides, including those for instances that are not currently registered.',
     query: z.strictObject({ namespace: text.default('').describe('Default: all namespaces') }),
     status: 200,
-    answer: z.strictObject({ overrides: z.array(override) }),
+    answer: namedObject('OverrideList', { overrides: z.array(override) }),
     handle: async ({ names, query }) => ({ overrides: (await names.overrides(query.namespace)).map(overrideJson) }),
   }),
 ];

@@ -2,6 +2,7 @@ import { z } from 'zod';
 import { isoInstant } from '../../../text/shown-instants.js';
 import { linkFragment, sessionJson } from '../../operations/sessions.js';
 import type { SignIn } from '../../sign-in/sign-in.js';
+import { namedObject } from '../named-shapes.js';
 import { HttpProblem } from '../problems.js';
 import { openRoute, type Route, route } from '../route.js';
 import { checkRights } from './tokens.js';
@@ -9,9 +10,9 @@ import { checkRights } from './tokens.js';
 const text = z.string();
 const rights = z.array(text);
 const time = z.iso.datetime();
-const person = z.strictObject({ name: text.optional().describe('Absent if security is off'), rights });
-const sessions = z.strictObject({
-  sessions: z.array(z.strictObject({ id: text, name: text, rights, began: time, expires: time })),
+const person = namedObject('Identity', { name: text.optional().describe('Absent if security is off'), rights });
+const sessions = namedObject('SessionList', {
+  sessions: z.array(namedObject('Session', { id: text, name: text, rights, began: time, expires: time })),
 });
 
 function needed(signIn: SignIn | undefined): SignIn {
@@ -35,14 +36,18 @@ export const sessionRoutes: readonly Route[] = [
     path: '/session',
     id: 'signIn',
     summary: 'Sign a browser in. The answer sets the cookie of a session.',
-    body: z.union(
-      [
-        z.strictObject({ token: text.min(1) }),
-        z.strictObject({ link: text.min(1).max(200).describe('The secret of a one-time link') }),
-        z.strictObject({ answer: text.describe('The query with which the provider has sent the browser back') }),
-      ],
-      { error: 'give exactly one of token, link and answer' },
-    ),
+    body: z
+      .union(
+        [
+          namedObject('TokenSignIn', { token: text.min(1) }),
+          namedObject('LinkSignIn', { link: text.min(1).max(200).describe('The secret of a one-time link') }),
+          namedObject('ProviderSignIn', {
+            answer: text.describe('The query with which the provider has sent the browser back'),
+          }),
+        ],
+        { error: 'give exactly one of token, link and answer' },
+      )
+      .meta({ id: 'SignInRequest' }),
     status: 201,
     answer: person,
     handle: ({ signIn, response, body, limited }) =>
@@ -62,7 +67,7 @@ export const sessionRoutes: readonly Route[] = [
     id: 'getProvider',
     summary: 'Tell whether people can sign in by OpenID Connect.',
     status: 200,
-    answer: z.strictObject({ provider: text.nullable().describe('The host of the provider') }),
+    answer: namedObject('SignInProvider', { provider: text.nullable().describe('The host of the provider') }),
     handle: async ({ signIn }) => ({ provider: signIn?.providerHost ?? null }),
   }),
   openRoute({
@@ -70,14 +75,14 @@ export const sessionRoutes: readonly Route[] = [
     path: '/sign-in',
     id: 'startSignIn',
     summary: 'Start to sign in by OpenID Connect.',
-    body: z.strictObject({
+    body: namedObject('StartSignInRequest', {
       returnTo: z
         .url({ protocol: /^https?$/ })
         .max(1_000)
         .describe("The console's address"),
     }),
     status: 200,
-    answer: z.strictObject({ url: text.describe("The provider's page, which the browser must open") }),
+    answer: namedObject('SignInRedirect', { url: text.describe("The provider's page, which the browser must open") }),
     handle: async ({ signIn, response, body }) => ({
       url: await needed(signIn).startAtProvider(response, body.returnTo),
     }),
@@ -87,9 +92,9 @@ export const sessionRoutes: readonly Route[] = [
     path: '/sign-in/links',
     id: 'issueLink',
     summary: 'Issue a link that signs one person in, once, within 15 minutes.',
-    body: z.strictObject({ name: text.min(1), rights: rights.min(1).max(100) }),
+    body: namedObject('LinkRequest', { name: text.min(1), rights: rights.min(1).max(100) }),
     status: 201,
-    answer: z.strictObject({ fragment: text.describe("Append it to the console's address"), expires: time }),
+    answer: namedObject('SignInLink', { fragment: text.describe("Append it to the console's address"), expires: time }),
     handle: async ({ names, body }) => {
       checkRights(body.rights);
       const { secret, view } = await names.sessions.issueLink(body.name, body.rights);

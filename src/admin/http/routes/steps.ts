@@ -3,10 +3,11 @@ import { stepsMax } from '../../../model/steps.js';
 import { jsonText } from '../../../text/json.js';
 import { isoInstant } from '../../../text/shown-instants.js';
 import type { ControlClient } from '../../operations/control-client.js';
-import { stepHeadJson, stepJson, stepKinds, stepOutcome, stepStates } from '../../operations/steps.js';
+import { stepHeadJson, stepJson, stepOutcome } from '../../operations/steps.js';
 import { instant } from '../instant-shape.js';
+import { namedObject } from '../named-shapes.js';
 import { given, type Route, route } from '../route.js';
-import { payload } from '../shapes.js';
+import { payload, stepKind, stepState } from '../shapes.js';
 import { jsonBytes } from '../work-body.js';
 
 /** A page ends once its steps total at least this many characters. */
@@ -17,18 +18,17 @@ const time = instant.nullable();
 
 const stepHead = {
   name: text,
-  kind: z.enum(stepKinds),
-  state: z.enum(stepStates).describe('A step is "waiting" between two of its tries'),
+  kind: stepKind,
+  state: stepState.describe('A step is "waiting" between two of its tries'),
   ...{ started: time, ended: time },
   due: time.describe('While it waits: when the sleep ends, the wait times out, or the next try is due'),
   tries: z.int().optional().describe('For a step: how many of its tries are stored'),
-  child: z
-    .strictObject({ processor: text, id: text.nullable().describe('Null until the child exists') })
+  child: namedObject('StepChild', { processor: text, id: text.nullable().describe('Null until the child exists') })
     .optional()
     .describe('For call: the child run'),
 };
 
-const step = z.strictObject({
+const step = namedObject('Step', {
   ...stepHead,
   value: payload,
   error: text.nullable().describe('The error of a failed step or child, or of the last failed try'),
@@ -36,7 +36,7 @@ const step = z.strictObject({
   valueBytes: z.int().optional().describe('Full size of a value above 1 MiB, which is truncated to 8 KiB'),
 });
 
-const signal = z.strictObject({
+const signal = namedObject('Signal', {
   name: text.describe("The name of the signal, as in the processor's waitFor"),
   value: z.unknown().optional().describe('Any JSON value'),
   idempotencyKey: text.optional().describe('Of several signals to a run with this key, only the first takes effect'),
@@ -80,7 +80,7 @@ export const stepRoutes: readonly Route[] = [
       limit: z.coerce.number().int().min(1).max(stepsMax).default(1_000),
     }),
     status: 200,
-    answer: z.strictObject({
+    answer: namedObject('StepPage', {
       steps: z.array(step),
       next: z.int().nullable().describe('Value of "from" for the next page; null if this is the last one'),
     }),
@@ -102,14 +102,19 @@ export const stepRoutes: readonly Route[] = [
     id: 'getTimeline',
     summary: 'Show what has happened in a run: all steps with short outcomes, untaken signals, and failed attempts.',
     status: 200,
-    answer: z.strictObject({
+    answer: namedObject('Timeline', {
       steps: z.array(
-        z.strictObject({ ...stepHead, outcome: text.describe('The beginning of the value, or of the error') }),
+        namedObject('TimelineStep', {
+          ...stepHead,
+          outcome: text.describe('The beginning of the value, or of the error'),
+        }),
       ),
-      inbox: z.array(z.strictObject({ name: text, sent: time })).describe('The signals that no waitFor has taken'),
+      inbox: z
+        .array(namedObject('PendingSignal', { name: text, sent: time }))
+        .describe('The signals that no waitFor has taken'),
       attempts: z
         .array(
-          z.strictObject({
+          namedObject('FailedAttempt', {
             ...{ attempt: z.int(), started: time, ended: time, isLost: z.boolean(), error: text },
             retry: time.describe('When the next attempt was due'),
           }),

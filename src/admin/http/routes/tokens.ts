@@ -1,6 +1,7 @@
 import { z } from 'zod';
 import { isRight, uselessRight } from '../../../net/rpc/access.js';
 import { issueAgain, issueNew, tokenJson } from '../../operations/tokens.js';
+import { namedObject } from '../named-shapes.js';
 import { HttpProblem } from '../problems.js';
 import { type Route, route } from '../route.js';
 
@@ -9,8 +10,8 @@ const time = z.iso.datetime().nullable();
 const lifeMs = z.int().min(1).optional();
 
 const tokenShape = { id: text, name: text, rights: z.array(text), issued: time, expires: time, revoked: time };
-const token = z.strictObject(tokenShape);
-const newToken = z.strictObject({
+const token = namedObject('Token', tokenShape);
+const newToken = namedObject('IssuedToken', {
   ...tokenShape,
   connectionString: text.describe('Contains the secret, which is sent only once'),
   httpString: text.optional().describe('The same secret, with the address and the authority for HTTP clients'),
@@ -32,7 +33,7 @@ export const tokenRoutes: readonly Route[] = [
     id: 'listTokens',
     summary: 'List the tokens without their secrets.',
     status: 200,
-    answer: z.strictObject({ tokens: z.array(token) }),
+    answer: namedObject('TokenList', { tokens: z.array(token) }),
     handle: async ({ names }) => ({ tokens: (await names.tokens.list()).map(tokenJson) }),
   }),
   route({
@@ -40,7 +41,7 @@ export const tokenRoutes: readonly Route[] = [
     path: '/tokens',
     id: 'issueToken',
     summary: 'Issue a token.',
-    body: z.strictObject({
+    body: namedObject('TokenRequest', {
       name: text.min(1),
       rights: z.array(text).min(1).max(100).describe('Such as submit:APP, work:* or view'),
       lifeMs: lifeMs.describe('The token expires after this time. Default: never'),
@@ -60,9 +61,14 @@ export const tokenRoutes: readonly Route[] = [
     path: '/tokens/{token}/rotate',
     id: 'rotateToken',
     summary: 'Issue a new token with the name and the rights of an old one, which stays valid until it is revoked.',
-    body: z.strictObject({ lifeMs: lifeMs.describe('Default: same lifetime as the old token') }).prefault({}),
+    body: namedObject('RotateRequest', { lifeMs: lifeMs.describe('Default: same lifetime as the old token') }).prefault(
+      {},
+    ),
     status: 201,
-    answer: z.strictObject({ ...newToken.shape, old: z.array(token).describe('Older tokens that are still valid') }),
+    answer: namedObject('RotatedToken', {
+      ...newToken.shape,
+      old: z.array(token).describe('Older tokens that are still valid'),
+    }),
     handle: async ({ names, path, body }) => {
       const { token, old } = await issueAgain(names.tokens, path['token']!, body.lifeMs, Date.now());
       const { view, ...strings } = token;
@@ -83,7 +89,7 @@ export const tokenRoutes: readonly Route[] = [
         .describe('Delay in milliseconds before the revocation takes effect'),
     }),
     status: 200,
-    answer: z.strictObject({ tokens: z.array(token).describe('The revoked tokens') }),
+    answer: namedObject('RevokedTokenList', { tokens: z.array(token).describe('The revoked tokens') }),
     handle: async ({ names, path, query }) => ({
       tokens: (await names.tokens.revoke(path['token']!, query.afterMs)).map(tokenJson),
     }),

@@ -6,7 +6,9 @@ import type { Delivered } from '../../../link/producer/producer.js';
 import type { ControlClient } from '../../operations/control-client.js';
 import { stateJson, topicJson } from '../../operations/topics.js';
 import { instant } from '../instant-shape.js';
+import { namedObject } from '../named-shapes.js';
 import { given, type Route, route } from '../route.js';
+import { bytes } from '../shapes.js';
 
 const recordsMax = 1_000;
 const topicPath = '/topics/{topic}';
@@ -22,22 +24,22 @@ const settings = {
   ),
   retryDelaysMs: z.array(count).describe('Delays before the retries of a record that a consumer could not process'),
 };
-const config = z.strictObject(settings);
+const config = namedObject('TopicConfig', settings);
 
 const topicShape = {
   ...{ name: text, topicId: count, partitions: count, replicas: count },
   internal: z.boolean().describe("True for taskd's own topics, which can't be changed"),
   config: config.describe('All settings, including defaults'),
-  configured: config.partial().describe('The settings that were set for this topic'),
+  configured: config.partial().meta({ id: 'TopicSettings' }).describe('The settings that were set for this topic'),
 };
-const topic = z.strictObject(topicShape);
+const topic = namedObject('Topic', topicShape);
 
-const partition = z.strictObject({
+const partition = namedObject('PartitionState', {
   ...{ partition: count, leader: text.nullable(), term: count, logStart: count, logEnd: count },
   ...{ highWatermark: count, bytes: count, problem: text.nullable() },
 });
 
-const change = z.strictObject({
+const change = namedObject('TopicChange', {
   partitions: count.optional().describe('A larger number of partitions'),
   retentionMs: settings.retentionMs.nullable().optional(),
   retentionBytes: settings.retentionBytes.nullable().optional(),
@@ -45,13 +47,7 @@ const change = z.strictObject({
   retryDelaysMs: settings.retryDelaysMs.nullable().optional(),
 });
 
-const bytes = z
-  .union([text, z.strictObject({ base64: z.base64() })], {
-    error: 'must be text or { "base64": … }: to store JSON, send it as text, such as "{\\"id\\":1}"',
-  })
-  .describe('Text, or binary data as { "base64": … }');
-
-const newRecord = z.strictObject({
+const newRecord = namedObject('NewRecord', {
   key: bytes.optional().describe('Records with the same key go to the same partition'),
   value: bytes.optional(),
   headers: z.record(text, bytes).optional(),
@@ -60,7 +56,7 @@ const newRecord = z.strictObject({
   deliverAt: instant.optional().describe('Deliver the record at this time, instead of delayMs'),
 });
 
-const stored = z.strictObject({
+const stored = namedObject('StoredRecord', {
   ...{ partition: count, offset: count, appendTimestampMs: count },
   delayedId: text.optional().describe('Set for a delayed record. Use DELETE /delayed/{id} to cancel the record'),
 });
@@ -108,7 +104,7 @@ export const topicRoutes: readonly Route[] = [
     id: 'listTopics',
     summary: 'List all topics.',
     status: 200,
-    answer: z.strictObject({ topics: z.array(topic) }),
+    answer: namedObject('TopicList', { topics: z.array(topic) }),
     handle: async ({ client }) => ({ topics: (await client.topics.list()).map(topicJson) }),
   }),
   route({
@@ -116,7 +112,7 @@ export const topicRoutes: readonly Route[] = [
     path: topicPath,
     id: 'createTopic',
     summary: 'Create a topic.',
-    body: z.strictObject({ partitions: count, ...config.partial().shape }),
+    body: namedObject('TopicDefinition', { partitions: count, ...config.partial().shape }),
     status: 201,
     answer: topic,
     handle: async ({ client, path, body }) => topicJson(await client.topics.create(path['topic']!, given(body))),
@@ -127,7 +123,7 @@ export const topicRoutes: readonly Route[] = [
     id: 'getTopic',
     summary: 'Show a topic and the state of its partitions.',
     status: 200,
-    answer: z.strictObject({ ...topicShape, states: z.array(partition) }),
+    answer: namedObject('TopicDetails', { ...topicShape, states: z.array(partition) }),
     handle: async ({ client, path }) => {
       const { states, ...found } = await client.topics.describe(path['topic']!);
       return { ...topicJson(found), states: states.map(stateJson) };
@@ -156,9 +152,9 @@ export const topicRoutes: readonly Route[] = [
     path: `${topicPath}/records`,
     id: 'storeRecords',
     summary: 'Store records in a topic.',
-    body: z.strictObject({ records: z.array(newRecord).min(1).max(recordsMax) }),
+    body: namedObject('NewRecordList', { records: z.array(newRecord).min(1).max(recordsMax) }),
     status: 201,
-    answer: z.strictObject({ records: z.array(stored).describe('In the order of the request') }),
+    answer: namedObject('StoredRecordList', { records: z.array(stored).describe('In the order of the request') }),
     handle: async ({ client, path, body }) => ({
       records: await produce(client, path['topic']!, body.records.map(recordOf)),
     }),

@@ -8,9 +8,10 @@ import { payloadValue } from '../../../text/json.js';
 import { errorTextMax } from '../../../worker/attempts/run-error.js';
 import type { Step } from '../../../worker/steps/journal-link.js';
 import { instant } from '../instant-shape.js';
+import { namedObject } from '../named-shapes.js';
 import { HttpProblem } from '../problems.js';
 import { type ApiCall, given, type Route, route } from '../route.js';
-import { childSubmission, payload } from '../shapes.js';
+import { childSubmission, payload, stepKind, stepState } from '../shapes.js';
 import { jsonBytes, workOf } from '../work-body.js';
 
 const { StepKind } = taskd;
@@ -30,10 +31,10 @@ export interface StoredStepJson {
   readonly child?: string | undefined;
 }
 
-export const storedStep: z.ZodType<StoredStepJson> = z.strictObject({
+export const storedStep: z.ZodType<StoredStepJson> = namedObject('StoredStep', {
   name: z.string(),
-  kind: z.enum(['step', 'sleep', 'waitFor', 'call']),
-  state: z.enum(['waiting', 'succeeded', 'failed', 'timed-out', 'cancelled']),
+  kind: stepKind,
+  state: stepState,
   value: payload.describe('The result of the step or the child, or the value of the signal. Otherwise null'),
   error: z.string().nullable(),
   child: z.string().optional().describe("For a call: the child's id, once it is known"),
@@ -65,7 +66,7 @@ export const workerStepRoutes: readonly Route[] = [
     path: '/workers/{worker}/steps',
     id: 'storeStep',
     summary: 'Store the result or the final failure of a step. It is on disk when the answer arrives.',
-    body: z.strictObject({
+    body: namedObject('StepRequest', {
       ...named,
       result: z.unknown().optional().describe('Any JSON value'),
       error: z.string().nullish().describe('Why the step has failed for good'),
@@ -88,7 +89,7 @@ export const workerStepRoutes: readonly Route[] = [
     path: '/workers/{worker}/sleeps',
     id: 'openSleep',
     summary: 'Begin a sleep of a run, or get its state.',
-    body: z.strictObject({
+    body: namedObject('SleepRequest', {
       ...named,
       delayMs: duration.optional().describe('How long to sleep, counted from when the sleep is first stored'),
       until: instant.optional().describe('When the sleep ends, instead of delayMs'),
@@ -108,7 +109,7 @@ export const workerStepRoutes: readonly Route[] = [
     path: '/workers/{worker}/waits',
     id: 'openWait',
     summary: 'Begin to wait for the signal with this name, or get the state of the wait.',
-    body: z.strictObject({
+    body: namedObject('WaitRequest', {
       ...named,
       timeoutMs: duration.optional().describe('Counted from when the wait is first stored. Default: no limit'),
     }),
@@ -124,7 +125,7 @@ export const workerStepRoutes: readonly Route[] = [
     path: '/workers/{worker}/calls',
     id: 'openCall',
     summary: 'Submit a child of a run, once, or get the state of the call.',
-    body: z.strictObject({ ...named, run: childSubmission }),
+    body: namedObject('CallRequest', { ...named, run: childSubmission }),
     status: 200,
     answer: storedStep,
     handle: async (call) => {
@@ -140,7 +141,7 @@ export const workerStepRoutes: readonly Route[] = [
     path: '/workers/{worker}/suspensions',
     id: 'suspendRun',
     summary: 'Give up a run that only waits. A worker gets it again when one of its waits has ended.',
-    body: z.strictObject({ leaseToken }),
+    body: namedObject('SuspendRequest', { leaseToken }),
     status: 204,
     handle: ({ workers, token, path, body }) =>
       workers.use(path['worker']!, token, (worker) => worker.suspend(body.leaseToken)),

@@ -7,6 +7,7 @@ import { placementOf } from '../../../worker/placement.js';
 import { idempotencyBase } from '../../../worker/steps/step-keys.js';
 import type { HttpRun } from '../http-worker.js';
 import { silentMsMax } from '../http-workers.js';
+import { namedObject } from '../named-shapes.js';
 import { partCounts, partOf } from '../policy-shapes.js';
 import { HttpProblem } from '../problems.js';
 import { given, type Route, route } from '../route.js';
@@ -19,7 +20,7 @@ const slotsMax = 100;
 const leaseToken = z.int().min(0);
 const instant = z.iso.datetime().nullable();
 
-const takenRun = z.strictObject({
+const takenRun = namedObject('TakenRun', {
   id: z.string(),
   leaseToken: leaseToken.describe('Identifies the attempt in reports. Increases with each attempt of a run'),
   app: z.string(),
@@ -37,7 +38,10 @@ const takenRun = z.strictObject({
   parts: partCounts.optional(),
   caller: z.string().optional().describe('For a child: the id of the run that has called it'),
   after: z
-    .record(z.string(), z.strictObject({ runId: z.string(), value: z.unknown(), fire: instant.optional() }))
+    .record(
+      z.string(),
+      namedObject('UpstreamResult', { runId: z.string(), value: z.unknown(), fire: instant.optional() }),
+    )
     .optional()
     .describe(
       'The upstream runs, keyed by job. "value" is the result, or null if it exceeds 64 KiB. "fire" is the time in the schedule that the upstream run was for',
@@ -95,7 +99,7 @@ interface ReportBody {
   readonly retryAfterMs?: number | undefined;
 }
 
-const report: z.ZodType<ReportBody> = z.strictObject({
+const report: z.ZodType<ReportBody> = namedObject('Report', {
   leaseToken,
   result: z
     .unknown()
@@ -112,7 +116,7 @@ export const workerRoutes: readonly Route[] = [
     path: '/apps/{app}/workers',
     id: 'openWorker',
     summary: 'Create a worker that takes runs over HTTP.',
-    body: z.strictObject({
+    body: namedObject('WorkerProfile', {
       processors: z.array(z.string()).min(1).max(processorsMax).describe('Processors that the worker can run'),
       slots: z.int().min(1).max(slotsMax).default(1).describe('Maximum number of runs at the same time'),
       name: z.string().default('http').describe("Prefix for the worker's id, such as the name of its machine"),
@@ -122,7 +126,7 @@ export const workerRoutes: readonly Route[] = [
       steps: z.boolean().default(false).describe('The worker uses steps. Only such workers get runs with stored steps'),
     }),
     status: 201,
-    answer: z.strictObject({
+    answer: namedObject('OpenedWorker', {
       id: z.string(),
       silentMsMax: z.int().describe('The worker is considered lost if it sends no request for this long'),
     }),
@@ -136,18 +140,16 @@ export const workerRoutes: readonly Route[] = [
     path: '/workers/{worker}/take',
     id: 'takeRuns',
     summary: 'Wait for runs, and take them.',
-    body: z
-      .strictObject({
-        running: z
-          .array(leaseToken)
-          .max(slotsMax)
-          .default([])
-          .describe('Lease tokens of the runs still in progress. Any other unreported run counts as lost'),
-        waitMs: z.int().min(0).max(waitMsMax).default(waitMsMax).describe('How long to wait for a run'),
-      })
-      .prefault({}),
+    body: namedObject('TakeRequest', {
+      running: z
+        .array(leaseToken)
+        .max(slotsMax)
+        .default([])
+        .describe('Lease tokens of the runs still in progress. Any other unreported run counts as lost'),
+      waitMs: z.int().min(0).max(waitMsMax).default(waitMsMax).describe('How long to wait for a run'),
+    }).prefault({}),
     status: 200,
-    answer: z.strictObject({ runs: z.array(takenRun) }),
+    answer: namedObject('TakenRunList', { runs: z.array(takenRun) }),
     handle: ({ workers, token, path, body, gone }) =>
       workers.use(path['worker']!, token, async (worker) => {
         const runs = await worker.take(new Set(body.running), body.waitMs, gone);
@@ -160,7 +162,7 @@ export const workerRoutes: readonly Route[] = [
     id: 'keepWorker',
     summary: 'Keep a worker alive during long runs, and find out which runs it should stop.',
     status: 200,
-    answer: z.strictObject({
+    answer: namedObject('Heartbeat', {
       stop: z.array(leaseToken).describe('Lease tokens of runs that were cancelled or timed out'),
     }),
     handle: ({ workers, token, path }) =>
@@ -171,7 +173,7 @@ export const workerRoutes: readonly Route[] = [
     path: '/workers/{worker}/logs',
     id: 'logRun',
     summary: "Add lines or a progress update to a run's log.",
-    body: z.strictObject({
+    body: namedObject('LogRequest', {
       leaseToken,
       text: z.string().default('').describe('One or more lines'),
       progress: z.number().min(0).max(1).optional().describe('Fraction of the run that is complete'),
