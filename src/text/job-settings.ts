@@ -219,7 +219,7 @@ const delays: Form = {
   parsePrinted: anyCount,
 };
 
-/** A description or an owner. It may be empty. */
+/** A label of a job. It may be empty. */
 const label: Form = { placeholder: '<text>', isFreeText: true, parse: (text) => text, parseFlag: undamaged };
 
 const about = { group: 'About the job:', only: 'job' } as const;
@@ -235,6 +235,7 @@ const parts = { group: 'Parts:' };
 export const jobSettings: Readonly<Record<string, Setting>> = {
   description: { ...about, ...label, help: 'what the job does, for people' },
   owner: { ...about, ...label, help: 'the person or team to ask about the job' },
+  externalId: { ...about, ...label, help: 'its id in the system from which it was imported' },
   cron: { ...when, placeholder: '<expression>', parse: parseCronText, help: 'when to run, in 5 or 6 fields' },
   dialect: { ...when, ...choice(['cron', 'quartz']), help: 'syntax of the cron expression: cron or quartz' },
   zone: { ...when, placeholder: '<name>', parse: parseZone, help: 'IANA time zone of the cron expression, the calendars, --start and --end (default: UTC)' },

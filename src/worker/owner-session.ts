@@ -67,6 +67,8 @@ export interface WorkerProfile {
   readonly weight?: number;
   /** False if the worker must not get runs that have stored steps. Default: true. */
   readonly takesSteps?: boolean;
+  /** See `AttachRequest.any_processor`. */
+  readonly takesAny?: boolean;
 }
 
 export interface SessionEvents {
@@ -347,6 +349,7 @@ export class OwnerSession {
         readsArtifacts: true,
         followsSplits: true,
         takesSteps,
+        anyProcessor: this.#profile.takesAny === true,
         processorSlots: [...processorSlots],
       },
       pushCredit,

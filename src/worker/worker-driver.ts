@@ -59,12 +59,20 @@ const transferGraceMs = 30_000;
  */
 const callerGraceMs = 500;
 
-export interface WorkerDriverOptions extends Omit<WorkerProfile, 'processors' | 'processorSlots'>, AttemptRules {
+export interface WorkerDriverOptions
+  extends Omit<WorkerProfile, 'processors' | 'processorSlots' | 'takesAny'>,
+    AttemptRules {
   /** The app's name. Without it, the worker detects no slot deadlock. */
   readonly app?: string;
   /** See `WorkerOptions.offlineMs`. */
   readonly offlineMs?: number | undefined;
   readonly processors: ReadonlyMap<string, Processor>;
+  /**
+   * Returns the processor for a name that is not in `processors`. With this option, the worker gets the runs of its app
+   * for which no connected worker names the processor, except runs with stored steps. If it turns out to lack a
+   * processor, it must report `unfit`: the run then waits for another worker, and no attempt counts.
+   */
+  readonly anyProcessor?: (name: string) => Processor;
   /** The processors to start and close, with their names. */
   readonly managed?: ReadonlyMap<ManagedProcessor, string>;
   /**
@@ -155,6 +163,7 @@ export class WorkerDriver {
     this.#pools = home ? [] : [...options.processors.values()].filter((each) => each instanceof ProcessorPool);
     const profile = {
       ...options,
+      takesAny: options.anyProcessor !== undefined,
       processors: [...options.processors.keys()],
       processorSlots: [...options.processors.values()].map((each) =>
         each instanceof ProcessorPool ? each.slots.limit : 0,
@@ -410,7 +419,8 @@ export class WorkerDriver {
     const now = this.#runtime.clock.monotonicMs();
     if (push.acknowledged.length > 0) this.#core.acknowledged(push.acknowledged, push.acknowledgedOffset);
     for (const dispatch of push.dispatches as taskd.Dispatch[]) {
-      const processor = this.#options.processors.get(dispatch.processor);
+      const processor =
+        this.#options.processors.get(dispatch.processor) ?? this.#options.anyProcessor?.(dispatch.processor);
       const attempt = new Attempt(dispatch, shard, processor, this.#logs, this.#options.codec);
       attempt.stepHost = this.#steps;
       attempt.app = this.#options.app ?? '';

@@ -75,6 +75,7 @@ export const chinese: Readonly<Record<TextKey, string>> = {
   jobDescription: '描述',
   ownerNote: '个人或团队',
   jobOwner: '负责人',
+  externalId: '外部 ID',
   lastResult: '上次结果',
   runStrip: '最近运行',
   filterJob: '任务',

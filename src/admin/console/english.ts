@@ -74,6 +74,7 @@ export const english = {
   jobDescription: 'Description',
   ownerNote: 'a person or a team',
   jobOwner: 'Owner',
+  externalId: 'External id',
   lastResult: 'Last result',
   runStrip: 'Recent runs',
   filterJob: 'Job',

@@ -115,6 +115,7 @@ function Details({ of: job, reload }: { of: Job; reload: () => void }): VNode {
           <RunStrip of={job} />
         </Pair>
         {job.owner !== undefined && <Pair title={text('jobOwner')}>{plainText(job.owner)}</Pair>}
+        {job.externalId !== undefined && <Pair title={text('externalId')}>{plainText(job.externalId)}</Pair>}
         <Pair title={text('processor')}>{job.processor}</Pair>
         <Pair title={text('attemptsMax')}>{job.attemptsMax || text('byDefault')}</Pair>
         <Pair title={text('delays')}>{job.delaysMs.map(durationText).join(', ') || text('byDefault')}</Pair>

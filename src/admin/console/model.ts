@@ -143,6 +143,7 @@ export interface Job extends JobPolicies {
   readonly name: string;
   readonly description?: string;
   readonly owner?: string;
+  readonly externalId?: string;
   readonly version: number;
   readonly processor: string;
   readonly arguments: unknown;

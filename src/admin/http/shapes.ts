@@ -135,6 +135,7 @@ export interface JobBody extends WorkBody, Nullable<JobPolicyJson> {
   readonly processor: string;
   readonly description?: string | null | undefined;
   readonly owner?: string | null | undefined;
+  readonly externalId?: string | null | undefined;
   readonly cron?: string | null | undefined;
   readonly zone?: string | null | undefined;
   readonly dialect?: 'cron' | 'quartz' | null | undefined;
@@ -145,6 +146,7 @@ export interface JobBody extends WorkBody, Nullable<JobPolicyJson> {
 const jobShape = {
   description: text.nullable().optional().describe('What the job does, for people. At most 1,024 bytes'),
   owner: text.nullable().optional().describe('The person or team to ask about the job. At most 256 bytes'),
+  externalId: text.nullable().optional().describe('Its id in the system from which it was imported. At most 64 bytes'),
   ...workShape,
   cron: text
     .nullable()
@@ -211,7 +213,7 @@ const recentRun = namedObject('RunSummary', { id: text, state: runState });
 
 export const job: z.ZodType = namedObject('Job', {
   ...{ app: text, name: text, version: count, processor: text, arguments: payload },
-  ...{ description: text.optional(), owner: text.optional() },
+  ...{ description: text.optional(), owner: text.optional(), externalId: text.optional() },
   argumentsBase64: text.optional().describe('The exact bytes, if they cannot be restored from "arguments"'),
   argumentsArtifact: artifact,
   ...{ cron: text.nullable(), zone: text.nullable(), dialect: namedEnum('JobDialect', ['format-1', 'cron', 'quartz']) },

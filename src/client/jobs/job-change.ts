@@ -48,6 +48,7 @@ type DefinitionChange = Omit<JobChange, 'paused' | 'expectedVersion'>;
 const definitionNames: OptionNames<DefinitionChange> = {
   description: true,
   owner: true,
+  externalId: true,
   processor: true,
   arguments: true,
   argumentsArtifact: true,

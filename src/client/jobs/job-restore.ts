@@ -24,6 +24,7 @@ export async function restoringPut(
     // If these were absent, the job would keep its current ones.
     description: job!.description ?? '',
     owner: job!.owner ?? '',
+    externalId: job!.externalId ?? '',
     arguments: isKept ? payload : current!.arguments,
     expectedVersion: current?.version ?? 0,
     ...(current && { paused: current.paused, isPausedCopied: true }),

@@ -5,7 +5,7 @@ import { checkNotMisplaced, checkOptions, type OptionNames } from '../../base/op
 import { type App, appFields, type Schedulers, type Stored } from '../../link/schedulers.js';
 import { type Job, jobOf } from '../../model/job.js';
 import { checkName, type JobDefinition, jobPut, type WorkFor } from '../../model/job-definition.js';
-import { labelRules } from '../../model/job-labels.js';
+import { externalIdRules, labelRules } from '../../model/job-labels.js';
 import { encodePayload, type PayloadCodec } from '../../model/payload.js';
 import { policyRules, rulesFor } from '../../model/policy.js';
 import { formatRunId } from '../../model/run-id.js';
@@ -380,6 +380,7 @@ export class Jobs<T extends TaskMap<T> = AnyTasks> {
       await this.#schedulers.awaitRules(app, rulesFor(record.policy), 'this job');
     if (record.description || record.owner)
       await this.#schedulers.awaitRules(app, labelRules, 'a description or an owner');
+    if (record.externalId) await this.#schedulers.awaitRules(app, externalIdRules, 'an externalId');
     record.appId = app.appId;
     const value = taskd.JobPut.encode(
       needsArtifact(record) ? await needing('manage', this.#payloads.stored(app, record)) : record,

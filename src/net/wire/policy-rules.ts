@@ -37,7 +37,7 @@ const sharedWithMax = 100;
 export const calendarDaysMax = 10_000;
 export const calendarsMax = 100;
 /** Maximum sizes of a job's labels, in bytes. */
-export const labelBytesMax = { description: 1_024, owner: 256 } as const;
+export const labelBytesMax = { description: 1_024, owner: 256, externalId: 64 } as const;
 
 export const strategies = ['least-dispatched', 'round-robin', 'random', 'consistent-hash', 'failover'] as const;
 /** Prefix of a strategy name that refers to a picker (a load-balancing strategy) registered by a scheduler plugin. */
@@ -55,13 +55,15 @@ export function lengthProblem(what: string, text: string, bytesMax: number = nam
   return bytes > bytesMax ? `${what} has ${bytes} bytes; at most ${bytesMax} are allowed` : '';
 }
 
-/** Checks a job's description and owner. */
-export function labelsProblem({ description, owner }: taskd.JobPut.$Properties): string {
+/** Checks a job's labels. */
+export function labelsProblem({ description, owner, externalId }: taskd.JobPut.$Properties): string {
   return firstOf(
     lengthProblem('description', description ?? '', labelBytesMax.description),
     lengthProblem('owner', owner ?? '', labelBytesMax.owner),
+    lengthProblem('externalId', externalId ?? '', labelBytesMax.externalId),
     /(?![\t\r\n])\p{Cc}/u.test(description ?? '') && 'description has a control character: use printable ones',
     /\p{Cc}/u.test(owner ?? '') && 'owner has a line break or a control character: write one line',
+    /\p{Cc}/u.test(externalId ?? '') && 'externalId has a line break or a control character: write one line',
   );
 }
 

@@ -59,6 +59,8 @@ function ownSlots(processor: Processor | undefined): Slots | undefined {
 export class Attempt extends HeldLease {
   readonly attempt: number;
   readonly job: string;
+  /** See `Dispatch.external_id`. Empty if there is none. */
+  readonly externalId: string;
   readonly dueMs: number;
   readonly createdMs: number;
   /** See `Dispatch.start_by_ms`. */
@@ -124,6 +126,7 @@ export class Attempt extends HeldLease {
     this.number = dispatch.number;
     this.attempt = dispatch.attempt;
     this.job = dispatch.job;
+    this.externalId = dispatch.externalId;
     this.dueMs = dispatch.dueMs;
     this.traceparent = dispatch.traceparent;
     this.timeoutMs = dispatch.timeoutMs;

@@ -17,6 +17,7 @@ import { isAuditedCommand } from '../core/audit/audit-recorder.js';
 import {
   replayRulesArtifacts,
   replayRulesBackfills,
+  replayRulesGateway,
   replayRulesPolicies,
   replayRulesRequests,
   replayRulesSteps,
@@ -98,6 +99,7 @@ export class CommandService {
       checkRules(driver, replayRulesTiming, 'deadlines to start');
     if (request.putJob?.description || request.putJob?.owner)
       checkRules(driver, replayRulesTeam, 'descriptions and owners of jobs');
+    if (request.putJob?.externalId) checkRules(driver, replayRulesGateway, 'external ids of jobs');
     if (request.command === 'signal') checkRules(driver, replayRulesSteps, 'signals');
     const key = requestId === '' ? '' : await commandKey(driver, record, requestId);
     const authored = isAuditedCommand(record.type!) ? { ...record, headers: headersOf(call.peer) } : record;

@@ -2,6 +2,7 @@ import { ErrorCode } from '../../../base/errors.js';
 import { taskd } from '../../../net/wire/generated/messages.js';
 import type { NewRecord } from '../../../storage/batch/record.js';
 import type { Decisions } from './decisions.js';
+import { JobSpread } from './dispatch/external-ids.js';
 import type { App, ReadyQueue } from './dispatch/ready-queue.js';
 import type { Session } from './dispatch/session.js';
 import { HotWriter } from './hot-records.js';
@@ -34,6 +35,7 @@ export class Decider {
   readonly #waiting: RunWaiting;
   readonly #jobs: JobDecider;
   readonly #splitter: Splitter;
+  readonly #spread: JobSpread;
   readonly #allowance: Allowance;
   readonly #writer: HotWriter = new HotWriter();
   /** The earliest time at which a rate-limited app may get another lease. Monotonic clock. */
@@ -50,6 +52,7 @@ export class Decider {
     this.#waiting = waiting;
     this.#jobs = jobs;
     this.#splitter = new Splitter(state, owner);
+    this.#spread = new JobSpread(state, owner.router);
     this.#allowance = allowance;
   }
 
@@ -167,7 +170,7 @@ export class Decider {
       if (app.isolatedMs !== undefined) this.#owner.sessions.limitIsolation(app, this.#monoMs);
       // Leave out queues without a worker, so that the loop below doesn't check them again and again.
       app.open = app.busy.filter((queue) =>
-        queue.route === undefined
+        !this.#owner.router.isNeededFor(queue)
           ? this.#owner.sessions.candidates(queue) > 0
           : this.#owner.router.hasRoom(queue, this.#monoMs) || this.#owner.avoidance.applies(queue, queue.first()),
       );
@@ -188,7 +191,8 @@ export class Decider {
         if (!this.#state.gates.mayLease(queue.suspects.head)) continue;
         const { avoidance, sessions } = this.#owner;
         const row = queue.suspects.head;
-        const among = avoidance.applies(queue, row) ? avoidance.workersFor(queue, row, this.#monoMs) : undefined;
+        const isNarrowed = avoidance.applies(queue, row) || sessions.takesAny(app);
+        const among = isNarrowed ? avoidance.workersFor(queue, row, this.#monoMs) : undefined;
         const session = sessions.pickIdle(queue, this.#monoMs, among);
         if (session === undefined) break;
         if (among !== undefined) avoidance.leased(queue, session, this.#monoMs);
@@ -222,7 +226,8 @@ export class Decider {
           ({ row, session } = placed);
           avoidance.leased(queue, session, this.#monoMs);
         }
-      } else if (queue.route === undefined) session = this.#owner.sessions.pick(queue, this.#monoMs);
+      } else if (this.#owner.sessions.takesAny(app)) session = this.#spread.pick(queue, row, this.#monoMs);
+      else if (queue.route === undefined) session = this.#owner.sessions.pick(queue, this.#monoMs);
       else session = this.#owner.router.pick(queue, runs.policyOf(row)?.key ?? '', this.#monoMs);
       if (session === undefined) {
         app.open.splice(app.open.indexOf(queue), 1);
@@ -277,6 +282,7 @@ export class Decider {
       timeoutMs,
       isGuarded,
     );
+    session.lacks?.leased(queue.processor, this.#monoMs);
     this.#owner.grant(row, queue, session, value);
   }
 }

@@ -1,5 +1,6 @@
 import { taskd } from '../../../net/wire/generated/messages.js';
 import type { StoredRecord } from '../../../storage/batch/record.js';
+import { externalIdOf } from './dispatch/external-ids.js';
 import type { Session } from './dispatch/session.js';
 import type { Replayer } from './replayer.js';
 import { Flag, Trait } from './runs/run-table.js';
@@ -87,6 +88,8 @@ export interface DispatchEffect {
   readonly processor: string;
   /** The job's name, or empty. */
   readonly job: string;
+  /** See `Dispatch.external_id`. */
+  readonly externalId: string | null;
   readonly dueMs: number;
   readonly createdMs: number;
   /** Null if the run has no journal. */
@@ -150,6 +153,7 @@ export function dispatchOf(state: ShardState, row: number, session: Session): Di
     attempt: runs.attempts.get(row) + 1,
     processor: queues.of(row).processor,
     job: jobs.nameAt(runs.job.get(row)),
+    externalId: session.info.anyProcessor === true ? externalIdOf(state, row) : null,
     dueMs: runs.due.get(row),
     createdMs: runs.created.get(row),
     journal: state.journals.of(row)?.head(runs.hasTrait(row, Trait.COMPENSATES)) ?? null,

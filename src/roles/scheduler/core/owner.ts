@@ -90,7 +90,7 @@ export class Owner implements Observer {
     this.sessions = new SessionTable(state, (session) => this.#ends.forgetSession(session));
     this.starts = new Starts(state, this.sessions, this.decisions, effects);
     this.recalls = new Recalls(state, this.sessions, this.starts, effects);
-    this.router = new Router(this.sessions, pickers);
+    this.router = new Router(state, this.sessions, pickers);
     this.avoidance = new Avoidance(state, this.sessions, this.router, effects);
     this.heartbeats = new WorkerHeartbeats(state, this.sessions);
     this.#reports = new PendingReports(state, this.sessions, effects);

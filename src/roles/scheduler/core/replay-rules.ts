@@ -48,6 +48,8 @@ export const replayRulesSteps = 15;
 export const replayRulesTiming: number = timingRules;
 /** Adds the authors of changes, and the description and owner of a job. */
 export const replayRulesTeam = 17;
+/** Adds leases that outlive their worker's process, and the external id of a job. */
+export const replayRulesGateway = 18;
 
 /** The newest rules that this program knows. */
-export const replayRulesNewest: number = replayRulesTeam;
+export const replayRulesNewest: number = replayRulesGateway;

@@ -14,6 +14,7 @@ import {
   replayRulesCheckpoints,
   replayRulesFirst,
   replayRulesFullDisk,
+  replayRulesGateway,
   replayRulesRequests,
   replayRulesTeam,
   replayRulesTiming,
@@ -242,6 +243,7 @@ export class Replayer {
         put.argumentsArtifact = this.#state.hasArtifacts ? put.argumentsArtifact.slice(0, digestTextLength) : '';
         if (!this.#state.hasPolicies) put.policy = put.jobPolicy = null;
         if (this.#state.rules < replayRulesTeam) put.description = put.owner = null;
+        if (this.#state.rules < replayRulesGateway) put.externalId = null;
         return this.#jobs.proposed(put.appId, put.name, { offset, kind: 'put', put });
       }
       case RecordType.JOB_PAUSE:

@@ -165,6 +165,7 @@ export class QueryService {
         workers: workers.map(({ sessionId, ...worker }) => ({
           ...worker,
           processors: [...worker.processors],
+          lacks: [...worker.lacks],
           tags: [...worker.tags],
           peer: driver.sessions.peerOf(sessionId),
         })),

@@ -203,6 +203,7 @@ export function jobView(
     name: job.name,
     description: job.description,
     owner: job.owner,
+    externalId: job.externalId,
     generation: job.generation,
     version: job.version,
     processor: job.processor,

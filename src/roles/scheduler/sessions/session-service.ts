@@ -135,6 +135,7 @@ export class SessionService {
       announces: request.announces,
       readsArtifacts: request.readsArtifacts,
       takesSteps: request.takesSteps,
+      anyProcessor: request.anyProcessor,
     });
     if (!isAccepted) {
       stream.end(this.#deps.notOwner());

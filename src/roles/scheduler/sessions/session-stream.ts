@@ -202,7 +202,7 @@ export class SessionStream {
     for (const dispatch of this.#dispatches) {
       const { job, processor, traceparent, argumentsArtifact } = dispatch;
       bytes += dispatchBytes + (dispatch.arguments?.length ?? 0) + 3 * ((job?.length ?? 0) + (processor?.length ?? 0));
-      bytes += (traceparent?.length ?? 0) + (argumentsArtifact?.length ?? 0);
+      bytes += (traceparent?.length ?? 0) + (argumentsArtifact?.length ?? 0) + 3 * (dispatch.externalId?.length ?? 0);
       if (dispatch.links != null) bytes += linksBytes(dispatch.links);
       if (count > 0 && (bytes > pushBytesMax || count >= pushCountMax)) break;
       count++;

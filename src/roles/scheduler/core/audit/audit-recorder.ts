@@ -97,6 +97,7 @@ function jobValue(job: Job): Value | null {
     ...job.put,
     description: job.description || null,
     owner: job.owner || null,
+    externalId: job.externalId || null,
     dialect: job.dialect,
     paused: job.paused,
     retry: attemptsMax + delaysMs.length > 0 ? { attemptsMax, delaysMs } : null,

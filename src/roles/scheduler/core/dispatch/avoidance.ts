@@ -58,6 +58,7 @@ export class Avoidance {
   reported(row: number, session: Session, report: Report, outcome: number): void {
     const { runs, queues } = this.#state;
     const queue = queues.of(row);
+    if (report.unfit !== true) session.lacks?.found(queue.processor);
     if (outcome === Outcome.OUTCOME_SUCCEEDED || outcome === Outcome.OUTCOME_DETACHED) {
       this.health.succeeded(session, queue, runs.attempts.get(row) > 0);
       return;
@@ -95,10 +96,14 @@ export class Avoidance {
   /** Learns from a report with `unfit`. Returns true if another worker should try the run, and no attempt counts. */
   passOn(row: number, session: Session, report: Report, monoMs: number): boolean {
     const queue = this.#state.queues.of(row);
+    if (session.lacks !== undefined && !session.names(queue)) {
+      // Like any run whose processor no worker has, this one waits for a worker that has it.
+      return session.lacks.note(queue.processor, report.error ?? '', monoMs) && !queue.route?.worker;
+    }
     const unfit = queue.route?.worker ? undefined : this.#failures.unfit(row, session.info.workerId);
     if (unfit === undefined) return false;
     const hasOther = this.#router.responsive(queue, monoMs).some(({ info }) => !unfit.includes(info.workerId));
-    if (!hasOther && !this.#mayReconnect(monoMs)) return false;
+    if (!hasOther && !this.#router.mayReconnect(monoMs)) return false;
     this.health.failed(session, queue, report, []);
     return true;
   }
@@ -188,7 +193,7 @@ export class Avoidance {
     const isLast = runs.attempts.get(row) + 1 >= specs.at(runs.spec.get(row)).attemptsMax;
     const waitedMs = failures === undefined ? 0 : monoMs - (failures.soughtMs ??= monoMs);
     const hasRoom = (session: Session): boolean => router.hasRoomAt(session, queue, monoMs);
-    const mayCome = this.#mayReconnect(monoMs);
+    const mayCome = this.#router.mayReconnect(monoMs);
 
     let among = workers;
     if (failures !== undefined && failures.unfit.length > 0) {
@@ -217,11 +222,6 @@ export class Avoidance {
     // A long queue is no reason to risk a last attempt on a worker of which nothing is known, as after a takeover.
     const isSafe = (session: Session): boolean => !isLast || session.standings.has(queue.processor);
     return isPatient ? others : among.filter(isSafe);
-  }
-
-  /** True just after a takeover, when more workers may be about to connect. */
-  #mayReconnect(monoMs: number): boolean {
-    return this.#state.ownership.generation > 1 && !this.#router.isSettled(monoMs);
   }
 
   /** The standing that keeps a run from this worker. A doubt alone doesn't move a run with a sticky strategy. */

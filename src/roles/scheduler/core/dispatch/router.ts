@@ -3,6 +3,7 @@ import { describeThrown } from '../../../../base/thrown.js';
 import type { Picker } from '../../../../discovery/picker.js';
 import type { WorkerCandidate } from '../../../../discovery/plugin.js';
 import { pluginPrefix } from '../../../../net/wire/policy-rules.js';
+import type { ShardState } from '../shard-state.js';
 import type { ReadyQueue } from './ready-queue.js';
 import type { Route } from './route.js';
 import type { Session } from './session.js';
@@ -16,21 +17,27 @@ const pickersMax = 10_000;
 interface Choice {
   /** The `SessionTable.version` for which `sessions` was computed. */
   version: number;
-  /** The sessions that match the queue's route, best first. */
+  /** The sessions that name the queue's processor and match its route, best first. */
   sessions: Session[];
+  /** The same for the sessions that take any processor. */
+  standIns: Session[];
   /** Why the picker chose no worker, or empty. */
   problem: string;
 }
 
 /**
- * Chooses the worker for a run whose ready queue has a route. Other queues use `SessionTable.pick`, unless
- * the run avoids some workers (see avoidance.ts).
+ * Chooses the worker for a run whose ready queue has a route, or whose app has a worker that takes any processor. Other
+ * queues use `SessionTable.pick`, unless the run avoids some workers (see avoidance.ts).
+ *
+ * A worker that takes any processor is a *stand-in*. It counts only while no connected worker names the processor, and
+ * while it is not known to lack it (see lacks.ts).
  *
  * `consistent-hash` and `failover` are *sticky*: they rank the workers, and a run waits for the top-ranked one even if
  * it is busy. Other strategies choose among the workers that have room for another lease. All strategies prefer workers
  * in the route's zone.
  */
 export class Router {
+  readonly #state: ShardState;
   readonly #sessions: SessionTable;
   readonly #pickers: PickerSource;
   /** Cached pickers, by app, processor and route. Routes that differ only in `Route.bucket` share one picker. */
@@ -38,7 +45,8 @@ export class Router {
   #settledMs = 0;
   readonly #choices = new WeakMap<ReadyQueue, Choice>();
 
-  constructor(sessions: SessionTable, pickers: PickerSource) {
+  constructor(state: ShardState, sessions: SessionTable, pickers: PickerSource) {
+    this.#state = state;
     this.#sessions = sessions;
     this.#pickers = pickers;
   }
@@ -52,19 +60,34 @@ export class Router {
     return monoMs >= this.#settledMs;
   }
 
+  /** True just after a takeover, when more workers may be about to connect. */
+  mayReconnect(monoMs: number): boolean {
+    return this.#state.ownership.generation > 1 && !this.isSettled(monoMs);
+  }
+
+  /** False if `SessionTable.pick` can choose the workers of this queue. */
+  isNeededFor(queue: ReadyQueue): boolean {
+    return queue.route !== undefined || this.#sessions.takesAny(queue.app);
+  }
+
+  /** The connected stand-ins for a queue, including those that lack its processor. */
+  standIns(queue: ReadyQueue): Session[] {
+    return this.#choice(queue).standIns.filter(isServing);
+  }
+
   /** The connected workers that may get the runs of a queue, busy or not. */
   serving(queue: ReadyQueue): Session[] {
-    return this.#choice(queue).sessions.filter(({ isCurrent, isDraining }) => isCurrent && !isDraining);
+    return this.#eligible(queue).filter(isServing);
   }
 
   /** Those of `serving` that answer, best first. */
   responsive(queue: ReadyQueue, monoMs: number): Session[] {
-    return this.#choice(queue).sessions.filter((session) => this.#sessions.isResponsive(session, monoMs));
+    return this.#eligible(queue).filter((session) => this.#sessions.isResponsive(session, monoMs));
   }
 
   hasRoom(queue: ReadyQueue, monoMs: number): boolean {
     if (isSticky(queue.route)) return this.pick(queue, '', monoMs) !== undefined;
-    return this.#choice(queue).sessions.some((session) => this.hasRoomAt(session, queue, monoMs));
+    return this.#eligible(queue).some((session) => this.hasRoomAt(session, queue, monoMs));
   }
 
   /** Returns the session for the run with this key, or undefined if the run must wait. `among` is a part of `responsive`. */
@@ -75,7 +98,7 @@ export class Router {
       const first = this.sticky(queue, monoMs, among);
       return first !== undefined && this.hasRoomAt(first, queue, monoMs) ? first : undefined;
     }
-    let free = (among ?? choice.sessions).filter((session) => this.hasRoomAt(session, queue, monoMs));
+    let free = (among ?? this.#eligible(queue)).filter((session) => this.hasRoomAt(session, queue, monoMs));
     if (route?.zone && free[0]?.info.zone === route.zone) free = free.filter(({ info }) => info.zone === route.zone);
     if (free.length === 0) return undefined;
     if (!route?.strategy) return free.reduce((least, session) => (session.rank < least.rank ? session : least));
@@ -85,7 +108,7 @@ export class Router {
   /** For a sticky strategy, the session that gets the runs of the queue now. */
   sticky(queue: ReadyQueue, monoMs: number, among?: readonly Session[]): Session | undefined {
     if (!isSticky(queue.route) || !this.isSettled(monoMs)) return undefined;
-    return (among ?? this.#choice(queue).sessions).find((session) => this.#sessions.isResponsive(session, monoMs));
+    return (among ?? this.#eligible(queue)).find((session) => this.#sessions.isResponsive(session, monoMs));
   }
 
   /** Why the strategy of a queue doesn't work, or empty. */
@@ -142,20 +165,37 @@ export class Router {
     return this.#made.get(key);
   }
 
+  /** The sessions among which the queue's strategy chooses, best first. */
+  #eligible(queue: ReadyQueue): Session[] {
+    const { sessions, standIns } = this.#choice(queue);
+    if (standIns.length === 0 || sessions.some(isServing)) return sessions;
+    // No other worker can take these runs, so they fail at once with this worker's error.
+    if (queue.route?.worker) return standIns;
+    const { monoMs } = this.#state.logClock;
+    // The worker that names the processor may not have reconnected yet.
+    if (this.mayReconnect(monoMs) || this.#sessions.blocked.isAwaitedFor(queue, monoMs)) return sessions;
+    return standIns.filter(({ lacks }) => lacks!.mayGet(queue.processor, monoMs));
+  }
+
   #choice(queue: ReadyQueue): Choice {
     let choice = this.#choices.get(queue);
-    if (choice === undefined) this.#choices.set(queue, (choice = { version: -1, sessions: [], problem: '' }));
+    if (choice === undefined)
+      this.#choices.set(queue, (choice = { version: -1, sessions: [], standIns: [], problem: '' }));
     if (choice.version === this.#sessions.version) return choice;
     const { route } = queue;
     const ranked = [...this.#sessions.attached()]
       .filter((session) => session.serves(queue))
       .map((session) => ({ session, rank: rankOf(session, route) }));
     ranked.sort((a, b) => a.rank - b.rank || (a.session.info.workerId < b.session.info.workerId ? -1 : 1));
-    choice.sessions = ranked.map(({ session }) => session);
+    const all = ranked.map(({ session }) => session);
+    choice.sessions = all.filter((session) => session.names(queue));
+    choice.standIns = all.filter((session) => !session.names(queue));
     choice.version = this.#sessions.version;
     return choice;
   }
 }
+
+const isServing = ({ isCurrent, isDraining }: Session): boolean => isCurrent && !isDraining;
 
 export const isSticky = (route: Route | undefined): boolean =>
   route?.strategy === 'consistent-hash' || route?.strategy === 'failover';

@@ -27,6 +27,8 @@ export class SessionTable {
   readonly #byId: Map<number, Session> = new Map<number, Session>();
   readonly #byIndex: (Session | undefined)[] = [undefined];
   readonly #countByApp: Map<number, number> = new Map<number, number>();
+  /** The same for the sessions that take any processor. */
+  readonly #anyByApp: Map<number, number> = new Map<number, number>();
   readonly #free: number[] = [];
   readonly #current: Map<string, Session> = new Map<string, Session>();
   /** For each ready queue, the sessions that serve it and can accept more runs. */
@@ -71,7 +73,8 @@ export class SessionTable {
     const session = new Session(index, info, worker, served);
     this.#byIndex[index] = session;
     this.#byId.set(info.sessionId, session);
-    this.#countByApp.set(info.appId, (this.#countByApp.get(info.appId) ?? 0) + 1);
+    addTo(this.#countByApp, info.appId, 1);
+    if (info.anyProcessor === true) addTo(this.#anyByApp, info.appId, 1);
     this.version++;
     const key = `${info.appId}/${info.workerId}`;
     const previous = this.#current.get(key);
@@ -92,9 +95,8 @@ export class SessionTable {
     session.isClosed = true;
     session.isClosedByWorker = isClosedByWorker;
     if (this.#byId.delete(session.info.sessionId)) {
-      const count = this.#countByApp.get(session.info.appId)! - 1;
-      if (count === 0) this.#countByApp.delete(session.info.appId);
-      else this.#countByApp.set(session.info.appId, count);
+      addTo(this.#countByApp, session.info.appId, -1);
+      if (session.info.anyProcessor === true) addTo(this.#anyByApp, session.info.appId, -1);
     }
     this.version++;
     const key = `${session.info.appId}/${session.info.workerId}`;
@@ -118,6 +120,11 @@ export class SessionTable {
   /** The ids of the apps that have attached sessions. */
   appIds(): IterableIterator<number> {
     return this.#countByApp.keys();
+  }
+
+  /** True if one of the app's attached sessions takes any processor. */
+  takesAny(app: App): boolean {
+    return this.#anyByApp.size > 0 && this.#anyByApp.has(app.id);
   }
 
   /** All attached sessions, and closed ones that still hold leases. */
@@ -323,9 +330,16 @@ export class SessionTable {
     }
     this.#byId.clear();
     this.#countByApp.clear();
+    this.#anyByApp.clear();
     this.version++;
     this.#byIndex.length = 1;
     this.#free.length = 0;
     this.#current.clear();
   }
+}
+
+function addTo(counts: Map<number, number>, appId: number, change: number): void {
+  const count = (counts.get(appId) ?? 0) + change;
+  if (count === 0) counts.delete(appId);
+  else counts.set(appId, count);
 }

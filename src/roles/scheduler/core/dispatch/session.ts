@@ -2,6 +2,7 @@ import type { taskd } from '../../../../net/wire/generated/messages.js';
 import { RunList } from '../runs/run-list.js';
 import type { RunTable } from '../runs/run-table.js';
 import { Credit } from './credit.js';
+import { Lacks } from './lacks.js';
 import type { ReadyQueue } from './ready-queue.js';
 import type { Stall } from './stall.js';
 import type { Standing } from './standing.js';
@@ -30,6 +31,8 @@ export interface SessionInfo {
   readonly readsArtifacts?: boolean;
   /** The worker accepts runs whose journal has entries. */
   readonly takesSteps?: boolean;
+  /** The worker can't list its processors, so it is tried for all that no other worker names. See lacks.ts. */
+  readonly anyProcessor?: boolean;
   /** The worker's share of the leases relative to other workers, from 1 to 10,000. 0 means 100. */
   readonly weight: number;
   readonly zone?: string;
@@ -81,6 +84,8 @@ export class Session {
   readonly leases: RunList = new RunList();
   /** How the worker does with each processor. See worker-health.ts. */
   readonly standings: Map<string, Standing> = new Map<string, Standing>();
+  /** Undefined unless the worker takes any processor. */
+  readonly lacks: Lacks | undefined;
   isReady = false;
   isDraining = false;
   isClosed = false;
@@ -145,6 +150,7 @@ export class Session {
     this.info = info;
     this.worker = worker;
     this.queues = queues;
+    this.lacks = info.anyProcessor === true ? new Lacks() : undefined;
     this.inHeap = new Uint8Array(queues.length);
     const { capacity, slots, processorSlots, announces } = info;
     this.#credit = new Credit(Math.min(slots || capacity, capacity), capacity);
@@ -161,6 +167,17 @@ export class Session {
 
   /** True if the worker may get the runs of this queue. */
   serves(queue: ReadyQueue): boolean {
+    return this.names(queue) || (this.lacks !== undefined && this.#mayTry(queue));
+  }
+
+  #mayTry(queue: ReadyQueue): boolean {
+    const { app, needsArtifacts, route } = queue;
+    if (app.id !== this.info.appId || route?.steps !== undefined) return false;
+    return (!needsArtifacts || this.info.readsArtifacts === true) && isOnRoute(this.info, queue);
+  }
+
+  /** Like `serves`, but only if the worker has listed the queue's processor. */
+  names(queue: ReadyQueue): boolean {
     if (queue.route === undefined) return this.queues.includes(queue);
     if (queue.route.steps !== undefined && this.info.takesSteps !== true) return false;
     return (!queue.needsArtifacts || this.info.readsArtifacts === true) && offers(this.info, queue);
@@ -266,10 +283,13 @@ export class Session {
 
 /** True if the worker has the app, the processor, the tags and the id that the queue's runs ask for. */
 export function offers(
-  { appId, workerId, processors, tags = [] }: Pick<SessionInfo, 'appId' | 'workerId' | 'processors' | 'tags'>,
-  { route, app, processor }: ReadyQueue,
+  worker: Pick<SessionInfo, 'appId' | 'workerId' | 'processors' | 'tags'>,
+  queue: ReadyQueue,
 ): boolean {
-  if (appId !== app.id || !processors.includes(processor)) return false;
+  return worker.appId === queue.app.id && worker.processors.includes(queue.processor) && isOnRoute(worker, queue);
+}
+
+function isOnRoute({ workerId, tags = [] }: Pick<SessionInfo, 'workerId' | 'tags'>, { route }: ReadyQueue): boolean {
   if (route === undefined) return true;
   return (route.worker === '' || route.worker === workerId) && route.tags.every((tag) => tags.includes(tag));
 }

@@ -39,10 +39,12 @@ export function jobRunProblem(message: taskd.JobRun, isOverlapping: boolean): st
   return 'the job has as many unfinished runs as its overlap setting allows (by default, one running and one waiting): try again later';
 }
 
-/** True if `put` changes the description or the owner of a job that is in force, and not its schedule. */
+/** True if `put` changes a label of a job that is in force, and not its schedule. */
 function isRelabelling(job: Job, put: taskd.JobPut, dialect: taskd.CronDialect): boolean {
   const hasSameLabels =
-    (put.description ?? job.description) === job.description && (put.owner ?? job.owner) === job.owner;
+    (put.description ?? job.description) === job.description &&
+    (put.owner ?? job.owner) === job.owner &&
+    (put.externalId ?? job.externalId) === job.externalId;
   if (hasSameLabels || !job.isInForce) return false;
   return dialect === job.dialect && (put.paused || job.isHeld) === job.paused && isSameSchedule(put, job.put!);
 }

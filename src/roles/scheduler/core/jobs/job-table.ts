@@ -48,7 +48,8 @@ export class Job {
   #arguments = '';
   description = '';
   owner = '';
-  /** The `searchText` of the name and of each label, one on a line. */
+  externalId = '';
+  /** The `searchText` of the name, the description and the owner, one on a line. */
   searched = '';
   /** The `jobPolicy` of `put`. */
   policy: taskd.JobPolicy = noJobPolicy;
@@ -158,8 +159,14 @@ export class Job {
 
   /** `put` with the job's arguments and labels. */
   get wholePut(): taskd.JobPut.$Properties {
-    const { put, description, owner } = this;
-    return { ...put, arguments: this.arguments, description: description || null, owner: owner || null };
+    const { put, description, owner, externalId } = this;
+    return {
+      ...put,
+      arguments: this.arguments,
+      description: description || null,
+      owner: owner || null,
+      externalId: externalId || null,
+    };
   }
 
   /** Number of its unfinished runs. */
@@ -306,6 +313,7 @@ export class JobTable {
     job.arguments = put.arguments;
     job.description = put.description ?? job.description;
     job.owner = put.owner ?? job.owner;
+    job.externalId = put.externalId ?? job.externalId;
     job.searched = [job.name, job.description, job.owner].filter(Boolean).map(searchText).join('\n');
     job.put = this.#shared(put);
     job.policy = jobPolicyOf(job.put);
@@ -421,6 +429,7 @@ export class JobTable {
     arguments: _arguments,
     description: _description,
     owner: _owner,
+    externalId: _externalId,
     expectedVersion: _version,
     isPausedCopied: _copied,
     ...settings

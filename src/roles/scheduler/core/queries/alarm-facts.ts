@@ -184,8 +184,9 @@ export class AlarmFacts {
     for (const [queue, waiting] of found) {
       if (queue.isPaused) continue;
       const { pauses } = queue.app;
-      const hasSession =
-        queue.route === undefined ? served.has(queue) : this.#owner.router.serving(queue).some(isWorking);
+      const hasSession = this.#owner.router.isNeededFor(queue)
+        ? this.#owner.router.serving(queue).some(isWorking)
+        : served.has(queue);
       yield {
         appId: queue.app.id,
         processor: queue.processor,

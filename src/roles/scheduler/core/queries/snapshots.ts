@@ -51,6 +51,7 @@ export interface JobSnapshot {
   readonly appId: number;
   readonly name: string;
   readonly description: string;
+  readonly externalId: string;
   readonly owner: string;
   /** Offset of the JobPut that created the job. */
   readonly generation: number;
@@ -130,6 +131,9 @@ export interface WorkerSnapshot {
   /** Number of leases that the worker has started. */
   readonly busy: number;
   readonly processors: readonly string[];
+  readonly anyProcessor: boolean;
+  /** See lacks.ts. */
+  readonly lacks: readonly string[];
   readonly tags: readonly string[];
   readonly zone: string;
   readonly heldBack: taskd.HeldBack.$Properties[];

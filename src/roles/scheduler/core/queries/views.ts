@@ -368,6 +368,8 @@ export class Views {
         slots: Math.min(info.slots || capacity, capacity),
         busy: this.#owner.starts.startedBy(session),
         processors,
+        anyProcessor: info.anyProcessor === true,
+        lacks: session.lacks?.names(this.#owner.monoMs) ?? [],
         tags,
         zone,
         heldBack: heldBack(session).map(([processor, { failuresInRow, heldSinceMs, error }]) => ({
@@ -482,6 +484,7 @@ export class Views {
       name: job.name,
       description: job.description,
       owner: job.owner,
+      externalId: job.externalId,
       generation: job.generation,
       version: job.version,
       processor: put.processor,

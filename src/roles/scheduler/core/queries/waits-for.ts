@@ -1,6 +1,7 @@
 /** Describes what an unfinished run is waiting for. Each text completes the phrase "waits for …". */
 
 import { taskd } from '../../../../net/wire/generated/messages.js';
+import { pauseMsMax } from '../dispatch/lacks.js';
 import { wholeApp } from '../dispatch/pauses.js';
 import type { ReadyQueue } from '../dispatch/ready-queue.js';
 import { isSuspect } from '../dispatch/ready-queue.js';
@@ -101,6 +102,7 @@ function workerText({ runs, queues, logClock }: ShardState, owner: Owner, row: n
   if (serving.length === 0 && queue.route?.steps !== undefined) {
     return `a worker with ${needsText(queue)} that can go on after stored steps; none is connected (workers of older releases can't)`;
   }
+  if (serving.length === 0 && router.standIns(queue).length > 0) return standInText(owner, queue);
   if (serving.length === 0 && queue.needsArtifacts) {
     return `a worker with ${needsText(queue)} that reads artifacts, because the arguments are stored as an artifact; none is connected (workers of older releases can't read artifacts)`;
   }
@@ -122,6 +124,18 @@ function workerText({ runs, queues, logClock }: ShardState, owner: Owner, row: n
   const chosen = router.sticky(queue, monoMs)?.info.workerId;
   const where = chosen === undefined ? `one of ${serving.length} workers` : `worker ${chosen}`;
   return `a free slot at ${where}; ${queue.size} runs are ready for ${queue.processor}${deadlockText(serving)}`;
+}
+
+/** For a queue that none of the workers that take any processor may get now. */
+function standInText({ router, monoMs }: Owner, queue: ReadyQueue): string {
+  if (router.mayReconnect(monoMs)) return 'the workers to reconnect after a change of scheduler';
+  const standIns = router.standIns(queue);
+  const { info, lacks } = standIns[0]!;
+  const who =
+    standIns.length === 1
+      ? `${info.workerId} lacks it, and is`
+      : `all ${standIns.length} workers that take any processor lack it, and are`;
+  return `a worker with ${needsText(queue)}; ${who} asked again within ${pauseMsMax / 1_000} s: ${lacks!.errorOf(queue.processor)}`;
 }
 
 function deadlockText(sessions: readonly Session[]): string {
