@@ -318,6 +318,22 @@ export class LeaseCore<L extends HeldLease> {
   }
 
   /**
+   * Takes a lease whose attempt is running already, even if no slot is free. Such a lease must never be returned. Returns
+   * false if the worker has it.
+   */
+  adopted(lease: L): boolean {
+    if (this.#currentFolder.byToken.has(lease.token)) return false;
+    this.#currentFolder.byToken.set(lease.token, lease);
+    lease.folder = this.#currentFolder;
+    lease.mark = this.#currentFolder.mark;
+    lease.phase = LeasePhase.RUNNING;
+    this.#runningCount++;
+    this.#slots.used++;
+    this.#slotQueueOf(lease).slots.used++;
+    return true;
+  }
+
+  /**
    * Returns the next lease to start now. Returns undefined if no lease is waiting, no slot is free, or the session must
    * not start runs. With `isSerial`, also if the next lease is guarded: later leases then don't overtake it.
    */
@@ -352,11 +368,11 @@ export class LeaseCore<L extends HeldLease> {
   }
 
   /** Returns the guarded leases whose start confirmation must now be requested from the owner. */
-  takeBeginning(nowMs: number): L[] {
+  takeBeginning(nowMs: number, isReady?: (lease: L) => boolean): L[] {
     if (this.#beginning.length === 0 || !this.#isClaimed) return [];
     this.#beginning = this.#beginning.filter(({ phase }) => phase === LeasePhase.BEGINNING);
-    const due = this.#beginning.filter(
-      ({ requestedMs }) => requestedMs === undefined || nowMs - requestedMs >= beginAgainMs,
+    const due = this.#beginning.filter((lease) =>
+      lease.requestedMs === undefined ? isReady?.(lease) !== false : nowMs - lease.requestedMs >= beginAgainMs,
     );
     for (const lease of due) lease.requestedMs = nowMs;
     return due;
@@ -466,6 +482,11 @@ export class LeaseCore<L extends HeldLease> {
       const isFull = this.#slots.isFull || this.#slotQueueOf(lease).slots.isFull;
       return isFull ? nowMs - lease.arrivedMs >= queuedMsMax : isStuck(lease, nowMs);
     });
+  }
+
+  /** Like `takeStuck`, for the guarded leases that `isReady` of `takeBeginning` has refused for too long. */
+  takeUnready(nowMs: number): L[] {
+    return this.#forgetAll(LeasePhase.BEGINNING, (lease) => lease.requestedMs === undefined && isStuck(lease, nowMs));
   }
 
   /** Stops accepting leases. Removes and returns the queued leases, which the caller must hand back to the owner. */

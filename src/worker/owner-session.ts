@@ -10,11 +10,12 @@
  * restored from a backup.
  */
 
-import { ErrorCode, errorCodeName, isTaskdError, mayRepeat } from '../base/errors.js';
+import { ErrorCode, errorCodeName, isTaskdError, mayRepeat, notReady } from '../base/errors.js';
 import { isTokenRefused, isUnverifiedServer } from '../base/unverified.js';
 import { confirmMarks } from '../link/log-mark.js';
 import { appFields } from '../link/schedulers.js';
 import { LoopSignals } from '../link/watchdog/loop-signals.js';
+import { adoptionRules, adoptionRulesMissing } from '../model/adoption.js';
 import { pauseLimitMs } from '../net/rpc/backoff.js';
 import type { ClientStream } from '../net/rpc/caller.js';
 import type { taskd } from '../net/wire/generated/messages.js';
@@ -42,6 +43,8 @@ const answerLateMs = 500;
 const lookAgainMs = 200;
 const backoffMinMs = 20;
 const backoffMaxMs = 1_000;
+/** How often a standby asks for the session. See adoption.ts. */
+const standbyMs = 1_000;
 /** Delay before the first warning that the worker has no session. Also the minimum time between two such warnings. */
 const reportMs = 500;
 /** Maximum backoff after the cluster rejects the worker's token. It is long because the fix needs an operator. */
@@ -69,6 +72,8 @@ export interface WorkerProfile {
   readonly takesSteps?: boolean;
   /** See `AttachRequest.any_processor`. */
   readonly takesAny?: boolean;
+  /** See `AttachRequest.adopter`. */
+  readonly adopter?: number;
 }
 
 export interface SessionEvents {
@@ -89,6 +94,10 @@ export interface SessionEvents {
   extraShards(shards: readonly number[]): void;
   /** The session has ended. Discard its unsent messages, so that they don't go out on the next session. */
   ended(): void;
+  /** For an adopter: another process has the worker's session. */
+  standsBy(): void;
+  /** See `ClaimRequest.unstarted`. */
+  unstarted(): number[];
   trouble(error: unknown, message: string, fields: object): void;
   /**
    * The worker's first session was refused, because the access token is invalid or lacks a right. If this callback is
@@ -285,6 +294,12 @@ export class OwnerSession {
       this.#events.refused(error as Error);
       return;
     }
+    if (this.#profile.adopter !== undefined && isTaskdError(error, ErrorCode.CONFLICT)) {
+      this.#failures = 0;
+      this.#events.standsBy();
+      this.#retryAfter(standbyMs);
+      return;
+    }
     const isRefused = isTokenRefused(error);
     const limit = isRefused ? refusedMs : pauseLimitMs(backoffMinMs, backoffMaxMs, this.#failures);
     this.#failures++;
@@ -298,6 +313,10 @@ export class OwnerSession {
       this.#hasReported = true;
       this.#events.trouble(error, 'no session with a scheduler; trying again', fields);
     }
+    this.#retryAfter(delayMs);
+  }
+
+  #retryAfter(delayMs: number): void {
     this.#retry = this.#runtime.clock.timer(delayMs, () => {
       this.#retry = undefined;
       this.connect();
@@ -307,6 +326,9 @@ export class OwnerSession {
   async #open(): Promise<void> {
     const location = await this.#link.locate();
     if (this.#isClosed) return;
+    const { adopter } = this.#profile;
+    // An older scheduler would take an adopter for an ordinary worker.
+    if (adopter !== undefined && (location.rules ?? 0) < adoptionRules) throw notReady(adoptionRulesMissing, 1_000);
     this.#location = location;
     this.#core.follow(location.jobsTopicId);
     const connection = await this.#link.dial(location.owner);
@@ -351,6 +373,7 @@ export class OwnerSession {
         takesSteps,
         anyProcessor: this.#profile.takesAny === true,
         processorSlots: [...processorSlots],
+        ...(adopter === undefined ? {} : { adopter }),
       },
       pushCredit,
       {
@@ -365,6 +388,7 @@ export class OwnerSession {
       incarnation,
       running: [...lists.running],
       unreported: [...lists.unreported],
+      ...(adopter === undefined ? {} : { unstarted: this.#events.unstarted() }),
       acknowledgedOffset: lists.acknowledgedOffset ?? null,
     });
     if (this.#core.isDraining) this.drain();
@@ -393,7 +417,8 @@ export class OwnerSession {
       : 'none';
     this.skipsTime = message.skipsTime;
     this.#unwatch();
-    if (message.sessionKey !== 0) {
+    // An adopter whose event loop is blocked must lose its session to a standby.
+    if (message.sessionKey !== 0 && adopter === undefined) {
       signals.heartbeat(this.#runtime.clock.monotonicMs());
       const { processors, tags = [] } = this.#profile;
       const watched = { key: message.sessionKey, incarnation, processors: [...processors], tags: [...tags] };

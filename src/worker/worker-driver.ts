@@ -20,6 +20,7 @@ import { taskd } from '../net/wire/generated/messages.js';
 import { beginLeases, reports, returnLeases } from '../net/wire/methods.js';
 import type { Clock, Timer } from '../runtime/clock.js';
 import type { Runtime } from '../runtime/runtime.js';
+import { type Adoption, NotedAttempts } from './adoption.js';
 import { Attempt } from './attempts/attempt.js';
 import { AttemptArtifacts } from './attempts/attempt-artifacts.js';
 import { type AttemptRules, AttemptRunner } from './attempts/attempt-runner.js';
@@ -60,7 +61,7 @@ const transferGraceMs = 30_000;
 const callerGraceMs = 500;
 
 export interface WorkerDriverOptions
-  extends Omit<WorkerProfile, 'processors' | 'processorSlots' | 'takesAny'>,
+  extends Omit<WorkerProfile, 'processors' | 'processorSlots' | 'takesAny' | 'adopter'>,
     AttemptRules {
   /** The app's name. Without it, the worker detects no slot deadlock. */
   readonly app?: string;
@@ -85,6 +86,8 @@ export interface WorkerDriverOptions
    * It returns false for an attempt of another shard.
    */
   readonly sessionEnded?: (withdraw: (attempt: Attempt) => boolean) => void;
+  /** For a worker outside this process. `incarnation` and `takesSteps` are then ignored. */
+  readonly adoption?: Adoption;
 }
 
 type State = 'idle' | 'working' | 'draining' | 'stopped';
@@ -119,6 +122,11 @@ export class WorkerDriver {
   readonly #waits: Waits;
   #drained: Promise<void> | undefined;
   #offlineTicks = 0;
+  /** Undefined without the option `adoption`. */
+  readonly #noted: NotedAttempts | undefined;
+  /** True from the answer to a claim until another process is found to have the session. */
+  #hasAdopted = false;
+  #isReleased = false;
 
   /** `home` is given only for the driver of an extra shard. */
   constructor(runtime: Runtime, link: OwnerLink, options: WorkerDriverOptions, home?: WorkerDriver) {
@@ -161,9 +169,12 @@ export class WorkerDriver {
       leaseLost: (attempt) => this.#runner.stop(attempt, 'lease-lost'),
     });
     this.#pools = home ? [] : [...options.processors.values()].filter((each) => each instanceof ProcessorPool);
+    this.#noted = options.adoption && new NotedAttempts(options.adoption);
+    const adopter = options.adoption && 1 + Buffer.from(runtime.random.bytes(6)).readUIntBE(0, 6);
     const profile = {
       ...options,
       takesAny: options.anyProcessor !== undefined,
+      ...(adopter === undefined ? {} : { adopter, incarnation: 0, takesSteps: false }),
       processors: [...options.processors.keys()],
       processorSlots: [...options.processors.values()].map((each) =>
         each instanceof ProcessorPool ? each.slots.limit : 0,
@@ -173,6 +184,8 @@ export class WorkerDriver {
       pushed: (push, location) => this.#pushed(push, location),
       claimed: (gone, takesArtifacts) => {
         artifacts.mayStore = takesArtifacts;
+        this.#hasAdopted = true;
+        this.#noted?.claimed();
         for (const attempt of gone) this.#runner.stop(attempt, 'lease-lost');
         for (const { resolve } of this.#attached.splice(0)) resolve();
         this.#planPump();
@@ -195,7 +208,15 @@ export class WorkerDriver {
         this.#returned = [];
         for (const attempt of this.#begun.splice(0)) this.#core.drop(attempt);
         options.sessionEnded?.((attempt) => this.#runner.withdraw(attempt));
+        this.#noted?.sessionEnded();
       },
+      standsBy: () => {
+        // The process that has the home shard's session needs those of the extra shards too.
+        if (this.#isHome) this.#shards.follow([]);
+        for (const driver of this.#extra()) driver.#session.rest(true);
+        for (const driver of [this, ...this.#extra()]) driver.#leave();
+      },
+      unstarted: () => this.#noted?.unstarted ?? [],
       trouble: (error, message, fields) => this.events.trouble(error, message, fields),
       refused: home ? undefined : (error) => this.#failStart(error),
     });
@@ -335,11 +356,50 @@ export class WorkerDriver {
       this.#returnLease(attempt);
     }
     for (const waiting of this.#core.stop()) this.#returnLease(waiting);
+    this.#noted?.sweep();
     this.#steps.suspendLingering();
     this.#runner.abandonAll();
     for (const pool of this.#pools) pool.close();
     this.#flush();
     this.#waits.check();
+  }
+
+  /**
+   * For the option `adoption`: stops the worker, and leaves its begun attempts to the next process. Waits at most
+   * `handBackMs` for the last reports and log lines.
+   */
+  async release(): Promise<void> {
+    const drivers = this.#shards.all;
+    for (const driver of drivers) {
+      driver.#isReleased = true;
+      driver.#session.drain();
+      driver.#leave();
+      driver.#abandon();
+    }
+    const isSent = (driver: WorkerDriver): boolean => driver.#core.isIdle && driver.#logs.isEmpty;
+    await Promise.all(drivers.map((driver) => driver.#waits.until(() => isSent(driver), handBackMs)));
+    await this.stop();
+  }
+
+  /** Forgets the running attempts without reports, because another process adopts them. */
+  #leave(): void {
+    this.#hasAdopted = false;
+    for (const attempt of [...this.#core.held()]) {
+      if (this.#begun.includes(attempt) || !this.#runner.withdraw(attempt)) continue;
+      attempt.isReleased = true;
+      attempt.stop('worker-stops');
+      this.#runner.artifacts.ended(attempt);
+      this.#logs.ended(attempt);
+    }
+    this.#waits.check();
+  }
+
+  /**
+   * For the option `adoption`: true while the attempt's session is valid. A process that was paused may have lost it to a
+   * standby, so check this right before each request that starts or stops work.
+   */
+  holds(attempt: Attempt): boolean {
+    return isRunning(attempt) && this.#shards.of(attempt.shard).#core.isValid(this.#runtime.clock.monotonicMs());
   }
 
   #extra(): readonly WorkerDriver[] {
@@ -365,7 +425,8 @@ export class WorkerDriver {
     this.#tick = this.#runtime.clock.timer(tickMs, () => {
       const now = this.#runtime.clock.monotonicMs();
       this.#pace.timerFired(dueMs, now);
-      this.#session.rest(!this.#shards.isWanted(this) && this.#core.isIdle && this.#logs.isEmpty);
+      const standsBy = this.#noted !== undefined && !this.#shards.all[0]!.#hasAdopted;
+      this.#session.rest(!this.#shards.isWanted(this) && (standsBy || (this.#core.isIdle && this.#logs.isEmpty)));
       // A worker that may not start runs reports itself as full, so that the owner prefers other workers.
       const isBlocked = this.#options.mayStart?.() === false;
       this.#deadlock.tick(now);
@@ -384,6 +445,7 @@ export class WorkerDriver {
 
   #returnStuck(now: number): void {
     for (const stuck of this.#core.takeStuck(now)) this.#returnLease(stuck);
+    if (this.#noted !== undefined) for (const unready of this.#core.takeUnready(now)) this.#returnLease(unready);
     // Keep the first, so that runs start even if each confirmation is slow.
     for (const attempt of this.#begun.splice(1).filter(isRunning)) {
       if (!isStuck(attempt, now)) this.#begun.push(attempt);
@@ -418,6 +480,7 @@ export class WorkerDriver {
   #pushed(push: taskd.SessionPush, { shard }: AppLocation): void {
     const now = this.#runtime.clock.monotonicMs();
     if (push.acknowledged.length > 0) this.#core.acknowledged(push.acknowledged, push.acknowledgedOffset);
+    if (this.#noted !== undefined) this.#endedElsewhere(push.acknowledged);
     for (const dispatch of push.dispatches as taskd.Dispatch[]) {
       const processor =
         this.#options.processors.get(dispatch.processor) ?? this.#options.anyProcessor?.(dispatch.processor);
@@ -425,7 +488,8 @@ export class WorkerDriver {
       attempt.stepHost = this.#steps;
       attempt.app = this.#options.app ?? '';
       this.#ownerLimitsPrefetch = dispatch.number !== 0;
-      if (this.#core.dispatched(attempt, dispatch.epoch, now) === 'return') this.#returnLease(attempt);
+      if (dispatch.adopted != null) this.#adopt(attempt, dispatch.adopted as taskd.AdoptedLease, now);
+      else if (this.#core.dispatched(attempt, dispatch.epoch, now) === 'return') this.#returnLease(attempt);
     }
     for (const token of push.begun) {
       const attempt = this.#core.lease(token);
@@ -444,6 +508,27 @@ export class WorkerDriver {
     this.#waits.check();
     this.#planPump();
   }
+
+  #adopt(attempt: Attempt, { note, ranMs, logPosition }: taskd.AdoptedLease, now: number): void {
+    if (this.#isReleased || !this.#core.adopted(attempt)) return;
+    attempt.note = new Uint8Array(note);
+    attempt.isAdopted = true;
+    attempt.logPosition = logPosition;
+    this.#runner.adopt(attempt, now, ranMs, this.#options.adoption?.reportDelayMs ?? 0);
+  }
+
+  /** The owner also acknowledges the reports that other processes have appended. */
+  #endedElsewhere(tokens: readonly number[]): void {
+    for (const token of tokens) {
+      const attempt = this.#core.lease(token);
+      if (attempt !== undefined) this.#runner.stop(attempt, 'lease-lost', 'the end of the attempt has been reported');
+    }
+  }
+
+  /** An adopter begins nothing until it knows the worker's attempts in all shards. */
+  readonly #mayBegin = (attempt: Attempt): boolean =>
+    this.#shards.all.every((driver) => driver.#hasAdopted || !this.#shards.isWanted(driver)) &&
+    this.#noted!.hasNote(attempt);
 
   #returnLease(attempt: Attempt): void {
     if (this.#session.connection !== undefined) this.#returned.push(attempt);
@@ -536,7 +621,11 @@ export class WorkerDriver {
       // All these attempts get the same start time. That is accurate enough, because only quick calls are grouped.
       if (!isOpen) this.#core.drop(attempt);
       else if (this.isLate(attempt)) this.giveBack(attempt);
-      else this.#runner.start(attempt, beganMs);
+      else if (this.#noted !== undefined && !this.holds(attempt)) this.giveBack(attempt);
+      else {
+        this.#noted?.started(attempt);
+        this.#runner.start(attempt, beganMs);
+      }
     }
     signals.called();
     if (!isOpen) this.#session.renew();
@@ -550,8 +639,12 @@ export class WorkerDriver {
     if (connection === undefined || location === undefined) return;
     const { shard } = location;
     if (this.#returned.length > 0) connection.send(returnLeases, leaseList(shard, this.#returned.splice(0)));
-    const beginning = this.#core.takeBeginning(this.#runtime.clock.monotonicMs());
-    if (beginning.length > 0) connection.send(beginLeases, leaseList(shard, beginning));
+    this.#noted?.sweep();
+    const beginning = this.#core.takeBeginning(this.#runtime.clock.monotonicMs(), this.#noted && this.#mayBegin);
+    if (beginning.length > 0) {
+      const leases = leaseList(shard, beginning);
+      connection.send(beginLeases, this.#noted ? { ...leases, notes: beginning.map(({ note }) => note!) } : leases);
+    }
     this.#logs.flushEnded();
     for (;;) {
       const taken = this.#core.takeReports(reportsCountMax);

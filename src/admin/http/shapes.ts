@@ -259,6 +259,7 @@ export const appStats: z.ZodType = namedObject('AppStats', {
       leases: count.describe('The runs that it executes or has prefetched'),
       ...{ processors: z.array(text), peer: text },
       ...{ tags: z.array(text).optional(), zone: text.optional() },
+      isOrphaned: z.literal(true).optional().describe('An XXL-JOB executor that has attempts, but no gateway'),
       heldBack: z
         .array(namedObject('HeldBackProcessor', { processor: text, failures: count, sinceMs: count, error: text }))
         .optional()

@@ -63,6 +63,11 @@ export interface AttachedWorker {
   readonly zone?: string;
   /** The processors for which the scheduler holds this worker back. Absent if there are none. */
   readonly heldBack?: readonly HeldBack[];
+  /**
+   * Present if the worker is an XXL-JOB executor that has attempts, while no gateway serves it. It gets no new runs, and
+   * its attempts are lost after an hour.
+   */
+  readonly isOrphaned?: true;
   /** The worker's address as the scheduler sees it. */
   readonly peer: string;
 }
@@ -262,7 +267,19 @@ function workersOf(answers: readonly taskd.AppStatsResponse[]): AttachedWorker[]
       if (known !== undefined) known.leases += leases;
       else {
         const placement = { ...(tags.length === 0 ? {} : { tags }), ...(zone === '' ? {} : { zone }) };
-        workers.push({ workerId, incarnation, slots, busy: 0, capacity, leases, processors, peer, ...placement });
+        const orphaned = view.isOrphaned ? { isOrphaned: true as const } : {};
+        workers.push({
+          workerId,
+          incarnation,
+          slots,
+          busy: 0,
+          capacity,
+          leases,
+          processors,
+          peer,
+          ...placement,
+          ...orphaned,
+        });
       }
       const worker = known ?? workers.at(-1)!;
       // A slot is free again before the scheduler has stored the end of its run.

@@ -637,6 +637,13 @@ export const storeSteps: MethodOf<typeof taskd.StoreStepsRequest, typeof taskd.S
   taskd.StoreStepsResponse,
   { role: 'worker', idempotent: true, size: 'data' },
 );
+export const findLease: MethodOf<typeof taskd.FindLeaseRequest, typeof taskd.FindLeaseResponse> = method(
+  0x0510,
+  'worker.findLease',
+  taskd.FindLeaseRequest,
+  taskd.FindLeaseResponse,
+  { role: 'worker', idempotent: true },
+);
 
 // 6: security, served by the servers that hold the cluster's keys
 export const joinCluster: MethodOf<typeof taskd.JoinRequest, typeof taskd.JoinResponse> = method(

@@ -145,6 +145,16 @@ function addShardRoutes(services: ServiceRegistry, deps: SchedulerDeps, schedule
       call,
     );
   });
+  on(methods.findLease, ({ apps, queries, topics }, driver, { token }, call) => {
+    // With an offset, a scheduler answers only if no other one can have newer state.
+    queries.whenApplied(driver, 0, call, () => {
+      const lease = driver.core.views.notedLease(token);
+      if (lease === undefined) throw new TaskdError(ErrorCode.NOT_FOUND, `there is no begun lease ${token}`);
+      const app = apps.nameOf(lease.appId);
+      checkMayWork(app, call.peer);
+      call.reply({ ...lease, app, jobsTopicId: topics.jobs.topicId });
+    });
+  });
   on(methods.claim, (_set, { sessions }, request, call) => sessions.claim(request, call));
   on(methods.sessionPing, ({ apps }, { sessions }, request, call) => {
     if (request.workerId !== '') checkMayWork(apps.nameOf(request.appId), call.peer);

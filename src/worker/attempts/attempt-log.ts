@@ -38,6 +38,8 @@ export class AttemptLog {
   isAnnounced = false;
   /** True from the first cut line until the attempt ends. Meanwhile, `RunLogs` limits how much of this log it sends. */
   isFlooding = false;
+  /** See `Attempt.loggedUpTo`. */
+  position: number | undefined;
   #lines: LogLine[] = [];
   #bytesLeft = logAttemptBytesMax;
   #second = 0;

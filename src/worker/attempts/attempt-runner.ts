@@ -93,6 +93,14 @@ export class AttemptRunner {
     callHandler(attempt, this.#kind);
   }
 
+  /** Like `start`, for an attempt that began `ranMs` ago. It doesn't time out within `graceMs`. */
+  adopt(attempt: Attempt, now: number, ranMs: number, graceMs: number): void {
+    attempt.startedMs = now - ranMs;
+    this.#startTimeout(attempt, Math.max(attempt.timeoutMs - ranMs, graceMs));
+    this.#events.started(attempt);
+    if (attempt.phase === LeasePhase.RUNNING) callHandler(attempt, this.#kind);
+  }
+
   /**
    * Aborts the attempt's signal, so that the processor stops. A processor in this thread can't be killed. So if the
    * processor is still running after `stopGraceMs`, the attempt is reported anyway.
@@ -175,10 +183,10 @@ export class AttemptRunner {
     return true;
   }
 
-  #startTimeout(attempt: Attempt): void {
+  #startTimeout(attempt: Attempt, leftMs: number = attempt.timeoutMs): void {
     if (attempt.timeoutMs === 0) return;
-    attempt.deadline = this.#runtime.clock.wallMs() + attempt.timeoutMs;
-    attempt.timeout = this.#timers.after(attempt.timeoutMs, () => this.stop(attempt, 'timed-out'));
+    attempt.deadline = this.#runtime.clock.wallMs() + leftMs;
+    attempt.timeout = this.#timers.after(leftMs, () => this.stop(attempt, 'timed-out'));
   }
 
   async #loadAndCall(attempt: Attempt): Promise<unknown> {
@@ -210,7 +218,7 @@ export class AttemptRunner {
       return;
     }
     // The processor may have returned early because of its signal, with its work half done.
-    if (attempt.stopCause === 'lease-lost' && attempt.usesSignal) {
+    if (attempt.stopCause === 'lease-lost' && (attempt.usesSignal || attempt.note !== undefined)) {
       this.#failed(attempt, attempt.signal.reason);
       return;
     }

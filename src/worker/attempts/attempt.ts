@@ -107,6 +107,14 @@ export class Attempt extends HeldLease {
   /** Created when the processor first uses a step. */
   #execution: Execution | undefined;
   #hasEnded = false;
+  // The next fields are only for the option `adoption`: see adoption.ts. With `declare`, other attempts lack them.
+  declare note?: Uint8Array;
+  /** An earlier session has begun the attempt. */
+  declare isAdopted?: true;
+  /** This process has left the attempt to another one. */
+  declare isReleased?: true;
+  /** For an adopted attempt: the last argument of `loggedUpTo` whose lines the scheduler knows to be stored, or 0. */
+  declare logPosition?: number;
   #onSuspended: (() => void)[] | undefined;
 
   /**
@@ -253,6 +261,11 @@ export class Attempt extends HeldLease {
   /** Appends one or more lines of text to the run's log. Never throws. */
   write(line: LogLine): void {
     this.#sink?.write(this, line);
+  }
+
+  /** Call this after writing lines that were copied from another log. See `logPosition`. */
+  loggedUpTo(position: number): void {
+    if (this.lines !== undefined) this.lines.position = position;
   }
 
   /** Why the attempt's signal was aborted, or undefined if it wasn't. */

@@ -174,7 +174,9 @@ export class RunLogs implements LogSink {
     this.#waitingBytes -= bytes;
     this.#periodBytes += bytes;
     this.#unconfirmedBytes += bytes;
-    const parts = sent.map(({ log, lines, more }) => ({ run: log.run, attempt: log.attempt, lines, more }));
+    const parts = sent.map(({ log: { run, attempt, position }, lines, more }) =>
+      more || position === undefined ? { run, attempt, lines, more } : { run, attempt, lines, more, position },
+    );
     store({ shard, parts })
       .catch(() => this.#lost(sent))
       .finally(() => {

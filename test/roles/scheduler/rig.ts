@@ -17,6 +17,7 @@ import type { Address } from '../../../src/runtime/net.js';
 import { nodeRuntime } from '../../../src/runtime/node/node-runtime.js';
 import type { Runtime } from '../../../src/runtime/runtime.js';
 import { BatchClass } from '../../../src/storage/batch/header.js';
+import type { Adoption } from '../../../src/worker/adoption.js';
 import type { OwnerLink } from '../../../src/worker/owner-link.js';
 import type { Processor } from '../../../src/worker/processors/processor.js';
 import { WorkerDriver } from '../../../src/worker/worker-driver.js';
@@ -146,7 +147,11 @@ export class Rig {
   }
 
   client(): TaskdClient {
-    const network: ClientNetwork = {
+    return new TaskdClient({ servers: ['127.0.0.1:1'] }, this.network());
+  }
+
+  network(): ClientNetwork {
+    return {
       clock: this.runtime.clock,
       sender: {
         send: async (_topicId, shard, record, batchClass) => {
@@ -168,17 +173,22 @@ export class Rig {
       nodes: () => Promise.resolve([]),
       close: () => Promise.resolve(),
     };
-    return new TaskdClient({ servers: ['127.0.0.1:1'] }, network);
   }
 
-  worker(app: string, processors: Record<string, Processor>, workerId = 'worker-1', slots = 64): WorkerDriver {
+  worker(
+    app: string,
+    processors: Record<string, Processor>,
+    workerId = 'worker-1',
+    slots = 64,
+    adoption?: Adoption,
+  ): WorkerDriver {
     const link: OwnerLink = {
       payloads: {} as OwnerLink['payloads'],
       locate: async () => {
         const { message } = await this.#connections.to(this.address!).call(resolveApp, { app, create: true });
         const owner = message.owner as taskd.Endpoint;
-        const { appId, shard } = message;
-        return { appId, shard, jobsTopicId: message.jobsTopicId, owner: { host: owner.host, port: owner.port } };
+        const { appId, shard, rules } = message;
+        return { appId, shard, rules, jobsTopicId: message.jobsTopicId, owner: { host: owner.host, port: owner.port } };
       },
       dial: (owner) => dial(this.runtime, owner, { clientId: workerId, kind: 'worker' }),
       append: async (place, records) => {
@@ -194,6 +204,7 @@ export class Rig {
       processors: new Map(Object.entries(processors)),
       slots,
       prefetch: 256,
+      ...(adoption && { adoption }),
     });
   }
 

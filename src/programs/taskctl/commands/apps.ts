@@ -87,10 +87,10 @@ export function addApps(program: Command, withSession: WithSession): void {
 }
 
 function addWorkers(apps: Command, withSession: WithSession): void {
-  const stateOf = ({ heldBack }: AttachedWorker): string =>
+  const stateOf = ({ heldBack, isOrphaned }: AttachedWorker): string =>
     heldBack
       ?.map(({ processor, failures, error }) => `held back for ${processor} after ${failures} failures: ${error}`)
-      .join('; ') ?? 'ok';
+      .join('; ') ?? (isOrphaned ? 'no gateway serves it' : 'ok');
   apps
     .command('workers <app>')
     .description('list the connected workers of an app, and say which are held back because they keep failing')

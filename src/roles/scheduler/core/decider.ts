@@ -270,7 +270,7 @@ export class Decider {
     this.#leasesLeft--;
     const { bytes, incarnation } = workers.at(session.worker);
     const { attemptsMax, timeoutMs } = specs.at(runs.spec.get(row));
-    const needsGuard = attemptsMax === 1 || this.#state.deadlines.applies(row);
+    const needsGuard = attemptsMax === 1 || session.info.adopter !== undefined || this.#state.deadlines.applies(row);
     const isGuarded = needsGuard && session.info.announces === true && this.#state.rules >= replayRulesBegun;
     const value = this.#writer.leased(
       ownership.epoch,

@@ -1,7 +1,9 @@
 import { taskd } from '../../../net/wire/generated/messages.js';
 import type { StoredRecord } from '../../../storage/batch/record.js';
 import { externalIdOf } from './dispatch/external-ids.js';
+import type { LeaseNote } from './dispatch/lease-notes.js';
 import type { Session } from './dispatch/session.js';
+import { noBytes } from './hot-records.js';
 import type { Replayer } from './replayer.js';
 import { Flag, Trait } from './runs/run-table.js';
 import type { ShardState } from './shard-state.js';
@@ -119,6 +121,8 @@ export interface DispatchEffect {
    */
   readonly arguments: Uint8Array | undefined;
   readonly argumentsAt: number;
+  /** See `Dispatch.adopted`. */
+  readonly adopted?: taskd.AdoptedLease.$Properties;
 }
 
 /** Effects that were requested but not performed yet. `drain` also performs effects that are added while it runs. */
@@ -166,6 +170,18 @@ export function dispatchOf(state: ShardState, row: number, session: Session): Di
     arguments: state.argumentsOf(row),
     argumentsAt: runs.argumentsAt(row),
   };
+}
+
+/** Returns the effect that lets a session adopt an attempt. It needs no log read, so no later dispatch overtakes it. */
+export function adoptionOf(
+  state: ShardState,
+  { row, note, begunMs, logPosition }: LeaseNote,
+  session: Session,
+): Effect {
+  const dispatch = dispatchOf(state, row, session);
+  const links = dispatch.links && { ...dispatch.links, inputs: [] };
+  const adopted = { note, ranMs: state.ageMs(begunMs), logPosition };
+  return { ...dispatch, arguments: noBytes, links, startByMs: null, adopted };
 }
 
 /**

@@ -33,7 +33,7 @@ import { SessionTable } from './dispatch/session-table.js';
 import type { StallReport } from './dispatch/stall.js';
 import { Starts } from './dispatch/starts.js';
 import { WorkerHeartbeats } from './dispatch/worker-heartbeats.js';
-import { dispatchOf, type EffectQueue, noteTrouble } from './effects.js';
+import { adoptionOf, dispatchOf, type EffectQueue, noteTrouble } from './effects.js';
 import { noBytes, writtenOutcome } from './hot-records.js';
 import type { Job } from './jobs/job-table.js';
 import type { Replayer } from './replayer.js';
@@ -399,6 +399,8 @@ export class Owner implements Observer {
     session.isReady = true;
     const running = new Set(claim.running);
     const unreported = new Set(claim.unreported);
+    const unstarted = new Set(claim.unstarted);
+    const { adopter } = session.info;
     const kept: number[] = [];
     const again: number[] = [];
     const cancels: number[] = [];
@@ -408,11 +410,26 @@ export class Owner implements Observer {
       if (runs.hasMark(row, Mark.ENDING | Mark.HUNG)) continue;
       const token = runs.lease.get(row);
       const isCancelling = runs.state.get(row) === RunState.CANCELLING;
+      const note = this.#state.notes.of(row);
+      if (note !== undefined && adopter === undefined) continue;
       if (running.has(token) || unreported.has(token)) {
         this.#assign(row, session);
         runs.markStarted(row);
         kept.push(token);
         if (isCancelling && running.has(token)) cancels.push(row);
+      } else if (note !== undefined && note.adopter === adopter && unstarted.has(token)) {
+        // The only process that was allowed to start the attempt has not done so.
+        this.#ends.handBack(row);
+      } else if (note !== undefined) {
+        this.#assign(row, session);
+        runs.markStarted(row);
+        if (runs.hasMark(row, Mark.REPORTED)) continue;
+        // Before the answer to the claim, so that the adopter knows what its worker is doing when it begins other leases.
+        this.#effects.add(adoptionOf(this.#state, note, session));
+        if (isCancelling) cancels.push(row);
+      } else if (adopter !== undefined && runs.hasMark(row, Mark.PENDING)) {
+        // A LeaseBegun with the note of an earlier session is being written.
+        this.#ends.handBack(row);
       } else if (isCancelling || this.#state.journals.of(row)?.stored !== undefined) {
         // A second execution with the same token would number its steps like the first.
         this.#ends.handBack(row);
@@ -509,8 +526,8 @@ export class Owner implements Observer {
   }
 
   /** The worker asks for permission to start a run that has only one attempt. See starts.ts. */
-  begin(session: Session, run: number, token: number): void {
-    if (this.#isInApp(this.#state.runs.find(run), session)) this.starts.request(session, run, token);
+  begin(session: Session, run: number, token: number, note?: Uint8Array): void {
+    if (this.#isInApp(this.#state.runs.find(run), session)) this.starts.request(session, run, token, note);
   }
 
   /** Marks runs as started. The worker identifies each run by the `number` that was sent in its dispatch. */

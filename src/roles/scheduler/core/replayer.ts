@@ -424,15 +424,15 @@ export class Replayer {
       this.target.decidedRun = refused.run;
       return this.runs.refused(refused.run, offset, appendMs);
     }
-    // The remaining types are LeaseReturned, LeaseLost, LeaseBegun and AttemptTimedOut. They have the same fields with
-    // the same numbers, so one decoder reads them all.
-    const message = tryDecode(taskd.LeaseReturned, value);
+    // The remaining types are LeaseReturned, LeaseLost, LeaseBegun and AttemptTimedOut. A LeaseBegun has the fields
+    // of the others with the same numbers, so its decoder reads them all.
+    const message = tryDecode(taskd.LeaseBegun, value);
     if (message === undefined || !this.#isCurrentEpoch(message.epoch)) return false;
     const { run, token } = message;
     this.target.decidedRun = run;
     if (type === RecordType.LEASE_RETURNED) return this.runs.returned(run, token, offset, appendMs);
     if (type === RecordType.LEASE_LOST) return this.runs.lost(run, token, offset, appendMs);
-    if (type === RecordType.LEASE_BEGUN) return this.runs.begun(run, token);
+    if (type === RecordType.LEASE_BEGUN) return this.runs.begun(message, appendMs);
     return type === RecordType.ATTEMPT_TIMED_OUT && this.runs.timedOut(run, token);
   }
 

@@ -277,8 +277,21 @@ export class ShardCore {
    */
   attach(session: SessionInfo): boolean {
     if (!this.#owner.isActive && this.#nonce === undefined) return false;
-    this.#owner.sessions.attach(session);
+    this.#owner.sessions.attach(session, this.#owner.monoMs);
     return true;
+  }
+
+  /** True if `attach` must not be called yet, because another process stands in for this worker. See lease-notes.ts. */
+  isLocked(session: SessionInfo): boolean {
+    return this.#owner.sessions.isLocked(session, this.#owner.monoMs);
+  }
+
+  /** Call this when log lines with a `position` have been stored. */
+  logStored({ run, attempt, position }: taskd.RunLogPart): void {
+    const { runs, notes } = this.#state;
+    const row = runs.find(run);
+    const note = row === 0 || runs.attempts.get(row) + 1 !== attempt ? undefined : notes.of(row);
+    if (note !== undefined) note.logPosition = Math.max(note.logPosition, position);
   }
 
   /**
@@ -305,12 +318,12 @@ export class ShardCore {
   }
 
   /** The worker asks permission to start single-attempt runs (see starts.ts). The effect `begun` gives it. */
-  begin(sessionId: number, runs: readonly number[], tokens: readonly number[]): void {
+  begin(sessionId: number, runs: readonly number[], tokens: readonly number[], notes?: readonly Uint8Array[]): void {
     const session = this.#owner.sessions.find(sessionId);
     if (session === undefined || !this.#owner.isActive) return;
     runs.forEach((run, i) => {
       const token = tokens[i];
-      if (token !== undefined) this.#owner.begin(session, run, token);
+      if (token !== undefined) this.#owner.begin(session, run, token, notes?.[i]);
     });
   }
 

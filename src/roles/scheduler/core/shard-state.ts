@@ -4,6 +4,7 @@ import { TimingWheel } from '../../../timer/timing-wheel.js';
 import { AuditTrail } from './audit/audit-trail.js';
 import { LogSpace } from './checkpoints/log-space.js';
 import { DetachedLeases } from './dispatch/detached-leases.js';
+import { LeaseNotes } from './dispatch/lease-notes.js';
 import { ReadyQueues } from './dispatch/ready-queue.js';
 import { noBytes } from './hot-records.js';
 import { JobTable } from './jobs/job-table.js';
@@ -133,6 +134,7 @@ export class ShardState {
     unclaimed: new RunList(),
   }));
   readonly detached: DetachedLeases = new DetachedLeases(this.runs);
+  readonly notes: LeaseNotes = new LeaseNotes(this.runs);
   readonly verdicts: Verdicts = new Verdicts();
   readonly audit: AuditTrail = new AuditTrail();
   readonly requests: RequestIds = new RequestIds();
@@ -201,6 +203,11 @@ export class ShardState {
     if (jobIndex === 0) return undefined;
     const job = jobs.at(jobIndex);
     return job.version === -position - 1 && job.put?.argumentsArtifact === '' ? job.arguments : undefined;
+  }
+
+  /** How long ago the log got a record with this append time. */
+  ageMs(appendMs: number): number {
+    return Math.max(0, Math.round(this.logClock.nowMs - appendMs));
   }
 
   /** True if an ended run is of no further use to anyone: see `RunsForgotten.deleted_before`. */

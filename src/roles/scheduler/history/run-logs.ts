@@ -88,7 +88,10 @@ export class RunLogs {
     this.#storingBytes += bytes;
     this.#append(driver, records)
       .then(
-        () => call.reply({}),
+        () => {
+          for (const part of parts as taskd.RunLogPart[]) if (part.position > 0) driver.core.logStored(part);
+          call.reply({});
+        },
         (error: unknown) => call.fail(error),
       )
       .finally(() => {

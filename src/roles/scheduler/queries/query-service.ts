@@ -160,15 +160,16 @@ export class QueryService {
     this.checkMayView(request.appId, call.peer);
     this.whenApplied(driver, request.atLeast, call, () => {
       const { workers, earliestDueMs: _, ...counts } = driver.core.views.stats(request.appId);
+      const attached = workers.map(({ sessionId, ...worker }) => ({
+        ...worker,
+        processors: [...worker.processors],
+        lacks: [...worker.lacks],
+        tags: [...worker.tags],
+        peer: driver.sessions.peerOf(sessionId),
+      }));
       call.reply({
         ...counts,
-        workers: workers.map(({ sessionId, ...worker }) => ({
-          ...worker,
-          processors: [...worker.processors],
-          lacks: [...worker.lacks],
-          tags: [...worker.tags],
-          peer: driver.sessions.peerOf(sessionId),
-        })),
+        workers: [...attached, ...driver.core.views.orphanedWorkers(request.appId)],
         extraShards: this.extraShards(request.appId),
         applied: driver.core.nextOffset - 1,
       });

@@ -1,5 +1,6 @@
-import { ErrorCode, Retry, TaskdError } from '../../../base/errors.js';
+import { ErrorCode, notReady, Retry, TaskdError } from '../../../base/errors.js';
 import { nameLengthMax } from '../../../base/limits.js';
+import { adoptionRules, adoptionRulesMissing } from '../../../model/adoption.js';
 import { formatRunId } from '../../../model/run-id.js';
 import type { Peer, ServerCall, ServerStream } from '../../../net/rpc/service.js';
 import type { taskd } from '../../../net/wire/generated/messages.js';
@@ -120,7 +121,7 @@ export class SessionService {
     const key = 1 + Buffer.from(this.#runtime.random.bytes(6)).readUIntBE(0, 6);
     const session = new SessionStream(this.#deps.nextSessionId(), key, stream, this.lastRead);
     if (request.followsSplits) session.extraShards = extraShards;
-    const isAccepted = this.#core.attach({
+    const info = {
       sessionId: session.id,
       appId: request.appId,
       workerId: request.workerId,
@@ -136,8 +137,17 @@ export class SessionService {
       readsArtifacts: request.readsArtifacts,
       takesSteps: request.takesSteps,
       anyProcessor: request.anyProcessor,
-    });
-    if (!isAccepted) {
+      adopter: request.adopter || undefined,
+    };
+    if (info.adopter !== undefined && this.#core.isActive && this.#core.rules < adoptionRules) {
+      stream.end(notReady(adoptionRulesMissing, 1_000));
+      return;
+    }
+    if (this.#core.isLocked(info)) {
+      stream.end(new TaskdError(ErrorCode.CONFLICT, `another process stands in for the worker ${request.workerId}`));
+      return;
+    }
+    if (!this.#core.attach(info)) {
       stream.end(this.#deps.notOwner());
       return;
     }
@@ -196,6 +206,7 @@ export class SessionService {
       incarnation: request.incarnation,
       running: [...request.running],
       unreported: [...request.unreported],
+      unstarted: [...request.unstarted],
       acknowledgedOffset: request.acknowledgedOffset ?? undefined,
     };
     this.#core.claim(session.id, claim, this.#runtime.clock.monotonicMs());
@@ -234,7 +245,7 @@ export class SessionService {
   begin(request: taskd.BeginLeases, peer: Peer): void {
     const session = this.#byPeer.get(peer.id);
     if (session === undefined) return;
-    this.#core.begin(session.id, request.runs, request.tokens);
+    this.#core.begin(session.id, request.runs, request.tokens, request.notes);
     this.#deps.changed();
   }
 
@@ -304,6 +315,9 @@ function attachProblem(request: taskd.AttachRequest): string | undefined {
   const { workerId, processors, capacity } = request;
   if (workerId === '' || Buffer.byteLength(workerId) > nameLengthMax) {
     return `the worker id has ${Buffer.byteLength(workerId)} bytes; 1 to ${nameLengthMax} are allowed`;
+  }
+  if (request.adopter !== 0 && (request.incarnation !== 0 || !request.announces)) {
+    return 'an adopter must have the incarnation 0, and announce its starts';
   }
   if (capacity < 1 || capacity > capacityMax) return `the capacity is ${capacity}; 1 to ${capacityMax} are allowed`;
   if (processors.length > processorsMax) {

@@ -147,6 +147,8 @@ export class SessionStream {
   }
 
   claimed(epoch: number, kept: readonly number[], takesArtifacts: boolean, skipsTime: boolean): void {
+    // Adopted attempts must arrive before the answer.
+    if (this.#dispatches.length > 0) this.flush();
     this.#claim?.reply({
       epoch,
       kept: [...kept],

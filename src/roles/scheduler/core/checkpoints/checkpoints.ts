@@ -224,6 +224,7 @@ export class Checkpoints {
     if (debounceUpdates.length > 0) yield { debounceUpdates };
     for (const calls of state.calls.saved()) yield { calls };
     yield* partsOf('deadlines', state.deadlines.saved(), (deadline) => deadline);
+    yield* partsOf('notes', state.notes.all(), (note) => state.notes.saved(note));
     yield* partsOf('groups', savedGroups(state), (group) => group);
     yield* partsOf('inputs', relations.inputs, ([row, inputs]) => ({ run: runs.id.get(row), inputs: [...inputs] }));
     yield* partsOf('runKeys', relations.keys, ([row, text]) => ({ offset: runs.id.get(row), text }));
@@ -295,6 +296,7 @@ export class Checkpoints {
     state.debounces.restoreUpdates(part.debounceUpdates);
     if (part.calls != null) state.calls.restore(part.calls);
     for (const saved of part.deadlines) state.deadlines.restore(saved);
+    for (const saved of part.notes) state.notes.add(runs.find(saved.run), saved, saved.begunMs);
     for (const saved of part.groups) restoreGroup(state, saved);
     for (const { run, inputs } of part.inputs) state.relations.inputs.set(runs.find(run), inputs as taskd.Input[]);
     for (const { offset, text } of part.runKeys) state.relations.keys.set(runs.find(offset), text);
@@ -323,6 +325,7 @@ interface Decoded extends Record<(typeof tables)[number][0], taskd.SavedKey[]> {
   readonly debounceUpdates: Uint8Array[];
   readonly calls: taskd.SavedCalls | null;
   readonly deadlines: taskd.SavedDeadline[];
+  readonly notes: taskd.SavedNote[];
   readonly groups: taskd.SavedGroup[];
   readonly inputs: taskd.SavedInputs[];
   readonly runKeys: taskd.SavedText[];

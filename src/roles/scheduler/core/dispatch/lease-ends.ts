@@ -1,3 +1,4 @@
+import { adoptedGraceMs } from '../../../../model/adoption.js';
 import { taskd } from '../../../../net/wire/generated/messages.js';
 import { TimingWheel } from '../../../../timer/timing-wheel.js';
 import type { Decisions } from '../decisions.js';
@@ -5,7 +6,7 @@ import { HotWriter } from '../hot-records.js';
 import type { RunList } from '../runs/run-list.js';
 import { Mark } from '../runs/run-table.js';
 import { runPayload, type ShardState } from '../shard-state.js';
-import { blockedGraceMs, killGraceMs, leaseMs, timeoutGraceMs } from './lease-times.js';
+import { blockedGraceMs, killGraceMs, leaseMs, orphanedMs, timeoutGraceMs } from './lease-times.js';
 import type { Session } from './session.js';
 import type { SessionTable } from './session-table.js';
 import { Stall, type StallReport } from './stall.js';
@@ -80,9 +81,16 @@ export class LeaseEnds {
       const dueMs = Math.max(this.#owner.activeSinceMs, session.renewedMs, this.#owner.monoMs) + leaseMs;
       session.timer = this.#wheel.add(dueMs, sessionPayload(session.index));
     }
-    if (runs.timer.get(row) !== 0) return;
+    const note = this.#state.notes.of(row);
+    if (runs.timer.get(row) !== 0 && note === undefined) return;
     if (runs.state.get(row) === RunState.CANCELLING) this.setTimer(row, killGraceMs);
-    else this.#setTimeoutTimer(row, timeoutGraceMs);
+    else if (note === undefined) this.#setTimeoutTimer(row, timeoutGraceMs);
+    else {
+      // The attempt may have ended in time, with its report held up for want of an adopter.
+      const { timeoutMs } = this.#state.specs.at(runs.spec.get(row));
+      const leftMs = timeoutMs + timeoutGraceMs - this.#state.ageMs(note.begunMs);
+      if (timeoutMs !== 0) this.setTimer(row, Math.max(leftMs, adoptedGraceMs));
+    }
   }
 
   forgetSession(session: Session): void {
@@ -125,6 +133,9 @@ export class LeaseEnds {
     if (this.#owner.isCutOff) {
       // Postpone the timeout while the log is unreachable, because the worker's report may be held up as well.
       this.setTimer(row, leaseMs);
+    } else if (this.#isOrphaned(row)) {
+      // Only an adopter can stop the attempt.
+      this.setTimer(row, leaseMs);
     } else if (runs.hasMark(row, Mark.PENDING)) {
       this.setTimer(row, checkAgainMs);
     } else if (this.#state.detached.has(row)) {
@@ -144,6 +155,12 @@ export class LeaseEnds {
       // answering its pings. The worker can reconnect and reclaim every lease except this one.
       if (holder !== 0) this.#owner.sessions.at(holder)!.isFenced = true;
     }
+  }
+
+  #isOrphaned(row: number): boolean {
+    const { runs, notes } = this.#state;
+    const { sessions, monoMs } = this.#owner;
+    return notes.of(row) !== undefined && !sessions.isHeard(sessions.at(runs.holder.get(row)), monoMs);
   }
 
   /**
@@ -209,7 +226,9 @@ export class LeaseEnds {
     for (let row = leases.head; row !== 0; row = runs.next.get(row)) {
       if (this.#owner.decisions.room === 0) return monoMs;
       const heardMs = owner.heartbeats.heardMs(runs.lease.get(row));
-      if (monoMs < heardMs + leaseMs) {
+      if (this.#state.notes.of(row) !== undefined && monoMs < renewedMs + orphanedMs) {
+        againMs = earlier(againMs, monoMs + leaseMs);
+      } else if (monoMs < heardMs + leaseMs) {
         againMs = earlier(againMs, heardMs + leaseMs);
       } else if (runs.hasMark(row, Mark.PENDING | Mark.REPORTED)) {
         againMs = earlier(againMs, monoMs + checkAgainMs);

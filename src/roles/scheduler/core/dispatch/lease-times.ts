@@ -20,3 +20,5 @@ export const killGraceMs = 30_000;
 export const blockedGraceMs = 300_000;
 /** A worker is hung if an attempt still blocks its event loop this long after the attempt's lease has ended. */
 export const hungMs = 60_000;
+/** How long a lease with a note lasts without a session. See lease-notes.ts. */
+export const orphanedMs = 3_600_000;

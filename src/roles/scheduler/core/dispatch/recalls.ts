@@ -53,8 +53,10 @@ export class Recalls {
   }
 
   #paused(leases: RunList): number[] {
-    const { runs, queues } = this.#state;
-    return leases.rows(runs).filter((row) => queues.of(row).isPaused && !runs.hasMark(row, Mark.REPORTED));
+    const { runs, queues, notes } = this.#state;
+    return leases
+      .rows(runs)
+      .filter((row) => queues.of(row).isPaused && !runs.hasMark(row, Mark.REPORTED) && notes.of(row) === undefined);
   }
 }
 

@@ -1,6 +1,7 @@
 import { Mark } from '../runs/run-table.js';
 import type { ShardState } from '../shard-state.js';
 import { BlockedWorkers } from './blocked-workers.js';
+import { leaseMs } from './lease-times.js';
 import type { App, ReadyQueue } from './ready-queue.js';
 import { reservationMsMin, Session, type SessionInfo } from './session.js';
 import { SessionHeap } from './session-heap.js';
@@ -61,7 +62,19 @@ export class SessionTable {
     return this.#current.get(`${appId}/${workerId}`);
   }
 
-  attach(info: SessionInfo): Session {
+  /** True if `info` is of an adopter that must wait, because another one has a live session. See lease-notes.ts. */
+  isLocked({ appId, workerId, adopter }: SessionInfo, monoMs: number): boolean {
+    const holder = adopter === undefined ? undefined : this.current(appId, workerId);
+    if (holder === undefined || holder.isFenced || holder.info.adopter === adopter) return false;
+    return monoMs - Math.max(holder.attachedMs, holder.lastPongMs) < leaseMs;
+  }
+
+  /** True if the session's worker is in touch, whether or not it takes more runs. */
+  isHeard(session: Session | undefined, monoMs: number): boolean {
+    return session?.isCurrent === true && monoMs - session.lastPongMs < answeredWithinMs;
+  }
+
+  attach(info: SessionInfo, monoMs = 0): Session {
     const { queues, workers } = this.#state;
     this.blocked.remove(info);
     const name = toUtf8.encode(info.workerId);
@@ -71,6 +84,7 @@ export class SessionTable {
     );
     const index = this.#free.pop() ?? this.#byIndex.length;
     const session = new Session(index, info, worker, served);
+    session.attachedMs = monoMs;
     this.#byIndex[index] = session;
     this.#byId.set(info.sessionId, session);
     addTo(this.#countByApp, info.appId, 1);
@@ -85,6 +99,7 @@ export class SessionTable {
     }
     if (previous !== undefined) {
       previous.isSuperseded = true;
+      if (previous.info.adopter !== info.adopter) previous.isFenced = true;
       if (previous.info.incarnation === info.incarnation) session.inheritCredit(previous);
     }
     this.#current.set(key, session);

@@ -35,6 +35,8 @@ export interface SessionInfo {
   readonly anyProcessor?: boolean;
   /** The worker's share of the leases relative to other workers, from 1 to 10,000. 0 means 100. */
   readonly weight: number;
+  /** See `AttachRequest.adopter`. Undefined for an ordinary worker. */
+  readonly adopter?: number | undefined;
   readonly zone?: string;
   readonly tags?: readonly string[];
 }
@@ -48,6 +50,8 @@ export interface Claim {
   readonly unreported: readonly number[];
   /** The highest log offset in any acknowledgement of the worker's reports. Undefined if it has received none. */
   readonly acknowledgedOffset: number | undefined;
+  /** See `ClaimRequest.unstarted`. */
+  readonly unstarted?: readonly number[];
 }
 
 export type Report = taskd.RunReport | taskd.IRunReport;
@@ -120,6 +124,8 @@ export class Session {
   isFenced = false;
   /** Set when the owner asks a worker that holds paused runs to open a new session. See recalls.ts. */
   isRecalled = false;
+  /** When the session was attached. Monotonic clock. */
+  attachedMs = 0;
   /** When a ping was last answered. Monotonic clock. */
   lastPongMs: number = Number.NEGATIVE_INFINITY;
   /**

@@ -1,3 +1,4 @@
+import { noteBytesMax } from '../../../../model/adoption.js';
 import { taskd } from '../../../../net/wire/generated/messages.js';
 import type { Decisions } from '../decisions.js';
 import type { EffectQueue } from '../effects.js';
@@ -24,6 +25,8 @@ export class Starts {
   readonly #effects: EffectQueue;
   /** The guarded leases for which a worker has asked permission to start. Maps run id to lease token. */
   readonly #requested = new Map<number, number>();
+  /** For the requests of adopters: who has asked, and the note. By run id. */
+  readonly #noted = new Map<number, { readonly session: Session; readonly note: Uint8Array }>();
 
   constructor(state: ShardState, sessions: SessionTable, decisions: Decisions, effects: EffectQueue) {
     this.#decisions = decisions;
@@ -32,8 +35,13 @@ export class Starts {
     this.#effects = effects;
   }
 
-  request(session: Session, run: number, token: number): void {
-    if (!session.isSuperseded && !session.isFenced) this.#requested.set(run, token);
+  request(session: Session, run: number, token: number, note?: Uint8Array): void {
+    if (session.isSuperseded || session.isFenced) return;
+    if (session.info.adopter !== undefined) {
+      if (note === undefined || note.length > noteBytesMax) return;
+      this.#noted.set(run, { session, note: new Uint8Array(note) });
+    }
+    this.#requested.set(run, token);
   }
 
   /** Writes a LeaseBegun for each request, unless the lease has one already. */
@@ -44,14 +52,27 @@ export class Starts {
       const row = runs.find(run);
       if (row !== 0 && runs.hasMark(row, Mark.PENDING)) continue;
       this.#requested.delete(run);
+      const noted = this.#noted.get(run);
+      if (noted !== undefined) this.#noted.delete(run);
       if (row === 0 || runs.state.get(row) !== taskd.RunState.RUNNING || runs.lease.get(row) !== token) continue;
-      if (runs.hasFlag(row, Flag.UNBEGUN)) this.#decisions.addOnLease(row, taskd.RecordType.LEASE_BEGUN);
-      else if (!this.#state.deadlines.isWithheld(row)) this.begun(row);
+      if (noted !== undefined && this.#sessions.at(runs.holder.get(row)) !== noted.session) continue;
+      if (!runs.hasFlag(row, Flag.UNBEGUN)) {
+        if (!this.#state.deadlines.isWithheld(row)) this.begun(row);
+      } else if (noted === undefined) this.#decisions.addOnLease(row, taskd.RecordType.LEASE_BEGUN);
+      else if (noted.session.isCurrent) this.#beginWithNote(row, noted.session, noted.note);
     }
+  }
+
+  #beginWithNote(row: number, { info }: Session, note: Uint8Array): void {
+    const { runs, ownership } = this.#state;
+    const lease = { epoch: ownership.epoch, run: runs.id.get(row), token: runs.lease.get(row) };
+    const value = taskd.LeaseBegun.encode({ ...lease, adopter: info.adopter!, note }).finish();
+    this.#decisions.addOnRun(row, taskd.RecordType.LEASE_BEGUN, value);
   }
 
   clear(): void {
     this.#requested.clear();
+    this.#noted.clear();
   }
 
   /** Tells the worker that it may call the processor. Call this once the run's LeaseBegun is on disk. */
@@ -59,6 +80,11 @@ export class Starts {
     const { runs } = this.#state;
     const session = this.#sessions.at(runs.holder.get(row));
     if (session === undefined) return;
+    if (session.info.adopter !== undefined) {
+      // The next session may have had this lease returned.
+      if (!session.isCurrent) return;
+      runs.markStarted(row);
+    }
     this.#effects.add({ kind: 'begun', sessionId: session.info.sessionId, token: runs.lease.get(row) });
   }
 
@@ -77,7 +103,7 @@ export class Starts {
   isNeverStarted(row: number, session: Session | undefined): boolean {
     const { runs, specs } = this.#state;
     if (runs.hasFlag(row, Flag.UNBEGUN)) return true;
-    if (specs.at(runs.spec.get(row)).attemptsMax === 1) return false;
+    if (specs.at(runs.spec.get(row)).attemptsMax === 1 || this.#state.notes.of(row) !== undefined) return false;
     return session?.info.announces === true && session.isClosedByWorker && !runs.hasMark(row, Mark.STARTED);
   }
 

@@ -56,6 +56,33 @@ export class Views {
     this.#dependencies = dependencies;
   }
 
+  /** Returns the lease with this token if it has a note. See lease-notes.ts. */
+  notedLease(
+    token: number,
+  ): { appId: number; run: number; workerId: string; note: Uint8Array; ranMs: number } | undefined {
+    const { runs, queues, workers, notes } = this.#state;
+    const found = notes.find(token);
+    if (found === undefined) return undefined;
+    const { row, note, begunMs } = found;
+    const { workerId } = workers.at(runs.worker.get(row));
+    return { appId: queues.of(row).app.id, run: runs.id.get(row), workerId, note, ranMs: this.#state.ageMs(begunMs) };
+  }
+
+  /** The app's workers that have leases with notes, but no session. */
+  orphanedWorkers(appId: number): taskd.WorkerView.$Properties[] {
+    const { runs, queues, workers, notes } = this.#state;
+    const counts = new Map<string, number>();
+    for (const { row } of notes.all()) {
+      if (queues.of(row).app.id !== appId) continue;
+      const { workerId } = workers.at(runs.worker.get(row));
+      if (this.#owner.sessions.current(appId, workerId)?.isFenced === false) continue;
+      counts.set(workerId, (counts.get(workerId) ?? 0) + 1);
+    }
+    return Array.from(counts, ([workerId, leases]) => {
+      return { workerId, leases, busy: leases, slots: leases, capacity: leases, isOrphaned: true };
+    });
+  }
+
   /**
    * Returns whether the client's command at `offset`, such as a JobPut, was accepted. Returns undefined if the
    * record hasn't been accepted or refused yet, or if the verdict is no longer in memory.

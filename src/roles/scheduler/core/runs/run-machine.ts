@@ -38,7 +38,13 @@ import {
 import { JobChanges } from '../jobs/job-changes.js';
 import type { JobTurns } from '../jobs/job-turns.js';
 import { successOf } from '../jobs/successes.js';
-import { replayRulesDetached, replayRulesFirst, replayRulesStops, replayRulesTiming } from '../replay-rules.js';
+import {
+  replayRulesDetached,
+  replayRulesFirst,
+  replayRulesGateway,
+  replayRulesStops,
+  replayRulesTiming,
+} from '../replay-rules.js';
 import type { ShardState } from '../shard-state.js';
 import { Children } from '../steps/children.js';
 import { StepMachine } from '../steps/step-machine.js';
@@ -135,11 +141,12 @@ export class RunMachine {
   }
 
   /** LeaseBegun: the worker may call the processor. From now on, the attempt counts as started. */
-  begun(run: number, token: number): boolean {
-    const { runs, observer } = this.#state;
-    const row = this.#leasedRow(run, token);
+  begun(message: taskd.LeaseBegun, appendMs: number): boolean {
+    const { runs, notes, rules, observer } = this.#state;
+    const row = this.#leasedRow(message.run, message.token);
     if (row === 0 || runs.state.get(row) !== RunState.RUNNING || !runs.hasFlag(row, Flag.UNBEGUN)) return false;
     runs.clearFlag(row, Flag.UNBEGUN);
+    if (message.adopter !== 0 && rules >= replayRulesGateway) notes.add(row, message, appendMs);
     observer.begun(row);
     return true;
   }
@@ -451,6 +458,7 @@ export class RunMachine {
   #releaseHolder(row: number): void {
     const { runs, workers, detached, observer } = this.#state;
     observer.leaseEnds(row);
+    this.#state.notes.remove(row);
     if (detached.has(row)) detached.remove(row);
     else if (runs.holder.get(row) === 0) workers.at(runs.worker.get(row)).unclaimed.remove(runs, row);
     runs.holder.set(row, 0);
