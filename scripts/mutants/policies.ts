@@ -86,7 +86,8 @@ const rules: Record<string, Edit[]> = {
   "a backfill doesn't count for overlap": edit('jobs/job-turns', '|| rules < replayRulesJobChanges', '|| true'),
   'a backfill costs no fire': edit('jobs/fire-room', '? delayedRunsMax : 0', '? 0 : 0'),
 
-  'a success is used once': edit('jobs/job-machine', 'job.inputs = inputs;', ''),
+  'a success is used once': edit('jobs/job-machine', 'job.inputs = [...others, ...inputs];', ''),
+  'a fire after one job forgets no other': edit('jobs/job-machine', '[...others, ...inputs]', 'inputs'),
   'only successes count': edit('runs/run-machine', 'if (state !== RunState.SUCCEEDED)', 'if (false)'),
   'a newer run makes a success stale': edit('jobs/dependencies', 'hasRunAfter(upstream.job, success.cause);', 'false;'),
   "successes during a pause don't count": edit('jobs/dependencies', ' && !isFromPause', ''),

@@ -25,6 +25,8 @@ import {
 export const policyRules = 6;
 /** The version of the replay rules that `debounce`, `startWithinMs`, `runs.retryNow`, `apps.pause` and outboxes need. */
 export const timingRules = 16;
+/** The version of the replay rules that `afterAny` and the strategy 'failover-last' need. */
+export const gatewayRules = 18;
 
 /** A rate limit: at most `count` runs start in any window of `perMs`. */
 export interface Rate {
@@ -32,13 +34,17 @@ export interface Rate {
   readonly perMs: number;
 }
 
-/** How a worker is chosen. `plugin:NAME` selects a strategy from one of the scheduler's plugins. */
+/**
+ * How a worker is chosen. `plugin:NAME` selects a strategy from one of the scheduler's plugins. 'failover-last' is only
+ * for jobs.
+ */
 export type Strategy =
   | 'least-dispatched'
   | 'round-robin'
   | 'random'
   | 'consistent-hash'
   | 'failover'
+  | 'failover-last'
   | `plugin:${string}`;
 
 /** Settings that jobs and single runs share. */
@@ -151,6 +157,12 @@ export interface JobPolicy<Time = number> {
    * times since its last fire.
    */
   readonly after?: readonly JobReference[];
+  /**
+   * The job fires when any job in `after` has succeeded, without waiting for the others. Each listed job counts as if
+   * it were the only one, and `context.after` has only the job that caused the fire. If several have a success
+   * waiting, they take turns.
+   */
+  readonly afterAny?: boolean;
   /** A successful run of a job listed in `after` is ignored once it is older than this. */
   readonly afterWithinMs?: number;
   /** Names of other apps. Their jobs are allowed to list this job in `after`, and to read this job's results. */
@@ -181,6 +193,13 @@ export function checkedText(value: unknown, name: string): string {
 }
 
 const text: Setting = { encode: checkedText };
+
+const flag: Setting = {
+  encode(value, name) {
+    checkBoolean(value, name);
+    return value;
+  },
+};
 
 const listOf = (entry: Setting): Setting => ({
   encode(value, name) {
@@ -242,12 +261,7 @@ const runSettings: Readonly<Record<keyof RunPolicy, Setting>> = {
   worker: text,
   workerZone: text,
   parts: integer(1, partsMax),
-  broadcast: {
-    encode(value, name) {
-      checkBoolean(value, name);
-      return value;
-    },
-  },
+  broadcast: flag,
   summary: text,
   startWithinMs: integer(1, periodMsMax),
 };
@@ -264,6 +278,7 @@ const jobSettings: Readonly<Record<keyof JobPolicy, Setting>> = {
   jitterMs: integer(0, jitterMsMax),
   calendars: listOf(text),
   after: listOf(reference),
+  afterAny: flag,
   afterWithinMs: integer(1_000, periodMsMax),
   sharedWith: listOf(text),
 };

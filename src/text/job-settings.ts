@@ -13,6 +13,7 @@ import {
   everyMsMin,
   idempotencyMsMax,
   jitterMsMax,
+  jobStrategies,
   partsMax,
   periodMsMax,
   pluginPrefix,
@@ -20,7 +21,6 @@ import {
   rateCountMax,
   ratePerMsMax,
   shareMax,
-  strategies,
 } from '../net/wire/policy-rules.js';
 import { InputError } from './input-error.js';
 import { type JobTime, type JobZone, jobInstant, parseJobTime } from './instants.js';
@@ -209,7 +209,7 @@ const rate: Form = {
 const strategy: Form = {
   placeholder: '<name>',
   parse: (text) =>
-    text.startsWith(pluginPrefix) ? parseText(text) : parseChoice([...strategies, `${pluginPrefix}NAME`])(text),
+    text.startsWith(pluginPrefix) ? parseText(text) : parseChoice([...jobStrategies, `${pluginPrefix}NAME`])(text),
 };
 
 const delays: Form = {
@@ -242,6 +242,7 @@ export const jobSettings: Readonly<Record<string, Setting>> = {
   every: { ...when, ...period(everyMsMin, periodMsMax), option: 'everyMs', help: 'fire at this interval, counted from --start or from 1970' },
   afterEnd: { ...when, ...period(1, periodMsMax), option: 'afterEndMs', help: 'fire at once, and then this long after each run has ended' },
   after: { ...when, ...references, help: 'fire when each of these jobs has succeeded; APP::JOB is a job of another app' },
+  afterAny: { ...when, placeholder: '[on|off]', parse: parseSwitch, show: () => 'yes', help: 'with --after: fire when any of these jobs has succeeded' },
   afterWithin: { ...when, ...period(1_000, periodMsMax), option: 'afterWithinMs', help: 'with --after: ignore successes that are older than this' },
   sharedWith: { ...when, ...names(parseName), help: 'other apps whose jobs may run after this job' },
   start: { ...when, ...instant, option: 'startMs', help: 'no fires before this time' },
@@ -263,7 +264,7 @@ export const jobSettings: Readonly<Record<string, Setting>> = {
   concurrency: { ...limits, ...count(1, concurrencyMax), help: 'maximum number of runs at the same time' },
   rate: { ...limits, ...rate, help: 'maximum number of attempts started per sliding window, such as 10/1s' },
   share: { ...limits, ...count(1, shareMax), help: 'number of runs with this key that start per turn (default: 1)' },
-  strategy: { ...where, ...strategy, help: `${strategies.join(', ')} or plugin:NAME (default: least-dispatched)` },
+  strategy: { ...where, ...strategy, help: `${jobStrategies.join(', ')} or plugin:NAME (default: least-dispatched)` },
   tags: { ...where, ...names(parseText), help: 'only workers that have all these tags' },
   worker: { ...where, ...freeText('<id>'), help: 'only the worker with this id' },
   workerZone: { ...where, ...freeText('<name>'), help: 'prefer workers in this zone' },

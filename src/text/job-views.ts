@@ -51,7 +51,7 @@ export function scheduleText(job: Job): string {
   const { every, afterEnd, after } = shownSettings(policyOf(job), 0);
   if (every !== undefined) return `every ${every}`;
   if (afterEnd !== undefined) return `${afterEnd} after end`;
-  if (after !== undefined) return `after ${after}`;
+  if (after !== undefined) return `after ${job.afterAny ? 'any of ' : ''}${after}`;
   return `${job.cron || '-'}${job.dialect === 'quartz' ? ' (quartz)' : ''}`;
 }
 

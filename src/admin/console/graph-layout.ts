@@ -17,8 +17,8 @@ export interface Layout {
   readonly height: number;
   /** The top left corner of each job's box. */
   readonly boxes: ReadonlyMap<string, { readonly x: number; readonly y: number }>;
-  /** SVG path data. */
-  readonly arrows: readonly string[];
+  /** Each arrow's SVG path data, and the job that it points to. */
+  readonly arrows: readonly { readonly data: string; readonly to: string }[];
 }
 
 /** The place of one box or one lane in a column. `y` is its vertical center. */
@@ -79,7 +79,7 @@ function layOutIn(edges: Edges, direction: Direction): Layout {
     return slot;
   };
   const boxes = new Map<string, Slot>();
-  const routes: Slot[][] = [];
+  const routes: { slots: Slot[]; to: string }[] = [];
   const entered = new Set<string>();
   const place = (id: string): Slot[] => {
     // Concurrent changes in several apps can create a dependency cycle. Omit the arrow that would close the cycle.
@@ -91,7 +91,7 @@ function layOutIn(edges: Edges, direction: Direction): Layout {
       const route = [source];
       for (let at = source.column + 1; at < box.column; at++) route.push(add(at, laneHeight, [route.at(-1)!]));
       box.sources.push(route.at(-1)!);
-      routes.push([...route, box]);
+      routes.push({ slots: [...route, box], to: id });
     }
     boxes.set(id, box);
     return [box];
@@ -120,7 +120,7 @@ function layOutIn(edges: Edges, direction: Direction): Layout {
         return [id, { x, y }];
       }),
     ),
-    arrows: routes.map((route) => pathData(route, direction)),
+    arrows: routes.map(({ slots, to }) => ({ data: pathData(slots, direction), to })),
   };
 }
 

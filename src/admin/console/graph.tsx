@@ -21,6 +21,7 @@ interface Reference {
 
 interface GraphJob extends Reference {
   readonly after: readonly Reference[];
+  readonly afterAny?: boolean;
   readonly problem: string | null;
 }
 
@@ -78,14 +79,26 @@ function Pictures({ jobs, focus }: { jobs: readonly GraphJob[]; focus: Focus }):
     <>
       {runs.error && <p class="problem">{runs.error.message}</p>}
       {separate(new Map(jobs.map((job) => [keyOf(job), job.after.map(keyOf)]))).map((edges) => (
-        <Picture key={[...edges.keys()][0]} edges={edges} box={box} />
+        <Picture
+          key={[...edges.keys()][0]}
+          edges={edges}
+          box={box}
+          isAny={(key) => byKey.get(key)!.afterAny === true}
+        />
       ))}
     </>
   );
 }
 
+interface PictureProps {
+  readonly edges: Edges;
+  readonly box: (key: string) => VNode;
+  /** True if the job fires after any of its upstream jobs. Its arrows are dashed. */
+  readonly isAny: (key: string) => boolean;
+}
+
 /** Draws one connected graph, scaled down to the width of the window if necessary. */
-function Picture({ edges, box }: { edges: Edges; box: (key: string) => VNode }): VNode {
+function Picture({ edges, box, isAny }: PictureProps): VNode {
   const frame = useRef<HTMLDivElement>(null);
   const [room, setRoom] = useState(Number.POSITIVE_INFINITY);
   const [isActualSize, setActualSize] = useState(false);
@@ -115,8 +128,8 @@ function Picture({ edges, box }: { edges: Edges; box: (key: string) => VNode }):
           <marker id="arrow" markerWidth="6" markerHeight="6" refX="6" refY="3" orient="auto">
             <polygon points="0,0 6,3 0,6" />
           </marker>
-          {layout.arrows.map((data) => (
-            <path key={data} d={data} marker-end="url(#arrow)" />
+          {layout.arrows.map(({ data, to }) => (
+            <path key={data} d={data} stroke-dasharray={isAny(to) ? 4 : undefined} marker-end="url(#arrow)" />
           ))}
           {[...layout.boxes].map(([key, { x, y }]) => (
             <foreignObject key={key} x={x} y={y} width={boxWidth} height={boxHeight}>

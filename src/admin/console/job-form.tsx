@@ -34,7 +34,7 @@ const triggers = {
 type Trigger = keyof typeof triggers;
 const scheduled = ['cron', 'everyMs', 'afterEndMs', 'after'] as const;
 const zones = [...new Set(['UTC', ...Intl.supportedValuesOf('timeZone')])];
-const strategies = ['least-dispatched', 'round-robin', 'random', 'consistent-hash', 'failover'];
+const strategies = ['least-dispatched', 'round-robin', 'random', 'consistent-hash', 'failover', 'failover-last'];
 
 /** Extra HTML attributes for some of the inputs. */
 const attributes: Readonly<Partial<Record<SettingName, Record<string, unknown>>>> = {
@@ -56,7 +56,7 @@ const attributes: Readonly<Partial<Record<SettingName, Record<string, unknown>>>
 function unusable(trigger: Trigger, { overlap }: Fields): SettingName[] {
   const names: SettingName[] = scheduled.filter((name) => name !== trigger);
   if (trigger === 'after') names.push('start', 'end', 'jitterMs', 'calendars');
-  else names.push('afterWithinMs');
+  else names.push('afterAny', 'afterWithinMs');
   if (overlap !== 'queue-all' && overlap !== 'allow') names.push('queueMax');
   return names;
 }
@@ -191,6 +191,7 @@ export function JobForm({ app, job: loaded }: { app: string; job?: Job }): VNode
       )}
       {(trigger === 'everyMs' || trigger === 'afterEndMs') && row([trigger, 'zone'])}
       {trigger === 'after' && row(['after', 'afterWithinMs'])}
+      {trigger === 'after' && field('afterAny')}
       {trigger !== 'cron' && <p class="quiet">{text(`${triggers[trigger]}Note`)}</p>}
       {field('arguments')}
       {before.arguments === '' && job?.argumentsArtifact !== undefined && (

@@ -135,7 +135,11 @@ export function Jobs({ app, place }: { app?: string; place: Place }): VNode {
   );
 }
 
-export function Schedule({ of: { app, cron, zone, dialect, everyMs, afterEndMs, after } }: { of: Job }): VNode {
+export function Schedule({
+  of: { app, cron, zone, dialect, everyMs, afterEndMs, after, afterAny },
+}: {
+  of: Job;
+}): VNode {
   if (everyMs !== undefined) return <span>{text('scheduleEvery', durationText(everyMs))}</span>;
   if (afterEndMs !== undefined) return <span>{text('scheduleAfterEnd', durationText(afterEndMs))}</span>;
   if (after !== undefined) {
@@ -151,7 +155,7 @@ export function Schedule({ of: { app, cron, zone, dialect, everyMs, afterEndMs, 
     });
     return (
       <span>
-        {text('scheduleAfter')}
+        {text(afterAny ? 'scheduleAfterAny' : 'scheduleAfter')}
         {links}
       </span>
     );

@@ -114,6 +114,7 @@ interface JobPolicies {
   readonly everyMs?: number;
   readonly afterEndMs?: number;
   readonly after?: readonly JobReference[];
+  readonly afterAny?: boolean;
   readonly afterWithinMs?: number;
   readonly sharedWith?: readonly string[];
   readonly start?: string;

@@ -107,6 +107,7 @@ const table = {
   everyMs: { title: 'everyMs', kind: duration, example: '15m' },
   afterEndMs: { title: 'afterEndMs', kind: duration, example: '30s' },
   after: { title: 'after', kind: jobs },
+  afterAny: { title: 'afterAny', kind: flag },
   afterWithinMs: { title: 'afterWithinMs', kind: duration, hint: 'noLimit' },
   start: { title: 'start', kind: time },
   end: { title: 'end', kind: time },

@@ -31,7 +31,7 @@ export const runPolicy: Shape<RunPolicy> = {
   rate: rate.describe('At most "count" attempts with this key, or of this job, in any period of "perMs"'),
   share: z.int().describe('How many runs the key starts in each of its turns. Default 1'),
   strategy: text.describe(
-    `How a worker is chosen: ${strategies.join(', ')} or plugin:NAME. Default ${strategies[0]}`,
+    `How a worker is chosen: ${strategies.join(', ')} or plugin:NAME; for a job also failover-last. Default ${strategies[0]}`,
   ) as Shape<RunPolicy>['strategy'],
   tags: names.describe('Only workers that have all these tags'),
   worker: text.describe('Only the worker with this id'),
@@ -50,6 +50,7 @@ export const jobPolicy: Shape<JobPolicyJson> = {
   after: z
     .array(z.union([text, jobReference], 'must be a name, or { "app": …, "job": … }').meta({ id: 'UpstreamJob' }))
     .describe('Fire when each of these jobs has succeeded since the last fire'),
+  afterAny: z.boolean().describe('Fire when any job in "after" has succeeded, without waiting for the others'),
   afterWithinMs: z.int().describe('Successes that are older than this do not count for "after"'),
   sharedWith: names.describe('Other apps whose jobs may run after this job and read its results'),
   start: instant.describe('No fires before this time'),

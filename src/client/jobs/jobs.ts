@@ -7,12 +7,13 @@ import { type Job, jobOf } from '../../model/job.js';
 import { checkName, type JobDefinition, jobPut, type WorkFor } from '../../model/job-definition.js';
 import { externalIdRules, labelRules } from '../../model/job-labels.js';
 import { encodePayload, type PayloadCodec } from '../../model/payload.js';
-import { policyRules, rulesFor } from '../../model/policy.js';
+import { gatewayRules, policyRules, rulesFor } from '../../model/policy.js';
 import { formatRunId } from '../../model/run-id.js';
 import type { AnyTasks, ProcessorName, TaskMap } from '../../model/tasks.js';
 import { needing } from '../../net/rpc/access.js';
 import { taskd } from '../../net/wire/generated/messages.js';
 import { findRun, getJob, getRun, jobFires, listJobs } from '../../net/wire/methods.js';
+import { gatewaySettingOf } from '../../net/wire/policy-rules.js';
 import { type LargePayloads, needsArtifact } from '../artifacts/large-payloads.js';
 import { changedJob, type JobChange, type JobChangeFor, jobChange } from './job-change.js';
 import { restoringPut } from './job-restore.js';
@@ -378,6 +379,8 @@ export class Jobs<T extends TaskMap<T> = AnyTasks> {
     }
     if (record.policy != null || record.jobPolicy != null)
       await this.#schedulers.awaitRules(app, rulesFor(record.policy), 'this job');
+    const setting = gatewaySettingOf(record);
+    if (setting !== '') await this.#schedulers.awaitRules(app, gatewayRules, setting);
     if (record.description || record.owner)
       await this.#schedulers.awaitRules(app, labelRules, 'a description or an owner');
     if (record.externalId) await this.#schedulers.awaitRules(app, externalIdRules, 'an externalId');

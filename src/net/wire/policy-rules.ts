@@ -40,6 +40,8 @@ export const calendarsMax = 100;
 export const labelBytesMax = { description: 1_024, owner: 256, externalId: 64 } as const;
 
 export const strategies = ['least-dispatched', 'round-robin', 'random', 'consistent-hash', 'failover'] as const;
+/** The strategies of jobs. Replay checks the strategy of a single run, so that list can't grow without new rules. */
+export const jobStrategies: readonly string[] = [...strategies, 'failover-last'];
 /** Prefix of a strategy name that refers to a picker (a load-balancing strategy) registered by a scheduler plugin. */
 export const pluginPrefix = 'plugin:';
 
@@ -106,7 +108,8 @@ export function hasParts({ parts, broadcast, map }: taskd.RunPolicy): boolean {
 
 export function runPolicyProblem(policy: taskd.RunPolicy, isOfJob: boolean): string {
   const { key, concurrency, rate, share, strategy, worker, parts, broadcast, map, summary } = policy;
-  const isKnown = strategy === '' || strategy.startsWith(pluginPrefix) || strategies.some((each) => each === strategy);
+  const known: readonly string[] = isOfJob ? jobStrategies : strategies;
+  const isKnown = strategy === '' || strategy.startsWith(pluginPrefix) || known.includes(strategy);
   const hasLimits = concurrency > 0 || rate != null;
   return firstOf(
     lengthProblem('key', key, runKeyBytesMax),
@@ -115,7 +118,7 @@ export function runPolicyProblem(policy: taskd.RunPolicy, isOfJob: boolean): str
     above('share', share, shareMax),
     share > 0 && key === '' && 'share applies only to runs with a key: give a key too',
     lengthProblem('strategy', strategy),
-    !isKnown && `there is no strategy "${strategy}": give one of ${strategies.join(', ')}, or ${pluginPrefix}NAME`,
+    !isKnown && `there is no strategy "${strategy}": give one of ${known.join(', ')}, or ${pluginPrefix}NAME`,
     namesProblem('tags', policy.tags, tagsMax),
     lengthProblem('worker', worker),
     lengthProblem('workerZone', policy.workerZone),
@@ -169,6 +172,15 @@ export function jobPolicyProblem(policy: taskd.JobPolicy, cron: string, name: st
       startMs + endMs + jitterMs + calendars.length > 0 &&
       "startMs, endMs, jitterMs and calendars can't be combined with after: set them on the jobs listed in after",
     policy.afterWithinMs > 0 && after.length === 0 && 'afterWithinMs applies only with after',
+    policy.afterAny && after.length === 0 && 'afterAny applies only with after',
+  );
+}
+
+/** Names a setting of the job that needs replay rules 18, or returns an empty string. */
+export function gatewaySettingOf({ policy, jobPolicy }: taskd.JobPut.$Properties): string {
+  return firstOf(
+    jobPolicy?.afterAny === true && 'afterAny',
+    policy?.strategy === 'failover-last' && "the strategy 'failover-last'",
   );
 }
 

@@ -183,3 +183,37 @@ t.test('a change of a job keeps the successes that wait for it, and revives no o
     t.same(got, { joined: [4], kept: range(5) });
   }),
 );
+
+t.test('with afterAny, each success of either job fires once, and passes on only its own result', (t) =>
+  onStage(async ({ client, worker, elapse, outage }) => {
+    const got: Record<string, string[]> = { all: [], latest: [] };
+    const later = (_: unknown, { job, after = {} }: RunContext) =>
+      void got[job]!.push(
+        Object.entries(after)
+          .map(([name, { value }]) => `${name}${value}`)
+          .join(),
+      );
+    const succeed = async (name: string, i: number) => {
+      await client.runs.result((await client.jobs.run('a', name, { arguments: i })).id);
+      await elapse(100);
+    };
+    await worker({ first: (i: number) => i });
+    for (const name of ['x', 'y']) await client.jobs.put('a', name, { processor: 'first' });
+    await succeed('y', 0);
+    const job = { processor: 'later', after: ['x', 'y'], afterAny: true } as const;
+    await t.rejects(client.jobs.put('a', 'all', { ...job, after: [] }), {
+      message: /afterAny applies only with after/,
+    });
+    await client.jobs.put('a', 'all', { ...job, overlap: 'queue-all', queueMax: 1 });
+    await client.jobs.put('a', 'latest', job);
+    t.match(await client.jobs.get('a', 'all'), { afterAny: true, waitsFor: 'x to succeed; or y to succeed' });
+    for (const [i, name] of [...'xxxyy'].entries()) await succeed(name, i + 1);
+    await client.jobs.update('a', 'all', { priority: 1 });
+    await outage(500);
+    await worker({ later });
+    await elapse(10_000);
+    await client.jobs.run('a', 'latest');
+    await elapse(1_000);
+    t.same(got, { all: ['x1', 'y4', 'x2', 'y5', 'x3'], latest: ['x1', 'y5', 'x3', 'x3'] });
+  }),
+);

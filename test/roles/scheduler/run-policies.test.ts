@@ -323,6 +323,24 @@ t.test('a part of a broadcast that is replayed alone does not wait forever for i
   }),
 );
 
+t.test('a job with failover-last runs on the worker that sorts last', (t) =>
+  onStage(async ({ client, worker, elapse }) => {
+    const start = (workerId: string) => worker({ p: () => workerId }, { workerId });
+    const where = async () => (await client.runs.result((await client.jobs.run('a', 'j')).id)).value;
+    await start('w1');
+    const last = await start('w3');
+    await start('w2');
+    await client.jobs.put('a', 'j', { processor: 'p', strategy: 'failover-last' });
+    await elapse(4_000);
+    t.same([await where(), await where()], ['w3', 'w3']);
+    await last.drain();
+    t.equal(await where(), 'w2');
+    await t.rejects(client.runs.submit('a', { processor: 'p', strategy: 'failover-last' }), {
+      message: /there is no strategy/,
+    });
+  }),
+);
+
 t.test('failover keeps its worker through a restart of the server', (t) =>
   onStage(async ({ client, worker, elapse, outage }) => {
     const seen = new Set<string>();

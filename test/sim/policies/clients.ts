@@ -187,6 +187,7 @@ export class Clients {
     const queueing = other === 'a' ? { overlap: Overlap.OVERLAP_QUEUE_ALL, queueMax: 1 } : {};
     put('far', { after: [{ app: other, job: 'y' }], ...queueing });
     put('both', { after: [{ job: 'y' }, { app: other, job: 'x' }] });
+    put('either', { after: [{ job: 'y' }, { app: other, job: 'x' }], afterAny: true, ...queueing });
     put('orphan', { after: [{ app: other, job: 'gone' }] });
   }
 

@@ -5,7 +5,7 @@ import type { Checker, Entry, Ledger, LedgerRun } from './ledger.js';
 const { Overlap, RecordType, RunState, SkipReason } = taskd;
 
 /**
- * A job with `after` fires only with a success of each upstream job, uses each success at most once, and never uses one
+ * A job with `after` fires only with a success of each upstream job (of one, with `afterAny`), uses each success at most once, and never uses one
  * that is stale or came during a pause. It learns the fire of each. Unless it fires for each success, it never uses a
  * late one of an older fire. If it can fire, it does.
  */
@@ -44,7 +44,10 @@ export class GraphRules implements Checker {
     if (job.isPaused) throw new SimFailure(`the job ${job.name} fires at ${offset} although it is paused`);
     // The owner had read its own log at least this far.
     const knownAt = Math.max(...inputs.filter(({ of }) => !of!.app).map(({ cause }) => cause));
-    for (const of of job.jobPolicy.after as taskd.JobReference[]) {
+    const { after, afterAny } = job.jobPolicy;
+    if (afterAny && inputs.length !== 1)
+      throw new SimFailure(`${job.name} fires at ${offset} without exactly one input`);
+    for (const of of (afterAny ? [inputs[0]!.of] : after) as taskd.JobReference[]) {
       const input = inputs.find((each) => each.of!.job === of.job && each.of!.app === of.app);
       const runs = this.#runsOf(of);
       const success = runs.find(({ id, state }) => id === input?.run && state === RunState.SUCCEEDED);
@@ -83,10 +86,14 @@ export class GraphRules implements Checker {
             ? successes.every(({ cause }) => cause <= run.cause)
             : run.origin !== 'replay' && successes.every(({ id, cause }) => id <= run.id || cause > run.cause);
         const cause = Math.max(-1, ...successes.filter(isNewest).map((run) => run.cause));
-        return cause > this.#usedBy(name, of) && (jobPolicy.after.length === 1 || runs.every(({ id }) => id < cause));
+        return (
+          cause > this.#usedBy(name, of) &&
+          (jobPolicy.after.length === 1 || jobPolicy.afterAny || runs.every(({ id }) => id < cause))
+        );
       };
       const after = jobPolicy.after as taskd.JobReference[];
-      if (!isPaused && after.length > 0 && after.every(counts)) return `a fire of ${name} after its upstream jobs`;
+      const isDue = jobPolicy.afterAny ? after.some(counts) : after.length > 0 && after.every(counts);
+      if (!isPaused && isDue) return `a fire of ${name} after its upstream jobs`;
     }
     return undefined;
   }

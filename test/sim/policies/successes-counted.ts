@@ -56,9 +56,10 @@ export class SuccessesCounted implements Checker {
 
   awaits(): string | undefined {
     for (const { name, jobPolicy, isPaused } of this.#ledger.jobs.values()) {
-      const [of, ...others] = jobPolicy.after;
-      if (of === undefined || others.length > 0 || isPaused) continue;
-      if ((this.#settled.get(keyOf(name, of)) ?? 0) < this.#successes(of)) return `${name} to count each success`;
+      const { after, afterAny } = jobPolicy;
+      if ((after.length > 1 && !afterAny) || isPaused) continue;
+      if (after.some((of) => (this.#settled.get(keyOf(name, of)) ?? 0) < this.#successes(of)))
+        return `${name} to count each success`;
     }
     return undefined;
   }

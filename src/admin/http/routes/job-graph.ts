@@ -12,6 +12,7 @@ const node = namedObject('JobGraphNode', {
   app: z.string(),
   job: z.string(),
   after: z.array(jobReference),
+  afterAny: z.boolean().optional().describe('True if a success of any job in "after" is enough'),
   problem: z
     .string()
     .nullable()
@@ -22,9 +23,9 @@ type Node = z.infer<typeof node>;
 
 const keyOf = ({ app, job }: Reference): string => JSON.stringify([app, job]);
 
-function nodeOf({ app, name, after = [] }: Job): Node {
+function nodeOf({ app, name, after = [], afterAny }: Job): Node {
   const references = after.map((each) => (typeof each === 'string' ? { app, job: each } : each));
-  return { app, job: name, after: references, problem: null };
+  return { app, job: name, after: references, ...(afterAny && { afterAny }), problem: null };
 }
 
 async function loadNode(client: ControlClient, { app, job }: Reference): Promise<Node> {

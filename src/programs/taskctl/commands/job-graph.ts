@@ -38,6 +38,7 @@ function nodeJson(node: GraphNode): Record<string, unknown> {
     found: job !== undefined,
     paused: job?.paused ?? null,
     after: upstream.map((each) => ({ app: each.app, job: each.name })),
+    ...(job?.afterAny && { afterAny: true }),
     lastRun: lastRun === undefined ? null : { id: lastRun.id, state: lastRun.state },
     waitsFor: waitsFor(node) || null,
   };
@@ -194,7 +195,7 @@ function dotLines(nodes: readonly GraphNode[]): string[] {
     ...nodes.map(
       (node, i) => `  n${i} [label="${escaped(node.label)}\\n${node.state}", fillcolor="${colorOf(node)}"];`,
     ),
-    ...edgesOf(nodes).map(([from, to]) => `  n${from} -> n${to};`),
+    ...edgesOf(nodes).map(([from, to]) => `  n${from} -> n${to}${nodes[to]!.job?.afterAny ? ' [style=dashed]' : ''};`),
     '}',
   ];
 }
@@ -207,7 +208,7 @@ function mermaidLines(nodes: readonly GraphNode[]): string[] {
   return [
     'flowchart LR',
     ...nodes.map((node, i) => `  n${i}["${escaped(node.label)}<br>${escaped(node.state)}"]`),
-    ...edgesOf(nodes).map(([from, to]) => `  n${from} --> n${to}`),
+    ...edgesOf(nodes).map(([from, to]) => `  n${from} ${nodes[to]!.job?.afterAny ? '-.->' : '-->'} n${to}`),
     ...nodes.map((node, i) => `  style n${i} fill:${colorOf(node)},color:#000`),
   ];
 }

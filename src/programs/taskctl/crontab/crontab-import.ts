@@ -30,7 +30,7 @@ const crontabBytesMax = 256 * 1024;
  */
 const lineSettings: ReadonlySet<string> = new Set([
   ...['processor', 'arguments', 'argumentsArtifact', 'worker', 'paused', 'cron', 'zone', 'dialect', 'jitterMs'],
-  ...['everyMs', 'afterEndMs', 'after', 'afterWithinMs'],
+  ...['everyMs', 'afterEndMs', 'after', 'afterAny', 'afterWithinMs'],
 ]);
 
 export class CrontabImport {

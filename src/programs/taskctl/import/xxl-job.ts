@@ -19,8 +19,12 @@ const overlaps = new Map<string, NonNullable<JobPolicy['overlap']>>([
 const strategies = new Map<string, Strategy>([
   ['FIRST', 'failover'],
   ['FAILOVER', 'failover'],
-  ['LAST', 'failover'],
+  ['LAST', 'failover-last'],
   ['ROUND', 'round-robin'],
+  // XXL-JOB counts the uses of an executor for each job, so the least used one is the next in turn.
+  ['LEAST_FREQUENTLY_USED', 'round-robin'],
+  ['LEAST_RECENTLY_USED', 'round-robin'],
+  ['BUSYOVER', 'round-robin'],
   ['RANDOM', 'random'],
   ['CONSISTENT_HASH', 'consistent-hash'],
 ]);
@@ -37,6 +41,7 @@ export function convertXxlJob(files: readonly InputFile[], options: ImportOption
       row.text(title);
       draft.setLabel('description', row.word(title));
       draft.setLabel('owner', row.word('author'));
+      if (row.word('id') !== '') draft.job.externalId = id;
       setWork(draft, id, row);
       setRoute(draft, row.word('executor_route_strategy'));
     });
@@ -68,16 +73,14 @@ export function convertXxlJob(files: readonly InputFile[], options: ImportOption
     const follower = convert(id, row, ' (as child)');
     draft.exclusiveWith = follower.exclusiveWith = draft;
     follower.differs(
-      'it has a schedule and is also a child, so it was split into two jobs; ' +
-        `only ${isKnown ? 'the scheduled' : 'this'} job triggers the children`,
-      'remove the job that you do not need',
+      'it has a schedule and is also a child, so it was split into two jobs',
+      'make later changes to both',
     );
     followers.set(id, follower);
   }
-  // If the scheduled half of a split job is held because it may have been stopped, the children follow the other half.
-  const starterOf = (id: string): Draft =>
-    (rows.get(id)!.has('trigger_status') ? undefined : followers.get(id)) ?? drafts.get(id)!;
-  for (const [id, ids] of parents) setParents(followers.get(id) ?? drafts.get(id)!, ids.map(starterOf));
+  // Both halves of a split job start its children.
+  const halvesOf = (id: string): Draft[] => [drafts.get(id)!, followers.get(id) ?? []].flat();
+  for (const [id, ids] of parents) setParents(followers.get(id) ?? drafts.get(id)!, ids.flatMap(halvesOf));
   return { drafts: [...drafts.values(), ...followers.values()], warnings: pageWarnings(rows.size, total) };
 }
 
@@ -113,31 +116,25 @@ function setWork(draft: Draft, id: string, row: Row): void {
     draft.differs(`failures are not mailed to ${quoted(mail)}`, 'add a receiver: see docs/operate/alarms.md');
 }
 
+/** Call this after `setWork`, which sets `overlap`. */
 function setRoute(draft: Draft, route: string): void {
+  const { job } = draft;
   const strategy = strategies.get(route);
-  if (strategy !== undefined) draft.job.strategy = strategy;
-  if (route === 'SHARDING_BROADCAST') {
-    draft.job.broadcast = true;
-    draft.differs(
-      'the shard index and total have different names in taskd',
-      'read context.part.index and context.part.total',
-    );
-  } else if (route === 'LAST') {
-    draft.differs(
-      'it runs on the first worker, not on the last',
-      'give the worker that should run it a workerId that sorts before the others',
-    );
-  } else if (strategy === undefined && route !== '') {
+  if (strategy !== undefined) job.strategy = strategy;
+  else if (route === 'SHARDING_BROADCAST') job.broadcast = true;
+  else if (route !== '') {
     draft.differs(
       `taskd has no route ${quoted(route)}; taskd picks the free worker that has received the fewest runs`,
       'if that is not enough, write a strategy: see docs/guide/extending.md',
     );
   }
-  if (/^(?:ROUND|RANDOM|BUSYOVER|LEAST_\w+)$/.test(route)) {
-    draft.differs(
-      'its block strategy applies to all workers together, not to each executor',
-      'set --overlap allow if its runs may overlap',
-    );
+  if (strategy !== 'round-robin' && strategy !== 'random') return;
+  // A block strategy applies to each executor, so these routes let runs overlap on different executors. An executor
+  // still takes the runs of a job one by one. BUSYOVER picks only idle executors, so its block strategy never applies.
+  if (job.overlap === 'queue-all' || route === 'BUSYOVER') job.overlap = 'allow';
+  else {
+    const effect = job.overlap === 'skip' ? 'is skipped while the previous run lasts' : 'cancels the previous run';
+    draft.differs(`a fire ${effect}, even if another executor is free`, 'set --overlap allow if its runs may overlap');
   }
 }
 
@@ -169,17 +166,12 @@ function parentsOf(rows: ReadonlyMap<string, Row>, drafts: ReadonlyMap<string, D
 }
 
 function setParents(draft: Draft, parents: readonly Draft[]): void {
-  for (const parent of parents) {
-    draft.after.push(parent);
-    if (!parent.job.broadcast) continue;
+  draft.after.push(...parents);
+  for (const source of new Set(parents.filter(({ job }) => job.broadcast).map(({ source }) => source))) {
     draft.differs(
-      `in XXL-JOB each successful shard of ${parent.source} starts it; in taskd it runs once, after all have succeeded`,
+      `in XXL-JOB each successful shard of ${source} starts it; in taskd it runs once, after all have succeeded`,
       "to run it after each shard, submit it from the parent's processor",
     );
   }
-  if (parents.length <= 1) return;
-  draft.differs(
-    `in XXL-JOB each of its ${parents.length} parents starts it; in taskd it waits until all have succeeded`,
-    'to run it after each parent, create one copy of this job per parent',
-  );
+  if (parents.length > 1) draft.job.afterAny = true;
 }

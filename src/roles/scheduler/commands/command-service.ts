@@ -9,6 +9,7 @@ import { ErrorCode, invalid, notReady, TaskdError } from '../../../base/errors.j
 import { formatRunId, parseRunId } from '../../../model/run-id.js';
 import type { ServerCall } from '../../../net/rpc/service.js';
 import { taskd } from '../../../net/wire/generated/messages.js';
+import { gatewaySettingOf } from '../../../net/wire/policy-rules.js';
 import { BatchClass } from '../../../storage/batch/header.js';
 import type { NewRecord } from '../../../storage/batch/record.js';
 import type { AppDirectory } from '../apps/app-directory.js';
@@ -100,6 +101,8 @@ export class CommandService {
     if (request.putJob?.description || request.putJob?.owner)
       checkRules(driver, replayRulesTeam, 'descriptions and owners of jobs');
     if (request.putJob?.externalId) checkRules(driver, replayRulesGateway, 'external ids of jobs');
+    const setting = request.putJob == null ? '' : gatewaySettingOf(request.putJob);
+    if (setting !== '') checkRules(driver, replayRulesGateway, `jobs with ${setting}`);
     if (request.command === 'signal') checkRules(driver, replayRulesSteps, 'signals');
     const key = requestId === '' ? '' : await commandKey(driver, record, requestId);
     const authored = isAuditedCommand(record.type!) ? { ...record, headers: headersOf(call.peer) } : record;

@@ -244,6 +244,7 @@ export class Replayer {
         if (!this.#state.hasPolicies) put.policy = put.jobPolicy = null;
         if (this.#state.rules < replayRulesTeam) put.description = put.owner = null;
         if (this.#state.rules < replayRulesGateway) put.externalId = null;
+        if (put.jobPolicy?.afterAny && this.#state.rules < replayRulesGateway) put.jobPolicy.afterAny = null;
         return this.#jobs.proposed(put.appId, put.name, { offset, kind: 'put', put });
       }
       case RecordType.JOB_PAUSE:

@@ -48,8 +48,9 @@ export class LostFires {
 
   /** True if the job's next fire may have been in a gap that ended at `untilMs`. */
   mayRepeat(job: Job, untilMs: number): boolean {
-    const { after, afterEndMs } = job.policy;
+    const { after, afterAny, afterEndMs } = job.policy;
     if (job.paused) return false;
+    if (afterAny) return after.some((reference) => this.#mayHaveSuccess(job, reference));
     if (after.length > 0) return after.every((reference) => this.#mayHaveSuccess(job, reference));
     if (job.nextFireMs !== undefined) return job.nextDueMs <= untilMs;
     return afterEndMs > 0 && job.occupancy === 0 && (job.idleSinceMs ?? 0) + afterEndMs <= untilMs;

@@ -71,6 +71,8 @@ t.test('jobs are created paused, and are changed only with --replace', (t) =>
     await stage.client.jobs.pause('orders', '日结');
     await taskctl(stage, ...xxl, '--active', '--replace');
     t.same(await running(), ['poll', 'report', '日结']);
+    t.has(await stage.client.jobs.get('orders', '日结'), { externalId: '1' });
+    t.has(await stage.client.jobs.get('orders', 'report'), { afterAny: true });
     const calls: unknown[] = [];
     await stage.worker({ settle: async (text) => void calls.push(text) }, { app: 'orders' });
     await stage.worker({ send: async () => void calls.push('child') }, { app: 'mail' });

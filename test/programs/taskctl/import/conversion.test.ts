@@ -36,7 +36,10 @@ t.test('a dump of XXL-JOB', async (t) => {
       ...{ processor: 'settle', arguments: '{"path":"C:\\\\out"}\nit\'s; ok', timeoutMs: 30_000, sharedWith: ['mail'] },
       ...{ ...serial, ...tries(3), ...quartzCron('0 0 2 ? * 2-6') },
     },
-    'orders/poll': { processor: 'poll', ...once, overlap: 'skip', everyMs: 30_000, start: iso(1_700_000_007_000) },
+    'orders/poll': {
+      ...{ processor: 'poll', ...once, overlap: 'skip', strategy: 'round-robin' },
+      ...{ everyMs: 30_000, start: iso(1_700_000_007_000) },
+    },
     'orders/poll-2': { processor: 'poll', ...once, ...serial, ...quartzCron('0 0 * * * ?'), paused: true },
     'orders/clean': { processor: 'glue-6', ...once, ...serial, ...quartzCron('0 0 3 * * ?'), paused: true },
     'mail/receipts': {
@@ -49,15 +52,28 @@ t.test('a dump of XXL-JOB', async (t) => {
       overlap: 'queue-all',
       strategy: 'consistent-hash',
       after: ['日结', 'poll'],
+      afterAny: true,
     },
   });
-  const lines = [
-    /^日结: .*ops@example/m,
-    /^poll: .*LEAST_RECENTLY/m,
-    /^report: .*waits until all/m,
-    /^clean: .*GLUE_SHELL/m,
-  ];
+  const lines = [/^日结: .*ops@example/m, /^poll: .*another executor is free/m, /^clean: .*GLUE_SHELL/m];
   t.same(missing(report, [...lines, /^broken REFUSED: .*25/m]), []);
+  t.notMatch(report, /^(?:report|receipts): (?!its own schedule)/m);
+});
+
+t.test('the routes of XXL-JOB need no report, and serial runs may overlap on different executors', async (t) => {
+  const routes = {
+    LAST: { strategy: 'failover-last', overlap: 'queue-all' },
+    RANDOM: { strategy: 'random', overlap: 'allow' },
+    LEAST_FREQUENTLY_USED: { strategy: 'round-robin', overlap: 'allow' },
+    BUSYOVER: { strategy: 'round-robin', overlap: 'allow' },
+  };
+  const list = Object.keys(routes).map((name, id) => ({
+    ...{ id, name, glueType: 'BEAN', executorHandler: 'p', scheduleType: 'NONE', triggerStatus: 1 },
+    ...{ executorRouteStrategy: name, executorBlockStrategy: name === 'BUSYOVER' ? 'COVER_EARLY' : 'SERIAL_EXECUTION' },
+  }));
+  const { jobs, report } = convert('xxl-job', JSON.stringify(list), { app: 'x' });
+  for (const [name, settings] of Object.entries(routes)) t.has(jobs[`x/${name}`], settings);
+  t.equal(report, '');
 });
 
 t.test('the JSON list of XXL-JOB 2.2 needs an app and a zone, and may be one page of several', async (t) => {
@@ -188,7 +204,7 @@ t.test('a child in XXL-JOB 2.0 keeps its schedule in a paused job, and a chain o
   const { jobs, report } = convert('xxl-job', JSON.stringify(list), { app: 'x' });
   t.has(jobs['x/b'], { cron: base.jobCron, paused: true });
   t.match(jobs['x/b (as child)'], { after: ['a'], paused: undefined });
-  t.match(jobs['x/c (as child)'], { after: ['b (as child)'], paused: undefined });
+  t.match(jobs['x/c (as child)'], { after: ['b', 'b (as child)'], afterAny: true, paused: undefined });
   t.match(report, /^b: .*whether it was stopped/m);
   t.notMatch(report, 'its own schedule was stopped');
 });

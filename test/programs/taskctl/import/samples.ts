@@ -37,7 +37,9 @@ export function convert(system: System, data: Buffer | string, options: Partial<
     refusal ? [`${name} REFUSED: ${refusal.reason}`] : differences.map(({ reason }) => `${name}: ${reason}`),
   );
   return {
-    jobs: Object.fromEntries(entries.map(({ app, name, description, owner, ...rest }) => [`${app}/${name}`, rest])),
+    jobs: Object.fromEntries(
+      entries.map(({ app, name, description, owner, externalId, ...rest }) => [`${app}/${name}`, rest]),
+    ),
     labels: Object.fromEntries(
       entries.map((job) => [`${job['app']}/${job['name']}`, [job['description'], job['owner']]]),
     ),

@@ -32,9 +32,9 @@ interface Choice {
  * A worker that takes any processor is a *stand-in*. It counts only while no connected worker names the processor, and
  * while it is not known to lack it (see lacks.ts).
  *
- * `consistent-hash` and `failover` are *sticky*: they rank the workers, and a run waits for the top-ranked one even if
- * it is busy. Other strategies choose among the workers that have room for another lease. All strategies prefer workers
- * in the route's zone.
+ * `consistent-hash`, `failover` and `failover-last` are *sticky*: they rank the workers, and a run waits for the
+ * top-ranked one even if it is busy. Other strategies choose among the workers that have room for another lease. All
+ * strategies prefer workers in the route's zone.
  */
 export class Router {
   readonly #state: ShardState;
@@ -186,7 +186,8 @@ export class Router {
     const ranked = [...this.#sessions.attached()]
       .filter((session) => session.serves(queue))
       .map((session) => ({ session, rank: rankOf(session, route) }));
-    ranked.sort((a, b) => a.rank - b.rank || (a.session.info.workerId < b.session.info.workerId ? -1 : 1));
+    const order = route?.strategy === 'failover-last' ? -1 : 1;
+    ranked.sort((a, b) => a.rank - b.rank || (a.session.info.workerId < b.session.info.workerId ? -order : order));
     const all = ranked.map(({ session }) => session);
     choice.sessions = all.filter((session) => session.names(queue));
     choice.standIns = all.filter((session) => !session.names(queue));
@@ -198,7 +199,7 @@ export class Router {
 const isServing = ({ isCurrent, isDraining }: Session): boolean => isCurrent && !isDraining;
 
 export const isSticky = (route: Route | undefined): boolean =>
-  route?.strategy === 'consistent-hash' || route?.strategy === 'failover';
+  route?.strategy === 'consistent-hash' || route?.strategy === 'failover' || route?.strategy === 'failover-last';
 
 /**
  * Ranks a worker for a route; lower is better. `consistent-hash` uses rendezvous hashing, so a key moves only to a

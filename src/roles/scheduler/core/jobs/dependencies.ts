@@ -1,7 +1,7 @@
 /**
  * Decides when a job with `after` fires. That job is *downstream*, and the jobs listed in `after` are *upstream*. The
  * downstream job fires when every upstream job has succeeded since the last fire, and none of them is *behind*.
- * `inputsBehind` explains that term.
+ * `inputsBehind` explains that term. With `afterAny`, each upstream job counts as if it were the only one.
  *
  * An upstream job may be in another shard. Every scheduler replays all shards, so the owner of the downstream job's
  * shard can look up the upstream job in a local copy. A fire *consumes* the upstream successes that trigger it, so that
@@ -99,7 +99,8 @@ export class Dependencies {
       if (input !== undefined) inputs.push(input);
     }
     const problem = this.#circle(app, job.name, references);
-    return problem === '' ? inputs : { problem };
+    if (problem !== '') return { problem };
+    return policy.afterAny ? inTurn(job, inputs) : inputs;
   }
 
   /**
@@ -111,14 +112,17 @@ export class Dependencies {
     if (upstreams === 'unknown') return upstreams;
     // Do the cheap check first. `#behind` walks the dependency graph.
     const found = this.#look(job, logMs, noJobs);
-    if (found.some((each) => typeof each === 'string')) return this.#lateSuccesses(job, upstreams);
+    const ready = found.filter((each) => typeof each !== 'string');
+    if (ready.length < (job.policy.afterAny ? 1 : found.length)) return this.#lateSuccesses(job, upstreams);
     const behind = this.#behind(job);
     if (behind === 'unknown') return behind;
     if (behind.size > 0) return undefined;
-    const inputs = found as taskd.Input[];
+    const inputs = job.policy.afterAny ? inTurn(job, ready).slice(0, 1) : ready;
     let merged = 0;
-    for (const [i, { of, count }] of inputs.entries())
-      merged += Math.max(0, count - settledCount(job, of as taskd.JobReference, upstreams[i]!.job) - 1);
+    for (const input of inputs) {
+      const settled = settledCount(job, input.of as taskd.JobReference, upstreams[found.indexOf(input)]!.job);
+      merged += Math.max(0, input.count - settled - 1);
+    }
     return { inputs, merged, skip: undefined };
   }
 
@@ -144,7 +148,7 @@ export class Dependencies {
       lostRounds = Math.min(lostRounds, unsettled);
     }
     // Successes also pile up while the job's own runs keep it from firing.
-    if (after.length === 1 || job.occupancy > 0 || lostRounds < lostRoundsMax) return '';
+    if (!joins(job.policy) || job.occupancy > 0 || lostRounds < lostRoundsMax) return '';
     const cause = `each job in "after" has succeeded ${lostRoundsMax} times or more since the last fire`;
     const remedy = 'start the rounds less often, or speed up the slowest branch';
     return job.policy.afterWithinMs > 0
@@ -155,9 +159,10 @@ export class Dependencies {
   /** Says what the job's next fire waits for. */
   waitsFor(job: Job, logMs: number): string {
     const behind = this.#behind(job);
-    return this.#look(job, logMs, behind === 'unknown' ? noJobs : behind)
-      .filter((each) => typeof each === 'string')
-      .join('; ');
+    const found = this.#look(job, logMs, behind === 'unknown' ? noJobs : behind);
+    const missing = found.filter((each) => typeof each === 'string');
+    if (!job.policy.afterAny) return missing.join('; ');
+    return missing.length < found.length ? '' : missing.join('; or ');
   }
 
   /** Looks up the jobs in `after`. An entry is undefined if the job doesn't exist. */
@@ -169,11 +174,19 @@ export class Dependencies {
 
   /**
    * Counts the successes of older fires that ended after the job had consumed a newer result. The job keeps that result
-   * as its input. A job with several upstream jobs counts such successes with its next fire.
+   * as its input. A job that joins several upstream jobs counts such successes with its next fire.
    */
-  #lateSuccesses(job: Job, [upstream, ...others]: readonly (Upstream | undefined)[]): Trigger | undefined {
-    if (upstream?.job.success?.newer == null || others.length > 0) return undefined;
-    const reference = job.policy.after[0] as taskd.JobReference;
+  #lateSuccesses(job: Job, upstreams: readonly (Upstream | undefined)[]): Trigger | undefined {
+    if (joins(job.policy)) return undefined;
+    for (const [i, upstream] of upstreams.entries()) {
+      const trigger = this.#lateSuccessesOf(job, job.policy.after[i] as taskd.JobReference, upstream);
+      if (trigger !== undefined) return trigger;
+    }
+    return undefined;
+  }
+
+  #lateSuccessesOf(job: Job, reference: taskd.JobReference, upstream: Upstream | undefined): Trigger | undefined {
+    if (upstream?.job.success?.newer == null) return undefined;
     const { count } = upstream.job.success;
     const late = count - settledCount(job, reference, upstream.job);
     if (late <= 0 || waitingSuccess(job, reference, upstream.job) !== undefined) return undefined;
@@ -202,7 +215,7 @@ export class Dependencies {
       // If there are several upstream jobs, an upstream job's success no longer counts once that job has created a new
       // run. Without this rule, the downstream job could combine yesterday's result of one job with today's result of
       // another.
-      const isStale = !isUsed && after.length > 1 && hasRunAfter(upstream.job, success.cause);
+      const isStale = !isUsed && joins(job.policy) && hasRunAfter(upstream.job, success.cause);
       const isOld = !isUsed && success.endedMs < sinceMs;
       const isBehind = !isUsed && behind.has(upstream.job);
       if (!isUsed && !isStale && !isOld && !isBehind) return nextInput(job, reference, upstream, success, sinceMs);
@@ -214,7 +227,7 @@ export class Dependencies {
 
   /** Returns the upstream jobs that are behind, or 'unknown' while an ancestor's shard is being read. */
   #behind(job: Job): ReadonlySet<Job> | 'unknown' {
-    if (job.policy.after.length < 2) return noJobs;
+    if (!joins(job.policy)) return noJobs;
     const reader = this.#directory.nameOf(job.appId);
     let isUnknown = false;
     const edgesOf: EdgesOf = (of) =>
@@ -247,13 +260,25 @@ export class Dependencies {
   }
 }
 
+/** True if one fire needs a success of several upstream jobs. */
+function joins({ after, afterAny }: taskd.JobPolicy): boolean {
+  return after.length > 1 && !afterAny;
+}
+
+/** Sorts `inputs` so that the upstream job that has not fired `job` for the longest time comes first. */
+function inTurn(job: Job, inputs: readonly taskd.Input[]): taskd.Input[] {
+  const placeOf = ({ of }: taskd.Input): number => job.inputs.indexOf(usedBy(job, of as taskd.JobReference)!);
+  return inputs.toSorted((a, b) => placeOf(a) - placeOf(b));
+}
+
 /**
  * True if the job fires once for each success of its upstream job, oldest first. Several successes can be waiting, for
- * example after this job's scheduler was paused. With several upstream jobs, it would be unclear which successes belong
- * together.
+ * example after this job's scheduler was paused. In a join, it would be unclear which successes belong together.
  */
-function firesForEach({ after, overlap }: taskd.JobPolicy): boolean {
-  return after.length === 1 && (overlap === taskd.Overlap.OVERLAP_QUEUE_ALL || overlap === taskd.Overlap.OVERLAP_ALLOW);
+function firesForEach(policy: taskd.JobPolicy): boolean {
+  const { after, overlap } = policy;
+  const hasQueue = overlap === taskd.Overlap.OVERLAP_QUEUE_ALL || overlap === taskd.Overlap.OVERLAP_ALLOW;
+  return hasQueue && after.length > 0 && !joins(policy);
 }
 
 /** The last success of a job, unless that was a late run of an older fire. A backfill was asked for, so it counts. */
@@ -273,7 +298,7 @@ function waitingSuccess(job: Job, reference: taskd.JobReference, upstream: Job, 
   if (success === undefined || success.cause <= usedCause) return undefined;
   // A backfill waits behind a newer result. With several upstream jobs, the backfill's run has made that result stale.
   const { newer } = success;
-  if (newer === null || job.policy.after.length > 1 || firesForEach(job.policy)) return success;
+  if (newer === null || joins(job.policy) || firesForEach(job.policy)) return success;
   return newer.cause > usedCause && newer.endedMs >= sinceMs ? newer : success;
 }
 
@@ -379,8 +404,10 @@ function inputsBehind(inputs: readonly Job[], edgesOf: EdgesOf): Set<Job> {
     const edges = edgesOf(job);
     // The job is behind if it is expected to fire, or if its newest run hasn't succeeded. Expect a fire only if every
     // upstream job has an unconsumed success or is itself behind. An upstream job that meets neither condition could be
-    // on an unrelated schedule, and might not run in this round.
-    const willFire = edges.length > 0 && edges.every((edge) => edge && (edge.isUnused || isBehind(edge.job)));
+    // on an unrelated schedule, and might not run in this round. With `afterAny`, one unconsumed success is enough.
+    const willFire =
+      (job.policy.afterAny && edges.some((edge) => edge?.isUnused)) ||
+      (edges.length > 0 && edges.every((edge) => edge && (edge.isUnused || isBehind(edge.job))));
     const result = resultOf(job);
     known.set(job, willFire || result?.isOutdated === true || hasRunAfter(job, result?.run ?? -1));
     return known.get(job)!;

@@ -181,7 +181,7 @@ export class JobDecider {
     return this.#catchingUp.has(job);
   }
 
-  /** Fires the jobs whose upstream jobs have all succeeded. */
+  /** Fires the jobs whose upstream jobs have succeeded. */
   #fireDownstream(): void {
     const { woken, blocked } = this.#state.jobs;
     for (const job of woken) {

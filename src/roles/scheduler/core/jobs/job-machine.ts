@@ -49,6 +49,10 @@ function isRelabelling(job: Job, put: taskd.JobPut, dialect: taskd.CronDialect):
   return dialect === job.dialect && (put.paused || job.isHeld) === job.paused && isSameSchedule(put, job.put!);
 }
 
+function isOfSameJob({ of: a }: taskd.Input, { of: b }: taskd.Input.$Properties): boolean {
+  return a?.app === b?.app && a?.job === b?.job;
+}
+
 export class JobMachine {
   readonly #state: ShardState;
   readonly #runs: RunMachine;
@@ -220,7 +224,8 @@ export class JobMachine {
     const job = this.#state.jobs.byGeneration(generation);
     if (job?.version !== version) return undefined;
     if (inputs.length === 0) return job.nextFireMs === fireMs ? job : undefined;
-    job.inputs = inputs as taskd.Input[];
+    const others = job.policy.afterAny ? job.inputs.filter((each) => !isOfSameJob(each, inputs[0]!)) : noInputs;
+    job.inputs = [...others, ...(inputs as taskd.Input[])];
     return job;
   }
 

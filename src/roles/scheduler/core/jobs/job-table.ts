@@ -87,7 +87,10 @@ export class Job {
   preempted = 0;
   /** The id of the run that was created last, or -1. */
   newestRun: number;
-  /** For each job in `after`, the last success that is consumed (see dependencies.ts). Only a newer one can trigger. */
+  /**
+   * For each job in `after`, the last success that is consumed (see dependencies.ts). Only a newer one can trigger.
+   * With `afterAny`, they are in the order in which they were consumed.
+   */
   inputs: readonly taskd.Input[] = none;
   /** The ids of unfinished backfills, by the time of their fire. A new one replaces one that is being cancelled. */
   backfills: Map<number, number> | undefined;

@@ -4,9 +4,15 @@ import type { taskd } from '../../../../net/wire/generated/messages.js';
 import { replayRulesSuccesses } from '../replay-rules.js';
 import { Flag, Trait } from '../runs/run-table.js';
 import type { ShardState } from '../shard-state.js';
+import type { Job } from './job-table.js';
 import type { Origin, Success } from './success.js';
 
 const noInputs: readonly taskd.Input[] = [];
+
+/** The inputs of the job's latest fire, which a new run gets. */
+export function latestInputs({ policy, inputs }: Job): readonly taskd.Input[] {
+  return policy.afterAny ? inputs.slice(-1) : inputs;
+}
 
 export function originOf({ runs, relations }: ShardState, row: number): Origin {
   const inputs = relations.inputs.get(row);
@@ -22,7 +28,8 @@ export function originOf({ runs, relations }: ShardState, row: number): Origin {
 /** Returns the new `Job.success` for the run in `row`, which has just succeeded. */
 export function successOf(state: ShardState, row: number): Success {
   const { runs, jobs, relations } = state;
-  const { success: previous, inputs, version } = jobs.at(runs.job.get(row));
+  const job = jobs.at(runs.job.get(row));
+  const { success: previous, version } = job;
   const isReplay = runs.hasFlag(row, Flag.IS_REPLAY);
   const { fireMs, isBackfill } = originOf(state, row);
   const success: Success = {
@@ -30,7 +37,7 @@ export function successOf(state: ShardState, row: number): Success {
     cause: runs.cause.get(row),
     endedMs: runs.timer.get(row),
     isReplay,
-    isOutdated: isReplay && !hasAll(relations.inputs.get(row) ?? noInputs, inputs),
+    isOutdated: isReplay && !hasAll(relations.inputs.get(row) ?? noInputs, latestInputs(job)),
     previousCause: previous?.cause ?? 0,
     fireMs,
     isBackfill,

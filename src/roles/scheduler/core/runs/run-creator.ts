@@ -9,6 +9,7 @@ import { newSubmitFields, noBytes, readSubmit, type SubmitFields, tryDecode } fr
 import { isFireTaken, liveRunOfFire } from '../jobs/backfills.js';
 import { replacePrevious } from '../jobs/cancel-previous.js';
 import type { Job } from '../jobs/job-table.js';
+import { latestInputs } from '../jobs/successes.js';
 import { replayRulesBackfills, replayRulesJobChanges, replayRulesTiming } from '../replay-rules.js';
 import type { ShardState } from '../shard-state.js';
 import { handOver } from '../steps/handover.js';
@@ -472,7 +473,7 @@ export class RunCreator {
     const { overlap } = job.policy;
     const isBackfill = runs.hasTrait(row, Trait.BACKFILL);
     if (job.runPolicy !== 0) this.#setPolicy(row, job.runPolicy);
-    if (job.inputs.length > 0) relations.inputs.set(row, job.inputs);
+    if (job.inputs.length > 0) relations.inputs.set(row, latestInputs(job));
     if (overlap === Overlap.OVERLAP_ALLOW && !isBackfill) runs.setTrait(row, Trait.CONCURRENT);
     const hasPreempted =
       overlap === Overlap.OVERLAP_CANCEL_PREVIOUS && !isBackfill && this.#cancelPrevious(job, row, appendMs);

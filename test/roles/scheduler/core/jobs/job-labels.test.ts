@@ -33,6 +33,13 @@ t.test('older rules have no labels', async (t) => {
   t.same(labelsIn(h.core), ['', '']);
 });
 
+t.test('older rules have no afterAny', async (t) => {
+  const h = new Harness();
+  h.acquire('me', replayRulesTeam);
+  h.client(encode.put({ name: 'child', jobPolicy: { afterAny: true } }));
+  t.notOk(h.core.views.upstream(appId, 'child')!.policy.afterAny);
+});
+
 t.test('new labels move no fire and no waiting run', async (t) => {
   const h = new Harness();
   h.acquire();
