@@ -14,7 +14,7 @@ const rules: Record<string, Edit> = {
   'RetryAfter is no failure': [avoidance, 'if (isPostponed(report))', 'if (false)'],
   'an unfit worker passes the run on': [avoidance, 'if (unfit === undefined)', 'if (true)'],
   'a run avoids its unfit workers': [avoidance, 'fit.length > 0 || mayCome', 'false'],
-  'the last unfit worker fails the run': [avoidance, '!hasOther && !this.#mayReconnect(monoMs)', 'false'],
+  'the last unfit worker fails the run': [avoidance, '!hasOther && !this.#router.mayReconnect(monoMs)', 'false'],
   'a failing worker gets only probes': [avoidance, 'standing.isProbeDue(isLast, monoMs) &&', ''],
   'a failing worker gets probes': [avoidance, 'standing.isProbeDue(isLast, monoMs)', 'false'],
   'the pause between probes grows': [standing, '2 * this.pauseMs', 'this.pauseMs'],

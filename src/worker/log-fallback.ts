@@ -7,7 +7,7 @@ import type { AppLocation, OwnerLink } from './owner-link.js';
 import type { WorkerProfile } from './owner-session.js';
 import type { WorkerEmitter } from './worker-events.js';
 
-type Identity = Pick<WorkerProfile, 'workerId' | 'incarnation'>;
+type Identity = Pick<WorkerProfile, 'workerId' | 'incarnation'> & { readonly anyProcessor?: unknown };
 
 /**
  * A worker's fallback for when the shard's owner doesn't respond. The worker then appends two kinds of records directly
@@ -46,7 +46,9 @@ export class LogFallback {
 
   #appendReports(location: AppLocation, now: number): void {
     const { folder } = this.#core;
-    const overdue = this.#core.takeOverdue(now, reportsCountMax);
+    let overdue = this.#core.takeOverdue(now, reportsCountMax);
+    // Only the owner can pass a run on to a worker that has its processor. In the log, such a report would end the run.
+    if (this.#worker.anyProcessor !== undefined) overdue = overdue.filter(({ report }) => report!.unfit !== true);
     if (overdue.length === 0) return;
     const records: NewRecord[] = overdue.map(({ report }) => ({
       type: taskd.RecordType.RUN_REPORT,

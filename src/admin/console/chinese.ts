@@ -34,6 +34,8 @@ export const chinese: Readonly<Record<TextKey, string>> = {
   run: '运行',
   processor: '处理器',
   processors: '处理器',
+  anyProcessor: '任意',
+  lacks: '缺少 {0}',
   heldBack: '{0} 连续失败 {1} 次，已限制派发：{2}',
   schedule: '调度',
   onRequest: '仅手动',

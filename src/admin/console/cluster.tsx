@@ -31,10 +31,11 @@ export function Workers({ app }: { app: string }): VNode {
   );
 }
 
-function Processors({ worker: { processors, heldBack = [] } }: { worker: AppWorker }): VNode {
+function Processors({ worker: { processors, anyProcessor, lacks, heldBack = [] } }: { worker: AppWorker }): VNode {
   return (
     <>
-      {processors.join(', ')}
+      {[...processors, ...(anyProcessor ? [text('anyProcessor')] : [])].join(', ')}
+      {lacks !== undefined && <p class="problem">{text('lacks', lacks.join(', '))}</p>}
       {heldBack.map(({ processor, failures, error }) => (
         <p key={processor} class="problem">
           {text('heldBack', processor, count(failures), error)}

@@ -33,6 +33,8 @@ export const english = {
   run: 'Run',
   processor: 'Processor',
   processors: 'Processors',
+  anyProcessor: 'any',
+  lacks: 'Lacks {0}',
   heldBack: 'Held back for {0} after {1} failures in a row: {2}',
   schedule: 'Schedule',
   onRequest: 'on request',

@@ -180,6 +180,8 @@ export interface AppWorker {
   readonly processors: readonly string[];
   readonly tags?: readonly string[];
   readonly zone?: string;
+  readonly anyProcessor?: boolean;
+  readonly lacks?: readonly string[];
   readonly heldBack?: readonly { readonly processor: string; readonly failures: number; readonly error: string }[];
   readonly peer: string;
 }

@@ -258,6 +258,8 @@ export const appStats: z.ZodType = namedObject('AppStats', {
       capacity: count.describe('Its slots and its prefetch'),
       leases: count.describe('The runs that it executes or has prefetched'),
       ...{ processors: z.array(text), peer: text },
+      anyProcessor: z.boolean().optional().describe('It gets the runs of all processors that no other worker names'),
+      lacks: z.array(text).optional().describe('The processors that such a worker lacked when it last got their runs'),
       ...{ tags: z.array(text).optional(), zone: text.optional() },
       isOrphaned: z.literal(true).optional().describe('An XXL-JOB executor that has attempts, but no gateway'),
       heldBack: z

@@ -57,6 +57,10 @@ export interface AttachedWorker {
   /** Current number of leases: the runs that the worker executes, and those that it has prefetched. */
   readonly leases: number;
   readonly processors: readonly string[];
+  /** Set if the worker gets the runs of all processors that no other worker names, as an executor of XXL-JOB does. */
+  readonly anyProcessor?: true;
+  /** The processors that such a worker lacked when it last got a run of them. Absent if there are none. */
+  readonly lacks?: readonly string[];
   /** The worker's tags. Absent if it has none. */
   readonly tags?: readonly string[];
   /** The worker's zone. Absent if it has none. */
@@ -257,7 +261,13 @@ async function statsOf(schedulers: Schedulers, app: App): Promise<AppStats> {
 
 /** Merges the shards' worker lists. A worker connected to several shards appears once, with its runs summed. */
 function workersOf(answers: readonly taskd.AppStatsResponse[]): AttachedWorker[] {
-  const workers: (AttachedWorker & { leases: number; busy: number; heldBack?: readonly HeldBack[] })[] = [];
+  const workers: (AttachedWorker & {
+    leases: number;
+    busy: number;
+    heldBack?: readonly HeldBack[];
+    anyProcessor?: true;
+    lacks?: readonly string[];
+  })[] = [];
   for (const answer of answers) {
     const earlier = new Map(workers.map((worker) => [`${worker.incarnation} ${worker.workerId}`, worker]));
     for (const view of answer.workers as taskd.WorkerView[]) {
@@ -284,6 +294,8 @@ function workersOf(answers: readonly taskd.AppStatsResponse[]): AttachedWorker[]
       const worker = known ?? workers.at(-1)!;
       // A slot is free again before the scheduler has stored the end of its run.
       worker.busy = Math.min(worker.slots, worker.busy + busy);
+      if (view.anyProcessor) worker.anyProcessor = true;
+      if (view.lacks.length > 0) worker.lacks = [...new Set([...(worker.lacks ?? []), ...view.lacks])];
       for (const { processor, failures, sinceMs, error } of view.heldBack as taskd.HeldBack[]) {
         const { heldBack = [] } = worker;
         if (heldBack.some((each) => each.processor === processor)) continue;

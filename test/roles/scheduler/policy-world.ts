@@ -1,13 +1,15 @@
 /** A simulated standalone server with a client and workers, for tests of what users see of policies. */
 
 import { type ClientOptions, TaskdClient } from '../../../src/client/client.js';
+import type { Runtime } from '../../../src/runtime/runtime.js';
 import { SimWorld } from '../../../src/runtime/sim/sim-world.js';
 import { Worker, type WorkerOptions } from '../../../src/worker/worker.js';
 import { type StandaloneOptions, startStandalone } from '../../support/standalone.js';
 
-const address = { host: '127.0.0.1', port: 7400 };
+export const address = { host: '127.0.0.1', port: 7400 };
 
 export interface Stage {
+  readonly runtime: Runtime;
   readonly client: TaskdClient;
   /** Creates another client. */
   newClient(options?: Partial<ClientOptions>): TaskdClient;
@@ -41,6 +43,7 @@ export async function onStage(
   world.process('user').start((runtime) => {
     const elapse = (ms: number): Promise<void> => new Promise((resolve) => runtime.clock.timer(ms, resolve));
     play({
+      runtime,
       client: new TaskdClient({ servers: [address], runtime }),
       newClient: (options) => new TaskdClient({ servers: [address], runtime, ...options }),
       program(use, options) {

@@ -87,10 +87,13 @@ export function addApps(program: Command, withSession: WithSession): void {
 }
 
 function addWorkers(apps: Command, withSession: WithSession): void {
-  const stateOf = ({ heldBack, isOrphaned }: AttachedWorker): string =>
-    heldBack
-      ?.map(({ processor, failures, error }) => `held back for ${processor} after ${failures} failures: ${error}`)
-      .join('; ') ?? (isOrphaned ? 'no gateway serves it' : 'ok');
+  const stateOf = ({ heldBack = [], lacks, isOrphaned }: AttachedWorker): string =>
+    [
+      ...heldBack.map(
+        ({ processor, failures, error }) => `held back for ${processor} after ${failures} failures: ${error}`,
+      ),
+      ...(lacks === undefined ? [] : [`lacks ${lacks.join(', ')}`]),
+    ].join('; ') || (isOrphaned ? 'no gateway serves it' : 'ok');
   apps
     .command('workers <app>')
     .description('list the connected workers of an app, and say which are held back because they keep failing')
@@ -106,7 +109,10 @@ function addWorkers(apps: Command, withSession: WithSession): void {
           ['ADDRESS', (row: AttachedWorker) => row.peer],
           ['BUSY', (row: AttachedWorker) => `${row.busy}/${row.slots}`],
           ['RUNS', (row: AttachedWorker) => row.leases],
-          ['PROCESSORS', (row: AttachedWorker) => row.processors.join(',')],
+          [
+            'PROCESSORS',
+            (row: AttachedWorker) => [...row.processors, ...(row.anyProcessor ? ['(any)'] : [])].join(','),
+          ],
           ['STATE', stateOf, 'prose'],
         ] as const;
         output.list(workers, columns, (row) => ({ ...row }), 'no worker is connected');

@@ -2,15 +2,20 @@ import { join } from 'node:path';
 import type { ControlClient } from '../../../../src/admin/operations/control-client.js';
 import { silentLogger } from '../../../../src/base/logger.js';
 import type { JobSearch } from '../../../../src/client/client.js';
+import { parseServers } from '../../../../src/discovery/name-servers.js';
 import { withFormat1 } from '../../../../src/model/job-definition.js';
 import { jobPolicyNames, policyOf, runPolicyNames } from '../../../../src/model/policy.js';
+import { unfitWorker } from '../../../../src/processors/run-arguments.js';
 import { applyJobs } from '../../../../src/programs/taskctl/apply-jobs.js';
 import { control } from '../../../../src/programs/taskctl/control.js';
 import { parseJobFile } from '../../../../src/programs/taskctl/job-file.js';
 import { nodeRuntime } from '../../../../src/runtime/node/node-runtime.js';
 import { optionName, settingNames } from '../../../../src/text/job-settings.js';
+import { AttemptContext } from '../../../../src/worker/attempts/attempt.js';
+import { ClusterLink } from '../../../../src/worker/cluster-link.js';
 import { NonRetryable } from '../../../../src/worker/worker.js';
-import { onStage, range, type Stage } from '../../../roles/scheduler/policy-world.js';
+import { WorkerDriver } from '../../../../src/worker/worker-driver.js';
+import { address, onStage, range, type Stage } from '../../../roles/scheduler/policy-world.js';
 import { lines } from '../../../support/fake-control-client.js';
 import { noNameServers } from '../../../support/fake-name-servers.js';
 import t from '../../../support/tap.js';
@@ -62,7 +67,7 @@ t.test('jobs are found by their labels and their last run, across apps', (t) =>
     await stage.worker({ fail });
     await jobs.put('c', 'Café', { processor: 'p', arguments: 'x'.repeat(60_000), description: 'Große\nΟΔΟΣΤ' });
     for (const i of range(12)) await jobs.put('b', `big-${i}`, { processor: 'p', arguments: 'x'.repeat(60_000) });
-    await taskctl(stage, 'jobs put a bill --processor fail --description 每日对账ＡＢＣ --owner Ada');
+    await taskctl(stage, 'jobs put a bill --processor fail --description 每日对账ＡＢＣ --owner Ada --external-id 7');
     await runs.result((await jobs.run('a', 'bill')).id);
     const found = async (search: JobSearch): Promise<string[]> => (await jobs.search(search)).map(({ name }) => name);
     for (const text of ['对账abc', 'ａｄＡ', ' IL ']) t.same(await found({ text }), ['bill'], text);
@@ -86,9 +91,31 @@ t.test('jobs are found by their labels and their last run, across apps', (t) =>
 
     await taskctl(stage, 'jobs put a bill --priority 3 --owner none');
     const [entry] = parseJobFile((await taskctl(stage, 'jobs ls a --json')).out, 'f');
-    t.same([entry!.job.description, entry!.job.owner], ['每日对账ＡＢＣ', undefined]);
+    t.same([entry!.job.description, entry!.job.owner, entry!.job.externalId], ['每日对账ＡＢＣ', undefined, '7']);
     t.equal((await jobs.put('a', 'bill', { processor: 'fail' })).description, undefined);
     await t.rejects(jobs.update('a', 'bill', { owner: 'a\nb' }), /write one line/);
+  }),
+);
+
+t.test('a worker that takes any processor gets external ids, and is listed with what it lacks', (t) =>
+  onStage(async (stage) => {
+    const { runtime, client } = stage;
+    const worker = new WorkerDriver(runtime, new ClusterLink(runtime, parseServers([address]), 'a', 'executor'), {
+      ...{ workerId: 'executor', incarnation: 1, slots: 2, prefetch: 0, processors: new Map() },
+      anyProcessor: (name) => (_, context) => {
+        if (name === 'moved') throw unfitWorker('no such handler');
+        return `${name} ${AttemptContext.attemptOf(context).externalId}`;
+      },
+    });
+    await worker.start();
+    for (const name of ['moved', 'old'])
+      await client.jobs.put('a', name, { processor: name, externalId: '7', retry: { attemptsMax: 1 } });
+    const moved = await client.jobs.run('a', 'moved');
+    t.match(await client.runs.result((await client.jobs.run('a', 'old')).id), { value: 'old 7' });
+    t.match((await taskctl(stage, 'apps workers a')).out, /executor .* \(any\) +lacks moved\n/);
+    await stage.worker({ moved: () => 'new' });
+    t.match(await client.runs.result(moved.id), { value: 'new' });
+    await worker.stop();
   }),
 );
 

@@ -1,5 +1,5 @@
 import { taskd } from '../../../../../src/net/wire/generated/messages.js';
-import { replayRulesTeam } from '../../../../../src/roles/scheduler/core/replay-rules.js';
+import { replayRulesGateway, replayRulesTeam } from '../../../../../src/roles/scheduler/core/replay-rules.js';
 import { ShardCore } from '../../../../../src/roles/scheduler/core/shard-core.js';
 import t from '../../../../support/tap.js';
 import { appId, encode, everyPlanner, Harness } from '../harness.js';
@@ -14,11 +14,12 @@ function labelsIn({ views }: ShardCore): string[] {
 t.test('labels outlast a JobPut that lacks their fields, and a checkpoint', async (t) => {
   const h = new Harness();
   h.acquire();
-  h.client(encode.put(labels));
+  h.client(encode.put({ ...labels, externalId: '7' }));
   h.client(encode.put({ priority: 3 }));
   const loaded = new ShardCore(h.nowMs, { planner: everyPlanner });
   loaded.checkpoints.load(Buffer.concat(h.core.checkpoints.save()), h.nowMs);
   t.same(labelsIn(loaded), ['每日对账', 'Ada']);
+  t.equal(loaded.views.job(appId, 'j')!.externalId, '7');
   h.client(encode.put({ description: '' }));
   t.same(labelsIn(h.core), ['', 'Ada']);
   t.match(h.core.views.verdict(h.client(encode.put({ owner: '人'.repeat(86) }))), {
@@ -31,6 +32,10 @@ t.test('older rules have no labels', async (t) => {
   h.acquire('me', replayRulesTeam - 1);
   h.client(encode.put(labels));
   t.same(labelsIn(h.core), ['', '']);
+  h.acquire('next', replayRulesGateway - 1);
+  h.client(encode.put({ ...labels, externalId: '7' }));
+  t.match(h.core.views.job(appId, 'j'), labels);
+  t.equal(h.core.views.job(appId, 'j')!.externalId, '');
 });
 
 t.test('older rules have no afterAny', async (t) => {

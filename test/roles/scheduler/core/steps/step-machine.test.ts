@@ -146,6 +146,7 @@ t.test('a worker of an older release gets no run with entries', async (t) => {
   shard.store(lease, [result('a')]);
   shard.core.draining(session);
   const old = shard.worker('old', { takesSteps: false });
+  shard.worker('executor', { processors: [], anyProcessor: true });
   shard.finish(lease, Outcome.OUTCOME_FAILED);
   shard.pass(10, [old]);
   t.match(shard.core.views.run(run)!.waitsFor, /can go on after stored steps; none is connected/);
