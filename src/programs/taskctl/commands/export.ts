@@ -21,7 +21,7 @@ Examples:
   taskctl export crontab cron > my.crontab
   taskctl export crontab cron --system --worker web1 --zone Europe/Berlin > web1.crontab
 
-The exit code is 1 if some jobs are not exported. docs/move/crontab.md has the rules.`;
+The exit code is 1 if some jobs are not exported. docs/move/crontab.md has the steps.`;
 
 const systemAdvice = 'install them as a new file in /etc/cron.d, with no dot in its name';
 const userAdvice =

@@ -36,7 +36,7 @@ Examples:
   crontab -l | taskctl import crontab -
   taskctl import crontab --system /etc/crontab /etc/cron.d/* --dry-run
 
-The exit code is 1 if some jobs are not imported. See docs/move/moving.md and docs/move/crontab.md.`;
+The exit code is 1 if some jobs are not imported. docs/move/ has a guide for each system.`;
 
 /** Adds the command that creates jobs from the export of another scheduler. */
 export function addImport(program: Command, withSession: WithSession, withOffline: WithOffline, nowMs: number): void {
