@@ -16,7 +16,18 @@ const node = 'node:.*';
  */
 const layers = {
   'programs/taskd': {
-    layers: ['programs', 'admin', 'processors', 'text', 'server', ...roles, ...library, ...storage, 'follow'],
+    layers: [
+      'programs',
+      'admin',
+      'gateway',
+      'processors',
+      'text',
+      'server',
+      ...roles,
+      ...library,
+      ...storage,
+      'follow',
+    ],
     packages: ['commander', 'pino', 'pino-pretty', 'zod', 'koffi', node],
   },
   'programs/taskctl': {
@@ -33,6 +44,7 @@ const layers = {
     packages: ['zod', 'lossless-json', 'prom-client', 'nodemailer', 'openid-client', node],
   },
   'admin/console': { layers: ['timer', 'base'], packages: ['preact', 'cronstrue', 'lossless-json', 'uplot'] },
+  gateway: { layers: ['processors', 'text', ...library], packages: [node] },
   processors: { layers: ['text', ...library], packages: ['zod', 'lossless-json', '@exodus/bytes', node] },
   text: { layers: library, packages: ['zod', 'yaml', 'lossless-json', 'string-width', node] },
 

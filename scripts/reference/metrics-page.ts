@@ -46,8 +46,9 @@ export async function metricsPage(folder: string): Promise<Page> {
     const replicas = await Promise.all(
       brokers.map((address, i) => metricsOf(...flags, `--listen=${address}`, data(`broker-${i}`))),
     );
-    const [worker, agent] = await Promise.all([
+    const [worker, gateway, agent] = await Promise.all([
       metricsOf('--role=worker', `--server=${brokers}`, '--app=none', '--allow-host=http://127.0.0.1:1'),
+      metricsOf('--role=xxl-gateway', `--server=${brokers}`, '--listen=127.0.0.1:0', '--allow-host=127.0.0.1:1'),
       metricsOf('agent', `--server=${brokers}`, data('agent'), join(folder, 'none.log')),
     ]);
     const ofReplicas = replicas.flatMap((metrics) => [...metrics]).filter(([name]) => !server.has(name));
@@ -64,6 +65,8 @@ export async function metricsPage(folder: string): Promise<Page> {
       metricsTable(new Map([['taskd_artifacts_active', ['gauge', activeHelp]]])),
       '## The worker for commands',
       metricsTable(worker),
+      '## The gateway for XXL-JOB',
+      metricsTable(gateway),
       '## The agent',
       metricsTable(agent),
     ]);

@@ -14,7 +14,7 @@ export async function taskdPage(): Promise<Page> {
     code(env),
     `${plain(help)}${commands.includes('standalone') ? '' : ' †'}`,
   ]);
-  const others = ['--role=worker', 'agent', 'doctor', 'move', 'keys'].map(async (command) => {
+  const others = ['--role=worker', '--role=xxl-gateway', 'agent', 'doctor', 'move', 'keys'].map(async (command) => {
     const { code: exitCode, out, err } = await runProgram('taskd', [command, '--help']);
     if (exitCode !== 0) throw new Error(`"taskd ${command} --help" failed: ${err}`);
     return `## taskd ${command}\n\n${helpBlock(out)}`;

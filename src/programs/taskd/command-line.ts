@@ -18,6 +18,8 @@ Examples:
       jobs and runs in Kafka; see also taskd move --help and taskd keys --help
   taskd --role=worker --app ops --allow-exec /srv/jobs
       runs commands and HTTP calls; see taskd --role=worker --help
+  taskd --role=xxl-gateway --listen 10.0.0.7:8080 --allow-host 10.0.0.0/16
+      makes XXL-JOB's executors workers; see taskd --role=xxl-gateway --help
   taskd agent '/var/log/shop/*.log' --topic logs
       copies the lines of log files into a topic; see taskd agent --help
   taskd doctor

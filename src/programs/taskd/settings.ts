@@ -60,7 +60,7 @@ export const settings: Readonly<Record<SettingName, Setting>> = {
   role: {
     flag: '--role <roles>',
     env: 'TASKD_ROLE',
-    help: `the roles of this process: ${roleNames.join(', ')}, or artifacts (Kafka only); separate multiple roles with commas; "worker" can't be combined with other roles`,
+    help: `the roles of this process: ${roleNames.join(', ')}, or artifacts (Kafka only); separate multiple roles with commas; "worker" and "xxl-gateway" can't be combined with other roles`,
     commands: ['roles'],
   },
   listen: {

@@ -16,10 +16,11 @@ export async function main(argv: readonly string[]): Promise<void> {
   process.stderr.on('error', () => {});
   if (argv[0] === 'doctor') return leave(await (await import('./doctor/doctor.js')).doctor(argv.slice(1)));
   if (argv[0] === 'agent') return leave(await (await import('./agent/agent-command.js')).agent(argv.slice(1)));
-  if (isWorker(argv)) {
+  if (hasRole(argv, 'worker')) {
     const { commandWorker } = await import('./command-worker/command-worker.js');
     return leave(await commandWorker(argv));
   }
+  if (hasRole(argv, 'xxl-gateway')) return leave(await (await import('./xxl-gateway/xxl-gateway.js')).xxlGateway(argv));
   if (argv[0] === 'move' || argv[0] === 'keys') {
     return leave(await (await import('./kafka/kafka-commands.js')).kafkaCommand(argv[0], argv.slice(1)));
   }
@@ -45,11 +46,11 @@ export async function main(argv: readonly string[]): Promise<void> {
   await new Daemon(config).run();
 }
 
-/** True if `--role` includes `worker`. That role has its own flags, which are parsed separately. */
-function isWorker(argv: readonly string[]): boolean {
+/** True if `--role` includes `role`. The worker and the gateway have their own flags, which are parsed separately. */
+function hasRole(argv: readonly string[], role: string): boolean {
   const rolesAt = (at: number): string | undefined =>
     argv[at] === '--role' ? argv[at + 1] : /^--role=(.*)/.exec(argv[at]!)?.[1];
-  return argv.some((_, at) => rolesAt(at)?.split(',').includes('worker'));
+  return argv.some((_, at) => rolesAt(at)?.split(',').includes(role));
 }
 
 /**

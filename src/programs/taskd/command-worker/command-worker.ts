@@ -3,10 +3,8 @@ import { createHash } from 'node:crypto';
 import { once } from 'node:events';
 import { createServer } from 'node:net';
 import { hostname } from 'node:os';
-import { CommanderError } from 'commander';
 import { AdminServer, type Health } from '../../../admin/admin-server.js';
 import { MetricSet } from '../../../base/counters.js';
-import { ErrorCode, isTaskdError } from '../../../base/errors.js';
 import type { Logger } from '../../../base/logger.js';
 import { parseServers } from '../../../discovery/name-servers.js';
 import { AllowedCommands } from '../../../processors/exec/allowed-commands.js';
@@ -20,34 +18,20 @@ import { nodeRuntime } from '../../../runtime/node/node-runtime.js';
 import { Proxies } from '../../../runtime/node/proxies.js';
 import type { Runtime } from '../../../runtime/runtime.js';
 import { InputError } from '../../../text/input-error.js';
-import { writeError } from '../../../text/output.js';
 import { detached } from '../../../worker/attempts/report.js';
 import { DetachedReports } from '../../../worker/detached-reports.js';
 import { type AttemptInfo, Worker } from '../../../worker/worker.js';
-import { ExitCode } from '../../exit-codes.js';
 import { endByHangup, onHangup } from '../hangup.js';
 import { openLog } from '../logs.js';
+import { exitCodeAfter, listening } from '../worker-roles.js';
 import { parseWorkerFlags, type WorkerFlags } from './worker-flags.js';
 
 /** The only environment variables that commands inherit from the worker. Any others may contain secrets. */
 const inherited = ['PATH', 'LANG', 'LC_ALL', 'TZ'];
 
-class AddressError extends Error {}
-
 /** Runs the worker until it is stopped, and returns its exit code. */
-export async function commandWorker(argv: readonly string[]): Promise<number> {
-  try {
-    await work(parseWorkerFlags(argv));
-    return ExitCode.OK;
-  } catch (error) {
-    if (error instanceof InputError || error instanceof AddressError || isTaskdError(error)) {
-      writeError('worker', error.message);
-      if (error instanceof AddressError) return ExitCode.ADDRESS;
-      return isTaskdError(error) && error.code !== ErrorCode.INVALID ? ExitCode.REFUSED : ExitCode.USAGE;
-    }
-    if (error instanceof CommanderError) return error.exitCode === 0 ? ExitCode.OK : ExitCode.USAGE;
-    throw error;
-  }
+export function commandWorker(argv: readonly string[]): Promise<number> {
+  return exitCodeAfter('worker', () => work(parseWorkerFlags(argv)));
 }
 
 async function work(flags: WorkerFlags): Promise<void> {
@@ -139,12 +123,6 @@ async function reserveId({ server, app }: WorkerFlags, workerId: string): Promis
     );
   }
   return holder;
-}
-
-async function listening(flag: string, listen: Promise<unknown>): Promise<void> {
-  await listen.catch(({ message }: Error) => {
-    throw new AddressError(`${flag} can't be used (${message}): choose another address or port`);
-  });
 }
 
 /** Logs the end of each attempt. Returns metrics that count running attempts, and ended attempts by outcome. */

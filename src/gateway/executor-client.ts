@@ -1,0 +1,95 @@
+/** Calls one executor over HTTP. It uses no proxy, follows no redirect, and never repeats a call. */
+import * as http from 'node:http';
+import * as https from 'node:https';
+import type { LookupFunction } from 'node:net';
+import type { Clock } from '../runtime/clock.js';
+import { addressAttempts } from '../runtime/node/address-attempts.js';
+import { parseJson, type Reply, replyIn, tokenHeader } from './wire.js';
+
+export type CallName = 'beat' | 'idleBeat' | 'run' | 'kill' | 'log';
+
+/**
+ * - `refused`: nothing listens at the address.
+ * - `unsent`: there was no connection for another reason.
+ * - `unclear`, `too-large`: the executor may have acted on the request.
+ */
+export type Answer =
+  | ({ readonly kind: 'reply' } & Reply)
+  | { readonly kind: 'refused' | 'unsent' | 'unclear' | 'too-large'; readonly message: string };
+
+export const callMsMax = 3_000;
+const answerBytesMax: number = 2 * 1024 * 1024;
+
+export class ExecutorClient {
+  readonly #clock: Clock;
+  readonly #base: URL;
+  readonly #headers: http.OutgoingHttpHeaders;
+  readonly #lookup: LookupFunction;
+  readonly #scheme: typeof http | typeof https;
+  /** Only for polls. A reused connection may have been closed, which would leave the outcome of other calls unclear. */
+  readonly #agent: http.Agent;
+
+  constructor(clock: Clock, base: URL, token: string, lookup: LookupFunction) {
+    this.#clock = clock;
+    this.#base = base;
+    this.#headers = { 'content-type': 'application/json;charset=UTF-8', ...(token && { [tokenHeader]: token }) };
+    this.#lookup = lookup;
+    this.#scheme = base.protocol === 'https:' ? https : http;
+    this.#agent = new this.#scheme.Agent({ keepAlive: true, maxFreeSockets: 4 });
+  }
+
+  /** Never rejects. */
+  call(name: CallName, body: object): Promise<Answer> {
+    return new Promise((resolve) => {
+      const agent = name === 'log' || name === 'idleBeat' ? this.#agent : false;
+      const options = { method: 'POST', headers: this.#headers, agent, lookup: this.#lookup, ...addressAttempts() };
+      const request = this.#scheme.request(new URL(name, this.#base), options);
+      let isConnected = false;
+      const end = (answer: Answer): void => {
+        timer.cancel();
+        resolve(answer);
+      };
+      const fail = ({ code, message }: NodeJS.ErrnoException): void => {
+        const kind = isConnected ? 'unclear' : code === 'ECONNREFUSED' ? 'refused' : 'unsent';
+        end({ kind, message: message || String(code) });
+        request.destroy();
+      };
+      // The socket may have connected while this process was busy, so let its events arrive first.
+      const timer = this.#clock.timer(callMsMax, () =>
+        this.#clock.defer(() => fail(new Error(`no answer within ${callMsMax} ms`))),
+      );
+      request.on('error', fail).on('socket', (socket) => {
+        isConnected = request.reusedSocket;
+        if (!isConnected) socket.once(this.#scheme === https ? 'secureConnect' : 'connect', () => (isConnected = true));
+      });
+      request.on('response', (response) => {
+        const chunks: Buffer[] = [];
+        let bytes = 0;
+        response.on('error', fail).on('end', () => end(answerOf(response.statusCode!, Buffer.concat(chunks))));
+        response.on('data', (chunk: Buffer) => {
+          bytes += chunk.length;
+          if (bytes <= answerBytesMax) return void chunks.push(chunk);
+          end({ kind: 'too-large', message: `the answer has more than ${answerBytesMax} bytes` });
+          request.destroy();
+        });
+      });
+      request.end(JSON.stringify(body));
+    });
+  }
+
+  close(): void {
+    this.#agent.destroy();
+  }
+}
+
+function answerOf(status: number, body: Buffer): Answer {
+  if (status !== 200) {
+    const message = `the answer has the HTTP status ${status}`;
+    // A proxy's 5xx doesn't say whether the request has reached the executor.
+    return status >= 400 && status < 500 ? { kind: 'reply', code: status, message } : { kind: 'unclear', message };
+  }
+  const reply = replyIn(parseJson(body.toString()));
+  return reply === undefined
+    ? { kind: 'unclear', message: "the answer is not the JSON of an executor's reply" }
+    : { kind: 'reply', ...reply };
+}

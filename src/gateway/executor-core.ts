@@ -1,0 +1,238 @@
+/**
+ * Decides what to send to one executor, when an attempt is lost, and when the executor has left. It has no clock, socket
+ * or promise. `K` identifies an attempt.
+ *
+ * ```
+ *          reserve            sending           finished, or lost         forget
+ *   (none) ──────► RESERVED ─────────► RUNNING ──────────────────► OVER ─────────► FORGOTTEN ──► (none)
+ *      └───────────── adopt ──────────────┘
+ * ```
+ * - An executor can only probe and kill a whole `jobId`. So each attempt holds its id from `reserve` until its report
+ *   is on disk, and until no call of `/run` or `/kill` for it can still arrive.
+ * - A kill waits for the answer of `/run`, so that it can't arrive first.
+ * - `/run` is never repeated. After an unclear outcome, the attempt is probed like any other.
+ * - Only the gateway that holds the executor's session kills and probes. Another one may have given the id away.
+ * - Waits for the executor count calls, not time. A pause of the gateway therefore loses nothing.
+ */
+import { crc32 } from '../base/crc32.js';
+
+export interface Waits {
+  /** Interval of `/beat` and `/idleBeat`. */
+  readonly probeMs: number;
+  /** Interval of `/log`. */
+  readonly pollMs: number;
+  /** Interval of the search for orphaned executors. */
+  readonly searchMs: number;
+  /** An idle attempt is lost after this long. It must exceed the 30 s after which executors repeat a callback. */
+  readonly callbackMs: number;
+  /** An executor that doesn't answer for this long has left. */
+  readonly silentMs: number;
+}
+
+export const defaultWaits: Waits = {
+  probeMs: 3_000,
+  pollMs: 1_000,
+  searchMs: 5_000,
+  callbackMs: 40_000,
+  silentMs: 90_000,
+};
+
+/** Runs without an id of their own take one from here up. Imported jobs keep theirs only below it. */
+export const poolStart = 2_000_000_000;
+/** The pool has a range for each hash of a handler's name, because an executor replaces a thread whose handler changes. */
+const poolRanges = 10_000;
+const poolRangeIds = 10_000;
+/** The executor counts a timeout itself, in whole seconds. It is killed only if it hasn't reported this much later. */
+const timeoutGraceMs = 2_000;
+/** An executor without attempts has left once it has refused this many beats. */
+const refusalsMax = 3;
+
+/** `yes` is a reply with the code 200, and `no` any other reply. For the others, see `Answer`. */
+export type Outcome = 'yes' | 'no' | 'refused' | 'unsent' | 'unclear';
+
+export type Effect<K> =
+  | { readonly kind: 'beat' }
+  | { readonly kind: 'idleBeat' | 'kill'; readonly key: K; readonly jobId: number }
+  | { readonly kind: 'lost'; readonly key: K; readonly why: string };
+
+interface Entry {
+  readonly jobId: number;
+  phase: 'reserved' | 'running' | 'over' | 'forgotten';
+  /** True while `/run` or `/kill` is in flight. */
+  isCalling: boolean;
+  killAtMs: number | undefined;
+  /** The id stays taken until then. */
+  heldUntilMs: number;
+  /** Infinite while a probe is in flight. */
+  probeAtMs: number;
+  idleProbes: number;
+}
+
+export class ExecutorCore<K> {
+  readonly #waits: Waits;
+  readonly #entries = new Map<K, Entry>();
+  #beatAtMs = Number.NEGATIVE_INFINITY;
+  #beatSentMs: number | undefined;
+  #failedBeats = 0;
+  #refusedBeats = 0;
+  #isReachable = false;
+  #isRemoved = false;
+
+  constructor(waits: Waits) {
+    this.#waits = waits;
+  }
+
+  get mayStart(): boolean {
+    return this.#isReachable && !this.#isRemoved;
+  }
+
+  /** True while an attempt is between `reserve` and the answer of `/run`, or a kill is in flight. */
+  get isCalling(): boolean {
+    return [...this.#entries.values()].some(({ phase, isCalling }) => phase === 'reserved' || isCalling);
+  }
+
+  get isRemoved(): boolean {
+    return this.#isRemoved;
+  }
+
+  get hasLeft(): boolean {
+    return this.#entries.size === 0 && (this.#isRemoved || this.#isSilent || this.#refusedBeats >= refusalsMax);
+  }
+
+  get #isSilent(): boolean {
+    return this.#failedBeats * this.#waits.probeMs >= this.#waits.silentMs;
+  }
+
+  keys(): K[] {
+    return [...this.#entries.keys()];
+  }
+
+  registered(): void {
+    this.#isRemoved = false;
+    this.#refusedBeats = 0;
+    if (!this.#isReachable) this.#beatAtMs = Number.NEGATIVE_INFINITY;
+  }
+
+  /** The executor gets no new attempts. It leaves when its last one has ended. */
+  removed(): void {
+    this.#isRemoved = true;
+  }
+
+  /** Returns the attempt's `jobId`, or undefined while another attempt holds it. */
+  reserve(key: K, handler: string, externalId: string): number | undefined {
+    const taken = new Set([...this.#entries.values()].map(({ jobId }) => jobId));
+    let jobId = /^[1-9]\d*$/.test(externalId) ? Number(externalId) : poolStart;
+    if (jobId >= poolStart) {
+      jobId = poolStart + ((crc32(Buffer.from(handler)) >>> 0) % poolRanges) * poolRangeIds;
+      while (taken.has(jobId)) jobId++;
+    } else if (taken.has(jobId)) return undefined;
+    this.#add(key, jobId, 'reserved');
+    return jobId;
+  }
+
+  /** Takes over an attempt that another gateway has begun. Its `/run` may or may not have been sent. */
+  adopt(key: K, jobId: number): void {
+    this.#add(key, jobId, 'running');
+  }
+
+  #add(key: K, jobId: number, phase: Entry['phase']): void {
+    const times = { killAtMs: undefined, heldUntilMs: Number.NEGATIVE_INFINITY, probeAtMs: Number.NEGATIVE_INFINITY };
+    this.#entries.set(key, { jobId, phase, isCalling: false, idleProbes: 0, ...times });
+  }
+
+  /** Call this before sending `/run`. */
+  sending(key: K): void {
+    const entry = this.#entries.get(key)!;
+    entry.phase = 'running';
+    entry.isCalling = true;
+  }
+
+  /** Handles the outcome of `/run`. `busy` means that the executor still executes something else under this id. */
+  ran(key: K, outcome: Outcome | 'busy', nowMs: number): void {
+    const entry = this.#entries.get(key)!;
+    entry.isCalling = false;
+    entry.probeAtMs = nowMs + this.#waits.probeMs;
+    if (outcome === 'busy') entry.heldUntilMs = nowMs + this.#waits.probeMs;
+    else if (outcome !== 'yes' && outcome !== 'no') this.#isReachable = false;
+    if (outcome !== 'yes' && outcome !== 'unclear') this.finished(key);
+  }
+
+  stop(key: K, cause: 'cancelled' | 'timed-out', nowMs: number): void {
+    const entry = this.#entries.get(key);
+    if (entry?.phase === 'running') entry.killAtMs = nowMs + (cause === 'timed-out' ? timeoutGraceMs : 0);
+  }
+
+  killed(key: K, outcome: Outcome, nowMs: number): void {
+    const entry = this.#entries.get(key)!;
+    entry.isCalling = false;
+    if (outcome === 'unclear') entry.heldUntilMs = nowMs + this.#waits.callbackMs;
+    entry.killAtMs = outcome === 'unclear' || outcome === 'unsent' ? nowMs + this.#waits.probeMs : undefined;
+  }
+
+  /** Handles the outcome of `/idleBeat`. A refused connection counts as idle, because the process is gone. */
+  probed(key: K, outcome: Outcome, nowMs: number): void {
+    const entry = this.#entries.get(key);
+    if (entry === undefined) return;
+    entry.probeAtMs = nowMs + this.#waits.probeMs;
+    if (outcome === 'yes' || outcome === 'refused') entry.idleProbes++;
+    else if (outcome === 'no') entry.idleProbes = 0;
+  }
+
+  beaten(outcome: Outcome): void {
+    this.#beatAtMs = this.#beatSentMs! + this.#waits.probeMs;
+    this.#beatSentMs = undefined;
+    this.#isReachable = outcome === 'yes';
+    this.#failedBeats = this.#isReachable ? 0 : this.#failedBeats + 1;
+    this.#refusedBeats = outcome === 'refused' ? this.#refusedBeats + 1 : 0;
+  }
+
+  /** The attempt needs no more probes or kills, for example because its callback has arrived. */
+  finished(key: K): void {
+    const entry = this.#entries.get(key);
+    if (entry !== undefined && entry.phase !== 'forgotten') entry.phase = 'over';
+  }
+
+  /** The attempt's report is on disk, or its lease is gone. */
+  forget(key: K): void {
+    this.#entries.get(key)!.phase = 'forgotten';
+  }
+
+  /** Returns what to do now, and frees the ids that may be used again. `isHeld`: see `WorkerDriver.holds`. */
+  next(nowMs: number, isHeld: (key: K) => boolean): Effect<K>[] {
+    const effects: Effect<K>[] = [];
+    if (this.#beatSentMs === undefined && nowMs >= this.#beatAtMs) {
+      this.#beatSentMs = nowMs;
+      effects.push({ kind: 'beat' });
+    }
+    for (const [key, entry] of this.#entries) {
+      if (entry.isCalling) continue;
+      if (entry.phase === 'forgotten' && nowMs >= entry.heldUntilMs) this.#entries.delete(key);
+      if (entry.phase !== 'running') continue;
+      // Without a scheduler, no gateway can store a callback, so the executor's repetitions fail too.
+      if (!isHeld(key)) entry.idleProbes = 0;
+      else {
+        const effect = this.#effectOf(key, entry, nowMs);
+        if (effect !== undefined) effects.push(effect);
+      }
+    }
+    return effects;
+  }
+
+  #effectOf(key: K, entry: Entry, nowMs: number): Effect<K> | undefined {
+    const { probeMs, callbackMs, silentMs } = this.#waits;
+    if (entry.killAtMs !== undefined && nowMs >= entry.killAtMs) {
+      entry.isCalling = true;
+      return { kind: 'kill', key, jobId: entry.jobId };
+    }
+    if (this.#isSilent || (entry.idleProbes - 1) * probeMs >= callbackMs) {
+      this.finished(key);
+      const why = this.#isSilent
+        ? `the executor has not answered for ${silentMs} ms`
+        : `the executor doesn't have the attempt, and has sent no callback for ${callbackMs} ms: it may have been restarted`;
+      return { kind: 'lost', key, why };
+    }
+    if (nowMs < entry.probeAtMs) return undefined;
+    entry.probeAtMs = Number.POSITIVE_INFINITY;
+    return { kind: 'idleBeat', key, jobId: entry.jobId };
+  }
+}

@@ -1,0 +1,321 @@
+/**
+ * Stands in for one executor: it runs a `WorkerDriver` on its behalf, and performs the effects of an `ExecutorCore`.
+ *
+ * The order for each attempt: its note is on disk; `/run`; `/log` and `/idleBeat` until the callback; `/log` once more;
+ * the report is on disk; the callback is answered, and the `jobId` is free.
+ */
+import type { Logger } from '../base/logger.js';
+import { taskd } from '../net/wire/generated/messages.js';
+import { finalFailure } from '../processors/run-arguments.js';
+import type { Clock, Timer } from '../runtime/clock.js';
+import { elapse, within } from '../runtime/waiting.js';
+import { type Attempt, AttemptContext } from '../worker/attempts/attempt.js';
+import { handBackReport, type Report, ReportedFailure } from '../worker/attempts/report.js';
+import { errorTextMax } from '../worker/attempts/run-error.js';
+import { LeasePhase } from '../worker/lease-core.js';
+import type { BytesProcessor } from '../worker/processors/processor.js';
+import type { WorkerDriver, WorkerDriverOptions } from '../worker/worker-driver.js';
+import { type Answer, callMsMax, type ExecutorClient } from './executor-client.js';
+import { type Effect, ExecutorCore, type Outcome, type Waits } from './executor-core.js';
+import { LogCopy } from './log-copy.js';
+import type { Warnings } from './warnings.js';
+import {
+  decodeNote,
+  encodeNote,
+  isBusy,
+  lacksHandler,
+  logIdOf,
+  logRequest,
+  parameterOf,
+  runRequest,
+  success,
+} from './wire.js';
+
+const { OUTCOME_SUCCEEDED, OUTCOME_FAILED, OUTCOME_ABANDONED } = taskd.Outcome;
+
+const tickMsMax = 250;
+/** How long a report waits for the last log lines. An executor waits 3 s for the answer to its callback. */
+const lastLinesMs = 1_500;
+const storeMsMax = 10_000;
+/** Maximum number of concurrent polls of logs. */
+const logPollsMax = 4;
+
+export interface ExecutorDeps {
+  readonly clock: Clock;
+  readonly logger: Logger;
+  readonly warnings: Warnings;
+  readonly waits: Waits;
+  readonly client: ExecutorClient;
+  createDriver(options: Pick<WorkerDriverOptions, 'mayStart' | 'anyProcessor' | 'adoption'>): WorkerDriver;
+  /** Called once, when the executor has left. The caller must then `close` it. */
+  left(): void;
+}
+
+/** An attempt whose processor was called, until its report is on disk. */
+interface Watched {
+  readonly attempt: Attempt;
+  readonly log: LogCopy;
+  logAtMs: number;
+  /** Set when the outcome is known. Resolves when the driver has it. */
+  ending: Promise<void> | undefined;
+  settle(report: Report): void;
+}
+
+export class Executor {
+  readonly address: string;
+  readonly #deps: ExecutorDeps;
+  readonly #core: ExecutorCore<Attempt>;
+  /** By `logId`. */
+  readonly #watched = new Map<number, Watched>();
+  /** Undefined until the executor has answered, so that a wrong address gets no runs. */
+  #driver: WorkerDriver | undefined;
+  #staysUntilMs = Number.NEGATIVE_INFINITY;
+  #logPolls = 0;
+  #timer: Timer | undefined;
+  #isStopping = false;
+  #isClosed = false;
+
+  constructor(address: string, deps: ExecutorDeps) {
+    this.address = address;
+    this.#deps = deps;
+    this.#core = new ExecutorCore(deps.waits);
+  }
+
+  get runningCount(): number {
+    return this.#watched.size;
+  }
+
+  get isRemoved(): boolean {
+    return this.#core.isRemoved;
+  }
+
+  registered(): void {
+    this.#core.registered();
+    this.#step();
+  }
+
+  removed(): void {
+    this.#core.removed();
+    this.#step();
+  }
+
+  /** Adopts the executor's attempts even if it doesn't answer, because otherwise they would not end. */
+  orphaned(): void {
+    this.#staysUntilMs = this.#deps.clock.monotonicMs() + 2 * this.#deps.waits.probeMs;
+    this.#attach();
+    this.#step();
+  }
+
+  /**
+   * Handles a callback. Resolves with true once the attempt's report is on disk, and with false if this process doesn't
+   * have the attempt. Rejects after `storeMsMax`; the driver then keeps trying.
+   */
+  async report(logId: number, report: Report): Promise<boolean> {
+    const watched = this.#watched.get(logId);
+    if (watched === undefined) return false;
+    await this.#end(watched, report);
+    const isStored = await this.#driver!.reportStored(watched.attempt, storeMsMax);
+    if (!isStored) throw new Error(`the report is not on disk after ${storeMsMax} ms: repeat the call`);
+    // The driver forgets an attempt without a report when another gateway takes over.
+    return watched.attempt.report !== undefined;
+  }
+
+  has(logId: number): boolean {
+    return this.#watched.has(logId);
+  }
+
+  /** Starts no more attempts. Resolves when none is half started, because the next gateway would count it as lost. */
+  async pause(): Promise<void> {
+    const { clock } = this.#deps;
+    this.#isStopping = true;
+    const endMs = clock.monotonicMs() + callMsMax;
+    while (this.#core.isCalling && clock.monotonicMs() < endMs) await elapse(clock, 10);
+  }
+
+  /** Leaves the running attempts to the next gateway. */
+  async close(): Promise<void> {
+    this.#isClosed = true;
+    this.#timer?.cancel();
+    await this.#driver?.release();
+    this.#deps.client.close();
+  }
+
+  #attach(): void {
+    if (this.#driver !== undefined || this.#isClosed) return;
+    const { clock, logger, waits } = this.#deps;
+    const processor: BytesProcessor = {
+      bytes: true,
+      run: (bytes, context) => this.#execute(AttemptContext.attemptOf(context), bytes),
+    };
+    const mayStart = (): boolean => this.#core.mayStart && !this.#isStopping;
+    const noteOf = (attempt: Attempt): Uint8Array | undefined => {
+      const jobId = mayStart() ? this.#core.reserve(attempt, attempt.processorName, attempt.externalId) : undefined;
+      return jobId === undefined ? undefined : encodeNote({ jobId, logDateTime: clock.wallMs() });
+    };
+    const driver = this.#deps.createDriver({
+      mayStart,
+      anyProcessor: () => processor,
+      adoption: { noteOf, reportDelayMs: waits.callbackMs },
+    });
+    this.#driver = driver;
+    driver.start().then(
+      () => driver.state === 'working' && logger.info({}, 'this gateway serves an executor'),
+      ({ message }: Error) => {
+        this.#warn("the cluster refuses an executor: give the gateway's token the right to work in its app", message);
+        if (!this.#isClosed) this.#deps.left();
+      },
+    );
+  }
+
+  /** The processor of all runs. */
+  #execute(attempt: Attempt, bytes: Uint8Array): Promise<Uint8Array> {
+    const { clock, waits } = this.#deps;
+    const parameter = parameterOf(bytes);
+    if (parameter === undefined) throw finalFailure('the arguments are not text: give a string or a JSON value');
+    const note = decodeNote(attempt.note!);
+    const logId = logIdOf(attempt);
+    return new Promise((resolve, reject) => {
+      const watched: Watched = {
+        attempt,
+        log: this.#logCopyOf(attempt, logId, note.logDateTime),
+        logAtMs: clock.monotonicMs() + waits.pollMs,
+        ending: undefined,
+        settle: (report) =>
+          report.outcome === OUTCOME_SUCCEEDED ? resolve(report.result!) : reject(new ReportedFailure(report)),
+      };
+      this.#watched.set(logId, watched);
+      attempt.signal.addEventListener('abort', () => this.#stopped(watched));
+      if (attempt.isAdopted) this.#core.adopt(attempt, note.jobId);
+      else if (!this.#driver!.holds(attempt)) this.#giveBack(watched, 'the gateway has lost its session');
+      else {
+        const { processorName: handler, timeoutMs, related } = attempt;
+        void this.#run(watched, runRequest({ ...note, logId, handler, parameter, timeoutMs, part: related.part }));
+      }
+    });
+  }
+
+  async #run(watched: Watched, request: object): Promise<void> {
+    const { attempt } = watched;
+    this.#core.sending(attempt);
+    const answer = await this.#deps.client.call('run', request);
+    const outcome = answer.kind === 'reply' && isBusy(answer) ? 'busy' : outcomeOf(answer);
+    this.#core.ran(attempt, outcome, this.#deps.clock.monotonicMs());
+    if (outcome === 'no') {
+      const error = `the executor refuses the run: ${answer.message}`.slice(0, errorTextMax);
+      this.#warn('an executor refuses a run', answer.message, attempt);
+      void this.#end(watched, { outcome: OUTCOME_FAILED, error, unfit: lacksHandler(answer) }, false);
+    } else if (outcome === 'unclear') {
+      this.#warn('an executor may not have received a run; waiting for its callback', answer.message, attempt);
+    } else if (outcome !== 'yes') {
+      this.#warn('an executor did not take a run, which uses no attempt', answer.message, attempt);
+      this.#giveBack(watched, answer.message);
+    }
+    this.#step();
+  }
+
+  #giveBack(watched: Watched, why: string): void {
+    if (watched.attempt.stopCause !== 'cancelled') this.#driver!.giveBack(watched.attempt);
+    // Once the lease is returned, the driver ignores this report.
+    void this.#end(watched, handBackReport(why), false);
+  }
+
+  #stopped(watched: Watched): void {
+    const { attempt } = watched;
+    const cause = attempt.stopCause!;
+    if (cause === 'cancelled' || cause === 'timed-out') {
+      this.#core.stop(attempt, cause, this.#deps.clock.monotonicMs());
+      this.#step();
+    } else void this.#end(watched, { outcome: OUTCOME_ABANDONED, error: cause }, cause === 'lease-lost');
+  }
+
+  /** Passes the attempt's outcome to the driver. Only the first one counts. */
+  #end(watched: Watched, report: Report, hasLog = true): Promise<void> {
+    const { clock } = this.#deps;
+    this.#core.finished(watched.attempt);
+    watched.ending ??= (async () => {
+      if (hasLog) await within(clock, clock.monotonicMs() + lastLinesMs, watched.log.copy());
+      watched.settle(report);
+      void this.#driver!.reportStored(watched.attempt, storeMsMax).then(() => this.#step());
+    })();
+    return watched.ending;
+  }
+
+  #logCopyOf(attempt: Attempt, logId: number, logDateTime: number): LogCopy {
+    const write = (text: string): void => attempt.write({ source: taskd.LogSource.LOG_SOURCE_LOG, text, timeMs: 0 });
+    return new LogCopy(attempt.logPosition ?? 0, {
+      read: (fromLine) => this.#deps.client.call('log', logRequest(logId, logDateTime, fromLine)),
+      write: (text, lastLine) => {
+        write(text);
+        attempt.loggedUpTo(lastLine);
+      },
+      gaveUp: (why) => {
+        this.#warn("an executor's log is too large, so the rest is not copied", why, attempt);
+        write(`the rest of this log is only on the executor, under the id ${logId}: ${why}`);
+      },
+    });
+  }
+
+  /** Does all that is due. Runs after each event, and on a timer. */
+  #step(): void {
+    if (this.#isClosed) return;
+    const { clock, waits } = this.#deps;
+    const nowMs = clock.monotonicMs();
+    for (const attempt of this.#core.keys()) {
+      if (attempt.phase !== LeasePhase.FORGOTTEN) continue;
+      this.#core.forget(attempt);
+      // The lease may have come back as a new attempt.
+      if (this.#watched.get(logIdOf(attempt))?.attempt === attempt) this.#watched.delete(logIdOf(attempt));
+    }
+    for (const effect of this.#core.next(nowMs, (attempt) => this.#driver!.holds(attempt))) void this.#perform(effect);
+    this.#pollLogs(nowMs);
+    this.#driver?.wake();
+    this.#timer?.cancel();
+    if (this.#core.hasLeft && nowMs >= this.#staysUntilMs) this.#deps.left();
+    else this.#timer = clock.timer(Math.min(tickMsMax, waits.pollMs), () => this.#step());
+  }
+
+  async #perform(effect: Effect<Attempt>): Promise<void> {
+    const { clock, client } = this.#deps;
+    if (effect.kind === 'lost') {
+      this.#warn('an attempt is lost', effect.why, effect.key);
+      return this.#end(this.#watched.get(logIdOf(effect.key))!, { outcome: OUTCOME_ABANDONED, error: effect.why });
+    }
+    const answer = await client.call(effect.kind, effect.kind === 'beat' ? {} : { jobId: effect.jobId });
+    if (this.#isClosed) return;
+    const outcome = outcomeOf(answer);
+    if (effect.kind === 'beat') {
+      this.#core.beaten(outcome);
+      if (outcome === 'yes') this.#attach();
+      else this.#warn('an executor fails its health check, and gets no runs', answer.message);
+    } else if (effect.kind === 'kill') {
+      this.#core.killed(effect.key, outcome, clock.monotonicMs());
+      if (outcome !== 'yes') this.#warn('an executor has not confirmed a kill', answer.message, effect.key);
+    } else this.#core.probed(effect.key, outcome, clock.monotonicMs());
+    this.#step();
+  }
+
+  #pollLogs(nowMs: number): void {
+    const { clock, waits } = this.#deps;
+    const due = [...this.#watched.values()].filter(
+      ({ attempt, logAtMs, ending }) => logAtMs <= nowMs && ending === undefined && this.#driver!.holds(attempt),
+    );
+    for (const watched of due.sort((a, b) => a.logAtMs - b.logAtMs).slice(0, logPollsMax - this.#logPolls)) {
+      this.#logPolls++;
+      watched.logAtMs = Number.POSITIVE_INFINITY;
+      void watched.log.copy().then(() => {
+        this.#logPolls--;
+        watched.logAtMs = clock.monotonicMs() + waits.pollMs;
+        this.#step();
+      });
+    }
+  }
+
+  #warn(message: string, error: string, attempt?: Attempt): void {
+    this.#deps.warnings.warn(message, this.address, { ...(attempt && { run: attempt.runId }), error });
+  }
+}
+
+function outcomeOf(answer: Answer): Outcome {
+  if (answer.kind === 'reply') return answer.code === success ? 'yes' : 'no';
+  return answer.kind === 'too-large' ? 'unclear' : answer.kind;
+}

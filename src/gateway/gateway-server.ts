@@ -1,0 +1,158 @@
+/** The HTTP server that executors take for XXL-JOB's admin. It checks the token and the limits before any call counts. */
+import { createHash, timingSafeEqual } from 'node:crypto';
+import { createServer, type IncomingMessage, type Server } from 'node:http';
+import type { AddressInfo } from 'node:net';
+import type { Clock } from '../runtime/clock.js';
+import type { Address } from '../runtime/net.js';
+import type { Warnings } from './warnings.js';
+import {
+  type Callback,
+  callbackIn,
+  failure,
+  parseJson,
+  type Registration,
+  registrationIn,
+  success,
+  tokenHeader,
+} from './wire.js';
+
+const MIB = 1024 * 1024;
+const connectionsMax = 4_096;
+/** One host can't take all connections. Many executors may share its address, but each call is short. */
+const hostConnectionsMax = 512;
+const bodyBytesMax = 16 * MIB;
+/** Limit for the bodies of all requests in progress. Small ones are exempt, so that large ones can't lock them out. */
+const allBodiesBytesMax = 128 * MIB;
+const smallBodyBytes = 16 * 1024;
+const callbacksMax = 10_000;
+/** How long a stopping gateway waits for the calls in progress. */
+const closeMsMax = 3_000;
+
+/** The executor gets the message of a rejection, and repeats its call later or at another gateway. */
+export interface AdminCalls {
+  register(registration: Registration): Promise<void>;
+  remove(registration: Registration): void;
+  /** Resolves when all reports are on disk. */
+  callbacks(callbacks: readonly Callback[], peer: string): Promise<void>;
+}
+
+export class GatewayServer {
+  readonly #clock: Clock;
+  readonly #calls: AdminCalls;
+  readonly #warnings: Warnings;
+  readonly #tokenDigest: Buffer | undefined;
+  readonly #server: Server;
+  readonly #connections = new Map<string, number>();
+  #bodiesBytes = 0;
+
+  /** An empty `token` admits every caller. */
+  constructor(clock: Clock, calls: AdminCalls, token: string, warnings: Warnings) {
+    this.#clock = clock;
+    this.#calls = calls;
+    this.#warnings = warnings;
+    this.#tokenDigest = token === '' ? undefined : digestOf(token);
+    const limits = { headersTimeout: 5_000, requestTimeout: 10_000, connectionsCheckingInterval: 1_000 };
+    this.#server = createServer(limits, async (request, response) => {
+      const problem = await this.#answer(request);
+      // Executors expect the status 200 for errors too, and pyxxl accepts no other fields.
+      response.writeHead(200, { 'content-type': 'application/json', connection: 'close' });
+      response.end(JSON.stringify({ code: problem === undefined ? success : failure, msg: problem ?? null }));
+    });
+    this.#server.maxConnections = connectionsMax;
+    this.#server.on('drop', (peer) => warnings.warn('too many connections', peer?.remoteAddress ?? ''));
+    this.#server.on('connection', (socket) => {
+      const peer = socket.remoteAddress ?? '';
+      socket.once('close', () => this.#count(peer, -1));
+      if (this.#count(peer, 1) <= hostConnectionsMax) return;
+      warnings.warn('too many connections', peer);
+      socket.destroy();
+    });
+  }
+
+  #count(peer: string, change: number): number {
+    const count = (this.#connections.get(peer) ?? 0) + change;
+    if (count === 0) this.#connections.delete(peer);
+    else this.#connections.set(peer, count);
+    return count;
+  }
+
+  /** Resolves with the bound address. On failure, rejects with the operating system's error. */
+  async listen({ host, port }: Address): Promise<Address> {
+    await new Promise<void>((resolve, reject) => this.#server.on('error', reject).listen(port, host, resolve));
+    return { host, port: (this.#server.address() as AddressInfo).port };
+  }
+
+  async close(): Promise<void> {
+    const timer = this.#clock.timer(closeMsMax, () => this.#server.closeAllConnections());
+    await new Promise((resolve) => this.#server.close(resolve));
+    timer.cancel();
+  }
+
+  /** Resolves with the reason if the call has failed. */
+  async #answer(request: IncomingMessage): Promise<string | undefined> {
+    const peer = request.socket.remoteAddress ?? '';
+    if (!this.#isAdmitted(request)) {
+      this.#warnings.warn('a call has a wrong access token: give the executor the value of TASKD_XXL_TOKEN', peer);
+      return "the access token is wrong: it must equal the gateway's TASKD_XXL_TOKEN";
+    }
+    // Executors put their configured prefix, such as /xxl-job-admin, before the path.
+    const call = /\/api\/(registry|registryRemove|callback)$/.exec(request.url ?? '')?.[1];
+    const held = { bytes: 0 };
+    try {
+      if (call === undefined || request.method !== 'POST') {
+        throw new Error('this gateway serves only POST of /api/registry, /api/registryRemove and /api/callback');
+      }
+      await this.#perform(call, parseJson(await this.#read(request, held)), peer);
+      return undefined;
+    } catch (error) {
+      const { message } = error as Error;
+      this.#warnings.warn(`a call of ${call ?? 'an unknown path'} was refused`, peer, { error: message });
+      return message;
+    } finally {
+      this.#bodiesBytes -= held.bytes;
+    }
+  }
+
+  #isAdmitted({ headers }: IncomingMessage): boolean {
+    // Without a token, a web page could call a gateway on its visitor's machine. Browsers send `Origin` with each POST.
+    if (this.#tokenDigest === undefined) return headers.origin === undefined;
+    return timingSafeEqual(digestOf(String(headers[tokenHeader] ?? '')), this.#tokenDigest);
+  }
+
+  async #read(request: IncomingMessage, held: { bytes: number }): Promise<string> {
+    const chunks: Buffer[] = [];
+    for await (const chunk of request.iterator({ destroyOnReturn: false }) as AsyncIterable<Buffer>) {
+      held.bytes += chunk.length;
+      this.#bodiesBytes += chunk.length;
+      if (held.bytes > bodyBytesMax) throw new Error(`the body has more than ${bodyBytesMax} bytes`);
+      if (held.bytes > smallBodyBytes && this.#bodiesBytes > allBodiesBytesMax) {
+        throw new Error('the gateway is reading too many large bodies: repeat the call');
+      }
+      chunks.push(chunk);
+    }
+    return Buffer.concat(chunks).toString();
+  }
+
+  async #perform(call: string, body: unknown, peer: string): Promise<void> {
+    if (call === 'callback') {
+      if (!Array.isArray(body) || body.length > callbacksMax) {
+        throw new Error(`the body must be a JSON array of at most ${callbacksMax} callbacks`);
+      }
+      const callbacks = body.flatMap((entry) => callbackIn(entry) ?? []);
+      // Accept the rest: the executor would repeat a refused batch for ever.
+      if (callbacks.length < body.length)
+        this.#warnings.warn('a callback lacks its logId or code, and is ignored', peer);
+      return this.#calls.callbacks(callbacks, peer);
+    }
+    const registration = registrationIn(body);
+    if (registration === undefined) {
+      throw new Error('the body must be JSON with registryGroup "EXECUTOR", registryKey and registryValue');
+    }
+    return call === 'registry' ? this.#calls.register(registration) : this.#calls.remove(registration);
+  }
+}
+
+/** Digests have the same length, which a comparison in constant time needs. */
+function digestOf(token: string): Buffer {
+  return createHash('sha256').update(token).digest();
+}

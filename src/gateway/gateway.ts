@@ -1,0 +1,222 @@
+/** The executors of one gateway: admits and finds them, and routes their callbacks. */
+import { ErrorCode, isTaskdError } from '../base/errors.js';
+import { inParallel } from '../base/in-parallel.js';
+import { isTokenRefused, isUnverifiedServer } from '../base/unverified.js';
+import { TaskdClient } from '../client/client.js';
+import { ClusterNetwork } from '../client/client-network.js';
+import type { ClusterEntry } from '../discovery/connection-string.js';
+import { checkName } from '../model/job-definition.js';
+import type { Timer } from '../runtime/clock.js';
+import type { Address } from '../runtime/net.js';
+import type { Runtime } from '../runtime/runtime.js';
+import { AdoptedLeases } from '../worker/adopted-leases.js';
+import { ClusterLink } from '../worker/cluster-link.js';
+import { WorkerDriver } from '../worker/worker-driver.js';
+import { Executor } from './executor.js';
+import { ExecutorClient } from './executor-client.js';
+import { defaultWaits, type Waits } from './executor-core.js';
+import { baseOf, type ExecutorHosts } from './executor-hosts.js';
+import { GatewayServer } from './gateway-server.js';
+import { Warnings } from './warnings.js';
+import { type Callback, leaseOf, type Registration, reportOf } from './wire.js';
+
+const executorsMax = 1_000;
+/** A Java executor accepts bodies of 5 MiB, and escaping can double the size. */
+const argumentsBytesMax = 2 * 1024 * 1024;
+const parallelCallbacks = 64;
+const parallelApps = 8;
+
+export interface GatewayOptions {
+  readonly cluster: ClusterEntry;
+  /** The executors' access token. Empty for none. */
+  readonly token: string;
+  readonly hosts: ExecutorHosts;
+  /** For each executor. */
+  readonly slots: number;
+  /** Tests shorten them. */
+  readonly waits?: Waits;
+}
+
+interface Entry {
+  readonly executor: Executor;
+  readonly base: URL;
+}
+
+export class Gateway {
+  readonly #runtime: Runtime;
+  readonly #options: GatewayOptions;
+  readonly #waits: Waits;
+  readonly #warnings: Warnings;
+  readonly #server: GatewayServer;
+  readonly #client: TaskdClient;
+  readonly #leases: AdoptedLeases;
+  readonly #executors = new Map<string, Entry>();
+  readonly #leaving = new Set<Promise<void>>();
+  #search: Timer | undefined;
+  #isConnected = false;
+  #isClosed = false;
+
+  constructor(runtime: Runtime, options: GatewayOptions) {
+    this.#runtime = runtime;
+    this.#options = options;
+    this.#waits = options.waits ?? defaultWaits;
+    this.#warnings = new Warnings(runtime.clock, runtime.logger, options.token);
+    const { servers, credentials } = options.cluster;
+    const connect = (): ClusterNetwork =>
+      new ClusterNetwork(runtime, servers, { clientId: 'xxl-gateway', kind: 'worker', credentials });
+    this.#client = new TaskdClient({}, connect());
+    this.#leases = new AdoptedLeases(connect());
+    this.#server = new GatewayServer(
+      runtime.clock,
+      {
+        register: async (registration) => this.#registered(await this.#admit(registration)),
+        remove: (registration) => this.#executors.get(keyOf(registration))?.executor.removed(),
+        callbacks: (all, peer) => inParallel(all, parallelCallbacks, (each) => this.#calledBack(each, peer)),
+      },
+      options.token,
+      this.#warnings,
+    );
+  }
+
+  get executors(): Executor[] {
+    return [...this.#executors.values()].map(({ executor }) => executor);
+  }
+
+  /** True if a scheduler has answered the last search for orphaned executors. */
+  get isConnected(): boolean {
+    return this.#isConnected;
+  }
+
+  /** Resolves with the bound address. On failure, rejects with the operating system's error. */
+  listen(address: Address): Promise<Address> {
+    return this.#server.listen(address);
+  }
+
+  /**
+   * Begins to search for orphaned executors. Resolves when a scheduler has answered, and keeps trying until then. Rejects
+   * if the cluster refuses the connection string.
+   */
+  start(): Promise<void> {
+    return new Promise((resolve, reject) => {
+      const search = async (): Promise<void> => {
+        try {
+          const apps = await this.#client.apps.list();
+          this.#isConnected = true;
+          await inParallel(apps, parallelApps, ({ name }) => this.#adoptOrphans(name));
+          resolve();
+        } catch (error) {
+          this.#isConnected = false;
+          if (isTokenRefused(error) || isUnverifiedServer(error)) reject(error);
+          this.#cannotSearch('the cluster', error);
+        }
+        if (!this.#isClosed) this.#search = this.#runtime.clock.timer(this.#waits.searchMs, () => void search());
+      };
+      void search();
+    });
+  }
+
+  /** Leaves the running attempts to the next gateway. */
+  async close(): Promise<void> {
+    this.#isClosed = true;
+    this.#search?.cancel();
+    await Promise.all(this.executors.map((executor) => executor.pause()));
+    await this.#server.close();
+    await Promise.all([...this.executors.map((executor) => executor.close()), ...this.#leaving]);
+    await Promise.all([this.#client.close(), this.#leases.close()]);
+  }
+
+  async #adoptOrphans(app: string): Promise<void> {
+    const stats = await this.#client.apps.stats(app).catch((error) => this.#cannotSearch(app, error));
+    for (const { workerId: address, isOrphaned } of stats?.workers ?? []) {
+      if (!isOrphaned) continue;
+      try {
+        const entry = await this.#admit({ app, address });
+        entry.executor.orphaned();
+        if (this.#othersAt(entry).some(({ executor }) => !executor.isRemoved)) entry.executor.removed();
+      } catch (error) {
+        this.#warnings.warn("an orphaned executor can't be adopted", address, { error: (error as Error).message });
+      }
+    }
+  }
+
+  #cannotSearch(where: string, error: unknown): undefined {
+    if (this.#isClosed || isTaskdError(error, ErrorCode.NOT_FOUND)) return;
+    this.#warnings.warn('no scheduler lists the executors; trying again', where, { error: (error as Error).message });
+  }
+
+  #registered(entry: Entry): void {
+    // In a fleet, an address passes from one app to another. The old app's runs must not go there.
+    for (const { executor } of this.#othersAt(entry)) executor.removed();
+    entry.executor.registered();
+  }
+
+  #othersAt(entry: Entry): Entry[] {
+    return [...this.#executors.values()].filter((other) => other !== entry && other.base.href === entry.base.href);
+  }
+
+  /** Returns the executor's entry, which it creates if necessary. Rejects if the executor isn't allowed. */
+  async #admit(registration: Registration): Promise<Entry> {
+    const { app, address } = registration;
+    checkName(app, "the executor's appname");
+    checkName(address, "the executor's address");
+    const base = baseOf(address);
+    if (base === undefined) {
+      throw new Error("the executor's address must be a URL without a user or query, such as http://10.0.0.5:9999/");
+    }
+    const key = keyOf(registration);
+    const problem = await this.#options.hosts.problem(base);
+    if (problem !== undefined) throw new Error(problem);
+    if (this.#isClosed) throw new Error('the gateway is stopping');
+    const known = this.#executors.get(key);
+    if (known !== undefined) return known;
+    if (this.#executors.size >= executorsMax) {
+      throw new Error(`a gateway serves at most ${executorsMax} executors: give ${app} a gateway of its own`);
+    }
+    const entry = { executor: this.#create(registration, base), base };
+    this.#executors.set(key, entry);
+    return entry;
+  }
+
+  #create(registration: Registration, base: URL): Executor {
+    const { app, address: workerId } = registration;
+    const { cluster, token, hosts, slots } = this.#options;
+    const logger = this.#runtime.logger.child({ app, executor: workerId });
+    const runtime = { ...this.#runtime, logger };
+    const executor: Executor = new Executor(workerId, {
+      clock: runtime.clock,
+      logger,
+      warnings: this.#warnings,
+      waits: this.#waits,
+      client: new ExecutorClient(runtime.clock, base, token, hosts.lookupFor(base)),
+      createDriver: (options) => {
+        const link = new ClusterLink(runtime, cluster, app, workerId);
+        link.argumentsBytesMax = argumentsBytesMax;
+        // Without prefetch, a run waits at the scheduler, where any free executor can take it.
+        const profile = { app, workerId, incarnation: 0, slots, prefetch: 0, processors: new Map() };
+        return new WorkerDriver(runtime, link, { ...profile, ...options });
+      },
+      left: () => {
+        logger.info({}, 'an executor has left');
+        this.#executors.delete(keyOf(registration));
+        const closed: Promise<void> = executor.close().finally(() => this.#leaving.delete(closed));
+        this.#leaving.add(closed);
+      },
+    });
+    return executor;
+  }
+
+  /** Resolves when the report is on disk, or is of no use. */
+  async #calledBack(callback: Callback, peer: string): Promise<void> {
+    const { logId } = callback;
+    const report = reportOf(callback);
+    if (await this.executors.find((executor) => executor.has(logId))?.report(logId, report)) return;
+    const lease = leaseOf(logId);
+    const found = lease && (await this.#leases.find(lease.shard, lease.token));
+    if (found !== undefined) await this.#leases.report(found, report);
+    else this.#warnings.warn('a callback is ignored, because its attempt is unknown or has ended', peer, { logId });
+  }
+}
+
+function keyOf({ app, address }: Registration): string {
+  return `${app}\n${address}`;
+}

@@ -1,0 +1,208 @@
+/** The messages of XXL-JOB 2.2 to 3.4, with the variants of pyxxl and the Go executor. No other file knows their forms. */
+import { runArgumentsBytesMax } from '../base/limits.js';
+import { taskd } from '../net/wire/generated/messages.js';
+import { utf8Text } from '../text/json.js';
+import type { Report } from '../worker/attempts/report.js';
+import { errorTextMax } from '../worker/attempts/run-error.js';
+
+export const tokenHeader = 'xxl-job-access-token';
+/** The `code` of a successful call or execution. */
+export const success = 200;
+export const failure = 500;
+const timedOut = 502;
+
+/** What another gateway needs to adopt an attempt. It is stored with the attempt's lease. */
+export interface Note {
+  readonly jobId: number;
+  /** Its date names the folder of the attempt's log on the executor. */
+  readonly logDateTime: number;
+}
+
+const noteBytes = 12;
+
+export function encodeNote({ jobId, logDateTime }: Note): Uint8Array {
+  const bytes = Buffer.alloc(noteBytes);
+  bytes.writeInt32BE(jobId);
+  bytes.writeDoubleBE(logDateTime, 4);
+  return bytes;
+}
+
+export function decodeNote(note: Uint8Array): Note {
+  const bytes = Buffer.from(note);
+  return { jobId: bytes.readInt32BE(), logDateTime: bytes.readDoubleBE(4) };
+}
+
+export interface Lease {
+  readonly shard: number;
+  readonly token: number;
+}
+
+/** Far above the ids of XXL-JOB's admin, whose callbacks an executor may still be repeating after the move. */
+const logIdMin = 10 ** 15;
+/** A shard is a partition, and a topic has at most this many. Ids stay below 2^53 for the first 7 * 10^12 tokens. */
+const shardsMax = 1_024;
+
+export function logIdOf({ shard, token }: Lease): number {
+  return logIdMin + token * shardsMax + shard;
+}
+
+/** Undefined if no gateway has made this id. */
+export function leaseOf(logId: number): Lease | undefined {
+  if (!Number.isSafeInteger(logId) || logId < logIdMin) return undefined;
+  const rest = logId - logIdMin;
+  return { shard: rest % shardsMax, token: Math.floor(rest / shardsMax) };
+}
+
+/** Returns undefined if the text is not JSON. */
+export function parseJson(text: string): unknown {
+  try {
+    return JSON.parse(text);
+  } catch {
+    return undefined;
+  }
+}
+
+function fieldsOf(value: unknown): Readonly<Record<string, unknown>> {
+  return typeof value === 'object' && value !== null ? (value as Record<string, unknown>) : {};
+}
+
+// ---- from executors
+
+export interface Registration {
+  readonly app: string;
+  readonly address: string;
+}
+
+export function registrationIn(body: unknown): Registration | undefined {
+  const { registryGroup, registryKey: app, registryValue: address } = fieldsOf(body);
+  return registryGroup === 'EXECUTOR' && typeof app === 'string' && typeof address === 'string'
+    ? { app, address }
+    : undefined;
+}
+
+/** How an execution has ended. */
+export interface Callback {
+  readonly logId: number;
+  readonly code: number;
+  /** Text, except from pyxxl, which sends whatever the handler has returned. */
+  readonly message: unknown;
+}
+
+/** Returns undefined for an entry that is not a callback. */
+export function callbackIn(entry: unknown): Callback | undefined {
+  const { logId, handleCode, handleMsg, executeResult } = fieldsOf(entry);
+  // Version 2.2 has only `executeResult`.
+  const { code, msg } = handleCode == null ? fieldsOf(executeResult) : { code: handleCode, msg: handleMsg };
+  return typeof logId === 'number' && typeof code === 'number' ? { logId, code, message: msg ?? undefined } : undefined;
+}
+
+export function reportOf({ code, message }: Callback): Report {
+  const { OUTCOME_SUCCEEDED, OUTCOME_TIMED_OUT, OUTCOME_FAILED } = taskd.Outcome;
+  if (code === success) return { outcome: OUTCOME_SUCCEEDED, result: resultOf(message) };
+  // pyxxl has no code for a timeout.
+  const outcome = code === timedOut || message === 'TimeoutError' ? OUTCOME_TIMED_OUT : OUTCOME_FAILED;
+  const error = textOf(message).trim().slice(0, errorTextMax);
+  return { outcome, error: error || `the handler failed with the code ${code}, and gave no message` };
+}
+
+/** Cuts a result that doesn't fit into a report. Failing the run instead would repeat work that has succeeded. */
+function resultOf(message: unknown): Uint8Array {
+  if (message === undefined) return new Uint8Array(0);
+  let bytes = Buffer.from(JSON.stringify(message));
+  const text = textOf(message);
+  for (let kept = Math.min(text.length, runArgumentsBytesMax); bytes.length > runArgumentsBytesMax; ) {
+    kept = Math.floor(kept * 0.9);
+    bytes = Buffer.from(JSON.stringify(`${text.slice(0, kept)}… (the message has ${text.length} characters)`));
+  }
+  return bytes;
+}
+
+function textOf(message: unknown): string {
+  return typeof message === 'string' ? message : (JSON.stringify(message) ?? '');
+}
+
+// ---- to executors
+
+/** The handler's parameter: a string as it is, and any other value as JSON. Undefined if the bytes are not text. */
+export function parameterOf(bytes: Uint8Array): string | undefined {
+  const text = utf8Text(bytes);
+  const value = text === undefined ? undefined : parseJson(text);
+  return typeof value === 'string' ? value : text;
+}
+
+export interface Execution extends Note {
+  readonly logId: number;
+  readonly handler: string;
+  readonly parameter: string;
+  /** 0 means none. */
+  readonly timeoutMs: number;
+  readonly part: { readonly index: number; readonly total: number } | undefined;
+}
+
+export function runRequest({ jobId, logId, logDateTime, handler, parameter, timeoutMs, part }: Execution): object {
+  return {
+    jobId,
+    logId,
+    logDateTime,
+    executorHandler: handler,
+    executorParams: parameter,
+    executorBlockStrategy: 'SERIAL_EXECUTION',
+    executorTimeout: Math.ceil(timeoutMs / 1_000),
+    // Any other type makes the executor run source code from the request.
+    glueType: 'BEAN',
+    glueSource: '',
+    glueUpdatetime: 0,
+    broadcastIndex: part?.index ?? 0,
+    broadcastTotal: part?.total ?? 1,
+  };
+}
+
+export function logRequest(logId: number, logDateTime: number, fromLineNum: number): object {
+  return { logId, logDateTim: logDateTime, fromLineNum };
+}
+
+export interface Reply {
+  readonly code: number;
+  readonly message: string;
+  readonly payload?: unknown;
+}
+
+/** Returns undefined if the body is not a reply. */
+export function replyIn(body: unknown): Reply | undefined {
+  // The Go executor refuses a run with a list of callbacks.
+  const refusal = Array.isArray(body) ? callbackIn(body[0]) : undefined;
+  if (refusal !== undefined) return { code: refusal.code, message: textOf(refusal.message) };
+  const { code, msg, data, content } = fieldsOf(body);
+  // The payload is named `data` from 3.3 on.
+  return typeof code === 'number' ? { code, message: textOf(msg ?? undefined), payload: data ?? content } : undefined;
+}
+
+/** True if `/run` was refused because the job still executes. The Go executor does that instead of queueing. */
+export function isBusy({ message }: Reply): boolean {
+  return message === 'There are tasks running';
+}
+
+/** True if `/run` was refused because the executor has no handler of that name. */
+export function lacksHandler({ message }: Pick<Reply, 'message'>): boolean {
+  return /^(?:job )?handler .* not found\.$|^Task not registered$/.test(message);
+}
+
+export interface LogPage {
+  /** One line of text for each line of the executor's file. */
+  readonly text: string;
+  readonly lastLine: number;
+  /** True if the executor may have held lines back. */
+  readonly isFull: boolean;
+}
+
+/** The most lines that pyxxl sends in one reply. */
+const pageLines = 1_000;
+
+/** Returns undefined if the reply has no new lines, or the log doesn't exist yet. */
+export function logPageIn({ payload }: Reply, fromLine: number): LogPage | undefined {
+  const { toLineNum: lastLine, logContent: text } = fieldsOf(payload);
+  if (typeof text !== 'string' || typeof lastLine !== 'number' || !Number.isSafeInteger(lastLine)) return undefined;
+  // In these two cases, pyxxl's `toLineNum` names a line that it hasn't sent.
+  if (lastLine < fromLine || text === '' || text === 'No such logid logs.') return undefined;
+  return { text: text.replaceAll('<br>', ' '), lastLine, isFull: lastLine - fromLine + 1 === pageLines };
+}

@@ -1,0 +1,85 @@
+/** The command line of `taskd --role=xxl-gateway`, and its token. */
+
+import { Command, Option } from 'commander';
+import { type HostRule, parseHostRule } from '../../../gateway/executor-hosts.js';
+import { type Address, formatAddress, isLoopback, parseAddress } from '../../../runtime/net.js';
+import type { Environment } from '../../../runtime/process.js';
+import { InputError } from '../../../text/input-error.js';
+import { writeError } from '../../../text/output.js';
+import { parseCount } from '../../../text/quantities.js';
+import { capacityMax } from '../../../worker/worker.js';
+import { checkFlags, gathering, isGathering } from '../../flag-rules.js';
+import type { LogFormat, LogLevel } from '../logs.js';
+
+export interface GatewayFlags {
+  readonly server?: string;
+  readonly listen: Address;
+  readonly allowHost: HostRule[];
+  readonly slots: number;
+  readonly adminPort: number;
+  readonly logLevel: LogLevel;
+  readonly logFormat: LogFormat;
+}
+
+const epilogue = `
+TASKD_XXL_TOKEN is the executors' access token. Beyond loopback it is required, and must not be default_token.
+--allow-host may be repeated. A host without a port allows all its ports. See docs/operate/xxl-gateway.md.
+
+Example:
+  TASKD_XXL_TOKEN=… taskd --role=xxl-gateway --listen 10.0.0.7:8080 --allow-host 10.0.0.0/16
+
+Signals: SIGTERM or SIGINT stops the gateway. The executors keep working, and the next gateway adopts their attempts.
+Exit codes: 0 stopped normally, 1 failed, 2 invalid flag or variable, 5 the server refuses the token, 9 address unusable.`;
+
+/** Parses and checks the gateway's flags. If it prints an error or the help, it then throws a `CommanderError`. */
+export function parseGatewayFlags(argv: readonly string[]): GatewayFlags {
+  const command = new Command('taskd --role=xxl-gateway')
+    .description("Takes the place of XXL-JOB's admin, so that its executors work for taskd unchanged.")
+    .addOption(new Option('--role <role>').argParser(parseRole).hideHelp())
+    .option(
+      '--server <host:port,...>',
+      'a connection string, or name servers (env: TASKD_SERVER; default: 127.0.0.1:7400)',
+    )
+    .requiredOption('--listen <host:port>', 'where executors reach this gateway', parseListen)
+    .requiredOption(
+      '--allow-host <host>',
+      'a network or host whose executors may register, such as 10.0.0.0/8 or *.jobs.example.com',
+      gathering((text: string, before: HostRule[] = []) => [...before, parseHostRule(text)]),
+    )
+    .option('--slots <n>', 'maximum number of concurrent runs on each executor', parseCount(1, capacityMax), 64)
+    .option(
+      '--admin-port <port>',
+      'serve /metrics, /livez and /readyz on this port of 127.0.0.1; 0: none',
+      parseCount(0, 65_535),
+      0,
+    )
+    .addOption(new Option('--log-level <level>').choices(['debug', 'info', 'warn', 'error', 'silent']).default('info'))
+    .addOption(new Option('--log-format <format>').choices(['json', 'pretty', 'auto']).default('auto'))
+    .addHelpText('after', epilogue)
+    .exitOverride()
+    .configureOutput({ outputError: (text) => writeError('xxl-gateway', text.replace(/^error: /, '').trim()) });
+  checkFlags(command, argv, isGathering);
+  return command.parse(argv, { from: 'user' }).opts<GatewayFlags>();
+}
+
+/** Returns the executors' access token, or '' for none. Throws an `InputError` if it can't protect `listen`. */
+export function accessToken(environment: Environment, listen: Address): string {
+  const token = environment.TASKD_XXL_TOKEN?.trim() ?? '';
+  if (/[^ -~]/.test(token)) throw new InputError('TASKD_XXL_TOKEN must have only printable ASCII characters');
+  if (isLoopback(listen.host) || (token !== '' && token !== 'default_token')) return token;
+  const problem = token === '' ? 'is not set' : "is XXL-JOB's default, which is public";
+  throw new InputError(
+    `other machines can reach ${formatAddress(listen)}, but TASKD_XXL_TOKEN ${problem}: set it to a secret, and give the executors the same access token`,
+  );
+}
+
+function parseRole(text: string): string {
+  if (text === 'xxl-gateway') return text;
+  throw new InputError('a gateway needs a process of its own: start it separately from the other roles.');
+}
+
+function parseListen(text: string): Address {
+  const address = parseAddress(text);
+  if (address !== undefined) return address;
+  throw new InputError('give a host and a port, such as 10.0.0.7:8080.');
+}

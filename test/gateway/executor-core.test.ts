@@ -1,0 +1,100 @@
+import { defaultWaits, ExecutorCore, type Outcome, poolStart } from '../../src/gateway/executor-core.js';
+import t from '../support/tap.js';
+
+const { probeMs, callbackMs, silentMs } = defaultWaits;
+
+/** A core whose attempt "a" has the job id 7 and has sent `/run`. */
+function sending(): ExecutorCore<string> {
+  const core = new ExecutorCore<string>(defaultWaits);
+  core.reserve('a', 'mail', '7');
+  core.sending('a');
+  return core;
+}
+
+function kinds(core: ExecutorCore<string>, nowMs: number, isHeld = true): string[] {
+  return core.next(nowMs, () => isHeld).flatMap(({ kind }) => (kind === 'beat' ? [] : kind));
+}
+
+/** Answers each beat and probe. Returns when the attempt was lost, or undefined if it wasn't within an hour. */
+function lostAt(core: ExecutorCore<string>, beat: Outcome, idleBeat: Outcome, stepMs = 1_000): number | undefined {
+  for (let nowMs = 0; nowMs < 3_600_000; nowMs += stepMs) {
+    for (const effect of core.next(nowMs, () => true)) {
+      if (effect.kind === 'lost') return nowMs;
+      if (effect.kind === 'beat') core.beaten(beat);
+      else core.probed(effect.key, idleBeat, nowMs);
+    }
+  }
+  return undefined;
+}
+
+t.test('a job id serves one attempt at a time, and the pool is apart from imported ids', async (t) => {
+  const core = sending();
+  t.equal(core.reserve('b', 'mail', '7'), undefined);
+  const pooled = ['', 'nightly', '07', String(poolStart), '9'.repeat(20)].map((id) => core.reserve(id, 'mail', id)!);
+  t.equal(new Set(pooled).size, 5);
+  t.ok(pooled.every((id) => id >= poolStart && id < 2 ** 31));
+  core.ran('a', 'yes', 0);
+  core.finished('a');
+  kinds(core, 0);
+  t.equal(core.reserve('b', 'mail', '7'), undefined, 'the report is not on disk yet');
+  core.forget('a');
+  core.forget('');
+  kinds(core, 0);
+  t.same([core.reserve('b', 'mail', '7'), core.reserve('c', 'mail', '')], [7, pooled[0]]);
+});
+
+t.test('a kill neither overtakes its run nor hits the next attempt', async (t) => {
+  const core = sending();
+  core.stop('a', 'cancelled', 0);
+  t.same(kinds(core, 0), []);
+  core.ran('a', 'yes', 0);
+  t.same(kinds(core, 0, false), [], 'another gateway may have the executor');
+  t.same(kinds(core, 0), ['kill']);
+  core.finished('a');
+  core.forget('a');
+  kinds(core, 1);
+  t.equal(core.reserve('b', 'mail', '7'), undefined, 'the kill is in flight');
+  core.killed('a', 'unclear', 1);
+  t.same(kinds(core, callbackMs), []);
+  t.equal(core.reserve('b', 'mail', '7'), undefined, 'the kill may still arrive');
+  kinds(core, callbackMs + 1);
+  t.equal(core.reserve('b', 'mail', '7'), 7);
+});
+
+t.test('the executor may report a timeout itself, and a kill that was not sent is repeated', async (t) => {
+  const core = sending();
+  core.ran('a', 'yes', 0);
+  core.stop('a', 'timed-out', 0);
+  t.same([kinds(core, 1_999), kinds(core, 2_000)], [[], ['kill']]);
+  core.killed('a', 'unsent', 2_000);
+  t.same(kinds(core, 2_000 + probeMs), ['kill']);
+});
+
+t.test('when an attempt is lost', async (t) => {
+  const after = (beat: Outcome, idleBeat: Outcome, stepMs?: number): number | undefined => {
+    const core = sending();
+    core.ran('a', 'unclear', 0);
+    return lostAt(core, beat, idleBeat, stepMs);
+  };
+  t.equal(after('yes', 'no'), undefined, 'busy');
+  t.equal(after('yes', 'yes'), 46_000, 'restarted');
+  t.equal(after('refused', 'refused'), 46_000, 'dead');
+  t.equal(after('unclear', 'unclear'), silentMs - probeMs + 1_000, 'silent');
+  t.equal(after('no', 'no'), silentMs - probeMs + 1_000, 'its token has changed');
+  t.equal(after('yes', 'yes', 100_000), 1_600_000, 'pauses of the gateway are not counted');
+});
+
+t.test('a removed executor gets no attempts, and leaves after its last one', async (t) => {
+  const core = sending();
+  kinds(core, 0);
+  core.beaten('yes');
+  core.ran('a', 'yes', 0);
+  t.ok(core.mayStart);
+  core.removed();
+  t.same([core.mayStart, core.hasLeft], [false, false]);
+  core.forget('a');
+  kinds(core, 0);
+  t.ok(core.hasLeft);
+  core.registered();
+  t.same([core.mayStart, core.hasLeft], [true, false]);
+});

@@ -1,0 +1,177 @@
+/** Gateways with a real server, a token that may only work, and mock executors. */
+import { EventEmitter, once } from 'node:events';
+import { type Logger, silentLogger } from '../../src/base/logger.js';
+import { TaskdClient } from '../../src/client/client.js';
+import { parseServers } from '../../src/discovery/name-servers.js';
+import type { Waits } from '../../src/gateway/executor-core.js';
+import { ExecutorHosts, parseHostRule } from '../../src/gateway/executor-hosts.js';
+import { Gateway } from '../../src/gateway/gateway.js';
+import { accessToken as tokenOf } from '../../src/programs/taskd/xxl-gateway/gateway-flags.js';
+import { nodeRuntime } from '../../src/runtime/node/node-runtime.js';
+import { openHttpServer } from '../support/http-server.js';
+import t, { type Test } from '../support/tap.js';
+import { accessToken, MockExecutor, post } from './mock-executor.js';
+
+const waits: Waits = { probeMs: 20, pollMs: 20, searchMs: 60_000, callbackMs: 60_000, silentMs: 60_000 };
+
+t.test('gateways', async (t) => {
+  const server = await openHttpServer(t, { isProtected: true });
+  const cluster = parseServers(await server.invite('work:xxl-*'));
+  const client = new TaskdClient({ servers: await server.invite('admin') });
+  t.teardown(() => client.close());
+
+  async function open(t: Test, changed: Partial<Waits> = {}) {
+    const lines: string[] = [];
+    const written = new EventEmitter();
+    const write = (fields: object, message: string): void => {
+      lines.push(`${message} ${JSON.stringify(fields)}`);
+      written.emit('line');
+    };
+    const logger: Logger = { ...silentLogger, info: write, warn: write, child: () => logger };
+    const hosts = new ExecutorHosts([parseHostRule('127.0.0.1')]);
+    const options = { cluster, token: accessToken, hosts, slots: 8, waits: { ...waits, ...changed } };
+    const gateway = new Gateway(nodeRuntime(logger), options);
+    t.teardown(() => gateway.close());
+    const { port } = await gateway.listen({ host: '127.0.0.1', port: 0 });
+    await gateway.start();
+    const logged = async (pattern: RegExp): Promise<void> => {
+      while (!lines.some((line) => pattern.test(line))) await once(written, 'line');
+    };
+    return { gateway, url: `http://127.0.0.1:${port}/xxl-job-admin`, lines, logged };
+  }
+
+  async function executorAt(t: Test, url: string, app: string): Promise<MockExecutor> {
+    const executor = await new MockExecutor().listen();
+    t.teardown(() => executor.close());
+    t.strictSame(await executor.register(url, app), { code: 200, msg: null });
+    return executor;
+  }
+
+  async function logOf(id: string): Promise<string[]> {
+    const lines: string[] = [];
+    for await (const { text } of client.runs.logs(id, { follow: true })) lines.push(text);
+    return lines;
+  }
+
+  await t.test('success, retry, timeout and cancel', async (t) => {
+    const { url } = await open(t);
+    const executor = await executorAt(t, url, 'xxl-a');
+    const { id } = await client.runs.submit('xxl-a', {
+      processor: 'mail',
+      arguments: 'to=ann',
+      retry: { delaysMs: [1] },
+    });
+    const first = await executor.next('run');
+    t.match(first, { executorHandler: 'mail', executorParams: 'to=ann', glueType: 'BEAN', broadcastTotal: 1 });
+    await executor.finish(url, first, 500, 'no route');
+    const second = await executor.next('run');
+    executor.lines.push('live');
+    while ((await executor.next('log')).fromLineNum === 1);
+    executor.lines.push('last');
+    t.equal(await executor.finish(url, second, 200, 'sent'), 200);
+    t.match(await client.runs.get(id), { state: 'SUCCEEDED' }, 'the answer follows the report');
+    t.match(await client.runs.result(id), { value: 'sent' });
+    t.match(await logOf(id), [/attempt 1 failed on http:.*no route/, 'live', 'last']);
+
+    const slow = await client.runs.submit('xxl-a', { processor: 'mail', timeoutMs: 60_500, retry: { attemptsMax: 1 } });
+    const third = await executor.next('run');
+    t.equal(third.executorTimeout, 61);
+    await executor.finish(url, third, 502);
+    t.match(await client.runs.get(slow.id), { state: 'TIMED_OUT' });
+
+    const unwanted = await client.runs.submit('xxl-a', { processor: 'mail' });
+    const fourth = await executor.next('run');
+    await client.runs.cancel(unwanted.id);
+    t.same(await executor.next('kill'), { jobId: fourth.jobId });
+    await executor.finish(url, fourth, 500, 'killed');
+    t.match(await client.runs.get(unwanted.id), { state: 'CANCELLED' });
+  });
+
+  await t.test('another gateway stores a callback, and the next one adopts an attempt', async (t) => {
+    const [first, second] = [await open(t), await open(t)];
+    const executor = await executorAt(t, first.url, 'xxl-b');
+    await client.jobs.put('xxl-b', 'report', { processor: 'report', externalId: '7', overlap: 'allow' });
+    const runs = [await client.jobs.run('xxl-b', 'report'), await client.jobs.run('xxl-b', 'report')];
+    const one = await executor.next('run');
+    await executor.next('log');
+    t.match(executor.calls.run, [{ jobId: 7 }], 'the second run waits for the job id');
+    executor.lines.push('a');
+    await executor.finish(second.url, one, 200, 'one');
+    const two = await executor.next('run');
+    await first.gateway.close();
+    await (await open(t)).logged(/serves an executor/);
+    executor.lines.push('b');
+    await executor.finish(second.url, two, 200, 'two');
+    t.match(await Promise.all(runs.map(({ id }) => client.runs.result(id))), [{ value: 'one' }, { value: 'two' }]);
+    t.same([executor.calls.run!.length, executor.calls.kill!.length], [2, 0]);
+  });
+
+  await t.test('an unclear run is not repeated, and a restart loses it', async (t) => {
+    const { url, logged } = await open(t, { callbackMs: 60 });
+    const executor = await executorAt(t, url, 'xxl-c');
+    executor.answers.run = (response) => response.end('<html>');
+    const { id } = await client.runs.submit('xxl-c', { processor: 'mail', retry: { attemptsMax: 1 } });
+    await logged(/may not have received a run.*not the JSON/);
+    await executor.next('idleBeat');
+    executor.busy.clear();
+    t.match(await client.runs.result(id), { state: 'DEAD' });
+    await logged(/an attempt is lost.*may have been restarted/);
+    t.equal(executor.calls.run!.length, 1);
+  });
+
+  await t.test('a refused connection and a missing handler use no attempt; the last callback counts', async (t) => {
+    const { url, logged } = await open(t, { probeMs: 60_000, silentMs: 600_000 });
+    const executor = await executorAt(t, url, 'xxl-d');
+    await logged(/serves an executor/);
+    executor.close();
+    const { id } = await client.runs.submit('xxl-d', { processor: 'mail', retry: { attemptsMax: 1 } });
+    await logged(/did not take a run/);
+    executor.answers.run = (response) => response.end('{"code":500,"msg":"job handler [mail] not found."}');
+    await (await executor.listen()).register(url, 'xxl-d');
+    await logged(/refuses a run/);
+    const other = await executorAt(t, url, 'xxl-d');
+    const run = await other.next('run');
+    await other.register(url, 'xxl-d', 'registryRemove');
+    await other.finish(url, run, 200);
+    t.match(await client.runs.get(id), { state: 'SUCCEEDED' });
+    await logged(/has left/);
+  });
+
+  await t.test('bad input is named in the log, and harms nothing', async (t) => {
+    const { url, lines, logged } = await open(t);
+    const executor = await executorAt(t, url, 'xxl-e');
+    for (let i = 0; i < 3; i++) t.match(await post(`${url}/api/callback`, [], 'other'), { code: 500, msg: /token/ });
+    t.equal(lines.filter((line) => /wrong access token/.test(line)).length, 1);
+    const registryValue = executor.address.replace('http:', 'ftp:');
+    const registration = { registryGroup: 'EXECUTOR', registryKey: 'xxl-e', registryValue };
+    t.match(await post(`${url}/api/registry`, registration), { code: 500, msg: /must be a URL/ });
+    t.match(await post(`${url}/api/callback`, '{'), { code: 500, msg: /JSON array/ });
+    t.match(await post(`${url}/api/addJob`, {}), { code: 500, msg: /serves only/ });
+    const unknown = [5, 1e15, 1e15 + 1_000].map((logId) => ({ logId, handleCode: 200 }));
+    t.same(await post(`${url}/api/callback`, [null, ...unknown]), { code: 200, msg: null });
+    await logged(/callback is ignored/);
+
+    await executorAt(t, url, 'forbidden');
+    await logged(/the cluster refuses an executor/);
+    const echoing = await executorAt(t, url, 'xxl-f');
+    echoing.answers.beat = (response) => response.end(JSON.stringify({ code: 500, msg: `not ${accessToken}` }));
+    await logged(/fails its health check/);
+
+    executor.answers.log = (response) => response.end(Buffer.alloc(3 * 1024 * 1024));
+    const { id } = await client.runs.submit('xxl-e', { processor: 'mail' });
+    const run = await executor.next('run');
+    await logged(/log is too large/);
+    t.same([await executor.finish(url, run, 200), await executor.finish(url, run, 500)], [200, 200]);
+    t.match(await client.runs.get(id), { state: 'SUCCEEDED' });
+    t.match(await logOf(id), [/the rest of this log is only on the executor/]);
+    t.equal(executor.calls.log!.length, 1);
+    t.notMatch(lines.join('\n'), accessToken);
+  });
+});
+
+t.test('beyond loopback, the access token must be a secret', async (t) => {
+  const token = (host: string, value?: string): string => tokenOf({ TASKD_XXL_TOKEN: value }, { host, port: 1 });
+  t.same([token('127.0.0.1'), token('::1', 'default_token'), token('0.0.0.0', 's\n')], ['', 'default_token', 's']);
+  t.throws(() => token('0.0.0.0', ' '), /is not set/);
+  t.throws(() => token('0.0.0.0', 'default_token'), /XXL-JOB's default/);
+});
