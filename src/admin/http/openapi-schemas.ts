@@ -3,11 +3,12 @@ import { z } from 'zod';
 
 export type JsonSchema = z.core.JSONSchema.JSONSchema;
 
+const prefix = '#/components/schemas/';
 const int32Max = 2 ** 31 - 1;
 
 /** Collects the named schemas, for `components`. */
 export class OpenApiSchemas {
-  readonly #named = new Map<string, JsonSchema>();
+  readonly #named = new Map<string, JsonSchema>([['JsonValue', { description: 'Any JSON value' }]]);
   readonly #inAnswers = new Set<string>();
 
   /** Returns the JSON Schema of a request (`input`) or an answer (`output`), with references to its named parts. */
@@ -40,7 +41,7 @@ export class OpenApiSchemas {
 function simplified(value: unknown): unknown {
   if (typeof value !== 'object' || value === null) return value;
   const schema = value as JsonSchema;
-  if (schema.$ref !== undefined) schema.$ref = schema.$ref.replace('#/$defs/', '#/components/schemas/');
+  if (schema.$ref !== undefined) schema.$ref = schema.$ref.replace('#/$defs/', prefix);
   if (schema.type === 'integer') {
     // Without a format, generators choose 32 bits, which is too little for durations, offsets and lease tokens.
     schema.format = (schema.maximum ?? Number.POSITIVE_INFINITY) <= int32Max ? 'int32' : 'int64';
@@ -48,6 +49,10 @@ function simplified(value: unknown): unknown {
     if (schema.maximum === Number.MAX_SAFE_INTEGER) delete schema.maximum;
   }
   if (schema.type === 'number') schema.format = 'double';
+  for (const field of Object.values(schema.type === 'object' ? (schema.properties ?? {}) : {}) as JsonSchema[]) {
+    // Without `allOf`, a Java client sends null for a field that is not set, which would reset a job's arguments.
+    if (Object.keys(field).every((key) => key === 'description')) field.allOf = [{ $ref: `${prefix}JsonValue` }];
+  }
   // Generators would apply the pattern to the parsed value, such as a date.
   if (schema.type === 'string' && schema.format !== undefined) delete schema.pattern;
   // Generators make a wrapper class for a union, but not for a type that allows null.

@@ -32,7 +32,18 @@ t.test('the fields have types that generators understand', async (t) => {
   const { leaseToken, due, arguments: args } = schemas['TakenRun']!.properties!;
   t.match(leaseToken, { type: 'integer', format: 'int64' });
   t.strictSame(due, { type: ['string', 'null'], format: 'date-time' });
-  t.strictSame(Object.keys(args!), ['description'], 'any JSON value');
+  t.strictSame((args as JsonSchema).allOf, [{ $ref: '#/components/schemas/JsonValue' }]);
+});
+
+t.test('an optional list in a request allows null', async (t) => {
+  const lists = Object.entries(schemas)
+    .filter(([, schema]) => schema.additionalProperties === false)
+    .flatMap(([name, { properties = {}, required = [] }]) =>
+      Object.entries(properties as Record<string, JsonSchema>)
+        .filter(([key, field]) => field.type === 'array' && field.default === undefined && !required.includes(key))
+        .map(([key]) => `${name} ${key}`),
+    );
+  t.strictSame(lists, [], 'otherwise a Java client sends an empty list when the field is not set');
 });
 
 t.test('answers may get more fields, but requests may not', async (t) => {

@@ -34,7 +34,7 @@ const jobsBody = namedObject('BulkJobsRequest', {
 
 const runsBody = namedObject('BulkRunsRequest', {
   action: namedEnum('BulkRunAction', runActions).describe('"replay" and "purge" apply to dead runs'),
-  states: z.array(runState).optional().describe('Default: all states to which the action applies'),
+  states: z.array(runState).nullish().describe('Default: all states to which the action applies'),
   job: z.string().optional().describe('Only runs of this job'),
   processor: z.string().optional().describe('Only runs with this processor'),
   key: z.string().optional().describe('Only runs with this key'),
@@ -120,7 +120,16 @@ export const bulkRoutes: readonly Route[] = [
       const sinceMs = since === undefined ? undefined : Date.parse(since);
       const pinned = { ...body, until: new Date(untilMs).toISOString() };
       const diedUntilMs = body.diedUntil === undefined ? undefined : Date.parse(body.diedUntil);
-      const filter = given({ states, job, processor, key, failure, sinceMs, untilMs, diedUntilMs });
+      const filter = given({
+        states: states ?? undefined,
+        job,
+        processor,
+        key,
+        failure,
+        sinceMs,
+        untilMs,
+        diedUntilMs,
+      });
       return step(pinned, gone, async () => {
         const selection = await client.bulk.runs(app, action, filter);
         if (failure === undefined) return selection;

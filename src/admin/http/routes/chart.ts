@@ -4,12 +4,13 @@ import { namedObject } from '../named-shapes.js';
 import { given, type Route, route } from '../route.js';
 
 const number = (meaning: string): z.ZodType => z.number().nullable().describe(meaning);
+const count = (meaning: string): z.ZodType => z.int().nullable().describe(meaning);
 
 const point = namedObject('ChartPoint', {
-  at: z.string().describe('Start of the step. A run counts in the step in which it ended'),
-  succeeded: number('Null instead of 0 where the history is not complete'),
-  failed: number('Runs that ended as DEAD or TIMED_OUT. Null instead of 0 where the history is not complete'),
-  backlog: number('Most runs that were due but not with a worker, checked once a minute. Null if unknown'),
+  at: z.iso.datetime().describe('Start of the step. A run counts in the step in which it ended'),
+  succeeded: count('Null instead of 0 where the history is not complete'),
+  failed: count('Runs that ended as DEAD or TIMED_OUT. Null instead of 0 where the history is not complete'),
+  backlog: count('Most runs that were due but not with a worker, checked once a minute. Null if unknown'),
   waitMeanMs: number("From when a run's last attempt was due until a worker got it. Null without such runs"),
   waitMaxMs: number('The longest wait'),
   durationMeanMs: number("From when a worker got a run's last attempt until the run ended. Null without such runs"),

@@ -47,13 +47,13 @@ const filter = {
   before: instant.optional().describe('Only records that failed before this time'),
 };
 const selection = {
-  ids: z.array(text).min(1).max(deadMax).optional().describe('Only these dead letters'),
+  ids: z.array(text).min(1).max(deadMax).nullish().describe('Only these dead letters'),
   ...filter,
   dryRun: z.boolean().default(false).describe('If true, report what would change without changing it'),
 };
 
 interface Filter {
-  readonly ids?: readonly string[] | undefined;
+  readonly ids?: readonly string[] | null | undefined;
   readonly topic?: string | undefined;
   readonly error?: string | undefined;
   readonly since?: string | undefined;
@@ -63,7 +63,7 @@ interface Filter {
 const msOf = (text: string | undefined): number | undefined => (text === undefined ? undefined : Date.parse(text));
 
 const filterOf = ({ ids, topic, error, since, before }: Filter): DeadFilter =>
-  given({ ids, topic, error, sinceMs: msOf(since), beforeMs: msOf(before) });
+  given({ ids: ids ?? undefined, topic, error, sinceMs: msOf(since), beforeMs: msOf(before) });
 
 const position = z
   .union([
@@ -107,7 +107,7 @@ export const groupRoutes: readonly Route[] = [
     body: namedObject('ResetRequest', {
       topic: text,
       to: position.describe('The start or end of the log, the first record at or after a given time, or an offset'),
-      partitions: z.array(count).optional().describe('Default: all'),
+      partitions: z.array(count).nullish().describe('Default: all'),
       dryRun: z.boolean().default(false).describe('If true, report what would change without changing it'),
     }),
     status: 200,
@@ -115,7 +115,7 @@ export const groupRoutes: readonly Route[] = [
       changes: z.array(namedObject('OffsetChange', { partition: count, from: count.nullable(), to: count })),
     }),
     handle: async ({ client, path, body }) => {
-      const reset = given({ ...body, to: positionOf(body.to) });
+      const reset = given({ ...body, partitions: body.partitions ?? undefined, to: positionOf(body.to) });
       return { changes: (await client.groups.reset(path['group']!, reset)).map(changeJson) };
     },
   }),

@@ -112,10 +112,17 @@ export const topicRoutes: readonly Route[] = [
     path: topicPath,
     id: 'createTopic',
     summary: 'Create a topic.',
-    body: namedObject('TopicDefinition', { partitions: count, ...config.partial().shape }),
+    body: namedObject('TopicDefinition', {
+      partitions: count,
+      ...config.partial().shape,
+      retryDelaysMs: settings.retryDelaysMs.nullish(),
+    }),
     status: 201,
     answer: topic,
-    handle: async ({ client, path, body }) => topicJson(await client.topics.create(path['topic']!, given(body))),
+    handle: async ({ client, path, body }) =>
+      topicJson(
+        await client.topics.create(path['topic']!, given({ ...body, retryDelaysMs: body.retryDelaysMs ?? undefined })),
+      ),
   }),
   route({
     method: 'GET',

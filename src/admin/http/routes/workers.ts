@@ -120,7 +120,7 @@ export const workerRoutes: readonly Route[] = [
       processors: z.array(z.string()).min(1).max(processorsMax).describe('Processors that the worker can run'),
       slots: z.int().min(1).max(slotsMax).default(1).describe('Maximum number of runs at the same time'),
       name: z.string().default('http').describe("Prefix for the worker's id, such as the name of its machine"),
-      tags: z.array(z.string()).optional().describe('Runs with "tags" go only to workers that have all of them'),
+      tags: z.array(z.string()).nullish().describe('Runs with "tags" go only to workers that have all of them'),
       zone: z.string().optional().describe('Runs with this "workerZone" prefer this worker'),
       weight: z.int().optional().describe("The worker's share of the runs, relative to others. Default: slots"),
       steps: z.boolean().default(false).describe('The worker uses steps. Only such workers get runs with stored steps'),
@@ -131,7 +131,7 @@ export const workerRoutes: readonly Route[] = [
       silentMsMax: z.int().describe('The worker is considered lost if it sends no request for this long'),
     }),
     handle: async ({ workers, token, path, body: { tags, zone, weight, ...profile } }) => {
-      const placement = placementOf(given({ tags, zone, weight }), profile.slots);
+      const placement = placementOf(given({ tags: tags ?? undefined, zone, weight }), profile.slots);
       return { id: await workers.open(token, { app: path['app']!, ...profile, placement }), silentMsMax };
     },
   }),
