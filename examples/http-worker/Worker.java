@@ -1,3 +1,7 @@
+import com.google.gson.Gson;
+import com.google.gson.GsonBuilder;
+import com.google.gson.JsonElement;
+import com.google.gson.JsonObject;
 import java.io.ByteArrayInputStream;
 import java.io.IOException;
 import java.net.URI;
@@ -11,16 +15,17 @@ import java.security.GeneralSecurityException;
 import java.security.KeyStore;
 import java.security.cert.CertificateFactory;
 import java.util.Base64;
+import java.util.List;
+import java.util.Locale;
+import java.util.Map;
 import java.util.concurrent.Executors;
 import java.util.concurrent.TimeUnit;
-import java.util.regex.Matcher;
-import java.util.regex.Pattern;
 import javax.net.ssl.SSLContext;
 import javax.net.ssl.TrustManagerFactory;
 import javax.net.ssl.X509TrustManager;
 
 /**
- * A worker in Java that takes runs by HTTP. It needs only Java 17: java examples/http-worker/Worker.java
+ * A worker in Java that takes runs by HTTP. It needs Java 17 and Gson: mvn -q && java -cp 'jars/*' Worker.java
  *
  * <p>TASKD_HTTP is the string that "taskctl tokens add NAME --work hello --http" prints. It can also be only an address,
  * with the token in TASKD_TOKEN if the server demands one.
@@ -30,7 +35,14 @@ public class Worker {
   static final String SERVER = GIVEN.toString().replaceAll("(?<=//)[^/]*@|/?(#.*)?$", "") + "/api/v1";
   static final String TOKEN = GIVEN.getUserInfo() != null ? GIVEN.getUserInfo() : System.getenv("TASKD_TOKEN");
   static final HttpClient CLIENT = HttpClient.newBuilder().version(HttpClient.Version.HTTP_1_1).sslContext(tls()).build();
+  static final Gson JSON = new GsonBuilder().serializeNulls().create();
   static volatile String worker;
+
+  record Run(long leaseToken, JsonElement arguments) {}
+
+  record Taken(List<Run> runs) {}
+
+  record Greeting(String name) {}
 
   /** Trusts the usual authorities, and the one after "#ca=". */
   static SSLContext tls() {
@@ -54,61 +66,46 @@ public class Worker {
     }
   }
 
-  /** The processor "shout". Its arguments and its result are JSON; a real program would use a JSON library. */
-  static String shout(String json) {
-    // Escape sequences, true, false and null stay as they are.
-    return Pattern.compile("(\\\\.|(?<![^:,\\[])(?:true|false|null))|\\p{Ll}")
-        .matcher(json)
-        .replaceAll(part -> part.group(1) == null ? part.group().toUpperCase() : "$1");
+  /** The processor "shout". Its result can be anything that Gson can write. */
+  static String shout(Greeting greeting) {
+    return "HELLO " + greeting.name().toUpperCase(Locale.ROOT);
   }
 
-  static String call(String method, String path, String body) throws Exception {
+  /** Returns the answer, or null if it has no body. */
+  static JsonObject call(String method, String path, Map<String, ?> body) throws Exception {
     HttpRequest.Builder request =
         HttpRequest.newBuilder(URI.create(SERVER + path))
             .header("Content-Type", "application/json")
-            .method(method, BodyPublishers.ofString(body));
+            .method(method, BodyPublishers.ofString(JSON.toJson(body)));
     if (TOKEN != null) request.header("Authorization", "Bearer " + TOKEN);
     var answer = CLIENT.send(request.build(), BodyHandlers.ofString());
-    if (answer.statusCode() < 300) return answer.body();
+    if (answer.statusCode() < 300) return JSON.fromJson(answer.body(), JsonObject.class);
     throw new IllegalStateException(method + " " + path + ": " + answer.body());
   }
 
-  /** Returns the part of a JSON text that matches the group of the pattern. */
-  static String find(String pattern, String json) {
-    Matcher matcher = Pattern.compile(pattern).matcher(json);
-    return matcher.find() ? matcher.group(1) : null;
-  }
-
-  static String quoted(String text) {
-    var escape = Pattern.compile("[\\x00-\\x1f\"\\\\]").matcher(text);
-    return '"' + escape.replaceAll(part -> String.format("\\\\u%04x", (int) part.group().charAt(0))) + '"';
-  }
-
-  static void process(String run) throws Exception {
-    String report = "{\"leaseToken\":" + find("\"leaseToken\":(\\d+)", run);
+  static void process(Run run) throws Exception {
     try {
-      String result = shout(find("\"arguments\":(.*),\"job\":", run));
-      call("POST", worker + "/reports", report + ",\"result\":" + result + "}");
+      var result = shout(JSON.fromJson(run.arguments(), Greeting.class));
+      call("POST", worker + "/reports", Map.of("leaseToken", run.leaseToken(), "result", result));
     } catch (RuntimeException error) { // The processor failed, or the server refused its result.
-      call("POST", worker + "/reports", report + ",\"error\":" + quoted(error.toString()) + "}");
+      call("POST", worker + "/reports", Map.of("leaseToken", run.leaseToken(), "error", error.toString()));
     }
   }
 
   static void work() throws Exception {
-    String opened = call("POST", "/apps/hello/workers", "{\"processors\":[\"shout\"],\"name\":\"java\"}");
-    worker = "/workers/" + URLEncoder.encode(find("\"id\":\"([^\"]+)\"", opened), StandardCharsets.UTF_8);
+    var opened = call("POST", "/apps/hello/workers", Map.of("processors", List.of("shout"), "name", "java"));
+    worker = "/workers/" + URLEncoder.encode(opened.get("id").getAsString(), StandardCharsets.UTF_8);
     System.out.println("waiting for runs of hello");
     while (true) {
-      // The worker has one slot, so there is at most one run.
-      String runs = call("POST", worker + "/take", "{}");
-      if (runs.contains("\"leaseToken\"")) process(runs);
+      var taken = JSON.fromJson(call("POST", worker + "/take", Map.of()), Taken.class);
+      for (var run : taken.runs()) process(run);
     }
   }
 
   /** Sends a request whose failure has no consequences. */
   static void tryCall(String method, String path) {
     try {
-      if (worker != null) call(method, worker + path, "");
+      if (worker != null) call(method, worker + path, Map.of());
     } catch (Exception error) {
       System.out.println(error);
     }

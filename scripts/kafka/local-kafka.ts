@@ -4,11 +4,12 @@
  */
 import { type ChildProcess, execFile, spawn, spawnSync } from 'node:child_process';
 import { once } from 'node:events';
-import { existsSync, mkdirSync, mkdtempSync, openSync, readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs';
+import { existsSync, mkdirSync, mkdtempSync, openSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { delimiter, join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { promisify } from 'node:util';
+import { fetchMavenJars } from '../maven.js';
 import { freePort, isListening, root } from '../programs.js';
 
 const peer = join(root, 'scripts', 'peers', 'kafka');
@@ -38,20 +39,8 @@ export function kafkaProblem(): string | undefined {
   return existsSync(jars) || spawnSync('mvn', ['-v']).status === 0 ? undefined : `there is no Maven: ${remedy}`;
 }
 
-export async function fetchJars(): Promise<void> {
-  if (existsSync(jars)) return;
-  process.stderr.write('taskd: fetching the jars of Kafka (mvn in scripts/peers/kafka)\n');
-  const part = mkdtempSync(`${jars}.part`);
-  try {
-    const goal = ['dependency:copy-dependencies', '-DincludeScope=runtime', `-DoutputDirectory=${part}`];
-    await run('mvn', ['-q', '-B', '-f', join(peer, 'pom.xml'), ...goal]).catch((error: Error & { stdout?: string }) => {
-      const reason = /\[ERROR\] .{0,200}/.exec(error.stdout ?? '')?.[0] ?? error.message;
-      throw new Error(`Kafka's jars could not be downloaded from Maven Central: ${reason}`);
-    });
-    if (!existsSync(jars)) renameSync(part, jars);
-  } finally {
-    rmSync(part, { recursive: true, force: true });
-  }
+export function fetchJars(): Promise<void> {
+  return fetchMavenJars(peer, 'Kafka');
 }
 
 export class KafkaNode {

@@ -5,6 +5,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { createInterface } from 'node:readline';
 import { promisify } from 'node:util';
+import { fetchMavenJars } from '../../scripts/maven.js';
 import { freePort, root, startTaskd } from '../../scripts/programs.js';
 import { needs } from '../support/needs.js';
 import { needsPython, python } from '../support/python.js';
@@ -31,9 +32,9 @@ async function ask(method: string, path: string, body?: object): Promise<any> {
 }
 
 /** Starts a worker, and waits until it has logged in. Returns a function that stops it. */
-async function start(t: Test, command: string, file: string): Promise<() => Promise<unknown>> {
+async function start(t: Test, command: string, file: string, options: string[] = []): Promise<() => Promise<unknown>> {
   const env = { ...process.env, TASKD_HTTP: address, PYTHONDONTWRITEBYTECODE: '1' };
-  const child = spawn(command, [join(root, 'examples', 'http-worker', file)], {
+  const child = spawn(command, [...options, join(root, 'examples', 'http-worker', file)], {
     env,
     stdio: ['ignore', 'pipe', 'pipe'],
   });
@@ -71,11 +72,17 @@ t.test('the worker in Python', async (t) => {
 
 t.test('the worker in Java', async (t) => {
   needs('a JDK 17 or later', 'default-jdk-headless', ['javac', '--version'], /^javac (1[7-9]|[2-9]\d)/);
-  const stop = await start(t, 'java', 'Worker.java');
-  t.match(await result('shout', { name: 'a "b"\n', ok: true }), { result: { NAME: 'A "B"\n', OK: true } });
+  const folder = join(root, 'examples', 'http-worker');
+  await fetchMavenJars(folder, 'Gson');
+  const stop = await start(t, 'java', 'Worker.java', ['-XX:TieredStopAtLevel=1', '-cp', join(folder, 'jars', '*')]);
+  t.match(await result('shout', { name: 'Zoë "b"\n', job: 1 }), { result: 'HELLO ZOË "B"\n' });
+  t.match(await result('shout', ['you']), { state: 'DEAD', error: /JsonSyntaxException/ });
   // In upper case, this letter needs three bytes instead of two.
-  t.match(await result('shout', 'ŉ'.repeat(40_000)), { result: 'ʼN'.repeat(40_000) });
-  t.match(await result('shout', 'ŉ'.repeat(400_000)), { state: 'DEAD', lost: 0, error: /larger than 1048576/ });
+  t.match(await result('shout', { name: 'ɐ'.repeat(400_000) }), {
+    state: 'DEAD',
+    lost: 0,
+    error: /larger than 1048576/,
+  });
   await stop();
   t.same((await ask('GET', '/apps/hello')).workers, [], 'it has logged out');
 });
