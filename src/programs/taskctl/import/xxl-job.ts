@@ -28,6 +28,8 @@ const strategies = new Map<string, Strategy>([
   ['RANDOM', 'random'],
   ['CONSISTENT_HASH', 'consistent-hash'],
 ]);
+/** A run that waits at an executor takes one of its 64 slots. This limit leaves slots for the other jobs. */
+const spreadRunsMax = 16;
 
 export function convertXxlJob(files: readonly InputFile[], options: ImportOptions): Conversion {
   const { rows, groups, total } = readJobs(files, options);
@@ -131,8 +133,10 @@ function setRoute(draft: Draft, route: string): void {
   if (strategy !== 'round-robin' && strategy !== 'random') return;
   // A block strategy applies to each executor, so these routes let runs overlap on different executors. An executor
   // still takes the runs of a job one by one. BUSYOVER picks only idle executors, so its block strategy never applies.
-  if (job.overlap === 'queue-all' || route === 'BUSYOVER') job.overlap = 'allow';
-  else {
+  if (job.overlap === 'queue-all' || route === 'BUSYOVER') {
+    job.overlap = 'allow';
+    job.concurrency = spreadRunsMax;
+  } else {
     const effect = job.overlap === 'skip' ? 'is skipped while the previous run lasts' : 'cancels the previous run';
     draft.differs(`a fire ${effect}, even if another executor is free`, 'set --overlap allow if its runs may overlap');
   }

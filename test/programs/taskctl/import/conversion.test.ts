@@ -63,7 +63,7 @@ t.test('a dump of XXL-JOB', async (t) => {
 t.test('the routes of XXL-JOB need no report, and serial runs may overlap on different executors', async (t) => {
   const routes = {
     LAST: { strategy: 'failover-last', overlap: 'queue-all' },
-    RANDOM: { strategy: 'random', overlap: 'allow' },
+    RANDOM: { strategy: 'random', overlap: 'allow', concurrency: 16 },
     LEAST_FREQUENTLY_USED: { strategy: 'round-robin', overlap: 'allow' },
     BUSYOVER: { strategy: 'round-robin', overlap: 'allow' },
   };
