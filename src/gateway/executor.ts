@@ -260,6 +260,9 @@ export class Executor {
     if (this.#isClosed) return;
     const { clock, waits } = this.#deps;
     const nowMs = clock.monotonicMs();
+    for (const watched of this.#watched.values()) {
+      if (watched.attempt.hasEndedElsewhere) void this.#end(watched, { outcome: OUTCOME_ABANDONED });
+    }
     for (const attempt of this.#core.keys()) {
       if (attempt.phase !== LeasePhase.FORGOTTEN) continue;
       this.#core.forget(attempt);

@@ -521,7 +521,9 @@ export class WorkerDriver {
   #endedElsewhere(tokens: readonly number[]): void {
     for (const token of tokens) {
       const attempt = this.#core.lease(token);
-      if (attempt !== undefined) this.#runner.stop(attempt, 'lease-lost', 'the end of the attempt has been reported');
+      if (attempt === undefined) continue;
+      attempt.hasEndedElsewhere = true;
+      this.#runner.stop(attempt, 'lease-lost', 'the end of the attempt has been reported');
     }
   }
 

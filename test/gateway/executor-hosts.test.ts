@@ -27,13 +27,14 @@ t.test('rules', async (t) => {
     t.throws(() => parseHostRule(rule), /give one network/);
 });
 
-t.test('each connection is checked, and a redirect is not followed', async (t) => {
+t.test('each connection is checked, a redirect is not followed, and a call has a time limit', async (t) => {
   const [executor, other] = [await new MockExecutor().listen(), await new MockExecutor().listen()];
   t.teardown(() => [executor, other].map((each) => each.close()));
   const base = new URL(executor.address.replace('127.0.0.1', 'executor.test'));
+  const clock = new ManualClock();
   const clientWith = (rule: string): ExecutorClient => {
     const hosts = new ExecutorHosts([parseHostRule(rule)], async () => [{ address: '127.0.0.1', family: 4 }]);
-    return new ExecutorClient(new ManualClock(), base, accessToken, hosts.lookupFor(base));
+    return new ExecutorClient(clock, base, accessToken, hosts.lookupFor(base));
   };
   t.match(await clientWith('127.0.0.2/32').call('beat', {}), { kind: 'unsent', message: /not an allowed host/ });
   t.equal(executor.calls.beat!.length, 0);
@@ -42,4 +43,9 @@ t.test('each connection is checked, and a redirect is not followed', async (t) =
   executor.answers.beat = (response) => response.writeHead(307, { location: `${other.address}beat` }).end();
   t.match(await client.call('beat', {}), { kind: 'unclear', message: /307/ });
   t.equal(other.calls.beat!.length, 0);
+  executor.answers.run = () => {};
+  const unanswered = client.call('run', {});
+  await executor.next('run');
+  await clock.advance(3_000);
+  t.match(await unanswered, { kind: 'unclear', message: /no answer within/ });
 });

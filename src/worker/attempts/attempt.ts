@@ -113,6 +113,8 @@ export class Attempt extends HeldLease {
   declare isAdopted?: true;
   /** This process has left the attempt to another one. */
   declare isReleased?: true;
+  /** Another process has reported the attempt. If its signal was aborted before, only this field shows that. */
+  declare hasEndedElsewhere?: true;
   /** For an adopted attempt: the last argument of `loggedUpTo` whose lines the scheduler knows to be stored, or 0. */
   declare logPosition?: number;
   #onSuspended: (() => void)[] | undefined;

@@ -20,7 +20,7 @@ t.test('gateways', async (t) => {
   const client = new TaskdClient({ servers: await server.invite('admin') });
   t.teardown(() => client.close());
 
-  async function open(t: Test, changed: Partial<Waits> = {}) {
+  async function open(t: Test, changed: Partial<Waits> = {}, allowed = '127.0.0.1') {
     const lines: string[] = [];
     const written = new EventEmitter();
     const write = (fields: object, message: string): void => {
@@ -28,7 +28,7 @@ t.test('gateways', async (t) => {
       written.emit('line');
     };
     const logger: Logger = { ...silentLogger, info: write, warn: write, child: () => logger };
-    const hosts = new ExecutorHosts([parseHostRule('127.0.0.1')]);
+    const hosts = new ExecutorHosts([parseHostRule(allowed)]);
     const options = { cluster, token: accessToken, hosts, slots: 8, waits: { ...waits, ...changed } };
     const gateway = new Gateway(nodeRuntime(logger), options);
     t.teardown(() => gateway.close());
@@ -99,11 +99,22 @@ t.test('gateways', async (t) => {
     await executor.finish(second.url, one, 200, 'one');
     const two = await executor.next('run');
     await first.gateway.close();
-    await (await open(t)).logged(/serves an executor/);
+    const third = await open(t);
+    await third.logged(/serves an executor/);
     executor.lines.push('b');
     await executor.finish(second.url, two, 200, 'two');
     t.match(await Promise.all(runs.map(({ id }) => client.runs.result(id))), [{ value: 'one' }, { value: 'two' }]);
     t.same([executor.calls.run!.length, executor.calls.kill!.length], [2, 0]);
+
+    const unwanted = await client.jobs.run('xxl-b', 'report');
+    const three = await executor.next('run');
+    await client.runs.cancel(unwanted.id);
+    await executor.next('kill');
+    await executor.finish(second.url, three, 500, 'killed');
+    t.match(await client.runs.result(unwanted.id), { state: 'CANCELLED' });
+    await client.jobs.run('xxl-b', 'report');
+    await executor.next('run');
+    t.notMatch(third.lines.join('\n'), /did not stop/, 'the id is free without a wait for the callback');
   });
 
   await t.test('an unclear run is not repeated, and a restart loses it', async (t) => {
@@ -150,6 +161,11 @@ t.test('gateways', async (t) => {
     const unknown = [5, 1e15, 1e15 + 1_000].map((logId) => ({ logId, handleCode: 200 }));
     t.same(await post(`${url}/api/callback`, [null, ...unknown]), { code: 200, msg: null });
     await logged(/callback is ignored/);
+
+    const strict = await open(t, {}, 'https://127.0.0.1');
+    t.match(await executor.register(strict.url, 'xxl-e'), { code: 500, msg: /is not an allowed host/ });
+    await post(`${strict.url}/api/callback`, ' '.repeat(17 * 1024 * 1024)).catch(() => {});
+    await strict.logged(/the body has more than/);
 
     await executorAt(t, url, 'forbidden');
     await logged(/the cluster refuses an executor/);
