@@ -68,6 +68,7 @@ export class HttpWorker {
   #poll: { end(): void } | undefined;
   #lostWhy: string | undefined;
   #stopsInOrder = false;
+  #isDraining = false;
 
   /** `create` builds the driver, which must use this worker's `processorOf`, `mayStart` and `sessionEnded`. */
   constructor(id: string, create: (worker: HttpWorker) => WorkerDriver, usesSteps = false) {
@@ -117,7 +118,8 @@ export class HttpWorker {
         resolve();
       };
       gone.addEventListener('abort', poll.end, { once: true });
-      if (gone.aborted || this.#lostWhy !== undefined || this.#deliverable().length > 0) poll.end();
+      const takesNoMore = this.#lostWhy !== undefined || this.#isDraining;
+      if (gone.aborted || takesNoMore || this.#deliverable().length > 0) poll.end();
       else this.#driver.wake();
     });
     gone.removeEventListener('abort', poll.end);
@@ -142,6 +144,17 @@ export class HttpWorker {
       for (const run of this.#undelivered()) this.#lose(run.leaseToken, run, 'the worker did not take the run');
     }
     return [...this.#runs].filter(([, { context }]) => context.signal.aborted).map(([token]) => token);
+  }
+
+  /**
+   * Ends the pending poll, and tells the scheduler to send no more runs. The worker can't do that safely by closing the
+   * poll's connection, because an answer with runs may be on its way.
+   */
+  drain(): void {
+    this.#isDraining = true;
+    this.#poll?.end();
+    // `close` awaits the same drain, and gets its error.
+    void this.#driver.drain().catch(() => {});
   }
 
   log(token: number, text: string, progress: number | undefined): void {

@@ -12,7 +12,7 @@ const workersMax = 256;
 const slotsMax = 1_024;
 /** Time limit for connecting to the app's scheduler. */
 const startMsMax = 10_000;
-/** A worker that sends no request for this long is considered lost. */
+/** A worker that sends no request for this long is considered lost, unless it has chosen another time. */
 export const silentMsMax = 30_000;
 
 export interface HttpWorkerProfile {
@@ -23,6 +23,8 @@ export interface HttpWorkerProfile {
   readonly placement: Placement;
   /** True if the worker uses steps. Otherwise it gets no run that has stored any. */
   readonly steps?: boolean;
+  /** The worker is lost if it sends no request for this long. */
+  readonly silentMsMax?: number | undefined;
 }
 
 /** Creates the driver that talks to the scheduler for an HTTP worker. The driver authenticates with `token`. */
@@ -32,6 +34,7 @@ interface Entry {
   readonly worker: HttpWorker;
   readonly token: string | undefined;
   readonly slots: number;
+  readonly silentMs: number;
   /** Number of requests in flight. */
   calls: number;
   timer: NodeJS.Timeout | undefined;
@@ -69,7 +72,8 @@ export class HttpWorkers {
       );
     }
     const worker = new HttpWorker(id, (created) => this.#create(token, created, profile), profile.steps);
-    this.#entries.set(id, { worker, token, slots, calls: 0, timer: undefined });
+    const silentMs = profile.silentMsMax ?? this.#silentMs;
+    this.#entries.set(id, { worker, token, slots, silentMs, calls: 0, timer: undefined });
     return this.use(id, token, async () => {
       let timer: NodeJS.Timeout | undefined;
       const late = new Promise<never>((_, reject) => {
@@ -95,7 +99,7 @@ export class HttpWorkers {
   async use<T>(id: string, token: string | undefined, work: (worker: HttpWorker) => Promise<T>): Promise<T> {
     const entry = this.#entries.get(id);
     if (entry === undefined || entry.token !== token) {
-      const text = `there is no worker ${id} on this server: it has logged out or sent no request for ${this.#silentMs} ms`;
+      const text = `there is no worker ${id} on this server: it has logged out or sent no request for too long (by default ${this.#silentMs} ms)`;
       throw new TaskdError(ErrorCode.NOT_FOUND, `${text}, or the server was restarted; create a new one`);
     }
     clearTimeout(entry.timer);
@@ -105,8 +109,8 @@ export class HttpWorkers {
     } finally {
       entry.calls--;
       if (entry.calls === 0 && this.#entries.has(id)) {
-        const why = `the HTTP worker sent no request for ${this.#silentMs} ms`;
-        entry.timer = setTimeout(() => void this.#remove(id, why, false), this.#silentMs);
+        const why = `the HTTP worker sent no request for ${entry.silentMs} ms`;
+        entry.timer = setTimeout(() => void this.#remove(id, why, false), entry.silentMs);
       }
     }
   }

@@ -129,6 +129,7 @@ t.test('jobs, runs and workers are answered as described', async (t) => {
   await call('logRun', { worker: opened.id }, { leaseToken, text: 'one\ntwo' });
   await call('logRun', { worker: opened.id }, { leaseToken, progress: 0.5 });
   await call('reportRun', { worker: opened.id }, { leaseToken, result: 1 });
+  await call('drainWorker', { worker: opened.id });
   await call('closeWorker', { worker: opened.id });
   t.match((await call('getRunLogs', { id })).body.lines, [{ text: 'one' }, { text: 'two' }, { progress: 0.5 }]);
 

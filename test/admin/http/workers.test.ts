@@ -74,6 +74,20 @@ t.test('a cancelled run appears in the next heartbeat', async (t) => {
   t.match(await ended(id), { state: 'CANCELLED' });
 });
 
+t.test('a draining worker gets no more runs, and reports those that it has', async (t) => {
+  const { post, take, report } = await login(t, 'drain', { slots: 2 });
+  const first = await submit('drain', {});
+  const [{ leaseToken }] = await take();
+  const open = take({ running: [leaseToken] });
+  t.match(await post('drain'), { status: 204 });
+  const second = await submit('drain', { attemptsMax: 1 });
+  t.same(await open, []);
+  t.same(await take({ running: [leaseToken] }), []);
+  t.match(await report(leaseToken, { result: 1 }), { status: 204 });
+  t.match(await ended(first), { state: 'SUCCEEDED', lost: 0 });
+  t.match(await (await login(t, 'drain')).take(), [{ id: second, attempt: 1 }]);
+});
+
 t.test('a run that the worker does not list counts as lost, and starts again', async (t) => {
   const { take, report } = await login(t, 'lists', { slots: 2 });
   const ids = [await submit('lists', {}), await submit('lists', {})];
@@ -117,6 +131,15 @@ t.test('a newer poll ends the earlier one, and a broken connection loses no run'
   t.match(run, { id });
   await report(run.leaseToken);
   t.match(await ended(id), { state: 'SUCCEEDED' });
+});
+
+t.test('a worker chooses how long it may be silent', async (t) => {
+  const open = (silentMsMax: number) =>
+    ask('POST', '/apps/silent/workers', { body: { processors: ['p'], silentMsMax } });
+  t.match(await open(2_999), { status: 400 });
+  const { body } = await open(600_000);
+  t.equal(body.silentMsMax, 600_000);
+  await ask('DELETE', `/workers/${body.id}`);
 });
 
 t.test('a worker that logs out hands its runs back', async (t) => {

@@ -124,6 +124,12 @@ export const workerRoutes: readonly Route[] = [
       zone: z.string().optional().describe('Runs with this "workerZone" prefer this worker'),
       weight: z.int().optional().describe("The worker's share of the runs, relative to others. Default: slots"),
       steps: z.boolean().default(false).describe('The worker uses steps. Only such workers get runs with stored steps'),
+      silentMsMax: z
+        .int()
+        .min(3_000)
+        .max(600_000)
+        .optional()
+        .describe('The worker is considered lost if it sends no request for this long. Default 30,000'),
     }),
     status: 201,
     answer: namedObject('OpenedWorker', {
@@ -132,7 +138,8 @@ export const workerRoutes: readonly Route[] = [
     }),
     handle: async ({ workers, token, path, body: { tags, zone, weight, ...profile } }) => {
       const placement = placementOf(given({ tags: tags ?? undefined, zone, weight }), profile.slots);
-      return { id: await workers.open(token, { app: path['app']!, ...profile, placement }), silentMsMax };
+      const id = await workers.open(token, { app: path['app']!, ...profile, placement });
+      return { id, silentMsMax: profile.silentMsMax ?? silentMsMax };
     },
   }),
   route({
@@ -201,6 +208,14 @@ export const workerRoutes: readonly Route[] = [
           throw new HttpProblem(400, 'INVALID', `the body is invalid: ${remedy}`);
         }
       }),
+  }),
+  route({
+    method: 'POST',
+    path: '/workers/{worker}/drain',
+    id: 'drainWorker',
+    summary: 'Give a worker no more runs, and answer its open take request. It can still report the runs that it has.',
+    status: 204,
+    handle: ({ workers, token, path }) => workers.use(path['worker']!, token, async (worker) => worker.drain()),
   }),
   route({
     method: 'DELETE',
