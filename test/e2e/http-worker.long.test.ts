@@ -1,4 +1,4 @@
-/** Runs the workers of examples/http-worker. */
+/** Runs the worker of examples/http-worker. */
 import { execFile, spawn } from 'node:child_process';
 import { mkdtempSync, readFileSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -8,7 +8,6 @@ import { promisify } from 'node:util';
 import { fetchMavenJars } from '../../scripts/maven.js';
 import { freePort, root, startTaskd } from '../../scripts/programs.js';
 import { needs } from '../support/needs.js';
-import { needsPython, python } from '../support/python.js';
 import t, { type Test } from '../support/tap.js';
 
 const data = mkdtempSync(join(tmpdir(), 'taskd-http-worker-'));
@@ -33,7 +32,7 @@ async function ask(method: string, path: string, body?: object): Promise<any> {
 
 /** Starts a worker, and waits until it has logged in. Returns a function that stops it. */
 async function start(t: Test, command: string, file: string, options: string[] = []): Promise<() => Promise<unknown>> {
-  const env = { ...process.env, TASKD_HTTP: address, PYTHONDONTWRITEBYTECODE: '1' };
+  const env = { ...process.env, TASKD_HTTP: address };
   const child = spawn(command, [...options, join(root, 'examples', 'http-worker', file)], {
     env,
     stdio: ['ignore', 'pipe', 'pipe'],
@@ -60,15 +59,6 @@ async function result(processor: string, given: unknown): Promise<object> {
   const { id } = await ask('POST', '/apps/hello/runs', { processor, arguments: given, attemptsMax: 1 });
   return ask('GET', `/runs/${id}?waitMs=30000`);
 }
-
-t.test('the worker in Python', async (t) => {
-  needsPython();
-  const stop = await start(t, python, 'worker.py');
-  t.match(await result('greet', { name: 'Zoë' }), { state: 'SUCCEEDED', result: 'hello Zoë' });
-  t.match(await result('greet', {}), { state: 'DEAD', error: /KeyError: 'name'/ });
-  await stop();
-  t.same((await ask('GET', '/apps/hello')).workers, [], 'it has logged out');
-});
 
 t.test('the worker in Java', async (t) => {
   needs('a JDK 17 or later', 'default-jdk-headless', ['javac', '--version'], /^javac (1[7-9]|[2-9]\d)/);

@@ -1,6 +1,6 @@
 /**
- * The steps of https.long.test.ts: `node https-hosts.js direct|nginx`. Runs in a network and mount namespace of its own,
- * as the user's laptop. The commands and the settings of nginx come from docs/operate/https.md.
+ * The steps of https.long.test.ts: `node https-hosts.js direct|nginx PYTHON`. Runs in a network and mount namespace
+ * of its own, as the user's laptop. The commands and the settings of nginx come from docs/operate/https.md.
  */
 import assert from 'node:assert/strict';
 import { execFile, execFileSync, spawn } from 'node:child_process';
@@ -16,13 +16,13 @@ import { root } from '../../scripts/programs.js';
 import { withSamples } from '../../scripts/sample-apps.js';
 import { TaskdClient } from '../../src/client/client.js';
 import { TestAuthority } from '../support/certificates.js';
-import { python } from '../support/python.js';
+import { guideExamples } from '../support/python.js';
 
 const folder = mkdtempSync(join(tmpdir(), 'taskd-https-'));
 const manual = readFileSync(join(root, 'docs', 'operate', 'https.md'), 'utf8');
 const blocks = [...manual.matchAll(/^```\w*\n(.*?)^```/gms)].map(([, code]) => code!);
 const block = (part: string): string => blocks.find((code) => code.includes(part))!;
-const environment: NodeJS.ProcessEnv = { ...process.env, PYTHONDONTWRITEBYTECODE: '1' };
+const environment: NodeJS.ProcessEnv = { ...process.env };
 const hosts = new Hosts();
 const [server, second] = [hosts.add('server'), hosts.add('second')];
 execFileSync('ip', ['link', 'set', 'lo', 'up']);
@@ -93,8 +93,7 @@ async function checkStranger(url: string, flags = ''): Promise<void> {
 }
 
 async function checkWorker(client: TaskdClient, TASKD_HTTP: string): Promise<void> {
-  const file = join(root, 'examples', 'http-worker', 'worker.py');
-  const worker = await start([python, file], /^waiting for runs/, { TASKD_HTTP });
+  const worker = await start([process.argv[3]!, '-c', guideExamples()[0]!], /waiting for runs/, { TASKD_HTTP });
   const { id } = await client.runs.submit('hello', { processor: 'greet', arguments: { name: 'you' } });
   check('an HTTP worker runs a run', JSON.stringify(await client.runs.result(id)), /hello you/);
   await worker.stop();

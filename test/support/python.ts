@@ -1,6 +1,8 @@
 /** Runs the Python examples. TASKD_TEST_PYTHON names another interpreter than `python3`. */
 import { execFile } from 'node:child_process';
+import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
+import { promisify } from 'node:util';
 import { root } from '../../scripts/programs.js';
 import { needs } from './needs.js';
 
@@ -28,4 +30,30 @@ export function runPython(argv: readonly string[], environment: Readonly<Record<
 
 export function needsPython(): void {
   needs('Python 3.10 or later', 'python3', [python, '-c', 'import ssl, sys; sys.exit(sys.version_info < (3, 10))']);
+}
+
+/** Installs clients/python into a new virtual environment in `folder`, and returns its interpreter. */
+export async function installPackage(folder: string, ...pipArguments: string[]): Promise<string> {
+  needsPython();
+  needs("Python's module venv", 'python3-venv', [python, '-c', 'import ensurepip']);
+  const run = promisify(execFile);
+  await run(python, ['-m', 'venv', folder]);
+  const installed = join(folder, 'bin', 'python');
+  const install = [
+    '-m',
+    'pip',
+    'install',
+    '--disable-pip-version-check',
+    '--no-compile',
+    './clients/python',
+    ...pipArguments,
+  ];
+  await run(installed, install, { cwd: root, timeout: 180_000 });
+  return installed;
+}
+
+/** The Python examples of docs/guide/python.md: a worker, and a client. */
+export function guideExamples(): string[] {
+  const page = readFileSync(join(root, 'docs', 'guide', 'python.md'), 'utf8');
+  return [...page.matchAll(/^```python\n(.*?)^```/gms)].map(([, code]) => code!);
 }

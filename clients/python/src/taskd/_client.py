@@ -1,0 +1,228 @@
+"""The client for plain code, and its twin for `async` code."""
+
+from __future__ import annotations
+
+import math
+import time
+from collections.abc import AsyncIterator, Iterator, Mapping
+from typing import TYPE_CHECKING, Any
+from urllib.parse import quote
+
+from ._errors import ResultTimeout, RunFailed, TaskdError
+from ._http import AsyncHttp, Http, Request, Server, path_of
+from ._model import Duration, Job, JobOptions, Run, RunKey, RunOptions, fields_of, job_of, run_of, seconds
+
+if TYPE_CHECKING:
+    from typing_extensions import Self, Unpack
+
+
+class Client:
+    """Submits and controls runs and jobs. Threads can share one client.
+
+    `url` is an HTTP string; the default is the variable TASKD_HTTP, or else the local server. While the server is away,
+    a call is repeated for `retry_for`, unless that could make its change twice.
+    """
+
+    def __init__(self, url: str | None = None, *, retry_for: Duration = 30) -> None:
+        self._http = Http(Server(url))
+        self._retry_for = seconds(retry_for)
+
+    def submit(
+        self,
+        app: str,
+        processor: str,
+        arguments: Any = None,
+        *,
+        idempotency_key: str | None = None,
+        **options: Unpack[RunOptions],
+    ) -> str:
+        """Returns the id of the new run once it is on disk, or of the run that has the `idempotency_key` already."""
+        return str(self._send(_submit(app, processor, arguments, idempotency_key, options))["id"])
+
+    def get(self, run: str | RunKey) -> Run:
+        return run_of(self._send(Request("GET", _run_path(run), repeatable=True)))
+
+    def result(self, run_id: str, *, timeout: Duration | None = None) -> Any:
+        """Waits for the run's end, and returns its result. Raises `RunFailed`, or `ResultTimeout`."""
+        wait = _ResultWait(run_id, timeout)
+        while not wait.is_over(run := run_of(self._send(wait.request()))):
+            pass
+        return run.result
+
+    def signal(self, run: str | RunKey, name: str, value: Any = None, *, idempotency_key: str | None = None) -> None:
+        """Sends a value to the run's `wait_for(name)`. It is kept if the run doesn't wait yet."""
+        self._send(_signal(run, name, value, idempotency_key))
+
+    def cancel(self, run_id: str) -> Run:
+        """Cancels a run. A second cancel also ends its compensation."""
+        return run_of(self._send(Request("POST", path_of("runs", run_id, "cancel"))))
+
+    def put_job(self, app: str, name: str, processor: str, **options: Unpack[JobOptions]) -> Job:
+        """Creates a job, or replaces its definition."""
+        return job_of(self._send(_write_job("PUT", app, name, {"processor": processor, **options})))
+
+    def update_job(self, app: str, name: str, **options: Unpack[JobOptions]) -> Job:
+        """Changes some settings, such as `paused`. None resets a setting."""
+        return job_of(self._send(_write_job("PATCH", app, name, options)))
+
+    def get_job(self, app: str, name: str) -> Job:
+        return job_of(self._send(Request("GET", _job_path(app, name), repeatable=True)))
+
+    def jobs(self, app: str) -> Iterator[Job]:
+        """Yields the jobs of an app by name."""
+        after = ""
+        while after is not None:
+            page = self._send(_list_jobs(app, after))
+            yield from map(job_of, page["jobs"])
+            after = page["next"]
+
+    def run_job(self, app: str, name: str, arguments: Any = None) -> str:
+        """Runs a job now, and returns the run's id. `arguments` replaces those of the job."""
+        return str(self._send(_run_job(app, name, arguments))["id"])
+
+    def delete_job(self, app: str, name: str) -> None:
+        self._send(Request("DELETE", _job_path(app, name)))
+
+    def close(self) -> None:
+        self._http.transport.close()
+
+    def __enter__(self) -> Self:
+        return self
+
+    def __exit__(self, *_: object) -> None:
+        self.close()
+
+    def _send(self, request: Request) -> Any:
+        return self._http.send(request, self._retry_for)
+
+
+class AsyncClient:
+    """Like `Client`, for `async` code."""
+
+    def __init__(self, url: str | None = None, *, retry_for: Duration = 30) -> None:
+        self._http = AsyncHttp(Server(url))
+        self._retry_for = seconds(retry_for)
+
+    async def submit(
+        self,
+        app: str,
+        processor: str,
+        arguments: Any = None,
+        *,
+        idempotency_key: str | None = None,
+        **options: Unpack[RunOptions],
+    ) -> str:
+        return str((await self._send(_submit(app, processor, arguments, idempotency_key, options)))["id"])
+
+    async def get(self, run: str | RunKey) -> Run:
+        return run_of(await self._send(Request("GET", _run_path(run), repeatable=True)))
+
+    async def result(self, run_id: str, *, timeout: Duration | None = None) -> Any:
+        wait = _ResultWait(run_id, timeout)
+        while not wait.is_over(run := run_of(await self._send(wait.request()))):
+            pass
+        return run.result
+
+    async def signal(
+        self, run: str | RunKey, name: str, value: Any = None, *, idempotency_key: str | None = None
+    ) -> None:
+        await self._send(_signal(run, name, value, idempotency_key))
+
+    async def cancel(self, run_id: str) -> Run:
+        return run_of(await self._send(Request("POST", path_of("runs", run_id, "cancel"))))
+
+    async def put_job(self, app: str, name: str, processor: str, **options: Unpack[JobOptions]) -> Job:
+        return job_of(await self._send(_write_job("PUT", app, name, {"processor": processor, **options})))
+
+    async def update_job(self, app: str, name: str, **options: Unpack[JobOptions]) -> Job:
+        return job_of(await self._send(_write_job("PATCH", app, name, options)))
+
+    async def get_job(self, app: str, name: str) -> Job:
+        return job_of(await self._send(Request("GET", _job_path(app, name), repeatable=True)))
+
+    async def jobs(self, app: str) -> AsyncIterator[Job]:
+        after = ""
+        while after is not None:
+            page = await self._send(_list_jobs(app, after))
+            for each in page["jobs"]:
+                yield job_of(each)
+            after = page["next"]
+
+    async def run_job(self, app: str, name: str, arguments: Any = None) -> str:
+        return str((await self._send(_run_job(app, name, arguments)))["id"])
+
+    async def delete_job(self, app: str, name: str) -> None:
+        await self._send(Request("DELETE", _job_path(app, name)))
+
+    async def aclose(self) -> None:
+        await self._http.transport.aclose()
+
+    async def __aenter__(self) -> Self:
+        return self
+
+    async def __aexit__(self, *_: object) -> None:
+        await self.aclose()
+
+    async def _send(self, request: Request) -> Any:
+        return await self._http.send(request, self._retry_for)
+
+
+class _ResultWait:
+    def __init__(self, run_id: str, timeout: Duration | None) -> None:
+        self._path = path_of("runs", run_id)
+        self._end = math.inf if timeout is None else time.monotonic() + seconds(timeout)
+
+    def request(self) -> Request:
+        wait_ms = math.ceil(1000 * max(0, min(30, self._end - time.monotonic())))
+        return Request("GET", f"{self._path}?waitMs={wait_ms}", repeatable=True)
+
+    def is_over(self, run: Run) -> bool:
+        if not run.has_ended:
+            if time.monotonic() >= self._end:
+                raise ResultTimeout(
+                    f"run {run.id} is still {run.state}" + (f": {run.waits_for}" if run.waits_for else "")
+                )
+            return False
+        if run.state != "SUCCEEDED":
+            raise RunFailed(run)
+        if "resultBytes" in run.raw:
+            raise TaskdError(f"the result of run {run.id} is too large for the HTTP API: read it with taskctl")
+        if run.result is None and "warning" in run.raw:
+            raise TaskdError(f"run {run.id} has succeeded, but: {run.raw['warning']}")
+        return True
+
+
+def _run_path(run: str | RunKey) -> str:
+    if isinstance(run, RunKey):
+        return path_of("apps", run.app, "idempotency-keys", run.idempotency_key)
+    return path_of("runs", run)
+
+
+def _job_path(app: str, name: str) -> str:
+    return path_of("apps", app, "jobs", name)
+
+
+def _keyed_post(path: str, body: dict[str, Any], key: str | None) -> Request:
+    return Request("POST", path, body if key is None else {**body, "idempotencyKey": key}, repeatable=bool(key))
+
+
+def _submit(app: str, processor: str, arguments: Any, key: str | None, options: RunOptions) -> Request:
+    body = {"processor": processor, "arguments": arguments, **fields_of(options)}
+    return _keyed_post(path_of("apps", app, "runs"), body, key)
+
+
+def _signal(run: str | RunKey, name: str, value: Any, key: str | None) -> Request:
+    return _keyed_post(f"{_run_path(run)}/signals", {"name": name, "value": value}, key)
+
+
+def _write_job(method: str, app: str, name: str, options: Mapping[str, Any]) -> Request:
+    return Request(method, _job_path(app, name), fields_of(options), repeatable="expected_version" not in options)
+
+
+def _list_jobs(app: str, after: str) -> Request:
+    query = f"?after={quote(after, safe='')}" if after else ""
+    return Request("GET", path_of("apps", app, "jobs") + query, repeatable=True)
+
+
+def _run_job(app: str, name: str, arguments: Any) -> Request:
+    return Request("POST", f"{_job_path(app, name)}/run", {} if arguments is None else {"arguments": arguments})

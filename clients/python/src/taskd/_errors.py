@@ -1,0 +1,99 @@
+"""The exceptions of the package."""
+
+from __future__ import annotations
+
+import asyncio
+from typing import TYPE_CHECKING
+
+if TYPE_CHECKING:
+    from ._model import Duration, Run
+
+
+class TaskdError(Exception):
+    """Base of all errors that taskd raises. `code` is the server's error code, if the server has sent one."""
+
+    code: str | None = None
+
+
+class InvalidRequest(TaskdError, ValueError):
+    """The input is wrong or too large. Nothing was changed. In a processor, this error is not retried."""
+
+
+class NotAllowed(TaskdError):
+    """The token is missing, invalid, or lacks a right."""
+
+
+class NotFound(TaskdError):
+    """There is no such run, job or app."""
+
+
+class Conflict(TaskdError):
+    """The state forbids the request: for example, the run has ended, or the job has another version."""
+
+
+class Unavailable(TaskdError):
+    """The server can't be reached, isn't ready, or is at a limit. Nothing was changed."""
+
+
+class OutcomeUnknown(TaskdError):
+    """The answer was lost, so the change may have been made. With an `idempotency_key`, a repeat is safe."""
+
+
+class CertificateError(TaskdError):
+    """The server's certificate is not trusted. The token was not sent."""
+
+
+class ResultTimeout(TaskdError, TimeoutError):
+    """The `timeout` of `result` has passed. The run continues."""
+
+
+class WaitTimeout(TaskdError, TimeoutError):
+    """The `timeout` of `wait_for` has passed. If the processor doesn't catch this, the run becomes a dead letter."""
+
+
+class RunFailed(TaskdError):
+    """The run has ended without a result. `run.state` and `run.error` say why."""
+
+    def __init__(self, run: Run) -> None:
+        super().__init__(run)
+        self.run = run
+
+    def __str__(self) -> str:
+        return f"run {self.run.id} is {self.run.state}" + (f": {self.run.error}" if self.run.error else "")
+
+
+class StepFailed(TaskdError):
+    """A step or a child has failed for good. If the processor doesn't catch this, the run becomes a dead letter."""
+
+    def __init__(self, name: str, error: str, child_id: str | None = None) -> None:
+        super().__init__(name, error, child_id)
+        self.name, self.error, self.child_id = name, error, child_id
+
+    def __str__(self) -> str:
+        return f"{self.name!r} has failed: {self.error}"
+
+
+class Cancelled(TaskdError):
+    """A run with stored steps was cancelled. Catch this to undo its work: `step` and `call` still work."""
+
+
+class Interrupted(asyncio.CancelledError):
+    """This execution must end: it waits, was cancelled, has timed out, or its worker stops. Don't undo work for it.
+
+    It is no `Exception`, so `except Exception` lets it pass. An `async` processor may get a plain `CancelledError`.
+    """
+
+
+class NonRetryable(Exception):
+    """Raise this in a processor to fail the run for good. Inside a step, it fails the step for good."""
+
+
+class RetryAfter(Exception):
+    """Raise this in a processor to fail the attempt, and to choose the delay before the next one."""
+
+    def __init__(self, delay: Duration, message: str = "") -> None:
+        super().__init__(delay, message)
+        self.delay, self.message = delay, message
+
+    def __str__(self) -> str:
+        return self.message or f"retry after {self.delay}"

@@ -1,0 +1,134 @@
+"""A run that this worker holds: its requests, its log, and whether it must stop."""
+
+from __future__ import annotations
+
+import asyncio
+import contextlib
+import logging
+import threading
+from collections import deque
+from collections.abc import Callable
+from typing import Any
+
+from ._errors import Interrupted, TaskdError
+from ._http import AsyncHttp, Request
+from ._model import Json
+
+logger = logging.getLogger("taskd")
+
+_LINES_MAX = 10_000
+_LINE_LENGTH_MAX = 8_192
+_BATCH_LENGTH = 100_000
+
+
+class Lease:
+    """Only `check`, `write` and `set_progress` may be called from other threads than that of the event loop."""
+
+    def __init__(self, http: AsyncHttp, session: str, run: Json) -> None:
+        self.session, self.run = session, run
+        self.loop = asyncio.get_running_loop()
+        self.stopping = threading.Event()
+        self.why = ""
+        self.on_stop: Callable[[], object] = lambda: None
+        self.is_abandoned = False
+        self._http = http
+        self._lines: deque[str] = deque()
+        self._dropped = 0
+        self._progress: deque[Json] = deque(maxlen=1)
+        self._wake = asyncio.Event()
+        self._is_woken = False
+        self._is_closed = False
+        self._sender = asyncio.create_task(self._send_logs())
+
+    def stop(self, why: str) -> None:
+        if not self.stopping.is_set():
+            self.why = why
+            self.stopping.set()
+            self.on_stop()
+
+    def abandon(self, why: str) -> None:
+        """Stops the run without a report. The server gives it to a worker again, and counts no failed attempt."""
+        self.is_abandoned = True
+        self.stop(why)
+
+    def check(self) -> None:
+        if self.stopping.is_set():
+            raise Interrupted(self.why)
+
+    async def post(self, operation: str, body: Json, *, repeatable: bool = False, retry_for: float = 30) -> Any:
+        body = {"leaseToken": self.run["leaseToken"], **body}
+        return await self._http.send(Request("POST", f"{self.session}/{operation}", body, repeatable), retry_for)
+
+    def write(self, text: str) -> None:
+        if len(self._lines) < _LINES_MAX:
+            self._lines.append(text[:_LINE_LENGTH_MAX])
+        else:
+            self._dropped += 1
+        self._wake_sender()
+
+    def set_progress(self, done: float, text: str) -> None:
+        self._progress.append({"progress": min(1, max(0, done)), "text": text[:_LINE_LENGTH_MAX]})
+        self._wake_sender()
+
+    async def close_log(self) -> None:
+        """Sends what is left of the log. The server takes no lines after the report."""
+        self._is_closed = True
+        self._wake.set()
+        await self._sender
+
+    def _wake_sender(self) -> None:
+        if not self._is_woken:
+            self._is_woken = True
+            with contextlib.suppress(RuntimeError):  # A thread can outlive the loop.
+                self.loop.call_soon_threadsafe(self._wake.set)
+
+    async def _send_logs(self) -> None:
+        while not self.is_abandoned:
+            self._is_woken = False
+            self._wake.clear()
+            try:
+                if self._lines:
+                    await self.post("logs", {"text": self._next_batch()}, retry_for=2)
+                if self._progress:
+                    await self.post("logs", self._progress.pop(), retry_for=2)
+            except TaskdError as error:
+                logger.warning("run %s: log lines were lost: %s", self.run["id"], error)
+                self._lines.clear()
+            if self._lines or self._progress:
+                continue
+            if self._is_closed:
+                return
+            await self._wake.wait()
+
+    def _next_batch(self) -> str:
+        batch, length = [], 0
+        while self._lines and length < _BATCH_LENGTH:
+            batch.append(self._lines.popleft())
+            length += len(batch[-1]) + 1
+        if self._dropped and not self._lines:
+            batch.append(f"({self._dropped} lines were dropped, because they came faster than they could be sent)")
+            self._dropped = 0
+        return "\n".join(batch)
+
+
+class RunLogger(logging.Logger):
+    """Writes to the log of one run, and passes each record on to the handlers of the logger "taskd.run"."""
+
+    def __init__(self, lease: Lease) -> None:
+        super().__init__("taskd.run")
+        self.parent = logging.getLogger(self.name)
+        self.setLevel(self.parent.level or logging.INFO)
+        self.addHandler(_RunLogHandler(lease))
+
+
+class _RunLogHandler(logging.Handler):
+    def __init__(self, lease: Lease) -> None:
+        super().__init__()
+        self._lease = lease
+
+    def emit(self, record: logging.LogRecord) -> None:
+        record.run_id = self._lease.run["id"]
+        try:
+            self._lease.write(("" if record.levelno == logging.INFO else f"{record.levelname}: ") + self.format(record))
+        except Exception:
+            self.handleError(record)

@@ -1,0 +1,185 @@
+"""Runs, jobs and their options, and their JSON form."""
+
+from __future__ import annotations
+
+import dataclasses
+import json
+import math
+import re
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass, field
+from datetime import datetime, timedelta
+from typing import Any, Literal, TypeAlias, TypedDict
+
+from ._errors import InvalidRequest
+
+Duration: TypeAlias = timedelta | float
+"""A number means seconds."""
+
+Json: TypeAlias = dict[str, Any]
+
+BODY_BYTES_MAX = 1024 * 1024
+
+
+class WorkOptions(TypedDict, total=False):
+    """The settings that runs and jobs share. They are those of the HTTP API, in snake case and without `Ms`."""
+
+    attempts_max: int
+    delays: Sequence[Duration]
+    timeout: Duration | None
+    start_within: Duration | None
+    priority: int
+    key: str | None
+    concurrency: int | None
+    rate: tuple[int, Duration] | None
+    strategy: str | None
+    tags: Sequence[str]
+    worker_zone: str | None
+    parts: int | None
+    broadcast: bool
+    summary: str | None
+
+
+class RunOptions(WorkOptions, total=False):
+    delay: Duration
+    run_at: datetime
+
+
+class JobOptions(WorkOptions, total=False):
+    arguments: Any
+    cron: str | None
+    zone: str | None
+    every: Duration | None
+    after_end: Duration | None
+    after: Sequence[str] | None
+    start: datetime | None
+    end: datetime | None
+    jitter: Duration | None
+    overlap: str | None
+    missed: str | None
+    description: str | None
+    owner: str | None
+    paused: bool
+    expected_version: int
+
+
+@dataclass(frozen=True)
+class RunKey:
+    """Names a run by the `idempotency_key` of its submission, instead of its id."""
+
+    app: str
+    idempotency_key: str
+
+
+@dataclass(frozen=True)
+class Run:
+    """A run, as it was when the server answered. `raw` has all fields of the answer."""
+
+    id: str
+    app: str
+    processor: str
+    job: str | None
+    state: Literal[
+        "SCHEDULED",
+        "READY",
+        "RUNNING",
+        "RETRY_WAIT",
+        "CANCELLING",
+        "SUCCEEDED",
+        "CANCELLED",
+        "TIMED_OUT",
+        "DEAD",
+        "REFUSED",
+    ]
+    attempt: int
+    arguments: Any
+    result: Any
+    error: str | None
+    waits_for: str | None
+    created: datetime | None
+    ended: datetime | None
+    raw: Json = field(repr=False)
+
+    @property
+    def has_ended(self) -> bool:
+        return self.state in ("SUCCEEDED", "CANCELLED", "TIMED_OUT", "DEAD", "REFUSED")
+
+
+@dataclass(frozen=True)
+class Job:
+    """A job, as it was when the server answered. `raw` has all fields of the answer."""
+
+    app: str
+    name: str
+    version: int
+    processor: str
+    arguments: Any
+    cron: str | None
+    paused: bool
+    next_fire: datetime | None
+    raw: Json = field(repr=False)
+
+
+def run_of(raw: Json) -> Run:
+    same = ("id", "app", "processor", "job", "state", "attempt", "arguments", "result", "error")
+    created, ended = time_of(raw["created"]), time_of(raw["ended"])
+    return Run(**{name: raw[name] for name in same}, waits_for=raw["waitsFor"], created=created, ended=ended, raw=raw)
+
+
+def job_of(raw: Json) -> Job:
+    same = ("app", "name", "version", "processor", "arguments", "cron", "paused")
+    return Job(**{name: raw[name] for name in same}, next_fire=time_of(raw["nextFire"]), raw=raw)
+
+
+def time_of(text: str | None) -> datetime | None:
+    return None if text is None else datetime.fromisoformat(text.replace("Z", "+00:00"))
+
+
+def seconds(duration: Duration) -> float:
+    if isinstance(duration, timedelta):
+        return duration.total_seconds()
+    if not isinstance(duration, int | float) or not math.isfinite(duration):
+        raise InvalidRequest(f"{duration!r} is no duration: pass a timedelta, or a number of seconds")
+    return duration
+
+
+def milliseconds(duration: Duration) -> int:
+    return round(seconds(duration) * 1000)
+
+
+def fields_of(options: Mapping[str, Any]) -> Json:
+    """Converts keyword arguments to the fields of a request. The server refuses unknown ones."""
+    fields: Json = {}
+    for option, value in options.items():
+        name = re.sub("_(.)", lambda match: match[1].upper(), option)
+        if option in ("timeout", "start_within", "delay", "every", "after_end", "jitter"):
+            fields[f"{name}Ms"] = None if value is None else milliseconds(value)
+        elif option == "delays":
+            fields["delaysMs"] = [milliseconds(each) for each in value]
+        elif option == "rate" and value is not None:
+            fields[name] = {"count": value[0], "perMs": milliseconds(value[1])}
+        elif isinstance(value, datetime) and option != "arguments":
+            if value.utcoffset() is None:
+                raise InvalidRequest(f"{option} has no time zone: use, for example, datetime.now(timezone.utc)")
+            fields[name] = value.isoformat(timespec="milliseconds")
+        else:
+            fields[name] = value
+    return fields
+
+
+def encode(body: Json) -> bytes:
+    try:
+        text = json.dumps(body, ensure_ascii=False, allow_nan=False, separators=(",", ":"), default=_plain)
+    except (TypeError, ValueError, RecursionError) as error:
+        raise InvalidRequest(f"the value can't be sent as JSON: {error}") from None
+    # For a lone surrogate, Python's escape is also the one of JSON.
+    data = text.encode(errors="backslashreplace")
+    if len(data) > BODY_BYTES_MAX:
+        raise InvalidRequest(f"the request has {len(data)} bytes, above 1 MiB: store the value, and pass its address")
+    return data
+
+
+def _plain(value: object) -> Json:
+    if dataclasses.is_dataclass(value) and not isinstance(value, type):
+        return dataclasses.asdict(value)
+    raise TypeError(f"convert the {type(value).__name__} to a string, number, list, dict or dataclass")

@@ -1,0 +1,89 @@
+"""Starts a real server that demands tokens. test/e2e/python.long.test.ts covers HTTPS from another host."""
+
+import re
+import socket
+import subprocess
+import threading
+import time
+import uuid
+from collections.abc import Callable, Iterator
+from pathlib import Path
+from typing import Any
+
+import pytest
+
+import taskd
+from taskd._http import Http, Request, Server
+
+ROOT = Path(__file__).parents[3]
+
+
+def free_port() -> int:
+    with socket.create_server(("127.0.0.1", 0)) as probe:
+        return int(probe.getsockname()[1])
+
+
+def until(condition: Callable[[], object]) -> None:
+    end = time.monotonic() + 60
+    while not condition():
+        assert time.monotonic() < end, "the condition was not met"
+        time.sleep(0.02)
+
+
+class Taskd:
+    def __init__(self, folder: Path) -> None:
+        self._command = ["node", str(ROOT / "bin" / "taskd.cjs"), "standalone"]
+        port = free_port()
+        self._command += ["--data", str(folder), "--port", str(free_port()), "--admin-port", str(port)]
+        self._command += ["--security", "on"]
+        self.start()
+        admin = (folder / "security" / "admin").read_text()
+        authority = re.search(r"BEGIN CERTIFICATE-+(.*?)-", (folder / "security" / "authority.pem").read_text(), re.S)
+        token = re.search("//([^@]+)@", admin)
+        assert authority and token
+        self.url = f"http://{token[1]}@127.0.0.1:{port}"
+        self.authority = "".join(authority[1].split())
+
+    def start(self) -> None:
+        self._process = subprocess.Popen(self._command, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True)
+        output = self._process.stdout
+        assert output
+        lines = []
+        for line in output:
+            lines.append(line)
+            if "taskd is ready" in line:
+                threading.Thread(target=output.read, daemon=True).start()
+                return
+        raise RuntimeError("".join(lines))
+
+    def stop(self, signal: int) -> None:
+        self._process.send_signal(signal)
+        self._process.wait()
+
+    def get(self, path: str) -> Any:
+        http = Http(Server(self.url))
+        with http.transport:
+            return http.send(Request("GET", path), 30)
+
+
+@pytest.fixture(scope="session")
+def server(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Taskd]:
+    started = Taskd(tmp_path_factory.mktemp("taskd") / "data")
+    yield started
+    started.stop(9)
+
+
+@pytest.fixture
+def app() -> str:
+    return f"app-{uuid.uuid4().hex[:8]}"
+
+
+@pytest.fixture
+def client(server: Taskd) -> Iterator[taskd.Client]:
+    with taskd.Client(server.url) as opened:
+        yield opened
+
+
+@pytest.fixture
+def worker(server: Taskd, app: str) -> taskd.Worker:
+    return taskd.Worker(app, url=server.url, slots=3)

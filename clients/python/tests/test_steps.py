@@ -1,0 +1,125 @@
+import asyncio
+import threading
+from datetime import datetime, timezone
+from typing import Any
+
+import pytest
+from conftest import until
+
+import taskd
+
+
+def test_steps_outlast_retries_and_waits(client: taskd.Client, worker: taskd.Worker, app: str) -> None:
+    keys: list[str] = []
+
+    def charge(key: str) -> tuple[int, int]:
+        keys.append(key)
+        if len(keys) == 1:
+            raise ConnectionError
+        return 1, 2
+
+    @worker.processor
+    def flow(ctx: taskd.Context) -> Any:
+        charged = ctx.step("charge", charge)
+        ctx.sleep("nap", 0.01)
+        ctx.sleep("until", datetime.now(timezone.utc))
+        with pytest.raises(taskd.WaitTimeout):
+            ctx.wait_for("never", timeout=0.01)
+        return [charged, ctx.call("child", "double", ctx.wait_for("number")), ctx.attempt]
+
+    worker.processor(name="double")(lambda ctx, number: 2 * number)
+    with worker:
+        run_id = client.submit(app, "flow", delays=[0.001], attempts_max=2, idempotency_key="k")
+        until(lambda: "number" in (client.get(run_id).waits_for or ""))
+        client.signal(taskd.RunKey(app, "k"), "number", 21)
+        assert client.result(run_id) == [[1, 2], 42, 2]
+    assert keys == [keys[0]] * 2
+
+
+def test_gather_opens_all_waits_and_finishes_steps(client: taskd.Client, worker: taskd.Worker, app: str) -> None:
+    together, steps = threading.Barrier(2, timeout=60), []
+
+    async def slow(key: str) -> str:
+        steps.append(key)
+        await asyncio.sleep(0.1)
+        return "slow"
+
+    @worker.processor
+    async def flow(ctx: taskd.AsyncContext) -> Any:
+        return await asyncio.gather(ctx.call("a", "meet", 1), ctx.call("b", "meet", 2), ctx.step("c", slow))
+
+    @worker.processor
+    def meet(ctx: taskd.Context, number: int) -> int:
+        together.wait()
+        return number
+
+    with worker:
+        assert client.result(client.submit(app, "flow")) == [1, 2, "slow"]
+    assert len(steps) == 1
+
+
+def test_final_failures(client: taskd.Client, worker: taskd.Worker, app: str) -> None:
+    tries = []
+
+    def decline(_: object) -> None:
+        tries.append(1)
+        raise taskd.NonRetryable("declined")
+
+    @worker.processor
+    def flow(ctx: taskd.Context) -> None:
+        try:
+            ctx.step("charge", decline)
+        except taskd.StepFailed:
+            ctx.call("other bank", "decline")
+
+    @worker.processor
+    def twice(ctx: taskd.Context) -> None:
+        ctx.step("a", str)
+        ctx.step("a", str)
+
+    worker.processor(decline)
+    worker.processor(name="late")(lambda ctx: ctx.wait_for("never", timeout=0))
+    with worker:
+        for processor, error in (("flow", "'other bank' has failed"), ("twice", "used twice"), ("late", "in time")):
+            with pytest.raises(taskd.RunFailed, match=error) as raised:
+                client.result(client.submit(app, processor))
+            assert raised.value.run.attempt == 1
+    assert len(tries) == 2
+
+
+@pytest.mark.parametrize("during", ["wait", "step", "undo"])
+def test_compensation_after_a_cancel(client: taskd.Client, worker: taskd.Worker, app: str, during: str) -> None:
+    done: list[str] = []
+
+    def work(ctx: taskd.Context, name: str, blocks: bool = False) -> None:
+        done.append(name)
+        if blocks:
+            assert ctx.stopping.wait(60)
+
+    @worker.processor
+    def trip(ctx: taskd.Context) -> None:
+        ctx.step("hotel", lambda _: work(ctx, "hotel"))
+        try:
+            ctx.step("flight", lambda _: work(ctx, "flight", during == "step"))
+            ctx.wait_for("paid", timeout=0 if during == "undo" else None)
+        except Exception:
+            ctx.step("refund", lambda _: work(ctx, "refund", during == "undo"), cancellable=False)
+            ctx.step("release", lambda _: work(ctx, "release"), cancellable=False)
+            ctx.call("mail", "mail")
+            raise
+        finally:
+            if during == "wait" and "mail" not in done:
+                ctx.step("not while the run is being suspended", lambda _: work(ctx, "finally"))
+
+    worker.processor(name="mail")(lambda ctx: work(ctx, "mail"))
+    with worker:
+        run_id = client.submit(app, "trip")
+        if during == "wait":
+            until(lambda: "paid" in (client.get(run_id).waits_for or ""))
+        else:
+            until(lambda: ("flight" if during == "step" else "refund") in done)
+        client.cancel(run_id)
+        with pytest.raises(taskd.RunFailed, match="is CANCELLED"):
+            client.result(run_id, timeout=60)
+    # A cancel during the undoing is raised in the place of the call.
+    assert done == ["hotel", "flight", "refund", "release"] + ["mail"] * (during != "undo")

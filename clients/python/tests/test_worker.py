@@ -1,0 +1,214 @@
+import asyncio
+import os
+import signal
+import subprocess
+import sys
+import threading
+from dataclasses import dataclass
+from typing import Any
+
+import pytest
+from conftest import Taskd, until
+
+import taskd
+
+
+@dataclass
+class Point:
+    x: int
+
+
+def test_arguments_and_results(client: taskd.Client, worker: taskd.Worker, app: str) -> None:
+    @worker.processor
+    def plain(ctx: taskd.Context, x: int = 0) -> Point:
+        return Point(x)
+
+    @worker.processor(name="other")
+    async def coroutine(ctx: taskd.AsyncContext, items: list[int]) -> int:
+        return sum(items)
+
+    with worker:
+        for arguments, x in ((Point(1), 1), (2, 2), (None, 0)):
+            assert client.result(client.submit(app, "plain", arguments)) == {"x": x}
+        assert client.result(client.submit(app, "other", [1, 2])) == 3
+
+
+def test_failures(client: taskd.Client, worker: taskd.Worker, app: str) -> None:
+    @worker.processor
+    def fail(ctx: taskd.Context, how: str) -> Any:
+        if how == "final":
+            raise taskd.NonRetryable("no such customer")
+        if how == "later" and ctx.attempt == 1:
+            raise taskd.RetryAfter(0)
+        if how == "exit":
+            sys.exit(3)
+        if how == "long":
+            raise ValueError("start" + "x" * 10_000)
+        return {"later": ctx.attempt, "set": {1}, "large": "x" * 2**20}[how]
+
+    with worker:
+        assert client.result(client.submit(app, "fail", "later", delays=[3_600])) == 2
+        for how, attempt, error in (
+            ("other", 2, "KeyError: 'other'"),
+            ("exit", 2, "SystemExit: 3"),
+            ("long", 2, "ValueError: start"),
+            ("final", 1, "no such customer"),
+            ("set", 1, "convert the set"),
+            ("large", 1, "above 1 MiB"),
+        ):
+            with pytest.raises(taskd.RunFailed, match=error) as raised:
+                client.result(client.submit(app, "fail", how, attempts_max=2, delays=[0.001]))
+            assert (raised.value.run.state, raised.value.run.attempt) == ("DEAD", attempt)
+
+
+def test_slots(client: taskd.Client, worker: taskd.Worker, app: str) -> None:
+    together, free = threading.Barrier(3, timeout=60), threading.Semaphore(3)
+
+    @worker.processor
+    def meet(ctx: taskd.Context) -> bool:
+        has_slot = free.acquire(blocking=False)
+        together.wait()
+        free.release()
+        return has_slot
+
+    run_ids = [client.submit(app, "meet", attempts_max=1) for _ in range(9)]
+    with worker:
+        assert all(client.result(each) for each in run_ids)
+
+
+def test_logs_are_live_and_complete(server: Taskd, client: taskd.Client, worker: taskd.Worker, app: str) -> None:
+    def lines(run_id: str) -> list[tuple[str, float | None]]:
+        return [(each["text"], each["progress"]) for each in server.get(f"/runs/{run_id}/logs")["lines"]]
+
+    @worker.processor
+    def talk(ctx: taskd.Context) -> None:
+        ctx.log.debug("hidden")
+        ctx.log.info("one %d", 1)
+        ctx.progress(0.5, "half")
+        until(lambda: len(lines(ctx.run_id)) == 2)
+        ctx.log.warning("last")
+
+    with worker:
+        client.result(run_id := client.submit(app, "talk", attempts_max=1))
+    until(lambda: len(lines(run_id)) == 3)
+    assert lines(run_id) == [("one 1", None), ("half", 0.5), ("WARNING: last", None)]
+
+
+def test_cancel_and_timeout(client: taskd.Client, worker: taskd.Worker, app: str) -> None:
+    started, stopped = threading.Semaphore(0), []
+
+    @worker.processor
+    def plain(ctx: taskd.Context) -> None:
+        started.release()
+        stopped.append(ctx.stopping.wait(60))
+        ctx.check()
+
+    @worker.processor
+    async def coroutine(ctx: taskd.AsyncContext) -> None:
+        started.release()
+        try:
+            await asyncio.sleep(60)
+        except asyncio.CancelledError:
+            stopped.append(True)
+            raise
+
+    with worker:
+        cancelled = [client.submit(app, name) for name in ("plain", "coroutine")]
+        assert started.acquire(timeout=60) and started.acquire(timeout=60)
+        late = client.submit(app, "plain", timeout=0.5, attempts_max=1)
+        for run_id in cancelled:
+            client.cancel(run_id)
+        for run_id, state in zip([*cancelled, late], ["CANCELLED", "CANCELLED", "TIMED_OUT"], strict=True):
+            with pytest.raises(taskd.RunFailed, match=f"is {state}"):
+                client.result(run_id)
+    assert stopped == [True] * 3
+
+
+def test_heartbeats_go_on_while_a_function_blocks(server: Taskd, client: taskd.Client, app: str) -> None:
+    worker = taskd.Worker(app, url=server.url, slots=1, lost_after=3)
+
+    @worker.processor
+    def block(ctx: taskd.Context) -> bool:
+        return ctx.stopping.wait(3.5)
+
+    with worker:
+        assert client.result(client.submit(app, "block", attempts_max=1)) is False
+
+
+PROGRAM = """
+import sys, time, taskd
+worker = taskd.Worker(sys.argv[1], drain_timeout=float(sys.argv[2]))
+@worker.processor
+def work(ctx, ends):
+    print("started", flush=True)
+    return sys.stdin.readline() if ends else time.sleep(600)
+worker.run()
+"""
+
+
+@pytest.mark.parametrize("second_signal", [False, True])
+def test_sigterm_drains(server: Taskd, client: taskd.Client, app: str, second_signal: bool) -> None:
+    short, endless = client.submit(app, "work", True), client.submit(app, "work", False)
+    command = [sys.executable, "-c", PROGRAM, app, "600" if second_signal else "1"]
+    pipe, env = subprocess.PIPE, {**os.environ, "TASKD_HTTP": server.url}
+    with subprocess.Popen(command, env=env, stdin=pipe, stdout=pipe, stderr=pipe, text=True) as process:
+        try:
+            assert process.stdin and process.stdout and process.stderr
+            assert process.stdout.read(16).count("started") == 2
+            process.terminate()
+            assert any("draining" in line for line in process.stderr)
+            print("done", file=process.stdin, flush=True)
+            assert client.result(short, timeout=60) == "done\n"
+            if second_signal:
+                process.terminate()
+            assert process.wait(60) == 0
+        finally:
+            process.kill()
+    until(lambda: client.get(endless).state == "READY")
+    assert (client.get(endless).raw["stops"], client.get(endless).raw["lost"]) == (1, 0)
+    assert server.get(f"/apps/{app}")["workers"] == []
+
+
+def test_on_the_loop_of_another_program(server: Taskd, worker: taskd.Worker, app: str) -> None:
+    async def main() -> None:
+        loop = asyncio.get_running_loop()
+
+        @worker.processor
+        async def same_loop(ctx: taskd.AsyncContext) -> bool:
+            return asyncio.get_running_loop() is loop
+
+        async with worker, taskd.AsyncClient(server.url) as client:
+            assert await client.result(await client.submit(app, "same_loop"))
+
+    asyncio.run(main())
+
+
+def test_a_refused_login_is_raised(server: Taskd, app: str) -> None:
+    for worker, error in (
+        (taskd.Worker(app, url=f"http://wrong@{server.url.partition('@')[2]}"), taskd.NotAllowed),
+        (taskd.Worker(app, url=server.url, slots=0), taskd.InvalidRequest),
+    ):
+        worker.processor(print)
+        with pytest.raises(error), worker:
+            pass
+
+
+def test_a_restart_of_the_server(server: Taskd, client: taskd.Client, worker: taskd.Worker, app: str) -> None:
+    started, steps = threading.Event(), []
+
+    @worker.processor
+    def work(ctx: taskd.Context) -> str:
+        ctx.step("first", lambda key: steps.append(key))
+        if not started.is_set():
+            started.set()
+            ctx.stopping.wait(60)
+            return "the old execution"
+        return "the new execution"
+
+    with worker:
+        run_id = client.submit(app, "work")
+        assert started.wait(60)
+        server.stop(signal.SIGTERM)
+        server.start()
+        assert client.result(run_id, timeout=60) == "the new execution"
+    assert len(steps) == 1
