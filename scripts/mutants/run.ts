@@ -14,6 +14,7 @@ import { tmpdir } from 'node:os';
 import { join, resolve } from 'node:path';
 import { performance } from 'node:perf_hooks';
 import { parseArgs } from 'node:util';
+import { adoptionMutants } from './adoption.js';
 import { artifactMutants } from './artifacts.js';
 import { badWorkersMutants } from './bad-workers.js';
 import { checkpointMutants, cleanerMutants } from './cleaner.js';
@@ -73,6 +74,7 @@ const lists: readonly MutantList[] = [
   stepsMutants,
   policiesMutants,
   badWorkersMutants,
+  adoptionMutants,
   checkpointMutants,
   cleanerMutants,
   fullDiskMutants,

@@ -219,7 +219,10 @@ export const schedulerCoreMutants: MutantList = {
       seeds: 1_000,
       edits: [[starts, 'session.isClosedByWorker && ', '']],
     },
-    { name: 'claimed leases have started', edits: [[owner, 'runs.markStarted(row);', '']] },
+    {
+      name: 'claimed leases have started',
+      edits: [[owner, 'runs.markStarted(row);\n                kept.push(token);', 'kept.push(token);']],
+    },
     { name: 'a guarded lease waits for its LeaseBegun', edits: [[worker, 'if (!lease.isGuarded)', 'if (true)']] },
   ],
 };

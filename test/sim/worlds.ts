@@ -1,3 +1,4 @@
+import { runAdoptionSeed } from './adoption-scenario.js';
 import { runArtifactsSeed } from './artifacts-scenario.js';
 import { runBadWorkersSeed } from './bad-workers-scenario.js';
 import { runConsumeSeed } from './consume-scenario.js';
@@ -35,6 +36,7 @@ export const worlds: readonly World[] = [
   { name: 'policies', run: runPoliciesSeed },
   { name: 'checkpoints', run: runCheckpointsSeed },
   { name: 'bad-workers', run: runBadWorkersSeed },
+  { name: 'adoption', run: runAdoptionSeed },
   { name: 'cleaner', run: runCleanerSeed },
   { name: 'rot', run: runRotSeed },
   { name: 'restore', run: runRestoreSeed },
