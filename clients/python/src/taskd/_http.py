@@ -72,10 +72,11 @@ class Server:
             self.address = f"{parts.scheme}://{parts.netloc.rpartition('@')[2]}{parts.path.rstrip('/')}"
             httpx.URL(self.address)
             authority = base64.b64decode(unquote(parts.fragment.removeprefix("ca=")), validate=True)
-            if parts.scheme == "https":  # With a certificate in the string, only that authority is trusted.
-                self.tls = ssl.create_default_context(cadata=authority or None)
-            else:  # Saves the time to load the system's certificates.
-                self.tls = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
+            # The system's authorities count too, because the address may be that of a proxy. Loading them is slow.
+            is_plain = parts.scheme == "http"
+            self.tls = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT) if is_plain else ssl.create_default_context()
+            if authority:
+                self.tls.load_verify_locations(cadata=authority)
         except (ValueError, ssl.SSLError, httpx.InvalidURL):
             raise InvalidRequest(
                 "the HTTP string (TASKD_HTTP) is incomplete or not of the form https://TOKEN@HOST:7401#ca=…: "
