@@ -101,8 +101,19 @@ export function reportOf({ code, message }: Callback): Report {
   if (code === success) return { outcome: OUTCOME_SUCCEEDED, result: resultOf(message) };
   // pyxxl has no code for a timeout.
   const outcome = code === timedOut || message === 'TimeoutError' ? OUTCOME_TIMED_OUT : OUTCOME_FAILED;
-  const error = textOf(message).trim().slice(0, errorTextMax);
+  const error = unwrapped(textOf(message)).trim().slice(0, errorTextMax);
   return { outcome, error: error || `the handler failed with the code ${code}, and gave no message` };
+}
+
+/**
+ * A Java executor calls handlers by reflection, and in another thread if they have a timeout. Drops the exceptions that
+ * this wraps around the handler's, because lists show and group failures by their first line.
+ */
+function unwrapped(trace: string): string {
+  const wrapper = /^(?:java\.util\.concurrent\.ExecutionException: )?java\.lang\.reflect\.InvocationTargetException\s/;
+  const cause = '\nCaused by: ';
+  while (wrapper.test(trace) && trace.includes(cause)) trace = trace.slice(trace.indexOf(cause) + cause.length);
+  return trace;
 }
 
 /** Cuts a result that doesn't fit into a report. Failing the run instead would repeat work that has succeeded. */

@@ -42,6 +42,18 @@ t.test('callbacks of each version', async (t) => {
   t.same([null, 'x', { logId: 1 }].map(callbackIn), [undefined, undefined, undefined]);
 });
 
+t.test("an error begins with the handler's own exception", async (t) => {
+  const errorOf = (message: string): unknown => reportOf({ logId: 1, code: 500, message }).error;
+  const wrapper = 'java.lang.reflect.InvocationTargetException\r\n\tat Method.invoke';
+  const own = 'java.io.IOException: no\n\tat Shop.settle\nCaused by: deeper';
+  t.equal(errorOf(`${wrapper}\nCaused by: ${own}`), own);
+  t.equal(
+    errorOf(`java.util.concurrent.ExecutionException: ${wrapper}\nCaused by: ${wrapper}\nCaused by: ${own}`),
+    own,
+  );
+  t.equal(errorOf(wrapper), wrapper);
+});
+
 t.test('replies of each version', async (t) => {
   t.ok(isBusy(replyIn([{ logId: 1, handleCode: 500, handleMsg: 'There are tasks running' }])!));
   const refusals = ['job handler [a] not found.', 'handler a not found.', 'Task not registered', 'queue full'];
