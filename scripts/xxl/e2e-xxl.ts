@@ -69,20 +69,23 @@ async function check({ client, executors }: XxlCluster, runs: readonly Submitted
   const signal = AbortSignal.timeout(endMsMax);
   await Promise.allSettled(runs.map(({ id }) => client.runs.result(id, { signal })));
   const records = executors.flatMap((executor) => executor.records());
-  let [repeated, lostRuns] = [0, 0];
+  let [repeated, lostRuns, bare] = [0, 0, 0];
   for (const { id, parameter } of runs) {
-    const { state, result, error, attempt, lost } = await client.runs.get(id);
+    const { app, state, result, error, attempt, lost } = await client.runs.get(id);
     const own = records.filter((record) => record.parameter === parameter);
     const starts = own.filter(({ event }) => event === 'started').length;
     const run = `${id} (${parameter}, attempt ${attempt}, lost ${lost})`;
+    // pyxxl drops the result if its gateway is down at three tries in a row.
+    const isBare = app.startsWith('pyxxl') && result.length === 0;
     if (state !== 'SUCCEEDED') problems.push(`${run} is ${state}: ${error}`);
-    else if (client.decode(result) !== parameter) problems.push(`${run} has the result of another run`);
+    else if (!isBare && client.decode(result) !== parameter) problems.push(`${run} has the result of another run`);
     else if (starts === own.length) problems.push(`${run} has succeeded, but no executor has finished it`);
     if (starts > (mayRepeat ? attempt + lost : 1)) problems.push(`${run} started ${starts} times`);
     if (starts > 1) repeated++;
     if (lost > 0) lostRuns++;
+    if (isBare) bare++;
   }
-  say(`${lostRuns} of them lost an attempt, ${repeated} started more than once`);
+  say(`${lostRuns} of them lost an attempt, ${repeated} started more than once, ${bare} have no result`);
 }
 
 function say(text: string): void {

@@ -1,7 +1,7 @@
 /** The HTTP server that executors take for XXL-JOB's admin. It checks the token and the limits before any call counts. */
 import { createHash, timingSafeEqual } from 'node:crypto';
 import { createServer, type IncomingMessage, type Server } from 'node:http';
-import type { AddressInfo } from 'node:net';
+import type { AddressInfo, Socket } from 'node:net';
 import type { Clock } from '../runtime/clock.js';
 import type { Address } from '../runtime/net.js';
 import type { Warnings } from './warnings.js';
@@ -32,7 +32,7 @@ const closeMsMax = 3_000;
 export interface AdminCalls {
   register(registration: Registration): Promise<void>;
   remove(registration: Registration): void;
-  /** Resolves when all reports are on disk. */
+  /** Resolves when all reports are on disk. If it rejects, the connection is closed without an answer. */
   callbacks(callbacks: readonly Callback[], peer: string): Promise<void>;
 }
 
@@ -54,6 +54,7 @@ export class GatewayServer {
     const limits = { headersTimeout: 5_000, requestTimeout: 10_000, connectionsCheckingInterval: 1_000 };
     this.#server = createServer(limits, async (request, response) => {
       const problem = await this.#answer(request);
+      if (request.socket.destroyed) return;
       // Executors expect the status 200 for errors too, and pyxxl accepts no other fields.
       response.writeHead(200, { 'content-type': 'application/json', connection: 'close' });
       response.end(JSON.stringify({ code: problem === undefined ? success : failure, msg: problem ?? null }));
@@ -102,7 +103,7 @@ export class GatewayServer {
       if (call === undefined || request.method !== 'POST') {
         throw new Error('this gateway serves only POST of /api/registry, /api/registryRemove and /api/callback');
       }
-      await this.#perform(call, parseJson(await this.#read(request, held)), peer);
+      await this.#perform(call, parseJson(await this.#read(request, held)), peer, request.socket);
       return undefined;
     } catch (error) {
       const { message } = error as Error;
@@ -133,7 +134,7 @@ export class GatewayServer {
     return Buffer.concat(chunks).toString();
   }
 
-  async #perform(call: string, body: unknown, peer: string): Promise<void> {
+  async #perform(call: string, body: unknown, peer: string, socket: Socket): Promise<void> {
     if (call === 'callback') {
       if (!Array.isArray(body) || body.length > callbacksMax) {
         throw new Error(`the body must be a JSON array of at most ${callbacksMax} callbacks`);
@@ -142,7 +143,11 @@ export class GatewayServer {
       // Accept the rest: the executor would repeat a refused batch for ever.
       if (callbacks.length < body.length)
         this.#warnings.warn('a callback lacks its logId or code, and is ignored', peer);
-      return this.#calls.callbacks(callbacks, peer);
+      return this.#calls.callbacks(callbacks, peer).catch((error: unknown) => {
+        // pyxxl repeats a callback only after a broken connection. After a refusal, it reports a success as a failure.
+        socket.destroy();
+        throw error;
+      });
     }
     const registration = registrationIn(body);
     if (registration === undefined) {

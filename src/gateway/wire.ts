@@ -96,9 +96,15 @@ export function callbackIn(entry: unknown): Callback | undefined {
   return typeof logId === 'number' && typeof code === 'number' ? { logId, code, message: msg ?? undefined } : undefined;
 }
 
+/** If pyxxl can't deliver the callback of a success, it reports that as the handler's failure. The result is gone. */
+const undeliveredSuccess = /^Connection error after retry times \d+$/;
+
 export function reportOf({ code, message }: Callback): Report {
   const { OUTCOME_SUCCEEDED, OUTCOME_TIMED_OUT, OUTCOME_FAILED } = taskd.Outcome;
   if (code === success) return { outcome: OUTCOME_SUCCEEDED, result: resultOf(message) };
+  if (typeof message === 'string' && undeliveredSuccess.test(message)) {
+    return { outcome: OUTCOME_SUCCEEDED, result: resultOf(undefined) };
+  }
   // pyxxl has no code for a timeout.
   const outcome = code === timedOut || message === 'TimeoutError' ? OUTCOME_TIMED_OUT : OUTCOME_FAILED;
   const error = unwrapped(textOf(message)).trim().slice(0, errorTextMax);

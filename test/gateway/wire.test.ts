@@ -32,6 +32,8 @@ t.test('callbacks of each version', async (t) => {
   const report = (fields: object): ReturnType<typeof reportOf> => reportOf(callbackIn({ logId: 1, ...fields })!);
   const { OUTCOME_FAILED, OUTCOME_TIMED_OUT } = taskd.Outcome;
   t.same(report({ executeResult: { code: 500, msg: 'no' } }), { outcome: OUTCOME_FAILED, error: 'no' });
+  const undelivered = { handleCode: 500, handleMsg: 'Connection error after retry times 3' };
+  t.same(report(undelivered), report({ handleCode: 200 }), "pyxxl's second callback after a success");
   t.equal(report({ handleCode: 502 }).outcome, OUTCOME_TIMED_OUT);
   t.equal(report({ handleCode: 500, handleMsg: 'TimeoutError' }).outcome, OUTCOME_TIMED_OUT);
   t.equal(report({ handleCode: 200, handleMsg: null }).result!.length, 0);
