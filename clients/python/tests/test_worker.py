@@ -1,11 +1,15 @@
 import asyncio
+import functools
 import os
 import signal
 import subprocess
 import sys
 import threading
 from dataclasses import dataclass
+from datetime import date, datetime
+from decimal import Decimal
 from typing import Any
+from uuid import UUID
 
 import pytest
 from conftest import Taskd, until
@@ -59,6 +63,51 @@ def test_failures(client: taskd.Client, worker: taskd.Worker, app: str) -> None:
             with pytest.raises(taskd.RunFailed, match=error) as raised:
                 client.result(client.submit(app, "fail", how, attempts_max=2, delays=[0.001]))
             assert (raised.value.run.state, raised.value.run.attempt) == ("DEAD", attempt)
+
+
+def test_a_wrapped_coroutine_with_values_that_become_strings(
+    client: taskd.Client, worker: taskd.Worker, app: str
+) -> None:
+    values, seen = [Decimal("1.10"), date(2030, 1, 2), datetime(2030, 1, 2), UUID(int=0)], []
+
+    async def work(ctx: taskd.AsyncContext) -> object:
+        seen.append(await ctx.step("values", lambda key: values))
+        await ctx.sleep("replay", 0.2)
+        return values
+
+    worker.processor(functools.wraps(work)(lambda ctx: work(ctx)))
+    with worker:
+        result = client.result(client.submit(app, "work", attempts_max=1))
+    assert seen[0] == seen[-1] == result == ["1.10", "2030-01-02", "2030-01-02T00:00:00", str(UUID(int=0))]
+
+
+@pytest.mark.skipif(sys.version_info < (3, 11), reason="needs exception groups")
+def test_exception_groups(client: taskd.Client, worker: taskd.Worker, app: str) -> None:
+    def group(*errors: Exception) -> None:
+        if sys.version_info >= (3, 11):
+            raise ExceptionGroup("outer", [ExceptionGroup("inner", errors)])  # noqa: F821
+
+    @worker.processor
+    def fail(ctx: taskd.Context) -> None:
+        with pytest.raises(taskd.StepFailed):
+            ctx.step("step", lambda key: group(taskd.NonRetryable("in a step")))
+        try:
+            ctx.wait_for("go")
+        except taskd.Cancelled as error:
+            group(error)
+        group(KeyError(), taskd.NonRetryable("for good"))
+
+    with worker:
+        final, cancelled = (client.submit(app, "fail", attempts_max=2, delays=[0.001]) for _ in range(2))
+        client.signal(final, "go")
+        with pytest.raises(taskd.RunFailed, match="for good"):
+            client.result(final)
+        assert client.get(final).attempt == 1
+        until(lambda: "go" in (client.get(cancelled).waits_for or ""))
+        client.cancel(cancelled)
+        with pytest.raises(taskd.RunFailed, match="is CANCELLED") as raised:
+            client.result(cancelled)
+        assert "ExceptionGroup" not in str(raised.value)
 
 
 def test_slots(client: taskd.Client, worker: taskd.Worker, app: str) -> None:
@@ -136,12 +185,25 @@ def test_heartbeats_go_on_while_a_function_blocks(server: Taskd, client: taskd.C
 
 
 PROGRAM = """
-import sys, time, taskd
+import asyncio, multiprocessing, os, signal, sys, time, taskd
 worker = taskd.Worker(sys.argv[1], drain_timeout=float(sys.argv[2]))
 @worker.processor
 def work(ctx, ends):
     print("started", flush=True)
     return sys.stdin.readline() if ends else time.sleep(600)
+@worker.processor
+def fork(ctx):
+    child = multiprocessing.get_context("fork").Process(target=signal.raise_signal, args=(signal.SIGTERM,))
+    child.start()
+    child.join()
+    print("child", child.exitcode, flush=True)
+    os.kill(os.getpid(), signal.SIGTERM)
+@worker.processor
+async def thread(ctx):
+    await asyncio.to_thread(lambda: (os.kill(os.getpid(), signal.SIGTERM), time.sleep(600)))
+@worker.processor
+async def leave(ctx):
+    await asyncio.gather(asyncio.to_thread(sys.exit, 3))
 worker.run()
 """
 
@@ -169,6 +231,17 @@ def test_sigterm_drains(server: Taskd, client: taskd.Client, app: str, second_si
     assert server.get(f"/apps/{app}")["workers"] == []
 
 
+@pytest.mark.parametrize(
+    ("processor", "code", "text"),
+    [("fork", 0, "child -15"), ("thread", 0, "handing back 1"), ("leave", 3, "sys.exit:")],
+)
+def test_the_process_ends(server: Taskd, client: taskd.Client, app: str, processor: str, code: int, text: str) -> None:
+    client.submit(app, processor)
+    command, env = [sys.executable, "-c", PROGRAM, app, "0.1"], {**os.environ, "TASKD_HTTP": server.url}
+    ended = subprocess.run(command, env=env, capture_output=True, text=True, timeout=30)
+    assert ended.returncode == code and text in ended.stdout + ended.stderr
+
+
 def test_on_the_loop_of_another_program(server: Taskd, worker: taskd.Worker, app: str) -> None:
     async def main() -> None:
         loop = asyncio.get_running_loop()
@@ -194,21 +267,28 @@ def test_a_refused_login_is_raised(server: Taskd, app: str) -> None:
 
 
 def test_a_restart_of_the_server(server: Taskd, client: taskd.Client, worker: taskd.Worker, app: str) -> None:
-    started, steps = threading.Event(), []
+    started, may_end, steps = threading.Event(), threading.Event(), []
 
     @worker.processor
     def work(ctx: taskd.Context) -> str:
+        overlaps = started.is_set() and not may_end.is_set()
         ctx.step("first", lambda key: steps.append(key))
         if not started.is_set():
             started.set()
-            ctx.stopping.wait(60)
+            may_end.wait(60)
             return "the old execution"
-        return "the new execution"
+        return "an overlap" if overlaps else "the new execution"
 
+    worker.processor(name="other")(lambda ctx: None)
     with worker:
         run_id = client.submit(app, "work")
         assert started.wait(60)
         server.stop(signal.SIGTERM)
+        with pytest.raises(taskd.ResultTimeout, match="unknown"):
+            client.result(run_id, timeout=0.1)
         server.start()
+        until(lambda: len(worker._executions) == 2)
+        client.result(client.submit(app, "other"), timeout=60)
+        may_end.set()
         assert client.result(run_id, timeout=60) == "the new execution"
     assert len(steps) == 1

@@ -174,7 +174,7 @@ class _ResultWait:
 
     def request(self) -> Request:
         wait_ms = math.ceil(1000 * max(0, min(30, self._end - time.monotonic())))
-        return Request("GET", f"{self._path}?waitMs={wait_ms}", repeatable=True)
+        return Request("GET", f"{self._path}?waitMs={wait_ms}", repeatable=True, end=self._end)
 
     def is_over(self, run: Run) -> bool:
         if not run.has_ended:

@@ -12,7 +12,7 @@ from datetime import datetime
 from functools import cached_property
 from typing import TYPE_CHECKING, Any, TypeVar
 
-from ._errors import Interrupted, NonRetryable
+from ._errors import Interrupted
 from ._journal import Journal, value_of
 from ._lease import Lease, RunLogger
 from ._model import Duration, Json, RunOptions, fields_of, time_of
@@ -68,11 +68,8 @@ class Context(_BaseContext):
         if stored is None:
             try:
                 fields = {"result": work(self._journal.key_of(name))}
-            except NonRetryable as error:
-                fields = {"error": str(error)}
-            except Exception:
-                self._journal.release(name)
-                raise
+            except Exception as error:
+                fields = self._journal.fail(name, error)
             stored = self._on_loop(self._journal.store("step", name, fields))
         return value_of(stored)
 
@@ -110,11 +107,8 @@ class AsyncContext(_BaseContext):
                 try:
                     result = work(self._journal.key_of(name))
                     fields = {"result": await result if inspect.isawaitable(result) else result}
-                except NonRetryable as error:
-                    fields = {"error": str(error)}
-                except Exception:
-                    self._journal.release(name)
-                    raise
+                except Exception as error:
+                    fields = self._journal.fail(name, error)
                 stored = await self._journal.store("step", name, fields)
         return value_of(stored)
 

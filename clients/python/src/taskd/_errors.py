@@ -97,3 +97,14 @@ class RetryAfter(Exception):
 
     def __str__(self) -> str:
         return self.message or f"retry after {self.delay}"
+
+
+FINAL = (NonRetryable, StepFailed, WaitTimeout, InvalidRequest)
+
+
+def cause_of(error: BaseException | None) -> BaseException | None:
+    """Returns the error that decides: of an exception group, a final one first, and `Cancelled` last."""
+    members = getattr(error, "exceptions", None)  # Python 3.10 has no class for groups.
+    causes = map(cause_of, members) if isinstance(members, tuple) else ()
+    kinds = (FINAL, RetryAfter)
+    return max(causes, key=lambda e: [*(isinstance(e, k) for k in kinds), not isinstance(e, Cancelled)], default=error)

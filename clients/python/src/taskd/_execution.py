@@ -3,19 +3,17 @@
 from __future__ import annotations
 
 import asyncio
-import contextlib
-import contextvars
 import inspect
-import threading
 import traceback
 from collections.abc import Callable
 from typing import Any
 
 from ._context import AsyncContext, Context
-from ._errors import Cancelled, InvalidRequest, NonRetryable, NotFound, RetryAfter, StepFailed, TaskdError, WaitTimeout
+from ._errors import FINAL, Cancelled, InvalidRequest, NotFound, RetryAfter, TaskdError, cause_of
 from ._journal import Journal
 from ._lease import Lease, logger
 from ._model import Json, milliseconds
+from ._threads import start_daemon
 
 _ERROR_LENGTH_MAX = 4_000
 _STOP_GRACE = 10
@@ -31,7 +29,11 @@ async def execute(lease: Lease, processor: Callable[..., Any]) -> None:
     if inspect.iscoroutinefunction(processor):
         result, error = await _in_task(lease, lambda: processor(AsyncContext(lease, journal), *args, **kwargs))
     else:
-        result, error = await _in_thread(lease, lambda: processor(Context(lease, journal), *args, **kwargs))
+        wraps_async = inspect.iscoroutinefunction(inspect.unwrap(processor, stop=inspect.iscoroutinefunction))
+        context = (AsyncContext if wraps_async else Context)(lease, journal)
+        result, error = await _in_thread(lease, lambda: processor(context, *args, **kwargs))
+        if wraps_async and inspect.isawaitable(result):
+            result, error = await _in_task(lease, lambda: result)
     await journal.close()
     await lease.close_log()
     if lease.is_abandoned:
@@ -52,19 +54,19 @@ async def execute(lease: Lease, processor: Callable[..., Any]) -> None:
 
 
 def _report(lease: Lease, result: Any, error: BaseException | None) -> Json:
-    run = lease.run
-    if error is None or (run["isCancelled"] and isinstance(error, Cancelled)):
+    run, cause = lease.run, cause_of(error)
+    if error is None or (run["isCancelled"] and isinstance(cause, Cancelled)):
         return {"result": result}
-    if lease.stopping.is_set() and isinstance(error, asyncio.CancelledError):
+    if lease.stopping.is_set() and isinstance(cause, asyncio.CancelledError):
         logger.info("run %s has stopped: %s", run["id"], lease.why)
         return {"error": lease.why}
     logger.warning("run %s of %s has failed at attempt %d", run["id"], run["processor"], run["attempt"], exc_info=error)
     text = "".join(traceback.format_exception(error)).rstrip()
     if len(text) > _ERROR_LENGTH_MAX:  # The server keeps the start of a long text, but the message is at its end.
         text = f"{''.join(traceback.format_exception_only(error))[:1_000].rstrip()}\n…{text[-2_900:]}"
-    if isinstance(error, RetryAfter):
-        return {"error": text, "retryAfterMs": max(0, milliseconds(error.delay))}
-    return {"error": text, "final": isinstance(error, NonRetryable | StepFailed | WaitTimeout | InvalidRequest)}
+    if isinstance(cause, RetryAfter):
+        return {"error": text, "retryAfterMs": max(0, milliseconds(cause.delay))}
+    return {"error": text, "final": isinstance(cause, FINAL)}
 
 
 async def _in_task(lease: Lease, call: Callable[[], Any]) -> Outcome:
@@ -81,16 +83,12 @@ async def _in_task(lease: Lease, call: Callable[[], Any]) -> Outcome:
 
 
 async def _in_thread(lease: Lease, call: Callable[[], Any]) -> Outcome:
-    ended: asyncio.Future[Outcome] = lease.loop.create_future()
-
-    def guarded() -> None:
-        outcome: Outcome
+    def guarded() -> Outcome:
         try:
-            outcome = call(), None
+            lease.check()
+            return call(), None
         except BaseException as error:
-            outcome = None, error
-        with contextlib.suppress(RuntimeError):  # The thread can outlive the loop.
-            lease.loop.call_soon_threadsafe(lambda: None if ended.done() else ended.set_result(outcome))
+            return None, error
 
     def warn() -> None:
         if not ended.done():
@@ -98,7 +96,5 @@ async def _in_thread(lease: Lease, call: Callable[[], Any]) -> Outcome:
             logger.warning(text, lease.run["id"], lease.why)
 
     lease.on_stop = lambda: lease.loop.call_later(_STOP_GRACE, warn)
-    # A daemon thread doesn't keep the process alive after the drain, as a thread of an executor would.
-    name = f"taskd run {lease.run['id']}"
-    threading.Thread(target=contextvars.copy_context().run, args=(guarded,), name=name, daemon=True).start()
+    ended: asyncio.Future[Outcome] = asyncio.wrap_future(start_daemon(f"taskd run {lease.run['id']}", guarded))
     return await ended

@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 import base64
 import ipaddress
+import math
 import os
 import random
 import ssl
@@ -22,6 +23,7 @@ from ._errors import (
     NotAllowed,
     NotFound,
     OutcomeUnknown,
+    ResultTimeout,
     TaskdError,
     Unavailable,
 )
@@ -52,6 +54,8 @@ class Request:
     """A second request does no harm, even if the first one has arrived."""
     timeout: float = 40
     """Seconds to wait for the answer. The server holds a request for up to 30."""
+    end: float = math.inf
+    """When `ResultTimeout` ends the tries, by `time.monotonic`. An open request gets 2 s more."""
 
 
 def path_of(*segments: str) -> str:
@@ -91,12 +95,13 @@ class Server:
             self._headers["Authorization"] = f"Bearer {token}"
 
     def build(self, request: Request) -> httpx.Request:
+        timeout = min(request.timeout, max(0, request.end - time.monotonic()) + 2)
         return httpx.Request(
             request.method,
             f"{self.address}/api/v1{request.path}",
             headers=self._headers,
             content=None if request.body is None else encode(request.body),
-            extensions={"timeout": httpx.Timeout(request.timeout, connect=min(5, request.timeout)).as_dict()},
+            extensions={"timeout": httpx.Timeout(timeout, connect=min(5, timeout)).as_dict()},
         )
 
     def error_of(self, failure: httpx.RequestError) -> TaskdError:
@@ -137,7 +142,7 @@ def _is_loopback(host: str) -> bool:
 
 class _Retries:
     def __init__(self, request: Request, retry_for: float) -> None:
-        self._repeatable = request.repeatable
+        self._request = request
         self._retry_for = retry_for
         self._end: float | None = None
         self._pause = 0.1
@@ -145,13 +150,15 @@ class _Retries:
 
     def pause_after(self, error: TaskdError, response: httpx.Response | None) -> float:
         """Returns the seconds before the next try, or raises `error` if there is none."""
-        if not (isinstance(error, Unavailable) or (self._repeatable and isinstance(error, OutcomeUnknown))):
+        if not (isinstance(error, Unavailable) or (self._request.repeatable and isinstance(error, OutcomeUnknown))):
             raise error
         if isinstance(error, OutcomeUnknown):
             self._unknown = error
         now = time.monotonic()
+        if now >= self._request.end:
+            raise ResultTimeout(f"the timeout has passed, and the run's state is unknown: {error}")
         if self._end is None:
-            self._end = now + self._retry_for
+            self._end = min(now + self._retry_for, self._request.end)
         if now >= self._end:
             # `Unavailable` promises that nothing was changed, which is not known once an answer was lost.
             raise self._unknown or error
@@ -167,11 +174,11 @@ class Http:
         self.transport = httpx.HTTPTransport(verify=server.tls, limits=_LIMITS)
 
     def send(self, request: Request, retry_for: float) -> Any:
-        built, retries = self._server.build(request), _Retries(request, retry_for)
+        retries = _Retries(request, retry_for)
         while True:
             response = None
             try:
-                response = self.transport.handle_request(built)
+                response = self.transport.handle_request(self._server.build(request))
                 response.read()
                 return self._server.value_of(response)
             except httpx.RequestError as failure:
@@ -187,11 +194,11 @@ class AsyncHttp:
         self.transport = httpx.AsyncHTTPTransport(verify=server.tls, limits=_LIMITS)
 
     async def send(self, request: Request, retry_for: float) -> Any:
-        built, retries = self._server.build(request), _Retries(request, retry_for)
+        retries = _Retries(request, retry_for)
         while True:
             response = None
             try:
-                response = await self.transport.handle_async_request(built)
+                response = await self.transport.handle_async_request(self._server.build(request))
                 await response.aread()
                 return self._server.value_of(response)
             except httpx.RequestError as failure:

@@ -13,11 +13,13 @@ from ._errors import (
     Cancelled,
     Interrupted,
     InvalidRequest,
+    NonRetryable,
     NotFound,
     OutcomeUnknown,
     StepFailed,
     Unavailable,
     WaitTimeout,
+    cause_of,
 )
 from ._lease import Lease, logger
 from ._model import Json
@@ -63,9 +65,12 @@ class Journal:
         # A step is waiting if a Node.js worker has stored a failed try.
         return None if stored is None or (kind == "step" and stored["state"] == "waiting") else stored
 
-    def release(self, name: str) -> None:
-        """Lets the processor try a step again whose function has raised an error."""
+    def fail(self, name: str, error: Exception) -> Json:
+        """Returns what to store for `NonRetryable`. Raises other errors, and lets the processor try the step again."""
+        if isinstance(cause := cause_of(error), NonRetryable):
+            return {"error": str(cause)}
         self._used.discard(name)
+        raise error
 
     async def store(self, kind: str, name: str, fields: Json) -> Json:
         # Finished work is stored even if the run is being stopped, so that it is not repeated and can be undone.

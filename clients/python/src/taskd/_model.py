@@ -8,8 +8,10 @@ import math
 import re
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
-from datetime import datetime, timedelta
+from datetime import date, datetime, timedelta
+from decimal import Decimal
 from typing import Any, Literal, TypeAlias, TypedDict
+from uuid import UUID
 
 from ._errors import InvalidRequest
 
@@ -179,7 +181,9 @@ def encode(body: Json) -> bytes:
     return data
 
 
-def _plain(value: object) -> Json:
+def _plain(value: object) -> Json | str:
+    if isinstance(value, date | Decimal | UUID):
+        return value.isoformat() if isinstance(value, date) else str(value)
     if dataclasses.is_dataclass(value) and not isinstance(value, type):
         return dataclasses.asdict(value)
     raise TypeError(f"convert the {type(value).__name__} to a string, number, list, dict or dataclass")

@@ -5,10 +5,10 @@ from __future__ import annotations
 import asyncio
 import contextlib
 import logging
+import os
 import signal
 import socket
-import threading
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Coroutine, Sequence
 from concurrent.futures import FIRST_COMPLETED, Future, wait
 from typing import TYPE_CHECKING, Any, TypeVar, overload
 
@@ -17,6 +17,7 @@ from ._execution import execute
 from ._http import AsyncHttp, Request, Server, path_of
 from ._lease import Lease, logger
 from ._model import Duration, Json, milliseconds, seconds
+from ._threads import DaemonExecutor, start_daemon
 
 if TYPE_CHECKING:
     from typing_extensions import Self
@@ -94,6 +95,11 @@ class Worker:
         Sets up logging to standard error, unless the program has configured it.
         """
         logging.basicConfig(level=logging.INFO, format="%(asctime)s %(levelname)s %(name)s: %(message)s")
+        previous = {each: signal.getsignal(each) for each in (signal.SIGTERM, signal.SIGINT)}
+
+        def restore() -> None:
+            while previous:
+                signal.signal(*previous.popitem())
 
         async def main() -> None:
             serving = asyncio.create_task(self.serve())
@@ -101,15 +107,17 @@ class Worker:
             def stop(*_: object) -> None:
                 serving.get_loop().call_soon_threadsafe(serving.cancel if self._draining.is_set() else self.drain)
 
-            previous = {each: signal.signal(each, stop) for each in (signal.SIGTERM, signal.SIGINT)}
+            for each in previous:
+                signal.signal(each, stop)
             try:
                 with contextlib.suppress(asyncio.CancelledError):
                     await serving
             finally:
-                for each, handler in previous.items():
-                    signal.signal(each, handler)
+                restore()
 
-        asyncio.run(main())
+        if hasattr(os, "register_at_fork"):  # With these handlers, a child of `multiprocessing` would ignore SIGTERM.
+            os.register_at_fork(after_in_child=restore)
+        _run_loop(main)
 
     async def serve(self) -> None:
         """Works on the current event loop until `drain` has finished. Cancel it to hand the runs back at once.
@@ -143,16 +151,7 @@ class Worker:
 
     def __enter__(self) -> Self:
         """Works in a background thread, and drains at the end of the block. Returns when the worker has logged in."""
-        self._ended: Future[None] = Future()
-
-        def work() -> None:
-            try:
-                asyncio.run(self.serve())
-                self._ended.set_result(None)
-            except BaseException as error:
-                self._ended.set_exception(error)
-
-        threading.Thread(target=work, name="taskd worker", daemon=True).start()
+        self._ended = start_daemon("taskd worker", lambda: _run_loop(self.serve))
         wait([self._ready, self._ended], return_when=FIRST_COMPLETED)
         if self._ended.done():
             self._ended.result()
@@ -216,9 +215,17 @@ class Worker:
             self._is_taking = False
         for run in answer["runs"] if session == self._session else ():
             lease = Lease(self._http, session, run)
-            task = asyncio.create_task(execute(lease, self._processors[run["processor"]]))
+            task = asyncio.create_task(self._execute(lease, dict(self._executions)))
             self._executions[task] = lease
             task.add_done_callback(self._executions.pop)
+
+    async def _execute(self, lease: Lease, earlier: dict[asyncio.Task[None], Lease]) -> None:
+        # The server doesn't count the functions of a lost session, which may still execute, even for this very run.
+        while len(earlier) >= self._slots or any(each.run["id"] == lease.run["id"] for each in earlier.values()):
+            _, pending = await asyncio.wait(earlier, return_when=asyncio.FIRST_COMPLETED)
+            earlier = {task: earlier[task] for task in pending}
+        earlier.clear()  # Otherwise each execution would keep all those before it in memory.
+        await execute(lease, self._processors[lease.run["processor"]])
 
     async def _send_heartbeats(self) -> None:
         while True:
@@ -271,3 +278,16 @@ class Worker:
             logger.warning("could not log out: %s", error)
         finally:
             await self._http.transport.aclose()
+
+
+def _run_loop(work: Callable[[], Coroutine[Any, Any, None]]) -> None:
+    async def main() -> None:
+        with contextlib.closing(DaemonExecutor()) as executor:
+            asyncio.get_running_loop().set_default_executor(executor)
+            await work()
+
+    try:
+        asyncio.run(main())
+    except SystemExit:
+        logger.exception("the worker has ended, because a task has called sys.exit: raise an exception instead")
+        raise
