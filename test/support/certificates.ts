@@ -32,7 +32,10 @@ export class TestAuthority {
   }
 
   static async create(): Promise<TestAuthority> {
-    const isAuthority = [new x509.BasicConstraintsExtension(true, undefined, true)];
+    const isAuthority = [
+      new x509.BasicConstraintsExtension(true, undefined, true),
+      new x509.KeyUsagesExtension(x509.KeyUsageFlags.keyCertSign, true),
+    ];
     const root = await issue('test root', undefined, isAuthority, {});
     return new TestAuthority(root, await issue('test intermediate', root, isAuthority, {}));
   }
@@ -70,7 +73,12 @@ async function issue(
     signingAlgorithm: algorithm,
     notBefore: new Date(Date.now() + from * dayMs),
     notAfter: new Date(Date.now() + to * dayMs),
-    extensions,
+    // From 3.13 on, Python refuses a chain without key identifiers.
+    extensions: [
+      ...extensions,
+      await x509.SubjectKeyIdentifierExtension.create(keys.publicKey),
+      await x509.AuthorityKeyIdentifierExtension.create((issuer?.keys ?? keys).publicKey),
+    ],
   });
   return { certificate, keys };
 }

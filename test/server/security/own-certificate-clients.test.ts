@@ -105,7 +105,7 @@ t.test('new connections get a new certificate, and open ones stay', async (t) =>
   const other = await TestAuthority.create();
   const { chain, key } = await other.issue();
   renew({ ...keeper.identity, own: { certificate: chain, key } });
-  await t.rejects(connect(t, address, { token, authority: root }), { message: /its certificate is refused/ });
+  await t.rejects(connect(t, address, { token, authority: root }), { message: /does not know the authority/ });
   writeFileSync(join(folder, 'other.pem'), other.root);
   await connect(t, address, { token, authority: join(folder, 'other.pem') });
   await connect(t, address, { token, authority });
