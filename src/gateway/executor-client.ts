@@ -26,7 +26,10 @@ export class ExecutorClient {
   readonly #headers: http.OutgoingHttpHeaders;
   readonly #lookup: LookupFunction;
   readonly #scheme: typeof http | typeof https;
-  /** Only for polls. A reused connection may have been closed, which would leave the outcome of other calls unclear. */
+  /**
+   * Only for `/log`. A reused connection may have been closed, which would leave the outcome of other calls unclear. And
+   * if processes share an address, it would take all probes to the same one, which may not have the attempt.
+   */
   readonly #agent: http.Agent;
 
   constructor(clock: Clock, base: URL, token: string, lookup: LookupFunction) {
@@ -41,7 +44,7 @@ export class ExecutorClient {
   /** Never rejects. */
   call(name: CallName, body: object): Promise<Answer> {
     return new Promise((resolve) => {
-      const agent = name === 'log' || name === 'idleBeat' ? this.#agent : false;
+      const agent = name === 'log' ? this.#agent : false;
       const options = { method: 'POST', headers: this.#headers, agent, lookup: this.#lookup, ...addressAttempts() };
       const request = this.#scheme.request(new URL(name, this.#base), options);
       let isConnected = false;

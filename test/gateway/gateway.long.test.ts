@@ -124,9 +124,14 @@ t.test('gateways', async (t) => {
     const { id } = await client.runs.submit('xxl-c', { processor: 'mail', retry: { attemptsMax: 1 } });
     await logged(/may not have received a run.*not the JSON/);
     await executor.next('idleBeat');
-    executor.busy.clear();
+    const sockets: unknown[] = [];
+    executor.answers.idleBeat = (response) => {
+      sockets.push(response.socket);
+      response.end('{"code":200}');
+    };
     t.match(await client.runs.result(id), { state: 'DEAD' });
     await logged(/an attempt is lost.*may have been restarted/);
+    t.equal(new Set(sockets).size, sockets.length, 'each probe has its own connection');
     t.equal(executor.calls.run!.length, 1);
   });
 
