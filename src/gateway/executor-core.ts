@@ -66,6 +66,8 @@ interface Entry {
   /** Infinite while a probe is in flight. */
   probeAtMs: number;
   idleProbes: number;
+  /** Probes in a row that said neither idle nor busy. */
+  failedProbes: number;
 }
 
 export class ExecutorCore<K> {
@@ -137,7 +139,7 @@ export class ExecutorCore<K> {
 
   #add(key: K, jobId: number, phase: Entry['phase']): void {
     const times = { killAtMs: undefined, heldUntilMs: Number.NEGATIVE_INFINITY, probeAtMs: Number.NEGATIVE_INFINITY };
-    this.#entries.set(key, { jobId, phase, isCalling: false, idleProbes: 0, ...times });
+    this.#entries.set(key, { jobId, phase, isCalling: false, idleProbes: 0, failedProbes: 0, ...times });
   }
 
   /** Call this before sending `/run`. */
@@ -174,6 +176,7 @@ export class ExecutorCore<K> {
     const entry = this.#entries.get(key);
     if (entry === undefined) return;
     entry.probeAtMs = nowMs + this.#waits.probeMs;
+    entry.failedProbes = outcome === 'unclear' || outcome === 'unsent' ? entry.failedProbes + 1 : 0;
     if (outcome === 'yes' || outcome === 'refused') entry.idleProbes++;
     else if (outcome === 'no') entry.idleProbes = 0;
   }
@@ -209,7 +212,7 @@ export class ExecutorCore<K> {
       if (entry.phase === 'forgotten' && nowMs >= entry.heldUntilMs) this.#entries.delete(key);
       if (entry.phase !== 'running') continue;
       // Without a scheduler, no gateway can store a callback, so the executor's repetitions fail too.
-      if (!isHeld(key)) entry.idleProbes = 0;
+      if (!isHeld(key)) entry.idleProbes = entry.failedProbes = 0;
       else {
         const effect = this.#effectOf(key, entry, nowMs);
         if (effect !== undefined) effects.push(effect);
@@ -224,10 +227,11 @@ export class ExecutorCore<K> {
       entry.isCalling = true;
       return { kind: 'kill', key, jobId: entry.jobId };
     }
-    if (this.#isSilent || (entry.idleProbes - 1) * probeMs >= callbackMs) {
+    const isSilent = this.#isSilent || entry.failedProbes * probeMs >= silentMs;
+    if (isSilent || (entry.idleProbes - 1) * probeMs >= callbackMs) {
       this.finished(key);
-      const why = this.#isSilent
-        ? `the executor has not answered for ${silentMs} ms`
+      const why = isSilent
+        ? `the executor has not answered ${this.#isSilent ? '/beat' : '/idleBeat'} for ${silentMs} ms`
         : `the executor doesn't have the attempt, and has sent no callback for ${callbackMs} ms: it may have been restarted`;
       return { kind: 'lost', key, why };
     }

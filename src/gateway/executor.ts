@@ -22,6 +22,7 @@ import type { Warnings } from './warnings.js';
 import {
   decodeNote,
   encodeNote,
+  failure,
   isBusy,
   lacksHandler,
   logIdOf,
@@ -293,7 +294,12 @@ export class Executor {
     } else if (effect.kind === 'kill') {
       this.#core.killed(effect.key, outcome, clock.monotonicMs());
       if (outcome !== 'yes') this.#warn('an executor has not confirmed a kill', answer.message, effect.key);
-    } else this.#core.probed(effect.key, outcome, clock.monotonicMs());
+    } else {
+      // Only the code 500 means busy. A 404, for example, says nothing about the attempt.
+      const probe = answer.kind === 'reply' && outcome === 'no' && answer.code !== failure ? 'unclear' : outcome;
+      this.#core.probed(effect.key, probe, clock.monotonicMs());
+      if (probe === 'unclear') this.#warn("an executor doesn't say whether an attempt runs", answer.message, effect.key);
+    }
     this.#step();
   }
 

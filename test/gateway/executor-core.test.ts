@@ -80,6 +80,7 @@ t.test('when an attempt is lost', async (t) => {
   t.equal(after('yes', 'yes'), 46_000, 'restarted');
   t.equal(after('refused', 'refused'), 46_000, 'dead');
   t.equal(after('unclear', 'unclear'), silentMs - probeMs + 1_000, 'silent');
+  t.equal(after('yes', 'unclear'), silentMs + 1_000, 'only its probes fail');
   t.equal(after('no', 'no'), silentMs - probeMs + 1_000, 'its token has changed');
   t.equal(after('yes', 'yes', 100_000), 1_600_000, 'pauses of the gateway are not counted');
 });

@@ -153,6 +153,16 @@ t.test('gateways', async (t) => {
     await logged(/has left/);
   });
 
+  await t.test('an attempt is lost if its probes get a 404', async (t) => {
+    const { url, logged } = await open(t, { probeMs: 10, silentMs: 300 });
+    const executor = await executorAt(t, url, 'xxl-g');
+    executor.answers.idleBeat = (response) => response.writeHead(404).end();
+    await client.runs.submit('xxl-g', { processor: 'mail', retry: { attemptsMax: 1 } });
+    while (executor.calls.run!.length === 0) await executor.register(url, 'xxl-g');
+    await logged(/doesn't say whether an attempt runs.*404/);
+    await logged(/an attempt is lost.*idleBeat/);
+  });
+
   await t.test('bad input is named in the log, and harms nothing', async (t) => {
     const { url, lines, logged } = await open(t);
     const executor = await executorAt(t, url, 'xxl-e');
