@@ -12,6 +12,7 @@
  * - A kill waits for the answer of `/run`, so that it can't arrive first.
  * - `/run` is never repeated. After an unclear outcome, the attempt is probed like any other.
  * - Only the gateway that holds the executor's session kills and probes. Another one may have given the id away.
+ * - Only a gateway that the executor calls starts attempts. Any other gives up the session, so that such a one gets it.
  * - Waits for the executor count calls, not time. A pause of the gateway therefore loses nothing.
  */
 import { crc32 } from '../base/crc32.js';
@@ -25,7 +26,7 @@ export interface Waits {
   readonly searchMs: number;
   /** An idle attempt is lost after this long. It must exceed the 30 s after which executors repeat a callback. */
   readonly callbackMs: number;
-  /** An executor that doesn't answer for this long has left. */
+  /** An executor that doesn't answer for this long has left. One that doesn't call for this long gets no runs. */
   readonly silentMs: number;
 }
 
@@ -68,6 +69,8 @@ interface Entry {
   idleProbes: number;
   /** Probes in a row that said neither idle nor busy. */
   failedProbes: number;
+  /** Probes in a row that said busy. */
+  busyProbes: number;
 }
 
 export class ExecutorCore<K> {
@@ -79,13 +82,15 @@ export class ExecutorCore<K> {
   #refusedBeats = 0;
   #isReachable = false;
   #isRemoved = false;
+  /** Undefined unless the executor has called this gateway within `silentMs`. */
+  #heardMs: number | undefined;
 
   constructor(waits: Waits) {
     this.#waits = waits;
   }
 
   get mayStart(): boolean {
-    return this.#isReachable && !this.#isRemoved;
+    return this.#isReachable && this.#heardMs !== undefined && !this.#isRemoved;
   }
 
   /** True while an attempt is between `reserve` and the answer of `/run`, or a kill is in flight. */
@@ -98,7 +103,18 @@ export class ExecutorCore<K> {
   }
 
   get hasLeft(): boolean {
+    if (this.#heardMs === undefined) return [...this.#entries.values()].every((entry) => this.#mayHandOver(entry));
     return this.#entries.size === 0 && (this.#isRemoved || this.#isSilent || this.#refusedBeats >= refusalsMax);
+  }
+
+  /**
+   * The next gateway counts from zero, and delays timeouts by `callbackMs`. So only an attempt that has been busy for
+   * longer is handed over. Otherwise it might pass from one gateway to the next, and never end.
+   */
+  #mayHandOver({ phase, isCalling, killAtMs, busyProbes }: Entry): boolean {
+    const { probeMs, callbackMs } = this.#waits;
+    const isSteady = this.#isReachable && (busyProbes - 2) * probeMs > callbackMs;
+    return isSteady && phase === 'running' && !isCalling && killAtMs === undefined;
   }
 
   get #isSilent(): boolean {
@@ -109,7 +125,13 @@ export class ExecutorCore<K> {
     return [...this.#entries.keys()];
   }
 
-  registered(): void {
+  /** The executor has sent this gateway a callback. */
+  heard(nowMs: number): void {
+    this.#heardMs = nowMs;
+  }
+
+  registered(nowMs: number): void {
+    this.heard(nowMs);
     this.#isRemoved = false;
     this.#refusedBeats = 0;
     if (!this.#isReachable) this.#beatAtMs = Number.NEGATIVE_INFINITY;
@@ -139,7 +161,7 @@ export class ExecutorCore<K> {
 
   #add(key: K, jobId: number, phase: Entry['phase']): void {
     const times = { killAtMs: undefined, heldUntilMs: Number.NEGATIVE_INFINITY, probeAtMs: Number.NEGATIVE_INFINITY };
-    this.#entries.set(key, { jobId, phase, isCalling: false, idleProbes: 0, failedProbes: 0, ...times });
+    this.#entries.set(key, { jobId, phase, isCalling: false, idleProbes: 0, failedProbes: 0, busyProbes: 0, ...times });
   }
 
   /** Call this before sending `/run`. */
@@ -176,6 +198,7 @@ export class ExecutorCore<K> {
     const entry = this.#entries.get(key);
     if (entry === undefined) return;
     entry.probeAtMs = nowMs + this.#waits.probeMs;
+    entry.busyProbes = outcome === 'no' ? entry.busyProbes + 1 : 0;
     entry.failedProbes = outcome === 'unclear' || outcome === 'unsent' ? entry.failedProbes + 1 : 0;
     if (outcome === 'yes' || outcome === 'refused') entry.idleProbes++;
     else if (outcome === 'no') entry.idleProbes = 0;
@@ -203,6 +226,7 @@ export class ExecutorCore<K> {
   /** Returns what to do now, and frees the ids that may be used again. `isHeld`: see `WorkerDriver.holds`. */
   next(nowMs: number, isHeld: (key: K) => boolean): Effect<K>[] {
     const effects: Effect<K>[] = [];
+    if (this.#heardMs !== undefined && nowMs - this.#heardMs >= this.#waits.silentMs) this.#heardMs = undefined;
     if (this.#beatSentMs === undefined && nowMs >= this.#beatAtMs) {
       this.#beatSentMs = nowMs;
       effects.push({ kind: 'beat' });

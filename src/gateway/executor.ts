@@ -91,8 +91,12 @@ export class Executor {
   }
 
   registered(): void {
-    this.#core.registered();
+    this.#core.registered(this.#deps.clock.monotonicMs());
     this.#step();
+  }
+
+  calledBack(): void {
+    this.#core.heard(this.#deps.clock.monotonicMs());
   }
 
   removed(): void {
@@ -102,7 +106,8 @@ export class Executor {
 
   /** Adopts the executor's attempts even if it doesn't answer, because otherwise they would not end. */
   orphaned(): void {
-    this.#staysUntilMs = this.#deps.clock.monotonicMs() + 2 * this.#deps.waits.probeMs;
+    const { clock, waits } = this.#deps;
+    this.#staysUntilMs = clock.monotonicMs() + waits.searchMs + waits.probeMs;
     this.#attach();
     this.#step();
   }

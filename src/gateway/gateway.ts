@@ -209,11 +209,16 @@ export class Gateway {
   async #calledBack(callback: Callback, peer: string): Promise<void> {
     const { logId } = callback;
     const report = reportOf(callback);
-    if (await this.executors.find((executor) => executor.has(logId))?.report(logId, report)) return;
+    const watcher = this.executors.find((executor) => executor.has(logId));
+    watcher?.calledBack();
+    if (await watcher?.report(logId, report)) return;
     const lease = leaseOf(logId);
     const found = lease && (await this.#leases.find(lease.shard, lease.token));
-    if (found !== undefined) await this.#leases.report(found, report);
-    else this.#warnings.warn('a callback is ignored, because its attempt is unknown or has ended', peer, { logId });
+    if (found === undefined) {
+      return this.#warnings.warn('a callback is ignored, because its attempt is unknown or has ended', peer, { logId });
+    }
+    this.#executors.get(keyOf({ app: found.app, address: found.workerId }))?.executor.calledBack();
+    await this.#leases.report(found, report);
   }
 }
 

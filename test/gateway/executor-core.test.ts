@@ -87,6 +87,7 @@ t.test('when an attempt is lost', async (t) => {
 
 t.test('a removed executor gets no attempts, and leaves after its last one', async (t) => {
   const core = sending();
+  core.registered(0);
   kinds(core, 0);
   core.beaten('yes');
   core.ran('a', 'yes', 0);
@@ -96,6 +97,22 @@ t.test('a removed executor gets no attempts, and leaves after its last one', asy
   core.forget('a');
   kinds(core, 0);
   t.ok(core.hasLeft);
-  core.registered();
+  core.registered(0);
   t.same([core.mayStart, core.hasLeft], [true, false]);
+});
+
+t.test("an executor that doesn't call gets no attempts, and only steady ones are handed over", async (t) => {
+  const core = sending();
+  core.ran('a', 'yes', 0);
+  kinds(core, 0);
+  core.beaten('yes');
+  t.same([core.mayStart, core.hasLeft], [false, false], 'it has never called');
+  core.registered(0);
+  t.equal(lostAt(core, 'yes', 'no'), undefined);
+  t.same([core.mayStart, core.hasLeft], [false, true], 'its calls have stopped');
+  core.probed('a', 'yes', 0);
+  t.notOk(core.hasLeft, 'the attempt may be lost soon');
+  core.heard(3_600_000);
+  kinds(core, 3_600_000 + silentMs - 1);
+  t.ok(core.mayStart);
 });

@@ -106,6 +106,7 @@ t.test('gateways', async (t) => {
     t.match(await Promise.all(runs.map(({ id }) => client.runs.result(id))), [{ value: 'one' }, { value: 'two' }]);
     t.same([executor.calls.run!.length, executor.calls.kill!.length], [2, 0]);
 
+    await executor.register(third.url, 'xxl-b');
     const unwanted = await client.jobs.run('xxl-b', 'report');
     const three = await executor.next('run');
     await client.runs.cancel(unwanted.id);
@@ -161,6 +162,18 @@ t.test('gateways', async (t) => {
     while (executor.calls.run!.length === 0) await executor.register(url, 'xxl-g');
     await logged(/doesn't say whether an attempt runs.*404/);
     await logged(/an attempt is lost.*idleBeat/);
+  });
+
+  await t.test('the session moves to the gateway that gets the registrations', async (t) => {
+    const [first, second] = [await open(t, { silentMs: 300, callbackMs: 60 }), await open(t)];
+    const executor = await executorAt(t, first.url, 'xxl-h');
+    const { id } = await client.runs.submit('xxl-h', { processor: 'mail' });
+    while (executor.calls.run!.length === 0) await executor.register(first.url, 'xxl-h');
+    await executor.register(second.url, 'xxl-h');
+    await second.logged(/serves an executor/);
+    await executor.finish(second.url, await executor.next('run'), 200);
+    t.match(await client.runs.result(id), { state: 'SUCCEEDED' });
+    t.equal(executor.calls.run!.length, 1);
   });
 
   await t.test('bad input is named in the log, and harms nothing', async (t) => {
