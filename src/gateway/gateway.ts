@@ -52,6 +52,8 @@ export class Gateway {
   readonly #leases: AdoptedLeases;
   readonly #executors = new Map<string, Entry>();
   readonly #leaving = new Set<Promise<void>>();
+  /** By app: the workers that the last search has listed. */
+  #listed = new Map<string, ReadonlySet<string>>();
   #search: Timer | undefined;
   #isConnected = false;
   #isClosed = false;
@@ -102,7 +104,9 @@ export class Gateway {
         try {
           const apps = await this.#client.apps.list();
           this.#isConnected = true;
-          await inParallel(apps, parallelApps, ({ name }) => this.#adoptOrphans(name));
+          const listed = new Map<string, ReadonlySet<string>>();
+          await inParallel(apps, parallelApps, ({ name }) => this.#searchIn(name, listed));
+          this.#listed = listed;
           resolve();
         } catch (error) {
           this.#isConnected = false;
@@ -125,10 +129,17 @@ export class Gateway {
     await Promise.all([this.#client.close(), this.#leases.close()]);
   }
 
-  async #adoptOrphans(app: string): Promise<void> {
+  /** Adopts the app's orphans, and adds its workers to `listed`. */
+  async #searchIn(app: string, listed: Map<string, ReadonlySet<string>>): Promise<void> {
     const stats = await this.#client.apps.stats(app).catch((error) => this.#cannotSearch(app, error));
+    const before = this.#listed.get(app);
+    const listing = stats ? new Set(stats.workers.map(({ workerId }) => workerId)) : before;
+    if (listing !== undefined) listed.set(app, listing);
     for (const { workerId: address, isOrphaned } of stats?.workers ?? []) {
-      if (!isOrphaned) continue;
+      if (!isOrphaned) {
+        if (!before?.has(address)) this.#appeared({ app, address });
+        continue;
+      }
       try {
         const entry = await this.#admit({ app, address });
         entry.executor.orphaned();
@@ -136,6 +147,19 @@ export class Gateway {
       } catch (error) {
         this.#warnings.warn("an orphaned executor can't be adopted", address, { error: (error as Error).message });
       }
+    }
+  }
+
+  /**
+   * An address has joined an app, perhaps at another gateway, which then also got the old app's removal.
+   * If the old app still has the address, its next registration undoes this.
+   */
+  #appeared(registration: Registration): void {
+    const href = baseOf(registration.address)?.href;
+    if (href === undefined) return;
+    const own = this.#executors.get(keyOf(registration));
+    for (const entry of [...this.#executors.values()]) {
+      if (entry !== own && entry.base.href === href) entry.executor.removed();
     }
   }
 

@@ -176,6 +176,18 @@ t.test('gateways', async (t) => {
     t.equal(executor.calls.run!.length, 1);
   });
 
+  await t.test('an address passes to another app at another gateway', async (t) => {
+    const [first, second] = [await open(t, { searchMs: 50 }), await open(t)];
+    const executor = await executorAt(t, first.url, 'xxl-i');
+    await first.logged(/serves an executor/);
+    await executor.register(second.url, 'xxl-i', 'registryRemove');
+    await executor.register(second.url, 'xxl-j');
+    await first.logged(/has left/);
+    await client.runs.submit('xxl-i', { processor: 'old' });
+    await client.runs.submit('xxl-j', { processor: 'new' });
+    t.match(await executor.next('run'), { executorHandler: 'new' });
+  });
+
   await t.test('bad input is named in the log, and harms nothing', async (t) => {
     const { url, lines, logged } = await open(t);
     const executor = await executorAt(t, url, 'xxl-e');
