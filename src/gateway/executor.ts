@@ -48,6 +48,8 @@ export interface ExecutorDeps {
   readonly waits: Waits;
   readonly client: ExecutorClient;
   createDriver(options: Pick<WorkerDriverOptions, 'mayStart' | 'anyProcessor' | 'adoption'>): WorkerDriver;
+  /** Called before `left` if the cluster refuses the executor. */
+  refused(why: string): void;
   /** Called once, when the executor has left. The caller must then `close` it. */
   left(): void;
 }
@@ -168,6 +170,7 @@ export class Executor {
       () => driver.state === 'working' && logger.info({}, 'this gateway serves an executor'),
       ({ message }: Error) => {
         this.#warn("the cluster refuses an executor: give the gateway's token the right to work in its app", message);
+        this.#deps.refused(message);
         if (!this.#isClosed) this.#deps.left();
       },
     );

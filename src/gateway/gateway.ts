@@ -51,6 +51,8 @@ export class Gateway {
   readonly #client: TaskdClient;
   readonly #leases: AdoptedLeases;
   readonly #executors = new Map<string, Entry>();
+  /** Why the cluster has refused an executor, until that executor is told. */
+  readonly #refusals = new Map<string, string>();
   readonly #leaving = new Set<Promise<void>>();
   /** By app: the workers that the last search has listed. */
   #listed = new Map<string, ReadonlySet<string>>();
@@ -71,7 +73,7 @@ export class Gateway {
     this.#server = new GatewayServer(
       runtime.clock,
       {
-        register: async (registration) => this.#registered(await this.#admit(registration)),
+        register: (registration) => this.#register(registration),
         remove: (registration) => this.#executors.get(keyOf(registration))?.executor.removed(),
         callbacks: (all, peer) => inParallel(all, parallelCallbacks, (each) => this.#calledBack(each, peer)),
       },
@@ -168,10 +170,14 @@ export class Gateway {
     this.#warnings.warn('no scheduler lists the executors; trying again', where, { error: (error as Error).message });
   }
 
-  #registered(entry: Entry): void {
+  async #register(registration: Registration): Promise<void> {
+    const entry = await this.#admit(registration);
     // In a fleet, an address passes from one app to another. The old app's runs must not go there.
     for (const { executor } of this.#othersAt(entry)) executor.removed();
     entry.executor.registered();
+    // Each registration asks the cluster again, and gets the answer to the previous one.
+    const refusal = this.#refusals.get(keyOf(registration));
+    if (this.#refusals.delete(keyOf(registration))) throw new Error(refusal);
   }
 
   #othersAt(entry: Entry): Entry[] {
@@ -218,6 +224,10 @@ export class Gateway {
         // Without prefetch, a run waits at the scheduler, where any free executor can take it.
         const profile = { app, workerId, incarnation: 0, slots, prefetch: 0, processors: new Map() };
         return new WorkerDriver(runtime, link, { ...profile, ...options });
+      },
+      refused: (why) => {
+        if (this.#refusals.size >= executorsMax) this.#refusals.clear();
+        this.#refusals.set(keyOf(registration), `the gateway's token needs the right work:${app}: ${why}`);
       },
       left: () => {
         logger.info({}, 'an executor has left');

@@ -207,8 +207,9 @@ t.test('gateways', async (t) => {
     await post(`${strict.url}/api/callback`, ' '.repeat(17 * 1024 * 1024)).catch(() => {});
     await strict.logged(/the body has more than/);
 
-    await executorAt(t, url, 'forbidden');
+    const forbidden = await executorAt(t, url, 'forbidden');
     await logged(/the cluster refuses an executor/);
+    t.match(await forbidden.register(url, 'forbidden'), { code: 500, msg: /needs the right work:forbidden/ });
     const echoing = await executorAt(t, url, 'xxl-f');
     echoing.answers.beat = (response) => response.end(JSON.stringify({ code: 500, msg: `not ${accessToken}` }));
     await logged(/fails its health check/);
