@@ -10,6 +10,7 @@ import type { Timer } from '../runtime/clock.js';
 import type { Address } from '../runtime/net.js';
 import type { Runtime } from '../runtime/runtime.js';
 import { AdoptedLeases } from '../worker/adopted-leases.js';
+import type { Report } from '../worker/attempts/report.js';
 import { ClusterLink } from '../worker/cluster-link.js';
 import { WorkerDriver } from '../worker/worker-driver.js';
 import { Executor } from './executor.js';
@@ -17,6 +18,7 @@ import { ExecutorClient } from './executor-client.js';
 import { defaultWaits, type Waits } from './executor-core.js';
 import { baseOf, type ExecutorHosts } from './executor-hosts.js';
 import { GatewayServer } from './gateway-server.js';
+import { KeptReports } from './kept-reports.js';
 import { Warnings } from './warnings.js';
 import { type Callback, leaseOf, type Registration, reportOf } from './wire.js';
 
@@ -50,6 +52,7 @@ export class Gateway {
   readonly #server: GatewayServer;
   readonly #client: TaskdClient;
   readonly #leases: AdoptedLeases;
+  readonly #reports: KeptReports;
   readonly #executors = new Map<string, Entry>();
   /** Why the cluster has refused an executor, until that executor is told. */
   readonly #refusals = new Map<string, string>();
@@ -70,6 +73,7 @@ export class Gateway {
       new ClusterNetwork(runtime, servers, { clientId: 'xxl-gateway', kind: 'worker', credentials });
     this.#client = new TaskdClient({}, connect());
     this.#leases = new AdoptedLeases(connect());
+    this.#reports = new KeptReports(runtime.clock, this.#waits.probeMs);
     this.#server = new GatewayServer(
       runtime.clock,
       {
@@ -127,6 +131,7 @@ export class Gateway {
     this.#search?.cancel();
     await Promise.all(this.executors.map((executor) => executor.pause()));
     await this.#server.close();
+    this.#reports.close();
     await Promise.all([...this.executors.map((executor) => executor.close()), ...this.#leaving]);
     await Promise.all([this.#client.close(), this.#leases.close()]);
   }
@@ -240,9 +245,12 @@ export class Gateway {
   }
 
   /** Resolves when the report is on disk, or is of no use. */
-  async #calledBack(callback: Callback, peer: string): Promise<void> {
+  #calledBack(callback: Callback, peer: string): Promise<void> {
     const { logId } = callback;
-    const report = reportOf(callback);
+    return this.#reports.store(logId, reportOf(callback), (report) => this.#store(logId, report, peer));
+  }
+
+  async #store(logId: number, report: Report, peer: string): Promise<void> {
     const watcher = this.executors.find((executor) => executor.has(logId));
     watcher?.calledBack();
     if (await watcher?.report(logId, report)) return;
