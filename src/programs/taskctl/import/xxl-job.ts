@@ -83,7 +83,18 @@ export function convertXxlJob(files: readonly InputFile[], options: ImportOption
   // Both halves of a split job start its children.
   const halvesOf = (id: string): Draft[] => [drafts.get(id)!, followers.get(id) ?? []].flat();
   for (const [id, ids] of parents) setParents(followers.get(id) ?? drafts.get(id)!, ids.flatMap(halvesOf));
-  return { drafts: [...drafts.values(), ...followers.values()], warnings: pageWarnings(rows.size, total) };
+  const warnings = [...pageWarnings(rows.size, total), ...addressWarnings(groups)];
+  return { drafts: [...drafts.values(), ...followers.values()], warnings };
+}
+
+function addressWarnings(groups: ReadonlyMap<string, Row>): string[] {
+  return [...groups.values()]
+    .filter((group) => group.word('address_type') === '1')
+    .map(
+      (group) =>
+        `the addresses of ${quoted(group.word('app_name'))} were entered by hand, but taskd calls only executors that ` +
+        'register: give each this appname, and set xxl.job.executor.address if the gateway must call another address',
+    );
 }
 
 function readJobs(

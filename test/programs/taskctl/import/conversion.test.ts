@@ -225,3 +225,13 @@ t.test('a last fire that Quartz still owes is reported', async (t) => {
   }
   for (const report of [reportOf('COMPLETE', 0), reportOf('WAITING', 4)]) t.match(report, /^j: its schedule has ended/);
 });
+
+t.test('a group of XXL-JOB whose addresses were entered by hand is reported', async (t) => {
+  const dump = sample('xxl-job.sql')
+    .toString()
+    .replace('`title` varchar(12) NOT NULL,', '$&\n  `address_type` tinyint NOT NULL,')
+    .replace("(1,'orders','订单'),(2,'mail','邮件')", "(1,'orders','订单',0),(2,'mail','邮件',1)");
+  const { report } = convert('xxl-job', dump);
+  t.match(report, /addresses of .mail. were entered by hand.*xxl\.job\.executor\.address/);
+  t.notMatch(report, /addresses of .orders/);
+});
