@@ -306,7 +306,8 @@ export class Executor {
       // Only the code 500 means busy. A 404, for example, says nothing about the attempt.
       const probe = answer.kind === 'reply' && outcome === 'no' && answer.code !== failure ? 'unclear' : outcome;
       this.#core.probed(effect.key, probe, clock.monotonicMs());
-      if (probe === 'unclear') this.#warn("an executor doesn't say whether an attempt runs", answer.message, effect.key);
+      if (probe === 'unclear')
+        this.#warn("an executor doesn't say whether an attempt runs", answer.message, effect.key);
     }
     this.#step();
   }

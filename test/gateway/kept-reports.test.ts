@@ -1,6 +1,6 @@
+import { silentLogger } from '../../src/base/logger.js';
 import { KeptReports } from '../../src/gateway/kept-reports.js';
 import { reportOf } from '../../src/gateway/wire.js';
-import { silentLogger } from '../../src/base/logger.js';
 import { nodeRuntime } from '../../src/runtime/node/node-runtime.js';
 import type { Report } from '../../src/worker/attempts/report.js';
 import t from '../support/tap.js';
