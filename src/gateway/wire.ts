@@ -217,9 +217,17 @@ const pageLines = 1_000;
 
 /** Returns undefined if the reply has no new lines, or the log doesn't exist yet. */
 export function logPageIn({ payload }: Reply, fromLine: number): LogPage | undefined {
-  const { toLineNum: lastLine, logContent: text } = fieldsOf(payload);
-  if (typeof text !== 'string' || typeof lastLine !== 'number' || !Number.isSafeInteger(lastLine)) return undefined;
+  const { toLineNum: toLine, logContent: text } = fieldsOf(payload);
+  if (typeof text !== 'string' || typeof toLine !== 'number' || !Number.isSafeInteger(toLine)) return undefined;
   // In these two cases, pyxxl's `toLineNum` names a line that it hasn't sent.
-  if (lastLine < fromLine || text === '' || text === 'No such logid logs.') return undefined;
+  if (toLine < fromLine || text === '' || text === 'No such logid logs.') return undefined;
+  const lastLine = fromLine - 1 + sentLines(text, toLine - fromLine + 1);
   return { text: text.replaceAll('<br>', ' '), lastLine, isFull: lastLine - fromLine + 1 === pageLines };
+}
+
+/** pyxxl's logger for Redis always claims a full page. It counts records, which begin with a date and may span lines. */
+function sentLines(text: string, claimed: number): number {
+  const lines = text.split('\n');
+  if (lines.pop() !== '' || lines.length >= claimed) return claimed;
+  return lines.filter((line) => /^\d{4}-\d\d-\d\d \d\d:/.test(line)).length || lines.length;
 }

@@ -70,3 +70,11 @@ t.test('replies of each version', async (t) => {
   t.equal(page({ content: { toLineNum: 3, logContent: '' } }), undefined);
   t.equal(page({ content: { toLineNum: 3, logContent: 'No such logid logs.' } }), undefined);
 });
+
+t.test("pyxxl's logger for Redis claims lines that it hasn't sent", async (t) => {
+  const page = (logContent: string): unknown =>
+    logPageIn(replyIn({ code: 200, data: { toLineNum: 1_002, logContent } })!, 3);
+  t.match(page('a\nb\n'), { lastLine: 4, isFull: false });
+  t.match(page('2026-01-02 03:04:05 failed\nTraceback\n2026-01-02 03:04:06 next\n'), { lastLine: 4 });
+  t.match(page('a\n'.repeat(1_000)), { lastLine: 1_002, isFull: true });
+});
