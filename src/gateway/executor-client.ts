@@ -23,6 +23,7 @@ const answerBytesMax: number = 2 * 1024 * 1024;
 export class ExecutorClient {
   readonly #clock: Clock;
   readonly #base: URL;
+  readonly #token: string;
   readonly #headers: http.OutgoingHttpHeaders;
   readonly #lookup: LookupFunction;
   readonly #scheme: typeof http | typeof https;
@@ -35,6 +36,7 @@ export class ExecutorClient {
   constructor(clock: Clock, base: URL, token: string, lookup: LookupFunction) {
     this.#clock = clock;
     this.#base = base;
+    this.#token = token;
     this.#headers = { 'content-type': 'application/json;charset=UTF-8', ...(token && { [tokenHeader]: token }) };
     this.#lookup = lookup;
     this.#scheme = base.protocol === 'https:' ? https : http;
@@ -68,7 +70,7 @@ export class ExecutorClient {
       request.on('response', (response) => {
         const chunks: Buffer[] = [];
         let bytes = 0;
-        response.on('error', fail).on('end', () => end(answerOf(response.statusCode!, Buffer.concat(chunks))));
+        response.on('error', fail).on('end', () => end(answerOf(response.statusCode!, Buffer.concat(chunks), this.#token)));
         response.on('data', (chunk: Buffer) => {
           bytes += chunk.length;
           if (bytes <= answerBytesMax) return void chunks.push(chunk);
@@ -85,13 +87,13 @@ export class ExecutorClient {
   }
 }
 
-function answerOf(status: number, body: Buffer): Answer {
+function answerOf(status: number, body: Buffer, token: string): Answer {
   if (status !== 200) {
     const message = `the answer has the HTTP status ${status}`;
     // A proxy's 5xx doesn't say whether the request has reached the executor.
     return status >= 400 && status < 500 ? { kind: 'reply', code: status, message } : { kind: 'unclear', message };
   }
-  const reply = replyIn(parseJson(body.toString()));
+  const reply = replyIn(parseJson(body.toString(), token));
   return reply === undefined
     ? { kind: 'unclear', message: "the answer is not the JSON of an executor's reply" }
     : { kind: 'reply', ...reply };

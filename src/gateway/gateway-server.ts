@@ -40,6 +40,7 @@ export class GatewayServer {
   readonly #clock: Clock;
   readonly #calls: AdminCalls;
   readonly #warnings: Warnings;
+  readonly #token: string;
   readonly #tokenDigest: Buffer | undefined;
   readonly #server: Server;
   readonly #connections = new Map<string, number>();
@@ -50,6 +51,7 @@ export class GatewayServer {
     this.#clock = clock;
     this.#calls = calls;
     this.#warnings = warnings;
+    this.#token = token;
     this.#tokenDigest = token === '' ? undefined : digestOf(token);
     const limits = { headersTimeout: 5_000, requestTimeout: 10_000, connectionsCheckingInterval: 1_000 };
     this.#server = createServer(limits, async (request, response) => {
@@ -103,7 +105,9 @@ export class GatewayServer {
       if (call === undefined || request.method !== 'POST') {
         throw new Error('this gateway serves only POST of /api/registry, /api/registryRemove and /api/callback');
       }
-      await this.#perform(call, parseJson(await this.#read(request, held)), peer, request.socket);
+      // The token may be a part of an appname or address, which must stay as it is.
+      const body = parseJson(await this.#read(request, held), call === 'callback' ? this.#token : '');
+      await this.#perform(call, body, peer, request.socket);
       return undefined;
     } catch (error) {
       const { message } = error as Error;

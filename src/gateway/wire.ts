@@ -53,10 +53,15 @@ export function leaseOf(logId: number): Lease | undefined {
   return { shard: rest % shardsMax, token: Math.floor(rest / shardsMax) };
 }
 
-/** Returns undefined if the text is not JSON. */
-export function parseJson(text: string): unknown {
+/** A shorter token occurs in ordinary text, so masking it would spoil results. */
+const maskedLengthMin = 6;
+
+/** Returns undefined if the text is not JSON. Masks `token` in all strings, because an executor may echo it. */
+export function parseJson(text: string, token = ''): unknown {
+  const masked = (_: string, value: unknown): unknown =>
+    typeof value === 'string' ? value.replaceAll(token, '***') : value;
   try {
-    return JSON.parse(text);
+    return JSON.parse(text, token.length < maskedLengthMin ? undefined : masked);
   } catch {
     return undefined;
   }

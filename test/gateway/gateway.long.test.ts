@@ -188,6 +188,21 @@ t.test('gateways', async (t) => {
     t.match(await executor.next('run'), { executorHandler: 'new' });
   });
 
+  await t.test('an echo of the token is masked in errors and logs', async (t) => {
+    const { url } = await open(t);
+    const executor = await executorAt(t, url, 'xxl-echo');
+    executor.lines.push(`log ${accessToken}`);
+    const retry = { attemptsMax: 3, delaysMs: [1] };
+    executor.answers.run = (response) => response.end(`{"code":500,"msg":"run \\u0073${accessToken.slice(1)}"}`);
+    const { id } = await client.runs.submit('xxl-echo', { processor: 'mail', retry });
+    await executor.next('run');
+    executor.answers.run = undefined;
+    await executor.finish(url, await executor.next('run'), 500, `callback ${accessToken}`);
+    await executor.finish(url, await executor.next('run'), 200);
+    const log = (await logOf(id)).join('\n');
+    for (const source of ['run', 'log', 'callback']) t.match(log, `${source} ***`);
+  });
+
   await t.test('bad input is named in the log, and harms nothing', async (t) => {
     const { url, lines, logged } = await open(t);
     const executor = await executorAt(t, url, 'xxl-e');
