@@ -10,7 +10,7 @@ export type CallName = 'beat' | 'idleBeat' | 'run' | 'kill' | 'log';
 
 /**
  * - `refused`: nothing listens at the address.
- * - `unsent`: there was no connection for another reason.
+ * - `unsent`: there was no connection for another reason, or `maySend` has refused.
  * - `unclear`, `too-large`: the executor may have acted on the request.
  */
 export type Answer =
@@ -43,19 +43,19 @@ export class ExecutorClient {
     this.#agent = new this.#scheme.Agent({ keepAlive: true, maxFreeSockets: 4 });
   }
 
-  /** Never rejects. */
-  call(name: CallName, body: object): Promise<Answer> {
+  /** Never rejects. Asks `maySend` just before writing, because the process may be paused while it connects. */
+  call(name: CallName, body: object, maySend?: () => boolean): Promise<Answer> {
     return new Promise((resolve) => {
       const agent = name === 'log' ? this.#agent : false;
       const options = { method: 'POST', headers: this.#headers, agent, lookup: this.#lookup, ...addressAttempts() };
       const request = this.#scheme.request(new URL(name, this.#base), options);
-      let isConnected = false;
+      let isSent = false;
       const end = (answer: Answer): void => {
         timer.cancel();
         resolve(answer);
       };
       const fail = ({ code, message }: NodeJS.ErrnoException): void => {
-        const kind = isConnected ? 'unclear' : code === 'ECONNREFUSED' ? 'refused' : 'unsent';
+        const kind = isSent ? 'unclear' : code === 'ECONNREFUSED' ? 'refused' : 'unsent';
         end({ kind, message: message || String(code) });
         request.destroy();
       };
@@ -63,9 +63,15 @@ export class ExecutorClient {
       const timer = this.#clock.timer(callMsMax, () =>
         this.#clock.defer(() => fail(new Error(`no answer within ${callMsMax} ms`))),
       );
+      const text = JSON.stringify(body);
+      const send = (): void => {
+        if (maySend?.() === false) return fail(new Error('the gateway no longer holds the attempt'));
+        isSent = true;
+        request.end(text);
+      };
       request.on('error', fail).on('socket', (socket) => {
-        isConnected = request.reusedSocket;
-        if (!isConnected) socket.once(this.#scheme === https ? 'secureConnect' : 'connect', () => (isConnected = true));
+        if (request.reusedSocket) send();
+        else socket.once(this.#scheme === https ? 'secureConnect' : 'connect', send);
       });
       request.on('response', (response) => {
         const chunks: Buffer[] = [];
@@ -78,7 +84,6 @@ export class ExecutorClient {
           request.destroy();
         });
       });
-      request.end(JSON.stringify(body));
     });
   }
 

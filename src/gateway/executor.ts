@@ -195,7 +195,6 @@ export class Executor {
       this.#watched.set(logId, watched);
       attempt.signal.addEventListener('abort', () => this.#stopped(watched));
       if (attempt.isAdopted) this.#core.adopt(attempt, note.jobId);
-      else if (!this.#driver!.holds(attempt)) this.#giveBack(watched, 'the gateway has lost its session');
       else {
         const { processorName: handler, timeoutMs, related } = attempt;
         void this.#run(watched, runRequest({ ...note, logId, handler, parameter, timeoutMs, part: related.part }));
@@ -206,7 +205,7 @@ export class Executor {
   async #run(watched: Watched, request: object): Promise<void> {
     const { attempt } = watched;
     this.#core.sending(attempt);
-    const answer = await this.#deps.client.call('run', request);
+    const answer = await this.#deps.client.call('run', request, () => this.#driver!.holds(attempt));
     const outcome = answer.kind === 'reply' && isBusy(answer) ? 'busy' : outcomeOf(answer);
     this.#core.ran(attempt, outcome, this.#deps.clock.monotonicMs());
     if (outcome === 'no') {
@@ -292,7 +291,8 @@ export class Executor {
       this.#warn('an attempt is lost', effect.why, effect.key);
       return this.#end(this.#watched.get(logIdOf(effect.key))!, { outcome: OUTCOME_ABANDONED, error: effect.why });
     }
-    const answer = await client.call(effect.kind, effect.kind === 'beat' ? {} : { jobId: effect.jobId });
+    const maySend = effect.kind === 'kill' ? () => this.#driver!.holds(effect.key) : undefined;
+    const answer = await client.call(effect.kind, effect.kind === 'beat' ? {} : { jobId: effect.jobId }, maySend);
     if (this.#isClosed) return;
     const outcome = outcomeOf(answer);
     if (effect.kind === 'beat') {
