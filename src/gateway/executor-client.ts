@@ -65,9 +65,11 @@ export class ExecutorClient {
       );
       const text = JSON.stringify(body);
       const send = (): void => {
-        if (maySend?.() === false) return fail(new Error('the gateway no longer holds the attempt'));
-        isSent = true;
-        request.end(text);
+        if (maySend?.() === false) fail(new Error('the gateway has lost its hold on the attempt'));
+        else {
+          isSent = true;
+          request.end(text);
+        }
       };
       request.on('error', fail).on('socket', (socket) => {
         if (request.reusedSocket) send();
@@ -76,7 +78,9 @@ export class ExecutorClient {
       request.on('response', (response) => {
         const chunks: Buffer[] = [];
         let bytes = 0;
-        response.on('error', fail).on('end', () => end(answerOf(response.statusCode!, Buffer.concat(chunks), this.#token)));
+        response
+          .on('error', fail)
+          .on('end', () => end(answerOf(response.statusCode!, Buffer.concat(chunks), this.#token)));
         response.on('data', (chunk: Buffer) => {
           bytes += chunk.length;
           if (bytes <= answerBytesMax) return void chunks.push(chunk);

@@ -47,6 +47,8 @@ const poolRangeIds = 10_000;
 const timeoutGraceMs = 2_000;
 /** An executor without attempts has left once it has refused this many beats. */
 const refusalsMax = 3;
+/** Limits the attempts that have a note but may not have been sent, because the death of a gateway can lose them. */
+const callingMax = 4;
 
 /** `yes` is a reply with the code 200, and `no` any other reply. For the others, see `Answer`. */
 export type Outcome = 'yes' | 'no' | 'refused' | 'unsent' | 'unclear';
@@ -95,7 +97,15 @@ export class ExecutorCore<K> {
 
   /** True while an attempt is between `reserve` and the answer of `/run`, or a kill is in flight. */
   get isCalling(): boolean {
-    return [...this.#entries.values()].some(({ phase, isCalling }) => phase === 'reserved' || isCalling);
+    return this.#callingCount > 0;
+  }
+
+  get mayReserve(): boolean {
+    return this.#callingCount < callingMax;
+  }
+
+  get #callingCount(): number {
+    return [...this.#entries.values()].filter(({ phase, isCalling }) => phase === 'reserved' || isCalling).length;
   }
 
   get isRemoved(): boolean {

@@ -18,12 +18,14 @@ import type { WorkerDriver, WorkerDriverOptions } from '../worker/worker-driver.
 import { type Answer, callMsMax, type ExecutorClient } from './executor-client.js';
 import { type Effect, ExecutorCore, type Outcome, type Waits } from './executor-core.js';
 import { LogCopy } from './log-copy.js';
+import { hasNeverBegun } from './never-begun.js';
 import type { Warnings } from './warnings.js';
 import {
   decodeNote,
   encodeNote,
   failure,
   isBusy,
+  type LogName,
   lacksHandler,
   logIdOf,
   logRequest,
@@ -59,6 +61,8 @@ interface Watched {
   readonly attempt: Attempt;
   readonly log: LogCopy;
   logAtMs: number;
+  /** Set if the attempt has never begun, so that its lease must be returned. */
+  whyUnsent?: string;
   /** Set when the outcome is known. Resolves when the driver has it. */
   ending: Promise<void> | undefined;
   settle(report: Report): void;
@@ -73,6 +77,8 @@ export class Executor {
   /** Undefined until the executor has answered, so that a wrong address gets no runs. */
   #driver: WorkerDriver | undefined;
   #staysUntilMs = Number.NEGATIVE_INFINITY;
+  /** The latest attempt that has ended with a log, or else the first that the executor has accepted. */
+  #witness: LogName | undefined;
   #logPolls = 0;
   #timer: Timer | undefined;
   #isStopping = false;
@@ -157,8 +163,11 @@ export class Executor {
     };
     const mayStart = (): boolean => this.#core.mayStart && !this.#isStopping;
     const noteOf = (attempt: Attempt): Uint8Array | undefined => {
-      const jobId = mayStart() ? this.#core.reserve(attempt, attempt.processorName, attempt.externalId) : undefined;
-      return jobId === undefined ? undefined : encodeNote({ jobId, logDateTime: clock.wallMs() });
+      if (!mayStart() || !this.#core.mayReserve) return undefined;
+      const jobId = this.#core.reserve(attempt, attempt.processorName, attempt.externalId);
+      return jobId === undefined
+        ? undefined
+        : encodeNote({ jobId, logDateTime: clock.wallMs(), witness: this.#witness });
     };
     const driver = this.#deps.createDriver({
       mayStart,
@@ -208,13 +217,14 @@ export class Executor {
     const answer = await this.#deps.client.call('run', request, () => this.#driver!.holds(attempt));
     const outcome = answer.kind === 'reply' && isBusy(answer) ? 'busy' : outcomeOf(answer);
     this.#core.ran(attempt, outcome, this.#deps.clock.monotonicMs());
-    if (outcome === 'no') {
+    if (outcome === 'yes') this.#witness ??= logNameOf(attempt);
+    else if (outcome === 'no') {
       const error = `the executor refuses the run: ${answer.message}`.slice(0, errorTextMax);
       this.#warn('an executor refuses a run', answer.message, attempt);
       void this.#end(watched, { outcome: OUTCOME_FAILED, error, unfit: lacksHandler(answer) }, false);
     } else if (outcome === 'unclear') {
       this.#warn('an executor may not have received a run; waiting for its callback', answer.message, attempt);
-    } else if (outcome !== 'yes') {
+    } else {
       this.#warn('an executor did not take a run, which uses no attempt', answer.message, attempt);
       this.#giveBack(watched, answer.message);
     }
@@ -222,6 +232,9 @@ export class Executor {
   }
 
   #giveBack(watched: Watched, why: string): void {
+    // Only a session can return a lease, and a report instead would use up a run's only attempt.
+    watched.whyUnsent = why;
+    if (!this.#driver!.holds(watched.attempt)) return;
     if (watched.attempt.stopCause !== 'cancelled') this.#driver!.giveBack(watched.attempt);
     // Once the lease is returned, the driver ignores this report.
     void this.#end(watched, handBackReport(why), false);
@@ -242,6 +255,7 @@ export class Executor {
     this.#core.finished(watched.attempt);
     watched.ending ??= (async () => {
       if (hasLog) await within(clock, clock.monotonicMs() + lastLinesMs, watched.log.copy());
+      if (watched.log.hasLines) this.#witness = logNameOf(watched.attempt);
       watched.settle(report);
       void this.#driver!.reportStored(watched.attempt, storeMsMax).then(() => this.#step());
     })();
@@ -270,6 +284,7 @@ export class Executor {
     const nowMs = clock.monotonicMs();
     for (const watched of this.#watched.values()) {
       if (watched.attempt.hasEndedElsewhere) void this.#end(watched, { outcome: OUTCOME_ABANDONED });
+      else if (watched.whyUnsent !== undefined && !watched.ending) this.#giveBack(watched, watched.whyUnsent);
     }
     for (const attempt of this.#core.keys()) {
       if (attempt.phase !== LeasePhase.FORGOTTEN) continue;
@@ -287,10 +302,7 @@ export class Executor {
 
   async #perform(effect: Effect<Attempt>): Promise<void> {
     const { clock, client } = this.#deps;
-    if (effect.kind === 'lost') {
-      this.#warn('an attempt is lost', effect.why, effect.key);
-      return this.#end(this.#watched.get(logIdOf(effect.key))!, { outcome: OUTCOME_ABANDONED, error: effect.why });
-    }
+    if (effect.kind === 'lost') return this.#lose(this.#watched.get(logIdOf(effect.key))!, effect.why);
     const maySend = effect.kind === 'kill' ? () => this.#driver!.holds(effect.key) : undefined;
     const answer = await client.call(effect.kind, effect.kind === 'beat' ? {} : { jobId: effect.jobId }, maySend);
     if (this.#isClosed) return;
@@ -312,6 +324,22 @@ export class Executor {
     this.#step();
   }
 
+  async #lose(watched: Watched, why: string): Promise<void> {
+    const { attempt } = watched;
+    const mayBeUnsent = attempt.isAdopted === true && !watched.log.hasLines;
+    const isUnsent =
+      mayBeUnsent && (await hasNeverBegun(this.#deps.client, logIdOf(attempt), decodeNote(attempt.note!)));
+    if (this.#isClosed || watched.ending !== undefined) return;
+    const unsent = 'a gateway stopped before it sent the run';
+    if (isUnsent) {
+      this.#warn('an attempt has never begun, and does not count', unsent, attempt);
+      return this.#giveBack(watched, unsent);
+    }
+    const error = mayBeUnsent ? `${why}, or ${unsent}` : why;
+    this.#warn('an attempt is lost', error, attempt);
+    return this.#end(watched, { outcome: OUTCOME_ABANDONED, error });
+  }
+
   #pollLogs(nowMs: number): void {
     const { clock, waits } = this.#deps;
     const due = [...this.#watched.values()].filter(
@@ -331,6 +359,10 @@ export class Executor {
   #warn(message: string, error: string, attempt?: Attempt): void {
     this.#deps.warnings.warn(message, this.address, { ...(attempt && { run: attempt.runId }), error });
   }
+}
+
+function logNameOf(attempt: Attempt): LogName {
+  return { logId: logIdOf(attempt), logDateTime: decodeNote(attempt.note!).logDateTime };
 }
 
 function outcomeOf(answer: Answer): Outcome {

@@ -24,6 +24,10 @@ export class LogCopy {
     this.#copiedLines = copiedLines;
   }
 
+  get hasLines(): boolean {
+    return this.#copiedLines > 0;
+  }
+
   /** Copies the new lines, after any read that is in progress. The next call repeats a read that has failed. */
   copy(): Promise<void> {
     this.#reading = this.#reading.then(() => this.#read());

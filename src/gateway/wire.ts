@@ -16,20 +16,32 @@ export interface Note {
   readonly jobId: number;
   /** Its date names the folder of the attempt's log on the executor. */
   readonly logDateTime: number;
+  /** The log of an earlier attempt on this executor: see `hasNeverBegun`. */
+  readonly witness?: LogName | undefined;
 }
 
-const noteBytes = 12;
+/** Names the log of an attempt. */
+export interface LogName {
+  readonly logId: number;
+  readonly logDateTime: number;
+}
 
-export function encodeNote({ jobId, logDateTime }: Note): Uint8Array {
+const noteBytes = 28;
+
+export function encodeNote({ jobId, logDateTime, witness }: Note): Uint8Array {
   const bytes = Buffer.alloc(noteBytes);
   bytes.writeInt32BE(jobId);
   bytes.writeDoubleBE(logDateTime, 4);
+  bytes.writeDoubleBE(witness?.logId ?? 0, 12);
+  bytes.writeDoubleBE(witness?.logDateTime ?? 0, 20);
   return bytes;
 }
 
 export function decodeNote(note: Uint8Array): Note {
   const bytes = Buffer.from(note);
-  return { jobId: bytes.readInt32BE(), logDateTime: bytes.readDoubleBE(4) };
+  const logId = bytes.readDoubleBE(12);
+  const witness = logId === 0 ? undefined : { logId, logDateTime: bytes.readDoubleBE(20) };
+  return { jobId: bytes.readInt32BE(), logDateTime: bytes.readDoubleBE(4), witness };
 }
 
 export interface Lease {
@@ -217,6 +229,14 @@ export interface LogPage {
   readonly isFull: boolean;
 }
 
+const pyxxlLacksLog = 'No such logid logs.';
+
+/** True if the reply to `/log` says that there is no such log. The Go executor never says so. */
+export function lacksLog({ payload }: Reply): boolean {
+  const { logContent } = fieldsOf(payload);
+  return logContent === 'readLog fail, logFile not exists' || logContent === pyxxlLacksLog;
+}
+
 /** The most lines that pyxxl sends in one reply. */
 const pageLines = 1_000;
 
@@ -225,7 +245,7 @@ export function logPageIn({ payload }: Reply, fromLine: number): LogPage | undef
   const { toLineNum: toLine, logContent: text } = fieldsOf(payload);
   if (typeof text !== 'string' || typeof toLine !== 'number' || !Number.isSafeInteger(toLine)) return undefined;
   // In these two cases, pyxxl's `toLineNum` names a line that it hasn't sent.
-  if (toLine < fromLine || text === '' || text === 'No such logid logs.') return undefined;
+  if (toLine < fromLine || text === '' || text === pyxxlLacksLog) return undefined;
   const lastLine = fromLine - 1 + sentLines(text, toLine - fromLine + 1);
   return { text: text.replaceAll('<br>', ' '), lastLine, isFull: lastLine - fromLine + 1 === pageLines };
 }

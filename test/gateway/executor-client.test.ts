@@ -1,6 +1,6 @@
 import { lookup } from 'node:dns';
-import { ExecutorClient } from '../../src/gateway/executor-client.js';
 import { silentLogger } from '../../src/base/logger.js';
+import { ExecutorClient } from '../../src/gateway/executor-client.js';
 import { nodeRuntime } from '../../src/runtime/node/node-runtime.js';
 import t from '../support/tap.js';
 import { accessToken, MockExecutor } from './mock-executor.js';

@@ -116,3 +116,14 @@ t.test("an executor that doesn't call gets no attempts, and only steady ones are
   kinds(core, 3_600_000 + silentMs - 1);
   t.ok(core.mayStart);
 });
+
+t.test('only a few attempts are between their note and the answer of their run', async (t) => {
+  const core = sending();
+  for (const key of ['b', 'c', 'd']) {
+    t.ok(core.mayReserve);
+    core.reserve(key, 'mail', '');
+  }
+  t.notOk(core.mayReserve);
+  core.ran('a', 'yes', 0);
+  t.ok(core.mayReserve);
+});

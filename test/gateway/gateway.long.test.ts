@@ -136,6 +136,28 @@ t.test('gateways', async (t) => {
     t.equal(executor.calls.run!.length, 1);
   });
 
+  for (const isWiped of [false, true]) {
+    await t.test(`an adopted attempt has no log, and older logs are ${isWiped ? 'gone' : 'there'}`, async (t) => {
+      const app = `xxl-unsent-${isWiped}`;
+      const first = await open(t, { pollMs: 60_000 });
+      const executor = await executorAt(t, first.url, app);
+      executor.lines.push('start');
+      await client.runs.submit(app, { processor: 'mail' });
+      const witness = await executor.next('run');
+      await executor.finish(first.url, witness, 200);
+      const { id } = await client.runs.submit(app, { processor: 'mail', retry: { attemptsMax: 1 } });
+      executor.missingLogs.add((await executor.next('run')).logId);
+      if (isWiped) executor.missingLogs.add(witness.logId);
+      await first.gateway.close();
+      executor.busy.clear();
+      const second = await open(t, { callbackMs: 60 });
+      await executor.register(second.url, app);
+      if (isWiped) await second.logged(/is lost.*restarted, or a gateway stopped before it sent the run/);
+      else await executor.finish(second.url, await executor.next('run'), 200);
+      t.match(await client.runs.result(id), { state: isWiped ? 'DEAD' : 'SUCCEEDED' });
+    });
+  }
+
   await t.test('a refused connection and a missing handler use no attempt; the last callback counts', async (t) => {
     const { url, logged } = await open(t, { probeMs: 60_000, silentMs: 600_000 });
     const executor = await executorAt(t, url, 'xxl-d');

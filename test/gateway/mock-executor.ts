@@ -34,6 +34,8 @@ export class MockExecutor {
   readonly busy: Set<number> = new Set<number>();
   /** The log of every execution. */
   readonly lines: string[] = [];
+  /** The ids of executions that have no log. */
+  readonly missingLogs: Set<number> = new Set<number>();
   readonly #events = new EventEmitter();
   readonly #taken = new Map<string, number>();
   readonly #server = createServer(async (request, response) => {
@@ -47,9 +49,12 @@ export class MockExecutor {
     this.#events.emit(name);
   });
 
-  #answer(name: string, { jobId, fromLineNum }: Request): object {
+  #answer(name: string, { jobId, logId, fromLineNum }: Request): object {
     if (name === 'idleBeat') return { code: this.busy.has(jobId) ? 500 : 200 };
     if (name !== 'log') return { code: 200 };
+    if (this.missingLogs.has(logId)) {
+      return { code: 200, content: { toLineNum: 0, logContent: 'readLog fail, logFile not exists' } };
+    }
     const logContent = this.lines.slice(Number(fromLineNum) - 1).join('\n');
     return { code: 200, content: { fromLineNum, toLineNum: this.lines.length, logContent } };
   }
