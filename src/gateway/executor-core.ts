@@ -217,6 +217,8 @@ export class ExecutorCore<K> {
   beaten(outcome: Outcome): void {
     this.#beatAtMs = this.#beatSentMs! + this.#waits.probeMs;
     this.#beatSentMs = undefined;
+    // The next process at this address may belong to another app. One that is starting may register before it listens.
+    if (this.#isReachable && (outcome === 'refused' || outcome === 'unsent')) this.#heardMs = undefined;
     this.#isReachable = outcome === 'yes';
     this.#failedBeats = this.#isReachable ? 0 : this.#failedBeats + 1;
     this.#refusedBeats = outcome === 'refused' ? this.#refusedBeats + 1 : 0;

@@ -127,3 +127,14 @@ t.test('only a few attempts are between their note and the answer of their run',
   core.ran('a', 'yes', 0);
   t.ok(core.mayReserve);
 });
+
+t.test('after its process has gone, an address gets attempts only if it registers again', async (t) => {
+  const core = new ExecutorCore<string>(defaultWaits);
+  core.registered(0);
+  const mayStart = (['refused', 'yes', 'unclear', 'yes', 'refused', 'yes'] as const).map((outcome, i) => {
+    kinds(core, i * probeMs);
+    core.beaten(outcome);
+    return core.mayStart;
+  });
+  t.same(mayStart, [false, true, false, true, false, false]);
+});
