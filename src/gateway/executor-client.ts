@@ -64,17 +64,20 @@ export class ExecutorClient {
         this.#clock.defer(() => fail(new Error(`no answer within ${callMsMax} ms`))),
       );
       const text = JSON.stringify(body);
+      // Node writes a prepared request right after `connect`, which leaves a pause the least time after `maySend`.
+      const isPrepared = this.#scheme === http;
       const send = (): void => {
         if (maySend?.() === false) fail(new Error('the gateway has lost its hold on the attempt'));
         else {
           isSent = true;
-          request.end(text);
+          if (!isPrepared) request.end(text);
         }
       };
       request.on('error', fail).on('socket', (socket) => {
         if (request.reusedSocket) send();
-        else socket.once(this.#scheme === https ? 'secureConnect' : 'connect', send);
+        else socket.prependOnceListener(this.#scheme === https ? 'secureConnect' : 'connect', send);
       });
+      if (isPrepared) request.end(text);
       request.on('response', (response) => {
         const chunks: Buffer[] = [];
         let bytes = 0;
