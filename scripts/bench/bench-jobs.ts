@@ -14,13 +14,12 @@
  */
 import { spawn, spawnSync } from 'node:child_process';
 import { readFileSync } from 'node:fs';
-import { mkdtemp, rm } from 'node:fs/promises';
-import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { settingsFor } from '../../src/server/kafka/topic-rules.js';
 import { kafkaProblem, LocalKafka } from '../kafka/local-kafka.js';
 import { freePort, isListening, Program, root, startTaskd } from '../programs.js';
 import type { BenchArguments, BenchResult } from './bench.js';
+import { figuresOf, inFolder } from './load-program.js';
 import { steadyStarts } from './steady-starts.js';
 import { threeBrokersDurability, withThreeBrokers } from './three-brokers.js';
 
@@ -37,25 +36,7 @@ const echoScript = join(root, 'build', 'scripts', 'bench', 'sync-echo.js');
 /** Low, so that Kafka gets many small requests. A JVM compiles code only after thousands of calls. */
 const warmUpConcurrency = 8;
 
-/** Runs a load process until it ends, and parses the JSON line that it prints. */
-async function load(name: string, script: string, argv: readonly (string | number)[]): Promise<Figures> {
-  const program = new Program(name, script, argv.map(String));
-  const figures = await program.waitFor('it printed its figures', (line) =>
-    line.startsWith('{"runsPerSec"') ? (JSON.parse(line) as Figures) : undefined,
-  );
-  // The load process shuts down gracefully, which needs a running server.
-  await program.exited;
-  return figures;
-}
-
-async function inFolder<T>(work: (folder: string) => Promise<T>): Promise<T> {
-  const folder = await mkdtemp(join(tmpdir(), 'taskd-bench-'));
-  try {
-    return await work(folder);
-  } finally {
-    await rm(folder, { recursive: true, force: true });
-  }
-}
+const load = figuresOf<Figures>;
 
 interface ServerOptions {
   readonly isProtected?: boolean;

@@ -7,14 +7,14 @@ export interface LoopResult {
   readonly p99us: number;
   /** CPU time of this process per call. */
   readonly cpuUsPerCall: number;
-  /** CPU time of the process `serverPid` per call; 0 without one. */
+  /** CPU time of the processes `serverPid` per call; 0 without one. */
   readonly serverCpuUsPerCall: number;
 }
 
 export interface LoopOptions {
   /** Minimum duration and calls of the warm-up, which ends after 15 s in any case. Default: 1.5 s and 20,000. */
   readonly warmUp?: { readonly ms: number; readonly calls: number };
-  readonly serverPid?: number;
+  readonly serverPid?: number | readonly number[];
 }
 
 const warmUpMsMax = 15_000;
@@ -26,7 +26,7 @@ export async function closedLoop(
   inFlight: number,
   seconds: number,
   call: () => Promise<unknown>,
-  { warmUp = { ms: 1_500, calls: 20_000 }, serverPid }: LoopOptions = {},
+  { warmUp = { ms: 1_500, calls: 20_000 }, serverPid = [] }: LoopOptions = {},
 ): Promise<LoopResult> {
   const latencies = new Histogram();
   let isCounting = false;
@@ -46,7 +46,8 @@ export async function closedLoop(
   await sleep(warmUp.ms);
   while (calls < warmUp.calls && performance.now() - warmUpBegan < warmUpMsMax) await sleep(100);
   const cpu = process.cpuUsage();
-  const serverUs = serverPid === undefined ? 0 : cpuUs(serverPid);
+  const serversUs = (): number => [serverPid].flat().reduce((sum, pid) => sum + cpuUs(pid), 0);
+  const serverUs = serversUs();
   isCounting = true;
   calls = 0;
   const from = performance.now();
@@ -55,7 +56,7 @@ export async function closedLoop(
   const callsPerSec = (calls * 1_000) / (performance.now() - from);
   const used = process.cpuUsage(cpu);
   const cpuUsPerCall = (used.user + used.system) / Math.max(1, calls);
-  const serverCpuUsPerCall = serverPid === undefined ? 0 : (cpuUs(serverPid) - serverUs) / Math.max(1, calls);
+  const serverCpuUsPerCall = (serversUs() - serverUs) / Math.max(1, calls);
   isOver = true;
   await Promise.all(loops);
   const p50us = latencies.percentile(50);

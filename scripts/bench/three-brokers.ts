@@ -20,12 +20,15 @@ export async function withThreeBrokers<T>(
   folder: string,
   moreRoles: readonly string[],
   work: (brokers: ThreeBrokers) => Promise<T>,
+  script?: string,
 ): Promise<T> {
   const ports = [await freePort(), await freePort(), await freePort()];
   const list = ports.map((port) => `127.0.0.1:${port}`).join(',');
   const common = [`--role=${['nameserver', 'broker', ...moreRoles].join(',')}`, '--brokers', list, '--admin-port', '0'];
   const started = await Promise.all(
-    ports.map((port) => startTaskd([...common, '--port', String(port), '--data', join(folder, String(port))])),
+    ports.map((port) =>
+      startTaskd([...common, '--port', String(port), '--data', join(folder, String(port))], {}, script),
+    ),
   );
   try {
     const first = await healthyLeader(ports);

@@ -1,0 +1,70 @@
+import { closedLoop } from './closed-loop.js';
+
+export interface AwaitedFigures {
+  readonly runsPerSec: number;
+  /** From the submission to the result. */
+  readonly p50ms: number;
+  readonly p99ms: number;
+  /** CPU time of all processes. */
+  readonly cpuUsPerRun: number;
+  readonly serverCpuUsPerRun: number;
+  /** Client and worker share one process. */
+  readonly clientCpuUsPerRun: number;
+}
+
+/** The arguments of a run: about 1 KB of JSON. */
+export interface Order {
+  readonly n: number;
+  readonly customer: string;
+  readonly items: readonly { readonly sku: string; readonly title: string; readonly cents: number }[];
+}
+
+/** The result of a run: about 200 B of JSON. */
+export interface Receipt {
+  readonly n: number;
+  readonly cents: number;
+  readonly text: string;
+}
+
+export interface AwaitedLoad {
+  readonly inFlight: number;
+  readonly seconds: number;
+  readonly serverPids: readonly number[];
+}
+
+const customers = 1_000;
+const items = Array.from({ length: 12 }, (_, i) => ({
+  sku: `SKU-${4_711 + 37 * i}`,
+  title: `Stainless steel water bottle, model ${i}`,
+  cents: 1_999 + i,
+}));
+const totalOf = (order: Pick<Order, 'items'>): number => order.items.reduce((sum, item) => sum + item.cents, 0);
+const total = totalOf({ items });
+const text = 'Thank you for your order. '.repeat(6).trim();
+
+/** What the processor does. */
+export const receiptOf = (order: Order): Receipt => ({ n: order.n, cents: totalOf(order), text });
+
+/** Measures a system. `execute(order)` submits a run, and resolves with its result, which must be the order's receipt. */
+export async function measureAwaited(
+  { inFlight, seconds, serverPids }: AwaitedLoad,
+  execute: (order: Order) => Promise<unknown>,
+): Promise<AwaitedFigures> {
+  let next = 0;
+  const call = async (): Promise<void> => {
+    const n = next++;
+    const receipt = (await execute({ n, customer: `customer-${n % customers}`, items })) as Receipt | undefined;
+    if (receipt?.n !== n || receipt.cents !== total || receipt.text !== text) {
+      throw new Error(`order ${n} has the result ${JSON.stringify(receipt)}`);
+    }
+  };
+  const loop = await closedLoop(inFlight, seconds, call, { warmUp: { ms: 4_000, calls: 0 }, serverPid: serverPids });
+  return {
+    runsPerSec: loop.callsPerSec,
+    p50ms: loop.p50us / 1_000,
+    p99ms: loop.p99us / 1_000,
+    cpuUsPerRun: loop.cpuUsPerCall + loop.serverCpuUsPerCall,
+    serverCpuUsPerRun: loop.serverCpuUsPerCall,
+    clientCpuUsPerRun: loop.cpuUsPerCall,
+  };
+}

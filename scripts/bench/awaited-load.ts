@@ -1,0 +1,43 @@
+/**
+ * Load process of `npm run bench -- awaited`: one client and one worker, from the library of a built clone.
+ *   awaited-load.js CLONE SERVER CONCURRENCY SECONDS keys|plain SERVER_PID…
+ * Prints its `AwaitedFigures` as one line of JSON.
+ */
+import { join } from 'node:path';
+import { pathToFileURL } from 'node:url';
+import { measureAwaited, type Order, receiptOf } from './awaited-figures.js';
+
+const [clone, servers, concurrency, seconds, keys, ...pids] = process.argv.slice(2);
+const library = (path: string): Promise<unknown> => import(pathToFileURL(join(clone!, 'build', 'src', path)).href);
+const { TaskdClient } = (await library('client/client.js')) as typeof import('../../src/client/client.js');
+const { Worker } = (await library('worker/worker.js')) as typeof import('../../src/worker/worker.js');
+
+const app = 'bench';
+const processor = 'receipt';
+const inFlight = Number(concurrency);
+const client = new TaskdClient({ servers: [servers!] });
+const worker = new Worker({
+  servers: [servers!],
+  app,
+  slots: inFlight,
+  processors: { receipt: async (order) => receiptOf(order as Order) },
+});
+
+async function execute(order: Order): Promise<unknown> {
+  const { id } = await client.runs.submit(
+    app,
+    keys === 'keys'
+      ? { processor, arguments: order, idempotencyKey: `order-${order.n}`, concurrencyKey: order.customer }
+      : { processor, arguments: order },
+  );
+  const run = await client.runs.result(id);
+  if (run.state !== 'SUCCEEDED') throw new Error(`the run ${id} is ${run.state}: ${run.error}`);
+  return run.value;
+}
+
+await worker.start();
+const figures = await measureAwaited({ inFlight, seconds: Number(seconds), serverPids: pids.map(Number) }, execute);
+process.stdout.write(`${JSON.stringify(figures)}\n`);
+await worker.drain();
+await client.close();
+process.exit(0);

@@ -1,0 +1,68 @@
+/**
+ * Measures runs whose caller waits for the result: 1 KB of arguments, a result of 200 B, and every result checked.
+ * Client and worker share one process, and everything is synced to disk.
+ *   --concurrency N      runs in flight; default 256. With 1, the percentiles are those of a run that is alone
+ *   --seconds S          length of the measured phase; default 5
+ *   --keys               each run has an idempotency key, and one of 1,000 concurrency keys
+ *   --replicas 3         three brokers, each with a scheduler, instead of one server
+ *   --base BUILT_CLONE   also puts the same load on the server and the library of that clone
+ */
+import { join, resolve } from 'node:path';
+import { root, startTaskd } from '../programs.js';
+import type { AwaitedFigures } from './awaited-figures.js';
+import type { BenchArguments, BenchResult } from './bench.js';
+import { figuresOf, inFolder } from './load-program.js';
+import { withThreeBrokers } from './three-brokers.js';
+
+interface Shape {
+  readonly concurrency: number;
+  readonly seconds: number;
+  readonly keys: 'keys' | 'plain';
+  readonly replicas: number;
+}
+
+const loadScript = join(root, 'build', 'scripts', 'bench', 'awaited-load.js');
+
+function measure(clone: string, { concurrency, seconds, keys, replicas }: Shape): Promise<AwaitedFigures> {
+  const script = join(clone, 'bin', 'taskd.cjs');
+  const load = (server: string, pids: readonly number[]): Promise<AwaitedFigures> =>
+    figuresOf('awaited-load', loadScript, [clone, server, concurrency, seconds, keys, ...pids]);
+  return inFolder(async (folder) => {
+    if (replicas === 3) {
+      return withThreeBrokers(
+        folder,
+        ['scheduler'],
+        ({ ports, programs }) =>
+          load(
+            `127.0.0.1:${ports[0]}`,
+            programs.map(({ pid }) => pid),
+          ),
+        script,
+      );
+    }
+    const flags = ['--data', folder, '--port', '0', '--admin-port', '0'];
+    const { listen, program } = await startTaskd(['standalone', ...flags], {}, script);
+    return load(listen, [program.pid]).finally(() => program.stop());
+  });
+}
+
+export async function run(args: BenchArguments): Promise<BenchResult> {
+  const shape: Shape = {
+    concurrency: Number(args['concurrency'] ?? 256),
+    seconds: Number(args['seconds'] ?? 5),
+    keys: args['keys'] === undefined ? 'plain' : 'keys',
+    replicas: Number(args['replicas'] ?? 1),
+  };
+  if (shape.replicas !== 1 && shape.replicas !== 3) throw new Error('--replicas takes 1 or 3');
+  if (args['base'] === true) throw new Error('--base needs the folder of a built clone');
+  const mine = await measure(root, shape);
+  const metrics: Record<string, number> = { ...mine };
+  if (args['base'] !== undefined) {
+    const base = await measure(resolve(String(args['base'])), shape);
+    for (const [name, value] of Object.entries(base)) metrics[`base.${name}`] = value;
+    for (const name of ['runsPerSec', 'p50ms', 'cpuUsPerRun'] as const) {
+      metrics[`ratios.base.${name}`] = mine[name] / base[name];
+    }
+  }
+  return { name: 'awaited', metrics, config: { ...shape } };
+}
