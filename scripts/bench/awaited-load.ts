@@ -27,7 +27,7 @@ async function execute(order: Order): Promise<unknown> {
   const { id } = await client.runs.submit(
     app,
     keys === 'keys'
-      ? { processor, arguments: order, idempotencyKey: `order-${order.n}`, concurrencyKey: order.customer }
+      ? { processor, arguments: order, idempotencyKey: `order-${order.n}`, key: order.customer, concurrency: 1 }
       : { processor, arguments: order },
   );
   const run = await client.runs.result(id);
