@@ -7,7 +7,7 @@ import { type BlockHead, type EncodedBlock, type Ends, encodeBlock } from './blo
 import { type BlockIndex, blockRunsMax, type GrowingIndex, newIndex } from './block-index.js';
 import { type BlockTimes, decodeTimes, encodeTimes } from './block-times.js';
 import type { Entry } from './entry.js';
-import { foldSignatures, groupRuns, sign, signatureBytesMax } from './run-text.js';
+import { foldSignatures, groupRuns, Signer, signatureBytesMax } from './run-text.js';
 
 /** A *block* is one file of the history, with one entry per run. A block is full at this many entry bytes. */
 const entryBytesMax = 4 * 1024 * 1024;
@@ -40,7 +40,11 @@ export class BlockBuilder {
   /** Total entry bytes per app, indexed like the app names. */
   readonly #appBytes: number[] = [];
   readonly #replays: string[] = [];
+  /** Has the runs of the group that is not full yet. */
+  readonly #signer = new Signer();
   #entries: Buffer;
+  /** A view of `#entries`. */
+  #words: DataView;
   #bytes = 0;
   #dead = 0;
 
@@ -52,6 +56,7 @@ export class BlockBuilder {
     this.#waitsMs = spare === undefined ? new Float32Array(blockRunsMax) : spare.#waitsMs;
     this.#durationsMs = spare === undefined ? new Float32Array(blockRunsMax) : spare.#durationsMs;
     this.#entries = spare === undefined ? Buffer.allocUnsafeSlow(entryBytesMax / 2) : spare.#entries;
+    this.#words = new DataView(this.#entries.buffer);
     this.#names = this.#index.names.map(
       (names) => new ByteInterner((bytes) => (names as string[]).push(Buffer.from(bytes).toString()) - 1),
     );
@@ -87,9 +92,11 @@ export class BlockBuilder {
     index.states[at] = entry.state;
     this.#waitsMs[at] = entry.waitMs;
     this.#durationsMs[at] = entry.durationMs;
-    const signatureAt = Math.floor(at / groupRuns) * signatureBytesMax;
-    sign(index.signatures, signatureAt, entry);
-    index.count++;
+    this.#signer.add(entry, this.#words, index.positions[at]!);
+    if (++index.count % groupRuns === 0) {
+      this.#signer.write(index.signatures, Math.floor(at / groupRuns) * signatureBytesMax);
+      this.#signer.clear();
+    }
     this.fromMs = Math.min(this.fromMs, entry.endedMs);
     this.untilMs = Math.max(this.untilMs, entry.endedMs);
     this.storedMs = Math.max(this.storedMs, storedMs);
@@ -117,6 +124,7 @@ export class BlockBuilder {
   }
 
   index(): Promise<BlockIndex> {
+    this.#signOpenGroup();
     return Promise.resolve({ ...this.#index });
   }
 
@@ -139,6 +147,7 @@ export class BlockBuilder {
    * that is, in this block and all earlier blocks together.
    */
   finish(ends: Ends): EncodedBlock {
+    this.#signOpenGroup();
     const { bytes: signatures, size } = foldSignatures(this.#index.signatures, Math.ceil(this.count / groupRuns));
     const apps = this.#index.names[0].map((name, i) => [name, this.#appBytes[i]!] as const);
     // In an empty block, `fromMs` is still Infinity. The file's head is JSON, which can't store that value.
@@ -154,6 +163,11 @@ export class BlockBuilder {
     );
   }
 
+  #signOpenGroup(): void {
+    const { count, signatures } = this.#index;
+    if (count % groupRuns > 0) this.#signer.write(signatures, Math.floor(count / groupRuns) * signatureBytesMax);
+  }
+
   #append(value: Uint8Array): void {
     const end = this.#bytes + value.length;
     if (end > this.#entries.length) {
@@ -161,6 +175,7 @@ export class BlockBuilder {
       const larger = Buffer.allocUnsafeSlow(Math.max(end, 2 * this.#entries.length));
       larger.set(this.#entries.subarray(0, this.#bytes));
       this.#entries = larger;
+      this.#words = new DataView(larger.buffer);
     }
     this.#entries.set(value, this.#bytes);
     this.#bytes = end;

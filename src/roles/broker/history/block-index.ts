@@ -61,7 +61,7 @@ export type GrowingIndex = { -readonly [K in keyof BlockIndex]: BlockIndex[K] };
 /** Creates an empty index for up to `blockRunsMax` runs. Reuses the memory of `spare`, if given. */
 export function newIndex(spare?: GrowingIndex): GrowingIndex {
   const names: Names = [[], [], []];
-  if (spare !== undefined) return { ...spare, count: 0, signatures: spare.signatures.fill(0), names };
+  if (spare !== undefined) return { ...spare, count: 0, names };
   const signatures = new Uint8Array((blockRunsMax / 64) * signatureBytesMax);
   const bytes = new Uint8Array(columnBytes(blockRunsMax));
   return { ...columns(bytes, blockRunsMax), count: 0, signatures, signatureBytes: signatureBytesMax, names };

@@ -30,24 +30,24 @@ const small = Uint8Array.from({ length: 256 }, (_, byte) => (byte >= 0x41 && byt
 
 /**
  * Returns a run's searchable text in lower case: its id, job, processor, error, result and arguments. The returned
- * buffer is only valid until the next call of `textOf` or `sign`.
+ * buffer is only valid until the next call of `textOf` or `Signer.add`.
  */
 export function textOf(entry: Entry): Buffer {
-  return scratch.subarray(0, writeText(entry));
-}
-
-/** Writes the text of a run to `scratch`, and returns its length. */
-function writeText(entry: Entry): number {
   const { value } = entry;
-  let end = writeDigits(0, entry.shard);
-  scratch[end] = colon;
-  end = writeDigits(end + 1, entry.run);
-  scratch[end] = lineBreak;
-  end = writeLine(end + 1, value, entry.job);
+  let end = writeLine(writeId(entry), value, entry.job);
   end = writeLine(end, value, entry.processor);
   end = writeLine(end, value, entry.error);
   end = writeLine(end, value, entry.result);
-  return writeLine(end, value, entry.arguments);
+  return scratch.subarray(0, writeLine(end, value, entry.arguments));
+}
+
+/** Writes the first line of a run's text to `scratch`, and returns its length. */
+function writeId({ shard, run }: Entry): number {
+  const colonAt = writeDigits(0, shard);
+  scratch[colonAt] = colon;
+  const end = writeDigits(colonAt + 1, run);
+  scratch[end] = lineBreak;
+  return end + 1;
 }
 
 function writeDigits(at: number, number: number): number {
@@ -74,7 +74,8 @@ export function foldCase(text: Buffer): Buffer {
   return text;
 }
 
-const bitOf = (bytes: number): number => Math.imul(bytes, 0x9e37_79b1) >>> 17;
+const multiplier = 0x9e37_79b1 | 0;
+const bitOf = (bytes: number): number => Math.imul(bytes, multiplier) >>> 17;
 /** The signature bit for the trigram that starts at `text[at]`. */
 const bitAt = (text: Uint8Array, at: number): number => bitOf((text[at]! << 16) | (text[at + 1]! << 8) | text[at + 2]!);
 
@@ -98,21 +99,71 @@ export function runBits(shard: number, run: number): Uint16Array {
 }
 
 /**
- * Adds a run to the signature that starts at `signatures[at]`. The signature must be `signatureBytesMax` bytes long.
+ * Computes the signature of one group of runs. Its bits are those of `textBits(textOf(entry))` and `runBits`.
+ *
+ * This is the history's only work for each byte of a run. So it reads four bytes at a time, straight from the entry,
+ * and collects the bits in a table with one byte per bit, which it can write without reading.
  */
-export function sign(signatures: Uint8Array, at: number, entry: Entry): void {
-  const length = writeText(entry);
-  let trigram = (scratch[0]! << 8) | scratch[1]!;
-  for (let i = 2; i < length; i++) {
-    trigram = ((trigram << 8) | scratch[i]!) & 0xff_ffff;
-    setBit(signatures, at, bitOf(trigram));
+export class Signer {
+  readonly #marks = new Uint8Array(8 * signatureBytesMax);
+  readonly #markWords = new DataView(this.#marks.buffer);
+
+  /** `words` must hold a copy of `entry.value` at the position `at`. */
+  add(entry: Entry, words: DataView, at: number): void {
+    const marks = this.#marks;
+    const idEnd = writeId(entry);
+    let trigram = (scratch[0]! << 8) | scratch[1]!;
+    for (let i = 2; i < idEnd; i++) trigram = mark(marks, trigram, scratch[i]!);
+    trigram = markLine(marks, trigram, words, at, entry.job);
+    trigram = markLine(marks, trigram, words, at, entry.processor);
+    trigram = markLine(marks, trigram, words, at, entry.error);
+    trigram = markLine(marks, trigram, words, at, entry.result);
+    markLine(marks, trigram, words, at, entry.arguments);
+    const bits = runBits(entry.shard, entry.run);
+    for (let i = 0; i < idBits; i++) marks[bits[i]!] = 1;
   }
-  const bits = runBits(entry.shard, entry.run);
-  for (let i = 0; i < idBits; i++) setBit(signatures, at, bits[i]!);
+
+  /** Writes the signature of the runs so far to `signatures[at]`. It is `signatureBytesMax` bytes long. */
+  write(signatures: Uint8Array, at: number): void {
+    const words = this.#markWords;
+    for (let i = 0; i < signatureBytesMax; i++) {
+      // Each byte of `eight` has two marks, in its bits 0 and 4. The multiplication gathers all in the highest byte.
+      const eight = words.getInt32(8 * i, true) | (words.getInt32(8 * i + 4, true) << 4);
+      signatures[at + i] = Math.imul(eight, 0x0102_0408) >>> 24;
+    }
+  }
+
+  /** Begins the next group. */
+  clear(): void {
+    this.#marks.fill(0);
+  }
 }
 
-function setBit(signatures: Uint8Array, at: number, bit: number): void {
-  signatures[at + (bit >>> 3)]! |= 1 << (bit & 7);
+/** Marks the trigram that `byte` forms with the last two bytes of `previous`, and returns that trigram. */
+function mark(marks: Uint8Array, previous: number, byte: number): number {
+  const trigram = ((previous << 8) | byte) & 0xff_ffff;
+  marks[bitOf(trigram)] = 1;
+  return trigram;
+}
+
+/** Like `mark`, for each byte that `writeLine` would write. */
+function markLine(marks: Uint8Array, previous: number, words: DataView, at: number, { start, end }: Range): number {
+  const stop = (at + Math.min(end, start + historyTextBytesMax)) | 0;
+  let i = (at + start) | 0;
+  for (; i + 4 <= stop; i += 4) {
+    const given = words.getInt32(i);
+    // The highest bit of a byte of `capitals` is set if that byte is at least "A", at most "Z", and ASCII.
+    const low = given & 0x7f7f_7f7f;
+    const capitals = (low + 0x3f3f_3f3f) & ~(low + 0x2525_2525) & ~given;
+    const word = given | ((capitals >>> 2) & 0x2020_2020);
+    marks[Math.imul(((previous & 0xffff) << 8) | (word >>> 24), multiplier) >>> 17] = 1;
+    marks[Math.imul(((previous & 0xff) << 16) | (word >>> 16), multiplier) >>> 17] = 1;
+    marks[Math.imul(word >>> 8, multiplier) >>> 17] = 1;
+    previous = word & 0xff_ffff;
+    marks[Math.imul(previous, multiplier) >>> 17] = 1;
+  }
+  for (; i < stop; i++) previous = mark(marks, previous, small[words.getUint8(i)]!);
+  return mark(marks, previous, lineBreak);
 }
 
 /** True if all `bits` are set in the `size`-byte signature that starts at `signatures[at]`. */

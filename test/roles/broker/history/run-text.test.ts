@@ -6,7 +6,7 @@ import {
   groupRuns,
   hasBits,
   runBits,
-  sign,
+  Signer,
   signatureBytesMax,
   textBits,
   textOf,
@@ -18,6 +18,10 @@ function entryOf(run: taskd.RunView.$Properties): Entry {
   const entry = new Entry();
   entry.read(taskd.EndedRun.encode({ run }).finish());
   return entry;
+}
+
+function sign(signer: Signer, entry: Entry): void {
+  signer.add(entry, new DataView(entry.value.buffer), entry.value.byteOffset);
 }
 
 const run = (i: number, result: string) => ({
@@ -37,15 +41,17 @@ t.test('a signature has the bits of every part of its texts, also when it was fo
   const random = new SeededRandom(7);
   for (const length of [0, 10, 400]) {
     const signatures = new Uint8Array(2 * signatureBytesMax);
+    const signers = [new Signer(), new Signer()];
     const texts: { text: Buffer; group: number; bits: readonly number[] }[] = [];
     for (let i = 0; i < 2 * groupRuns; i++) {
       const result = Array.from({ length }, () => String.fromCharCode(33 + random.below(90))).join('');
       const view = entryOf(run(i, result));
       const group = Math.floor(i / groupRuns);
       const text = Buffer.from(textOf(view));
-      sign(signatures, group * signatureBytesMax, view);
+      sign(signers[group]!, view);
       texts.push({ text, group, bits: [...runBits(view.shard, view.run)] });
     }
+    for (const [group, signer] of signers.entries()) signer.write(signatures, group * signatureBytesMax);
     const { bytes, size } = foldSignatures(signatures, 2);
     t.equal(bytes.length, 2 * size);
     for (const { text, group, bits } of texts) {
@@ -59,5 +65,26 @@ t.test('a signature has the bits of every part of its texts, also when it was fo
     }
   }
   t.same(textBits(Buffer.from('ab')), []);
+  t.end();
+});
+
+t.test('a signature has exactly the bits of its text and its id, for all bytes and lengths', (t) => {
+  const random = new SeededRandom(3);
+  const bytes = (length: number): Uint8Array => Uint8Array.from({ length }, () => random.below(256));
+  const signer = new Signer();
+  const signature = new Uint8Array(signatureBytesMax);
+  const wrong = [0, 1, 2, 3, 4, 5, 6, 7, 8, 9, 1_022, 1_023, 1_024, 1_025, 3_000].filter((length) => {
+    const error = 'Zz@[A'.slice(length % 6);
+    const entry = entryOf({ ...run(length, ''), error, result: bytes(length), arguments: bytes(length + 1) });
+    const expected = new Uint8Array(signatureBytesMax);
+    for (const bit of [...textBits(textOf(entry)), ...runBits(entry.shard, entry.run)]) {
+      expected[bit >>> 3]! |= 1 << (bit & 7);
+    }
+    signer.clear();
+    sign(signer, entry);
+    signer.write(signature, 0);
+    return Buffer.compare(signature, expected) !== 0;
+  });
+  t.same(wrong, []);
   t.end();
 });
