@@ -136,8 +136,8 @@ export class ReadyQueue {
   readonly #lists: RunList[] = Array.from({ length: 2 * (priorityMax + 1) }, () => new RunList());
   /** Bit `n` is set if list `n` has runs. */
   #mask = 0;
-  /** The `KeyLine` of each combination of priority and key that has runs. */
-  #lines: Map<string, KeyLine> | undefined;
+  /** By priority, the `KeyLine` of each key that has runs. */
+  #lines: (Map<string, KeyLine> | undefined)[] | undefined;
   #wasKeyed = false;
   /**
    * The keyed run that `handedBack` has moved last, or 0 if it has moved none. Undefined if no run was handed back
@@ -300,9 +300,9 @@ export class ReadyQueue {
   }
 
   #lineOf(runs: RunTable, row: number, key: string): KeyLine {
-    const name = `${runs.priority.get(row)}${key}`;
-    let line = (this.#lines ??= new Map()).get(name);
-    if (line === undefined) this.#lines.set(name, (line = { listed: 0, newest: 0, behind: new RunList() }));
+    const lines = ((this.#lines ??= [])[runs.priority.get(row)] ??= new Map<string, KeyLine>());
+    let line = lines.get(key);
+    if (line === undefined) lines.set(key, (line = { listed: 0, newest: 0, behind: new RunList() }));
     return line;
   }
 
@@ -320,7 +320,7 @@ export class ReadyQueue {
       runs.clearPlace(next, Place.BEHIND_KEY);
       line.behind.remove(runs, next);
       list.push(runs, next);
-    } else if (--line.listed === 0) this.#lines!.delete(`${runs.priority.get(row)}${key}`);
+    } else if (--line.listed === 0) this.#lines![runs.priority.get(row)]!.delete(key);
   }
 }
 

@@ -28,8 +28,13 @@ interface GateState {
   readonly journals: Journals;
 }
 
+const recentMax = 4_096;
+
 class Gate {
   readonly name: string;
+  /** The app and key for which `Gates.#recent` may return this gate. `appId` is -1 if it must not. */
+  appId = -1;
+  key = '';
   readonly waiting: RunList = new RunList();
   readonly window: RateWindow = new RateWindow();
   /** Number of runs that hold a permit. */
@@ -54,6 +59,8 @@ class Gate {
 export class Gates {
   readonly #state: GateState;
   readonly #byName = new Map<string, Gate>();
+  /** A cache of the gates of keys, by the index of a policy. A run needs its gate often, and a name is slow to build. */
+  #recent: (Gate | undefined)[] | undefined;
   /** Where the next `#sweep` continues in `#byName`. */
   #cursor: Iterator<Gate> = this.#byName.values();
   /** The gates' timers. Undefined unless this process owns the shard. */
@@ -285,11 +292,19 @@ export class Gates {
     const policy = runs.policyOf(row);
     if (policy === undefined || (policy.concurrency === 0 && policy.rate == null)) return undefined;
     const { app } = queues.of(row);
+    const slot = runs.policy.get(row) % recentMax;
+    const recent = (this.#recent ??= new Array(recentMax))[slot] as Gate | undefined;
+    if (recent?.appId === app.id && recent.key === policy.key) return recent;
     const name = policy.key === '' ? `${app.id} job ${jobs.at(runs.job.get(row)).name}` : `${app.id} key ${policy.key}`;
     let gate = this.#byName.get(name);
     if (gate === undefined) {
       this.#sweep();
       this.#byName.set(name, (gate = new Gate(name)));
+    }
+    if (policy.key !== '') {
+      gate.appId = app.id;
+      gate.key = policy.key;
+      this.#recent[slot] = gate;
     }
     return gate;
   }
@@ -301,6 +316,7 @@ export class Gates {
       if (done) this.#cursor = this.#byName.values();
       else if (gate.permits + gate.waiting.size === 0 && gate.window.waitMs(this.#state.logClock.nowMs) === undefined) {
         this.#byName.delete(gate.name);
+        gate.appId = -1;
       }
     }
   }
