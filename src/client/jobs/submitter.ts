@@ -1,14 +1,15 @@
 import { ErrorCode, isTaskdError, TaskdError } from '../../base/errors.js';
-import { type App, appFields, type Schedulers, type Stored } from '../../link/schedulers.js';
+import type { App, Schedulers, Stored } from '../../link/schedulers.js';
 import { rulesFor, timingRules } from '../../model/policy.js';
 import type { Submitted } from '../../model/run.js';
 import { formatRunId, parseRunId } from '../../model/run-id.js';
 import { FieldWriter, fieldBytesMax, textBytesMax } from '../../net/wire/fields.js';
 import { taskd } from '../../net/wire/generated/messages.js';
-import { findRun, getRun } from '../../net/wire/methods.js';
+import { getRun } from '../../net/wire/methods.js';
 import type { Clock } from '../../runtime/clock.js';
 import { type LargePayloads, needsArtifact } from '../artifacts/large-payloads.js';
 import { KeyTurns, type Turn } from './key-turns.js';
+import { RunFinder } from './run-finder.js';
 import type { RunFolders } from './run-folders.js';
 import type { ShardLog } from './shard-log.js';
 import { Spreader } from './spreader.js';
@@ -24,6 +25,7 @@ export class Submitter {
   readonly #payloads: LargePayloads;
   readonly #folders: RunFolders;
   readonly #spreader: Spreader;
+  readonly #finder: RunFinder;
   readonly #turns = new KeyTurns();
 
   constructor(clock: Clock, schedulers: Schedulers, log: ShardLog, payloads: LargePayloads, folders: RunFolders) {
@@ -31,6 +33,7 @@ export class Submitter {
     this.#log = log;
     this.#payloads = payloads;
     this.#folders = folders;
+    this.#finder = new RunFinder(schedulers);
     this.#spreader = new Spreader(clock, schedulers);
   }
 
@@ -143,8 +146,8 @@ export class Submitter {
   }
 
   async #submit(app: App, record: taskd.RunSubmit.$Properties, turn?: Turn): Promise<Submitted> {
-    await this.#awaitRules(app, record);
-    return this.#submitted(app, record, await this.#store(app, record, turn));
+    if (app.rules < rulesNeeded(record)) await this.#awaitRules(app, record);
+    return await this.#submitted(app, record, await this.#store(app, record, turn));
   }
 
   #awaitRules(app: App, record: taskd.RunSubmit.$Properties): Promise<void> {
@@ -157,24 +160,12 @@ export class Submitter {
 
   async #submitted(app: App, record: taskd.RunSubmit.$Properties, stored: Stored): Promise<Submitted> {
     const id = formatRunId(app.shard, stored.offset);
-    const found = mayJoinRun(record) ? await this.#original(app, stored) : undefined;
+    const found = mayJoinRun(record) ? await this.#finder.find(app, stored) : undefined;
     if (found !== undefined && found.run !== stored.offset) {
-      return { id: formatRunId(app.shard, found.run), ...(!found.isUpdate && { isDuplicate: true }) };
+      return { id: formatRunId(app.shard, found.run!), ...(!found.isUpdate && { isDuplicate: true }) };
     }
     this.#folders.add(app, stored);
     return { id };
-  }
-
-  async #original(app: App, stored: Stored): Promise<taskd.FindRunResponse> {
-    const request = { ...appFields(app), atLeast: stored.offset };
-    try {
-      return await this.#schedulers.confirm('the submission', app, stored, findRun, request);
-    } catch (cause) {
-      if (!isTaskdError(cause, ErrorCode.NOT_FOUND)) throw cause;
-      const message =
-        "the submission is stored, but its run's id is unknown: repeat the call with the same idempotency key or debounce key";
-      throw new TaskdError(ErrorCode.OUTCOME_UNKNOWN, message, { cause });
-    }
   }
 
   async #store(app: App, record: taskd.RunSubmit.$Properties, turn?: Turn): Promise<Stored> {
@@ -199,18 +190,21 @@ const fields = new FieldWriter();
 
 /**
  * Encodes a RunSubmit by hand, because the generated codec is several times slower. Falls back to that codec if the
- * record has a policy, an idempotency key, a debounce key or a parent.
+ * record has a debounce key, a parent or a digest of items.
  */
 export function encodeSubmit(record: taskd.RunSubmit.$Properties, { appId }: Pick<App, 'appId'>): Uint8Array {
-  if (record.policy != null || mayJoinRun(record) || record.parent != null)
+  if (record.debounce != null || record.parent != null || record.itemsDigest != null) {
     return taskd.RunSubmit.encode({ ...record, appId }).finish();
+  }
   const processor = record.processor ?? '';
   const traceparent = record.traceparent ?? '';
   const { arguments: given, runAtMs, delayMs } = record;
   const retry = record.retry && taskd.RetryPolicy.encode(record.retry).finish();
   const artifact = record.argumentsArtifact ?? '';
-  const textBytes = textBytesMax(processor) + textBytesMax(traceparent) + textBytesMax(artifact);
-  fields.begin(10 * fieldBytesMax + textBytes + (given?.length ?? 0) + (retry?.length ?? 0));
+  const policy = record.policy && taskd.RunPolicy.encode(record.policy).finish();
+  const key = record.idempotencyKey ?? '';
+  const textBytes = textBytesMax(processor) + textBytesMax(traceparent) + textBytesMax(artifact) + textBytesMax(key);
+  fields.begin(13 * fieldBytesMax + textBytes + (given?.length ?? 0) + (retry?.length ?? 0) + (policy?.length ?? 0));
   fields.number(0x08, appId);
   fields.text(0x12, processor);
   if (given) fields.bytes(0x1a, given);
@@ -221,5 +215,8 @@ export function encodeSubmit(record: taskd.RunSubmit.$Properties, { appId }: Pic
   fields.number(0x40, record.timeoutMs ?? 0);
   fields.text(0x4a, traceparent);
   fields.text(0x52, artifact);
+  if (policy) fields.bytes(0x5a, policy);
+  fields.text(0x62, key);
+  if (key !== '' && record.idempotencyMs != null) fields.optional(0x68, record.idempotencyMs);
   return fields.finish();
 }

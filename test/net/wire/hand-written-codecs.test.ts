@@ -97,13 +97,13 @@ t.test('hot-records.ts writes RunLeased and RunReport', async (t) => {
 });
 
 t.test('submitter.ts writes RunSubmit', async (t) => {
-  const { appId, policy, idempotencyKey, debounce, parent, ...plain } = sample('RunSubmit');
+  const { appId, debounce, parent, itemsDigest, ...plain } = sample('RunSubmit');
   t.strictSame(
     notWritten('RunSubmit', encodeSubmit(plain, { appId }), { ...plain, appId }),
-    ['idempotencyMs', 'part', 'outboxRow', 'itemsDigest'],
-    'these come only with an idempotency key or a parent, or from an outbox',
+    ['part', 'outboxRow'],
+    'these come only with a parent, or from an outbox',
   );
-  for (const more of [{ policy }, { idempotencyKey }, { debounce }, { parent }]) {
+  for (const more of [{ debounce }, { parent }, { itemsDigest }]) {
     const record = { ...plain, ...more };
     t.strictSame(notWritten('RunSubmit', encodeSubmit(record, { appId }), { ...record, appId }), []);
   }

@@ -125,6 +125,37 @@ t.test('an idempotency key is held for the life of its run and for its period', 
   }),
 );
 
+t.test('submissions with keys that are stored together each get their own answer', (t) =>
+  onStage(async ({ client }) => {
+    const submit = (more: object) => client.runs.submit('a', { processor: 'p', ...more });
+    const debounce = { key: 'd', delayMs: 60_000 };
+    const [old, waiting] = await Promise.all([submit({ idempotencyKey: 'old' }), submit({ debounce })]);
+    const keys = ['x', 'old', 'y', 'x', 'z'].map((idempotencyKey) => ({ idempotencyKey }));
+    const [update, x, again, y, twin, z] = await Promise.all([{ debounce }, ...keys].map(submit));
+    t.strictSame([update, again, twin], [waiting, { ...old, isDuplicate: true }, { ...x, isDuplicate: true }]);
+    const held = await Promise.all(['x', 'y', 'z'].map((key) => client.runs.withKey('a', key)));
+    t.strictSame(
+      [x, y, z],
+      held.map((run) => ({ id: run!.id })),
+    );
+  }),
+);
+
+t.test('a key has one limit in each app, also after its gate was idle', (t) =>
+  onStage(async ({ client }) => {
+    const submit = async (app: string, key: string) =>
+      (await client.runs.submit(app, { processor: 'p', key, concurrency: 1 })).id;
+    const isHeld = async (id: string) => /the concurrency of the key/.test((await client.runs.get(id)).waitsFor ?? '');
+    await client.runs.cancel(await submit('a', 'k'));
+    for (const key of ['l', 'm', 'n']) await submit('a', key);
+    await submit('a', 'k');
+    const { id } = await client.runs.submit('a', { processor: 'p', key: 'k', concurrency: 1, share: 2 });
+    t.ok(await isHeld(id), 'another policy with the same key finds the same gate');
+    // With more apps than shards, some share a shard.
+    for (const i of range(17)) t.notOk(await isHeld(await submit(`app-${i}`, 'k')));
+  }),
+);
+
 t.test('strategies, tags, zones, weights and named workers', (t) =>
   onStage(async ({ client, worker }) => {
     const start = (workerId: string, more = {}) => worker({ p: () => workerId }, { workerId, ...more });

@@ -177,16 +177,28 @@ export class QueryService {
   }
 
   findRun(driver: ShardDriver, request: taskd.FindRunRequest, call: ServerCall<taskd.IFindRunResponse>): void {
-    const { appId, atLeast, idempotencyKey: key } = request;
+    const { appId, atLeast, idempotencyKey: key, earlier } = request;
     this.checkMayView(appId, call.peer);
+    if (earlier.length > pageMax) {
+      throw new TaskdError(ErrorCode.TOO_LARGE, `ask about at most ${pageMax} earlier records at a time`);
+    }
     this.whenApplied(driver, atLeast, call, () => {
       const { views } = driver.core;
-      const verdict = key === '' ? views.verdict(atLeast ?? 0) : undefined;
-      if (verdict?.accepted === false) throw new TaskdError(verdict.code as ErrorCode, verdict.message);
-      const run = key === '' ? views.original(atLeast ?? 0) : views.runWithKey(appId, key);
-      const isFound = run !== undefined && (run !== atLeast || views.run(run)?.appId === appId);
-      if (!isFound) throw new TaskdError(ErrorCode.NOT_FOUND, 'the app has no such run');
-      call.reply({ run, isUpdate: key === '' && views.isUpdate(atLeast ?? 0) });
+      if (key !== '') {
+        const run = views.runWithKey(appId, key);
+        if (run === undefined) throw noSuchRun();
+        call.reply({ run });
+        return;
+      }
+      const found = runOfRecord(driver, appId, atLeast ?? 0);
+      if (found instanceof TaskdError) throw found;
+      const answers: taskd.IFindRunResponse[] = [];
+      for (const offset of earlier) {
+        const answer = runOfRecord(driver, appId, offset);
+        if (answer instanceof TaskdError) return call.reply(found);
+        answers.push(answer);
+      }
+      call.reply({ ...found, earlier: answers });
     });
   }
 
@@ -325,6 +337,21 @@ export class QueryService {
     driver.core.watchRun(run);
     driver.planEffects();
   }
+}
+
+const noSuchRun = (): TaskdError => new TaskdError(ErrorCode.NOT_FOUND, 'the app has no such run');
+
+/** Returns the run that the record at `offset` has created, repeated or updated, or the reason why there is none. */
+function runOfRecord(
+  { core: { views } }: ShardDriver,
+  appId: number,
+  offset: number,
+): taskd.IFindRunResponse | TaskdError {
+  const verdict = views.verdict(offset);
+  if (verdict?.accepted === false) return new TaskdError(verdict.code as ErrorCode, verdict.message);
+  const run = views.original(offset);
+  if (run !== offset) return { run, isUpdate: views.isUpdate(offset) };
+  return views.appOf(run) === appId ? { run } : noSuchRun();
 }
 
 /** Adds results and errors to the parts. Returns only as many parts as fit into a page. */

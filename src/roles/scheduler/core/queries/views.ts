@@ -106,6 +106,12 @@ export class Views {
     return row === 0 || id >= this.#state.uncommittedFrom ? undefined : this.#run(row);
   }
 
+  /** The same as `run(id)?.appId`, but faster. */
+  appOf(id: number): number | undefined {
+    const row = this.#state.runs.find(id);
+    return row === 0 || id >= this.#state.uncommittedFrom ? undefined : this.#state.queues.of(row).app.id;
+  }
+
   journal(id: number, from: number, max: number): JournalView | undefined {
     return journalView(this.#state, id, from, max);
   }
