@@ -26,27 +26,20 @@ const pages = [
   'operate/instances.md',
   'operate/topics.md',
   'guide/artifacts.md',
-  'guide/backfill.md',
-  'guide/calendars.md',
   'guide/callbacks.md',
   'guide/commands.md',
   'guide/consuming.md',
   'guide/cron.md',
-  'guide/custom-picker.md',
   'guide/dead-letters.md',
   'guide/debounce.md',
-  'guide/delay.md',
   'guide/dependencies.md',
   'guide/discovery.md',
   'guide/embedded.md',
   'guide/errors.md',
-  'guide/find-jobs.md',
   'guide/history.md',
   'guide/http-calls.md',
   'guide/idempotency.md',
-  'guide/intervals.md',
   'guide/jobs.md',
-  'guide/key-order.md',
   'guide/limits.md',
   'guide/load-balancing.md',
   'guide/middleware.md',
@@ -54,22 +47,18 @@ const pages = [
   'guide/parts.md',
   'guide/pause.md',
   'guide/processors.md',
-  'guide/reading.md',
   'guide/record-batches.md',
   'guide/record-retries.md',
   'guide/retries.md',
   'guide/routing.md',
   'guide/runs.md',
-  'guide/schemas.md',
   'guide/signals.md',
   'guide/steps.md',
   'guide/stopping.md',
-  'guide/test-server.md',
   'guide/testing.md',
-  'guide/threads.md',
   'guide/topics.md',
+  'guide/types.md',
   'guide/watch.md',
-  'guide/worker-events.md',
   'guide/workers.md',
 ];
 
@@ -179,11 +168,9 @@ t.teardown(async () => {
 });
 const environment = { PATH: `${bin}${delimiter}${process.env['PATH']}`, HOME: folder, TASKD_SERVER: server.listen };
 
-t.test('the examples in TypeScript compile', async (t) => {
-  for (const page of ['types', 'schemas']) {
-    writeFileSync(join(folder, `${page}.mts`), /^```ts\n(.*?)^```/ms.exec(read(`guide/${page}.md`))![1]!);
-  }
-  t.equal(typeCheck(folder, ['types.mts', 'schemas.mts']), '');
+t.test('the example in TypeScript compiles', async (t) => {
+  writeFileSync(join(folder, 'types.mts'), /^```ts\n(.*?)^```/ms.exec(read('guide/types.md'))![1]!);
+  t.equal(typeCheck(folder, ['types.mts']), '');
 });
 
 // The pages use different apps, topics and services, and spend much of their time waiting.
