@@ -21,9 +21,6 @@ const pages = [
   'operate/agent.md',
   'operate/artifacts.md',
   'operate/audit.md',
-  'operate/charts.md',
-  'operate/consumer-groups.md',
-  'operate/instances.md',
   'operate/topics.md',
   'guide/artifacts.md',
   'guide/callbacks.md',
@@ -152,7 +149,7 @@ for (const name of ['node', 'taskd', 'taskctl']) {
   writeFileSync(join(bin, name), `#!/bin/sh\nexec '${process.execPath}' ${script} "$@"\n`, { mode: 0o755 });
 }
 const instances = join(folder, 'instances.yaml');
-writeFileSync(instances, examplesOf(read('operate/instances.md'))[0]!.code);
+writeFileSync(instances, examplesOf(read('operate/name-servers.md')).find(({ savedAs }) => savedAs)!.code);
 const ports = ['--port', '0', '--admin-port', '0'];
 const server = await startTaskd([
   'standalone',

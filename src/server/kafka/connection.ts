@@ -40,7 +40,7 @@ export function unavailable(message: string, hint = ''): TaskdError {
 
 const remedies: Readonly<Record<string, string>> = {
   NOT_ENOUGH_REPLICAS: 'fewer replicas are in sync than min.insync.replicas: start the missing Kafka brokers',
-  TOPIC_AUTHORIZATION_FAILED: "give taskd's Kafka user the rights that docs/operate/kafka-security.md lists",
+  TOPIC_AUTHORIZATION_FAILED: "give taskd's Kafka user the rights that docs/operate/kafka.md lists",
   UNKNOWN_LEADER_EPOCH: 'if Kafka was restored from a backup, restart the taskd servers',
   UNKNOWN_TOPIC_ID: 'was the topic deleted?',
 };

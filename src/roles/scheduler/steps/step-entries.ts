@@ -85,7 +85,7 @@ export function stepEntryOf(shard: number, entry: Entry, record: StoredRecord): 
 
 function unreadable(shard: number, run: number, { at }: Entry): TaskdError {
   const problem = `a step of run ${formatRunId(shard, run)} can't be read from offset ${at} of shard ${shard}`;
-  const remedy = 'check the log with "taskctl log" (see docs/operate/storage.md, Damaged logs)';
+  const remedy = 'check the log with "taskctl log" (see docs/operate/repair.md)';
   return new TaskdError(ErrorCode.DATA_LOSS, `${problem}: ${remedy}`);
 }
 
