@@ -157,6 +157,8 @@ assert(runArgumentsBytesMax < recordBytesMax, 'arguments fit in a record');
 /** Maximum number of marks (log positions to verify) per `checkMarks` request. Each may need a disk read. */
 export const checkedMarksMax = 64;
 
+/** Maximum number of runs in one `awaitRuns` request. */
+export const awaitedRunsMax = 100;
 /** Maximum number of shards over which an app's new runs are spread. */
 export const appShardsMax = 16;
 

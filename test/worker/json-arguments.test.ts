@@ -12,6 +12,7 @@ function warningsOf(json: string): string[] {
 t.test('only integers that change their digits cause a warning', async (t) => {
   const rounded = ['9007199254740993', '[1,-9007199254740993]', '{"a":"\\\\","b": 9007199254740993}'];
   for (const json of rounded) t.match(warningsOf(json), [/^the integer -?9007199254740993 /], json);
+  for (let at = 0; at < 17; at++) t.equal(warningsOf(`${' '.repeat(at)}9007199254740993`).length, 1, `at ${at}`);
   const exact = [2 ** 53, 2 ** 60, 1e300, 0.1 + 0.2, ' 9007199254740993', '" 9007199254740993 "'];
   for (const value of exact) t.same(warningsOf(JSON.stringify([value])), [], String(value));
   t.same(warningsOf('[9007199254740993.5, 1e-9007199254740993]'), []);

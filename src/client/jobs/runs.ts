@@ -34,6 +34,7 @@ import { elapse } from '../../runtime/waiting.js';
 import type { LargePayloads } from '../artifacts/large-payloads.js';
 import type { TopicSource } from '../client-network.js';
 import { explainOldScheduler, parseFailureId } from './failures.js';
+import { batchMsMax, OwnResults } from './own-results.js';
 import { retryNow } from './retry-now.js';
 import { type Chart, type ChartOptions, runChart } from './run-chart.js';
 import { isFromLostLog, RunFolders, type RunRange } from './run-folders.js';
@@ -156,6 +157,7 @@ export class Runs<T extends TaskMap<T> = AnyTasks> {
   readonly #brokers: Pick<TopicSource, 'ask'>;
   readonly #payloads: LargePayloads;
   readonly #submitter: Submitter;
+  readonly #results: OwnResults;
   readonly #steps: RunSteps;
   readonly #codec: PayloadCodec | undefined;
 
@@ -174,7 +176,8 @@ export class Runs<T extends TaskMap<T> = AnyTasks> {
     this.#schedulers = schedulers;
     this.#log = log;
     this.#brokers = brokers;
-    this.#submitter = new Submitter(clock, schedulers, log, payloads, this.#folders);
+    this.#results = new OwnResults(clock, schedulers);
+    this.#submitter = new Submitter(clock, schedulers, log, payloads, this.#folders, this.#results);
     this.#steps = new RunSteps(schedulers, log, brokers, payloads, this.#folders, codec);
   }
 
@@ -201,7 +204,7 @@ export class Runs<T extends TaskMap<T> = AnyTasks> {
   #submitByHand(appName: string, { byHand, ...submission }: Submission & ByHand): Promise<Submitted> {
     checkBoolean(byHand, 'byHand');
     const submitter = byHand
-      ? new Submitter(this.#clock, this.#schedulers, this.#log.byHand(), this.#payloads, this.#folders)
+      ? new Submitter(this.#clock, this.#schedulers, this.#log.byHand(), this.#payloads, this.#folders, this.#results)
       : this.#submitter;
     return submitter.submit(appName, runSubmit(0, submission, this.#clock, this.#codec));
   }
@@ -531,12 +534,17 @@ export class Runs<T extends TaskMap<T> = AnyTasks> {
     if (typeof timeoutMs !== 'number' || Number.isNaN(timeoutMs)) {
       throw invalid(`timeoutMs is ${shown(timeoutMs)}: give a number of milliseconds`);
     }
-    const endMs = this.#clock.monotonicMs() + timeoutMs;
+    const beganMs = this.#clock.monotonicMs();
+    const endMs = beganMs + timeoutMs;
+    const batched = timeoutMs > 2 * batchMsMax ? this.#results.await(id) : undefined;
+    const ended = batched && (await batched);
+    if (ended?.resultArtifact === '') return this.#withValue(runOf(ended));
     let range = this.#folders.of(shard, run);
     let misses = 0;
     let isConfirmed = false;
     const look: Look = () => this.find(id);
-    for (let awaited: AwaitedRuns | undefined; ; ) {
+    const isLate = this.#clock.monotonicMs() - beganMs >= longWaitMs;
+    for (let awaited: AwaitedRuns | undefined = isLate ? callersAwaitedRuns() : undefined; ; ) {
       const leftMs = endMs - this.#clock.monotonicMs();
       if (leftMs <= 0) {
         callersAwaitedRuns()?.asked(id, look);
@@ -565,11 +573,7 @@ export class Runs<T extends TaskMap<T> = AnyTasks> {
           const message = `the full result of run ${id} is no longer stored: runs.get returns its first 8 KiB`;
           throw new TaskdError(ErrorCode.NOT_FOUND, message);
         }
-        if (finalStates.has(view.state)) {
-          return Object.assign(view, { value: resultValue(view.result, this.#codec) }) as
-            | SucceededRun<ValueOf<T, P>>
-            | UnsuccessfulRun;
-        }
+        if (finalStates.has(view.state)) return this.#withValue(view);
       } catch (error) {
         if (signal?.aborted) throw signal.reason;
         // After a restore, the scheduler may still have the state of the lost log. So if our own run is missing, ask
@@ -594,6 +598,10 @@ export class Runs<T extends TaskMap<T> = AnyTasks> {
       }
     }
     throw dataReplaced();
+  }
+
+  #withValue<V>(ended: Run): SucceededRun<V> | UnsuccessfulRun {
+    return Object.assign(ended, { value: resultValue(ended.result, this.#codec) }) as SucceededRun<V> | UnsuccessfulRun;
   }
 
   /**

@@ -9,6 +9,7 @@ import { getRun } from '../../net/wire/methods.js';
 import type { Clock } from '../../runtime/clock.js';
 import { type LargePayloads, needsArtifact } from '../artifacts/large-payloads.js';
 import { KeyTurns, type Turn } from './key-turns.js';
+import type { OwnResults } from './own-results.js';
 import { RunFinder } from './run-finder.js';
 import type { RunFolders } from './run-folders.js';
 import type { ShardLog } from './shard-log.js';
@@ -24,14 +25,23 @@ export class Submitter {
   readonly #log: ShardLog;
   readonly #payloads: LargePayloads;
   readonly #folders: RunFolders;
+  readonly #results: OwnResults;
   readonly #spreader: Spreader;
   readonly #finder: RunFinder;
   readonly #turns = new KeyTurns();
 
-  constructor(clock: Clock, schedulers: Schedulers, log: ShardLog, payloads: LargePayloads, folders: RunFolders) {
+  constructor(
+    clock: Clock,
+    schedulers: Schedulers,
+    log: ShardLog,
+    payloads: LargePayloads,
+    folders: RunFolders,
+    results: OwnResults,
+  ) {
     this.#schedulers = schedulers;
     this.#log = log;
     this.#payloads = payloads;
+    this.#results = results;
     this.#folders = folders;
     this.#finder = new RunFinder(schedulers);
     this.#spreader = new Spreader(clock, schedulers);
@@ -45,7 +55,9 @@ export class Submitter {
         const target = this.#spreader.target(known, record);
         const stored = await this.#log.send(target, taskd.RecordType.RUN_SUBMIT, encodeSubmit(record, known));
         this.#folders.add(target, stored);
-        return { id: formatRunId(target.shard, stored.offset) };
+        const id = formatRunId(target.shard, stored.offset);
+        this.#results.keep(id, target, stored, record);
+        return { id };
       } catch (error) {
         // NOT_FOUND and DATA_REPLACED both mean that the broker's data folder was replaced and nothing was stored.
         // Forget the app, so that the `using` call below looks it up again and repeats the submission.
@@ -165,6 +177,7 @@ export class Submitter {
       return { id: formatRunId(app.shard, found.run!), ...(!found.isUpdate && { isDuplicate: true }) };
     }
     this.#folders.add(app, stored);
+    if (!needsArtifact(record)) this.#results.keep(id, app, stored, record);
     return { id };
   }
 

@@ -415,6 +415,13 @@ export const getRun: MethodOf<typeof taskd.GetRunRequest, typeof taskd.GetRunRes
   taskd.GetRunResponse,
   { role: 'observer', idempotent: true, deadlineMs: 60_000 },
 );
+export const awaitRuns: MethodOf<typeof taskd.AwaitRunsRequest, typeof taskd.AwaitRunsResponse> = method(
+  0x0449,
+  'scheduler.awaitRuns',
+  taskd.AwaitRunsRequest,
+  taskd.AwaitRunsResponse,
+  { role: 'observer', idempotent: true, deadlineMs: 60_000 },
+);
 export const listRuns: MethodOf<typeof taskd.ListRunsRequest, typeof taskd.ListRunsResponse> = method(
   0x0406,
   'scheduler.listRuns',

@@ -5,6 +5,7 @@ import type { Peer, ServerCall, ServiceRegistry } from '../../net/rpc/service.js
 import * as methods from '../../net/wire/methods.js';
 import type { Address } from '../../runtime/net.js';
 import type { ListedAlarm } from './alarms/direct-alarm.js';
+import { answerAwaitRuns } from './queries/await-runs.js';
 import { answerNamedArtifacts } from './queries/named-artifacts.js';
 import { answerShardBacklog } from './queries/shard-backlog.js';
 import { checkMayResolve, checkMayWork, mayCreateApp, mayViewApp } from './rights.js';
@@ -114,6 +115,7 @@ function addShardRoutes(services: ServiceRegistry, deps: SchedulerDeps, schedule
   on(methods.searchJobs, ({ queries }, driver, request, call) => queries.searchJobs(driver, request, call));
   on(methods.jobFires, ({ queries }, driver, request, call) => queries.jobFires(driver, request, call));
   on(methods.getRun, ({ queries }, driver, request, call) => queries.getRun(driver, request, call));
+  on(methods.awaitRuns, answerAwaitRuns);
   on(methods.findRun, ({ queries }, driver, request, call) => queries.findRun(driver, request, call));
   on(methods.outboxRows, ({ queries }, driver, request, call) => queries.outboxRows(driver, request, call));
   on(methods.listRuns, ({ queries }, driver, request, call) => queries.listRuns(driver, request, call));

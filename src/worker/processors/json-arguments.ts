@@ -13,7 +13,7 @@ const shownDigitsMax = 40;
 /** Throws INVALID if the text is not JSON. Calls `warn` once if an integer is rounded. */
 export function parseJsonArguments(text: string, warn: (message: string) => void): unknown {
   const value = parsePayload(text, 'the arguments');
-  const integer = text.length >= longDigits && longNumber.test(text) ? firstRounded(text) : undefined;
+  const integer = hasLongDigits(text) && longNumber.test(text) ? firstRounded(text) : undefined;
   if (integer !== undefined) {
     const shown = integer.length > shownDigitsMax ? `${integer.slice(0, shownDigitsMax)}…` : integer;
     const remedy = 'submit it as a string, or let the processor take its arguments as bytes';
@@ -22,6 +22,20 @@ export function parseJsonArguments(text: string, warn: (message: string) => void
     );
   }
   return value;
+}
+
+/** True if `longDigits` digits follow each other. One of them is then at a multiple of `longDigits`, so it looks only there. */
+function hasLongDigits(text: string): boolean {
+  const isDigit = (at: number): boolean => at < text.length && (text.charCodeAt(at) - 48) >>> 0 < 10;
+  for (let at = 0; at < text.length; at += longDigits) {
+    if (!isDigit(at)) continue;
+    let from = at;
+    let to = at + 1;
+    while (from > 0 && isDigit(from - 1)) from--;
+    while (isDigit(to)) to++;
+    if (to - from >= longDigits) return true;
+  }
+  return false;
 }
 
 /** Returns the first integer of valid JSON that has other digits after it is parsed and printed. */

@@ -5,6 +5,10 @@ import { MetricSet } from '../../../src/base/counters.js';
 import { ErrorCode } from '../../../src/base/errors.js';
 import { silentLogger } from '../../../src/base/logger.js';
 import { TaskdClient } from '../../../src/client/client.js';
+import { parseServers } from '../../../src/discovery/name-servers.js';
+import { parseRunId } from '../../../src/model/run-id.js';
+import { dial } from '../../../src/net/rpc/connection.js';
+import { awaitRuns } from '../../../src/net/wire/methods.js';
 import { nodeRuntime } from '../../../src/runtime/node/node-runtime.js';
 import { roleNames } from '../../../src/server/role-names.js';
 import { startRoles } from '../../../src/server/roles.js';
@@ -30,11 +34,11 @@ async function openCluster(t: { teardown(callback: () => unknown): void }) {
     t.teardown(() => client.close());
     return { servers, client };
   };
-  return { connect };
+  return { connect, address: roles.address };
 }
 
 t.test('a token for one app can do nothing in another app of the same shard', async (t) => {
-  const { connect } = await openCluster(t);
+  const { connect, address } = await openCluster(t);
   const { client: admin } = await connect('admin');
   const work = { processor: 'p' };
   await admin.jobs.put('theirs', 'job', work);
@@ -87,6 +91,13 @@ t.test('a token for one app can do nothing in another app of the same shard', as
   const stranger = new Worker({ servers, app: 'theirs', processors: { p: () => 'stolen' }, logger: silentLogger });
   await t.rejects(stranger.start(), { code: ErrorCode.FORBIDDEN, message: /this needs work:theirs$/ });
   t.equal((await admin.runs.get(running)).state, 'READY', 'a worker without the right does not get the run');
+  await admin.runs.cancel(running);
+  const self = { clientId: 'test', kind: 'client', credentials: parseServers(servers).credentials };
+  const connection = await dial(nodeRuntime(silentLogger), address, self);
+  t.teardown(() => connection.close());
+  const runs = [running, ours].map((id) => parseRunId(id).run);
+  const { message } = await connection.call(awaitRuns, { runs });
+  t.match(message, { ended: [{ app: 'ours' }], declined: [runs[0]] }, 'a batch has no run of another app');
 });
 
 t.test('a refusal names the right that the call needs', async (t) => {

@@ -39,11 +39,11 @@ export function isFinal(state: taskd.RunState): boolean {
  * `ShardDriver.isReadOnly`.
  */
 export class QueryService {
-  readonly #clock: Clock;
+  readonly clock: Clock;
   readonly #apps: AppDirectory;
 
   constructor(clock: Clock, apps: AppDirectory) {
-    this.#clock = clock;
+    this.clock = clock;
     this.#apps = apps;
   }
 
@@ -241,7 +241,7 @@ export class QueryService {
     this.checkMayView(appId, call.peer);
     this.whenApplied(driver, undefined, call, () => {
       const { views } = driver.core;
-      const endMs = forBackfill ? views.backfillEndMs(appId, name, this.#clock.monotonicMs()) : request.toMs;
+      const endMs = forBackfill ? views.backfillEndMs(appId, name, this.clock.monotonicMs()) : request.toMs;
       const toMs = Math.min(request.toMs, endMs);
       const firesMs = views.fires(appId, name, fromMs, toMs, Math.min(countMax || pageMax, pageMax));
       if (firesMs === undefined) throw new TaskdError(ErrorCode.NOT_FOUND, `there is no job "${name}"`);
@@ -308,7 +308,7 @@ export class QueryService {
     else if (atLeast == null || atLeast < driver.core.nextOffset) then();
     else {
       const waiter = waiterOf(call, then);
-      forgetOnCancel(call, driver.waiters.awaitApplied(atLeast, this.#clock.monotonicMs(), waiter));
+      forgetOnCancel(call, driver.waiters.awaitApplied(atLeast, this.clock.monotonicMs(), waiter));
       driver.planEffects();
     }
   }

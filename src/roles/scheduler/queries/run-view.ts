@@ -67,6 +67,16 @@ export async function wholeRunView(shard: number, app: string, run: RunSnapshot,
   return view;
 }
 
+/** Returns an ended run without its arguments. `cause` is the record that ended it. */
+export function endedRunView(shard: number, app: string, run: RunSnapshot, cause: StoredRecord): RunView {
+  const view = runView(shard, app, run);
+  const { result, resultArtifact, error } = runDetails(run, undefined, undefined, cause);
+  view.result = result;
+  view.error = error;
+  if (resultArtifact) view.resultArtifact = resultArtifact;
+  return view;
+}
+
 /** The fields of a run that must be read from the log. */
 export interface RunDetails {
   arguments: Uint8Array;

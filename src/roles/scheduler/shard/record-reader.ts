@@ -1,7 +1,7 @@
 import { busy, ErrorCode, isTaskdError, notReady, Retry, TaskdError } from '../../../base/errors.js';
 import type { Clock } from '../../../runtime/clock.js';
 import type { StoredRecord } from '../../../storage/batch/record.js';
-import type { LogSubscription, TaskLog } from '../../../storage/state-machine/task-log.js';
+import type { CommittedBatch, LogSubscription, TaskLog } from '../../../storage/state-machine/task-log.js';
 import { copiesIn, type LogSpace, lastAtMost } from '../core/checkpoints/log-space.js';
 
 /** Maximum number of records that can be requested at the same time. */
@@ -15,6 +15,9 @@ const gapMax = 4_096;
 const gapBytesMax = 1024 * 1024;
 /** Maximum number of records in one result of `copies`. */
 const copiesMax = 16_384;
+
+/** Maximum number of batches that `justReplayed` searches. */
+const replayedMax = 16;
 
 interface Waiting {
   readonly resolve: (record: StoredRecord | undefined) => void;
@@ -41,6 +44,7 @@ export class RecordReader {
   readonly #requests: Map<number, Waiting[]> = new Map<number, Waiting[]>();
   /** The passes in progress, each with the function that rejects its promise. */
   readonly #passes = new Map<LogSubscription, (error: TaskdError) => void>();
+  #replayed: CommittedBatch[] = [];
   /** True while a pass for `#requests` is scheduled or in progress. */
   #isBusy = false;
   #isClosed = false;
@@ -53,6 +57,21 @@ export class RecordReader {
 
   get requestCount(): number {
     return this.#requests.size;
+  }
+
+  /** Keeps a batch for `justReplayed`, until `forgetReplayed` is called. */
+  keepReplayed(batch: CommittedBatch): void {
+    if (this.#replayed.push(batch) > replayedMax) this.#replayed.shift();
+  }
+
+  forgetReplayed(): void {
+    if (this.#replayed.length > 0) this.#replayed = [];
+  }
+
+  /** Returns the record at `offset` if it is still in memory from its replay. */
+  justReplayed(offset: number): StoredRecord | undefined {
+    const batch = this.#replayed.findLast(({ baseOffset }) => baseOffset <= offset);
+    return batch?.records[offset - batch.baseOffset];
   }
 
   /**

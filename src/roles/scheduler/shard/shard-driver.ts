@@ -291,6 +291,7 @@ export class ShardDriver {
         this.sessions.lastRead.offset = batch.baseOffset;
         this.sessions.lastRead.appendMs = batch.appendTimestampMs;
         this.core.replay(batch, this.#runtime.clock.monotonicMs());
+        if (this.waiters.count > 0) this.records.keepReplayed(batch);
         this.#planTurn();
       },
       preview: (batch) => {
@@ -463,6 +464,7 @@ export class ShardDriver {
     this.sessions.flush();
     if (this.dispatchesTotal > dispatchesTotal) this.onDispatched();
     this.waiters.applied(this.core.nextOffset);
+    this.records.forgetReplayed();
     if (this.#state === 'active') this.#warnings.check(this.core);
     this.#arm();
   };

@@ -1,0 +1,92 @@
+import { ErrorCode, TaskdError } from '../../../src/base/errors.js';
+import type { TaskdClient } from '../../../src/client/client.js';
+import { batchWaitMs, keptBytesMax, keptRunsMax } from '../../../src/client/jobs/own-results.js';
+import { taskd } from '../../../src/net/wire/generated/messages.js';
+import t from '../../support/tap.js';
+import { type FakeNetwork, open } from './fake-network.js';
+
+/** The fake log stores each record at the time 5. */
+const ended = (run: number, result: string): taskd.RunView.$Properties => ({
+  shard: 3,
+  run,
+  createdMs: 5,
+  state: taskd.RunState.SUCCEEDED,
+  result: Buffer.from(JSON.stringify(result)),
+});
+const handlers = {
+  'scheduler.getRun': ({ run }: taskd.GetRunRequest) => ({ run: ended(run, 'alone') }),
+  'scheduler.awaitRuns': ({ runs }: taskd.AwaitRunsRequest) => ({ ended: runs.map((run) => ended(run, 'batched')) }),
+};
+
+async function submit(client: TaskdClient, count: number, given?: unknown): Promise<string[]> {
+  const runs = Array.from({ length: count }, () => client.runs.submit('shop', { processor: 'p', arguments: given }));
+  return (await Promise.all(runs)).map(({ id }) => id);
+}
+
+async function values(client: TaskdClient, network: FakeNetwork, ids: readonly string[]): Promise<unknown[]> {
+  const results = Promise.all(ids.map((id) => client.runs.result(id)));
+  await network.clock.settle();
+  return (await results).map(({ value }) => value);
+}
+
+const batchesOf = ({ asked }: FakeNetwork): number[][] =>
+  asked.filter(({ name }) => name === 'scheduler.awaitRuns').map(({ request }) => (request as { runs: number[] }).runs);
+
+t.test('runs that are awaited together share calls', async (t) => {
+  const { client, network } = open(handlers);
+  t.same(new Set(await values(client, network, await submit(client, 250))), new Set(['batched']));
+  t.same(
+    batchesOf(network).map(({ length }) => length),
+    [100, 100, 50],
+  );
+});
+
+t.test('a run has its arguments as they were submitted', async (t) => {
+  const { client, network } = open(handlers);
+  const given = Uint8Array.of(1, 2);
+  const [id] = await submit(client, 1, given);
+  given.fill(9);
+  const result = client.runs.result(id!);
+  await network.clock.settle();
+  t.match(await result, { value: 'batched', arguments: Uint8Array.of(1, 2) });
+});
+
+t.test('a batch asks again for the rest, and gives up runs that are declined, replaced or slow', async (t) => {
+  const answers = [
+    { ended: [ended(40, 'batched')], declined: [41] },
+    { ended: [{ ...ended(42, 'other'), createdMs: 6 }] },
+  ];
+  const { client, network } = open({
+    ...handlers,
+    'scheduler.awaitRuns': ({ waitMs }: taskd.AwaitRunsRequest) => {
+      network.clock.ms += answers.length > 0 ? batchWaitMs / 4 : waitMs;
+      return answers.shift() ?? {};
+    },
+  });
+  t.same(await values(client, network, await submit(client, 4)), ['batched', 'alone', 'alone', 'alone']);
+  t.same(batchesOf(network), [[40, 41, 42, 43], [42, 43], [43]]);
+});
+
+t.test('an older scheduler gets a batch only now and then', async (t) => {
+  const { client, network } = open({
+    ...handlers,
+    'scheduler.awaitRuns': () => {
+      throw new TaskdError(ErrorCode.UNKNOWN_METHOD, 'not served here');
+    },
+  });
+  for (let i = 0; i < 3; i++) t.same(await values(client, network, await submit(client, 1)), ['alone']);
+  t.equal(batchesOf(network).length, 1);
+  network.handlers['scheduler.awaitRuns'] = handlers['scheduler.awaitRuns'];
+  await network.clock.advance(60_000);
+  t.same(await values(client, network, await submit(client, 1)), ['batched']);
+});
+
+t.test('a client that awaits too few of its runs keeps none, until it awaits one', async (t) => {
+  const large = new Uint8Array(64 * 1024);
+  for (const [count, given] of [[keptRunsMax], [keptBytesMax / large.length, large]] as const) {
+    const { client, network } = open(handlers);
+    const ids = await submit(client, count + 2, given);
+    t.same(await values(client, network, [ids[0]!, ids.at(-1)!]), ['alone', 'alone']);
+    t.same(await values(client, network, await submit(client, 1, given)), ['batched']);
+  }
+});
