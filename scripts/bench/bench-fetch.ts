@@ -5,7 +5,7 @@
  *
  * The same broker first reads files into memory and writes them to the socket, then uses sendfile. `ratio` is the
  * broker's CPU time per gigabyte of the first method divided by that of the second. `--tls` also measures an
- * encrypted connection. For `--cold` see fetch-cold.ts.
+ * encrypted connection, and node:tls alone as its floor. For `--cold` see fetch-cold.ts.
  */
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -38,6 +38,26 @@ interface Read {
   readonly bytes: number;
   readonly seconds: number;
   readonly cpuSec: number;
+}
+
+/** Rate and CPU time of node:tls alone. `folder` has the certificate. */
+async function bareTls(folder: string, seconds: number): Promise<Record<string, number>> {
+  const script = join(here, 'bare-tls.js');
+  const server = new LoadProcess(script, [folder]);
+  try {
+    const client = new LoadProcess(script, [await server.message<number>(), seconds].map(String));
+    await client.message();
+    const before = await server.ask<Used>('cpu');
+    const { bytes, cpuSec, seconds: took } = await client.message<Read>();
+    const after = await server.ask<Used>('cpu');
+    return {
+      'bareTls.mbPerSec': bytes / 1e6 / took,
+      'bareTls.cpuSecPerGb': ((after.cpuSec - before.cpuSec) * 1e9) / bytes,
+      'bareTls.clientCpuSecPerGb': (cpuSec * 1e9) / bytes,
+    };
+  } finally {
+    server.stop();
+  }
 }
 
 export async function run(args: BenchArguments): Promise<BenchResult> {
@@ -83,7 +103,9 @@ export async function run(args: BenchArguments): Promise<BenchResult> {
       ...(encrypted !== undefined && {
         'tls.mbPerSec': encrypted.mbPerSec,
         'tls.cpuSecPerGb': encrypted.cpuSecPerGb,
+        'tls.clientCpuSecPerGb': encrypted.clientCpuSecPerGb,
         'ratios.tls': encrypted.mbPerSec / sent.mbPerSec,
+        ...(await bareTls(folder, seconds)),
       }),
     };
     const zeroCopy = serving.zeroCopy === '' ? 'sendfile' : `none: ${serving.zeroCopy}`;

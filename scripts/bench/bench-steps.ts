@@ -6,26 +6,20 @@
  *   --peer restate,dbos   also measures these; DBOS needs PostgreSQL's initdb and postgres
  *   --scale [N]           instead measures one long run, and N runs that sleep for a month; default 100,000
  */
-import { spawn, spawnSync } from 'node:child_process';
 import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { TaskdClient } from '../../src/client/client.js';
 import { type ProcessorContext, Worker } from '../../src/worker/worker.js';
-import { root, startTaskd, type Taskd } from '../programs.js';
+import { startTaskd, type Taskd } from '../programs.js';
 import type { BenchArguments, BenchResult } from './bench.js';
 import { sleep } from './closed-loop.js';
+import { measurePeer, metricsOf, peersOf } from './sides.js';
 import { increment, measureSteps, type StepsFigures } from './steps-figures.js';
 import { usedBytes } from './used-bytes.js';
 
 const app = 'bench';
 const monthMs = 30 * 24 * 3_600_000;
-
-/** The command before `node` for each peer. Restate looks for a new release at each start, so it gets only loopback. */
-const launchers: Readonly<Record<string, readonly string[]>> = {
-  restate: ['unshare', '--net', '--map-root-user', 'sh', '-c', 'ip link set lo up && exec "$@"', 'sh'],
-  dbos: [],
-};
 
 const start = (folder: string, port: string): Promise<Taskd> =>
   startTaskd(['standalone', '--data', folder, '--port', port, '--admin-port', '0']);
@@ -103,38 +97,20 @@ function scale(sleepers: number): Promise<BenchResult> {
   });
 }
 
-function measurePeer(name: string, concurrency: number, seconds: number): Promise<StepsFigures> {
-  const script = join(root, 'scripts', 'peers', `${name}.mjs`);
-  const [command, ...argv] = [...launchers[name]!, process.execPath, script, '0', '0', `${concurrency}`, `${seconds}`];
-  const child = spawn(command!, argv, { stdio: ['ignore', 'ignore', 'inherit', 'ipc'] });
-  return new Promise((resolve, reject) => {
-    let answer: StepsFigures | { unavailable: string } = { unavailable: 'it has ended without figures' };
-    child.once('message', (message) => (answer = message as typeof answer));
-    child.once('error', reject);
-    child.once('close', () =>
-      'unavailable' in answer ? reject(new Error(`${name}: ${answer.unavailable}`)) : resolve(answer),
-    );
-  });
-}
-
 export async function run(args: BenchArguments): Promise<BenchResult> {
   if (args['scale'] !== undefined) return scale(args['scale'] === true ? 100_000 : Number(args['scale']));
   const concurrency = Number(args['concurrency'] ?? 256);
   const seconds = Number(args['seconds'] ?? 5);
-  const peers = args['peer'] === undefined ? [] : String(args['peer']).split(',');
-  if (!peers.every((name) => Object.hasOwn(launchers, name))) throw new Error('--peer takes restate, dbos, or both');
-  if (peers.length > 0)
-    spawnSync(process.execPath, [join(root, 'scripts', 'peers', 'ensure-peers.cjs')], { stdio: 'inherit' });
+  const peers = peersOf(args, ['restate', 'dbos']);
   const mine = await withTaskd(concurrency, (client) =>
     measureSteps(concurrency, seconds, (n) => execute(client, 'three', n)),
   );
   const metrics: Record<string, number> = { ...mine };
   const theirs: StepsFigures[] = [];
   for (const name of peers) {
-    const figures = await measurePeer(name, concurrency, seconds);
+    const figures = await measurePeer<StepsFigures>(name, [0, 0, concurrency, seconds]);
     theirs.push(figures);
-    metrics[`${name}.runsPerSec`] = figures.runsPerSec;
-    metrics[`${name}.aloneP50ms`] = figures.aloneP50ms;
+    Object.assign(metrics, metricsOf(name, figures));
   }
   if (peers.length > 0) {
     metrics['ratio'] = mine.runsPerSec / Math.max(...theirs.map((each) => each.runsPerSec));

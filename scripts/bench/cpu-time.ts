@@ -1,0 +1,24 @@
+import { readdirSync, readFileSync } from 'node:fs';
+
+/** Linux counts CPU time in hundredths of a second. */
+const usPerTick = 10_000;
+
+function statOf(pid: string): { pid: number; parent: number; ticks: number }[] {
+  try {
+    const stat = readFileSync(`/proc/${pid}/stat`, 'latin1');
+    const fields = stat.slice(stat.lastIndexOf(')') + 2).split(' ');
+    // User and system time of the process, and then of its ended children.
+    const ticks = fields.slice(11, 15).reduce((sum, field) => sum + Number(field), 0);
+    return [{ pid: Number(pid), parent: Number(fields[1]), ticks }];
+  } catch {
+    return []; // The process has ended.
+  }
+}
+
+/** CPU time used by this process and all its descendants, in microseconds. */
+export function treeCpuUs(): number {
+  const all = readdirSync('/proc').flatMap((name) => (/^\d+$/.test(name) ? statOf(name) : []));
+  const tree = all.filter(({ pid }) => pid === process.pid);
+  for (const { pid } of tree) tree.push(...all.filter(({ parent }) => parent === pid));
+  return tree.reduce((sum, { ticks }) => sum + ticks, 0) * usPerTick;
+}
