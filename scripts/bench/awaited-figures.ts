@@ -58,7 +58,8 @@ export async function measureAwaited(
       throw new Error(`order ${n} has the result ${JSON.stringify(receipt)}`);
     }
   };
-  const loop = await closedLoop(inFlight, seconds, call, { warmUp: { ms: 4_000, calls: 0 }, serverPid: serverPids });
+  const warmUp = { ms: Math.min(4, seconds) * 1_000, calls: 0 };
+  const loop = await closedLoop(inFlight, seconds, call, { warmUp, serverPid: serverPids });
   return {
     runsPerSec: loop.callsPerSec,
     p50ms: loop.p50us / 1_000,

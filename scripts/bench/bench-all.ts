@@ -1,24 +1,34 @@
 /**
- * Runs the benchmarks that compare taskd with other systems, and writes docs/internals/benchmarks.md. It takes about six
- * minutes, and needs a machine that does nothing else. `--out FILE` writes another file.
+ * Runs the benchmarks that compare taskd with other systems, and writes docs/internals/benchmarks.md. It takes about 13
+ * minutes, and needs a machine that does nothing else. The page is written after each section. A section that fails
+ * keeps its earlier figures.
+ *   --base BUILT_CLONE   a clone of release 0.1.0, which is measured too
+ *   --only REGEXP        renews only the sections whose title matches
+ *   --out FILE           updates another file
  */
-import { execFile } from 'node:child_process';
-import { writeFile } from 'node:fs/promises';
+import { existsSync, readFileSync, writeFileSync } from 'node:fs';
 import { availableParallelism, cpus, totalmem } from 'node:os';
 import { join } from 'node:path';
-import { promisify } from 'node:util';
 import { root } from '../programs.js';
 import type { BenchArguments, BenchResult } from './bench.js';
-import { benchmarksPage, sections } from './benchmarks-page.js';
+import { renewedPage } from './benchmarks-page.js';
+import { baseOption, type Section, sections } from './benchmarks-sections.js';
+import { inOwnProcess, medianOfRounds } from './rounds.js';
 
-const commandMsMax = 600_000;
+const commandMsMax = 180_000;
 
-/** Each benchmark gets its own process, because it may leave timers and change the environment. */
-async function measure(command: string): Promise<BenchResult> {
-  process.stdout.write(`npm run bench -- ${command}\n`);
-  const argv = [join(root, 'build', 'scripts', 'bench', 'bench.js'), ...command.split(' '), '--json'];
-  const { stdout } = await promisify(execFile)(process.execPath, argv, { timeout: commandMsMax });
-  return JSON.parse(stdout.trimEnd().split('\n').at(-1)!) as BenchResult;
+async function measureRound({ title, commands }: Section, base: string | undefined): Promise<BenchResult> {
+  const round = { name: title, metrics: {}, config: {} };
+  for (const [prefix, command] of Object.entries(commands)) {
+    const argv = command.replace(baseOption, '').split(' ');
+    if (base !== undefined && command.includes(baseOption)) argv.push('--base', base);
+    process.stdout.write(`npm run bench -- ${argv.join(' ')}\n`);
+    const result = await inOwnProcess(argv, commandMsMax);
+    for (const part of ['metrics', 'config'] as const) {
+      for (const [name, value] of Object.entries(result[part])) Object.assign(round[part], { [prefix + name]: value });
+    }
+  }
+  return round;
 }
 
 function machine(): string {
@@ -26,11 +36,33 @@ function machine(): string {
   return `${cores}, ${Math.round(totalmem() / 2 ** 30)} GiB of memory, Node ${process.versions.node}`;
 }
 
+function textOf(args: BenchArguments, name: string): string | undefined {
+  const value = args[name];
+  if (typeof value === 'boolean') throw new Error(`--${name} needs a value`);
+  return value;
+}
+
 export async function run(args: BenchArguments): Promise<BenchResult> {
-  const out = typeof args['out'] === 'string' ? args['out'] : join(root, 'docs', 'internals', 'benchmarks.md');
+  const out = textOf(args, 'out') ?? join(root, 'docs', 'internals', 'benchmarks.md');
+  const base = textOf(args, 'base');
+  if (base !== undefined && !existsSync(join(base, 'build'))) throw new Error(`--base: ${base} is not a built clone`);
+  const only = new RegExp(textOf(args, 'only') ?? '', 'i');
+  const chosen = sections.filter(({ title }) => only.test(title));
+  if (chosen.length === 0) throw new Error(`--only matches none of: ${sections.map(({ title }) => title).join('; ')}`);
   const beganMs = performance.now();
-  const results: BenchResult[] = [];
-  for (const { command } of sections) results.push(await measure(command));
-  await writeFile(out, benchmarksPage(results, machine(), new Date().toISOString().slice(0, 10)));
+  const failed: string[] = [];
+  for (const section of chosen) {
+    try {
+      const result = await medianOfRounds(section.rounds, () => measureRound(section, base));
+      process.stdout.write(`${JSON.stringify(result)}\n`);
+      const page = existsSync(out) ? readFileSync(out, 'utf8') : '';
+      const day = new Date().toISOString().slice(0, 10);
+      writeFileSync(out, renewedPage(page, section, result, { machine: machine(), day }));
+    } catch (error) {
+      process.stderr.write(`bench: the section "${section.title}" failed: ${(error as Error).message}\n`);
+      failed.push(section.title);
+    }
+  }
+  if (failed.length > 0) throw new Error(`some sections failed: repeat them with --only '^(${failed.join('|')})$'`);
   return { name: 'all', metrics: { minutes: (performance.now() - beganMs) / 60_000 }, config: { out } };
 }

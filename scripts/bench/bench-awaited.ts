@@ -6,12 +6,14 @@
  *   --keys               each run has an idempotency key, and one of 1,000 concurrency keys
  *   --replicas 3         three brokers, each with a scheduler, instead of one server
  *   --base BUILT_CLONE   also puts the same load on the server and the library of that clone
+ *   --peer bullmq,restate  also measures these, without keys and on one server
  */
 import { join, resolve } from 'node:path';
 import { root, startTaskd } from '../programs.js';
 import type { AwaitedFigures } from './awaited-figures.js';
 import type { BenchArguments, BenchResult } from './bench.js';
 import { figuresOf, inFolder } from './load-program.js';
+import { measurePeer, metricsOf, peersOf } from './sides.js';
 import { withThreeBrokers } from './three-brokers.js';
 
 interface Shape {
@@ -55,6 +57,10 @@ export async function run(args: BenchArguments): Promise<BenchResult> {
   };
   if (shape.replicas !== 1 && shape.replicas !== 3) throw new Error('--replicas takes 1 or 3');
   if (args['base'] === true) throw new Error('--base needs the folder of a built clone');
+  const peers = peersOf(args, ['bullmq', 'restate']);
+  if (peers.length > 0 && (shape.keys === 'keys' || shape.replicas > 1)) {
+    throw new Error('the peers run without keys and on one server: leave out --peer, or --keys and --replicas');
+  }
   const mine = await measure(root, shape);
   const metrics: Record<string, number> = { ...mine };
   if (args['base'] !== undefined) {
@@ -62,6 +68,14 @@ export async function run(args: BenchArguments): Promise<BenchResult> {
     for (const [name, value] of Object.entries(base)) metrics[`base.${name}`] = value;
     for (const name of ['runsPerSec', 'p50ms', 'cpuUsPerRun'] as const) {
       metrics[`ratios.base.${name}`] = mine[name] / base[name];
+    }
+  }
+  for (const name of peers) {
+    const argv = [0, 0, shape.concurrency, shape.seconds, 1, 'awaited'];
+    const theirs = await measurePeer<AwaitedFigures>(name === 'bullmq' ? 'bullmq-awaited' : name, argv);
+    Object.assign(metrics, metricsOf(name, theirs));
+    for (const figure of ['runsPerSec', 'p50ms'] as const) {
+      metrics[`ratios.${name}.${figure}`] = mine[figure] / theirs[figure];
     }
   }
   return { name: 'awaited', metrics, config: { ...shape } };

@@ -1,13 +1,16 @@
 /**
- * `npm run bench -- NAME [--seconds S] [--json] [options of the benchmark]`
+ * `npm run bench -- NAME [--seconds S] [--rounds N] [--json] [options of the benchmark]`
  *
  * Each benchmark is a module in this folder that exports `run`. It starts its load in separate processes and returns
  * numbers. This file prints them as a table. With `--json`, the last line is a JSON object.
+ *
+ * `--rounds N` runs the benchmark N times, so its sides take turns, and prints the median of each figure.
  */
 import { readdirSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { parseArgs } from 'node:util';
+import { inOwnProcess, medianOfRounds } from './rounds.js';
 
 export interface BenchResult {
   readonly name: string;
@@ -21,6 +24,9 @@ export type BenchArguments = Readonly<Record<string, string | boolean | undefine
 interface BenchModule {
   run(args: BenchArguments): Promise<BenchResult>;
 }
+
+/** These benchmarks count rounds themselves. */
+const withOwnRounds = ['console', 'logs'];
 
 const here = dirname(fileURLToPath(import.meta.url));
 
@@ -65,7 +71,11 @@ if (!names().includes(name)) {
   process.exit(2);
 }
 const module = (await import(join(here, `bench-${name}.js`))) as BenchModule;
-const result = await module.run(values);
+const oneRound = withValues(process.argv.slice(2)).filter((arg) => !/^--rounds(=|$)/.test(arg));
+const result =
+  values['rounds'] === undefined || withOwnRounds.includes(name)
+    ? await module.run(values)
+    : await medianOfRounds(Number(String(values['rounds'])), () => inOwnProcess(oneRound));
 print(result);
 if (values['json'] === true) process.stdout.write(`${JSON.stringify(result)}\n`);
 process.exit(0);

@@ -1,115 +1,19 @@
-/** The sections of docs/internals/benchmarks.md, and how the results of the benchmarks become its tables. */
+/** Turns the results of the benchmarks into docs/internals/benchmarks.md. */
 import type { BenchResult } from './bench.js';
+import { baseOption, type Section, type Side, sections } from './benchmarks-sections.js';
 
-/** One row of a table. Its figures are the metrics whose names begin with `prefix`. */
-interface Side {
-  readonly name: string;
-  readonly prefix: string;
-  /** What is on disk before an answer, or another condition of the measurement. */
-  readonly terms: string;
+export interface Circumstances {
+  readonly machine: string;
+  readonly day: string;
 }
 
-interface Section {
-  readonly title: string;
-  /** The arguments of `npm run bench`. */
-  readonly command: string;
-  readonly load: string;
-  /** The heading of each column, by metric. The first metric is compared with that of the first side. */
-  readonly columns: Readonly<Record<string, string>>;
-  readonly termsHeading: string;
-  sides(config: BenchResult['config']): readonly Side[];
-}
+const intro =
+  '`npm run bench -- all` writes this page. The first tables have the loads that applications have; the later ones ' +
+  'measure single parts. The servers shared the machine with the load, over loopback. CPU time per run is that of all ' +
+  'processes, with client, worker and database. Measurements on a small machine differ by 15 % or more, so compare ' +
+  'only the rows of one table. For large installations and takeover times, see [performance.md](performance.md).';
 
-const taskd = (terms: unknown): Side => ({ name: 'taskd', prefix: '', terms: String(terms) });
-const withTls = (terms: unknown): Side => ({ name: 'taskd with TLS and tokens', prefix: 'tls.', terms: String(terms) });
-
-const bullmq: readonly Side[] = [
-  { name: 'BullMQ on Redis', prefix: 'bullmq.always.', terms: 'appendfsync always: a sync before each answer' },
-  { name: 'BullMQ on Redis', prefix: 'bullmq.everysec.', terms: 'appendfsync everysec: a crash can lose a second' },
-];
-
-/** `bench produce` describes each peer as "SERVER: DURABILITY", or as "unavailable: REASON". */
-function producers(config: BenchResult['config']): Side[] {
-  const peers = Object.entries(config).filter(([key]) => key.startsWith('peers.'));
-  return [
-    taskd(config['durability']),
-    ...peers.map(([key, text]) => {
-      const peer = key.slice('peers.'.length);
-      const [server, ...terms] = String(text).split(': ');
-      return { name: server === 'unavailable' ? peer : server!, prefix: `${peer}.`, terms: terms.join(': ') };
-    }),
-  ];
-}
-
-const produced = {
-  columns: { recordsPerSec: 'records/s', p50ms: 'median, ms', p99ms: '99th percentile, ms' },
-  termsHeading: 'durability',
-  sides: producers,
-};
-
-export const sections: readonly Section[] = [
-  {
-    title: 'Jobs',
-    command: 'jobs --tls --replicas 3 --peer bullmq',
-    load:
-      'Empty processors, with 512 runs outstanding. The times from submit to start are measured at 200 runs/s, in the ' +
-      '3 s after that load. The server is then about 10 s old: it still compiles code, and writes its reserve file.',
-    columns: { runsPerSec: 'runs/s', startP50ms: 'start: median, ms', startP99ms: '99th percentile, ms' },
-    termsHeading: 'durability',
-    sides: (config) => [
-      taskd(config['durability']),
-      withTls(config['durability']),
-      { name: 'taskd with three brokers', prefix: 'replicas.', terms: String(config['replicas.durability']) },
-      ...bullmq,
-    ],
-  },
-  {
-    title: 'Jobs that compute',
-    command: 'jobs --compute 5 --concurrency 64 --peer bullmq',
-    load: 'Each run computes for 5 ms in a child process of the worker.',
-    columns: { runsPerSec: 'runs/s' },
-    termsHeading: 'durability',
-    sides: (config) => [taskd(config['durability']), ...bullmq],
-  },
-  {
-    title: 'Producing to one broker',
-    command: 'produce --peer redis,nats,kafka',
-    load:
-      'Records of 100 bytes, 200 in each call, 32 calls in flight. The times of the calls are measured at half of the ' +
-      "rate that each system has reached. Kafka's JVM gets only 4 s to warm up, so it is faster in a long run.",
-    ...produced,
-  },
-  {
-    title: 'Producing to three brokers',
-    command: 'produce --replicas 3 --peer nats,kafka',
-    load: 'The same load. All three servers share the cores and the disk.',
-    ...produced,
-  },
-  {
-    title: 'One record at a time, three brokers',
-    command: 'produce --replicas 3 --inflight 1 --batch 1 --peer nats,kafka',
-    load: 'The producer waits for each acknowledgement before it sends the next record.',
-    ...produced,
-  },
-  {
-    title: 'Consuming',
-    command: 'fetch --tls',
-    load: 'One consumer reads records of 1 KiB from the page cache, and checks each CRC.',
-    columns: { mbPerSec: 'MB/s', cpuSecPerGb: "broker's CPU seconds per GB" },
-    termsHeading: 'how the bytes are sent',
-    sides: (config) => [taskd(config['zeroCopy']), withTls('copied and encrypted')],
-  },
-  {
-    title: 'Small calls',
-    command: 'rpc --tls --peer grpc',
-    load: 'Calls between two processes, 64 in flight on one connection. Nothing is stored.',
-    columns: { callsPerSec: 'calls/s', cpuUsPerCall: "client's CPU µs per call" },
-    termsHeading: 'connection',
-    sides: () => [taskd('TCP'), withTls('TLS'), { name: 'grpc-js', prefix: 'grpc', terms: 'HTTP/2 without TLS' }],
-  },
-];
-
-/** `bench rpc` joins the names of its peer's metrics in camel case. The other benchmarks use a dot. */
+/** `bench rpc` and `bench idle` join the names of metrics in camel case. The other benchmarks use a dot. */
 function metricOf({ metrics }: BenchResult, { prefix }: Side, name: string): number | undefined {
   return metrics[prefix + name] ?? metrics[prefix + name[0]!.toUpperCase() + name.slice(1)];
 }
@@ -126,9 +30,27 @@ function table(rows: readonly (readonly string[])[]): string {
 
 const wrapped = (text: string): string => text.replace(/(.{1,120})(?: |$)/g, '$1\n').trimEnd();
 
-function sectionText(section: Section, result: BenchResult): string {
-  const sides = section.sides(result.config);
+/** Names each figure in which a rival beats the first side. More is better only for rates. */
+function rivalsAhead({ columns }: Section, sides: readonly Side[], result: BenchResult): string[] {
+  const rivals = sides.filter((side) => side.isRival && metricOf(result, side, Object.keys(columns)[0]!) !== undefined);
+  const lines = rivals.flatMap((rival) => {
+    const wins = Object.entries(columns).flatMap(([name, heading]) => {
+      const [theirs, ours] = [metricOf(result, rival, name), metricOf(result, sides[0]!, name)];
+      if (theirs === undefined || ours === undefined || figure(theirs) === figure(ours)) return [];
+      const isAhead = name.endsWith('PerSec') ? theirs > ours : theirs < ours;
+      return isAhead ? [`"${heading}" (${figure(theirs)} against ${figure(ours)})`] : [];
+    });
+    const isAmbiguous = rivals.some((other) => other !== rival && other.name === rival.name);
+    const name = isAmbiguous ? `${rival.name} with ${rival.terms.split(':')[0]}` : rival.name;
+    return wins.length === 0 ? [] : [`${name} beats taskd in ${wins.join(' and in ')}.`];
+  });
+  return rivals.length === 0 ? [] : [wrapped(lines.join(' ') || 'No rival beats taskd in this table.')];
+}
+
+function sectionText(section: Section, result: BenchResult, { machine, day }: Circumstances): string {
   const [first, ...others] = Object.keys(section.columns) as [string, ...string[]];
+  const hasBase = Object.keys(result.metrics).some((name) => name.startsWith('base'));
+  const sides = section.sides(result.config).filter(({ prefix }) => hasBase || !prefix.includes('base'));
   const ours = metricOf(result, sides[0]!, first)!;
   const rows = sides.map((side) => {
     const value = metricOf(result, side, first);
@@ -138,16 +60,27 @@ function sectionText(section: Section, result: BenchResult): string {
   });
   const [heading, ...headings] = Object.values(section.columns);
   const head = ['system', heading!, 'ratio to taskd', ...headings, section.termsHeading];
-  const command = `\`npm run bench -- ${section.command}\``;
-  return [`## ${section.title}`, command, wrapped(section.load), table([head, ...rows])].join('\n\n');
+  const commands = Object.values(section.commands).map(
+    (command) => `\`npm run bench -- ${hasBase ? command : command.replace(baseOption, '')}\``,
+  );
+  const how = section.rounds === 1 ? 'One round' : `Medians of ${section.rounds} rounds in which the sides took turns`;
+  return [
+    `## ${section.title}`,
+    ...commands,
+    wrapped(section.load),
+    table([head, ...rows]),
+    ...rivalsAhead(section, sides, result),
+    wrapped(`${how}, on ${day}. The machine: ${machine}.`),
+  ].join('\n\n');
 }
 
-/** `results` has one entry for each of `sections`, in the same order. */
-export function benchmarksPage(results: readonly BenchResult[], machine: string, day: string): string {
-  const intro =
-    `\`npm run bench -- all\` wrote this page on ${day}. The machine: ${machine}. The servers shared it with the ` +
-    'load, over loopback. Each figure is from one run, and runs on such a small machine differ by 15 % or more. So ' +
-    'compare only the rows of one table. For large installations and takeover times, see [performance.md](performance.md).';
-  const texts = sections.map((section, i) => sectionText(section, results[i]!));
+/** Returns `page` with a new text for one section. The other sections stay as they are. */
+export function renewedPage(page: string, renewed: Section, result: BenchResult, circumstances: Circumstances): string {
+  const earlier = page.split(/^(?=## )/m).map((text) => text.trimEnd());
+  const texts = sections.flatMap((section) =>
+    section === renewed
+      ? sectionText(section, result, circumstances)
+      : earlier.filter((text) => text.startsWith(`## ${section.title}\n`)),
+  );
   return `${['# Benchmarks', wrapped(intro), ...texts].join('\n\n')}\n`;
 }

@@ -1,5 +1,5 @@
 import { sleep } from './closed-loop.js';
-import { treeCpuUs } from './cpu-time.js';
+import { childrenCpuUs } from './cpu-time.js';
 
 export interface BulkFigures {
   /** From the first submission until the last result is stored. */
@@ -28,12 +28,17 @@ export interface BulkSystem {
 const textOf = (n: number): string => String(n).padStart(80, 'x');
 const pollMs = 20;
 
+function allCpuUs(): number {
+  const { user, system } = process.cpuUsage();
+  return user + system + childrenCpuUs();
+}
+
 /** Submits all runs, and then executes them. Throws unless each arrives exactly once, with its own arguments. */
 export async function measureBulk(runs: number, system: BulkSystem): Promise<BulkFigures> {
   const items = Array.from({ length: runs }, (_, n) => ({ n, text: textOf(n) }));
   const counts = new Uint32Array(runs);
   let executed = 0;
-  const cpuUs = treeCpuUs();
+  const cpuUs = allCpuUs();
   const beganMs = performance.now();
   await system.submit(items);
   const submittedMs = performance.now();
@@ -43,7 +48,7 @@ export async function measureBulk(runs: number, system: BulkSystem): Promise<Bul
   });
   while (executed < runs || !(await system.isDrained())) await sleep(pollMs);
   const endedMs = performance.now();
-  const cpuUsPerRun = (treeCpuUs() - cpuUs) / runs;
+  const cpuUsPerRun = (allCpuUs() - cpuUs) / runs;
   const wrong = counts.findIndex((count) => count !== 1);
   if (wrong >= 0) throw new Error(`run ${wrong} was executed ${counts[wrong]} times with its arguments`);
   const perSec = (ms: number): number => (runs * 1_000) / ms;

@@ -15,6 +15,8 @@ export interface LoopOptions {
   /** Minimum duration and calls of the warm-up, which ends after 15 s in any case. Default: 1.5 s and 20,000. */
   readonly warmUp?: { readonly ms: number; readonly calls: number };
   readonly serverPid?: number | readonly number[];
+  /** Called at the start and at the end of the measurement. Returns CPU time, and replaces that of `serverPid`. */
+  readonly serversUs?: () => number;
 }
 
 const warmUpMsMax = 15_000;
@@ -26,7 +28,7 @@ export async function closedLoop(
   inFlight: number,
   seconds: number,
   call: () => Promise<unknown>,
-  { warmUp = { ms: 1_500, calls: 20_000 }, serverPid = [] }: LoopOptions = {},
+  { warmUp = { ms: 1_500, calls: 20_000 }, serverPid = [], serversUs = () => cpuUsOfAll(serverPid) }: LoopOptions = {},
 ): Promise<LoopResult> {
   const latencies = new Histogram();
   let isCounting = false;
@@ -46,7 +48,6 @@ export async function closedLoop(
   await sleep(warmUp.ms);
   while (calls < warmUp.calls && performance.now() - warmUpBegan < warmUpMsMax) await sleep(100);
   const cpu = process.cpuUsage();
-  const serversUs = (): number => [serverPid].flat().reduce((sum, pid) => sum + cpuUs(pid), 0);
   const serverUs = serversUs();
   isCounting = true;
   calls = 0;
@@ -62,6 +63,9 @@ export async function closedLoop(
   const p50us = latencies.percentile(50);
   return { callsPerSec, p50us, p99us: latencies.percentile(99), cpuUsPerCall, serverCpuUsPerCall };
 }
+
+const cpuUsOfAll = (pids: number | readonly number[]): number =>
+  [pids].flat().reduce((sum, pid) => sum + cpuUs(pid), 0);
 
 /** CPU time used by another process, with all its threads, in microseconds. */
 export function cpuUs(pid: number): number {

@@ -15,10 +15,10 @@ function statOf(pid: string): { pid: number; parent: number; ticks: number }[] {
   }
 }
 
-/** CPU time used by this process and all its descendants, in microseconds. */
-export function treeCpuUs(): number {
+/** CPU time used by the running children of this process and all their descendants, in microseconds. */
+export function childrenCpuUs(): number {
   const all = readdirSync('/proc').flatMap((name) => (/^\d+$/.test(name) ? statOf(name) : []));
-  const tree = all.filter(({ pid }) => pid === process.pid);
+  const tree = all.filter(({ parent }) => parent === process.pid);
   for (const { pid } of tree) tree.push(...all.filter(({ parent }) => parent === pid));
   return tree.reduce((sum, { ticks }) => sum + ticks, 0) * usPerTick;
 }

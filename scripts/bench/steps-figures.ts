@@ -1,7 +1,10 @@
 import { closedLoop } from './closed-loop.js';
+import { childrenCpuUs } from './cpu-time.js';
 
 export interface StepsFigures {
   readonly runsPerSec: number;
+  /** CPU time of this process and of the server, which is its child. */
+  readonly cpuUsPerRun: number;
   /** The median time of a run while it is the only one. */
   readonly aloneP50ms: number;
 }
@@ -21,7 +24,12 @@ export async function measureSteps(
     const result = await execute(n);
     if (result !== n + 3) throw new Error(`a run of ${n} has the result ${String(result)}`);
   };
-  const { callsPerSec } = await closedLoop(inFlight, seconds, call, { warmUp: { ms: 4_000, calls: 0 } });
-  const { p50us } = await closedLoop(1, 3, call, { warmUp: { ms: 500, calls: 0 } });
-  return { runsPerSec: callsPerSec, aloneP50ms: p50us / 1_000 };
+  const warmUp = { ms: Math.min(4, seconds) * 1_000, calls: 0 };
+  const full = await closedLoop(inFlight, seconds, call, { warmUp, serversUs: childrenCpuUs });
+  const { p50us } = await closedLoop(1, 2, call, { warmUp: { ms: 500, calls: 0 } });
+  return {
+    runsPerSec: full.callsPerSec,
+    cpuUsPerRun: full.cpuUsPerCall + full.serverCpuUsPerCall,
+    aloneP50ms: p50us / 1_000,
+  };
 }

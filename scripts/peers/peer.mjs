@@ -1,9 +1,10 @@
 /**
- * Shared code of the peers in the benchmarks `produce` and `steps`. A peer is a process with the arguments SIZE BATCH INFLIGHT
+ * Shared code of the peers in the benchmarks. A peer is a process with the arguments SIZE BATCH INFLIGHT
  * SECONDS REPLICAS. It starts its server on a free port of 127.0.0.1 in a new folder, runs the load, sends one message to its
  * parent, and cleans up:
  *   { server, durability, callsPerSec, p50us, p99us, serverCpuUs, clientCpuUs }   or   { unavailable: what to do }
- * The peers of `steps` ignore SIZE, BATCH and REPLICAS, and send `StepsFigures`.
+ * The peers of `steps` and `awaited` read only INFLIGHT and SECONDS. Those of `bulk` read only BATCH, as the number of
+ * runs. They all send the figures of their benchmark.
  */
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';

@@ -21,7 +21,9 @@ await peerOnPostgres(async (connectionString) => {
       },
       start(work) {
         const settings = { batchSize, localConcurrency: 2, pollingIntervalSeconds: 0.5, burstWhenBatchFull: true };
-        return boss.work(queue, settings, async (jobs) => jobs.forEach(({ data }) => work(data)));
+        return boss.work(queue, settings, async (jobs) => {
+          for (const { data } of jobs) work(data);
+        });
       },
       async isDrained() {
         const { rows } = await boss.getDb().executeSql("select from pgboss.job where state <> 'completed' limit 1");

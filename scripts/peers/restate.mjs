@@ -1,6 +1,7 @@
 /**
- * Restate in the benchmark of steps: one node with one partition, which syncs its log. It keeps no journals of ended
- * invocations, because that would halve its rate. The service and the client share this process.
+ * Restate in `bench steps`, or in `bench awaited` if the last argument is `awaited`. It has one node with one partition,
+ * which syncs its log. It keeps no journals of ended invocations, because that would halve its rate. The service and
+ * the client share this process.
  */
 import { once } from 'node:events';
 import { Agent, request } from 'node:http';
@@ -8,6 +9,7 @@ import { createServer } from 'node:http2';
 import { createRequire } from 'node:module';
 import { dirname, join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
+import { measureAwaited, receiptOf } from '../../build/scripts/bench/awaited-figures.js';
 import { increment, measureSteps } from '../../build/scripts/bench/steps-figures.js';
 import { dial, freePort, inFlight, peer, seconds, start } from './peer.mjs';
 
@@ -37,6 +39,8 @@ async function three(context, n) {
   return context.run('c', () => increment(b));
 }
 
+const receipt = async (_context, order) => receiptOf(order);
+
 await peer(async (folder, keep) => {
   const [node, admin, ingress, service] = [await freePort(), await freePort(), await freePort(), await freePort()];
   const home = createRequire(import.meta.url).resolve(
@@ -56,7 +60,7 @@ await peer(async (folder, keep) => {
   };
   const program = join(dirname(home), 'bin', 'restate-server');
   const server = keep(await start(program, [], 'run npm ci in scripts/peers', { env }));
-  const services = [restate.service({ name: 'bench', handlers: { three } })];
+  const services = [restate.service({ name: 'bench', handlers: { three, receipt } })];
   createServer(restate.createEndpointHandler({ services })).listen(service, '127.0.0.1');
   for (const port of [admin, ingress]) (await dial(port, server)).destroy();
   // The ports open before the node has its partition.
@@ -69,6 +73,10 @@ await peer(async (folder, keep) => {
       if (left === 0) throw error;
       await delay(200);
     }
+  }
+  if (process.argv.at(-1) === 'awaited') {
+    const load = { inFlight, seconds, serverPids: [server.pid] };
+    return measureAwaited(load, (order) => post(ingress, '/bench/receipt', order));
   }
   return measureSteps(inFlight, seconds, (n) => post(ingress, '/bench/three', n));
 });

@@ -1,0 +1,28 @@
+/** Repeats benchmarks. A round measures each side once, so the sides take turns and meet the same machine. */
+import { execFile } from 'node:child_process';
+import { join } from 'node:path';
+import { promisify } from 'node:util';
+import { root } from '../programs.js';
+import type { BenchResult } from './bench.js';
+
+/** Runs a benchmark in its own process, because it may leave timers and change the environment. */
+export async function inOwnProcess(argv: readonly string[], timeout = 0): Promise<BenchResult> {
+  const script = join(root, 'build', 'scripts', 'bench', 'bench.js');
+  const { stdout } = await promisify(execFile)(process.execPath, [script, ...argv, '--json'], { timeout });
+  return JSON.parse(stdout.trimEnd().split('\n').at(-1)!) as BenchResult;
+}
+
+function median(values: readonly number[]): number {
+  const sorted = values.toSorted((a, b) => a - b);
+  return (sorted[(sorted.length - 1) >> 1]! + sorted[sorted.length >> 1]!) / 2;
+}
+
+/** Calls `round` repeatedly, and returns the median of each metric. */
+export async function medianOfRounds(rounds: number, round: () => Promise<BenchResult>): Promise<BenchResult> {
+  if (!Number.isInteger(rounds) || rounds < 1) throw new Error('--rounds must be a whole number above 0');
+  const results: BenchResult[] = [];
+  while (results.length < rounds) results.push(await round());
+  const { name, metrics, config } = results[0]!;
+  const medians = Object.keys(metrics).map((key) => [key, median(results.flatMap((each) => each.metrics[key] ?? []))]);
+  return { name, metrics: Object.fromEntries(medians) as BenchResult['metrics'], config: { ...config, rounds } };
+}
