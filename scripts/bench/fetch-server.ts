@@ -30,7 +30,7 @@ await tryZeroCopy(silentLogger).then(
   },
 );
 servers.push(new RpcServer(sending, identity));
-const encrypted = await encryptedServer(copying, identity, folder);
+const encrypted = await encryptedServer(sending, identity, folder);
 servers.push(encrypted.server);
 
 /** Registers the same handlers on both servers. */

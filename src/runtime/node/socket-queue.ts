@@ -10,6 +10,7 @@
  *  │
  *  ├── region, sendfile in use ──► sending: one share per turn of the event loop
  *  │         ├── pages in memory ──► sent ──► idle
+ *  │         ├── pages in memory, TLS ──► writing: copied without the thread pool ──► idle
  *  │         ├── socket full ──► writing: a few bytes by an ordinary write ──► idle
  *  │         └── pages not in memory ──► reading
  *  │
@@ -132,20 +133,13 @@ export class SocketQueue implements RegionSource {
       }
       if (!(first instanceof FileRegion)) this.#writeBytes();
       else if (this.#socket.writableLength > 0) this.#state = 'writing';
-      else if (!this.#maySendfile(first)) this.#startRead();
+      else if (this.#sender.kernel === undefined || !(first.file instanceof NodeFileHandle)) this.#startRead();
       else {
         this.#state = 'sending';
         this.#sender.ready(this);
       }
     }
     this.#isPumping = false;
-  }
-
-  /**
-   * True if this region can be sent with `sendfile`. Never true for a TLS socket: `sendfile` bypasses the encryption.
-   */
-  #maySendfile({ file }: FileRegion): boolean {
-    return this.#sender.kernel !== undefined && file instanceof NodeFileHandle && !(this.#socket instanceof TLSSocket);
   }
 
   /** Writes the in-memory pieces at the head of the queue, stopping at the first file region. */
@@ -189,8 +183,10 @@ export class SocketQueue implements RegionSource {
       this.#startRead();
       return 0;
     }
+    // `sendfile` would bypass the encryption.
+    if (this.#socket instanceof TLSSocket) return this.#copyResident(region, file, position, resident);
     const sent = kernel!.sendfile(socketFd, file.fd, position, resident);
-    if (sent === 'full') this.#bounce(region, file, position);
+    if (sent === 'full') this.#copyResident(region, file, position, Math.min(bounceBytes, resident));
     else if (sent === 'unsupported') {
       this.#sender.unsupported();
       this.#startRead();
@@ -211,23 +207,21 @@ export class SocketQueue implements RegionSource {
   }
 
   /**
-   * Sends the region's next bytes by an ordinary write, after `sendfile` has found the socket full. Unlike `sendfile`,
-   * this write calls back once the socket has room again.
+   * Sends up to `bytesMax` bytes of the region by an ordinary write, and returns their number. They must be in the page
+   * cache, because they are read on the event loop's thread.
    */
-  #bounce(region: FileRegion, file: NodeFileHandle, position: number): void {
-    const bytes = Buffer.allocUnsafe(Math.min(bounceBytes, region.length - this.#sent));
-    let count: number;
+  #copyResident(region: FileRegion, file: NodeFileHandle, position: number, bytesMax: number): number {
+    const buffer = this.#sender.takeBuffer(bytesMax);
+    const bytes = buffer.subarray(0, bytesMax);
     try {
-      count = file.readResident(bytes, position);
+      if (file.readResident(bytes, position) < bytes.length) throw new Error('the file is shorter than its region');
     } catch (error) {
+      this.#sender.giveBack(buffer);
       this.#fail((error as Error).message);
-      return;
+      return 0;
     }
-    if (count < bytes.length) {
-      this.#fail('the file is shorter than its region');
-      return;
-    }
-    this.#copied(region, bytes);
+    this.#copied(region, bytes, buffer);
+    return bytes.length;
   }
 
   #startRead(): void {
@@ -259,19 +253,19 @@ export class SocketQueue implements RegionSource {
     else if (problem !== undefined) {
       this.#state = 'idle';
       this.#fail(problem);
-    } else this.#copied(region, bytes, () => this.#sender.giveBack(buffer));
+    } else this.#copied(region, bytes, buffer);
   }
 
   /**
-   * Writes bytes that were read from the first region. When the socket has sent them, calls `left`, and continues with
-   * the queue.
+   * Writes bytes that were read from the first region. When the socket has sent them, gives their `buffer` back,
+   * and continues with the queue.
    */
-  #copied(region: FileRegion, bytes: Uint8Array, left?: () => void): void {
+  #copied(region: FileRegion, bytes: Uint8Array, buffer: Buffer): void {
     this.#sender.copiedBytes += bytes.length;
     this.#gone(region, bytes.length);
     this.#state = 'writing';
     this.#socket.write(bytes, (error) => {
-      left?.();
+      this.#sender.giveBack(buffer);
       this.#written(error);
     });
   }

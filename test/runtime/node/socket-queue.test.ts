@@ -1,5 +1,6 @@
 import { closeSync, openSync } from 'node:fs';
 import type { Socket } from 'node:net';
+import { TLSSocket } from 'node:tls';
 import { FileRegion } from '../../../src/runtime/file-region.js';
 import { NetError } from '../../../src/runtime/net.js';
 import type { KernelCalls, SendProblem } from '../../../src/runtime/node/kernel-calls.js';
@@ -88,6 +89,19 @@ t.test('a region is sent only when the queue of the socket is empty', async (t) 
   t.equal(queue.bytes, 1);
   socket.drain();
   t.same(log.slice(3), ['sendfile 50 1', 'end']);
+  t.equal(regionsOut(), 0);
+});
+
+t.test('with TLS, bytes in the page cache are copied at once, and never go through sendfile', async (t) => {
+  const { log, open, region, regionsOut } = setUp(t);
+  const { socket, queue } = open();
+  const { write, drain } = socket;
+  const methods = { write: write.bind(socket), drain: drain.bind(socket) };
+  Object.setPrototypeOf(Object.assign(socket, methods), TLSSocket.prototype);
+  queue.add([region(0, 256 * 1024 + 100)]);
+  t.same(log, ['write 262144']);
+  socket.drain();
+  t.same(log, ['write 262144', 'write 100']);
   t.equal(regionsOut(), 0);
 });
 
