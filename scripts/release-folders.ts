@@ -3,9 +3,9 @@
  *   npm run build && node build/scripts/release-folders.js BUILT_CLONE_OF_THE_RELEASE && npm run format
  *
  * The servers, the client and the worker are the release's. The servers are started four times:
- * 1. They get the work of the app `early`, and enough runs to fill a file of the history.
+ * 1. They get the work of the apps `early` and `early-waits`, and enough runs to fill a file of the history.
  * 2. A day later, so that the logs begin new segments, they write checkpoints and delete the old segments.
- * 3. They get the work of the app `late`, and are killed while a worker executes runs. The folders are packed.
+ * 3. They get the work of `late` and `late-waits`, and are killed while a worker executes runs. The folders are packed.
  * 4. On the unpacked folders, they give the answers.
  */
 import assert from 'node:assert/strict';
@@ -30,6 +30,7 @@ import {
   startServers,
   times,
 } from '../test/support/released-folders.js';
+import { waitingApps, waitingProcessors } from '../test/support/released-waits.js';
 
 const DAY_MS = 86_400_000;
 /** A file of the history has 4,096 runs. */
@@ -191,6 +192,36 @@ async function writeApp({ client, startWorker }: Life, app: string): Promise<voi
   await until('the history is complete', async () => (await all(client.runs.history({ app }))).length >= ended);
 }
 
+async function writeWaits({ client, startWorker }: Life, app: string): Promise<void> {
+  const { apps, jobs, runs } = client;
+  const submit = async (run: Submission): Promise<string> => (await runs.submit(app, run)).id;
+  const waitsIn = (id: string, step: string): Promise<void> =>
+    until(`run ${id} waits in ${step}`, async () => {
+      const hasBegun = (await runs.steps(id)).some(({ name }) => name === step);
+      return hasBegun && (await runs.get(id)).state === 'WAITING';
+    });
+  const untilDueMs = times.dueMs - Date.now();
+  const worker = await startWorker(app, waitingProcessors('the release'));
+
+  const approval = await submit({ processor: 'approve' });
+  await runs.signal(approval, 'early', 'from the inbox');
+  await waitsIn(approval, 'approved');
+  await waitsIn(await submit({ processor: 'nap', arguments: untilDueMs }), 'nap');
+  for (const value of ['replaced', 'newest']) {
+    await submit({ processor: 'echo', arguments: value, debounce: { key: 'product-7', delayMs: untilDueMs } });
+  }
+  await runs.result(await submit({ processor: 'missed', startWithinMs: 100 }));
+  await submit({ processor: 'expiring', startWithinMs: untilDueMs });
+  await apps.pause(app, { processor: 'held' });
+  await submit({ processor: 'held', arguments: 'resumed' });
+
+  await jobs.put(app, 'first', { processor: 'echo', description: 'Reads the orders', owner: 'ann', externalId: '17' });
+  await jobs.put(app, 'second', { processor: 'echo', strategy: 'failover-last' });
+  await jobs.put(app, 'either', { processor: 'echo', after: ['first', 'second'], afterAny: true });
+  await jobs.update(app, 'first', { owner: 'bob' });
+  await worker.stop();
+}
+
 async function writeBulk({ client, startWorker }: Life): Promise<void> {
   const worker = await startWorker('bulk', { nothing: () => {} });
   await client.runs.result((await client.runs.submit('bulk', { processor: 'nothing', parts: BULK_PARTS })).id);
@@ -240,9 +271,11 @@ async function record(target: string, name: string, size: number): Promise<void>
     await live(folders, times.dayBeforeMs, async (life) => {
       await writeBulk(life);
       await writeApp(life, 'early');
+      await writeWaits(life, waitingApps[0]);
     });
     await live(folders, times.killedMs - 600_000, (life) => awaitTrim(life, folders), eagerCleaner());
     await live(folders, times.killedMs, async (life) => {
+      await writeWaits(life, waitingApps[1]);
       await writeApp(life, 'late');
       await killAtWork(life);
     });

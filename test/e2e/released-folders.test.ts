@@ -8,7 +8,7 @@ import { join } from 'node:path';
 import { healthyLeader } from '../../scripts/bench/three-brokers.js';
 import { root } from '../../scripts/programs.js';
 import { silentLogger } from '../../src/base/logger.js';
-import { TaskdClient } from '../../src/client/client.js';
+import { type Run, TaskdClient } from '../../src/client/client.js';
 import { Worker } from '../../src/worker/worker.js';
 import { unpackFolder } from '../support/packed-folder.js';
 import {
@@ -21,6 +21,7 @@ import {
   startServers,
   times,
 } from '../support/released-folders.js';
+import { waitingApps, waitingProcessors } from '../support/released-waits.js';
 import t, { type Test } from '../support/tap.js';
 
 /** Checks that a worker with the processor `pending` gets runs with these arguments, in any order. */
@@ -47,6 +48,27 @@ async function groupReads(t: Test, client: TaskdClient, app: string, expected: r
   });
   const { lag } = await client.groups.describe(app);
   t.strictSame([got.sort(), lag], [expected.toSorted(), 0], `${app}: the group reads ${expected.join(', ')}`);
+}
+
+/** Checks that the stored runs of one of the `waitingApps` end, and that no finished step is repeated. */
+async function waitsEnd(t: Test, client: TaskdClient, servers: string, app: string, stored: Run[]): Promise<void> {
+  const idOf = (name: string): string => stored.find(({ processor, endedMs }) => processor === name && !endedMs)!.id;
+  const worker = new Worker({ servers, app, processors: waitingProcessors('this tree'), logger: silentLogger });
+  await worker.start();
+  try {
+    await client.runs.signal(idOf('approve'), 'approved', 'yes');
+    await client.apps.resume(app);
+    const ends = await Promise.all(
+      ['approve', 'nap', 'echo', 'held', 'expiring'].map((name) => client.runs.result(idOf(name))),
+    );
+    t.strictSame(
+      ends.map(({ state, value }) => value ?? state),
+      [['the release', 'child', 'yes', 'from the inbox'], ['the release', 'this tree'], 'newest', 'resumed', 'TIMED_OUT'],
+      `${app}: the waiting runs end`,
+    );
+  } finally {
+    await worker.stop();
+  }
 }
 
 for (const release of readdirSync(releasesFolder)) {
@@ -106,6 +128,9 @@ for (const release of readdirSync(releasesFolder)) {
         await executes(t, servers.addresses, app, ['scheduled', 'cron', 'interval']);
         t.equal((await client.jobs.get(app, 'holiday')).fires, 0, `${app}: no fire on a holiday`);
         await groupReads(t, client, app, ['delayed']);
+      }
+      for (const app of waitingApps) {
+        if (app in answers.stored) await waitsEnd(t, client, servers.addresses, app, answers.stored[app].runs);
       }
     });
   }

@@ -7,6 +7,7 @@ import { join } from 'node:path';
 import { healthyLeader } from '../../scripts/bench/three-brokers.js';
 import { freePort, type Program, root, startTaskd } from '../../scripts/programs.js';
 import type { Run, TaskdClient } from '../../src/client/client.js';
+import { waitingApps } from './released-waits.js';
 
 /** Has a subfolder for each release. */
 export const releasesFolder: string = join(root, 'test', 'golden', 'releases');
@@ -87,10 +88,12 @@ export async function askLeased(client: TaskdClient): Promise<unknown> {
  * have, leave it out here.
  */
 export async function askStored(client: TaskdClient): Promise<Record<string, unknown>> {
-  const answers: Record<string, unknown> = { apps: await client.apps.list() };
+  const listed = await client.apps.list();
+  const answers: Record<string, unknown> = { apps: listed };
   for (const app of apps) {
     for (const [subject, answer] of Object.entries(await askApp(client, app))) answers[`${subject} of ${app}`] = answer;
   }
+  for (const app of waitingApps) if (listed.some(({ name }) => name === app)) answers[app] = await askWaits(client, app);
   const bulk = await all(client.runs.history({ app: 'bulk' }));
   const sha256 = createHash('sha256').update(JSON.stringify(asJson(bulk.map(endOf))));
   answers['history of bulk'] = { runs: bulk.length, oldest: bulk.at(-1), sha256: sha256.digest('hex') };
@@ -119,6 +122,7 @@ async function askApp(client: TaskdClient, app: string): Promise<Record<string, 
     history: await all(client.runs.history({ app })),
     'run logs': await Promise.all(runs.map(async ({ id }) => [id, ...(await all(client.runs.logs(id)))])),
     calendars: await Promise.all(calendars.map(async (name) => [name, await client.calendars.get(app, name)])),
+    audit: await client.audit.list({ app }),
     limits: await client.apps.limits(app),
     // 0.1.0 has no `expiredTotal`.
     counts: Object.fromEntries(
@@ -134,6 +138,17 @@ async function askApp(client: TaskdClient, app: string): Promise<Record<string, 
     // Each new leader appends an empty record, so the end of a log differs from start to start.
     group: { ...group, partitions: group.partitions.map(({ logEnd: _, ...partition }) => partition) },
     'dead records': await client.deadRecords.list(app),
+  };
+}
+
+async function askWaits(client: TaskdClient, app: string): Promise<unknown> {
+  const runs = await Promise.all((await client.runs.list(app)).map(({ id }) => client.runs.get(id)));
+  return {
+    jobs: await client.jobs.list(app),
+    runs,
+    steps: await Promise.all(runs.map(({ id }) => client.runs.steps(id))),
+    counts: await client.apps.stats(app),
+    audit: await client.audit.list({ app }),
   };
 }
 
