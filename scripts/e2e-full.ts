@@ -19,6 +19,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { TaskdClient, TaskdError } from '../src/client/client.js';
 import { Program, root, startTaskd, type Taskd } from './programs.js';
+import { until } from './until.js';
 
 /** Size of the other program's file at the start. Deleting the file later frees the space. */
 const otherBytes = 128 * 2 ** 20;
@@ -113,11 +114,8 @@ class Load {
   }
 }
 
-async function until(what: string, isSo: () => boolean, secondsMax = 120): Promise<void> {
-  for (const endMs = Date.now() + secondsMax * 1_000; !isSo(); ) {
-    if (Date.now() > endMs) throw new Error(`${what}: not within ${secondsMax} s`);
-    await new Promise((resolve) => setTimeout(resolve, 100));
-  }
+async function awaitAndReport(what: string, isTrue: () => boolean): Promise<void> {
+  await until(what, isTrue);
   say(`${what}; ${Math.floor(free() / 2 ** 20)} MiB free`);
 }
 
@@ -151,9 +149,9 @@ const load = new Load(listen);
 try {
   await worker.waitFor('it worked', (line) => line === 'working' || undefined);
   await load.start();
-  await until('records are refused', () => load.refusals.has('produce'));
+  await awaitAndReport('records are refused', () => load.refusals.has('produce'));
   say(`  ${load.refusals.get('produce')}`);
-  await until('runs are refused too', () => load.refusals.has('submit'));
+  await awaitAndReport('runs are refused too', () => load.refusals.has('submit'));
   say(`  ${load.refusals.get('submit')}`);
   // Also take the space of the reserve, which taskd would release.
   rmSync(join(disk, 'data', 'reserve'), { force: true });
@@ -170,8 +168,8 @@ try {
   const [records, runs] = [load.records.size, load.runs.length];
   rmSync(join(disk, 'other'));
   if (!server.program.isRunning) server = await restart();
-  await until('runs are accepted again', () => load.runs.length > runs + 50);
-  await until('records are accepted again', () => load.records.size > records + 100);
+  await awaitAndReport('runs are accepted again', () => load.runs.length > runs + 50);
+  await awaitAndReport('records are accepted again', () => load.records.size > records + 100);
   await load.stop();
   const found = await readAll(listen);
   const lost = [...load.records].filter(([key, number]) => found.get(key) !== number);

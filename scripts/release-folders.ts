@@ -14,7 +14,6 @@ import { mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSyn
 import { createRequire } from 'node:module';
 import { tmpdir } from 'node:os';
 import { basename, join, resolve } from 'node:path';
-import { setTimeout as sleep } from 'node:timers/promises';
 import { pathToFileURL } from 'node:url';
 import { silentLogger } from '../src/base/logger.js';
 import type { RunState, Submission, TaskdClient } from '../src/client/client.js';
@@ -31,6 +30,7 @@ import {
   times,
 } from '../test/support/released-folders.js';
 import { waitingApps, waitingProcessors } from '../test/support/released-waits.js';
+import { until } from './until.js';
 
 const DAY_MS = 86_400_000;
 /** A file of the history has 4,096 runs. */
@@ -76,14 +76,7 @@ async function live(
   }
 }
 
-async function until(what: string, isTrue: () => Promise<boolean>): Promise<void> {
-  for (let tries = 0; !(await isTrue()); tries++) {
-    assert(tries < 1_200, `gave up waiting until ${what}`);
-    await sleep(100);
-  }
-}
-
-function reaches(client: TaskdClient, id: string, state: RunState): Promise<void> {
+function reaches(client: TaskdClient, id: string, state: RunState): Promise<unknown> {
   return until(`run ${id} is ${state}`, async () => (await client.runs.get(id)).state === state);
 }
 
@@ -195,10 +188,10 @@ async function writeApp({ client, startWorker }: Life, app: string): Promise<voi
 async function writeWaits({ client, startWorker }: Life, app: string): Promise<void> {
   const { apps, jobs, runs } = client;
   const submit = async (run: Submission): Promise<string> => (await runs.submit(app, run)).id;
-  const waitsIn = (id: string, step: string): Promise<void> =>
+  const waitsIn = (id: string, step: string): Promise<unknown> =>
     until(`run ${id} waits in ${step}`, async () => {
       const hasBegun = (await runs.steps(id)).some(({ name }) => name === step);
-      return hasBegun && (await runs.get(id)).state === 'WAITING';
+      return hasBegun && !['READY', 'RUNNING'].includes((await runs.get(id)).state);
     });
   const untilDueMs = times.dueMs - Date.now();
   const worker = await startWorker(app, waitingProcessors('the release'));

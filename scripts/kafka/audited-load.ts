@@ -3,7 +3,8 @@ import { silentLogger } from '../../src/base/logger.js';
 import { type Run, TaskdClient } from '../../src/client/client.js';
 import { type RunContext, Worker } from '../../src/worker/worker.js';
 import { nextGap, type Start } from '../bench/scheduler-failover.js';
-import { type Part, say, until } from './part.js';
+import { until } from '../until.js';
+import { type Part, say } from './part.js';
 import type { Server } from './servers.js';
 
 export const app = 'load';

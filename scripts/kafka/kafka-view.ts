@@ -4,8 +4,8 @@ import type { Address } from '../../src/runtime/net.js';
 import { nodeRuntime } from '../../src/runtime/node/node-runtime.js';
 import type { Runtime } from '../../src/runtime/runtime.js';
 import { type KafkaAccess, KafkaConnection } from '../../src/server/kafka/connection.js';
+import { until } from '../until.js';
 import type { KafkaNode, LocalKafka } from './local-kafka.js';
-import { until } from './part.js';
 
 export const runtime: Runtime = nodeRuntime(silentLogger);
 export const plainAccess: KafkaAccess = { tls: undefined, sasl: undefined };

@@ -2,8 +2,10 @@
  * Kills two of three Kafka nodes under steady load. The running server must become not ready. A new server of the same
  * cluster, and one of a new cluster, must say what to do. When the nodes are back, all must recover without a restart.
  */
+
+import { until } from '../until.js';
 import { AuditedLoad } from './audited-load.js';
-import { type Part, say, until } from './part.js';
+import { type Part, say } from './part.js';
 import { Server, startServers } from './servers.js';
 
 /** A remedy follows a colon, and tells the operator to start or check something. */

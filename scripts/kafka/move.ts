@@ -10,7 +10,8 @@ import { TaskdClient } from '../../src/client/client.js';
 import { parseRunId } from '../../src/model/run-id.js';
 import { type RunContext, Worker } from '../../src/worker/worker.js';
 import { fill, jobApps, largeApp, repeat, sizesOf } from '../bench/scale-data.js';
-import { type Part, say, until } from './part.js';
+import { until } from '../until.js';
+import { type Part, say } from './part.js';
 import { Server } from './servers.js';
 
 /** The jobs must not fire during the check, because that would change the counts. */

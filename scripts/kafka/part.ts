@@ -1,27 +1,10 @@
 import { join } from 'node:path';
-import { setTimeout as sleep } from 'node:timers/promises';
 import { Program, root } from '../programs.js';
 import type { KafkaView } from './kafka-view.js';
 import type { LocalKafka } from './local-kafka.js';
 
-const waitMs = 120_000;
-
 export function say(line: string): void {
   process.stdout.write(`${line}\n`);
-}
-
-/** Polls until `isDone` returns true, and resolves with the time that took. An error counts as false. */
-export async function until(what: string, isDone: () => boolean | Promise<boolean>): Promise<number> {
-  const beganMs = performance.now();
-  let lastError = '';
-  for (; performance.now() - beganMs < waitMs; await sleep(100)) {
-    try {
-      if (await isDone()) return Math.round(performance.now() - beganMs);
-    } catch (error) {
-      lastError = `; the last error was ${error}`;
-    }
-  }
-  throw new Error(`waited ${waitMs / 1_000} s in vain until ${what}${lastError}`);
 }
 
 /** One part of `npm run e2e:kafka`: its processes and its verdict. Its name is the prefix of its topics. */

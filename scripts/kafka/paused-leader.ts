@@ -12,8 +12,9 @@ import { KafkaClient } from '../../src/server/kafka/kafka-client.js';
 import { KafkaCluster } from '../../src/server/kafka/kafka-cluster.js';
 import { KafkaTaskLog } from '../../src/server/kafka/kafka-task-log.js';
 import { BatchClass } from '../../src/storage/batch/header.js';
+import { until } from '../until.js';
 import { addressOf, plainAccess, runtime } from './kafka-view.js';
-import { type Part, say, until } from './part.js';
+import { type Part, say } from './part.js';
 
 /** How long the clients keep asking after the leader has woken. */
 const askMs = 2_000;

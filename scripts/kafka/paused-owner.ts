@@ -10,9 +10,10 @@ import { appFields } from '../../src/link/schedulers.js';
 import { dial, type RpcConnection } from '../../src/net/rpc/connection.js';
 import { attach, claim, sessionPing } from '../../src/net/wire/methods.js';
 import { locateApp } from '../bench/scheduler-failover.js';
+import { until } from '../until.js';
 import { AuditedLoad, app } from './audited-load.js';
 import { addressOf, runtime } from './kafka-view.js';
-import { type Part, say, until } from './part.js';
+import { type Part, say } from './part.js';
 import { findOwner, type Server, startServers } from './servers.js';
 
 /** The probe's run becomes due this long after its submit, during the pause. */

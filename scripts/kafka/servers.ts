@@ -2,7 +2,8 @@
 import { join } from 'node:path';
 import { locateApp } from '../bench/scheduler-failover.js';
 import { freePort, type Program } from '../programs.js';
-import { type Part, until } from './part.js';
+import { until } from '../until.js';
+import type { Part } from './part.js';
 
 export class Server {
   readonly name: string;

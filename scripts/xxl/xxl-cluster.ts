@@ -3,9 +3,9 @@ import { randomUUID } from 'node:crypto';
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { setTimeout as sleep } from 'node:timers/promises';
 import { TaskdClient } from '../../src/client/client.js';
 import { freePort, type Program, startTaskd } from '../programs.js';
+import { until } from '../until.js';
 import { Executor } from './executors.js';
 import type { ExecutorKind } from './install.js';
 
@@ -75,12 +75,5 @@ export async function withXxlCluster(
     await client.close();
     await program.stop('SIGKILL');
     rmSync(folder, { recursive: true, force: true });
-  }
-}
-
-/** Polls, because an executor's records and registration come with no signal. */
-export async function until(what: string, isTrue: () => boolean | Promise<boolean>, msMax = 90_000): Promise<void> {
-  for (const endMs = performance.now() + msMax; !(await isTrue()); await sleep(100)) {
-    if (performance.now() > endMs) throw new Error(`waited ${msMax} ms in vain until ${what}`);
   }
 }

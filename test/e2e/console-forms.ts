@@ -1,4 +1,4 @@
-/** The steps of console.test.ts that use the job form and the Run dialog. Each `page` is signed in. */
+/** The steps of console.long.test.ts that use the job form and the Run dialog. Each `page` is signed in. */
 import type { Page } from 'playwright-core';
 import type { TaskdClient } from '../../src/client/client.js';
 import type { Test } from '../support/tap.js';

@@ -1,4 +1,4 @@
-/** The steps of console.test.ts that click on lists while the rows change. Each `page` is signed in. */
+/** The steps of console.long.test.ts that click on lists while the rows change. Each `page` is signed in. */
 import type { Page } from 'playwright-core';
 import type { TaskdClient } from '../../src/client/client.js';
 import type { Test } from '../support/tap.js';

@@ -1,4 +1,4 @@
-/** The steps of console.test.ts that use the policies of jobs and runs. */
+/** The steps of console.long.test.ts that use the policies of jobs and runs. */
 import type { Page } from 'playwright-core';
 import type { TaskdClient } from '../../src/client/client.js';
 import { policyOf } from '../../src/model/policy.js';

@@ -1,4 +1,4 @@
-/** Tests of the logs on a real Kafka. kafka.test.ts runs them. */
+/** Tests of the logs on a real Kafka. kafka.long.test.ts runs them. */
 import { cpSync, renameSync } from 'node:fs';
 import { setImmediate } from 'node:timers/promises';
 import type { LocalKafka } from '../../scripts/kafka/local-kafka.js';

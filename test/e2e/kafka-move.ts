@@ -1,4 +1,4 @@
-/** Tests of `taskd move` with a real Kafka. kafka.test.ts runs them. */
+/** Tests of `taskd move` with a real Kafka. kafka.long.test.ts runs them. */
 
 import { rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';

@@ -63,7 +63,13 @@ async function waitsEnd(t: Test, client: TaskdClient, servers: string, app: stri
     );
     t.strictSame(
       ends.map(({ state, value }) => value ?? state),
-      [['the release', 'child', 'yes', 'from the inbox'], ['the release', 'this tree'], 'newest', 'resumed', 'TIMED_OUT'],
+      [
+        ['the release', 'child', 'yes', 'from the inbox'],
+        ['the release', 'this tree'],
+        'newest',
+        'resumed',
+        'TIMED_OUT',
+      ],
       `${app}: the waiting runs end`,
     );
   } finally {

@@ -2,9 +2,10 @@
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { runProgram } from '../../scripts/programs.js';
+import { until } from '../../scripts/until.js';
 import type { HandlerRecord } from '../../scripts/xxl/executors.js';
 import { installExecutors } from '../../scripts/xxl/install.js';
-import { until, withXxlCluster, type XxlCluster } from '../../scripts/xxl/xxl-cluster.js';
+import { withXxlCluster, type XxlCluster } from '../../scripts/xxl/xxl-cluster.js';
 import t, { type Test } from '../support/tap.js';
 
 type Submission = Parameters<XxlCluster['client']['runs']['submit']>[1];

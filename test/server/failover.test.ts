@@ -7,6 +7,7 @@ import { clusterHealth, createTopic, drainBroker, fetch, resolveApp } from '../.
 import type { Address } from '../../src/runtime/net.js';
 import type { Runtime } from '../../src/runtime/runtime.js';
 import { SimWorld } from '../../src/runtime/sim/sim-world.js';
+import { elapse } from '../../src/runtime/waiting.js';
 import { roleNames } from '../../src/server/role-names.js';
 import { startRoles } from '../../src/server/roles.js';
 import { fillDisk } from '../sim/fault-plan.js';
@@ -88,8 +89,6 @@ class Servers {
   }
 }
 
-const elapse = ({ clock }: Runtime, ms: number): Promise<void> => new Promise((resolve) => clock.timer(ms, resolve));
-
 await t.test("the session of a paused leader's scheduler does not begin again with the next leader", async (t) => {
   const servers = new Servers(3);
   await servers.pass(5_000);
@@ -133,7 +132,7 @@ await t.test('a scheduler that has stopped names no owner', async (t) => {
     const caller = new Connections(runtime, self).to(servers.addresses[leader]!);
     await caller.call(resolveApp, { app: 'a', create: true });
     servers.world.process(`server${leader}`).stop();
-    await elapse(runtime, 50);
+    await elapse(runtime.clock, 50);
     return caller.call(resolveApp, { app: 'a' }).catch((error: unknown) => error);
   });
   t.match(error, { code: ErrorCode.DRAINING, message: /this scheduler is stopping/ });
@@ -146,7 +145,7 @@ await t.test('a single server answers its long polls when it stops', async (t) =
     const { topicId } = await client.topics.create('t', { partitions: 1 });
     const request = { partitions: [{ topicId, partition: 0, offset: 1 }], bytesMin: 1, bytesMax: 100, waitMs: 20_000 };
     const poll = new Connections(runtime, self).to(servers.addresses[0]!).call(fetch, request, { deadlineMs: 25_000 });
-    await elapse(runtime, 50);
+    await elapse(runtime.clock, 50);
     servers.world.process('server0').stop();
     return poll.then(() => 'answered', String);
   });
@@ -159,9 +158,9 @@ await t.test('a client remembers the only scheduler while that restarts', async 
   const known = await servers.call(async (runtime) => {
     const network = new ClusterNetwork(runtime, servers.addresses, self);
     await network.schedulers();
-    await elapse(runtime, 1_000);
+    await elapse(runtime.clock, 1_000);
     servers.world.process('server0').stop();
-    await elapse(runtime, 200);
+    await elapse(runtime.clock, 200);
     return network.schedulers();
   });
   t.same(known, servers.addresses);
@@ -233,7 +232,7 @@ await t.test('a broker without --brokers stores nothing before it is refused', a
     refusal = await startRoles(runtime, { ...options, roles: roleNames }, new MetricSet()).catch((e) => e);
   });
   const outcomes = await servers.call(async (runtime) => {
-    await elapse(runtime, 1_500);
+    await elapse(runtime.clock, 1_500);
     const caller = new Connections(runtime, self).to(listen);
     return Promise.allSettled([
       caller.call(createTopic, { name: 't', partitions: 1 }),

@@ -8,9 +8,11 @@ import { ErrorCode, isTaskdError } from '../../src/base/errors.js';
 import { TaskdClient } from '../../src/client/client.js';
 import type { Runtime } from '../../src/runtime/runtime.js';
 import { SimWorld } from '../../src/runtime/sim/sim-world.js';
+import { elapse } from '../../src/runtime/waiting.js';
 import type { Role } from '../../src/server/role-names.js';
 import { startRoles } from '../../src/server/roles.js';
-import { address, app, Executor, elapse, expectPassing, runGateway, type Task } from './adoption.js';
+import { address, app, Executor, runGateway, type Task } from './adoption.js';
+import { expectPassing } from './expect-passing.js';
 import { Faults } from './faults.js';
 import { fastPace, speeds } from './scenario.js';
 import type { ScenarioOptions, WorldResult } from './world-result.js';
@@ -56,7 +58,7 @@ class Submitter {
     for (let i = 0; this.isOn; i++) {
       if (isSplit && i === 4) client.apps.split(app, 2).catch(expectPassing);
       this.#one(client, runtime).catch(expectPassing);
-      await elapse(runtime, runtime.random.below(1_200));
+      await elapse(runtime.clock, runtime.random.below(1_200));
     }
   }
 
@@ -68,8 +70,8 @@ class Submitter {
     const { id } = await client.runs.submit(app, { processor: 'task', arguments: { ...task } });
     this.submits++;
     this.pending.set(id, 'submitted');
-    await elapse(runtime, random.below(5_000));
-    for (let isTold = !isCancelled; this.pending.has(id); await elapse(runtime, 3_000)) {
+    await elapse(runtime.clock, random.below(5_000));
+    for (let isTold = !isCancelled; this.pending.has(id); await elapse(runtime.clock, 3_000)) {
       const run = await (isTold ? client.runs.get(id) : client.runs.cancel(id)).catch(expectPassing);
       if (run === undefined) continue;
       isTold = true;

@@ -1,15 +1,15 @@
-/** The executors and gateways of the world `adoption`. They reach each other without a network. */
-import { isTaskdError } from '../../src/base/errors.js';
 import { ClusterNetwork } from '../../src/client/client-network.js';
 import { taskd } from '../../src/net/wire/generated/messages.js';
 import type { Runtime } from '../../src/runtime/runtime.js';
 import type { SimProcess } from '../../src/runtime/sim/sim-process.js';
 import type { SimWorld } from '../../src/runtime/sim/sim-world.js';
+import { elapse } from '../../src/runtime/waiting.js';
 import { AdoptedLeases } from '../../src/worker/adopted-leases.js';
 import { type Attempt, AttemptContext } from '../../src/worker/attempts/attempt.js';
 import { ClusterLink } from '../../src/worker/cluster-link.js';
 import type { RunContext } from '../../src/worker/worker.js';
 import { WorkerDriver } from '../../src/worker/worker-driver.js';
+import { expectPassing } from './expect-passing.js';
 
 export const address = { host: '127.0.0.1', port: 7400 };
 export const app = 'legacy';
@@ -29,14 +29,6 @@ interface Work {
   /** Its first byte is the lane. */
   readonly note: Uint8Array;
   readonly endMs: number;
-}
-
-export const elapse = ({ clock }: Runtime, ms: number): Promise<void> =>
-  new Promise((resolve) => clock.timer(ms, resolve));
-
-/** Calls may fail with a `TaskdError` during faults. Any other error is a bug. */
-export function expectPassing(error: unknown): undefined {
-  if (!isTaskdError(error)) throw error;
 }
 
 /** A worker that never fails, so no run may start twice. It keeps each work until its end is reported. */
@@ -95,7 +87,7 @@ export async function runGateway(
   for (const driver of drivers) void driver.start();
   const leases = new AdoptedLeases(new ClusterNetwork(runtime, [address], { clientId: process.name, kind: 'worker' }));
   for (;;) {
-    await elapse(runtime, runtime.random.below(2 * pollMs));
+    await elapse(runtime.clock, runtime.random.below(2 * pollMs));
     const ended = executors.flatMap((executor) =>
       [...executor.works].filter((work) => executor.hasEnded(work)).map((work) => callBack(leases, executor, work)),
     );
@@ -121,7 +113,7 @@ function standIn(runtime: Runtime, executor: Executor, isMine: () => boolean, pr
     if (attempt.isAdopted) executor.adoptions++;
     else if (isMine()) executor.start(attempt, given);
     try {
-      for (let unknownMs = 0; attempt.stopCause === undefined; await elapse(runtime, pollMs)) {
+      for (let unknownMs = 0; attempt.stopCause === undefined; await elapse(runtime.clock, pollMs)) {
         unknownMs = executor.find(attempt) === undefined ? unknownMs + pollMs : 0;
         if (unknownMs > unknownMsMax) throw new Error('the executor does not know the attempt');
       }

@@ -3,9 +3,9 @@
  */
 import assert from 'node:assert/strict';
 import { TaskdClient } from '../../src/client/client.js';
-import type { Clock } from '../../src/runtime/clock.js';
 import type { Runtime } from '../../src/runtime/runtime.js';
 import { SimWorld } from '../../src/runtime/sim/sim-world.js';
+import { elapse } from '../../src/runtime/waiting.js';
 import { Worker } from '../../src/worker/worker.js';
 import { startStandalone } from '../support/standalone.js';
 
@@ -35,8 +35,6 @@ interface Seen {
   /** A run that was delayed while the clock was wrong has started after a later restart of the server. */
   hasLateRunStarted: boolean;
 }
-
-const elapse = (clock: Clock, ms: number): Promise<void> => new Promise((resolve) => void clock.timer(ms, resolve));
 
 async function see(who: 'server' | 'client', stepMs: number): Promise<Seen> {
   // With a faster network, `from: 'latest'` would ask within the same millisecond, and no search by time would run.

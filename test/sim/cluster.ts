@@ -3,10 +3,10 @@ import { ErrorCode, isTaskdError } from '../../src/base/errors.js';
 import { TaskdClient } from '../../src/client/client.js';
 import type { Run } from '../../src/model/run.js';
 import type { CleanerPace } from '../../src/roles/scheduler/shard/cleaner.js';
-import type { Clock } from '../../src/runtime/clock.js';
 import type { Runtime } from '../../src/runtime/runtime.js';
 import type { SimProcess } from '../../src/runtime/sim/sim-process.js';
 import type { SimWorld } from '../../src/runtime/sim/sim-world.js';
+import { elapse } from '../../src/runtime/waiting.js';
 import type { Role } from '../../src/server/role-names.js';
 import { type RunningRoles, startRoles } from '../../src/server/roles.js';
 import { NonRetryable, type RunContext, Worker } from '../../src/worker/worker.js';
@@ -32,11 +32,6 @@ interface Task {
   readonly failures: number;
   readonly isHopeless: boolean;
 }
-
-const elapse = (clock: Clock, ms: number): Promise<void> =>
-  new Promise((resolve) => {
-    clock.timer(ms, resolve);
-  });
 
 interface Settings {
   readonly segmentBytes: number;

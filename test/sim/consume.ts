@@ -14,10 +14,10 @@ import { Connections } from '../../src/net/rpc/connections.js';
 import { RpcServer } from '../../src/net/rpc/server.js';
 import { produce } from '../../src/net/wire/methods.js';
 import { SingleBroker } from '../../src/roles/broker/single-broker.js';
-import type { Clock } from '../../src/runtime/clock.js';
 import type { Runtime } from '../../src/runtime/runtime.js';
 import type { SimProcess } from '../../src/runtime/sim/sim-process.js';
 import type { SimWorld } from '../../src/runtime/sim/sim-world.js';
+import { elapse } from '../../src/runtime/waiting.js';
 import { ConsumeChecks, type Piece, type Started } from './consume-checks.js';
 import { KeyOrderChecks } from './consume-key-order.js';
 
@@ -29,8 +29,6 @@ const keys = 7;
 const retryDelaysMs = [200, 700];
 const hopeless = 99;
 const slowProduceMsMax = 600;
-
-const elapse = (clock: Clock, ms: number): Promise<void> => new Promise((resolve) => void clock.timer(ms, resolve));
 
 function networkOf(runtime: Runtime, clientId: string): BrokerNetwork {
   const callers = new Connections(runtime, { clientId, kind: 'client' });

@@ -10,6 +10,7 @@ import type { Clock } from '../../src/runtime/clock.js';
 import type { Runtime } from '../../src/runtime/runtime.js';
 import type { SimProcess } from '../../src/runtime/sim/sim-process.js';
 import type { SimWorld } from '../../src/runtime/sim/sim-world.js';
+import { elapse } from '../../src/runtime/waiting.js';
 import { BatchClass, headerBytes } from '../../src/storage/batch/header.js';
 import { type NewRecord, readRecords } from '../../src/storage/batch/record.js';
 import { ClientKit } from '../support/broker-node.js';
@@ -19,8 +20,6 @@ import { DelayedRecords, type Place } from './delayed-records.js';
 const address = { host: '127.0.0.1', port: 7400 };
 const folder = '/data/taskd';
 const targetPartitions = 3;
-
-const elapse = (clock: Clock, ms: number): Promise<void> => new Promise((resolve) => void clock.timer(ms, resolve));
 
 export interface DelayedOptions {
   readonly records: number;

@@ -5,11 +5,11 @@ import { adoptFolder, createTopic, type Method } from '../../src/net/wire/method
 import { ExitCode } from '../../src/programs/exit-codes.js';
 import type { Address } from '../../src/runtime/net.js';
 import type { Runtime } from '../../src/runtime/runtime.js';
-import type { SimDisk } from '../../src/runtime/sim/sim-disk.js';
 import type { SimProcess } from '../../src/runtime/sim/sim-process.js';
 import { SimWorld } from '../../src/runtime/sim/sim-world.js';
 import type { Role } from '../../src/server/role-names.js';
 import { type RolesOptions, startRoles } from '../../src/server/roles.js';
+import { copyBetween } from './copy-between.js';
 
 const space = { minFreeBytes: 1_000, reserveBytesMax: 0 };
 const self = { clientId: 'client', kind: 'client' };
@@ -111,7 +111,7 @@ export class FolderCluster {
   copy(from: string, source: string, to: string, target: string): void {
     const { disk } = this.host(to);
     if (disk.exists(target)) disk.removeFolder(target);
-    copyFolder(this.host(from).disk, source, disk, target);
+    copyBetween(this.host(from).disk, source, disk, target);
     disk.syncFolder('/');
   }
 
@@ -135,19 +135,6 @@ export class FolderCluster {
         this.world.network.block(a, b, 3_600_000);
         this.world.network.block(b, a, 3_600_000);
       }
-    }
-  }
-}
-
-function copyFolder(from: SimDisk, source: string, to: SimDisk, target: string): void {
-  to.makeFolder(target);
-  for (const { name, isFolder } of from.list(source)) {
-    if (isFolder) copyFolder(from, `${source}/${name}`, to, `${target}/${name}`);
-    else {
-      const file = from.file(`${source}/${name}`);
-      const bytes = new Uint8Array(file.size);
-      file.read(bytes, 0);
-      to.createFile(`${target}/${name}`).write(bytes, 0);
     }
   }
 }

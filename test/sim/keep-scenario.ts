@@ -8,11 +8,11 @@ import { Partition } from '../../src/roles/broker/partitions/partition.js';
 import type { ProducedBatch } from '../../src/roles/broker/produce/produced-batches.js';
 import type { Runtime } from '../../src/runtime/runtime.js';
 import { SeededRandom } from '../../src/runtime/sim/seeded-random.js';
-import { SimWorld } from '../../src/runtime/sim/sim-world.js';
 import { BatchBuilder } from '../../src/storage/batch/builder.js';
 import { BatchClass, headerBytes, readBatch, sequenceBatch } from '../../src/storage/batch/header.js';
 import { readRecords } from '../../src/storage/batch/record.js';
 import { LogStore } from '../../src/storage/log/log-store.js';
+import { runCrashingLives } from './crashing-lives.js';
 import type { ScenarioOptions, WorldResult } from './world-result.js';
 
 const producers = 3;
@@ -131,42 +131,12 @@ async function live(runtime: Runtime, ledger: Ledger, seed: number): Promise<voi
   await store.close();
 }
 
-export async function runKeepSeed(seed: number, { print }: ScenarioOptions = {}): Promise<WorldResult> {
-  const world = new SimWorld(seed);
-  const broker = world.process('broker');
+export function runKeepSeed(seed: number, scenario: ScenarioOptions = {}): Promise<WorldResult> {
   const ledger = new Ledger();
-  const faults: string[] = [];
-  let problem: Error | undefined;
-  const lives = 3 + world.random.below(4);
-  try {
-    for (let life = 1; life <= lives; life++) {
-      let isOver = false;
-      broker.start(async (runtime) => {
-        await live(runtime, ledger, seed * 100 + life);
-        isOver = true;
-      });
-      const powerLoss = world.random.below(2) === 0;
-      if (life < lives) {
-        const operations = world.random.below(160);
-        broker.killAfterOperations(operations, { powerLoss });
-        faults.push(`${powerLoss ? 'power' : 'kill'} after ${operations}`);
-        print?.(faults.at(-1)!);
-      }
-      const done = await world.run({ untilMs: world.nowMs + 600_000, until: () => isOver || !broker.isAlive });
-      if (!done) throw new Error('a run of the process never ended');
-      broker.kill({ powerLoss });
-    }
-  } catch (error) {
-    problem = error instanceof Error ? error : new Error(String(error));
-  }
-  return {
-    seed,
-    problem,
-    counts: { lives, trims: ledger.trims, records: ledger.appended.length },
-    events: world.events,
-    virtualMs: world.nowMs,
-    digest: world.digest,
-    faults: faults.join(', '),
-    log: [],
-  };
+  return runCrashingLives(seed, scenario, {
+    livesMin: 3,
+    operationsMax: 160,
+    live: (runtime, life) => live(runtime, ledger, seed * 100 + life),
+    counts: () => ({ trims: ledger.trims, records: ledger.appended.length }),
+  });
 }

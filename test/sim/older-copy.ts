@@ -1,12 +1,12 @@
 import { MetricSet } from '../../src/base/counters.js';
 import { TaskdClient } from '../../src/client/client.js';
 import type { Runtime } from '../../src/runtime/runtime.js';
-import type { SimDisk } from '../../src/runtime/sim/sim-disk.js';
 import { SimWorld } from '../../src/runtime/sim/sim-world.js';
 import type { Role } from '../../src/server/role-names.js';
 import { startRoles } from '../../src/server/roles.js';
 import { newTimelineName } from '../../src/storage/log/data-folder.js';
 import { type RunContext, Worker } from '../../src/worker/worker.js';
+import { copyBetween } from './copy-between.js';
 
 const address = { host: '127.0.0.1', port: 7400 };
 const servers = [address];
@@ -25,7 +25,8 @@ export class CopiedCluster {
 
   /** Takes a snapshot while the broker runs. */
   copy(): void {
-    copyFolder(this.world.process('server').disk, this.#dataFolder, '/copy');
+    const { disk } = this.world.process('server');
+    copyBetween(disk, this.#dataFolder, disk, '/copy');
   }
 
   /** Resolves when the other processes know that their connections are closed. */
@@ -89,18 +90,5 @@ export class CopiedCluster {
       const options = { nameServers: servers, nodeId: undefined, listen: { ...address, port }, roles, shards: 1 };
       await startRoles(runtime, { ...options, dataFolder: this.#dataFolder }, new MetricSet());
     });
-  }
-}
-
-function copyFolder(disk: SimDisk, from: string, to: string): void {
-  disk.makeFolder(to);
-  for (const { name, isFolder } of disk.list(from)) {
-    if (isFolder) copyFolder(disk, `${from}/${name}`, `${to}/${name}`);
-    else {
-      const file = disk.file(`${from}/${name}`);
-      const bytes = new Uint8Array(file.size);
-      file.read(bytes, 0);
-      disk.createFile(`${to}/${name}`).write(bytes, 0);
-    }
   }
 }

@@ -53,10 +53,6 @@ export class QueueRecords {
     return this.#acknowledged.size;
   }
 
-  get seenCount(): number {
-    return this.#places.size;
-  }
-
   get unknownCount(): number {
     return this.#unknown;
   }

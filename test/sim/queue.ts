@@ -3,10 +3,10 @@ import { Fetcher } from '../../src/link/fetcher/fetcher.js';
 import type { Producer } from '../../src/link/producer/producer.js';
 import { RpcServer } from '../../src/net/rpc/server.js';
 import { SingleBroker } from '../../src/roles/broker/single-broker.js';
-import type { Clock } from '../../src/runtime/clock.js';
 import type { Runtime } from '../../src/runtime/runtime.js';
 import type { SimProcess } from '../../src/runtime/sim/sim-process.js';
 import type { SimWorld } from '../../src/runtime/sim/sim-world.js';
+import { elapse } from '../../src/runtime/waiting.js';
 import { BatchClass, headerBytes } from '../../src/storage/batch/header.js';
 import { readRecords } from '../../src/storage/batch/record.js';
 import { ClientKit } from '../support/broker-node.js';
@@ -16,8 +16,6 @@ const address = { host: '127.0.0.1', port: 7400 };
 export const queueFolder = '/data/taskd';
 const topicName = 'queue';
 const partitions = 2;
-
-const elapse = (clock: Clock, ms: number): Promise<void> => new Promise((resolve) => void clock.timer(ms, resolve));
 
 /** One broker, its producers, and a consumer that repeatedly reads everything from the start. */
 export class Queue {

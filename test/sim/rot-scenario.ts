@@ -8,12 +8,13 @@ import { ErrorCode, isTaskdError } from '../../src/base/errors.js';
 import { TaskdClient } from '../../src/client/client.js';
 import type { Runtime } from '../../src/runtime/runtime.js';
 import { SimWorld } from '../../src/runtime/sim/sim-world.js';
+import { elapse } from '../../src/runtime/waiting.js';
 import { FolderRepair } from '../../src/server/repair/folder-repair.js';
 import { type Role, roleNames } from '../../src/server/role-names.js';
 import { type RunningRoles, startRoles } from '../../src/server/roles.js';
 import { NonRetryable, type RunContext, Worker } from '../../src/worker/worker.js';
 import { type Harm, harm, harms } from './rot/harms.js';
-import { apps, elapse, Promises, type Task } from './rot/promises.js';
+import { apps, Promises, type Task } from './rot/promises.js';
 import { fastPace } from './scenario.js';
 import type { ScenarioOptions, WorldResult } from './world-result.js';
 

@@ -7,6 +7,7 @@ import type { CleanerPace } from '../../src/roles/scheduler/shard/cleaner.js';
 import type { Runtime } from '../../src/runtime/runtime.js';
 import type { SimProcess } from '../../src/runtime/sim/sim-process.js';
 import type { SimWorld } from '../../src/runtime/sim/sim-world.js';
+import { elapse } from '../../src/runtime/waiting.js';
 import type { Role } from '../../src/server/role-names.js';
 import { startRoles } from '../../src/server/roles.js';
 import { NonRetryable, type RunContext, Worker } from '../../src/worker/worker.js';
@@ -27,8 +28,6 @@ interface Task {
   readonly workMs: number;
   readonly fate: 'succeeds' | 'is retried' | 'dies';
 }
-
-const elapse = ({ clock }: Runtime, ms: number): Promise<void> => new Promise((resolve) => clock.timer(ms, resolve));
 
 /**
  * The processes of the world `split`: a broker, two schedulers, two workers, a worker of an earlier release, a
@@ -88,11 +87,11 @@ export class SplitCluster {
     const { random } = runtime;
     runtime.process.onStop(() => runtime.process.exit(0));
     const client = new TaskdClient({ servers: [address], runtime });
-    while (!this.events.hasBegun) await elapse(runtime, 50);
+    while (!this.events.hasBegun) await elapse(runtime.clock, 50);
     void this.#splitAndMerge(client, runtime);
     for (;;) {
       for (let i = random.below(8); i >= 0; i--) this.#one(client, runtime, isMine).catch(this.#expectPassing);
-      await elapse(runtime, 10 + random.unit() * 600);
+      await elapse(runtime.clock, 10 + random.unit() * 600);
     }
   }
 
@@ -103,7 +102,7 @@ export class SplitCluster {
 
   async #awaitEvents(runtime: Runtime): Promise<void> {
     for (const id of this.ends.all()) {
-      while (!this.events.runs.has(id)) await elapse(runtime, 100);
+      while (!this.events.runs.has(id)) await elapse(runtime.clock, 100);
       this.#saw(this.events.runs.get(id)!);
     }
   }
@@ -112,7 +111,7 @@ export class SplitCluster {
     for (let isSplit = false; ; isSplit = !isSplit) {
       const change = isSplit ? client.apps.merge(app) : client.apps.split(app, 2 + runtime.random.below(2));
       await change.then(() => this.counts['changes of shards']++, this.#expectPassing);
-      await elapse(runtime, runtime.random.unit() * (isSplit ? 3_000 : 8_000));
+      await elapse(runtime.clock, runtime.random.unit() * (isSplit ? 3_000 : 8_000));
     }
   }
 
@@ -158,7 +157,7 @@ export class SplitCluster {
   async #observe(runtime: Runtime): Promise<void> {
     const client = new TaskdClient({ servers: [address], runtime });
     const again = async <T>(call: () => Promise<T>): Promise<T> => {
-      for (; ; await elapse(runtime, 500)) {
+      for (; ; await elapse(runtime.clock, 500)) {
         const answer = await call().then((value) => ({ value }), this.#expectPassing);
         if (answer) return answer.value;
       }
@@ -183,7 +182,7 @@ export class SplitCluster {
     await awaitEnds();
     const dead = this.ends.withEnd('DEAD').find((id) => shardOf(id) !== home);
     if (dead !== undefined) {
-      await elapse(runtime, 1_500);
+      await elapse(runtime.clock, 1_500);
       const { key } = this.ends.submitted(dead)!;
       this.#singles.replaying(key, dead);
       const replay = await client.dead.replay(dead).catch(this.#expectPassing);
@@ -213,7 +212,7 @@ export class SplitCluster {
         hasSlot = false;
       };
       // This processor ignores its signal. The worker then frees its slot after 10 s.
-      if (!isOld) context.signal.addEventListener('abort', () => void elapse(runtime, 9_999).then(freeSlot));
+      if (!isOld) context.signal.addEventListener('abort', () => void elapse(runtime.clock, 9_999).then(freeSlot));
       if (++running > slots && !isOld)
         this.#world.fail(new Error(`${worker} executes ${running} runs in ${slots} slots`));
       if (isMine()) {
@@ -227,7 +226,7 @@ export class SplitCluster {
         });
         this.onPromise(false);
       }
-      await elapse(runtime, task.workMs);
+      await elapse(runtime.clock, task.workMs);
       isRunning = false;
       freeSlot();
       if (task.fate === 'dies') throw new NonRetryable(`${task.key} dies`);

@@ -10,13 +10,14 @@ import type { Runtime } from '../../src/runtime/runtime.js';
 import { SimWorld } from '../../src/runtime/sim/sim-world.js';
 import { elapse } from '../../src/runtime/waiting.js';
 import { type ProcessorContext, Worker } from '../../src/worker/worker.js';
+import { expectPassing } from './expect-passing.js';
 import { Faults } from './faults.js';
 import { addressesOf } from './replicas/brokers.js';
 import { fastPace, speeds } from './scenario.js';
 import { layoutOf, serve } from './steps-scenario.js';
 import { Deadlines } from './timing/deadline.js';
 import { Debouncing } from './timing/debounce.js';
-import { expectPassing, type Feature, type Stage } from './timing/feature.js';
+import type { Feature, Stage } from './timing/feature.js';
 import { Pausing } from './timing/pause.js';
 import type { ScenarioOptions, WorldResult } from './world-result.js';
 

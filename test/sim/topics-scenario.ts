@@ -8,8 +8,8 @@ import { Partitions } from '../../src/roles/broker/partitions/partitions.js';
 import { Cluster } from '../../src/roles/broker/topics/cluster.js';
 import { clusterTopic, type TopicInfo } from '../../src/roles/broker/topics/cluster-shard.js';
 import type { Runtime } from '../../src/runtime/runtime.js';
-import { SimWorld } from '../../src/runtime/sim/sim-world.js';
 import { LogStore } from '../../src/storage/log/log-store.js';
+import { runCrashingLives } from './crashing-lives.js';
 import type { ScenarioOptions, WorldResult } from './world-result.js';
 
 const names = ['a', 'b', 'c'];
@@ -79,42 +79,12 @@ async function live(runtime: Runtime, ledger: Ledger): Promise<void> {
   await store.close();
 }
 
-export async function runTopicsSeed(seed: number, { print }: ScenarioOptions = {}): Promise<WorldResult> {
-  const world = new SimWorld(seed);
-  const broker = world.process('broker');
+export function runTopicsSeed(seed: number, scenario: ScenarioOptions = {}): Promise<WorldResult> {
   const ledger = new Ledger();
-  const faults: string[] = [];
-  let problem: Error | undefined;
-  const lives = 4 + world.random.below(4);
-  try {
-    for (let life = 1; life <= lives; life++) {
-      let isOver = false;
-      broker.start(async (runtime) => {
-        await live(runtime, ledger);
-        isOver = true;
-      });
-      const powerLoss = world.random.below(2) === 0;
-      if (life < lives) {
-        const operations = world.random.below(200);
-        broker.killAfterOperations(operations, { powerLoss });
-        faults.push(`${powerLoss ? 'power' : 'kill'} after ${operations}`);
-        print?.(faults.at(-1)!);
-      }
-      const done = await world.run({ untilMs: world.nowMs + 600_000, until: () => isOver || !broker.isAlive });
-      if (!done) throw new Error('a run of the process never ended');
-      broker.kill({ powerLoss });
-    }
-  } catch (error) {
-    problem = error instanceof Error ? error : new Error(String(error));
-  }
-  return {
-    seed,
-    problem,
-    counts: { lives, trims: ledger.logStarts.size - 1, topics: ledger.topicIds.length },
-    events: world.events,
-    virtualMs: world.nowMs,
-    digest: world.digest,
-    faults: faults.join(', '),
-    log: [],
-  };
+  return runCrashingLives(seed, scenario, {
+    livesMin: 4,
+    operationsMax: 200,
+    live: (runtime) => live(runtime, ledger),
+    counts: () => ({ trims: ledger.logStarts.size - 1, topics: ledger.topicIds.length }),
+  });
 }

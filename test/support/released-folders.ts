@@ -93,7 +93,8 @@ export async function askStored(client: TaskdClient): Promise<Record<string, unk
   for (const app of apps) {
     for (const [subject, answer] of Object.entries(await askApp(client, app))) answers[`${subject} of ${app}`] = answer;
   }
-  for (const app of waitingApps) if (listed.some(({ name }) => name === app)) answers[app] = await askWaits(client, app);
+  for (const app of waitingApps)
+    if (listed.some(({ name }) => name === app)) answers[app] = await askWaits(client, app);
   const bulk = await all(client.runs.history({ app: 'bulk' }));
   const sha256 = createHash('sha256').update(JSON.stringify(asJson(bulk.map(endOf))));
   answers['history of bulk'] = { runs: bulk.length, oldest: bulk.at(-1), sha256: sha256.digest('hex') };

@@ -2,6 +2,7 @@
 import { ErrorCode, isTaskdError } from '../../base/errors.js';
 import type { Clock } from '../../runtime/clock.js';
 import { NetError } from '../../runtime/net.js';
+import { elapse } from '../../runtime/waiting.js';
 
 const waitMsMax = 15_000;
 const pauseMs = 200;
@@ -29,7 +30,7 @@ export function newPatience(clock: Clock, note: (text: string) => void): Patienc
           endMs = nowMs + waitMsMax;
           note(`no server is ready (${reason}): trying again for ${waitMsMax / 1_000} s`);
         }
-        await new Promise<void>((resolve) => void clock.timer(pauseMs, resolve));
+        await elapse(clock, pauseMs);
       }
     }
   };

@@ -37,6 +37,7 @@ import {
 import { type Clock, type Timer, untilMultiple } from '../../runtime/clock.js';
 import type { Address, Credentials } from '../../runtime/net.js';
 import type { Runtime } from '../../runtime/runtime.js';
+import { elapse } from '../../runtime/waiting.js';
 import { Catalog } from './catalog.js';
 import { ClientTable } from './client-table.js';
 import { tickMs } from './core/live-time.js';
@@ -221,7 +222,7 @@ export class NameServer {
     this.#watchService.stop(notReady('is stopping'));
     const untilMs = this.#clock.monotonicMs() + leaveMs;
     while (this.linkCount > 0 && !this.#core.isHandedOver && this.#clock.monotonicMs() < untilMs) {
-      await new Promise<void>((resolve) => this.#clock.timer(leaveCheckMs, resolve));
+      await elapse(this.#clock, leaveCheckMs);
     }
   }
 

@@ -9,6 +9,7 @@ import {
   ShardLoads,
 } from '../../roles/scheduler/assignment/scheduler-group.js';
 import type { Clock } from '../../runtime/clock.js';
+import { elapse } from '../../runtime/waiting.js';
 import { BatchClass } from '../../storage/batch/header.js';
 import type { StoredRecord } from '../../storage/batch/record.js';
 import type { LogSubscription, TaskLog } from '../../storage/state-machine/task-log.js';
@@ -37,7 +38,6 @@ const listenMs = 3 * beatMs;
 type StampedBeat = Beat & { readonly nonce: number; readonly sentMs: number };
 
 const beatOf = (record: StoredRecord): StampedBeat | undefined => jsonOf(record) as StampedBeat | undefined;
-const elapse = (clock: Clock, ms: number): Promise<void> => new Promise((resolve) => clock.timer(ms, resolve));
 
 /** Resolves with the node ids of the schedulers that are currently writing beats. */
 export async function runningSchedulers(log: TaskLog, clock: Clock): Promise<string[]> {

@@ -6,6 +6,7 @@ import { LoggedReasons } from '../../base/logged-reasons.js';
 import type { Timer } from '../../runtime/clock.js';
 import { type Address, formatAddress } from '../../runtime/net.js';
 import type { Runtime } from '../../runtime/runtime.js';
+import { elapse } from '../../runtime/waiting.js';
 import { type KafkaAccess, KafkaConnection, retryMs, unavailable } from './connection.js';
 import type { OffsetMap, Unused } from './offset-map.js';
 
@@ -151,7 +152,7 @@ export class KafkaBrokers {
 
   /** Resolves when a failed request may be repeated. */
   pause(): Promise<void> {
-    return new Promise((resolve) => this.runtime.clock.timer(retryMs, resolve));
+    return elapse(this.runtime.clock, retryMs);
   }
 
   /** Calls `request`, and retries it for up to `withinMs` while it rejects with NOT_READY. */

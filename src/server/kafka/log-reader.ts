@@ -8,6 +8,7 @@
  */
 
 import { ErrorCode, isTaskdError, TaskdError } from '../../base/errors.js';
+import { elapse } from '../../runtime/waiting.js';
 import type { CommittedBatch, LogReader, LogSubscription } from '../../storage/state-machine/task-log.js';
 import type { KafkaPartition } from './brokers.js';
 import type { Fetched } from './fetches.js';
@@ -135,7 +136,7 @@ export class KafkaLogReader implements LogSubscription {
         this.#isPoked = true;
       }
       this.#finishCheck();
-      await new Promise<void>((resolve) => runtime.clock.timer(checkGapMs, resolve));
+      await elapse(runtime.clock, checkGapMs);
     }
     this.#isChecking = false;
   }

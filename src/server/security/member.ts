@@ -16,6 +16,7 @@ import { joinCluster, listRevocations, type Method } from '../../net/wire/method
 import type { Credentials } from '../../runtime/net.js';
 import { formatAddress, type TlsIdentity } from '../../runtime/net.js';
 import type { Runtime } from '../../runtime/runtime.js';
+import { elapse } from '../../runtime/waiting.js';
 import { authorityHash, isRenewalDue, lacksHost, newServerKey } from './authority.js';
 import type { HttpEntry } from './http-entry.js';
 import { identityIn, optionalWrite, SecurityFolder, textOfIdentity } from './security-folder.js';
@@ -126,7 +127,7 @@ export class ClusterMember {
             { servers, error: error.message },
             "waiting for a server with the cluster's keys, to get a certificate: is it running? If the keys are lost, start one server without TASKD_JOIN and --join",
           );
-        await new Promise<void>((resolve) => runtime.clock.timer(retryMs, resolve));
+        await elapse(runtime.clock, retryMs);
       }
     }
   }

@@ -2,14 +2,10 @@ import type { Connection } from '../../../src/runtime/net.js';
 import { NetError } from '../../../src/runtime/net.js';
 import type { Runtime } from '../../../src/runtime/runtime.js';
 import { SimWorld } from '../../../src/runtime/sim/sim-world.js';
+import { elapse } from '../../../src/runtime/waiting.js';
 import t from '../../support/tap.js';
 
 const address = { host: '127.0.0.1', port: 7000 };
-
-const elapse = ({ clock }: Runtime, ms: number): Promise<void> =>
-  new Promise((resolve) => {
-    clock.timer(ms, resolve);
-  });
 
 /** Listens and sends back all received bytes. */
 async function echo({ net }: Runtime): Promise<void> {
@@ -38,7 +34,7 @@ function chatter(session: Session): (runtime: Runtime) => Promise<void> {
         break;
       } catch (error) {
         session.told.push((error as NetError).code);
-        await elapse(runtime, 20);
+        await elapse(runtime.clock, 20);
       }
     }
     let isOpen = true;
@@ -55,7 +51,7 @@ function chatter(session: Session): (runtime: Runtime) => Promise<void> {
     });
     while (isOpen) {
       session.connection.write([Uint8Array.of(1)]);
-      await elapse(runtime, 1);
+      await elapse(runtime.clock, 1);
     }
   };
 }
@@ -65,7 +61,7 @@ function worldOf(seed: number): { world: SimWorld; session: Session } {
   const session: Session = { received: 0, told: [], connection: undefined };
   world.process('server').start(echo);
   world.process('client').start(async (runtime) => {
-    await elapse(runtime, 5);
+    await elapse(runtime.clock, 5);
     await chatter(session)(runtime);
   });
   return { world, session };

@@ -2,12 +2,8 @@ import { setFlagsFromString } from 'node:v8';
 import { runInNewContext } from 'node:vm';
 import type { Runtime } from '../../../src/runtime/runtime.js';
 import { SimWorld } from '../../../src/runtime/sim/sim-world.js';
+import { elapse } from '../../../src/runtime/waiting.js';
 import t from '../../support/tap.js';
-
-const elapse = ({ clock }: Runtime, ms: number): Promise<void> =>
-  new Promise((resolve) => {
-    clock.timer(ms, resolve);
-  });
 
 /**
  * Appends numbers to a file and makes each durable, by a sync or in mode `through`. Then passes the number to `told`.
@@ -95,7 +91,7 @@ await t.test('after a kill, no timers, promises or deferred callbacks of the pro
       if (life === 1) process.kill();
     });
     await runtime.files.makeFolder('/x');
-    await elapse(runtime, 6);
+    await elapse(runtime.clock, 6);
     seen.push(`promise ${life}`);
   });
   await world.run();
@@ -178,7 +174,7 @@ await t.test('the wall clock can jump and drift, the monotonic clock can not', a
       monotonic.push(runtime.clock.monotonicMs());
     };
     read();
-    await elapse(runtime, 10_000);
+    await elapse(runtime.clock, 10_000);
     read();
     process.stepWall(-60_000);
     read();

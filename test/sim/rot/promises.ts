@@ -2,6 +2,7 @@ import { ErrorCode, isTaskdError } from '../../../src/base/errors.js';
 import type { TaskdClient } from '../../../src/client/client.js';
 import type { Clock } from '../../../src/runtime/clock.js';
 import type { Random } from '../../../src/runtime/random.js';
+import { elapse } from '../../../src/runtime/waiting.js';
 import type { Loss } from '../../../src/storage/state-machine/damaged-log.js';
 
 export const apps: readonly string[] = ['alpha', 'beta'];
@@ -12,9 +13,6 @@ export interface Task {
   /** Attempts that fail before one succeeds. Negative: the run dies. */
   readonly failures: number;
 }
-
-export const elapse = (clock: Clock, ms: number): Promise<void> =>
-  new Promise((resolve) => void clock.timer(ms, resolve));
 
 function check(holds: boolean, problem: string): void {
   if (!holds) throw new Error(problem);

@@ -3,7 +3,8 @@ import { finalStates } from '../../../src/model/run.js';
 import type { Runtime } from '../../../src/runtime/runtime.js';
 import { elapse } from '../../../src/runtime/waiting.js';
 import type { ProcessorContext } from '../../../src/worker/worker.js';
-import { expectPassing, type Feature, type Stage } from './feature.js';
+import { expectPassing } from '../expect-passing.js';
+import type { Feature, Stage } from './feature.js';
 
 /** Append times are whole milliseconds. */
 const slackMs = 2;

@@ -3,7 +3,8 @@ import { finalStates, type Run } from '../../../src/model/run.js';
 import type { Runtime } from '../../../src/runtime/runtime.js';
 import { elapse } from '../../../src/runtime/waiting.js';
 import { NonRetryable, type ProcessorContext } from '../../../src/worker/worker.js';
-import { expectPassing, type Feature, type Stage } from './feature.js';
+import { expectPassing } from '../expect-passing.js';
+import type { Feature, Stage } from './feature.js';
 
 const delayMs = 300;
 const maxDelayMs = 900;

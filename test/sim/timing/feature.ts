@@ -1,4 +1,3 @@
-import { isTaskdError } from '../../../src/base/errors.js';
 import type { TaskdClient } from '../../../src/client/client.js';
 import type { Runtime } from '../../../src/runtime/runtime.js';
 import type { SimProcess } from '../../../src/runtime/sim/sim-process.js';
@@ -30,9 +29,4 @@ export interface Feature {
   process(args: never, context: ProcessorContext, runtime: Runtime): Promise<unknown>;
   /** Called after `use` has ended, until it resolves with ''. Any other text says what has yet to happen. */
   awaited(client: TaskdClient, runtime: Runtime): Promise<string>;
-}
-
-/** Calls may fail with a `TaskdError` while a server is down. Any other error is a bug. */
-export function expectPassing(error: unknown): undefined {
-  if (!isTaskdError(error)) throw error;
 }

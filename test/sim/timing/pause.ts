@@ -2,7 +2,8 @@ import type { TaskdClient } from '../../../src/client/client.js';
 import type { Runtime } from '../../../src/runtime/runtime.js';
 import { elapse } from '../../../src/runtime/waiting.js';
 import type { ProcessorContext } from '../../../src/worker/worker.js';
-import { expectPassing, type Feature, type Stage } from './feature.js';
+import { expectPassing } from '../expect-passing.js';
+import type { Feature, Stage } from './feature.js';
 
 const fates = ['is retried', 'sleeps', 'has one attempt'] as const;
 

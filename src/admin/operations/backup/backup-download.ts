@@ -8,6 +8,7 @@ import { sendBackup } from '../../../net/wire/methods.js';
 import { FileError } from '../../../runtime/files.js';
 import { type Address, formatAddress } from '../../../runtime/net.js';
 import type { Runtime } from '../../../runtime/runtime.js';
+import { elapse } from '../../../runtime/waiting.js';
 import { checkArtifacts, checkBackup } from './backup-check.js';
 import { BackupFolder } from './backup-folder.js';
 
@@ -93,7 +94,7 @@ async function receiveFromAny(job: BackupJob, target: BackupFolder): Promise<tas
       const text = `no broker sends a backup (${reasons.join('; ')}): see "taskctl cluster health"`;
       throw new TaskdError(ErrorCode.NOT_READY, text);
     }
-    await new Promise<void>((resolve) => clock.timer(roundMs, resolve));
+    await elapse(clock, roundMs);
   }
 }
 

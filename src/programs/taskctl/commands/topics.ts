@@ -6,6 +6,7 @@ import { InputError } from '../../../text/input-error.js';
 import type { Column } from '../../../text/output.js';
 import {
   byteSize,
+  counted,
   duration,
   orDefault,
   parseBytes,
@@ -76,7 +77,7 @@ Examples:
             `topic ${name} already exists with a different ${others.join(' and ')}: use "taskctl topics alter"`,
           );
         }
-        output.done(`topic ${topic.name} has ${plural(topic.partitions, 'partition')}`, topicJson(topic));
+        output.done(`topic ${topic.name} has ${counted(topic.partitions, 'partition')}`, topicJson(topic));
         return undefined;
       }),
     );
@@ -237,8 +238,4 @@ function topicFields(topic: TopicInfo): Record<string, unknown> {
     flush: told('flushIntervalMs', flushIntervalMs === 0 ? 'before each answer' : `within ${flushIntervalMs}ms`),
     retryDelays: told('retryDelaysMs', retryDelaysMs.map(duration).join(', ')),
   };
-}
-
-function plural(count: number, noun: string): string {
-  return `${count} ${noun}${count === 1 ? '' : 's'}`;
 }

@@ -17,8 +17,9 @@ import { parsePath } from '../../../text/paths.js';
 import { parseCount } from '../../../text/quantities.js';
 import { parseRegExp } from '../../../text/regexp.js';
 import { ExitCode } from '../../exit-codes.js';
-import { checkFlags, gathering, isGathering } from '../../flag-rules.js';
+import { gathering } from '../../flag-rules.js';
 import { absolutePattern, exclusionTest, listedPatterns, selectionOf } from '../../patterns.js';
+import { parseCommand, serverOption } from '../client-flags.js';
 import { openLog } from '../logs.js';
 import { Agent } from './agent.js';
 import { AgentState, StateError } from './agent-state.js';
@@ -84,10 +85,7 @@ function parse(argv: readonly string[]): Command {
     .description('Copies the lines of log files into a topic exactly once, even across log rotations and restarts.')
     .argument('<patterns...>', 'paths of log files, with * ? [a-z] {a,b}, and ** for any number of folders', patterns)
     .option('--topic <name>', 'the topic for the lines', 'logs')
-    .option(
-      '--server <host:port,...>',
-      'a connection string, or name servers (env: TASKD_SERVER; default: 127.0.0.1:7400)',
-    )
+    .addOption(serverOption())
     .option('--data <folder>', 'where the agent saves how far it has read each file', parsePath, './taskd-agent')
     .option(
       '--exclude <pattern>',
@@ -106,14 +104,8 @@ function parse(argv: readonly string[]): Command {
     )
     .option('--old-folder <folder>', "where rotated files are moved, like logrotate's olddir", parsePath)
     .option('--host <name>', "the name of this machine in the records (default: the system's host name)", parseHost)
-    .option('--admin-port <port>', 'serve /metrics on this port of 127.0.0.1; 0: none', parseCount(0, 65_535), 0)
-    .addOption(new Option('--log-level <level>').choices(['debug', 'info', 'warn', 'error', 'silent']).default('info'))
-    .addOption(new Option('--log-format <format>').choices(['json', 'pretty', 'auto']).default('auto'))
-    .addHelpText('after', epilogue)
-    .exitOverride()
-    .configureOutput({ outputError: (text) => writeError('agent', text.replace(/^error: /, '').trim()) });
-  checkFlags(command, argv, isGathering);
-  return command.parse(argv, { from: 'user' });
+    .option('--admin-port <port>', 'serve /metrics on this port of 127.0.0.1; 0: none', parseCount(0, 65_535), 0);
+  return parseCommand(command, 'agent', epilogue, argv);
 }
 
 function parseExcluded(text: string): string[] {

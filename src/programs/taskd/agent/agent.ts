@@ -21,6 +21,7 @@ import type { Beginning } from '../../../follow/scanner.js';
 import type { TopicDirectory, TopicMetadata } from '../../../link/topic-directory.js';
 import { initProducer, produce } from '../../../net/wire/methods.js';
 import type { Runtime } from '../../../runtime/runtime.js';
+import { elapse } from '../../../runtime/waiting.js';
 import { BatchClass, readBatch, sequenceBatch } from '../../../storage/batch/header.js';
 import type { AgentState, OutgoingBatch } from './agent-state.js';
 import { Round } from './log-records.js';
@@ -253,7 +254,7 @@ export class Agent {
   }
 
   #pause(ms: number): Promise<void> {
-    return new Promise((resolve) => this.#runtime.clock.timer(ms, resolve));
+    return elapse(this.#runtime.clock, ms);
   }
 }
 

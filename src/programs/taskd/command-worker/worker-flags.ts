@@ -5,12 +5,12 @@ import { variableName } from '../../../processors/exec/exec-processor.js';
 import { type HostPattern, parseHostPattern } from '../../../processors/http/allowed-hosts.js';
 import { type Address, parseAddress } from '../../../runtime/net.js';
 import { InputError } from '../../../text/input-error.js';
-import { writeError } from '../../../text/output.js';
 import { parsePath } from '../../../text/paths.js';
 import { parseCount, parseDuration } from '../../../text/quantities.js';
 import { splitList } from '../../../text/typed-text.js';
 import { capacityMax } from '../../../worker/worker.js';
-import { checkFlags, gathering, isGathering } from '../../flag-rules.js';
+import { gathering } from '../../flag-rules.js';
+import { parseCommand, serverOption } from '../client-flags.js';
 import type { LogFormat, LogLevel } from '../logs.js';
 
 export interface WorkerFlags {
@@ -74,10 +74,7 @@ export function parseWorkerFlags(argv: readonly string[]): WorkerFlags {
     .description('Runs the commands and HTTP calls of an app: the processors exec and http.')
     .addOption(new Option('--role <role>').argParser(parseRole).hideHelp())
     .requiredOption('--app <name>', 'the app whose runs this worker executes')
-    .option(
-      '--server <host:port,...>',
-      'a connection string, or name servers (env: TASKD_SERVER; default: 127.0.0.1:7400)',
-    )
+    .addOption(serverOption())
     .option('--allow-exec <path>', 'a program, or a folder tree of programs, that runs may execute', each(parsePath))
     .option(
       '--user <name>',
@@ -125,14 +122,8 @@ export function parseWorkerFlags(argv: readonly string[]): WorkerFlags {
       'serve /metrics, /livez and /readyz on this port of 127.0.0.1; 0: none',
       parseCount(0, 65_535),
       0,
-    )
-    .addOption(new Option('--log-level <level>').choices(['debug', 'info', 'warn', 'error', 'silent']).default('info'))
-    .addOption(new Option('--log-format <format>').choices(['json', 'pretty', 'auto']).default('auto'))
-    .addHelpText('after', epilogue)
-    .exitOverride()
-    .configureOutput({ outputError: (text) => writeError('worker', text.replace(/^error: /, '').trim()) });
-  checkFlags(command, argv, isGathering);
-  const flags = command.parse(argv, { from: 'user' }).opts<WorkerFlags>();
+    );
+  const flags = parseCommand(command, 'worker', epilogue, argv).opts<WorkerFlags>();
   if (flags.allowExec === undefined && flags.allowHost === undefined) {
     command.error(
       'this worker is not allowed to run anything: give --allow-exec FOLDER for commands, or --allow-host HOST for HTTP calls',

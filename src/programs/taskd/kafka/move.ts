@@ -18,6 +18,7 @@ import { appsTopicName, historyTopicName, jobsTopicName } from '../../../model/s
 import { type HistoryOptions, HistoryStore } from '../../../roles/broker/history/history-store.js';
 import { AppTable } from '../../../roles/scheduler/apps/app-table.js';
 import type { Runtime } from '../../../runtime/runtime.js';
+import { elapse } from '../../../runtime/waiting.js';
 import { assertNoBucket, type OfferedBucket } from '../../../server/bucket/artifact-place.js';
 import { fillerClass } from '../../../server/kafka/batches.js';
 import { runningSchedulers } from '../../../server/kafka/beat-assignment.js';
@@ -220,7 +221,7 @@ export async function moveFromKafka(cluster: KafkaCluster, options: MoveOptions)
       try {
         // A server acknowledges writes only for `freshMs` after it last saw the phase `open`. Wait that long, so that
         // even a server that was paused or cut off can no longer acknowledge writes.
-        await new Promise<void>((resolve) => clock.timer(freshMs, resolve));
+        await elapse(clock, freshMs);
         await cluster.refresh();
         if (keys !== undefined) await restoreKeys(cluster, keys, folder);
         await copyFromKafka(cluster, broker, options);

@@ -5,10 +5,10 @@ import { type HostRule, parseHostRule } from '../../../gateway/executor-hosts.js
 import { type Address, formatAddress, isLoopback, parseAddress } from '../../../runtime/net.js';
 import type { Environment } from '../../../runtime/process.js';
 import { InputError } from '../../../text/input-error.js';
-import { writeError } from '../../../text/output.js';
 import { parseCount } from '../../../text/quantities.js';
 import { capacityMax } from '../../../worker/worker.js';
-import { checkFlags, gathering, isGathering } from '../../flag-rules.js';
+import { gathering } from '../../flag-rules.js';
+import { parseCommand, serverOption } from '../client-flags.js';
 import type { LogFormat, LogLevel } from '../logs.js';
 
 export interface GatewayFlags {
@@ -36,10 +36,7 @@ export function parseGatewayFlags(argv: readonly string[]): GatewayFlags {
   const command = new Command('taskd --role=xxl-gateway')
     .description("Takes the place of XXL-JOB's admin, so that its executors work for taskd unchanged.")
     .addOption(new Option('--role <role>').argParser(parseRole).hideHelp())
-    .option(
-      '--server <host:port,...>',
-      'a connection string, or name servers (env: TASKD_SERVER; default: 127.0.0.1:7400)',
-    )
+    .addOption(serverOption())
     .requiredOption('--listen <host:port>', 'where executors reach this gateway', parseListen)
     .requiredOption(
       '--allow-host <host>',
@@ -52,14 +49,8 @@ export function parseGatewayFlags(argv: readonly string[]): GatewayFlags {
       'serve /metrics, /livez and /readyz on this port of 127.0.0.1; 0: none',
       parseCount(0, 65_535),
       0,
-    )
-    .addOption(new Option('--log-level <level>').choices(['debug', 'info', 'warn', 'error', 'silent']).default('info'))
-    .addOption(new Option('--log-format <format>').choices(['json', 'pretty', 'auto']).default('auto'))
-    .addHelpText('after', epilogue)
-    .exitOverride()
-    .configureOutput({ outputError: (text) => writeError('xxl-gateway', text.replace(/^error: /, '').trim()) });
-  checkFlags(command, argv, isGathering);
-  return command.parse(argv, { from: 'user' }).opts<GatewayFlags>();
+    );
+  return parseCommand(command, 'xxl-gateway', epilogue, argv).opts<GatewayFlags>();
 }
 
 /** Returns the executors' access token, or '' for none. Throws an `InputError` if it can't protect `listen`. */

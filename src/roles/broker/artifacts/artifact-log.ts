@@ -10,6 +10,7 @@ import { digestAt, digestBytes } from '../../../base/digest.js';
 import { ErrorCode, Retry, TaskdError } from '../../../base/errors.js';
 import { taskd } from '../../../net/wire/generated/messages.js';
 import type { Runtime } from '../../../runtime/runtime.js';
+import { elapse } from '../../../runtime/waiting.js';
 import { BatchClass } from '../../../storage/batch/header.js';
 import type { NewRecord } from '../../../storage/batch/record.js';
 import type { TaskLog, TrimmableLog } from '../../../storage/state-machine/task-log.js';
@@ -196,7 +197,7 @@ export class ArtifactLog {
       } catch (error) {
         this.problem = error;
         for (const { reject } of this.#waiters.splice(0)) reject(error);
-        if (!this.#isStopped) await new Promise<void>((resolve) => this.#runtime.clock.timer(retryMs, resolve));
+        if (!this.#isStopped) await elapse(this.#runtime.clock, retryMs);
         continue;
       }
       this.problem = undefined;

@@ -16,6 +16,7 @@ import { ErrorCode, Retry, TaskdError } from '../../../base/errors.js';
 import { historyTopicName } from '../../../model/system-topics.js';
 import type { taskd } from '../../../net/wire/generated/messages.js';
 import type { Clock } from '../../../runtime/clock.js';
+import { elapse } from '../../../runtime/waiting.js';
 import { artifactsRoot } from '../../../storage/log/data-folder.js';
 import { gapsName } from '../../../storage/log/gaps-file.js';
 import type { LogCut } from '../../../storage/log/log-keeper.js';
@@ -82,7 +83,7 @@ export async function takeCut(
   const pause: Pause = async (obstacle) => {
     assertWanted();
     if (clock.monotonicMs() >= endMs) throw refused(`${obstacle}; see "taskctl cluster health", and try again`);
-    await new Promise<void>((resolve) => clock.timer(pollMs, resolve));
+    await elapse(clock, pollMs);
     assertServing();
   };
   const isDeleted = (each: Partition): boolean => partitions.find(each.topicId, each.partition) !== each;

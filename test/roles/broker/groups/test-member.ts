@@ -30,7 +30,6 @@ export class TestMember {
   /** If true, the member releases revoked partitions immediately, and then sends a heartbeat. */
   isObedient = true;
   readonly #address: Address;
-  #stream: { cancel(): void } | undefined;
   #wake: (() => void)[] = [];
   #generation = 0;
 
@@ -49,7 +48,7 @@ export class TestMember {
     const { topics, ...rest } = this.options;
     this.isEnded = false;
     const generation = ++this.#generation;
-    this.#stream = this.#caller.open(
+    this.#caller.open(
       joinGroup,
       {
         ...rest,
@@ -76,10 +75,6 @@ export class TestMember {
     const { group, memberId } = this.options;
     const owned = topicPartitionsOf(this.held);
     this.#caller.send(groupBeat, { group, memberId, memberEpoch: this.epoch, owned, load });
-  }
-
-  cancelStream(): void {
-    this.#stream?.cancel();
   }
 
   async leave(): Promise<void> {
