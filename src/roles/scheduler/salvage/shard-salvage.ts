@@ -48,7 +48,7 @@ const effects = {
   unsureJob: 'may have fired in the lost records, and fires again for the same time or input, even with one attempt',
   unlistedJobs:
     'that were put or changed at these times may be lost or outdated, even if this list does not name them. Put them ' +
-    'again, for example with taskctl jobs apply',
+    'again, for example with taskctl jobs put --file',
   lostRun: 'is lost, and may not have run: submit it again if you need it',
   historyRun: 'has ended, and is left only in the history',
   unsureRun: 'may have run or ended already, and runs again',

@@ -244,7 +244,7 @@ t.test('each gap warns of unlisted jobs, and one at the end of the log names no 
   const log = begun();
   const [inner, , last] = [log.submit(), log.submit(), log.submit()];
   await log.repair(inner, last);
-  const jobs = { kind: 'jobs', name: 'shard 0', effect: /may be lost.*taskctl jobs apply/, untilMs: nowMs };
+  const jobs = { kind: 'jobs', name: 'shard 0', effect: /may be lost.*taskctl jobs put --file/, untilMs: nowMs };
   t.match(log.ranges, [jobs, { name: `0:${inner} to 0:${inner}` }, jobs, { name: `0:${last} to the end` }]);
 });
 
