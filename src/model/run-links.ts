@@ -1,4 +1,4 @@
-import { taskd } from '../net/wire/generated/messages.js';
+import type { taskd } from '../net/wire/generated/messages.js';
 import { referenceName } from '../net/wire/policy-rules.js';
 import { formatRunId } from './run-id.js';
 
@@ -39,14 +39,15 @@ export interface RunLinks {
 export function linksOf(shard: number, message: taskd.RunLinks.$Properties | null | undefined): RunLinks {
   if (message == null) return {};
   const { key, fireMs, parent, part: index, caller, callerShard } = message as taskd.RunLinks;
-  const { total, succeeded, failed } = (message.parts ?? new taskd.PartCounts()) as taskd.PartCounts;
-  return {
-    ...(key ? { key } : {}),
-    ...(fireMs == null ? {} : { fireMs }),
-    ...(parent == null ? {} : { part: { parent: formatRunId(shard, parent), index, total } }),
-    ...(parent != null || message.parts == null ? {} : { parts: { total, succeeded, failed } }),
-    ...(caller == null ? {} : { caller: formatRunId(callerShard ?? shard, caller) }),
-  };
+  const parts = message.parts as taskd.PartCounts | null | undefined;
+  // Assign the fields, because object spread is much slower.
+  const links: { -readonly [K in keyof RunLinks]: RunLinks[K] } = {};
+  if (key) links.key = key;
+  if (fireMs != null) links.fireMs = fireMs;
+  if (parent != null) links.part = { parent: formatRunId(shard, parent), index, total: parts?.total ?? 0 };
+  else if (parts != null) links.parts = { total: parts.total, succeeded: parts.succeeded, failed: parts.failed };
+  if (caller != null) links.caller = formatRunId(callerShard ?? shard, caller);
+  return links;
 }
 
 /** Calls `of` for each upstream run (see the job setting `after`), and returns the results by job name. @internal */
