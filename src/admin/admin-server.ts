@@ -1,9 +1,10 @@
 import type { IncomingMessage, ServerResponse } from 'node:http';
-import { Counter, collectDefaultMetrics, Gauge, Registry } from 'prom-client';
-import type { Metric, MetricSet } from '../base/counters.js';
+import { performance } from 'node:perf_hooks';
+import type { MetricSet } from '../base/counters.js';
 import { type Logger, silentLogger } from '../base/logger.js';
 import type { AccessControl } from '../net/rpc/access.js';
 import { type Address, isLoopback, type ServerIdentity } from '../runtime/net.js';
+import { NodeClock } from '../runtime/node/node-clock.js';
 import { AdminPort } from './admin-port.js';
 import type { HttpApi } from './http/api.js';
 import { notLocal, tokenAdvice, tokenIn } from './http/guard.js';
@@ -11,7 +12,8 @@ import { servePage } from './http/pages.js';
 import { HttpProblem, problemOf } from './http/problems.js';
 import { type RequestSource, sourceOf, withoutPublicPath } from './http/request-source.js';
 import { SignInLimiter } from './http/sign-in-limiter.js';
-import { familyText } from './metric-text.js';
+import { LoopDelays } from './loop-delays.js';
+import type { MetricsPage } from './metrics-page.js';
 
 /** The answer of `/healthz`. `/readyz` answers only with `status`. */
 export interface Health {
@@ -50,14 +52,13 @@ export class AdminServer {
   readonly #port: AdminPort;
   readonly #options: AdminOptions;
   readonly #signIns: SignInLimiter;
-  readonly #registry: Registry = new Registry();
+  readonly #delays = new LoopDelays(new NodeClock(), () => performance.eventLoopUtilization().active);
   readonly #metrics: MetricSet;
   readonly #health: () => Health;
   readonly #access: () => AccessControl | undefined;
   readonly #api: () => Promise<HttpApi> | undefined;
   #isReachable = false;
-  /** Number of metrics that were added to prom-client's registry. */
-  #shown: readonly Metric[] = [];
+  #page: Promise<MetricsPage> | undefined;
   #closed = false;
 
   /**
@@ -78,21 +79,22 @@ export class AdminServer {
     this.#metrics = metrics;
     this.#health = health;
     this.#access = access;
-    collectDefaultMetrics({ register: this.#registry });
     this.#port = new AdminPort((request, response) => this.#serve(request, response), identity, logger);
   }
 
   /** Starts listening, and resolves with the port number. On failure, rejects with the operating system's error. */
-  listen(address: Address): Promise<number> {
+  async listen(address: Address): Promise<number> {
     this.#isReachable = !isLoopback(address.host);
-    return this.#port.listen(address);
+    const port = await this.#port.listen(address);
+    if (!this.#closed) this.#delays.start();
+    return port;
   }
 
   close(): void {
     if (this.#closed) return;
     this.#closed = true;
     this.#port.close();
-    this.#registry.clear();
+    this.#delays.stop();
   }
 
   #serve(request: IncomingMessage, response: ServerResponse): void {
@@ -120,6 +122,9 @@ export class AdminServer {
       answer(response, 307, 'text/plain', `the console is at ${httpsUrl(source)}\n`);
     } else if (!servePage(path, response)) {
       answer(response, 404, 'text/plain', `${paths}${pathAdvice(path, source)}\n`);
+    } else if (path === '/') {
+      // Load the API while the browser loads the console. If that fails, the first request reports it.
+      this.#api()?.catch(() => {});
     }
   }
 
@@ -151,12 +156,10 @@ export class AdminServer {
       answer(response, status, 'text/plain', `${message}\n`);
       return;
     }
-    // Roles add metrics while they start, and a broker's metrics come and go with its leadership.
-    const all = this.#metrics.all();
-    if (all.length !== this.#shown.length || all.some((metric, i) => metric !== this.#shown[i])) this.#show(all);
-    const parts: Buffer[] = [Buffer.from(await this.#registry.metrics())];
-    for (const family of this.#metrics.families()) parts.push(...familyText(family));
-    answer(response, 200, this.#registry.contentType, ...parts);
+    // Loading prom-client earlier would delay the start.
+    this.#page ??= import('./metrics-page.js').then(({ MetricsPage }) => new MetricsPage(this.#metrics, this.#delays));
+    const page = await this.#page;
+    answer(response, 200, page.contentType, ...(await page.read()));
   }
 
   /** Rejects if this request may not read the metrics. */
@@ -173,43 +176,6 @@ export class AdminServer {
     const principal = await this.#signIns.attempt(source.client, token, () => access.check(token));
     if (!principal.isServer && !principal.rights.includes('view'))
       throw principal.forbidden('reading the metrics', 'view');
-  }
-
-  #show(all: readonly Metric[]): void {
-    for (const { name } of this.#shown) this.#registry.removeSingleMetric(`taskd_${name}`);
-    this.#shown = all;
-    const byName = new Map<string, Metric[]>();
-    for (const metric of all) {
-      const name = `taskd_${metric.name}`;
-      const same = byName.get(name);
-      if (same === undefined) byName.set(name, [metric]);
-      else same.push(metric);
-    }
-    for (const [name, same] of byName) {
-      const first = same[0]!;
-      const common = {
-        name,
-        help: first.help,
-        labelNames: [...new Set(same.flatMap((metric) => Object.keys(metric.labels)))],
-        registers: [this.#registry],
-      };
-      if (first.kind === 'gauge') {
-        const gauge: Gauge = new Gauge({
-          ...common,
-          collect() {
-            for (const metric of same) gauge.set(metric.labels, metric.read());
-          },
-        });
-      } else {
-        const counter: Counter = new Counter({
-          ...common,
-          collect() {
-            counter.reset();
-            for (const metric of same) counter.inc(metric.labels, metric.read());
-          },
-        });
-      }
-    }
   }
 }
 

@@ -9,6 +9,7 @@ const anyPort = { host: '127.0.0.1', port: 0 };
 
 t.test('the admin port serves the current metrics and health', async (t) => {
   const metrics = new MetricSet();
+  const usedBefore = process.cpuUsage().user / 1e6;
   let calls = 1;
   metrics.counter('calls_total', 'Calls.', () => calls, { role: 'broker' });
   let health: Health = { status: 'starting', roles: { broker: 'starting' } };
@@ -29,6 +30,11 @@ t.test('the admin port serves the current metrics and health', async (t) => {
   t.match(text, /^taskd_calls_total\{role="scheduler"\} 7$/m, 'metrics that are added later are included');
   t.match(text, /^# TYPE taskd_open gauge$/m);
   t.match(text, /^process_resident_memory_bytes /m);
+  const figure = (name: string): number => Number(new RegExp(`^${name} (.*)$`, 'm').exec(text)?.[1]);
+  t.ok(figure('process_cpu_user_seconds_total') >= usedBefore, 'CPU time counts from the start, not the first scrape');
+  for (const name of ['min', 'max', 'mean', 'p50', 'p90', 'p99']) {
+    t.ok(figure(`nodejs_eventloop_lag_${name}_seconds`) > 0.009, `the ${name} includes the timer's 10 ms`);
+  }
 
   let lags: [string, number][] = [['a', 1]];
   metrics.gauges({ name: 'lag', help: 'Lag.', label: 'group', read: () => lags });
@@ -122,5 +128,18 @@ t.test('metrics that are replaced or removed disappear', async (t) => {
     if (term !== undefined) included.gauge('term', 'Term.', () => term);
     const text = await (await fetch(`http://127.0.0.1:${port}/metrics`)).text();
     t.equal(/^taskd_term (.*)$/m.exec(text)?.[1], term?.toString());
+  }
+});
+
+t.test("the console's page loads the API, but probes and scrapes don't", async (t) => {
+  let loads = 0;
+  const api = (): Promise<HttpApi> => Promise.reject(new Error(`load ${++loads} failed`));
+  const admin = new AdminServer(new MetricSet(), () => ({ status: 'ready', roles: {} }), undefined, api);
+  const port = await admin.listen(anyPort);
+  t.teardown(() => admin.close());
+  for (const path of ['/readyz', '/metrics', '/']) {
+    const response = await fetch(`http://127.0.0.1:${port}${path}`);
+    await response.text();
+    t.same([response.status, loads], [200, path === '/' ? 1 : 0], path);
   }
 });

@@ -17,12 +17,6 @@ import type { DaemonConfig } from './config.js';
 import { endByHangup, onHangup } from './hangup.js';
 import { openLog } from './logs.js';
 import { AdminPortError, explainStart, readSettingsFile } from './start-errors.js';
-import { readStaticInstances } from './static-instances.js';
-
-/** The code of the HTTP API is loaded this long after the start, unless a request needs it earlier. */
-const apiLoadDelayMs = 10_000;
-const loadApi = (): Promise<typeof import('../../admin/http/cluster-api.js')> =>
-  import('../../admin/http/cluster-api.js');
 
 /**
  * The process around a `Server`: its log, its admin port, signals and exit codes.
@@ -88,8 +82,6 @@ export class Daemon {
       },
       'taskd is ready',
     );
-    // If loading fails, the first request reports it.
-    if (config.adminListen !== undefined) setTimeout(() => void loadApi().catch(() => {}), apiLoadDelayMs).unref();
   }
 
   async #start(runtime: NodeRuntime): Promise<RunningRoles> {
@@ -100,7 +92,11 @@ export class Daemon {
       });
     }
     const staticInstances =
-      staticInstancesFile === undefined ? [] : readSettingsFile(() => readStaticInstances(staticInstancesFile));
+      staticInstancesFile === undefined
+        ? []
+        : await import('./static-instances.js').then(({ readStaticInstances }) =>
+            readSettingsFile(() => readStaticInstances(staticInstancesFile)),
+          );
     if (staticInstancesFile !== undefined && staticInstances.length === 0) {
       this.#log.warn({ file: staticInstancesFile }, 'the --static-instances file is empty: it lists no instances');
     }
@@ -128,7 +124,7 @@ export class Daemon {
   #openApi(): Promise<HttpApi> | undefined {
     const { roles, protection } = this.#server ?? {};
     if (roles === undefined) return undefined;
-    this.#api ??= loadApi().then(({ clusterApi }) =>
+    this.#api ??= import('../../admin/http/cluster-api.js').then(({ clusterApi }) =>
       clusterApi(nodeRuntime(this.#log), roles.nameServers, protection, { provider: this.#provider }),
     );
     return this.#api;
