@@ -36,3 +36,14 @@ export interface Clock {
 export function untilMultiple(clock: Clock, periodMs: number): number {
   return periodMs - (clock.monotonicMs() % periodMs);
 }
+
+/** An idle server wakes at the multiples of this period. */
+const wakeMs = 250;
+
+/**
+ * Shortens `delayMs` so that it ends at a multiple of `wakeMs`, for periodic work that needs no wake-up of its own.
+ * A delay below `wakeMs` stays as it is.
+ */
+export function aligned(clock: Clock, delayMs: number): number {
+  return delayMs < wakeMs ? delayMs : delayMs - ((clock.monotonicMs() + delayMs) % wakeMs);
+}

@@ -37,7 +37,8 @@ export function keepHeapHeadroom(): void {
     const bytes = getHeapSpaceStatistics().find(({ space_name }) => space_name === 'old_space')?.space_used_size ?? 1;
     const isIdle = Math.abs(bytes - checkedBytes) < changeBytesMin;
     checkedBytes = bytes;
-    setTimeout(check, isIdle ? Math.ceil(untilMultiple(clock, idleCheckMs)) : checkMs).unref();
+    // The timers of a `NodeClock` fire in the millisecond after the multiple.
+    setTimeout(check, isIdle ? Math.ceil(untilMultiple(clock, idleCheckMs)) + 1 : checkMs).unref();
     const room = smallHeapBytes / bytes - 1;
     const wanted = Math.min(300, Math.max(20, 20 * Math.floor(5 * room)));
     if (wanted === percent) return;

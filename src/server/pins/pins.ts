@@ -13,7 +13,7 @@ import type { NodeIdentity } from '../../net/rpc/server.js';
 import type { ServiceRegistry } from '../../net/rpc/service.js';
 import type { taskd } from '../../net/wire/generated/messages.js';
 import { exchangePins } from '../../net/wire/methods.js';
-import type { Timer } from '../../runtime/clock.js';
+import { aligned, type Timer } from '../../runtime/clock.js';
 import { type Address, formatAddress, parseAddress, plainAddress } from '../../runtime/net.js';
 import type { Runtime } from '../../runtime/runtime.js';
 import { isEntryOf } from '../rivals.js';
@@ -182,8 +182,9 @@ export class Pins {
 
   #tickLater(): void {
     const { clock } = this.#runtime;
-    const dueMs = clock.monotonicMs() + roundMs;
-    this.#timer = clock.timer(roundMs, () => {
+    const delayMs = aligned(clock, roundMs);
+    const dueMs = clock.monotonicMs() + delayMs;
+    this.#timer = clock.timer(delayMs, () => {
       // After a pause, timers fire before the requests that have arrived meanwhile are read.
       if (clock.monotonicMs() - dueMs > pausedMs) {
         this.holder?.paused();

@@ -1,5 +1,5 @@
 import type { Logger } from '../../../base/logger.js';
-import type { Clock, Timer } from '../../../runtime/clock.js';
+import { aligned, type Clock, type Timer } from '../../../runtime/clock.js';
 import type { LogStore } from '../../../storage/log/log-store.js';
 import type { Partitions } from './partitions.js';
 
@@ -42,7 +42,7 @@ export class Maintenance {
 
   start(): void {
     if (this.#isStopped) return;
-    this.#timer = this.#clock.timer(checkMs, () => {
+    this.#timer = this.#clock.timer(aligned(this.#clock, checkMs), () => {
       this.#round = this.#check().then(() => this.start());
     });
   }

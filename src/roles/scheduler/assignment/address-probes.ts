@@ -1,4 +1,4 @@
-import type { Timer } from '../../../runtime/clock.js';
+import { aligned, type Timer } from '../../../runtime/clock.js';
 import { type Address, formatAddress } from '../../../runtime/net.js';
 import type { Runtime } from '../../../runtime/runtime.js';
 
@@ -53,7 +53,8 @@ export class AddressProbes {
 
   start(): void {
     void Promise.all([this.#probeOwners(), this.#probeOwn()]).then(() => {
-      if (!this.#isStopped) this.#timer = this.#runtime.clock.timer(probeMs, () => this.start());
+      const { clock } = this.#runtime;
+      if (!this.#isStopped) this.#timer = clock.timer(aligned(clock, probeMs), () => this.start());
     });
   }
 

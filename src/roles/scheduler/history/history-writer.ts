@@ -13,7 +13,7 @@ import { ErrorCode, TaskdError } from '../../../base/errors.js';
 import { historyTopicBytes } from '../../../model/history-limits.js';
 import { historyTopicName } from '../../../model/system-topics.js';
 import { taskd } from '../../../net/wire/generated/messages.js';
-import type { Timer } from '../../../runtime/clock.js';
+import { aligned, type Timer } from '../../../runtime/clock.js';
 import type { Runtime } from '../../../runtime/runtime.js';
 import { BatchClass } from '../../../storage/batch/header.js';
 import type { NewRecord } from '../../../storage/batch/record.js';
@@ -27,7 +27,7 @@ import type { ShardDriver } from '../shard/shard-driver.js';
 import { HistoryBacklog } from './history-backlog.js';
 import { historyEntry } from './history-entry.js';
 
-const roundMs = 200;
+const roundMs = 250;
 const retryMs = 1_000;
 const readMsMax = 30_000;
 /** Maximum number of runs per batch. Each run holds up to 128 KiB of arguments and result in memory. */
@@ -148,7 +148,7 @@ export class HistoryWriter {
     this.#round().then(
       (isBehind) => {
         this.#hasFailed = false;
-        this.#plan(isBehind ? 0 : roundMs);
+        this.#plan(isBehind ? 0 : aligned(this.#runtime.clock, roundMs));
       },
       (error: unknown) => this.#failed(error),
     );

@@ -24,7 +24,7 @@
  * While the broker's disk is short of space, the passes of reclaimer.ts replace the rounds.
  */
 
-import type { Timer } from '../../../runtime/clock.js';
+import { aligned, type Timer } from '../../../runtime/clock.js';
 import type { Runtime } from '../../../runtime/runtime.js';
 import { lastAtMost } from '../core/checkpoints/log-space.js';
 import { replayRulesCheckpoints, replayRulesFullDisk } from '../core/replay-rules.js';
@@ -135,7 +135,7 @@ export class Cleaner {
   /** Starts the periodic checks. They are staggered, because taking a checkpoint blocks the event loop. */
   start(): void {
     const checkMs = Math.min(this.#pace.checkMs, this.#drivers.some(isShort) ? shortCheckMs : Number.POSITIVE_INFINITY);
-    this.#timer = this.#runtime.clock.timer(checkMs / this.#drivers.length, () => {
+    this.#timer = this.#runtime.clock.timer(aligned(this.#runtime.clock, checkMs / this.#drivers.length), () => {
       this.start();
       if (this.#isReclaiming) return;
       const driver = this.#drivers[this.#checks++ % this.#drivers.length]!;

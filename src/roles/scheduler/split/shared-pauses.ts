@@ -9,7 +9,7 @@
 import { ErrorCode, TaskdError } from '../../../base/errors.js';
 import type { ServerCall } from '../../../net/rpc/service.js';
 import { taskd } from '../../../net/wire/generated/messages.js';
-import type { Clock, Timer } from '../../../runtime/clock.js';
+import { aligned, type Clock, type Timer } from '../../../runtime/clock.js';
 import { BatchClass } from '../../../storage/batch/header.js';
 import type { AppDirectory } from '../apps/app-directory.js';
 import { replayRulesTiming } from '../core/replay-rules.js';
@@ -37,7 +37,7 @@ export class SharedPauses {
   }
 
   start(): void {
-    this.#timer = this.#clock.timer(checkMs, () => {
+    this.#timer = this.#clock.timer(aligned(this.#clock, checkMs), () => {
       this.start();
       for (const { app, used } of this.#apps.splits.all()) {
         const home = this.#drivers[app.shard]!;
