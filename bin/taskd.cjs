@@ -6,7 +6,10 @@ const { existsSync } = require('node:fs');
 const { join } = require('node:path');
 const { pathToFileURL } = require('node:url');
 
-const main = join(__dirname, '..', 'build', 'src', 'programs', 'taskd', 'taskd.js');
+// The bundle starts faster. But a plugin that imports taskd must get the server's own modules, and coverage counts them.
+const { TASKD_PLUGIN, NODE_V8_COVERAGE } = process.env;
+const needsModules = TASKD_PLUGIN || NODE_V8_COVERAGE || process.argv.some((word) => /^--plugin(=|$)/.test(word));
+const main = join(__dirname, '..', 'build', needsModules ? 'src/programs/taskd' : 'taskd', 'taskd.js');
 if (!existsSync(main)) {
   process.stderr.write(`taskd: not built yet (${main} is missing): run "npm run build" once, then start again\n`);
   process.exit(1);

@@ -19,7 +19,6 @@ process.chdir(join(__dirname, '..'));
 const STATE = 'build/state.json';
 const GENERATED = 'src/net/wire/generated';
 const CONSOLE = 'src/admin/console';
-const TASKCTL = 'build/src/programs/taskctl/taskctl.js';
 
 /** Runs a program, with all its output on stderr: stdout belongs to the command that needed the build. */
 function run(command, args, options) {
@@ -126,12 +125,12 @@ async function build(folders) {
     .filter((path) => /(?<!\.d)\.ts$/.test(path) && !path.startsWith(`${CONSOLE}/`));
   await state.update(Object.fromEntries(sources.map((path) => [path, hash([path], compiler)])), compile);
 
-  const bundlers = ['scripts/build-console.cjs', 'scripts/build-taskctl.cjs', 'scripts/publish-types.cjs'];
+  const bundlers = ['scripts/build-console.cjs', 'scripts/build-programs.cjs', 'scripts/publish-types.cjs'];
   const bundles = hash([...filesIn('src'), ...bundlers, 'package.json', 'package-lock.json'], messages + compiler);
   await state.update({ bundles }, () => {
     require('./build-console.cjs').buildConsole(CONSOLE);
     require('./publish-types.cjs').publishTypes();
-    return require('./build-taskctl.cjs').buildTaskctl(TASKCTL);
+    return Promise.all(['taskd', 'taskctl'].map(require('./build-programs.cjs').buildProgram));
   });
 }
 

@@ -1,5 +1,6 @@
 /** Prints the output of taskctl: tables and lines for people, or one JSON document for programs. */
-import stringWidth from 'string-width';
+import { createRequire } from 'node:module';
+import type * as StringWidth from 'string-width';
 import { withoutTokens } from '../base/secrets.js';
 import { jsonText } from './json.js';
 
@@ -163,6 +164,15 @@ function blocks(titles: readonly string[], rows: readonly (readonly string[])[])
       .map(([title, cell]) => `${title.padEnd(width)}  ${cell}\n`)
       .join('');
   return rows.map(block).join('\n');
+}
+
+let widthPackage: typeof StringWidth | undefined;
+
+/** The columns that `text` takes in a terminal. Loading string-width is slow, and plain ASCII doesn't need it. */
+function stringWidth(text: string): number {
+  if (/^[ -~]*$/.test(text)) return text.length;
+  widthPackage ??= createRequire(import.meta.url)('string-width') as typeof StringWidth;
+  return widthPackage.default(text);
 }
 
 /** Shortens `text` to at most `width` columns. */

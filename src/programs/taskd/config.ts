@@ -3,7 +3,6 @@
  * first one.
  */
 import { resolve } from 'node:path';
-import { z } from 'zod';
 import { withoutTokens } from '../../base/secrets.js';
 import {
   type ClusterEntry,
@@ -68,61 +67,72 @@ export class ConfigError extends Error {
   }
 }
 
-function refuse(context: z.RefinementCtx, message: string): never {
-  context.addIssue({ code: 'custom', message });
-  return z.NEVER;
+/** Reads the text of a setting, or throws a `Refusal`. */
+type Parser<T> = (text: string) => T;
+
+class Refusal extends Error {}
+
+function refuse(message: string): never {
+  throw new Refusal(message);
 }
 
-/** Wraps a command-line flag parser in a zod schema. Adds `remedy` to its error messages. */
-function by<T>(parse: (text: string) => T, remedy = ''): z.ZodType<T, string> {
-  return z.string().transform((text, context) => {
+/** Wraps a command-line flag parser. Adds `remedy` to its error messages. */
+function by<T>(parse: (text: string) => T, remedy = ''): Parser<T> {
+  return (text) => {
     try {
       return parse(text);
     } catch (error) {
       if (!(error instanceof InputError)) throw error;
-      return refuse(context, `${error.message.replace(/\.$/, '')}${remedy === '' ? '' : `; ${remedy}`}`);
+      return refuse(`${error.message.replace(/\.$/, '')}${remedy === '' ? '' : `; ${remedy}`}`);
     }
-  });
+  };
 }
 
-function list<T>(what: string, item: (text: string) => T | undefined): z.ZodType<T[], string> {
-  return z.string().transform((text, context) => {
-    const items: T[] = [];
-    for (const part of plainText(text).split(',')) {
-      const value = item(part.trim());
-      if (value === undefined) {
+function only<T>(parse: Parser<T>, isValid: (value: T) => boolean, message: string): Parser<T> {
+  return (text) => {
+    const value = parse(text);
+    return isValid(value) ? value : refuse(message);
+  };
+}
+
+function matching(pattern: RegExp, message: string): Parser<string> {
+  return (text) => (pattern.test(text) ? text : refuse(message));
+}
+
+function list<T>(what: string, item: (text: string) => T | undefined): Parser<T[]> {
+  return (text) =>
+    plainText(text)
+      .split(',')
+      .map((part) => {
+        const value = item(part.trim());
+        if (value !== undefined) return value;
         const remedy = isConnectionString(part) ? '; a connection string belongs in --join' : '';
-        return refuse(context, `${JSON.stringify(part.trim())} is not ${what}${remedy}`);
-      }
-      items.push(value);
-    }
-    return items;
-  });
+        return refuse(`${JSON.stringify(part.trim())} is not ${what}${remedy}`);
+      });
 }
 
-const listenAddress: z.ZodType<Address, string> = z.string().transform((text, context) => {
-  const address = parseAddress(plainText(text));
-  return address ?? refuse(context, 'must be host:port or [v6]:port, such as 127.0.0.1:7400');
-});
+function listenAddress(text: string): Address {
+  return parseAddress(plainText(text)) ?? refuse('must be host:port or [v6]:port, such as 127.0.0.1:7400');
+}
 
-const advertisedAddress: z.ZodType<Address, string> = z.string().transform((text, context) => {
+function advertisedAddress(text: string): Address {
   const address = parseAddress(plainText(text));
-  if (address === undefined) return refuse(context, 'must be host:port or [v6]:port, such as taskd.example.org:7400');
+  if (address === undefined) return refuse('must be host:port or [v6]:port, such as taskd.example.org:7400');
   if (isEveryAddress(address.host))
-    return refuse(context, "other machines cannot connect to this address: use this machine's host name or IP address");
+    return refuse("other machines cannot connect to this address: use this machine's host name or IP address");
   return address;
-});
+}
 
-const joinString: z.ZodType<ClusterEntry, string> = z.string().transform((text, context) => {
+function joinString(text: string): ClusterEntry {
   const plain = plainText(text);
   const entry = isConnectionString(plain)
     ? parseConnectionString(plain)
     : (copyProblem(plain) ?? 'it must begin with taskd://');
   if (typeof entry !== 'string') return entry;
-  return refuse(context, `${entry}; "taskctl tokens add NAME --node" prints one`);
-});
+  return refuse(`${entry}; "taskctl tokens add NAME --node" prints one`);
+}
 
-const schema = z.object({
+const schema = {
   role: list(`a role; choose from ${allRoleNames.join(', ')}`, (text) =>
     allRoleNames.find((name) => name === text.toLowerCase()),
   ),
@@ -139,15 +149,13 @@ const schema = z.object({
   nameServers: list('host:port, such as 127.0.0.1:7400', parseAddress),
   brokers: list('host:port, such as 10.0.0.1:7400', parseAddress),
   shards: by(parseCount(1, 1_024), 'the default, 16, suits most clusters'),
-  nodeId: z
-    .string()
-    .regex(
-      /^[A-Za-z0-9][A-Za-z0-9._:-]{0,127}$/,
-      'must be 1 to 128 letters, digits, dots, colons, dashes or underscores',
-    ),
-  zone: z.string().regex(/^[\x21-\x7e]{1,128}$/, 'must be 1 to 128 printable ASCII characters without spaces'),
+  nodeId: matching(
+    /^[A-Za-z0-9][A-Za-z0-9._:-]{0,127}$/,
+    'must be 1 to 128 letters, digits, dots, colons, dashes or underscores',
+  ),
+  zone: matching(/^[\x21-\x7e]{1,128}$/, 'must be 1 to 128 printable ASCII characters without spaces'),
   onPeerLoss: by(parseChoice(['freeze', 'expire'])),
-  discoveryCache: by(parsePath).refine((path) => !path.endsWith('/'), 'must name a file'),
+  discoveryCache: only(by(parsePath), (path) => !path.endsWith('/'), 'must name a file'),
   staticInstances: by(parsePath),
   alarms: by(parsePath),
   signIn: by(parsePath),
@@ -161,16 +169,17 @@ const schema = z.object({
   history: by(parseSwitch),
   historyTime: by(parsePeriod),
   historySize: by(parseBytes),
-  artifactTime: by(parseDurationTo(keepMsMax)).refine((ms) => ms >= 1_000, 'must be at least 1s'),
+  artifactTime: only(by(parseDurationTo(keepMsMax)), (ms) => ms >= 1_000, 'must be at least 1s'),
   artifactQuota: by(parseSizeQuota),
   artifactBucket: by(parseBucketUrl),
-  adminListen: listenAddress.refine(({ port }) => port !== 0, 'must name a port; --admin-port 0 turns it off'),
+  adminListen: only(listenAddress, ({ port }) => port !== 0, 'must name a port; --admin-port 0 turns it off'),
   adminPort: by(parseCount(0, 65_535), '0 turns it off'),
   publicUrl: by(parsePublicUrl),
   logLevel: by(parseChoice(['debug', 'info', 'warn', 'error', 'silent'])),
   logFormat: by(parseChoice(['auto', 'json', 'pretty'])),
-});
-const partial = schema.partial();
+} satisfies Record<SettingName, Parser<unknown>>;
+
+type Values = { [Name in SettingName]?: ReturnType<(typeof schema)[Name]> };
 
 export type Flags = Readonly<Partial<Record<SettingName, string>>>;
 
@@ -231,16 +240,18 @@ export function readConfig(
   }
   faults.push(...unknownVariables(environment));
 
-  const checked = partial.safeParse(raw);
-  if (!checked.success) {
-    for (const issue of checked.error.issues) {
-      const name = issue.path[0] as SettingName;
+  const values: Values = {};
+  for (const name of Object.keys(schema) as SettingName[]) {
+    const text = raw[name];
+    if (text === undefined) continue;
+    try {
+      Object.assign(values, { [name]: schema[name](text) });
+    } catch (error) {
+      if (!(error instanceof Refusal)) throw error;
       invalid.add(name);
-      faults.push(`${origin.get(name)} is ${JSON.stringify(raw[name])}: ${issue.message}`);
+      faults.push(`${origin.get(name)} is ${JSON.stringify(text)}: ${error.message}`);
     }
   }
-  const values =
-    checked.data ?? partial.parse(Object.fromEntries(Object.entries(raw).filter(([name]) => !invalid.has(name))));
   // An invalid setting is replaced by its default. The checks below use `areValid` to skip such settings, because the
   // default could cause false errors.
   const areValid = (...names: SettingName[]): boolean => !names.some((name) => invalid.has(name));

@@ -1,5 +1,6 @@
+import { createRequire } from 'node:module';
 import pino from 'pino';
-import { prettyFactory } from 'pino-pretty';
+import type * as Pretty from 'pino-pretty';
 import { LogOutput } from '../../runtime/node/log-output.js';
 
 /**
@@ -21,7 +22,7 @@ export function openLog(
     serializers: { error: pino.stdSerializers.err },
   };
   const isPretty = format === 'pretty' || (format === 'auto' && isTerminal);
-  const shown = isPretty ? prettyFactory({ colorize, translateTime: 'SYS:HH:MM:ss.l' }) : (line: string) => line;
+  const shown = isPretty ? prettyLines(colorize) : (line: string) => line;
   const output = new LogOutput();
   process.on('exit', () => output.flush());
   const log = pino(options, { write: (line) => output.write(shown(line)) });
@@ -29,6 +30,12 @@ export function openLog(
     log.warn({ lines }, 'lines of this log were dropped, because the program reading the log stalled');
   };
   return log;
+}
+
+/** Loads pino-pretty only if it is needed, because that delays the start. */
+function prettyLines(colorize: boolean): (line: string) => string {
+  const { prettyFactory }: typeof Pretty = createRequire(import.meta.url)('pino-pretty');
+  return prettyFactory({ colorize, translateTime: 'SYS:HH:MM:ss.l' });
 }
 
 export type LogLevel = 'debug' | 'info' | 'warn' | 'error' | 'silent';

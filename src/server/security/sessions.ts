@@ -4,7 +4,7 @@
  * are stored, replicated and revoked like tokens. Their ids tell them apart (see base/sign-in-ids.ts).
  */
 import { createHash, randomBytes } from 'node:crypto';
-import { decodeJwt } from 'jose';
+import { decodeJwt } from 'jose/jwt/decode';
 import { ErrorCode, invalid, TaskdError } from '../../base/errors.js';
 import { formatSignInId, isSignInId, parseSignInId } from '../../base/sign-in-ids.js';
 import type { AccessControl } from '../../net/rpc/access.js';

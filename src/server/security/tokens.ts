@@ -3,7 +3,11 @@
  * check one, so name servers can check tokens even when all brokers are down.
  */
 import { createPrivateKey, createPublicKey, generateKeyPairSync, type KeyObject, randomBytes } from 'node:crypto';
-import { decodeJwt, errors, type JWTPayload, jwtVerify, SignJWT } from 'jose';
+import type { JWTPayload } from 'jose';
+import { JOSEError } from 'jose/errors';
+import { decodeJwt } from 'jose/jwt/decode';
+import { SignJWT } from 'jose/jwt/sign';
+import { jwtVerify } from 'jose/jwt/verify';
 import { ErrorCode, Retry, TaskdError } from '../../base/errors.js';
 import { nameLengthMax } from '../../base/limits.js';
 import { isSignInId } from '../../base/sign-in-ids.js';
@@ -93,7 +97,7 @@ export class TokenCheck implements AccessControl {
       // Bypass the library's expiry check; `endedBy` checks expiry below.
       await jwtVerify(token, this.#key, { algorithms: ['EdDSA'], currentDate: new Date(0) });
     } catch (error) {
-      if (error instanceof errors.JOSEError) throw refused('the token is damaged: copy the whole connection string');
+      if (error instanceof JOSEError) throw refused('the token is damaged: copy the whole connection string');
       throw error;
     }
     const { sub: name = '', jti = '', exp, rights } = claims;

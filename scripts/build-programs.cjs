@@ -4,11 +4,12 @@ const { relative, resolve, sep } = require('node:path');
 const { build, transformSync } = require('esbuild');
 
 /**
- * Bundles `taskctl` into build/taskctl. Loading its 500 modules one by one would take longer than most commands.
- * Other packages stay outside. The servers are not bundled, because they share classes with users' plugins.
+ * Bundles a program into build/NAME. Loading its hundreds of modules one by one would take longer than the rest of its
+ * start. Other packages stay outside. The code is not minified, and a comment names the file of each part, so that a
+ * stack trace can be read.
  */
-async function buildTaskctl(entryPoint) {
-  const outdir = resolve('build', 'taskctl');
+async function buildProgram(name) {
+  const outdir = resolve('build', name);
   rmSync(outdir, { recursive: true, force: true });
   // Modules find other files by `import.meta.url`, so it must still name the module in build/src.
   const keepUrls = ({ path }) => {
@@ -19,7 +20,7 @@ async function buildTaskctl(entryPoint) {
     return { contents: `const ownUrl = ${url};\n${code}` };
   };
   await build({
-    entryPoints: [resolve(entryPoint)],
+    entryPoints: [resolve('build', 'src', 'programs', name, `${name}.js`)],
     outdir,
     platform: 'node',
     format: 'esm',
@@ -31,4 +32,4 @@ async function buildTaskctl(entryPoint) {
   });
 }
 
-module.exports = { buildTaskctl };
+module.exports = { buildProgram };
