@@ -82,7 +82,7 @@ export class TimeSkipper {
   async #check(): Promise<number> {
     const { drivers } = this.#shards;
     const beganMs = this.#clock.monotonicMs();
-    for (const driver of drivers) driver.planEffects();
+    for (const driver of drivers) driver.checkLog();
     await new Promise<void>((resolve) => this.#clock.defer(resolve));
     if (this.#isBusy() || drivers.some(({ checkedMs, isTurnPlanned }) => checkedMs < beganMs || isTurnPlanned))
       return -1;

@@ -21,7 +21,7 @@
  *   moment when a read or the scrub finds the damage.
  *
  * Order of effects after a sync: 1. update the committed state of the producers; 2. call the `CommitListener`s;
- * 3. answer waiting requests, in log order; 4. wake waiting fetches.
+ * 3. answer waiting requests, in log order; 4. wake waiting fetches. In an internal topic, step 4 comes before step 3.
  */
 
 import type { DiskPressure } from '../../../base/disk-pressure.js';
@@ -492,11 +492,12 @@ export class Partition {
   #committed(end: number): void {
     this.#state.committed(end);
     // Call the listeners first. A scheduler in this process can then send a submitted run to a worker before the broker
-    // answers the client that submitted the run.
+    // answers the client that submitted the run. A scheduler in another process gets the same lead through its fetch.
     for (const listener of this.#listeners) listener.committed();
+    if (this.internal) this.onCommitted(this);
     this.#commitWaiters.settle(end);
     this.#writeWaiters.settle(end);
-    this.onCommitted(this);
+    if (!this.internal) this.onCommitted(this);
   }
 
   #failed(problem: string): void {

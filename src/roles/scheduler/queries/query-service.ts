@@ -309,7 +309,7 @@ export class QueryService {
     else {
       const waiter = waiterOf(call, then);
       forgetOnCancel(call, driver.waiters.awaitApplied(atLeast, this.clock.monotonicMs(), waiter));
-      driver.planEffects();
+      driver.checkLog();
     }
   }
 

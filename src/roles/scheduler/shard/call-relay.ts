@@ -139,7 +139,7 @@ export class CallRelay {
     const { term, other } = lane;
     if (!isCurrent(term) || lane.links.size === 0) this.#waiting.delete(lane);
     else if (other.checkedMs < term.sinceMs) {
-      if (!lane.isPoked) other.planEffects();
+      if (!lane.isPoked) other.checkLog();
       lane.isPoked = true;
     } else if (!lane.isBusy && term.own.core.nextOffset >= lane.writtenEnd) void this.#round(lane);
   }

@@ -269,10 +269,15 @@ export class ShardDriver {
   }
 
   /**
-   * Schedules a turn and a check for new records. Call this after a core method that may add an effect, such as
-   * `watchRun`, because effects are performed only in a turn.
+   * Schedules a turn. Call this after a core method that may add an effect, such as `watchRun`, because effects are
+   * performed only in a turn.
    */
   planEffects(): void {
+    this.#planTurn();
+  }
+
+  /** Schedules a turn and a check for new records. With a remote broker, the check costs a call. */
+  checkLog(): void {
     this.#subscription?.poke();
     this.#planTurn();
   }

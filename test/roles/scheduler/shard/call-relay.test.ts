@@ -40,7 +40,7 @@ class Driver {
     this.#source = source;
   }
 
-  planEffects(): void {}
+  checkLog(): void {}
 }
 
 /** Starts the relay of a scheduler. Returns a function that gives it turns for `ms`. */
