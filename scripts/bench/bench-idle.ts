@@ -16,7 +16,7 @@ import { sleep } from './closed-loop.js';
 import { idlePartitions } from './idle-partitions.js';
 
 /** A new server still compiles code, collects garbage, and writes its reserve file. */
-const settleMs = 25_000;
+const settleMs = 60_000;
 
 export async function run(args: BenchArguments): Promise<BenchResult> {
   if (args['partitions'] !== undefined) return idlePartitions(args);

@@ -1,5 +1,4 @@
 import type { IncomingMessage, ServerResponse } from 'node:http';
-import { performance } from 'node:perf_hooks';
 import type { MetricSet } from '../base/counters.js';
 import { type Logger, silentLogger } from '../base/logger.js';
 import type { AccessControl } from '../net/rpc/access.js';
@@ -52,7 +51,7 @@ export class AdminServer {
   readonly #port: AdminPort;
   readonly #options: AdminOptions;
   readonly #signIns: SignInLimiter;
-  readonly #delays = new LoopDelays(new NodeClock(), () => performance.eventLoopUtilization().active);
+  readonly #delays = new LoopDelays(new NodeClock(), cpuMs);
   readonly #metrics: MetricSet;
   readonly #health: () => Health;
   readonly #access: () => AccessControl | undefined;
@@ -177,6 +176,11 @@ export class AdminServer {
     if (!principal.isServer && !principal.rights.includes('view'))
       throw principal.forbidden('reading the metrics', 'view');
   }
+}
+
+function cpuMs(): number {
+  const { user, system } = process.cpuUsage();
+  return (user + system) / 1_000;
 }
 
 function httpsUrl({ publicUrl }: RequestSource): string {

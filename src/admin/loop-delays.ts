@@ -3,12 +3,12 @@ import { type Clock, type Timer, untilMultiple } from '../runtime/clock.js';
 
 const sampleMs = 10;
 const idleCheckMs = 500;
-/** The event loop counts as busy if it worked for this long within `idleCheckMs`. The sampling itself takes far less. */
-const busyMs = 25;
+/** The process counts as busy if it used this much CPU time within `idleCheckMs`. The sampling itself takes far less. */
+const busyMs = 50;
 
 /**
  * Records how long a timer of 10 ms really takes, as Node's `monitorEventLoopDelay` does. That monitor wakes an idle
- * process 100 times a second. This one sleeps for up to 500 ms while the event loop is idle, and counts the samples
+ * process 100 times a second. This one sleeps for up to 500 ms while the process is idle, and counts the samples
  * that it skipped as on time. So it can miss a single delay of less than 500 ms that ends an idle period.
  */
 export class LoopDelays {
@@ -20,7 +20,7 @@ export class LoopDelays {
   #checkedMs = 0;
   #checkedActiveMs = 0;
 
-  /** `activeMs` returns the total time for which the event loop has not been waiting. */
+  /** `activeMs` returns the CPU time of the process. The loop's utilization would also count waits for a free core. */
   constructor(clock: Clock, activeMs: () => number) {
     this.#clock = clock;
     this.#activeMs = activeMs;
