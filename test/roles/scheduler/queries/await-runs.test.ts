@@ -1,3 +1,4 @@
+import { isDeepStrictEqual } from 'node:util';
 import { ErrorCode } from '../../../../src/base/errors.js';
 import { parseRunId, type RunKey } from '../../../../src/model/run-id.js';
 import { dial } from '../../../../src/net/rpc/connection.js';
@@ -59,7 +60,10 @@ for (const isApart of [false, true]) {
       Promise.all(submissions.map((each) => own.runs.submit('a', { processor: 'work', ...each }))),
     );
     const resultsOf = ({ runs }: typeof own) => cluster.finish(Promise.all(submitted.map(({ id }) => runs.result(id))));
-    t.strictSame(await resultsOf(own), await resultsOf(other));
+    const [batched, alone] = [await resultsOf(own), await resultsOf(other)];
+    // tap needs seconds to compare this many bytes.
+    const differing = submitted.filter((_, i) => !isDeepStrictEqual(batched[i], alone[i]));
+    t.same(differing, []);
   });
 }
 
