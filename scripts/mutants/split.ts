@@ -26,7 +26,13 @@ export const splitMutants: MutantList = {
     },
     {
       name: "a run's id names the shard that has the run",
-      edits: [['client/jobs/submitter.js', 'formatRunId(target.shard', 'formatRunId(known.shard']],
+      edits: [
+        [
+          'client/jobs/submitter.js',
+          'formatRunId(target.shard',
+          'formatRunId((this.#schedulers.known(target.name) ?? target).shard',
+        ],
+      ],
     },
     {
       name: 'a cancellation goes to the shard of its run',

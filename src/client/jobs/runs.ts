@@ -212,7 +212,7 @@ export class Runs<T extends TaskMap<T> = AnyTasks> {
   /**
    * Submits up to 100,000 runs, and resolves with an outcome for each, in the form of `Promise.allSettled`. It is no
    * transaction: each run succeeds or fails as it would with `submit`. The runs are stored in the order given; in a
-   * split app, that holds within each shard. They are encoded 2,000 at a time, so don't change them during the call.
+   * split app, that holds within each shard. They are encoded 1,000 at a time, so don't change them during the call.
    *
    * If the servers fail, the runs that were not yet sent get NOT_SENT. So they do if `signal` is aborted: the call then
    * waits for the runs that are under way, and resolves. It rejects only if an argument is invalid, and nothing is

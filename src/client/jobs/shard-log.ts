@@ -1,4 +1,4 @@
-import { ErrorCode, isTaskdError } from '../../base/errors.js';
+import { ErrorCode, isTaskdError, type TaskdError } from '../../base/errors.js';
 import { dataReplaced, type LogMark } from '../../link/log-mark.js';
 import { type App, appFields, type Schedulers, type Stored } from '../../link/schedulers.js';
 import { authorHeaders } from '../../model/audit.js';
@@ -20,6 +20,13 @@ export interface RecordSender {
     sinceMs?: number,
     mark?: LogMark,
   ): Promise<Stored>;
+  sendEach(
+    topicId: number,
+    partition: number,
+    records: readonly NewRecord[],
+    batchClass: BatchClass,
+    mark?: LogMark,
+  ): Promise<readonly (Stored | TaskdError)[]>;
 }
 
 /** Appends a client's commands to the log of a shard. */
@@ -47,6 +54,12 @@ export class ShardLog {
     const isRoutine = type === RecordType.RUN_SUBMIT ? !this.#isByHand : type === RecordType.OUTBOX_RELEASE;
     const record = isRoutine ? { type, value } : { type, value, headers: authorHeaders({ via: this.via }) };
     return this.#sender.send(jobsTopicId, shard, record, BatchClass.CLIENT, undefined, mark);
+  }
+
+  /** Like `send` for each of these encoded submissions. They are not listed in the audit trail. */
+  sendSubmissions({ jobsTopicId, shard, mark }: App, values: Uint8Array[]): Promise<readonly (Stored | TaskdError)[]> {
+    const records = values.map((value) => ({ type: RecordType.RUN_SUBMIT, value }));
+    return this.#sender.sendEach(jobsTopicId, shard, records, BatchClass.CLIENT, mark);
   }
 
   /**

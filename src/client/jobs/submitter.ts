@@ -14,13 +14,14 @@ import { RunFinder } from './run-finder.js';
 import type { RunFolders } from './run-folders.js';
 import type { ShardLog } from './shard-log.js';
 import { Spreader } from './spreader.js';
-import type { Queued } from './submit-many.js';
+import type { Outcome, Queued, RunQueue } from './submit-many.js';
 
 /** Maximum number of `runs.map` items that are written concurrently. */
 const itemsInFlightMax = 2_000;
 
 /** Writes the records that submit runs. */
 export class Submitter {
+  readonly #clock: Clock;
   readonly #schedulers: Schedulers;
   readonly #log: ShardLog;
   readonly #payloads: LargePayloads;
@@ -38,6 +39,7 @@ export class Submitter {
     folders: RunFolders,
     results: OwnResults,
   ) {
+    this.#clock = clock;
     this.#schedulers = schedulers;
     this.#log = log;
     this.#payloads = payloads;
@@ -54,14 +56,10 @@ export class Submitter {
       try {
         const target = this.#spreader.target(known, record);
         const stored = await this.#log.send(target, taskd.RecordType.RUN_SUBMIT, encodeSubmit(record, known));
-        this.#folders.add(target, stored);
-        const id = formatRunId(target.shard, stored.offset);
-        this.#results.keep(id, target, stored, record);
-        return { id };
+        return this.#created(target, record, stored);
       } catch (error) {
-        // NOT_FOUND and DATA_REPLACED both mean that the broker's data folder was replaced and nothing was stored.
         // Forget the app, so that the `using` call below looks it up again and repeats the submission.
-        if (!isTaskdError(error, ErrorCode.NOT_FOUND) && !isTaskdError(error, ErrorCode.DATA_REPLACED)) throw error;
+        if (!isAppStale(error)) throw error;
         this.#schedulers.forget(appName);
       }
     }
@@ -70,16 +68,20 @@ export class Submitter {
     return turn === undefined ? submitting : submitting.finally(turn.end);
   }
 
+  #created(target: App, record: taskd.RunSubmit.$Properties, stored: Stored): Submitted {
+    this.#folders.add(target, stored);
+    const id = formatRunId(target.shard, stored.offset);
+    this.#results.keep(id, target, stored, record);
+    return { id };
+  }
+
   /** The last update of a debounce key wins, so an update must not overtake one that still uploads its arguments. */
   #turnOf(appName: string, { processor, debounce }: taskd.RunSubmit.$Properties): Turn | undefined {
     return debounce == null ? undefined : this.#turns.take(JSON.stringify([appName, processor, debounce.key]));
   }
 
-  /**
-   * Returns a function like `submit`, which resolves as soon as the record has its place in the log's order. It first does
-   * all that `submit` would await before it sends the record, so that a later record can't overtake this one.
-   */
-  queueOf(appName: string): (record: taskd.RunSubmit.$Properties) => Promise<Queued> {
+  /** Returns the queue for one call of `runs.submitMany`. */
+  queueOf(appName: string): RunQueue {
     // Ask each question once. Otherwise each run would wait for the same refusal.
     let located: Promise<App> | undefined;
     const ruleChecks = new Map<number, Promise<void>>();
@@ -92,10 +94,32 @@ export class Submitter {
       await ruleChecks.get(rules);
       return this.#queue(app, record, turn);
     };
-    return (record) => {
-      const turn = this.#turnOf(appName, record);
-      return turn === undefined ? queue(record) : queue(record, turn).finally(turn.end);
+    return {
+      targetOf: (record) => {
+        const app = this.#schedulers.known(appName);
+        const isPlain = record.policy == null && !mayJoinRun(record) && !needsArtifact(record);
+        return app !== undefined && isPlain ? this.#spreader.target(app, record) : undefined;
+      },
+      addSeries: (target, records) => this.#submitSeries(appName, target, records),
+      add: (record) => {
+        const turn = this.#turnOf(appName, record);
+        return turn === undefined ? queue(record) : queue(record, turn).finally(turn.end);
+      },
+      // The producer hands its batches to the connection in one turn, and the connection writes them in the next.
+      letSend: () => new Promise((resolve) => this.#clock.defer(() => this.#clock.defer(resolve))),
     };
+  }
+
+  async #submitSeries(appName: string, target: App, records: taskd.RunSubmit.$Properties[]): Promise<Outcome[]> {
+    const values = records.map((record) => encodeSubmit(record, target));
+    const sent = await this.#log.sendSubmissions(target, values).catch((error: TaskdError) => values.map(() => error));
+    if (sent.some(isAppStale)) this.#schedulers.forget(appName);
+    const submitted = sent.map((each, i) => {
+      if (!(each instanceof Error)) return this.#created(target, records[i]!, each);
+      return isAppStale(each) ? this.submit(appName, records[i]!) : Promise.reject(each);
+    });
+    if (sent.some((each) => each instanceof Error)) return Promise.allSettled(submitted);
+    return submitted.map((value) => ({ status: 'fulfilled', value: value as Submitted }));
   }
 
   async #queue(app: App, record: taskd.RunSubmit.$Properties, turn?: Turn): Promise<Queued> {
@@ -189,6 +213,10 @@ export class Submitter {
     return storing;
   }
 }
+
+/** Both errors of a send mean that the broker's data folder was replaced, and that nothing was stored. */
+const isAppStale = (error: unknown): boolean =>
+  isTaskdError(error, ErrorCode.NOT_FOUND) || isTaskdError(error, ErrorCode.DATA_REPLACED);
 
 /** True if the record may create no run, so that only the scheduler knows the run's id. Its keys are in the home shard. */
 const mayJoinRun = (record: taskd.RunSubmit.$Properties): boolean => !!record.idempotencyKey || record.debounce != null;

@@ -13,7 +13,7 @@ import type { LogMark, Marks } from '../log-mark.js';
 import type { CallerSource, LeaderDirectory } from '../topic-directory.js';
 import { MarkGuard } from './mark-guard.js';
 import { type ProducerOptions, type ProducerSettings, producerSettings } from './producer-options.js';
-import { BufferedCall, SendBuffer } from './send-buffer.js';
+import { BufferedCall, type RecordOutcome, SendBuffer } from './send-buffer.js';
 import { type Failure, type QueuedBatch, SendQueue } from './send-queue.js';
 
 /** The position of a stored record. */
@@ -153,6 +153,24 @@ export class Producer {
     });
   }
 
+  /**
+   * Like `sendAll`, but resolves with the outcome that `send` would give for each record. If it rejects, no record was
+   * stored. `records` must not be empty.
+   */
+  sendEach(
+    topicId: number,
+    partition: number,
+    records: readonly NewRecord[],
+    batchClass: BatchClass,
+    mark?: LogMark,
+  ): Promise<readonly RecordOutcome[]> {
+    return new Promise((resolve, reject) => {
+      const outcomes: RecordOutcome[] = [];
+      const done = ({ error }: BufferedCall): void => (outcomes.length > 0 ? resolve(outcomes) : reject(error));
+      this.#deliver(topicId, partition, records, batchClass, undefined, mark, done, outcomes);
+    });
+  }
+
   /** Number of pending batches for the partition. The partition chooser uses it to favor short queues. */
   queued(topicId: number, partition: number): number {
     return this.#queues.get(partitionKey(topicId, partition))?.queue.queued ?? 0;
@@ -207,6 +225,7 @@ export class Producer {
     sinceMs: number | undefined,
     mark: Marks | undefined,
     done: (call: BufferedCall) => void,
+    outcomes?: RecordOutcome[],
   ): void {
     let bytes = 0;
     for (const record of records) {
@@ -216,7 +235,9 @@ export class Producer {
     }
     if (this.#isClosed) throw new TaskdError(ErrorCode.CANCELLED, 'the producer is closed');
     const beganMs = sinceMs ?? this.#runtime.clock.monotonicMs();
-    this.#buffer.arrive(new BufferedCall(topicId, partition, records, batchClass, bytes, beganMs, done, mark));
+    const call = new BufferedCall(topicId, partition, records, batchClass, bytes, beganMs, done, mark);
+    call.outcomes = outcomes;
+    this.#buffer.arrive(call);
   }
 
   #enter(call: BufferedCall): void {
@@ -356,7 +377,7 @@ export class Producer {
 
   #fail(failures: readonly Failure<BufferedCall>[]): void {
     for (const { batch, error } of failures) {
-      for (const { owner, count } of batch.parts) if (owner.failed(count, error)) this.#buffer.leave(owner);
+      for (const { owner, from, count } of batch.parts) if (owner.failed(from, count, error)) this.#buffer.leave(owner);
     }
   }
 

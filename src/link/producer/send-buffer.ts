@@ -29,6 +29,9 @@ interface FlushGroup {
   readonly over: (() => void)[];
 }
 
+/** Where and when one record was stored, or why it has failed. */
+export type RecordOutcome = { readonly offset: number; readonly appendTimestampMs: number } | TaskdError;
+
 /** Maximum number of waiting calls. */
 const waitingMax = 65_536;
 /** Maximum number of bytes in waiting calls. */
@@ -66,6 +69,8 @@ export class BufferedCall {
   /** See `ProduceResponse.deleted_targets`. Undefined if there are none. */
   deletedTargets: readonly number[] | undefined;
   error: TaskdError | undefined;
+  /** If set, gets the outcome of each record, by its index in the call. A refused call leaves it empty. */
+  outcomes: RecordOutcome[] | undefined;
   private left: number;
   private isStored = false;
   private readonly done: (call: BufferedCall) => void;
@@ -109,13 +114,16 @@ export class BufferedCall {
    */
   stored(from: number, count: number, baseOffset: number, appendTimestampMs: number): boolean {
     for (let i = 0; i < count; i++) this.offsets[from + i] = baseOffset + i;
+    if (this.outcomes !== undefined)
+      for (let i = 0; i < count; i++) this.outcomes[from + i] = { offset: baseOffset + i, appendTimestampMs };
     this.appendTimestampMs = Math.max(this.appendTimestampMs, appendTimestampMs);
     this.isStored = true;
     return this.settle(count);
   }
 
-  /** Marks `count` records as failed. Returns true if every record of the call has now been stored or has failed. */
-  failed(count: number, error: TaskdError): boolean {
+  /** Like `stored`, for records that have failed. */
+  failed(from: number, count: number, error: TaskdError): boolean {
+    if (this.outcomes !== undefined) for (let i = 0; i < count; i++) this.outcomes[from + i] = error;
     this.error ??= error;
     return this.settle(count);
   }

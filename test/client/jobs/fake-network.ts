@@ -31,6 +31,8 @@ export class FakeNetwork implements ClientNetwork {
       this.sent.push({ topicId, partition, record, batchClass });
       return Promise.resolve({ offset: this.nextOffset++, appendTimestampMs: 5 });
     },
+    sendEach: (topicId, partition, records, batchClass) =>
+      Promise.all(records.map((record) => this.sender.send(topicId, partition, record, batchClass))),
   };
 
   schedulers(): Promise<readonly Address[]> {

@@ -1,8 +1,8 @@
 import { ErrorCode, Retry, TaskdError } from '../../../src/base/errors.js';
-import { submitMany } from '../../../src/client/jobs/submit-many.js';
 import { parseRunId } from '../../../src/model/run-id.js';
 import { onStage, range } from '../../roles/scheduler/policy-world.js';
 import t from '../../support/tap.js';
+import { open } from './fake-network.js';
 
 t.test('each run has its outcome, and runs of all kinds are stored in order', (t) =>
   onStage(async ({ client }) => {
@@ -31,25 +31,70 @@ t.test('each run has its outcome, and runs of all kinds are stored in order', (t
   }),
 );
 
-t.test('only one window is in memory, and none is sent after an outage', async (t) => {
-  let queued = 0;
-  const outcomes = await submitMany(
-    range(20),
-    () => ({ arguments: new Uint8Array(1024 * 1024) }),
-    async () => {
-      const isLost = queued++ >= 8;
-      const submitted = new Promise<void>((resolve) => setImmediate(resolve)).then(() => {
-        if (isLost) throw new TaskdError(ErrorCode.DEADLINE, 'late', { retry: Retry.SAME });
-        return { id: '0:1' };
-      });
-      return { submitted };
-    },
-  );
+t.test('only two windows are in memory, and none is sent after an outage', async (t) => {
+  const { client, network } = open();
+  await client.runs.submit('a', { processor: 'p' });
+  network.clock.defer = (callback) => queueMicrotask(callback);
+  const { sendEach } = network.sender;
+  const late = new TaskdError(ErrorCode.DEADLINE, 'late', { retry: Retry.SAME });
+  let windows = 0;
+  network.sender.sendEach = (...given) => {
+    const isLost = windows++ >= 2;
+    return new Promise((resolve) => setImmediate(resolve)).then(() =>
+      isLost ? Promise.reject(late) : sendEach(...given),
+    );
+  };
+  const run = { processor: 'p', arguments: new Uint8Array(32 * 1024) };
+  const outcomes = await client.runs.submitMany('a', new Array(640).fill(run));
   t.same(
     outcomes.map((each) => (each.status === 'fulfilled' ? 'stored' : each.reason.codeName)),
-    range(20).map((i) => (i < 8 ? 'stored' : i < 16 ? 'DEADLINE' : 'NOT_SENT')),
+    range(640).map((i) => (i < 256 ? 'stored' : i < 512 ? 'DEADLINE' : 'NOT_SENT')),
   );
 });
+
+t.test('a window can leave before the next is encoded, and the next does not wait for its answer', async (t) => {
+  const { client, network } = open();
+  await client.runs.submit('a', { processor: 'p' });
+  const events: string[] = [];
+  network.sender.sendEach = (_topicId, _partition, { length }) => {
+    events.push(`queued ${length}`);
+    network.clock.defer(() => network.clock.defer(() => events.push('written')));
+    return new Promise(() => {});
+  };
+  void client.runs.submitMany('a', new Array(3_000).fill({ processor: 'p' }));
+  await network.clock.settle();
+  t.same(events, ['queued 1000', 'written', 'queued 1000', 'written']);
+});
+
+t.test('each run of a series has its own outcome, and is sent again if its data folder is gone', async (t) => {
+  const { client, network } = open();
+  await client.runs.submit('a', { processor: 'p' });
+  network.sender.sendEach = async () => [
+    { offset: 7, appendTimestampMs: 5 },
+    new TaskdError(ErrorCode.QUOTA, 'full'),
+    new TaskdError(ErrorCode.NOT_FOUND, 'no such topic'),
+  ];
+  const outcomes = await client.runs.submitMany('a', new Array(3).fill({ processor: 'p' }));
+  t.same(
+    outcomes.map((each) => (each.status === 'fulfilled' ? parseRunId(each.value.id).run : each.reason.codeName)),
+    [7, 'QUOTA', 41],
+  );
+  t.equal(network.names().filter((name) => name === 'scheduler.resolveApp').length, 2);
+});
+
+t.test('the runs of several windows and batches get their own ids', (t) =>
+  onStage(async ({ client }) => {
+    const runs = range(2_100).map((n) => ({ processor: 'p', arguments: n, priority: n === 1_500 ? 99 : 0 }));
+    const outcomes = await client.runs.submitMany('a', runs);
+    const stored = new Map((await client.runs.list('a', { limit: 3_000 })).map((run) => [run.id, run]));
+    t.equal(stored.size, 2_099);
+    t.match(outcomes[1_500], { reason: { code: ErrorCode.INVALID } });
+    for (const n of [0, 1, 999, 1_000, 1_499, 1_501, 2_099]) {
+      const { id } = (outcomes[n] as PromiseFulfilledResult<{ id: string }>).value;
+      t.equal(client.decode((await client.runs.get(id)).arguments), n);
+    }
+  }),
+);
 
 t.test('an abort stops the sending, and each run still has its true outcome', (t) =>
   onStage(async ({ client }) => {

@@ -45,6 +45,18 @@ t.test('calls without room wait in order, and beyond a second limit they get BUS
   t.end();
 });
 
+t.test('a call can keep the outcome of each record', (t) => {
+  const call = new BufferedCall(1, 0, [{}, {}, {}, {}], BatchClass.CLIENT, 4, 0, () => {});
+  call.outcomes = [];
+  const error = late();
+  t.notOk(call.stored(2, 2, 50, 9));
+  t.notOk(call.failed(1, 1, error));
+  t.ok(call.stored(0, 1, 10, 8));
+  const at = (offset: number, appendTimestampMs: number): object => ({ offset, appendTimestampMs });
+  t.same(call.outcomes, [at(10, 8), error, at(50, 9), at(51, 9)]);
+  t.end();
+});
+
 t.test('a call larger than the buffer is admitted alone', (t) => {
   const buffer = newBuffer(100, 100);
   const large = new Call(1_000);

@@ -158,6 +158,7 @@ export class Rig {
           const [offset] = await this.logs.jobs[shard]!.append([record], batchClass);
           return { offset: offset!, appendTimestampMs: this.runtime.clock.wallMs() };
         },
+        sendEach: () => Promise.reject(new Error('not used')),
       },
       schedulers: () => Promise.resolve([this.address!]),
       callerTo: (address) => this.#connections.to(address),
