@@ -1,16 +1,18 @@
 import type { IncomingMessage, ServerResponse } from 'node:http';
 import type { MetricSet } from '../base/counters.js';
 import { type Logger, silentLogger } from '../base/logger.js';
+import { thrownMessage } from '../base/thrown.js';
 import type { AccessControl } from '../net/rpc/access.js';
 import { type Address, isLoopback, type ServerIdentity } from '../runtime/net.js';
 import { NodeClock } from '../runtime/node/node-clock.js';
 import { AdminPort } from './admin-port.js';
 import type { HttpApi } from './http/api.js';
 import { notLocal, tokenAdvice, tokenIn } from './http/guard.js';
-import { servePage } from './http/pages.js';
+import { consolePages, servePage } from './http/pages.js';
 import { HttpProblem, problemOf } from './http/problems.js';
 import { type RequestSource, sourceOf, withoutPublicPath } from './http/request-source.js';
 import { SignInLimiter } from './http/sign-in-limiter.js';
+import { lateCode, loadLateCode } from './late-code.js';
 import { LoopDelays } from './loop-delays.js';
 import type { MetricsPage } from './metrics-page.js';
 
@@ -29,6 +31,11 @@ export interface AdminOptions {
   readonly publicUrl?: string | undefined;
   readonly logger?: Logger;
 }
+
+/** The time from opening the port until the code that no request has needed yet is loaded. */
+const lateCodeMs = 5_000;
+const loadMetricsPage = lateCode('the page of metrics', () => import('./metrics-page.js'));
+lateCode('the console', async () => consolePages());
 
 const noTokens =
   'this port requires a token because other machines can reach it, but no token can be checked. If taskd is still starting, try again. If security is off, start taskd with --security on or with --admin-listen 127.0.0.1:7401';
@@ -50,6 +57,7 @@ const paths = 'available paths: /, /api/v1/openapi.json, /metrics, /livez, /read
 export class AdminServer {
   readonly #port: AdminPort;
   readonly #options: AdminOptions;
+  readonly #logger: Logger;
   readonly #signIns: SignInLimiter;
   readonly #delays = new LoopDelays(new NodeClock(), cpuMs);
   readonly #metrics: MetricSet;
@@ -58,6 +66,7 @@ export class AdminServer {
   readonly #api: () => Promise<HttpApi> | undefined;
   #isReachable = false;
   #page: Promise<MetricsPage> | undefined;
+  #lateCodeTimer: NodeJS.Timeout | undefined;
   #closed = false;
 
   /**
@@ -73,6 +82,7 @@ export class AdminServer {
   ) {
     const { identity = () => undefined, logger = silentLogger } = options;
     this.#options = options;
+    this.#logger = logger;
     this.#signIns = new SignInLimiter(logger);
     this.#api = api;
     this.#metrics = metrics;
@@ -85,7 +95,9 @@ export class AdminServer {
   async listen(address: Address): Promise<number> {
     this.#isReachable = !isLoopback(address.host);
     const port = await this.#port.listen(address);
-    if (!this.#closed) this.#delays.start();
+    if (this.#closed) return port;
+    this.#delays.start();
+    this.#lateCodeTimer = setTimeout(() => void loadLateCode(this.#logger), lateCodeMs).unref();
     return port;
   }
 
@@ -94,6 +106,7 @@ export class AdminServer {
     this.#closed = true;
     this.#port.close();
     this.#delays.stop();
+    clearTimeout(this.#lateCodeTimer);
   }
 
   #serve(request: IncomingMessage, response: ServerResponse): void {
@@ -141,7 +154,7 @@ export class AdminServer {
     else {
       api
         .then((loaded) => loaded.serve(request, response, source, this.#signIns))
-        .catch((error: unknown) => refuse(response, 500, 'INTERNAL', `the API can't be loaded: ${error}`));
+        .catch((error: unknown) => refuse(response, 500, 'INTERNAL', thrownMessage(error)));
     }
   }
 
@@ -155,8 +168,9 @@ export class AdminServer {
       answer(response, status, 'text/plain', `${message}\n`);
       return;
     }
-    // Loading prom-client earlier would delay the start.
-    this.#page ??= import('./metrics-page.js').then(({ MetricsPage }) => new MetricsPage(this.#metrics, this.#delays));
+    this.#page ??= loadMetricsPage(this.#logger).then(
+      ({ MetricsPage }) => new MetricsPage(this.#metrics, this.#delays),
+    );
     const page = await this.#page;
     answer(response, 200, page.contentType, ...(await page.read()));
   }

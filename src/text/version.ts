@@ -1,7 +1,12 @@
 import { readFileSync } from 'node:fs';
 
-/** The version in package.json. */
+let known: string | undefined;
+
+/** The version in package.json. It is read once, because an install may replace the file while this process runs. */
 export function version(): string {
-  const text = readFileSync(new URL('../../../package.json', import.meta.url), 'utf8');
-  return (JSON.parse(text) as { version: string }).version;
+  if (known === undefined) {
+    const text = readFileSync(new URL('../../../package.json', import.meta.url), 'utf8');
+    known = (JSON.parse(text) as { version: string }).version;
+  }
+  return known;
 }

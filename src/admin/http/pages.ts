@@ -34,7 +34,9 @@ interface Page {
 /** The files of the console, by path. Requests are served only from this cache, so they can't reach any other file. */
 let pages: ReadonlyMap<string, Page> | undefined;
 
-function readPages(): ReadonlyMap<string, Page> {
+/** Reads the files at the first call. */
+export function consolePages(): ReadonlyMap<string, Page> {
+  if (pages !== undefined) return pages;
   const read = new Map<string, Page>();
   const body = readFileSync(new URL('page.html', folder));
   read.set('/', { type: 'text/html; charset=utf-8', caching: 'no-store', body });
@@ -45,20 +47,21 @@ function readPages(): ReadonlyMap<string, Page> {
     const caching = 'public, max-age=31536000, immutable';
     read.set(`/console/${name}`, { type, caching, body: readFileSync(new URL(name, folder)) });
   }
+  pages = read;
   return read;
 }
 
 /** Serves the console file at `path`. Returns false if there is no such file. */
 export function servePage(path: string, response: ServerResponse): boolean {
   if (path !== '/' && !path.startsWith('/console/')) return false;
+  let page: Page | undefined;
   try {
-    pages ??= readPages();
+    page = consolePages().get(path);
   } catch (error) {
     response.writeHead(500, { 'content-type': 'text/plain' });
     response.end(`the console can't be read; install taskd again: ${(error as Error).message}\n`);
     return true;
   }
-  const page = pages.get(path);
   if (page === undefined) return false;
   response.writeHead(200, {
     'content-type': page.type,

@@ -9,12 +9,15 @@ import { isSignInId } from '../../base/sign-in-ids.js';
 import type { AccessControl } from '../../net/rpc/access.js';
 import type { Clock } from '../../runtime/clock.js';
 import { HttpProblem, problemOf } from '../http/problems.js';
+import { lateCode } from '../late-code.js';
 import type { NameServers } from '../operations/name-servers.js';
 import type { SessionSource } from '../operations/sessions.js';
 import { Cookie } from './cookies.js';
 import type { Person } from './person.js';
 import type { Attempt, Provider } from './provider.js';
 import type { ProviderSettings } from './provider-file.js';
+
+const loadProvider = lateCode('the code for --sign-in', () => import('./provider.js'));
 
 /** The time that a person has on the provider's pages. */
 const attemptMs = 15 * 60_000;
@@ -151,12 +154,12 @@ export class SignIn {
   }
 
   #openProvider(): Promise<Provider> {
-    const { provider, clock } = this.#options;
+    const { provider, clock, logger } = this.#options;
     if (provider === undefined) {
       const remedy = 'sign in with a token, or start each server with --sign-in FILE';
       throw new HttpProblem(400, 'INVALID', `this server has no provider: ${remedy}`);
     }
-    this.#provider ??= import('./provider.js').then(({ Provider }) => new Provider(provider, clock));
+    this.#provider ??= loadProvider(logger).then(({ Provider }) => new Provider(provider, clock));
     return this.#provider;
   }
 }

@@ -1,5 +1,6 @@
 import type { AdminServer, Health } from '../../admin/admin-server.js';
 import type { HttpApi } from '../../admin/http/api.js';
+import { lateCode } from '../../admin/late-code.js';
 import { MetricSet } from '../../base/counters.js';
 import { ErrorCode, isTaskdError, TaskdError } from '../../base/errors.js';
 import { thrownMessage } from '../../base/thrown.js';
@@ -16,6 +17,7 @@ import { Server, type ServerConfig } from '../../server/server.js';
 import { serverDefaults, stopMsMax } from '../../server/server-defaults.js';
 import { TimeSkipper } from '../../server/time-skipper.js';
 
+const loadApi = lateCode('the HTTP API', () => import('../../admin/http/cluster-api.js'));
 const host = '127.0.0.1';
 /**
  * Warnings that shards move to another scheduler. There is none, and the only one keeps serving. They would follow each
@@ -86,6 +88,7 @@ export class ThreadServer {
       () => this.#health(),
       () => undefined,
       () => this.#openApi(),
+      { logger: this.#runtime.logger },
     );
     await this.#admin.listen({ host, port }).catch((cause: unknown) => {
       throw portError('adminPort', port, cause);
@@ -95,7 +98,7 @@ export class ThreadServer {
   #openApi(): Promise<HttpApi> | undefined {
     const { roles } = this.#server;
     if (roles === undefined) return undefined;
-    this.#api ??= import('../../admin/http/cluster-api.js').then(({ clusterApi }) =>
+    this.#api ??= loadApi(this.#runtime.logger).then(({ clusterApi }) =>
       clusterApi(nodeRuntime(this.#runtime.logger), roles.nameServers, undefined),
     );
     return this.#api;
@@ -125,7 +128,7 @@ export class ThreadServer {
     this.#isEnding = true;
     const { clock } = this.#runtime;
     const stop = async (): Promise<void> => {
-      await (await this.#api)?.close();
+      await (await this.#api?.catch(() => undefined))?.close();
       await this.#server.stop();
       this.#admin?.close();
     };

@@ -1,6 +1,7 @@
 import { AdminServer, type Health } from '../../admin/admin-server.js';
 import type { FileOutlet } from '../../admin/alarms/file-outlet.js';
 import type { HttpApi } from '../../admin/http/api.js';
+import { lateCode } from '../../admin/late-code.js';
 import type { ProviderSettings } from '../../admin/sign-in/provider-file.js';
 import { MetricSet } from '../../base/counters.js';
 import type { Logger } from '../../base/logger.js';
@@ -17,6 +18,8 @@ import type { DaemonConfig } from './config.js';
 import { endByHangup, onHangup } from './hangup.js';
 import { openLog } from './logs.js';
 import { AdminPortError, explainStart, readSettingsFile } from './start-errors.js';
+
+const loadApi = lateCode('the HTTP API', () => import('../../admin/http/cluster-api.js'));
 
 /**
  * The process around a `Server`: its log, its admin port, signals and exit codes.
@@ -124,7 +127,7 @@ export class Daemon {
   #openApi(): Promise<HttpApi> | undefined {
     const { roles, protection } = this.#server ?? {};
     if (roles === undefined) return undefined;
-    this.#api ??= import('../../admin/http/cluster-api.js').then(({ clusterApi }) =>
+    this.#api ??= loadApi(this.#log).then(({ clusterApi }) =>
       clusterApi(nodeRuntime(this.#log), roles.nameServers, protection, { provider: this.#provider }),
     );
     return this.#api;
@@ -166,7 +169,7 @@ export class Daemon {
       this.#log.warn({ stopMsMax }, 'the drain took too long; stopping now');
       this.#exit(ExitCode.FAILED);
     }, stopMsMax).unref();
-    await (await this.#api)?.close();
+    await (await this.#api?.catch(() => undefined))?.close();
     await this.#server?.stop();
     this.#admin.close();
     this.#log.info({}, 'taskd has stopped');
