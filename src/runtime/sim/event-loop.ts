@@ -15,6 +15,8 @@ class SimEvent implements Due, Timer {
   readonly owner: EventOwner | undefined;
   readonly run: () => void;
   index = -1;
+  /** True once a pause of the owner has delayed the event. */
+  isDelayed = false;
   readonly #heap: DueHeap<SimEvent>;
 
   constructor(heap: DueHeap<SimEvent>, dueMs: number, order: number, owner: EventOwner | undefined, run: () => void) {
@@ -64,6 +66,15 @@ export class EventLoop {
     return event;
   }
 
+  /** Call this after changing `owner.pausedUntilMs`, so that later events don't overtake those that already wait. */
+  pauseChanged(owner: EventOwner): void {
+    const delayed = [...this.#events.entries()].filter((event) => event.owner === owner && event.isDelayed);
+    for (const event of delayed.sort((a, b) => a.order - b.order)) {
+      this.#events.remove(event);
+      this.#delay(event, owner);
+    }
+  }
+
   /** Number of scheduled events of an owner. */
   plannedFor(owner: EventOwner): number {
     let count = 0;
@@ -88,9 +99,7 @@ export class EventLoop {
       if (owner !== undefined) {
         if (!owner.isAlive) continue;
         if (owner.pausedUntilMs > event.dueMs) {
-          event.dueMs = owner.pausedUntilMs;
-          event.order = this.#order++; // Keeps the order among the delayed events.
-          this.#events.push(event);
+          this.#delay(event, owner);
           continue;
         }
       }
@@ -103,6 +112,13 @@ export class EventLoop {
   note(value: number): void {
     const mixed = Math.imul(this.digest ^ value, 0x9e37_79b1);
     this.digest = (mixed ^ (mixed >>> 15)) >>> 0;
+  }
+
+  #delay(event: SimEvent, owner: EventOwner): void {
+    event.isDelayed = true;
+    event.dueMs = owner.pausedUntilMs;
+    event.order = this.#order++; // Keeps the order among the delayed events.
+    this.#events.push(event);
   }
 
   #advance(event: SimEvent): void {

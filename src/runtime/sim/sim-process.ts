@@ -139,9 +139,15 @@ export class SimProcess {
     this.start(this.#main);
   }
 
-  /** Freezes the process for `forMs`, like SIGSTOP and SIGCONT. Its host still receives data and acknowledges it. */
+  /**
+   * Freezes the process for `forMs`, like SIGSTOP and SIGCONT. Its host still receives data and acknowledges it. This
+   * replaces an earlier pause, so 0 ends one.
+   */
   pause(forMs: number): void {
-    if (this.#incarnation !== undefined) this.#incarnation.pausedUntilMs = this.#world.loop.nowMs + forMs;
+    if (this.#incarnation === undefined) return;
+    const { loop } = this.#world;
+    this.#incarnation.pausedUntilMs = loop.nowMs + forMs;
+    loop.pauseChanged(this.#incarnation);
   }
 
   /** Asks the process to stop, like SIGTERM. */

@@ -118,6 +118,26 @@ await t.test('a paused process runs its timers late, but in their order', async 
   t.same(seen, ['10 at 3', '20 at 3', '30 at 3', '500 at 5']);
 });
 
+await t.test('a pause that is ended, shortened or extended keeps the timers in their order', async (t) => {
+  for (const [forMs, expected] of [
+    [0, ['10 at 1', '20 at 1', '200 at 2', '600 at 6']],
+    [200, ['10 at 3', '20 at 3', '200 at 3', '600 at 6']],
+    [400, ['10 at 5', '20 at 5', '200 at 5', '600 at 6']],
+  ] as const) {
+    const world = new SimWorld(2);
+    const seen: string[] = [];
+    const process = world.process('a');
+    process.start(({ clock }) => {
+      for (const ms of [200, 20, 10, 600])
+        clock.timer(ms, () => seen.push(`${ms} at ${Math.round(world.nowMs / 100)}`));
+    });
+    world.after(1, () => process.pause(400));
+    world.after(100, () => process.pause(forMs));
+    await world.run();
+    t.same(seen, expected, `changed to ${forMs} ms`);
+  }
+});
+
 await t.test('a process gets a stop signal, and can exit with a code', async (t) => {
   const world = new SimWorld(3);
   const process = world.process('a');
