@@ -230,7 +230,10 @@ function eagerCleaner(): string {
   assert(file !== undefined, `${built} has no cleaner.js: adapt eagerCleaner() to this release`);
   const pace = { checkMs: 200, roundMs: 2_000, records: -1e9, gainBytes: 1, freedPerCopied: 0 };
   const url = JSON.stringify(pathToFileURL(join(built, file)));
-  return `Object.assign((await import(${url})).cleanerPace, ${JSON.stringify(pace)});`;
+  // The bundle has its own copy of the pace. This variable makes bin/taskd.cjs load the modules instead. Node.js has read
+  // it by then, so it records no coverage.
+  const unbundle = "process.env.NODE_V8_COVERAGE = 'unused';";
+  return `${unbundle} Object.assign((await import(${url})).cleanerPace, ${JSON.stringify(pace)});`;
 }
 
 async function awaitTrim({ client }: Life, folders: readonly string[]): Promise<void> {
