@@ -129,7 +129,7 @@ export const sections: readonly Section[] = [
     commands: { '': `idle --seconds 10${baseOption}` },
     rounds: 1,
     load:
-      'One `taskd standalone` without work, measured from 25 s after its start. The times until it is ready and for ' +
+      'One `taskd standalone` without work, measured from 60 s after its start. The times until it is ready and for ' +
       'one call of `taskctl` are medians of three starts.',
     columns: {
       cpuPercent: '% of a core',
