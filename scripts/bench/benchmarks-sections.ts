@@ -86,11 +86,13 @@ export const sections: readonly Section[] = [
   {
     title: 'One run at a time',
     commands: {
-      '': `awaited --seconds 2 --concurrency 1 --peer bullmq,restate${baseOption}`,
-      'replicas.': 'awaited --seconds 2 --concurrency 1 --replicas 3',
+      '': `awaited --seconds 6 --concurrency 1 --peer bullmq,restate${baseOption}`,
+      'replicas.': 'awaited --seconds 6 --concurrency 1 --replicas 3',
     },
     rounds: 3,
-    load: 'The same runs, but the caller submits each after the result of the last. The time is from submit to result.',
+    load:
+      'The same runs, but the caller submits each after the result of the last. The time is from submit to result. ' +
+      'Each side warms up for 4 s: in its first seconds, taskd takes about twice as long.',
     columns: { p50ms: 'median, ms', p99ms: '99th percentile, ms', cpuUsPerRun: rate.cpuUsPerRun },
     termsHeading: 'durability',
     sides: () => [
