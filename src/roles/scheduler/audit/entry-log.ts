@@ -18,7 +18,7 @@ export function logEntries(logger: Logger, apps: Apps, cores: readonly ShardCore
     const [timeMs, appId] = [entry.timeMs ?? 0, entry.appId ?? 0];
     const fields = {
       ...{ id: entryId({ timeMs, source, sequence: entry.sequence! }), timeMs },
-      ...{ who: author?.name || undefined, tokenId: author?.tokenId || undefined, via: author?.via || undefined },
+      ...{ token: author?.name || undefined, tokenId: author?.tokenId || undefined, via: author?.via || undefined },
       ...{ action, app: apps.nameOf(appId), appId, about: name || undefined },
       run: run == null ? undefined : formatRunId(source - firstShardSource, run),
     };
