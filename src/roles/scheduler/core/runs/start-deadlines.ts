@@ -18,6 +18,8 @@ import { type RunTable, Trait } from './run-table.js';
 
 /** How much of the last attempt's error is kept for the RunExpired. */
 const errorBytesMax = 1_024;
+/** For this long, a new owner corrects the timers of the deadlines that it has taken over. */
+const correctMs = 5_000;
 const fromUtf8 = new TextDecoder('utf-8', { ignoreBOM: true });
 
 /** What `StartDeadlines` uses of `ShardState`. */
@@ -50,9 +52,30 @@ class Timers {
   readonly overdue = new Set<number>();
   /** The wall clock minus the monotonic clock. */
   aheadMs = 0;
+  #inherited: Deadline[];
+  #correctUntilMs: number | undefined;
+  #logAheadMs = Number.NEGATIVE_INFINITY;
 
   constructor(deadlines: Iterable<Deadline>) {
-    this.unset = new Set(deadlines);
+    this.#inherited = [...deadlines];
+    this.unset = new Set(this.#inherited);
+  }
+
+  /**
+   * A process that has just started may have read each batch late, so that its estimate of the broker's time is behind.
+   * When the estimate improves, this unsets the timers that were set from it.
+   */
+  correct(logMs: number, monoMs: number): void {
+    this.#correctUntilMs ??= monoMs + correctMs;
+    if (this.#inherited.length === 0) return;
+    if (monoMs > this.#correctUntilMs) this.#inherited = [];
+    if (logMs - monoMs <= this.#logAheadMs + 1) return;
+    this.#logAheadMs = logMs - monoMs;
+    for (const deadline of this.#inherited) {
+      if (deadline.isFixed || deadline.index < 0) continue;
+      this.monotonic.remove(deadline);
+      this.unset.add(deadline);
+    }
   }
 
   heapOf({ isFixed }: Deadline): DueHeap<Deadline> {
@@ -181,6 +204,7 @@ export class StartDeadlines {
     timers.aheadMs = wallMs - monoMs;
     // The broker's time. Each of the two estimates can be ahead, which would end runs early.
     const logMs = Math.max(this.#state.appendMs, Math.min(this.#state.logClock.nowMs, wallMs));
+    timers.correct(logMs, monoMs);
     for (const deadline of timers.unset) {
       const { isFixed, untilMs, sinceMs } = deadline;
       deadline.dueMs = isFixed ? untilMs : monoMs + untilMs - Math.max(sinceMs, logMs);
