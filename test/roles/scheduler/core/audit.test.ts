@@ -128,7 +128,7 @@ t.test('entries without values go last, and a restored trail keeps the same ones
 
 t.test('each entry is logged once, also if it was written while the shard had no owner', (t) => {
   const logged: string[] = [];
-  const logger = { ...silentLogger, info: ({ who }: { who?: string }) => void logged.push(who!) };
+  const logger = { ...silentLogger, info: ({ token }: { token?: string }) => void logged.push(token!) };
   const splits = new SplitTable(1, () => undefined);
   const apps = { nameOf: () => 'app', withId: () => undefined, isCaughtUp: true, splits };
   const h = owned();
