@@ -3,6 +3,7 @@
  * logs are cleaned all the time. With every third seed, the app is split. With every fourth, both gateways are paused in
  * the end, for longer than any ordinary lease or cancel lasts. With every fifth, there is a second scheduler.
  */
+
 import { MetricSet } from '../../src/base/counters.js';
 import { ErrorCode, isTaskdError } from '../../src/base/errors.js';
 import { TaskdClient } from '../../src/client/client.js';
@@ -72,7 +73,11 @@ class Submitter {
     this.pending.set(id, 'submitted');
     await elapse(runtime.clock, random.below(5_000));
     for (let isTold = !isCancelled; this.pending.has(id); await elapse(runtime.clock, 3_000)) {
-      const run = await (isTold ? client.runs.get(id) : client.runs.cancel(id)).catch(expectPassing);
+      const run = await (isTold ? client.runs.get(id) : client.runs.cancel(id)).catch((error: unknown) => {
+        // An earlier cancel with an unknown outcome may have ended the run.
+        if (isTaskdError(error, ErrorCode.CONFLICT)) isTold = true;
+        return expectPassing(error);
+      });
       if (run === undefined) continue;
       isTold = true;
       this.pending.set(id, `${run.state} ${run.waitsFor}`);
