@@ -54,7 +54,7 @@ export class Gateway {
   readonly #leases: AdoptedLeases;
   readonly #reports: KeptReports;
   readonly #executors = new Map<string, Entry>();
-  /** Why the cluster has refused an executor, until that executor is told. */
+  /** Why the cluster has refused an executor. The executor's next registration gets this as its answer. */
   readonly #refusals = new Map<string, string>();
   readonly #leaving = new Set<Promise<void>>();
   /** By app: the workers that the last search has listed. */

@@ -3,7 +3,7 @@
  *
  * A *snapshot* is the state that the records before the offset `at` lead to. It is appended to the topic in parts, so
  * other records can lie between `at` and its last part. Once it is complete, the records before `at` may be deleted.
- * Whoever has read those records ignores it.
+ * A server that has already read those records skips the snapshot.
  */
 import type { NewRecord, StoredRecord } from '../../storage/batch/record.js';
 import { type ClusterRecords, jsonOf, jsonRecord } from './cluster-record.js';
