@@ -128,4 +128,14 @@ export async function clockConformance(t: Test, run: InRuntime): Promise<void> {
       t.ok(seen.includes('timer'));
     }),
   );
+
+  await t.test('a callback that is deferred by the promise of another one needs no further event', (t) =>
+    run(async ({ clock }) => {
+      let timers = 0;
+      const timer = clock.timer(60_000, () => timers++);
+      for (let turn = 0; turn < 3; turn++) await new Promise<void>((resolve) => clock.defer(resolve));
+      timer.cancel();
+      t.equal(timers, 0);
+    }),
+  );
 }

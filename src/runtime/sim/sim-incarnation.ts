@@ -71,7 +71,11 @@ export class SimIncarnation implements EventOwner {
       if (!this.isAlive) return;
       callback();
     }
-    if (this.hasDeferred) this.#loop.at(turnMs, this, () => {});
+  }
+
+  /** Call this after `flush` and its promise continuations. Starts another turn if either has deferred a callback. */
+  planNextTurn(): void {
+    if (this.hasDeferred && this.isAlive) this.#loop.at(turnMs, this, () => {});
   }
 
   /** Lets `count` more file or socket operations pass. Calls `then` just before the operation that follows them. */

@@ -128,6 +128,7 @@ export class SimWorld {
         if (owner.hasDeferred && owner.isAlive) {
           this.#guard(() => owner.flush());
           await nextTurn();
+          owner.planNextTurn();
         }
       }
     } finally {

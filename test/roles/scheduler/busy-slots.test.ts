@@ -7,7 +7,7 @@ t.test('prefetched runs occupy no slot', (t) =>
     const workers = async () => (await client.apps.stats('a')).workers;
     await worker({ work: (ms: number) => elapse(ms) }, { slots: 3, prefetch: 8 });
     // Only a worker whose runs end quickly gets more in advance.
-    await Promise.all(range(30).map(async () => client.runs.result(await submit(1))));
+    for (const id of await Promise.all(range(30).map(() => submit(1)))) await client.runs.result(id);
     const ids = await Promise.all(range(5).map(() => submit(600)));
     await elapse(100);
     t.match(await workers(), [{ slots: 3, busy: 3, capacity: 11, leases: 5 }]);
