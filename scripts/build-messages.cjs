@@ -2,6 +2,7 @@
 const { mkdirSync, rmSync, writeFileSync } = require('node:fs');
 const { join } = require('node:path');
 const { promisify } = require('node:util');
+const { transformSync } = require('esbuild');
 const { pbjs, pbts } = require('protobufjs-cli');
 
 /** Generates the message classes into build/`folder`, and their declarations into `folder`. */
@@ -21,7 +22,9 @@ async function buildMessages(protos, folder) {
   ]);
   write(folder, 'messages.d.ts', declarations);
   write(join('build', 'types', folder), 'messages.d.ts', declarations);
-  write(join('build', folder), 'messages.js', script);
+  // Every process parses this file at its start. Minified, it has a quarter of the size and loads in half the time.
+  // The lines stay short, because Node.js prints the source line of an uncaught error.
+  write(join('build', folder), 'messages.js', transformSync(script, { minify: true, lineLimit: 120 }).code);
 }
 
 function write(folder, name, text) {

@@ -1,5 +1,6 @@
 import { existsSync, readFileSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
+import { pathToFileURL } from 'node:url';
 import { Clone } from '../support/clone.js';
 import t from '../support/tap.js';
 
@@ -27,5 +28,6 @@ t.test('the build needs only Node.js, and then redoes only what has changed', as
   clone.write('proto/added.proto', 'syntax = "proto3"; package taskd; message Added { uint64 id = 1; }\n');
   t.strictSame(build(), { code: 0, out: '', err: 'taskd: generating the Protobuf messages\n' });
   t.notOk(existsSync(built('src/added.js')));
-  t.ok(readFileSync(built('src/net/wire/generated/messages.js'), 'utf8').includes('taskd.Added = '));
+  const { taskd } = await import(pathToFileURL(built('src/net/wire/generated/messages.js')).href);
+  t.equal(taskd.Added.decode(Uint8Array.of(8, 7)).id, 7);
 });
