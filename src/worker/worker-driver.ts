@@ -59,6 +59,9 @@ const transferGraceMs = 30_000;
  * waiting for `drain` to resolve.
  */
 const callerGraceMs = 500;
+/** A drain logs the runs that it still waits for after this long. By default, Kubernetes kills a pod after 30 s. */
+const slowDrainMs = 20_000;
+const loggedRunsMax = 10;
 
 export interface WorkerDriverOptions
   extends Omit<WorkerProfile, 'processors' | 'processorSlots' | 'takesAny' | 'adopter'>,
@@ -289,9 +292,8 @@ export class WorkerDriver {
     if (!(caller instanceof Attempt)) return this.#drained;
     caller.hasCalledDrain = true;
     this.#waits.check();
-    const running = (): Attempt[] => this.#shards.all.flatMap((driver) => [...driver.#core.held()].filter(isRunning));
-    await this.#waits.until(() => running().every(({ hasCalledDrain }) => hasCalledDrain));
-    if (running().length === 0) return this.#drained;
+    await this.#waits.until(() => this.#running().every(({ hasCalledDrain }) => hasCalledDrain));
+    if (this.#running().length === 0) return this.#drained;
     // Usually the calling processor doesn't await `drain` and ends soon. The worker then stops, which ends this wait.
     // If the processor does await `drain`, the time limit ends the wait and prevents a deadlock.
     await this.#waits.until(() => false, callerGraceMs);
@@ -304,6 +306,7 @@ export class WorkerDriver {
       for (const waiting of this.#core.drain()) this.#returnLease(waiting);
       this.#session.drain();
       this.#planPump();
+      if (this.#isHome) void this.#waits.until(() => false, slowDrainMs).then(() => this.#warnOfSlowDrain());
     }
     const extra = this.#extra().map((driver) => driver.#drainAll());
     const core = this.#core;
@@ -319,6 +322,21 @@ export class WorkerDriver {
     this.#warnOfUnreported();
     await Promise.all(extra);
     await this.stop();
+  }
+
+  /** The running attempts of all shards. */
+  #running(): Attempt[] {
+    return this.#shards.all.flatMap((driver) => [...driver.#core.held()].filter(isRunning));
+  }
+
+  #warnOfSlowDrain(): void {
+    const running = this.#running();
+    if (running.length === 0 || this.#state === 'stopped') return;
+    const runs = running.slice(0, loggedRunsMax).map(({ runId }) => runId);
+    const problem = `the worker has been draining for ${slowDrainMs / 1_000} s, and still waits for these runs`;
+    const remedy =
+      'to hand them back after a time, give drain() a timeoutMs. If their processor awaits drain(), remove that await';
+    this.#runtime.logger.warn({ count: running.length, runs }, `${problem}: ${remedy}`);
   }
 
   #warnOfUnreported(): void {

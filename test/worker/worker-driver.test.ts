@@ -1,4 +1,5 @@
 import { ErrorCode, TaskdError } from '../../src/base/errors.js';
+import { silentLogger } from '../../src/base/logger.js';
 import { unverifiedServer } from '../../src/base/unverified.js';
 import { taskd } from '../../src/net/wire/generated/messages.js';
 import { type AttemptStopped, NonRetryable, RetryAfter } from '../../src/worker/attempts/run-error.js';
@@ -319,6 +320,21 @@ t.test('without a server, drain stops waiting for guarded starts and for acknowl
   for (let seconds = 0; seconds < 25; seconds++) await clock.advance(1_000);
   await drained;
   t.equal(worker.state, 'stopped');
+});
+
+t.test('a drain that waits long warns once, and names the runs that it waits for', async (t) => {
+  const warnings: object[] = [];
+  const logger = { ...silentLogger, warn: (fields: object, text: string) => warnings.push({ ...fields, text }) };
+  // The worker can't see that the caller of `drain` is this processor.
+  const work = () => new Promise((resolve) => clock.timer(1, () => resolve(worker.drain())));
+  const { clock, owner, worker } = await rig({ work }, 1, logger);
+  owner.session.push({ dispatches: [dispatch(100)] });
+  await clock.settle();
+  for (let seconds = 0; seconds < 19; seconds++) await clock.advance(1_000);
+  t.same(warnings, []);
+  for (let seconds = 0; seconds < 30; seconds++) await clock.advance(1_000);
+  t.match(warnings, [{ count: 1, runs: [/:99$/], text: /draining for 20 s.*timeoutMs/ }]);
+  await worker.stop();
 });
 
 t.test('drain returns waiting leases, and waits for running attempts and their reports', async (t) => {
