@@ -110,7 +110,7 @@ export async function runRotSeed(seed: number, options: ScenarioOptions & { harm
     // What the repair has written must be durable.
     server.kill({ powerLoss: true });
     running = await step('server', 'the start after the repair', startServer);
-    await withClient('the check', (client, runtime) => promises.check(client, runtime.clock, repair.losses));
+    await withClient('the check', (client, runtime) => promises.check(client, runtime.clock, repair.losses, isApart));
   } catch (error) {
     problem = error as Error;
   }

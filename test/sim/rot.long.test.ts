@@ -14,3 +14,7 @@ t.test("50 flipped bits in a single broker's folder cost no job, run or record",
 t.test('a gap that ends with a control batch stays accepted', async (t) => {
   t.equal((await runRotSeed(22)).problem, undefined);
 });
+
+t.test('a scheduler that runs through the repair may add a lost run to the history', async (t) => {
+  t.equal((await runRotSeed(38)).problem, undefined);
+});

@@ -87,7 +87,8 @@ export class Promises {
     }
   }
 
-  async check(client: TaskdClient, clock: Clock, losses: readonly Loss[]): Promise<void> {
+  /** `isApart`: a scheduler has kept running, and may add the true end of a lost run to the history. */
+  async check(client: TaskdClient, clock: Clock, losses: readonly Loss[], isApart: boolean): Promise<void> {
     const effectOf = (kind: Loss['kind'], name: string): string =>
       losses.flatMap((loss) => (loss.kind === kind && loss.name === name ? [loss.effect] : [])).join();
     const ranges = losses.flatMap(({ name }) => {
@@ -108,7 +109,8 @@ export class Promises {
       const effect = effectOf('run', id);
       const [shard, offset] = id.split(':');
       const run = await client.runs.get(id).catch(missing);
-      if (effect.startsWith('is lost'))
+      const isAddedLate = isApart && run?.state === state && run.endedMs > 0;
+      if (effect.startsWith('is lost') && !isAddedLate)
         check(run === undefined, `the run ${id} is listed as lost, but is ${run?.state}`);
       if (effect.startsWith('has ended')) check(run?.state === state, `the run ${id} ${effect}, but is ${run?.state}`);
       if (effect !== '' || (run === undefined && isInGap(shard!, Number(offset)))) continue;

@@ -49,7 +49,8 @@ const effects = {
   unlistedJobs:
     'that were put or changed at these times may be lost or outdated, even if this list does not name them. Put them ' +
     'again, for example with taskctl jobs put --file',
-  lostRun: 'is lost, and may not have run: submit it again if you need it',
+  // A scheduler in another process can still add the run to the history, once the broker is back.
+  lostRun: 'is lost, and may not have run: submit it again, unless taskctl runs get finds it once the cluster is back',
   historyRun: 'has ended, and is left only in the history',
   unsureRun: 'may have run or ended already, and runs again',
   singleRun: 'may have started already and has only one attempt, so it is a dead letter: replay it if you need it',
