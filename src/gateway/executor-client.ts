@@ -19,6 +19,8 @@ export type Answer =
 
 export const callMsMax = 3_000;
 const answerBytesMax: number = 2 * 1024 * 1024;
+const noAnswer = `no answer within ${callMsMax} ms: check the executor's load, and that the gateway can reach its address`;
+const tooLarge = `the answer has more than ${answerBytesMax} bytes: let the handler log less`;
 
 export class ExecutorClient {
   readonly #clock: Clock;
@@ -60,9 +62,7 @@ export class ExecutorClient {
         request.destroy();
       };
       // The socket may have connected while this process was busy, so let its events arrive first.
-      const timer = this.#clock.timer(callMsMax, () =>
-        this.#clock.defer(() => fail(new Error(`no answer within ${callMsMax} ms`))),
-      );
+      const timer = this.#clock.timer(callMsMax, () => this.#clock.defer(() => fail(new Error(noAnswer))));
       const text = JSON.stringify(body);
       // Node writes a prepared request right after `connect`, which leaves a pause the least time after `maySend`.
       const isPrepared = this.#scheme === http;
@@ -87,7 +87,7 @@ export class ExecutorClient {
         response.on('data', (chunk: Buffer) => {
           bytes += chunk.length;
           if (bytes <= answerBytesMax) return void chunks.push(chunk);
-          end({ kind: 'too-large', message: `the answer has more than ${answerBytesMax} bytes` });
+          end({ kind: 'too-large', message: tooLarge });
           request.destroy();
         });
       });

@@ -129,7 +129,9 @@ export class GatewayServer {
     for await (const chunk of request.iterator({ destroyOnReturn: false }) as AsyncIterable<Buffer>) {
       held.bytes += chunk.length;
       this.#bodiesBytes += chunk.length;
-      if (held.bytes > bodyBytesMax) throw new Error(`the body has more than ${bodyBytesMax} bytes`);
+      if (held.bytes > bodyBytesMax) {
+        throw new Error(`the body has more than ${bodyBytesMax} bytes: let the handlers return shorter messages`);
+      }
       if (held.bytes > smallBodyBytes && this.#bodiesBytes > allBodiesBytesMax) {
         throw new Error('the gateway is reading too many large bodies: repeat the call');
       }
