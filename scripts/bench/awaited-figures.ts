@@ -58,7 +58,7 @@ export async function measureAwaited(
       throw new Error(`order ${n} has the result ${JSON.stringify(receipt)}`);
     }
   };
-  const warmUp = { ms: Math.min(4, seconds) * 1_000, calls: 0 };
+  const warmUp = { ms: seconds * 1_000, calls: 0 };
   const loop = await closedLoop(inFlight, seconds, call, { warmUp, serverPid: serverPids });
   return {
     runsPerSec: loop.callsPerSec,

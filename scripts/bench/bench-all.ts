@@ -15,7 +15,7 @@ import { renewedPage } from './benchmarks-page.js';
 import { baseOption, type Section, sections } from './benchmarks-sections.js';
 import { inOwnProcess, medianOfRounds } from './rounds.js';
 
-const commandMsMax = 180_000;
+const commandMsMax = 300_000;
 
 async function measureRound({ title, commands }: Section, base: string | undefined): Promise<BenchResult> {
   const round = { name: title, metrics: {}, config: {} };

@@ -2,7 +2,7 @@
  * Measures runs whose caller waits for the result: 1 KB of arguments, a result of 200 B, and every result checked.
  * Client and worker share one process, and everything is synced to disk.
  *   --concurrency N      runs in flight; default 256. With 1, the percentiles are those of a run that is alone
- *   --seconds S          length of the measured phase; default 5
+ *   --seconds S          length of the warm-up, and of the measured phase; default 5
  *   --keys               each run has an idempotency key, and one of 1,000 concurrency keys
  *   --replicas 3         three brokers, each with a scheduler, instead of one server
  *   --base BUILT_CLONE   also puts the same load on the server and the library of that clone

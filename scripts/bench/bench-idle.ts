@@ -15,8 +15,8 @@ import type { BenchArguments, BenchResult } from './bench.js';
 import { sleep } from './closed-loop.js';
 import { idlePartitions } from './idle-partitions.js';
 
-/** A new server still compiles code, collects garbage, and writes its reserve file. */
-const settleMs = 60_000;
+/** A new server still compiles code, collects garbage, and writes its reserve file. For 120 s it looks for rivals. */
+const settleMs = 130_000;
 
 export async function run(args: BenchArguments): Promise<BenchResult> {
   if (args['partitions'] !== undefined) return idlePartitions(args);

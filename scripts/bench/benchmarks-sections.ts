@@ -66,8 +66,8 @@ export const sections: readonly Section[] = [
   {
     title: 'Awaited runs',
     commands: {
-      '': `awaited --seconds 3 --peer bullmq,restate${baseOption}`,
-      'keys.': `awaited --seconds 3 --keys${baseOption}`,
+      '': `awaited --seconds 5 --peer bullmq,restate${baseOption}`,
+      'keys.': `awaited --seconds 5 --keys${baseOption}`,
     },
     rounds: 3,
     load:
@@ -86,13 +86,13 @@ export const sections: readonly Section[] = [
   {
     title: 'One run at a time',
     commands: {
-      '': `awaited --seconds 6 --concurrency 1 --peer bullmq,restate${baseOption}`,
-      'replicas.': 'awaited --seconds 6 --concurrency 1 --replicas 3',
+      '': `awaited --seconds 15 --concurrency 1 --peer bullmq,restate${baseOption}`,
+      'replicas.': 'awaited --seconds 15 --concurrency 1 --replicas 3',
     },
     rounds: 3,
     load:
       'The same runs, but the caller submits each after the result of the last. The time is from submit to result. ' +
-      'Each side warms up for 4 s: in its first seconds, taskd takes about twice as long.',
+      'Each side warms up for 15 s. Until V8 has compiled its code, taskd takes about twice as long.',
     columns: { p50ms: 'median, ms', p99ms: '99th percentile, ms', cpuUsPerRun: rate.cpuUsPerRun },
     termsHeading: 'durability',
     sides: () => [
@@ -128,10 +128,10 @@ export const sections: readonly Section[] = [
   },
   {
     title: 'At rest',
-    commands: { '': `idle --seconds 10${baseOption}` },
-    rounds: 1,
+    commands: { '': `idle${baseOption}` },
+    rounds: 3,
     load:
-      'One `taskd standalone` without work, measured from 60 s after its start. The times until it is ready and for ' +
+      'One `taskd standalone` without work, measured from 130 s after its start. The times until it is ready and for ' +
       'one call of `taskctl` are medians of three starts.',
     columns: {
       cpuPercent: '% of a core',
