@@ -105,7 +105,7 @@ const topics: GroupTopics = {
 };
 
 /** The coordinators of these tests rewrite their log at this size. */
-export const rewriteBytes = 20_000;
+const rewriteBytes = 20_000;
 
 /** One coordinator with a log in memory and a manual clock. */
 export class CoordinatorRig {
