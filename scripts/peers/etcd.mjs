@@ -9,7 +9,7 @@ import * as grpc from '@grpc/grpc-js';
 import { RegistryLoad } from '../../build/scripts/bench/registry-load.js';
 import { connectionOf, metadataOf, serverOf, serviceOf, sharedUs } from '../../build/scripts/bench/registry-shape.js';
 import { RegistryWatch } from '../../build/scripts/bench/registry-watch.js';
-import protobuf from '../../build/src/wire/protobuf.js';
+import protobuf from '../../build/src/net/wire/protobuf.js';
 import { freePort, output, peer, start } from './peer.mjs';
 
 const members = 3;

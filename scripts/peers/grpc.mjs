@@ -7,7 +7,7 @@
 
 import * as grpc from '@grpc/grpc-js';
 import { closedLoop } from '../../build/scripts/bench/closed-loop.js';
-import { taskd } from '../../build/src/wire/generated/messages.js';
+import { taskd } from '../../build/src/net/wire/generated/messages.js';
 
 const serialize = (type) => (message) => type.encode(message).finish();
 const deserialize = (type) => (bytes) => type.decode(bytes);
