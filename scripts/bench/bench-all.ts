@@ -1,5 +1,5 @@
 /**
- * Runs the benchmarks that compare taskd with other systems, and writes docs/internals/benchmarks.md. It takes about 13
+ * Runs the benchmarks that compare taskd with other systems, and writes docs/internals/benchmarks.md. It takes about 35
  * minutes, and needs a machine that does nothing else. The page is written after each section. A section that fails
  * keeps its earlier figures.
  *   --base BUILT_CLONE   a clone of release 0.1.0, which is measured too

@@ -145,7 +145,7 @@ export const sections: readonly Section[] = [
   },
   {
     title: 'Jobs',
-    commands: { '': 'jobs --tls --replicas 3 --peer bullmq --seconds 2' },
+    commands: { '': 'jobs --tls --replicas 3 --peer bullmq' },
     rounds: 1,
     load:
       'Empty processors, with 512 runs outstanding. The times from submit to start are measured at 200 runs/s, in the ' +
@@ -161,7 +161,7 @@ export const sections: readonly Section[] = [
   },
   {
     title: 'Jobs that compute',
-    commands: { '': 'jobs --compute 5 --concurrency 64 --peer bullmq --seconds 2' },
+    commands: { '': 'jobs --compute 5 --concurrency 64 --peer bullmq' },
     rounds: 1,
     load: 'Each run computes for 5 ms in a child process of the worker.',
     columns: { runsPerSec: 'runs/s' },
@@ -170,7 +170,7 @@ export const sections: readonly Section[] = [
   },
   {
     title: 'Producing to one broker',
-    commands: { '': 'produce --peer redis,nats,kafka --seconds 2' },
+    commands: { '': 'produce --peer redis,nats,kafka' },
     rounds: 1,
     load:
       'Records of 100 bytes, 200 in each call, 32 calls in flight. The times of the calls are measured at half of the ' +
@@ -179,21 +179,21 @@ export const sections: readonly Section[] = [
   },
   {
     title: 'Producing to three brokers',
-    commands: { '': 'produce --replicas 3 --peer nats,kafka --seconds 2' },
+    commands: { '': 'produce --replicas 3 --peer nats,kafka' },
     rounds: 1,
     load: 'The same load. All three servers share the cores and the disk.',
     ...produced,
   },
   {
     title: 'One record at a time, three brokers',
-    commands: { '': 'produce --replicas 3 --inflight 1 --batch 1 --peer nats,kafka --seconds 2' },
+    commands: { '': 'produce --replicas 3 --inflight 1 --batch 1 --peer nats,kafka' },
     rounds: 1,
     load: 'The producer waits for each acknowledgement before it sends the next record.',
     ...produced,
   },
   {
     title: 'Consuming',
-    commands: { '': 'fetch --tls --seconds 2' },
+    commands: { '': 'fetch --tls' },
     rounds: 1,
     load: 'One consumer reads records of 1 KiB from the page cache, and checks each CRC.',
     columns: { mbPerSec: 'MB/s', cpuSecPerGb: "broker's CPU seconds per GB" },
@@ -206,7 +206,7 @@ export const sections: readonly Section[] = [
   },
   {
     title: 'Small calls',
-    commands: { '': 'rpc --tls --peer grpc --seconds 2' },
+    commands: { '': 'rpc --tls --peer grpc' },
     rounds: 1,
     load: 'Calls between two processes, 64 in flight on one connection. Nothing is stored.',
     columns: { callsPerSec: 'calls/s', cpuUsPerCall: "client's CPU µs per call" },

@@ -60,6 +60,7 @@ export async function closedLoop(
   const serverCpuUsPerCall = (serversUs() - serverUs) / Math.max(1, calls);
   isOver = true;
   await Promise.all(loops);
+  if (callsPerSec === 0) throw new Error(`no call ended within ${seconds} s: give more --seconds`);
   const p50us = latencies.percentile(50);
   return { callsPerSec, p50us, p99us: latencies.percentile(99), cpuUsPerCall, serverCpuUsPerCall };
 }
