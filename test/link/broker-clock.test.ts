@@ -6,7 +6,9 @@ const yearMs = 365 * 86_400_000;
 
 t.test("a client whose clock is wrong uses the broker's clock", (t) => {
   const runtime = new FixedRuntime();
-  const clock = new BrokerClock(runtime.clock);
+  // The runtime's monotonic time also advances with real time.
+  let monoMs = 0;
+  const clock = new BrokerClock({ ...runtime.clock, wallMs: () => runtime.wallMs, monotonicMs: () => monoMs });
   const started = clock.now();
   t.equal(clock.at(started), started.wallMs, 'no answer yet');
   clock.heard(0, started.monoMs);
@@ -16,8 +18,8 @@ t.test("a client whose clock is wrong uses the broker's clock", (t) => {
   t.equal(clock.at(started), started.wallMs, 'the clocks agree');
   t.notOk(clock.isDoubtful);
   const rightMs = runtime.wallMs;
-  runtime.pass(60_000);
-  runtime.wallMs += yearMs;
+  monoMs += 60_000;
+  runtime.wallMs += 60_000 + yearMs;
   t.ok(clock.isDoubtful);
   t.ok(Math.abs(clock.at(clock.now()) - rightMs - 60_000) < 1_000);
   t.ok(Math.abs(clock.delayFrom(clock.now()) - rightMs - 60_000) < 1_000);
