@@ -25,6 +25,8 @@ import {
 export const policyRules = 6;
 /** The version of the replay rules that `debounce`, `startWithinMs`, `runs.retryNow`, `apps.pause` and outboxes need. */
 export const timingRules = 16;
+/** The version of the replay rules that waking a suspended run needs. */
+export const resumptionRules = 19;
 /** The version of the replay rules that `afterAny` and the strategy 'failover-last' need. */
 export const gatewayRules = 18;
 

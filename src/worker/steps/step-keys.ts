@@ -1,5 +1,6 @@
-/** The idempotency keys of steps. */
+/** The idempotency keys of steps, and the names of the entries that users don't name. */
 import { uuidV5, uuidV8 } from '../../base/uuids.js';
+import { stepNameLengthMax } from '../../model/steps.js';
 import type { JournalStart } from './journal-link.js';
 
 /** The namespace of a run's keys. */
@@ -10,4 +11,20 @@ export function idempotencyBase({ shard, originRun, originMs }: JournalStart): s
 /** An HTTP worker gets the base and computes this itself, so it is a function that each UUID library has. */
 export function stepKey(start: JournalStart, name: string): string {
   return uuidV5(idempotencyBase(start), name);
+}
+
+/** The name in the journal of a run's wait for `signal` with this number, from 1: `paid`, `paid #2` and so on. */
+export function waitName(signal: string, number: number): string {
+  return number === 1 ? signal : fitted('', signal, ` #${number}`);
+}
+
+/** The name of the RESULT that stores the answer of `patched`. Its value is `true` or `false` in JSON, with any codec. */
+export function patchName(name: string): string {
+  return fitted('taskd.patched ', name, '');
+}
+
+/** Replaces a name that leaves no room for the additions by its hash. */
+function fitted(before: string, name: string, after: string): string {
+  const whole = before + name + after;
+  return whole.length <= stepNameLengthMax ? whole : before + uuidV8(name) + after;
 }

@@ -3,7 +3,7 @@
  * the rules change. Each Acquire record specifies which rules apply to the records after it. If you change what replay
  * does, add a number here. Describe the change in the comment on `Acquire.rules` in scheduler-records.proto.
  */
-import { timingRules } from '../../../model/policy.js';
+import { resumptionRules, timingRules } from '../../../model/policy.js';
 
 /** The rules of the first release. Also the default if an Acquire record doesn't specify `rules`. */
 export const replayRulesFirst = 1;
@@ -50,6 +50,8 @@ export const replayRulesTiming: number = timingRules;
 export const replayRulesTeam = 17;
 /** Adds leases that outlive their worker's process, and the external id of a job. */
 export const replayRulesGateway = 18;
+/** A suspended run remembers how far its attempt has come, and its worker can wake it. */
+export const replayRulesResumptions: number = resumptionRules;
 
 /** The newest rules that this program knows. */
-export const replayRulesNewest: number = replayRulesGateway;
+export const replayRulesNewest: number = replayRulesResumptions;
