@@ -72,6 +72,7 @@ export interface ReportFields {
   retryAfterMs: number;
   ranMs: number;
   knownEntries: number;
+  isReady: boolean;
   redoSteps: number[] | undefined;
 }
 
@@ -118,6 +119,7 @@ export const newReportFields = (): ReportFields => ({
   retryAfterMs: -1,
   ranMs: 0,
   knownEntries: 0,
+  isReady: false,
   redoSteps: undefined,
 });
 
@@ -185,7 +187,7 @@ export function readLeased(bytes: Uint8Array, into: LeasedFields): boolean {
 /** Decodes `bytes` and stores the fields in the given object. Returns false if the bytes are not a RunReport. */
 export function readReport(bytes: Uint8Array, into: ReportFields): boolean {
   into.run = into.token = into.outcome = into.ranMs = into.knownEntries = 0;
-  into.nonRetryable = into.workerStops = false;
+  into.nonRetryable = into.workerStops = into.isReady = false;
   into.retryAfterMs = -1;
   into.redoSteps = undefined;
   clear(into.result);
@@ -206,6 +208,7 @@ export function readReport(bytes: Uint8Array, into: ReportFields): boolean {
     else if (tag === 0x50) into.workerStops = reader.number() !== 0;
     else if (tag === 0x68) into.knownEntries = reader.number();
     else if (tag === 0x70) (into.redoSteps ??= []).push(reader.number());
+    else if (tag === 0x80) into.isReady = reader.number() !== 0;
     else reader.skip(tag);
   }
   return reader.isWhole;
@@ -257,9 +260,10 @@ export class HotWriter {
     workerStops = false,
     knownEntries = 0,
     redoSteps?: readonly number[],
+    isReady = false,
   ): Uint8Array {
     const fields = this.#fields;
-    const count = 11 + (redoSteps?.length ?? 0);
+    const count = 12 + (redoSteps?.length ?? 0);
     fields.begin(count * fieldBytesMax + result.length + textBytesMax(error) + textBytesMax(artifact));
     fields.number(0x08, run);
     fields.number(0x10, token);
@@ -273,6 +277,7 @@ export class HotWriter {
     fields.number(0x50, workerStops ? 1 : 0);
     fields.number(0x68, knownEntries);
     if (redoSteps !== undefined) for (const id of redoSteps) fields.optional(0x70, id);
+    fields.number(0x80, isReady ? 1 : 0);
     return fields.finish();
   }
 
@@ -298,6 +303,7 @@ export class HotWriter {
       report.workerStops ?? false,
       report.knownEntries ?? 0,
       report.redoSteps?.length ? report.redoSteps.slice(0, stepsMax) : undefined,
+      report.isReady ?? false,
     );
   }
 }

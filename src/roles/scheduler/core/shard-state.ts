@@ -14,6 +14,7 @@ import {
   replayRulesDecisions,
   replayRulesFirst,
   replayRulesPolicies,
+  replayRulesResumptions,
   replayRulesSteps,
   replayRulesTiming,
 } from './replay-rules.js';
@@ -233,6 +234,11 @@ export class ShardState {
   /** True if the replay rules in force include `replayRulesTiming`. */
   get hasTiming(): boolean {
     return this.rules >= replayRulesTiming;
+  }
+
+  /** True if the replay rules in force include `replayRulesResumptions`. */
+  get hasResumptions(): boolean {
+    return this.rules >= replayRulesResumptions;
   }
 
   /** True if the replay rules in force include `replayRulesDecisions`. */

@@ -239,7 +239,7 @@ export class RunMachine {
       this.#endLease(row);
       this.end(row, RunState.CANCELLED, record.offset, appendMs);
     } else if (fields.outcome === Outcome.OUTCOME_SUSPENDED && this.#state.hasSteps) {
-      this.#suspend(row, fields.knownEntries, record.offset, appendMs);
+      this.#suspend(row, fields, record.offset, appendMs);
     } else if (fields.outcome === Outcome.OUTCOME_ABANDONED) {
       if (fields.workerStops && this.#mayHandBack(row)) this.#handBack(row, appendMs);
       else {
@@ -434,10 +434,11 @@ export class RunMachine {
    * The run waits for its next entry, or is ready at once if there is nothing to wait for. If that happens too often
    * without a new entry, the lease counts as lost. So a worker that only ever suspends can't keep the run busy for ever.
    */
-  #suspend(row: number, knownEntries: number, offset: number, appendMs: number): void {
-    const { runs, journals } = this.#state;
+  #suspend(row: number, { knownEntries, isReady }: ReportFields, offset: number, appendMs: number): void {
+    const { runs, journals, hasResumptions } = this.#state;
     const journal = journals.ensure(row);
-    const mustWait = journal.waits !== undefined && knownEntries === journal.length;
+    if (hasResumptions) journal.saw(knownEntries);
+    const mustWait = journal.waits !== undefined && knownEntries === journal.length && !(isReady && hasResumptions);
     if (!mustWait && journal.idleSuspensions >= stopsMax) {
       runs.abandoned.set(row, runs.abandoned.get(row) + 1);
       this.#lose(row, offset, appendMs);

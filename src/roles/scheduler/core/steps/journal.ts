@@ -52,6 +52,8 @@ export class Journal {
   /** As in `JournalHead`. */
   originRun: number;
   originMs: number;
+  seenEntries: number | null = null;
+  busyMs = 0;
   /** The open waits by their id, oldest first. Undefined if there are none. */
   waits: SmallMap<Wait> | undefined;
   /** Oldest first. Undefined if it is empty. */
@@ -95,7 +97,16 @@ export class Journal {
   }
 
   head(isCancelled: boolean): taskd.JournalHead.$Properties {
-    return { length: this.length, originRun: this.originRun, originMs: this.originMs, isCancelled };
+    const { length, originRun, originMs, seenEntries, busyMs } = this;
+    const head: taskd.JournalHead.$Properties = { length, originRun, originMs, isCancelled };
+    if (seenEntries !== null) head.seenEntries = seenEntries;
+    if (busyMs > 0) head.busyMs = busyMs;
+    return head;
+  }
+
+  /** Call this when an execution suspends. One that was cut short may know fewer entries than an earlier one. */
+  saw(knownEntries: number): void {
+    this.seenEntries = Math.max(this.seenEntries ?? 0, Math.min(knownEntries, this.length));
   }
 
   at(index: number): Entry {
@@ -116,6 +127,7 @@ export class Journal {
       } else this.#numbers.push(entry.at, entry.closes, entry.appendMs);
     }
     for (const [id, place] of this.places ?? []) this.places!.set(id, keptBefore[place] ?? this.length);
+    if (this.seenEntries !== null) this.seenEntries = keptBefore[this.seenEntries] ?? this.length;
     if (this.waits?.size === 0) this.waits = undefined;
   }
 

@@ -32,6 +32,8 @@ export function savedJournal(journal: Journal): taskd.SavedJournal.$Properties {
     idleSuspensions,
     steps,
     bytes,
+    seenEntries: journal.seenEntries,
+    busyMs: journal.busyMs,
     stored: journal.stored ?? null,
     compensatesSinceMs: journal.compensatesSinceMs,
     redoSteps: journal.redoSteps ?? null,
@@ -70,6 +72,8 @@ export function restoreJournal(state: ShardState, saved: taskd.SavedJournal): vo
   journal.isSuspended = saved.isSuspended;
   journal.isResumed = saved.isResumed;
   journal.idleSuspensions = saved.idleSuspensions;
+  journal.seenEntries = saved.seenEntries ?? null;
+  journal.busyMs = saved.busyMs;
   journal.steps = saved.steps;
   journal.bytes = saved.bytes;
   if (journal.isResumed && state.runs.isWaiting(row)) keepPlaces(state, row);
