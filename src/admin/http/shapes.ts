@@ -109,6 +109,10 @@ export const singleSubmission: z.ZodType<SubmissionBody & { readonly byHand?: bo
   })
   .meta({ id: 'RunSubmission' });
 
+export const signalSubmission: z.ZodType<Omit<SubmissionBody, 'debounce'>> = submissionShape
+  .omit({ debounce: true })
+  .meta({ id: 'SignalSubmission' });
+
 export interface ChildBody extends Omit<SubmissionBody, 'idempotencyKey' | 'idempotencyMs' | 'debounce'> {
   readonly app?: string | undefined;
 }

@@ -2,8 +2,10 @@ import { ErrorCode, invalid, isTaskdError, notReady, TaskdError } from '../../ba
 import { checkOptions, type OptionNames, shown } from '../../base/options.js';
 import { runFromHistory } from '../../link/history-search.js';
 import { appFields, type Schedulers } from '../../link/schedulers.js';
+import { type Submission, submissionNames } from '../../model/job-definition.js';
 import { encodePayload, type Payload, type PayloadCodec, resultValue } from '../../model/payload.js';
 import { checkedText } from '../../model/policy.js';
+import type { Submitted } from '../../model/run.js';
 import { formatRunId, parseRunId } from '../../model/run-id.js';
 import { type PastAttempt, type RunStep, type RunTimeline, stepNameLengthMax } from '../../model/steps.js';
 import { needing } from '../../net/rpc/access.js';
@@ -21,12 +23,28 @@ export interface KeyedRun {
   readonly idempotencyKey: string;
 }
 
-export interface SignalOptions {
+// biome-ignore lint/suspicious/noExplicitAny: without a type argument, the options must fit a typed client too
+export interface SignalOptions<S = any> {
   /**
    * Of all signals to a run with this key, only the first is delivered. The others resolve and change nothing, even
    * shortly after the run has ended. At most 256 bytes.
    */
   readonly idempotencyKey?: string | undefined;
+  /**
+   * Submits this run first, if no run has the key. The run must be named by `{ app, idempotencyKey }`. A later
+   * submission with that key gives the same run, and its arguments are ignored. Takes the settings of `runs.submit`,
+   * except `debounce`. The run may start before the signal is stored. If the call fails, the run may exist without the
+   * signal: repeat the call.
+   */
+  readonly submit?: S | undefined;
+}
+
+type Submit = (app: string, submission: Submission) => Promise<Submitted>;
+
+interface Signal {
+  readonly name: string;
+  readonly value: Uint8Array;
+  readonly idempotencyKey: string;
 }
 
 /** A step whose value is not decoded. @internal */
@@ -45,7 +63,8 @@ export interface StoredTimeline extends Omit<RunTimeline, 'steps'> {
 
 const noBytes = new Uint8Array(0);
 const keyedRunNames: OptionNames<KeyedRun> = { app: true, idempotencyKey: true };
-const signalNames: OptionNames<SignalOptions> = { idempotencyKey: true };
+const signalNames: OptionNames<SignalOptions> = { idempotencyKey: true, submit: true };
+const { debounce: _debounce, ...submitNames } = submissionNames;
 /** The first version of the replay rules that has signals. */
 const signalRules = 15;
 /** An index beyond the end of any journal. A request for it reads nothing from the log. */
@@ -77,16 +96,45 @@ export class RunSteps {
     this.#codec = codec;
   }
 
-  async signal(target: string | KeyedRun, name: string, given: Payload, options: SignalOptions): Promise<void> {
+  async signal(
+    target: string | KeyedRun,
+    name: string,
+    given: Payload,
+    options: SignalOptions<Submission>,
+    submit: Submit,
+  ): Promise<void> {
     if (typeof name !== 'string' || name === '' || name.length > stepNameLengthMax) {
       throw invalid(`the signal's name is ${shown(name)}: give a text of 1 to ${stepNameLengthMax} characters`);
     }
     checkOptions(options, 'runs.signal', signalNames);
     const { idempotencyKey = '' } = options;
     if (options.idempotencyKey !== undefined) checkedText(idempotencyKey, "the signal's idempotency key");
-    const payload: { arguments: Uint8Array; argumentsArtifact?: string } = {
-      arguments: encodePayload(given, `the contents of signal ${shown(name)}`, this.#codec),
-    };
+    const value = encodePayload(given, `the contents of signal ${shown(name)}`, this.#codec);
+    const signal = { name, value, idempotencyKey };
+    if (options.submit === undefined) return this.#send(target, signal);
+    if (typeof target !== 'object' || target === null) {
+      throw invalid('submit needs the key of the run: give { app, idempotencyKey } instead of its id');
+    }
+    const submission = keyedSubmission(target, options.submit);
+    return this.#schedulers.command(this.#submitAndSend(() => submit(target.app, submission), signal));
+  }
+
+  async #submitAndSend(submit: () => Promise<Submitted>, signal: Signal): Promise<void> {
+    for (let run = await submit(); ; ) {
+      try {
+        return await this.#send(run.id, signal);
+      } catch (error) {
+        if (!run.isDuplicate || !isTaskdError(error, ErrorCode.CONFLICT, ErrorCode.NOT_FOUND)) throw error;
+        // The run that had the key has ended. If that has freed the key, the signal goes to a new run.
+        const ended = run.id;
+        run = await submit();
+        if (run.id === ended) throw error;
+      }
+    }
+  }
+
+  async #send(target: string | KeyedRun, { name, value: bytes, idempotencyKey }: Signal): Promise<void> {
+    const payload: { arguments: Uint8Array; argumentsArtifact?: string } = { arguments: bytes };
     const storing = this.#schedulers.current(async () => {
       const id =
         typeof target === 'object' && target !== null ? await needing('submit', this.#withKey(target)) : target;
@@ -149,9 +197,8 @@ export class RunSteps {
   }
 
   async #withKey(target: KeyedRun): Promise<string> {
-    checkOptions(target, 'the run of a signal', keyedRunNames);
+    checkKeyedRun(target);
     const { app: appName, idempotencyKey } = target;
-    checkedText(idempotencyKey, "the run's idempotency key");
     const app = await this.#schedulers.app(appName, false);
     try {
       const { run } = await this.#schedulers.ask(app.shard, findRun, { ...appFields(app), idempotencyKey });
@@ -203,6 +250,22 @@ export class RunSteps {
     const load = async () => (artifact === undefined ? { bytes } : this.#payloads.load(outcome!.app || app, artifact));
     return { ...step, bytes, artifact, load };
   }
+}
+
+function checkKeyedRun(target: KeyedRun): void {
+  checkOptions(target, 'the run of a signal', keyedRunNames);
+  checkedText(target.idempotencyKey, "the run's idempotency key");
+}
+
+function keyedSubmission(target: KeyedRun, submission: Submission): Submission {
+  checkKeyedRun(target);
+  checkOptions(submission, 'the submission of a signal', submitNames, { debounce: 'the key already names one run' });
+  const { idempotencyKey = target.idempotencyKey } = submission;
+  if (idempotencyKey !== target.idempotencyKey) {
+    const problem = `submit.idempotencyKey is ${shown(idempotencyKey)}, but the signal is for ${shown(target.idempotencyKey)}`;
+    throw invalid(`${problem}: leave it out`);
+  }
+  return { ...submission, idempotencyKey };
 }
 
 function pastAttemptOf({ attempt, startedMs, endedMs, retryMs, isLost, error }: taskd.PastAttempt): PastAttempt {

@@ -627,12 +627,18 @@ export class Runs<T extends TaskMap<T> = AnyTasks> {
   /**
    * Sends a signal to a run, for its `waitFor`. Resolves once the signal is on disk and accepted. The oldest open wait
    * for `name` takes it. If there is none, the signal stays in the run's inbox until a wait begins. A dead letter keeps
-   * signals for its replay, and after a replay, signals to its id reach the new run.
+   * signals for its replay, and after a replay, signals to its id reach the new run. With `submit`, the run is created
+   * if no run has the key.
    *
    * Rejects with NOT_FOUND if the run is unknown, with CONFLICT if it has ended, and with QUOTA if its inbox is full.
    */
-  signal(run: string | KeyedRun, name: string, value?: Payload, options: SignalOptions = {}): Promise<void> {
-    return this.#steps.signal(run, name, value, options);
+  signal(
+    run: string | KeyedRun,
+    name: string,
+    value?: Payload,
+    options: SignalOptions<SubmissionFor<T, ProcessorName<T>>> = {},
+  ): Promise<void> {
+    return this.#steps.signal(run, name, value, options, (app, submission) => this.submit(app, submission as never));
   }
 
   /**

@@ -2,12 +2,12 @@ import { z } from 'zod';
 import { stepsMax } from '../../../model/steps.js';
 import { jsonText } from '../../../text/json.js';
 import { isoInstant } from '../../../text/shown-instants.js';
-import type { ControlClient } from '../../operations/control-client.js';
 import { stepHeadJson, stepJson, stepOutcome } from '../../operations/steps.js';
 import { instant } from '../instant-shape.js';
 import { namedObject } from '../named-shapes.js';
-import { given, type Route, route } from '../route.js';
-import { payload, stepKind, stepState } from '../shapes.js';
+import { type ApiCall, given, type Route, route } from '../route.js';
+import { payload, signalSubmission, stepKind, stepState } from '../shapes.js';
+import { submissionOf } from '../submissions.js';
 import { jsonBytes } from '../work-body.js';
 
 /** A page ends once its steps total at least this many characters. */
@@ -40,14 +40,23 @@ const signal = namedObject('Signal', {
   name: text.describe("The name of the signal, as in the processor's waitFor"),
   value: z.unknown().optional().describe('Any JSON value'),
   idempotencyKey: text.optional().describe('Of several signals to a run with this key, only the first takes effect'),
+  submit: signalSubmission
+    .optional()
+    .describe('Only if the path names the run by its key: submitted first, if no run has that key'),
 });
 
 async function send(
-  client: ControlClient,
+  { client, body, traceparent }: ApiCall<unknown, z.infer<typeof signal>>,
   run: string | { app: string; idempotencyKey: string },
-  { name, value, idempotencyKey }: z.infer<typeof signal>,
 ): Promise<void> {
-  await client.runs.signal(run, name, value === undefined ? undefined : jsonBytes(value), given({ idempotencyKey }));
+  const { name, value, idempotencyKey } = body;
+  const submit = body.submit && submissionOf(body.submit, traceparent);
+  await client.runs.signal(
+    run,
+    name,
+    value === undefined ? undefined : jsonBytes(value),
+    given({ idempotencyKey, submit }),
+  );
 }
 
 export const stepRoutes: readonly Route[] = [
@@ -59,16 +68,16 @@ export const stepRoutes: readonly Route[] = [
       "Send a signal to a run. It is on disk when the answer arrives, and is kept until the run's waitFor takes it.",
     body: signal,
     status: 204,
-    handle: ({ client, path, body }) => send(client, path['id']!, body),
+    handle: (call) => send(call, call.path['id']!),
   }),
   route({
     method: 'POST',
     path: '/apps/{app}/idempotency-keys/{key}/signals',
     id: 'signalRunWithKey',
-    summary: 'Send a signal to the run that has an idempotency key.',
+    summary: 'Send a signal to the run that has an idempotency key. With "submit", create the run if there is none.',
     body: signal,
     status: 204,
-    handle: ({ client, path, body }) => send(client, { app: path['app']!, idempotencyKey: path['key']! }, body),
+    handle: (call) => send(call, { app: call.path['app']!, idempotencyKey: call.path['key']! }),
   }),
   route({
     method: 'GET',

@@ -9,7 +9,7 @@ import { parseArguments } from '../../../text/json.js';
 import { type Column, cut } from '../../../text/output.js';
 import { counted, duration, parseRunId } from '../../../text/quantities.js';
 import { distance, pastDistance } from '../../../text/shown-instants.js';
-import { appName } from '../new-names.js';
+import { appName, processorName } from '../new-names.js';
 import { runIdArgument } from './runs.js';
 import type { WithSession } from './session.js';
 
@@ -17,6 +17,8 @@ interface SignalFlags {
   readonly app?: string;
   readonly idempotencyKey?: string;
   readonly signalKey?: string;
+  readonly submit?: string;
+  readonly args?: Uint8Array;
 }
 
 /** Maximum number of signal names in the note on a run's inbox. */
@@ -58,6 +60,8 @@ Examples:
     .option('--app <name>', 'with --idempotency-key: the app of the run')
     .option('--idempotency-key <key>', 'the run that has this key, instead of an id', parseKey)
     .option('--signal-key <key>', 'of several signals to a run with this key, only the first takes effect', parseKey)
+    .option('--submit <processor>', 'if no run has the --idempotency-key, first submit one for this processor')
+    .option('--args <json>', 'with --submit: the arguments of the run, as JSON or @FILE', parseArguments)
     .addHelpText(
       'after',
       `
@@ -65,11 +69,12 @@ Examples:
   taskctl runs signal 3:1742 approved
   taskctl runs signal 3:1742 packed '{"box":7}'
   taskctl runs signal --app shop --idempotency-key order-17 packed @box.json --signal-key event-5
+  taskctl runs signal --app shop --idempotency-key order-18 paid --submit order --args '{"id":18}'
 
 If the run doesn't wait for the signal yet, it is kept in the run's inbox.`,
     )
     .action(() => {
-      const { app, idempotencyKey, signalKey } = signal.opts<SignalFlags>();
+      const { app, idempotencyKey, signalKey, submit, args } = signal.opts<SignalFlags>();
       const [name, text, ...surplus] = signal.args.slice(app === undefined ? 1 : 0);
       if ((app === undefined) !== (idempotencyKey === undefined) || name === undefined || surplus.length > 0) {
         return signal.error('error: give either ID NAME [VALUE], or --app, --idempotency-key and NAME [VALUE]');
@@ -78,15 +83,34 @@ If the run doesn't wait for the signal yet, it is kept in the run's inbox.`,
       if (id === undefined && /^\d+:\d+$/.test(name)) {
         return signal.error('error: give either the id of a run, or --app and --idempotency-key');
       }
+      if (args !== undefined && submit === undefined) return signal.error('error: --args needs --submit');
+      if (submit !== undefined && id !== undefined) {
+        return signal.error('error: --submit needs --app and --idempotency-key instead of an id');
+      }
       const value = text === undefined ? undefined : parsed('the value', text, parseArguments);
       return withSession(async ({ client, output }) => {
         const target = id ?? { app: await appName(client, app!), idempotencyKey: idempotencyKey! };
-        await client.runs.signal(target, name, value, signalKey === undefined ? {} : { idempotencyKey: signalKey });
+        const processor = submit === undefined ? undefined : await processorName(client, app!, submit);
+        await client.runs.signal(target, name, value, {
+          idempotencyKey: signalKey,
+          submit: processor === undefined ? undefined : { processor, arguments: args },
+        });
+        const doubt = doubtAbout(name, value !== undefined);
+        if (doubt !== undefined) output.note(`the signal's name ${JSON.stringify(name)} ${doubt}`);
         const run = id === undefined ? `the run with the key "${idempotencyKey}"` : `run ${id}`;
         output.done(`the signal "${name}" is stored for ${run}`, { ...(id ? { id } : { app, idempotencyKey }), name });
         return undefined;
       });
     });
+}
+
+/** Says why the name of a signal is probably a mistake. Any name is valid, so the signal is still sent. */
+function doubtAbout(name: string, hasValue: boolean): string | undefined {
+  if (name !== name.trim()) {
+    return `has spaces around it, so a wait for ${JSON.stringify(name.trim())} won't take it: send it again without them`;
+  }
+  const isValue = /^[{["'@]/.test(name) || (!hasValue && /^(true|false|null|-|-?\d+(\.\d+)?)$/.test(name));
+  return isValue ? 'looks like a value: if it is one, send it again, with the name before the value' : undefined;
 }
 
 /** Parses an argument whose position depends on the flags. An error names it as `what`. */

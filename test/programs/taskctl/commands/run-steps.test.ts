@@ -89,3 +89,18 @@ t.test('a dead letter is replayed from a step', (t) =>
     t.strictSame(done, ['one', 'two', 'two']);
   }),
 );
+
+t.test('a signal can submit its run, and an odd name is sent with a warning', (t) =>
+  onStage(async (stage) => {
+    const signal = (rest: string) => taskctl(stage, `runs signal --app a --idempotency-key k ${rest}`);
+    t.match(await signal('paid --submit order --args 7'), { code: 0, err: /^$/ });
+    t.match(await stage.client.runs.withKey('a', 'k'), { processor: 'order' });
+    t.match(await signal('paid --args 7'), { code: 2, err: /--args needs --submit/ });
+    t.match(await taskctl(stage, 'runs signal 1:2 paid --submit order'), { code: 2, err: /--submit needs --app/ });
+    for (const name of ['{"box":7}', '{box:7}', '[1]', '"yes"', 'true', '4.5', '@box.json', '-']) {
+      t.match(await signal(name), { code: 0, err: /looks like a value/ }, name);
+    }
+    t.match(await signal('paid\r 1'), { code: 0, err: /spaces around it/ });
+    for (const rest of ['2fa', 'nullify', '17 true']) t.match(await signal(rest), { code: 0, err: /^$/ }, rest);
+  }),
+);
