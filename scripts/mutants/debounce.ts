@@ -31,6 +31,18 @@ export const debounceMutants: MutantList = {
       edits: [['roles/scheduler/core/runs/run-machine.js', 'this.debouncer.ended(', 'this.#state.debounces.ended(']],
     },
     {
+      name: 'a new successor replaces a run that waits for a retry',
+      edits: [[debouncer, 'this.replaceOutdated(row, this.#state.runs.id.get(row), appendMs);', '']],
+    },
+    {
+      name: 'a run that fails is replaced by its successor',
+      edits: [['roles/scheduler/core/runs/run-machine.js', 'this.debouncer.replaceOutdated(', 'void (']],
+    },
+    {
+      name: 'a run with stored steps is not replaced',
+      edits: [[debounces, ' && !this.#journals.hasEntries(first)', '']],
+    },
+    {
       name: 'a busy key runs by its maximum delay',
       edits: [[debouncer, 'Math.min(delayMs, debounced.leftMs)', 'delayMs']],
     },

@@ -110,7 +110,8 @@ export interface Submission extends Work {
    * Merges the submissions with one key into one run, which starts when the key has been quiet. Until a worker gets the
    * run, a submission replaces its arguments and returns its id; the last one that is stored wins. The run keeps the
    * other settings of its first submission. After that, the next submission creates one successor, which starts only
-   * when the run has ended, also if the run waits for a retry or in its steps.
+   * when the run has ended. A run that has a successor is cancelled instead of waiting for a retry, unless it has
+   * stored steps.
    *
    * A submission whose `idempotencyKey` is known changes nothing. Cancelling a run drops all submissions merged into
    * it. A dead letter can't be replayed if its key has a newer run, unless that run was cancelled. One client stores its

@@ -136,3 +136,33 @@ t.test('settings that contradict debounce are refused by name', (t) =>
     t.match((await client.runs.result(id)).error, /debounce.*runs.submit in a step/);
   }),
 );
+
+for (const [when, afterMs] of [
+  ['before', 2_000],
+  ['after', 20_000],
+] as const) {
+  t.test(`a successor that is submitted ${when} a failure replaces the run instead of its retry`, (t) =>
+    onStage(async ({ client, worker, elapse, outage }) => {
+      const seen: string[] = [];
+      await worker({
+        async p(value: string) {
+          seen.push(value);
+          await elapse(5_000);
+          if (value === 'wrong') throw new Error('not accepted');
+        },
+      });
+      const settings = { key: 'c', concurrency: 1, retry: { delaysMs: [600_000] } };
+      const first = await client.runs.submit('a', { ...update('wrong'), ...settings });
+      const awaited = client.runs.result(first.id, 60_000);
+      await elapse(afterMs);
+      const second = await client.runs.submit('a', { ...update('right'), ...settings });
+      const replaced = { state: 'CANCELLED', attempt: 1, error: /^replaced by a newer run with its debounce key/ };
+      t.match(await awaited, replaced);
+      t.match(await client.runs.result(second.id, 10_000), { state: 'SUCCEEDED', attempt: 1 });
+      await outage(700_000);
+      await elapse(30_000);
+      t.match(await client.runs.get(first.id), replaced);
+      t.same(seen, ['wrong', 'right']);
+    }),
+  );
+}

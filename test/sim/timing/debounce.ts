@@ -8,7 +8,7 @@ import type { Feature, Stage } from './feature.js';
 
 const delayMs = 300;
 const maxDelayMs = 900;
-const fates = ['is retried', 'is retried', 'sleeps', 'dies'] as const;
+const fates = ['is retried', 'is retried', 'fails after a step', 'sleeps', 'dies'] as const;
 
 interface Update {
   readonly key: string;
@@ -30,19 +30,24 @@ interface Key {
 
 const offsetOf = (id: string): number => Number(id.split(':')[1]);
 const isLive = ({ state }: Run): boolean => !finalStates.has(state);
+const isReplaced = ({ error }: Run): boolean => error.startsWith('replaced by');
 
 /**
  * Updates a few keys, each in order. Checks that every run executes with its last acknowledged update, that the runs of a
- * key execute one after the other, that a key never has two runs waiting, and that a busy key runs by `maxDelayMs`.
+ * key execute one after the other, that a key never has two runs waiting, and that a busy key runs by `maxDelayMs`. A
+ * successor must replace a run that waits for a retry, unless that run has stored steps.
  */
 export class Debouncing implements Feature {
   readonly app = 'debounce';
-  readonly counts = { 'merged updates': 0, successors: 0, 'runs at maxDelayMs': 0 };
+  readonly counts = { 'merged updates': 0, successors: 0, 'replaced runs': 0, 'runs at maxDelayMs': 0 };
   readonly #stage: Stage;
   readonly #keys: Key[] = ['a', 'b', 'busy'].map((name) => ({ name, updates: 0, promised: new Map(), starts: [] }));
   /** The update with which each run has started. */
   readonly #started = new Map<string, number>();
   readonly #cancelled = new Set<string>();
+  /** The runs that may have stored a step, and those that have. */
+  readonly #beganSteps = new Set<string>();
+  readonly #storedSteps = new Set<string>();
 
   constructor(stage: Stage) {
     this.#stage = stage;
@@ -107,17 +112,30 @@ export class Debouncing implements Feature {
     this.#started.set(runId, update.number);
     this.#stage.promised(false);
     await elapse(clock, update.workMs);
+    const failsAfterStep = update.fate === 'fails after a step';
+    if (failsAfterStep || update.fate === 'sleeps') this.#beganSteps.add(runId);
+    if (failsAfterStep) {
+      await context.step('half', () => 1);
+      this.#storedSteps.add(runId);
+    }
     if (update.fate === 'sleeps') await context.sleep('nap', 800);
     if (update.fate === 'dies') throw new NonRetryable('dies');
-    if (update.fate === 'is retried' && attempt === 1) throw new Error('fails once');
+    if ((failsAfterStep || update.fate === 'is retried') && attempt === 1) throw new Error('fails once');
   }
 
   async awaited(client: TaskdClient): Promise<string> {
     const runs = await this.#list(client);
     const live = runs.find(isLive);
     if (live !== undefined) return `run ${live.id}, which is ${live.state} (${live.waitsFor})`;
-    const lost = new Set(runs.filter((run) => run.state === 'DEAD' && run.lost > 0).map(({ id }) => id));
+    const lost = new Set(
+      runs.filter((run) => (run.state === 'DEAD' || isReplaced(run)) && run.lost > 0).map(({ id }) => id),
+    );
+    const replaced = new Set(runs.filter(isReplaced).map(({ id }) => id));
+    this.counts['replaced runs'] = replaced.size;
+    for (const id of replaced)
+      if (this.#storedSteps.has(id)) this.#fail(`run ${id} was replaced after it had stored a step`);
     for (const { name, promised } of this.#keys) {
+      if (replaced.has([...promised.keys()].at(-1)!)) this.#fail(`the last run of ${name} was replaced`);
       for (const [id, number] of promised) {
         const ran = this.#started.get(id);
         const isExcused = ran === undefined && (this.#cancelled.has(id) || lost.has(id));
@@ -134,6 +152,9 @@ export class Debouncing implements Feature {
       const live = runs.filter((run) => promised.has(run.id) && isLive(run));
       const waiting = live.filter(({ startedMs }) => !startedMs);
       if (live.length === 2) this.counts.successors++;
+      const retried = live.find(({ id, state }) => state === 'RETRY_WAIT' && !this.#beganSteps.has(id));
+      if (live.length === 2 && retried !== undefined)
+        this.#fail(`a successor waits for the retry of run ${retried.id}`);
       if (live.length > 2 || waiting.length > 1) this.#fail(`the key ${name} has the runs ${live.map(({ id }) => id)}`);
       for (const { id, dueMs, createdMs } of waiting)
         if (dueMs - createdMs > maxDelayMs) this.#fail(`run ${id} is due only after ${dueMs - createdMs} ms`);

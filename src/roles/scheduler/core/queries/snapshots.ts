@@ -33,6 +33,8 @@ export interface RunSnapshot {
    * and that record contains the dead letter's run id.
    */
   readonly isReplay: boolean;
+  /** A debounced successor has cancelled the run. */
+  readonly isReplaced: boolean;
   /** Offset of the record that contains the arguments. `argumentsOf` extracts them. */
   readonly argumentsAt: number;
   /**

@@ -500,6 +500,7 @@ export class Views {
       token: runs.isLeased(row) ? runs.lease.get(row) : -1,
       priority: runs.priority.get(row),
       isReplay: runs.hasFlag(row, Flag.IS_REPLAY),
+      isReplaced: runs.hasTrait(row, Trait.REPLACED) && runs.job.get(row) === 0,
       argumentsAt: runs.argumentsAt(row),
       causeAt: runs.cause.get(row),
       waitsFor: isLive ? waitsFor(this.#state, this.#owner, row) : '',

@@ -1,24 +1,30 @@
 import { taskd } from '../../../../net/wire/generated/messages.js';
+import { replayRulesResumptions } from '../replay-rules.js';
 import type { ShardState } from '../shard-state.js';
-import { Mark } from './run-table.js';
+import { Mark, Trait } from './run-table.js';
 import type { RunWaiting } from './run-waiting.js';
 
 const { RunState } = taskd;
+
+type Cancel = (run: number, offset: number, appendMs: number) => void;
 
 /** Sets the waits of debounced runs, and applies their updates. See debounces.ts. */
 export class Debouncer {
   readonly #state: ShardState;
   readonly #waiting: RunWaiting;
+  readonly #cancel: Cancel;
 
-  constructor(state: ShardState, waiting: RunWaiting) {
+  constructor(state: ShardState, waiting: RunWaiting, cancel: Cancel) {
     this.#state = state;
     this.#waiting = waiting;
+    this.#cancel = cancel;
   }
 
   /** Gives a new run its key, and begins its wait. */
   begin(row: number, scope: string, { delayMs, maxDelayMs }: taskd.Debounce, appendMs: number): void {
     this.#state.debounces.add(row, { scope, sinceMs: appendMs, leftMs: maxDelayMs ?? Number.POSITIVE_INFINITY });
     this.#waiting.waitFor(row, RunState.SCHEDULED, delayMs, appendMs);
+    this.replaceOutdated(row, this.#state.runs.id.get(row), appendMs);
   }
 
   /** Gives an open run the arguments of the RunSubmit at `offset`, and begins its wait again. */
@@ -46,6 +52,16 @@ export class Debouncer {
       queues.release(queue.index);
     }
     this.#wait(row, waitMs, appendMs);
+    this.replaceOutdated(row, offset, appendMs);
+  }
+
+  /** Call this when the record at `offset` has submitted or updated the run, or has made it wait for a retry. */
+  replaceOutdated(row: number, offset: number, appendMs: number): void {
+    const { runs, debounces, rules } = this.#state;
+    const outdated = rules >= replayRulesResumptions ? debounces.outdated(row) : 0;
+    if (outdated === 0) return;
+    runs.setTrait(outdated, Trait.REPLACED);
+    this.#cancel(runs.id.get(outdated), offset, appendMs);
   }
 
   /** Call this when a run has ended. Its successor then waits only for the rest of its own delay. */

@@ -6,6 +6,9 @@
  * Otherwise it creates a run. Only the order of the log decides this. A dispatch takes the arguments when its RunLeased
  * is replayed, so it includes an update that the owner hadn't seen when it decided on the lease.
  *
+ * A successor *replaces* a run that only waits for a retry and has no stored steps: that run is cancelled, because its
+ * arguments are outdated. A run with steps must finish, or its work would stay half done.
+ *
  * A newer run of a key *supersedes* the key's older dead letters, unless it was cancelled. They can't be replayed, because
  * their arguments would overwrite newer ones.
  */
@@ -83,6 +86,17 @@ export class Debounces {
     const first = scope === undefined ? undefined : this.#lines.get(scope)?.[0];
     // Only a repair of the log can leave a successor that isn't open.
     return first === undefined || first === row || !this.isOpen(row) ? 0 : first;
+  }
+
+  /** Returns the row of the run that a successor replaces, among the runs with the key of `row`, or 0. */
+  outdated(row: number): number {
+    const scope = this.of(row)?.scope;
+    const line = scope === undefined ? undefined : this.#lines.get(scope);
+    if (line === undefined || line.length < 2) return 0;
+    const runs = this.#runs;
+    const first = line[0]!;
+    const awaitsRetry = runs.isWaiting(first) && runs.attempts.get(first) + runs.lost.get(first) > 0;
+    return awaitsRetry && !this.#journals.hasEntries(first) && !this.#journals.isResumed(first) ? first : 0;
   }
 
   /** Add the runs of a key in the order of their ids. */

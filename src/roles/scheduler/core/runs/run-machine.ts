@@ -10,6 +10,7 @@
  *                                      └ failed or lost for the last time ─▶ DEAD ─RunReplay─▶ a new run
  *                                        timed out for the last time ─▶ TIMED_OUT ─RunReplay─▶ a new run
  * waiting ─RunCancel─▶ CANCELLED
+ * waiting for a retry ─it has a debounced successor─▶ CANCELLED (see debounces.ts)
  * waiting, or leased but not begun ─RunExpired─▶ TIMED_OUT (see start-deadlines.ts)
  * waiting ─PartOrphaned─▶ READY for another worker, or DEAD
  * CANCELLING by RunCancel ─the lease ends─▶ CANCELLED, or SUCCEEDED if the attempt succeeded after all
@@ -75,7 +76,9 @@ export class RunMachine {
     this.steps = new StepMachine(state, this.waiting);
     this.children = new Children(state, this.steps, (run, offset, appendMs) => this.cancelled(run, offset, appendMs));
     this.#turns = this.waiting.turns;
-    this.debouncer = new Debouncer(state, this.waiting);
+    this.debouncer = new Debouncer(state, this.waiting, (run, offset, appendMs) =>
+      this.cancelled(run, offset, appendMs),
+    );
   }
 
   refused(run: number, offset: number, appendMs: number): boolean {
@@ -513,6 +516,7 @@ export class RunMachine {
     if (waitMs > 0) this.#state.gates.release(row);
     this.waiting.waitFor(row, RunState.RETRY_WAIT, waitMs, appendMs);
     this.waiting.scheduleNext(next);
+    this.debouncer.replaceOutdated(row, this.#state.runs.cause.get(row), appendMs);
   }
 
   #lose(row: number, offset: number, appendMs: number): void {

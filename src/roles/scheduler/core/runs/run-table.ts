@@ -42,6 +42,8 @@ export const Trait = {
   DETACHED: 16,
   /** A backfill or a replay has held up the run, so the next fire doesn't cancel it. See cancel-previous.ts. */
   DELAYED: 32,
+  /** The same bit, for a run without a job: its successor has replaced it. See debounces.ts. */
+  REPLACED: 32,
   /** The run was cancelled, and is executed again to undo its steps. See steps/compensations.ts. */
   COMPENSATES: 64,
   /** The run has had a final cancel, so it doesn't compensate when its lease has ended. */

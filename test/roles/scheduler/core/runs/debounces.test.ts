@@ -1,5 +1,5 @@
 import type { taskd } from '../../../../../src/net/wire/generated/messages.js';
-import { replayRulesSteps } from '../../../../../src/roles/scheduler/core/replay-rules.js';
+import { replayRulesGateway, replayRulesSteps } from '../../../../../src/roles/scheduler/core/replay-rules.js';
 import { ShardCore } from '../../../../../src/roles/scheduler/core/shard-core.js';
 import { BatchClass } from '../../../../../src/storage/batch/header.js';
 import t from '../../../../support/tap.js';
@@ -147,4 +147,43 @@ t.test('an invalid update is refused, and changes nothing', async (t) => {
 t.test('under older rules, the field means nothing', async (t) => {
   const h = owned(replayRulesSteps);
   t.same([h.state(h.client(update())), h.state(h.client(update()))], [RunState.READY, RunState.READY]);
+});
+
+/** Returns a run whose first attempt has failed, and whose retry is due in 100 ms. */
+function failedOnce(h: Harness): number {
+  h.worker();
+  h.client(update());
+  h.pass(100);
+  const { run, token } = h.dispatch();
+  h.append([encode.report({ run, token, outcome: Outcome.OUTCOME_FAILED, retryAfterMs: 100 })], BatchClass.WORKER);
+  h.settle();
+  return run;
+}
+
+t.test('a successor replaces a run whose retry is about to be leased, and a checkpoint knows it', async (t) => {
+  const h = owned();
+  const run = failedOnce(h);
+  const lease = decidedLease(h);
+  t.equal(lease.length, 1);
+  const successor = h.append([update()], BatchClass.CLIENT);
+  h.append(lease, BatchClass.OWNER);
+  h.pass(99);
+  t.same(h.take('dispatch'), []);
+  h.pass(1);
+  t.match(h.dispatch(), { run: successor });
+  t.equal(canonical(h.replica()), canonical(h.core));
+  const loaded = new ShardCore(h.nowMs, { planner: everyPlanner });
+  loaded.checkpoints.load(Buffer.concat(h.core.checkpoints.save()), h.nowMs);
+  t.match(loaded.views.run(run), { state: RunState.CANCELLED, isReplaced: true });
+});
+
+t.test('a refused submission replaces no run, and none does under older rules', async (t) => {
+  for (const [h, next] of [
+    [owned(), update({ priority: 99 })],
+    [owned(replayRulesGateway), update()],
+  ] as const) {
+    const run = failedOnce(h);
+    h.client(next);
+    t.equal(h.state(run), RunState.RETRY_WAIT);
+  }
 });
