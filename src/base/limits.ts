@@ -167,3 +167,6 @@ export const appShardsMax = 16;
  * shorter, so that the caller gets taskd's error instead of the proxy's.
  */
 export const httpDeliveryTimeoutMs = 25_000;
+
+/** Maximum number of characters in the JSON of an error's fields and causes. */
+export const errorCopyLengthMax = 8_192;

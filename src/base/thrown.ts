@@ -1,9 +1,12 @@
 /** Formats thrown values. */
 import { inspect } from 'node:util';
+import { isError, isPlain, withoutCredentials } from './credentials.js';
 
 const causesMax = 5;
 const errorsMax = 5;
 const keysMax = 50;
+const itemsMax = 20;
+const depthMax = 3;
 const own: ReadonlySet<string> = new Set(['name', 'message', 'stack', 'cause']);
 
 /** The errors with which user code decides about a retry. */
@@ -32,7 +35,7 @@ export function thrownMessage(thrown: unknown): string {
 /**
  * Returns a thrown value as text of at most `lengthMax` characters. An error is shown as Node.js prints it: message,
  * stack, fields, causes, and the errors of an `AggregateError`. If that is too long, the stacks are shortened. If it is
- * still too long, they are omitted. Accepts any value and never throws.
+ * still too long, they are omitted. Credentials in fields are left out. Accepts any value and never throws.
  */
 export function describeThrown(thrown: unknown, lengthMax: number, framesMax = 10): string {
   let text = '';
@@ -79,11 +82,6 @@ function describeError(error: Error, frames: number, lengthMax: number, seen: Se
   return lines.join('\n');
 }
 
-/** Also true for errors from another realm (`node:vm`), for which `instanceof Error` is false. */
-function isError(value: unknown): value is Error {
-  return value instanceof Error || Object.prototype.toString.call(value) === '[object Error]';
-}
-
 function textOf(error: Error, key: 'name' | 'message' | 'stack'): string {
   const value = fieldOf(error, key);
   return typeof value === 'string' ? value : '';
@@ -101,12 +99,31 @@ function fieldOf(value: object, key: string): unknown {
 function shown(value: unknown, lengthMax: number): string {
   const isLarge = typeof value === 'object' && value !== null && !Array.isArray(value) && isPlain(value);
   const part = isLarge ? pick(value, Object.keys(value)) : value;
-  return inspect(part, { depth: 3, maxArrayLength: 20, maxStringLength: lengthMax, breakLength: 120 });
+  return inspect(redacted('', part, []), {
+    depth: depthMax,
+    maxArrayLength: itemsMax,
+    maxStringLength: lengthMax,
+    breakLength: 120,
+  });
 }
 
-function isPlain(value: object): boolean {
-  const prototype: unknown = Object.getPrototypeOf(value);
-  return prototype === Object.prototype || prototype === null;
+/** Returns `given` itself if none of its fields that `shown` prints has credentials. Otherwise returns a plain copy. */
+function redacted(key: string, given: unknown, parents: readonly unknown[]): unknown {
+  try {
+    const value = withoutCredentials(key, given);
+    if (typeof value !== 'object' || value === null || ArrayBuffer.isView(value) || parents.length > depthMax)
+      return value;
+    if (parents.includes(value)) return '[Circular]';
+    const hidden = isError(value) ? ['name', 'message', 'cause', 'errors'].filter((name) => name in value) : [];
+    const keys = Array.isArray(value) ? Object.keys(value.slice(0, itemsMax)) : [...hidden, ...Object.keys(value)];
+    const fields = Object.entries(pick(value, keys));
+    const path = [...parents, value];
+    const safe = fields.map(([name, field]) => [name, redacted(name, field, path)] as const);
+    if (keys.length <= keysMax && safe.every(([, field], i) => Object.is(field, fields[i]![1]))) return value;
+    return Array.isArray(value) ? safe.map(([, item]) => item) : Object.fromEntries(safe);
+  } catch {
+    return '[unreadable]';
+  }
 }
 
 function pick(value: object, keys: readonly string[]): object {

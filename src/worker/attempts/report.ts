@@ -4,7 +4,7 @@ import { describeThrown, isRetryError, retryErrorKey } from '../../base/thrown.j
 import { aheadMsMax } from '../../model/job-definition.js';
 import { encodePayload, type PayloadCodec, resultsName } from '../../model/payload.js';
 import { taskd } from '../../net/wire/generated/messages.js';
-import { type ErrorCopy, errorFromCopy, errorOf } from './error-copy.js';
+import { type ErrorCopy, errorFromCopy, errorOf, namedCopy } from './error-copy.js';
 import { errorTextMax, NonRetryable, type StopCause } from './run-error.js';
 
 /** The report of an attempt. It is encoded only when it is sent to the scheduler or appended to the log. */
@@ -114,22 +114,23 @@ export function failureReport(thrown: unknown, stopCause: StopCause | undefined)
 
 function reportOf(thrown: unknown, stopCause: StopCause | undefined): Report {
   if (stopCause === undefined) return failedReport(thrown);
-  const { error = null, nonRetryable, retryAfterMs = null } = failedReport(thrown);
+  const { error = null, errorCopy = null, nonRetryable, retryAfterMs = null } = failedReport(thrown);
   const outcome = stoppedOutcome[stopCause];
   // A timeout is a failure, so the processor can still say whether and when to retry.
   return stopCause === 'timed-out'
-    ? { outcome, error, nonRetryable: nonRetryable === true, retryAfterMs }
+    ? { outcome, error, errorCopy, nonRetryable: nonRetryable === true, retryAfterMs }
     : { outcome, error };
 }
 
 function failedReport(thrown: unknown): Report {
   if (thrown instanceof ReportedFailure) return thrown.report;
   const error = describeThrown(thrown, errorTextMax);
+  const errorCopy = JSON.stringify(namedCopy(thrown));
   const outcome = taskd.Outcome.OUTCOME_FAILED;
   if (isRetryError(thrown, 'RetryAfter')) {
     const { delayMs } = thrown as { delayMs?: unknown };
     if (typeof delayMs === 'number' && delayMs <= aheadMsMax) {
-      return { outcome, error, retryAfterMs: Math.max(0, Math.round(delayMs)) };
+      return { outcome, error, errorCopy, retryAfterMs: Math.max(0, Math.round(delayMs)) };
     }
     const problem = `RetryAfter has the delay ${shown(delayMs)}: give the milliseconds to wait, up to 7 days`;
     return { outcome, error: `${problem}\n${error}`.slice(0, errorTextMax) };
@@ -137,13 +138,15 @@ function failedReport(thrown: unknown): Report {
   return {
     outcome,
     error,
+    errorCopy,
     nonRetryable: isRetryError(thrown, 'NonRetryable') || isTaskdError(thrown, ErrorCode.INVALID),
   };
 }
 
 /** Estimated size of a report in a frame. Each character of the error may take three bytes in UTF-8. */
 function reportBytes(report: Report): number {
-  return 64 + (report.result?.length ?? 0) + 3 * (report.error?.length ?? 0) + 9 * (report.redoSteps?.length ?? 0);
+  const texts = (report.error?.length ?? 0) + (report.errorCopy?.length ?? 0);
+  return 64 + (report.result?.length ?? 0) + 3 * texts + 9 * (report.redoSteps?.length ?? 0);
 }
 
 /** Maximum number of reports in one frame, or in one direct append to the log. */

@@ -1,18 +1,22 @@
 /** Turns what a step's function has thrown into an entry of the journal, and such an entry into an error. */
 import { describeThrown, withoutStack } from '../../base/thrown.js';
 import { taskd } from '../../net/wire/generated/messages.js';
-import { copyOfError, type ErrorCopy, errorFromCopy, errorOf } from '../attempts/error-copy.js';
+import { type ErrorCopy, errorFromCopy, namedCopy } from '../attempts/error-copy.js';
 import { errorTextMax } from '../attempts/run-error.js';
 import type { Step } from './journal-link.js';
 
-const copyLengthMax = 2 * errorTextMax;
-
 /**
- * A step has used up its retries, or a child has not succeeded. `cause` has the name and the message of their error. The
- * failure is stored, so if this error leaves the processor, the run becomes a dead letter without further attempts.
+ * A step has used up its retries, or a child has not succeeded. The failure is stored, so if this error leaves the
+ * processor, the run becomes a dead letter without further attempts.
  */
 export class StepFailed extends Error {
   override readonly name = 'StepFailed';
+  /**
+   * A copy of the error of the step or the child, with its name, message, code, status, plain fields and causes. If the
+   * child did not catch a `StepFailed` of its own, this is a copy of that one. Above 8,192 characters of JSON, the largest
+   * fields are shortened. Fields with names like `password` or `apiKey` become "[redacted]". Of a request, only the method
+   * and the URL without its query remain; of headers, only the content type, request id, rate limits and `retry-after`.
+   */
   declare readonly cause: Error;
   /** The name of the step or the call. */
   readonly step: string;
@@ -26,25 +30,15 @@ export class StepFailed extends Error {
   }
 }
 
-/** A copy has no class, so an error that sets no name gets the name of its class. */
-function namedCopy(error: Error): ErrorCopy {
-  const copy = copyOfError(error);
-  if (copy.fields['name'] !== 'Error') return copy;
-  const name: unknown = error.constructor?.name;
-  return typeof name === 'string' && name !== '' ? { ...copy, fields: { ...copy.fields, name } } : copy;
-}
-
 /** Returns the FAILURE that stands for a thrown value. @internal */
 export function failureStep(name: string, thrown: unknown): Step {
-  const copy = namedCopy(errorOf(thrown));
-  const { name: errorName = 'Error', message = '' } = copy.fields;
-  const whole = JSON.stringify(copy);
+  const copy = namedCopy(thrown);
   return {
     kind: taskd.StepKind.STEP_KIND_FAILURE,
     name,
     error: describeThrown(thrown, errorTextMax),
-    errorName: String(errorName).slice(0, 256),
-    errorCopy: whole.length <= copyLengthMax ? whole : JSON.stringify({ fields: { name: errorName, message } }),
+    errorName: String(copy.fields['name'] ?? 'Error').slice(0, 256),
+    errorCopy: JSON.stringify(copy),
   };
 }
 

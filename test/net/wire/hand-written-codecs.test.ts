@@ -83,8 +83,8 @@ t.test('hot-records.ts reads RunSubmit, RunLeased and RunReport', async (t) => {
   t.strictSame(notRead('RunLeased', read('RunLeased', readLeased, leased), leased), []);
   t.strictSame(
     notRead('RunReport', read('RunReport', readReport, report), { ...report, resultArtifact: report.artifact }),
-    ['unfit', 'delayByRule'],
-    'only the owner uses these',
+    ['unfit', 'delayByRule', 'errorCopy'],
+    'replay ignores these',
   );
 });
 

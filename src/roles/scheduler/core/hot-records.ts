@@ -5,7 +5,7 @@
  */
 
 import { digestTextLength } from '../../../base/digest.js';
-import { runArgumentsBytesMax } from '../../../base/limits.js';
+import { errorCopyLengthMax, runArgumentsBytesMax } from '../../../base/limits.js';
 import { stepsMax } from '../../../model/steps.js';
 import {
   clear,
@@ -261,10 +261,13 @@ export class HotWriter {
     knownEntries = 0,
     redoSteps?: readonly number[],
     isReady = false,
+    errorCopy = '',
   ): Uint8Array {
     const fields = this.#fields;
-    const count = 12 + (redoSteps?.length ?? 0);
-    fields.begin(count * fieldBytesMax + result.length + textBytesMax(error) + textBytesMax(artifact));
+    const count = 13 + (redoSteps?.length ?? 0);
+    fields.begin(
+      count * fieldBytesMax + result.length + textBytesMax(error) + textBytesMax(errorCopy) + textBytesMax(artifact),
+    );
     fields.number(0x08, run);
     fields.number(0x10, token);
     fields.number(0x18, outcome);
@@ -278,6 +281,7 @@ export class HotWriter {
     fields.number(0x68, knownEntries);
     if (redoSteps !== undefined) for (const id of redoSteps) fields.optional(0x70, id);
     fields.number(0x80, isReady ? 1 : 0);
+    fields.text(0x8a, errorCopy);
     return fields.finish();
   }
 
@@ -304,6 +308,7 @@ export class HotWriter {
       report.knownEntries ?? 0,
       report.redoSteps?.length ? report.redoSteps.slice(0, stepsMax) : undefined,
       report.isReady ?? false,
+      report.errorCopy && report.errorCopy.length <= errorCopyLengthMax ? report.errorCopy : '',
     );
   }
 }

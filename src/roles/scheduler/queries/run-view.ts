@@ -1,3 +1,4 @@
+import { errorCopyLengthMax } from '../../../base/limits.js';
 import { newNameProblem } from '../../../model/name-rules.js';
 import { childCancelled } from '../../../model/steps.js';
 import { taskd } from '../../../net/wire/generated/messages.js';
@@ -87,7 +88,8 @@ export interface RunDetails {
   replayOf: number | null;
 }
 
-type RunEnd = Pick<RunSnapshot, 'state' | 'attempt'> & Partial<Pick<RunSnapshot, 'lost' | 'run' | 'links'>>;
+type RunEnd = Pick<RunSnapshot, 'state' | 'attempt'> &
+  Partial<Pick<RunSnapshot, 'lost' | 'run' | 'links' | 'isReplaced'>>;
 
 const report = newReportFields();
 const fromUtf8 = new TextDecoder('utf-8', { ignoreBOM: true });
@@ -119,6 +121,8 @@ export function runDetails(
     details.resultArtifact = digestIn(value, report.artifact);
     if (error.end > error.start) details.error = fromUtf8.decode(value.subarray(error.start, error.end));
   } else details.error = errorWithoutReport(run, type, value);
+  if (run.isReplaced)
+    details.error = `replaced by a newer run with its debounce key${details.error && `. The last attempt: ${details.error}`}`;
   return details;
 }
 
@@ -195,7 +199,16 @@ export function childOutcome(state: taskd.RunState, cause: StoredRecord | undefi
     return { kind, error: isDeleted ? error : 'the child was cancelled', errorName: childCancelled };
   }
   // A success has an error only if a repair has replaced its lost report.
-  if (state !== taskd.RunState.SUCCEEDED || error !== '') return { kind, error: error || 'the child has failed' };
+  if (state !== taskd.RunState.SUCCEEDED || error !== '') {
+    const reported =
+      cause.type === taskd.RecordType.RUN_REPORT ? tryDecode(taskd.RunReport, cause.value ?? noBytes) : undefined;
+    const errorCopy = reported?.errorCopy ?? '';
+    return {
+      kind,
+      error: error || 'the child has failed',
+      errorCopy: errorCopy.length <= errorCopyLengthMax ? errorCopy : '',
+    };
+  }
   return { kind: taskd.StepKind.STEP_KIND_RESULT, value: result, valueArtifact: resultArtifact };
 }
 

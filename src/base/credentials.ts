@@ -1,0 +1,59 @@
+/**
+ * Keeps credentials out of the errors that taskd stores. The errors of HTTP and database clients often contain the whole
+ * request, or the settings of their connection.
+ */
+
+const secretName =
+  /(authorization|cookies?|password|passwd|passphrase|secret|credentials?|(api|access|private|secret)[-_]?key|(^|access|api|auth|bearer|id|refresh|security|session)[-_]?token|^auth|^_header)$/i;
+const headersName = /headers$/i;
+/** The headers by which code decides on a retry, or finds a request in another system's log. */
+const usefulHeader = /^(retry-after|content-type$|(x-)?rate-?limit)|request-?id$/i;
+const urlUser = /(?<=:\/\/)[^\s/:]*:[^\s/]*@/g;
+const summaryKeys = ['code', 'status', 'statusCode', 'statusText', 'method', 'url'];
+
+/** Also true for an object from another realm (`node:vm`). */
+export function isPlain(value: object): boolean {
+  const prototype: unknown = Object.getPrototypeOf(value);
+  return prototype === null || Object.getPrototypeOf(prototype) === null;
+}
+
+/** Also true for errors from another realm, for which `instanceof Error` is false. */
+export function isError(value: unknown): value is Error {
+  return value instanceof Error || Object.prototype.toString.call(value) === '[object Error]';
+}
+
+/**
+ * Returns what may be stored of the field `key`: usually `value` itself. The caller must do the same for the fields of
+ * the result. Throws if a getter does.
+ */
+export function withoutCredentials(key: string, value: unknown): unknown {
+  const isObject = typeof value === 'object' && value !== null;
+  if (!isObject && typeof value !== 'string') return value;
+  if (isError(value)) return value;
+  if (secretName.test(key)) return '[redacted]';
+  if (headersName.test(key)) return isObject ? usefulHeaders(value) : '[redacted]';
+  if (!isObject) return (value as string).replace(urlUser, '');
+  return isTransport(value) ? summaryOf(value) : value;
+}
+
+function usefulHeaders(headers: object): object {
+  const { entries } = headers as Partial<Map<unknown, unknown>>;
+  const all = typeof entries === 'function' ? [...entries.call(headers)] : Object.entries(headers);
+  return Object.fromEntries(all.filter(([name]) => usefulHeader.test(String(name)))) as object;
+}
+
+/** True for a request or its settings, a connection, and a response that isn't plain data. */
+function isTransport(value: object): boolean {
+  if (!isPlain(value)) return 'headers' in value || 'emit' in value;
+  return 'headers' in value && ('method' in value || 'url' in value) && !('status' in value || 'statusCode' in value);
+}
+
+function summaryOf(transport: object): object {
+  const summary: Record<string, unknown> = {};
+  for (const key of summaryKeys) {
+    const value: unknown = Reflect.get(transport, key);
+    if (typeof value === 'number') summary[key] = value;
+    else if (typeof value === 'string' && value !== '') summary[key] = key === 'url' ? value.split('?', 1)[0] : value;
+  }
+  return summary;
+}
