@@ -19,6 +19,7 @@ import { callingHandler } from '../base/handler-calls.js';
 import { taskd } from '../net/wire/generated/messages.js';
 import { beginLeases, reports, returnLeases } from '../net/wire/methods.js';
 import type { Clock, Timer } from '../runtime/clock.js';
+import { asyncOrigin } from '../runtime/node/async-origin.js';
 import type { Runtime } from '../runtime/runtime.js';
 import { type Adoption, NotedAttempts } from './adoption.js';
 import { Attempt } from './attempts/attempt.js';
@@ -26,6 +27,7 @@ import { AttemptArtifacts } from './attempts/attempt-artifacts.js';
 import { type AttemptRules, AttemptRunner } from './attempts/attempt-runner.js';
 import { inFrames, reportsCountMax } from './attempts/report.js';
 import { RunLogs } from './attempts/run-logs.js';
+import { ForkedPromise } from './drain-callers.js';
 import { isStuck, LeaseCore, LeasePhase } from './lease-core.js';
 import { LogFallback } from './log-fallback.js';
 import type { AppLocation, OwnerLink } from './owner-link.js';
@@ -38,6 +40,7 @@ import { SlotDeadlock } from './slot-deadlock.js';
 import { Slots } from './slots.js';
 import { StartPace } from './start-pace.js';
 import { SessionSteps } from './steps/session-steps.js';
+import { StepCallers } from './steps/step-callers.js';
 import { WorkerEmitter } from './worker-events.js';
 
 /** `isConnected` becomes false after this long without a ping reply. A normal scheduler takeover is faster. */
@@ -59,6 +62,8 @@ const transferGraceMs = 30_000;
  * waiting for `drain` to resolve.
  */
 const callerGraceMs = 500;
+/** The same for a processor whose timer or callback calls `drain`. That is weaker evidence. */
+const originGraceMs = 15_000;
 /** A drain logs the runs that it still waits for after this long. By default, Kubernetes kills a pod after 30 s. */
 const slowDrainMs = 20_000;
 const loggedRunsMax = 10;
@@ -111,6 +116,7 @@ export class WorkerDriver {
   readonly #steps: SessionSteps;
   readonly #pools: readonly ProcessorPool[];
   readonly #deadlock: SlotDeadlock;
+  readonly #callers: StepCallers;
   readonly #managed: ManagedProcessors | undefined;
   #state: State = 'idle';
   #tick: Timer | undefined;
@@ -160,15 +166,18 @@ export class WorkerDriver {
       this.#logs.noteFailure(attempt, options.workerId);
       this.#logs.ended(attempt);
       this.#steps.ended(attempt);
+      this.#callers.forget(attempt);
       this.#waits.check();
       if (home) home.#waits.check();
       this.#shards.inTurnAfter(this, WorkerDriver.#wake);
     });
     const held = (): Attempt[] => this.#shards.all.flatMap((driver) => [...driver.#core.held()]);
     this.#deadlock = home ? home.#deadlock : new SlotDeadlock(options, this.#slots, held, this.events);
+    this.#callers = home ? home.#callers : new StepCallers(runtime.clock, () => this.#session);
     this.#steps = new SessionSteps(runtime, this.#core, () => this.#session, link.payloads, options.codec, {
       needsSlot: ({ ownSlots }) => this.#state !== 'working' || this.#slots.isFull || ownSlots?.isFull === true,
       suspended: (attempt, known) => this.#runner.suspend(attempt, known),
+      awaitsInStep: (attempt, calls) => this.#callers.awaits(attempt, calls),
       leaseLost: (attempt) => this.#runner.stop(attempt, 'lease-lost'),
     });
     this.#pools = home ? [] : [...options.processors.values()].filter((each) => each instanceof ProcessorPool);
@@ -283,13 +292,28 @@ export class WorkerDriver {
    * the processors that have called `drain`, to avoid a deadlock. The worker then stops after they end. After
    * `timeoutMs`, calls `handBack`.
    */
-  async drain(timeoutMs?: number): Promise<void> {
+  drain(timeoutMs?: number): Promise<void> {
     const caller = callingHandler();
     this.#drained ??= this.#drainAll();
     // The drain rejects too if the stop fails.
     if (timeoutMs !== undefined)
       void this.#waits.until(() => false, timeoutMs).then(() => this.handBack().catch(() => {}));
-    if (!(caller instanceof Attempt)) return this.#drained;
+    if (caller instanceof Attempt) return this.#drainFor(caller);
+    const origin = asyncOrigin();
+    return new ForkedPromise(this.#drained, () => this.#drainForAwaiter(origin));
+  }
+
+  /** Waits for the drain, and looks in each tick whether a processor awaits this call. See drain-callers.ts. */
+  async #drainForAwaiter(origin: object | undefined): Promise<void> {
+    for (let waitedMs = 0; this.#state !== 'stopped' && this.runningCount > 0; waitedMs += tickMs) {
+      await this.#waits.until(() => false, tickMs);
+      const caller = callingHandler() ?? (waitedMs >= originGraceMs ? origin : undefined);
+      if (caller instanceof Attempt && isRunning(caller)) return this.#drainFor(caller);
+    }
+    return this.#drained;
+  }
+
+  async #drainFor(caller: Attempt): Promise<void> {
     caller.hasCalledDrain = true;
     this.#waits.check();
     await this.#waits.until(() => this.#running().every(({ hasCalledDrain }) => hasCalledDrain));
@@ -335,7 +359,7 @@ export class WorkerDriver {
     const runs = running.slice(0, loggedRunsMax).map(({ runId }) => runId);
     const problem = `the worker has been draining for ${slowDrainMs / 1_000} s, and still waits for these runs`;
     const remedy =
-      'to hand them back after a time, give drain() a timeoutMs. If their processor awaits drain(), remove that await';
+      'to hand them back after a time, give drain() a timeoutMs. If their processor awaits drain() through a callback, await it directly';
     this.#runtime.logger.warn({ count: running.length, runs }, `${problem}: ${remedy}`);
   }
 

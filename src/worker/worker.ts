@@ -237,11 +237,16 @@ export class Worker<T extends TaskMap<T> = AnyTasks, O = never> {
    * those runs are executed again. A run with steps is suspended before its next step, and goes on in another worker.
    * Rejects with INVALID for an invalid option.
    */
-  async drain(options: DrainOptions = {}): Promise<void> {
-    // As a listener of a signal, this method gets the signal's name.
-    if (!(typeof options === 'string' && /^SIG/.test(options))) checkOptions(options, 'worker.drain', drainOptions);
-    checkInteger(options.timeoutMs, 'timeoutMs', 0, Number.MAX_SAFE_INTEGER);
-    await this.#driver.drain(options.timeoutMs);
+  drain(options: DrainOptions = {}): Promise<void> {
+    try {
+      // As a listener of a signal, this method gets the signal's name.
+      if (!(typeof options === 'string' && /^SIG/.test(options))) checkOptions(options, 'worker.drain', drainOptions);
+      checkInteger(options.timeoutMs, 'timeoutMs', 0, Number.MAX_SAFE_INTEGER);
+    } catch (error) {
+      return Promise.reject(error);
+    }
+    // Not awaited, because the driver's promise must see who awaits it.
+    return this.#driver.drain(options.timeoutMs);
   }
 
   /**

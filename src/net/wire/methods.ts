@@ -644,6 +644,13 @@ export const storeSteps: MethodOf<typeof taskd.StoreStepsRequest, typeof taskd.S
   taskd.StoreStepsResponse,
   { role: 'worker', idempotent: true, size: 'data' },
 );
+export const findDeadlock: MethodOf<typeof taskd.FindDeadlockRequest, typeof taskd.FindDeadlockResponse> = method(
+  0x050f,
+  'worker.findDeadlock',
+  taskd.FindDeadlockRequest,
+  taskd.FindDeadlockResponse,
+  { role: 'worker', idempotent: true },
+);
 export const findLease: MethodOf<typeof taskd.FindLeaseRequest, typeof taskd.FindLeaseResponse> = method(
   0x0510,
   'worker.findLease',

@@ -147,6 +147,9 @@ function addShardRoutes(services: ServiceRegistry, deps: SchedulerDeps, schedule
       call,
     );
   });
+  on(methods.findDeadlock, ({ deadlocks }, { core, sessions }, request, call) =>
+    call.reply(deadlocks.find(core.slots.worker(sessions.of(call.peer).id), request)),
+  );
   on(methods.findLease, ({ apps, queries, topics }, driver, { token }, call) => {
     // With an offset, a scheduler answers only if no other one can have newer state.
     queries.whenApplied(driver, 0, call, () => {

@@ -22,6 +22,8 @@ import { LoadMeter } from './split/load-meter.js';
 import { SharedLimits } from './split/shared-limits.js';
 import { SharedPauses } from './split/shared-pauses.js';
 import { Splits } from './split/splits.js';
+import { AppPlaces } from './steps/app-places.js';
+import { CallDeadlocks } from './steps/call-deadlocks.js';
 import { StepReader } from './steps/step-reader.js';
 
 export interface SchedulerOptions {
@@ -61,6 +63,7 @@ export class ShardSet {
   readonly audit: AuditService;
   readonly logs: RunLogs;
   readonly steps: StepReader;
+  readonly deadlocks: CallDeadlocks;
   readonly events: EventService;
   readonly splits: Splits;
   readonly pauses: SharedPauses;
@@ -107,7 +110,8 @@ export class ShardSet {
     const cores = drivers.map(({ core }) => core);
     logEntries(runtime.logger, apps, cores);
     this.logs = new RunLogs(deps, runtime.clock, apps, this.queries);
-    this.steps = new StepReader(runtime.clock, apps, this.queries);
+    this.steps = new StepReader(runtime.clock, apps, this.queries, new AppPlaces(runtime.clock, apps, drivers));
+    this.deadlocks = new CallDeadlocks(runtime.clock, apps, drivers);
     const meter = new LoadMeter(runtime, drivers);
     const limits: SharedLimits = new SharedLimits(runtime.clock, apps.splits, drivers);
     this.splits = new Splits(apps, drivers, meter, this.queries);

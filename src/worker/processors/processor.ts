@@ -4,6 +4,7 @@ import { decodePayload, type PayloadCodec } from '../../model/payload.js';
 import type { RunLinks } from '../../model/run-links.js';
 import type { StandardSchema } from '../../model/standard-schema.js';
 import type { AnyTasks, Arriving, ProcessorName, TaskMap } from '../../model/tasks.js';
+import { tracedIfDraining } from '../drain-callers.js';
 import type { Steps } from '../steps/step-context.js';
 import { isStandardSchema, withParsed } from './schema-check.js';
 
@@ -211,8 +212,10 @@ export type Processors<T extends TaskMap<T> = AnyTasks> = string extends keyof T
 export function callable(name: string, given: unknown): Processor {
   const problem = problemOf(given);
   if (problem !== '') throw invalid(`processor "${name}" ${problem}`);
-  if (!hasSchema(given)) return given as Processor;
-  return (args, context) => withParsed(given.schema, args, (parsed) => given.run(parsed, context));
+  if (!hasSchema(given)) return tracedIfDraining(given, given as Processor);
+  return tracedIfDraining(given, (args, context) =>
+    withParsed(given.schema, args, (parsed) => given.run(parsed, context)),
+  );
 }
 
 export function hasSchema(given: unknown): given is SchemaProcessor {

@@ -52,6 +52,7 @@ export interface StepEvents {
   needsSlot(attempt: Attempt): boolean;
   suspended(attempt: Attempt, known: number): void;
   leaseLost(attempt: Attempt): void;
+  awaitsInStep(attempt: Attempt, calls: readonly number[]): Promise<void>;
 }
 
 /** What is kept for the journal of one attempt. */
@@ -66,6 +67,8 @@ interface Lease {
   stalledMs: number | undefined;
   /** True once the owner wants the run back, because of a pause or for another worker. It then doesn't linger. */
   isLeaving: boolean;
+  /** True once other runs wait for this run's place in the app's concurrency limit. */
+  isPlaceNeeded: boolean;
 }
 
 interface Sending {
@@ -114,6 +117,7 @@ export class SessionSteps implements StepHost<Attempt> {
       length: attempt.journalStart.length,
       stalledMs: undefined,
       isLeaving: false,
+      isPlaceNeeded: false,
     };
     return {
       store: (steps) => this.#store(lease, steps),
@@ -162,7 +166,8 @@ export class SessionSteps implements StepHost<Attempt> {
     this.ended(attempt);
     const leftMs = timeoutMs === 0 ? limitMs : startedMs + timeoutMs * lingerShare - this.clock.monotonicMs();
     const lingerMs = Math.min(limitMs, leftMs);
-    if (lingerMs <= 0 || !isRunning(lease) || this.#events.needsSlot(attempt)) return Promise.resolve();
+    if (lingerMs <= 0 || lease.isPlaceNeeded || !isRunning(lease) || this.#events.needsSlot(attempt))
+      return Promise.resolve();
     return new Promise((end) => this.#lingering.set(attempt, { lease, timer: this.clock.timer(lingerMs, end), end }));
   }
 
@@ -311,13 +316,18 @@ export class SessionSteps implements StepHost<Attempt> {
       return { entries: [], length: 0 };
     }
     const { shard, run } = lease.attempt;
-    const request = { shard, run, from, wait: true, jobsTopicId: this.#session().location!.jobsTopicId };
+    const { jobsTopicId } = this.#session().location!;
+    const request = { shard, run, from, wait: true, holdsPlace: !lease.isPlaceNeeded, jobsTopicId };
     this.#reads++;
     try {
       const { message } = await connection.call(readSteps, request, { deadlineMs: pollMs });
       const entries = (message.entries as taskd.StepEntry[]).map(plainEntry);
+      if (message.isPlaceNeeded) {
+        lease.isPlaceNeeded = true;
+        this.#lingering.get(lease.attempt)?.end();
+      }
       // The owner answers at once if the run has ended.
-      if (entries.length === 0) await this.#pause(lease);
+      if (entries.length === 0 && !message.isPlaceNeeded) await this.#pause(lease);
       return { entries, length: message.length };
     } catch (error) {
       if (isTaskdError(error, ErrorCode.DEADLINE) && isRunning(lease)) return { entries: [], length: 0 };

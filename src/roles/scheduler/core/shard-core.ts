@@ -23,6 +23,7 @@ import { Owner } from './owner.js';
 import { AlarmFacts } from './queries/alarm-facts.js';
 import { AppEnds } from './queries/app-ends.js';
 import { FailureGroups } from './queries/failure-groups.js';
+import { SlotFacts } from './queries/slot-facts.js';
 import { Views } from './queries/views.js';
 import { Replayer } from './replayer.js';
 import { deadLettersMax } from './runs/dead-letters.js';
@@ -88,6 +89,7 @@ export class ShardCore {
   readonly views: Views;
   /** Read-only queries for alarms. */
   readonly facts: AlarmFacts;
+  readonly slots: SlotFacts;
   /** The dead letters, grouped by their errors. */
   readonly failures: FailureGroups;
   /** For the readers of events. */
@@ -130,6 +132,7 @@ export class ShardCore {
     this.unwritten = this.#state.ended;
     this.checkpoints = new Checkpoints(this.#state, waiting);
     this.views = new Views(this.#state, this.#owner, planner, dependencies);
+    this.slots = new SlotFacts(this.#state, this.#owner);
     this.facts = new AlarmFacts(this.#state, this.#owner, dependencies);
   }
 

@@ -1,3 +1,4 @@
+import type { TaskdError } from '../../../base/errors.js';
 import type { ServerCall } from '../../../net/rpc/service.js';
 import { taskd } from '../../../net/wire/generated/messages.js';
 import type { Clock } from '../../../runtime/clock.js';
@@ -6,6 +7,7 @@ import type { Signal } from '../core/steps/journal.js';
 import type { JournalView } from '../core/steps/journal-view.js';
 import { forgetOnCancel, noRun, type QueryService, waiterOf } from '../queries/query-service.js';
 import type { ShardDriver } from '../shard/shard-driver.js';
+import type { AppPlaces } from './app-places.js';
 import { readAttempts, readEntries } from './step-entries.js';
 
 type ReadCall = ServerCall<taskd.IReadStepsResponse>;
@@ -24,24 +26,28 @@ export class StepReader {
   readonly #clock: Clock;
   readonly #apps: Pick<AppDirectory, 'nameOf'>;
   readonly #queries: QueryService;
+  readonly #places: AppPlaces;
 
-  constructor(clock: Clock, apps: Pick<AppDirectory, 'nameOf'>, queries: QueryService) {
+  constructor(clock: Clock, apps: Pick<AppDirectory, 'nameOf'>, queries: QueryService, places: AppPlaces) {
     this.#clock = clock;
     this.#apps = apps;
     this.#queries = queries;
+    this.#places = places;
   }
 
   read(driver: ShardDriver, request: taskd.ReadStepsRequest, call: ReadCall): void {
+    const isNeeded = ({ appId }: JournalView): boolean => request.holdsPlace && this.#places.areNeeded(appId);
     const answer = (view: JournalView): void => {
+      const need = view.entries.length === 0 && isNeeded(view) ? { isPlaceNeeded: true } : undefined;
       this.#page(driver, request, view).then(
-        (page) => call.reply(page),
+        (page) => call.reply({ ...page, ...need }),
         (error: unknown) => call.fail(error),
       );
     };
     this.#queries.whenApplied(driver, request.atLeast, call, () => {
       const view = this.#view(driver, request, call);
-      if (!request.wait || view.entries.length > 0 || !view.isLive) answer(view);
-      else this.#awaitEntry(driver, view.run, call, () => answer(this.#view(driver, request, call)));
+      if (!request.wait || view.entries.length > 0 || !view.isLive || isNeeded(view)) answer(view);
+      else this.#awaitEntry(driver, view, request.holdsPlace, call, () => answer(this.#view(driver, request, call)));
     });
   }
 
@@ -52,22 +58,27 @@ export class StepReader {
     return view;
   }
 
-  #awaitEntry(driver: ShardDriver, run: number, call: ReadCall, then: () => void): void {
+  #awaitEntry(
+    driver: ShardDriver,
+    { run, appId }: JournalView,
+    holdsPlace: boolean,
+    call: ReadCall,
+    then: () => void,
+  ): void {
     const waiter = waiterOf(call, then);
-    const timer = this.#clock.timer(Math.min(waitMsMax, Math.max(0, waitShare * call.remainingMs())), () => {
+    const stops: (() => void)[] = [];
+    const forget = (): void => {
+      for (const stop of stops) stop();
+    };
+    const done = (error?: TaskdError): void => {
       forget();
-      waiter.done(undefined);
-    });
-    const forget = driver.waiters.awaitStepped(run, {
-      done(error) {
-        timer.cancel();
-        waiter.done(error);
-      },
-    });
-    forgetOnCancel(call, () => {
-      timer.cancel();
-      forget();
-    });
+      waiter.done(error);
+    };
+    const timer = this.#clock.timer(Math.min(waitMsMax, Math.max(0, waitShare * call.remainingMs())), () => done());
+    stops.push(() => timer.cancel());
+    if (holdsPlace) stops.push(this.#places.watch(appId, done));
+    stops.push(driver.waiters.awaitStepped(run, { done }));
+    forgetOnCancel(call, forget);
     driver.core.watchJournal(run);
   }
 

@@ -1,0 +1,85 @@
+import type { ReadyQueue } from '../dispatch/ready-queue.js';
+import { offers, type Session, type SessionInfo } from '../dispatch/session.js';
+import type { Owner } from '../owner.js';
+import type { ShardState } from '../shard-state.js';
+
+/** A run in any shard. */
+export interface RunAddress {
+  readonly shard: number;
+  readonly run: number;
+}
+
+/** What a live run needs in order to end. */
+export interface Needs {
+  readonly queue: ReadyQueue;
+  /** Undefined unless the run is leased. */
+  readonly lease: { readonly token: number; readonly workerId: string } | undefined;
+  /** The children or parts of a run that waits for nothing else. */
+  readonly awaited: readonly RunAddress[];
+}
+
+export type Taker = Pick<Session, 'info' | 'isDraining'>;
+
+/** Tells which runs need a slot or a place in their app's limit. Changes nothing. */
+export class SlotFacts {
+  readonly #state: ShardState;
+  readonly #owner: Owner;
+
+  constructor(state: ShardState, owner: Owner) {
+    this.#state = state;
+    this.#owner = owner;
+  }
+
+  worker(sessionId: number): SessionInfo | undefined {
+    return [...this.#owner.sessions.attached()].find(({ info }) => info.sessionId === sessionId)?.info;
+  }
+
+  /** The app's concurrency limit, or 0. */
+  concurrency(appId: number): number {
+    return this.#state.queues.apps.get(appId)?.limits?.concurrency ?? 0;
+  }
+
+  /** True if the app has a ready run that is not paused, and not known to lack a worker. */
+  hasStartable(appId: number): boolean {
+    const { isActive, router } = this.#owner;
+    const app = this.#state.queues.apps.get(appId);
+    const mayStart = (queue: ReadyQueue): boolean => !queue.isPaused && (!isActive || router.serving(queue).length > 0);
+    return app !== undefined && [...app.busy, ...app.suspectQueues].some(mayStart);
+  }
+
+  /** The child of a call in this shard, whose number is `shard`. `run` is -1 if the call is closed or has no child yet. */
+  childOf(shard: number, callId: number): RunAddress {
+    const call = this.#state.calls.open.get(callId);
+    return { shard: call !== undefined && call.shard >= 0 ? call.shard : shard, run: call?.child ?? -1 };
+  }
+
+  /** Undefined if the run has ended, or can end without a worker. */
+  needs({ shard, run }: RunAddress): Needs | undefined {
+    const { runs, queues, workers, journals, relations, detached, deadlines } = this.#state;
+    const row = run < 0 ? 0 : runs.find(run);
+    if (row === 0 || !runs.isLive(row) || detached.has(row)) return undefined;
+    if (deadlines.applies(row) && (!runs.isLeased(row) || this.#owner.starts.isWaiting(row))) return undefined;
+    const queue = queues.of(row);
+    if (runs.isLeased(row)) {
+      const { workerId } = workers.at(runs.worker.get(row));
+      return { queue, lease: { token: runs.lease.get(row), workerId }, awaited: [] };
+    }
+    const parts = relations.groups.get(row)?.parts ?? [];
+    const awaited = journals.isSuspended(row)
+      ? Array.from(journals.of(row)!.waits!.values(), ({ id }) => this.childOf(shard, id))
+      : parts.flatMap((part) => (part?.state === 0 ? [{ shard, run: part.run }] : []));
+    return { queue, lease: undefined, awaited };
+  }
+
+  /**
+   * The workers that may get the runs of a queue, which may be of another shard of the same app. Includes those
+   * that are draining. Empty if this process may not know them all.
+   */
+  workersFor(queue: ReadyQueue): Taker[] {
+    const { isActive, router, sessions, monoMs } = this.#owner;
+    if (!isActive || router.mayReconnect(monoMs) || sessions.blocked.idsFor(queue, monoMs).length > 0) return [];
+    const able = [...sessions.attached()].filter(({ isCurrent, info }) => isCurrent && offers(info, queue));
+    const chosen = this.#state.queues.apps.get(queue.app.id) === queue.app ? router.sticky(queue, monoMs) : undefined;
+    return chosen ? [chosen] : able;
+  }
+}
