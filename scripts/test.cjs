@@ -5,7 +5,7 @@
  *   npm test -- test/base test/x.test.ts  these folders and files
  *   npm run test:long                     all *.long.test.ts: those that take long, or need other programs than Node.js
  * Options: --grep REGEXP runs only the top-level tests with a matching name, --verbose prints every assertion, and
- * --jobs N sets the number of processes. After --budget SECONDS no more tests begin, and the rest is listed as skipped.
+ * --jobs N sets the number of processes.
  *
  * tap's own command starts a process for each file, and loads hooks into every process that a test starts. Both take
  * longer than most of the tests. Here related files share a process.
@@ -114,13 +114,11 @@ async function main() {
       long: { type: 'boolean', default: false },
       grep: { type: 'string' },
       verbose: { type: 'boolean' },
-      budget: { type: 'string', default: 'Infinity' },
       // Many tests wait for other processes, so one more than the cores keeps all of them busy.
       jobs: { type: 'string', default: String(availableParallelism() + 1) },
     },
   });
   if (!/^[1-9]\d*$/.test(values.jobs)) throw new Error(`--jobs is "${values.jobs}": give a number of 1 or more`);
-  if (!(Number(values.budget) >= 0)) throw new Error(`--budget is "${values.budget}": give a number of seconds`);
   const paths = positionals.length > 0 ? positionals : [join(root, 'test')];
   const queue = groups([...new Set(paths.flatMap((path) => testFiles(path, values.long)))]);
 
@@ -129,11 +127,7 @@ async function main() {
   const work = async () => {
     for (let next; (next = queue.shift()); ) {
       const [name, files] = next;
-      if (process.uptime() < Number(values.budget)) results.push({ name, ...(await runGroup(name, files, options)) });
-      else {
-        process.stdout.write(`skip ${name} (the budget of ${values.budget} s is used up)\n`);
-        results.push({ name, passed: 0, failed: 0, skipped: 1 });
-      }
+      results.push({ name, ...(await runGroup(name, files, options)) });
     }
   };
   await Promise.all(Array.from({ length: Number(values.jobs) }, work));

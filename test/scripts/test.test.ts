@@ -49,6 +49,5 @@ t.test('paths and --long select the files, and a built file without a source doe
   t.match(run(), { code: 0, out: /^ok +test\/a .*\n\n2 passed, 0 failed\n$/ });
   t.match(run('test/a/one.test.ts'), { code: 0, out: /\n1 passed, 0 failed\n$/ });
   t.match(run('--long'), { code: 0, out: /skipped: refused: needs root\n\n1 passed, 0 failed, 1 skipped\n$/ });
-  t.match(run('--budget', '0'), { code: 1, out: /^skip test\/a .*\n\n0 passed, 0 failed, 1 skipped\n$/ });
   t.match(run('test/b'), { code: 2, err: /test\/b does not exist: name a folder/ });
 });
