@@ -28,6 +28,55 @@ function linesWith(pattern: RegExp, sources: readonly Source[]): string[] {
   );
 }
 
+/** The lines that wait for real time, except those below a comment that begins with "Real time:". */
+function sleepsIn({ path, text }: Source): string[] {
+  const found = (pattern: RegExp): string[] => Array.from(text.matchAll(pattern), ([, name]) => name!);
+  const imports = found(/(?:import|const) ([^;=]*)(?:from |= [\w ]+\()['"](?:node:)?timers\/promises/g).join();
+  const aliases = [
+    ...Array.from(imports.matchAll(/(setTimeout|setInterval)(?:(?: as|:) (\w+))?/g), ([, name, as]) => as ?? name),
+    ...found(/(\w+) = (?:\w+\.)?promisify\(setTimeout\)/g),
+    ...found(/\bsleep as (\w+)/g),
+  ];
+  const resolvers = ['resolve', 'r', 'res', 'done', ...found(/new Promise(?:<.*?>)?\(\(?(\w+)/g)];
+  const patterns = [
+    // The durable `sleep` of a processor takes a name first, and waits for no real time in these tests.
+    /\bsleep\((?!['`]|name\b|c,)/.source,
+    /await [\w.]*setTimeout\(|\btimers\.setTimeout\(|promises['"]\)+\.setTimeout\(|scheduler\.wait\(/.source,
+    `setTimeout\\((?:\\(\\) => )?(?:${resolvers.join('|')})\\b`,
+    ...aliases.map((name) => `(?<![.\\w])${name}\\(`),
+  ];
+  const sleeps = new RegExp(patterns.join('|'));
+  return text
+    .split('\n')
+    .flatMap((line, i, lines) =>
+      sleeps.test(line) && !lines[i - 1]?.includes('// Real time: ') ? `${path}:${i + 1}: ${line.trim()}` : [],
+    );
+}
+
+t.test('a sleep is found under any name', async (t) => {
+  const count = (text: string): number => sleepsIn({ path: 'a.ts', text }).length;
+  for (const text of [
+    'await setTimeout(5);',
+    "import { setTimeout } from 'node:timers/promises';\nawait Promise.race([setTimeout(5), end]);",
+    "import {\n  setImmediate,\n  setTimeout as nap,\n} from 'timers/promises';\nreturn nap(5);",
+    "const { setTimeout: nap } = await import('node:timers/promises');\nawait nap(5);",
+    "import * as clock from 'node:timers/promises';\nawait clock.setTimeout(5);",
+    "await require('node:timers/promises').setTimeout(5);",
+    'const nap = promisify(setTimeout);\nawait nap(5);',
+    'await scheduler.wait(5);',
+    'await new Promise<void>((wake) => setTimeout(() => wake(), 5));',
+    'await sleep(5);',
+  ])
+    t.equal(count(text), 1, text);
+  for (const text of [
+    "import { setImmediate as turn } from 'node:timers/promises';\nawait turn();",
+    'setTimeout(kill, 60_000).unref();',
+    "await sleep('nap', 5);",
+    '// Real time: the timer is what this tests.\nawait setTimeout(5);',
+  ])
+    t.equal(count(text), 0, text);
+});
+
 t.test('no file has a name like utils.ts or index.ts', async (t) => {
   const isGeneral = (path: string): boolean => /\/(?:utils?|helpers?|types|common|misc|index)\.ts$/.test(path);
   t.same(all.map(({ path }) => path).filter(isGeneral), []);
@@ -35,8 +84,7 @@ t.test('no file has a name like utils.ts or index.ts', async (t) => {
 
 t.test('no test is skipped or sleeps, and no file contains a TODO', async (t) => {
   t.same(linesWith(/\.(?:skip|todo|only)\(|\b(?:skip|todo|only): *true|c8 ignore|istanbul ignore/, tests), []);
-  // The durable `sleep` of a processor takes a name first, and waits for no real time in these tests.
-  t.same(linesWith(/\bsleep\((?!['`]|name\b|c,)|setTimeout\((?:resolve|r|res|done)\b/, tests), []);
+  t.same(tests.flatMap(sleepsIn), [], 'wait for a signal, for simulated time, or with support/poll.ts');
   t.same(linesWith(/\bTODO\b|\bFIXME\b|\bXXX\b|@ts-ignore|@ts-nocheck/, all), []);
 });
 

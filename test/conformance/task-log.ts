@@ -1,7 +1,7 @@
-import { setTimeout } from 'node:timers/promises';
 import { BatchClass } from '../../src/storage/batch/header.js';
 import type { StoredRecord } from '../../src/storage/batch/record.js';
 import type { CommittedBatch, LogSubscription, TaskLog } from '../../src/storage/state-machine/task-log.js';
+import { poll } from '../support/poll.js';
 import { recordAt } from '../support/record-at.js';
 import type { Test } from '../support/tap.js';
 
@@ -98,7 +98,8 @@ export function taskLogConformance(t: Test, name: string, open: () => Promise<Ta
     const { log, close } = await open();
     // The log may begin with a control batch. Wait, so that the records get a later append time than that batch.
     await log.append([{ type: 1 }], BatchClass.OWNER);
-    for (const beforeMs = Date.now(); Date.now() <= beforeMs + 1; ) await setTimeout(1);
+    const beforeMs = Date.now();
+    await poll(() => Date.now() > beforeMs + 1, 1);
     const [first] = await log.append([{ type: 1 }, { type: 1 }], BatchClass.OWNER);
     const reader = new Gatherer(log, first!);
     await reader.until(() => reader.records.length >= 2);

@@ -1,8 +1,8 @@
 /** Tests of `--artifact-bucket` with a real Kafka and SeaweedFS. kafka.long.test.ts runs them. */
+
 import { randomBytes } from 'node:crypto';
 import { existsSync, mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { setTimeout } from 'node:timers/promises';
 import type { LocalKafka } from '../../scripts/kafka/local-kafka.js';
 import type { LocalStore } from '../../scripts/kafka/local-store.js';
 import { freePort, runProgram, startTaskd, type Taskd } from '../../scripts/programs.js';
@@ -12,6 +12,7 @@ import { readLabel, writeLabel } from '../../src/roles/broker/bucket/bucket-labe
 import { nodeRuntime } from '../../src/runtime/node/node-runtime.js';
 import { openBucket } from '../../src/server/bucket/open-bucket.js';
 import { Worker } from '../../src/worker/worker.js';
+import { poll } from '../support/poll.js';
 import { MemoryLogger } from '../support/rpc-pair.js';
 import type { Test } from '../support/tap.js';
 
@@ -71,7 +72,9 @@ export async function testBucket(t: Test, kafka: LocalKafka, store: LocalStore):
   };
   const loads = Promise.all([load(), load()]);
   const goOn = async (): Promise<void> => {
-    for (const wanted = runs.right + 4; runs.right < wanted; ) await Promise.race([setTimeout(50), loads]);
+    const wanted = runs.right + 4;
+    // The race rejects if a load has failed.
+    await poll(async () => (await Promise.race([loads, runs.right >= wanted])) === true);
   };
   await goOn();
   for (const [i, { program }] of nodes.entries()) {
@@ -86,7 +89,7 @@ export async function testBucket(t: Test, kafka: LocalKafka, store: LocalStore):
   t.teardown(() => label.close());
   const own = (await readLabel(label))!;
   await writeLabel(label, { ...own, cluster: 'other' });
-  while (!/bucket for artifacts does not work: s3:\S+ belongs to another/.test(await health())) await setTimeout(500);
+  await poll(async () => /bucket for artifacts does not work: s3:\S+ belongs to another/.test(await health()), 500);
   await writeLabel(label, own);
   await goOn();
   isOver = true;

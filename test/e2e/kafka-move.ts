@@ -2,7 +2,6 @@
 
 import { rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { setTimeout } from 'node:timers/promises';
 import type { LocalKafka } from '../../scripts/kafka/local-kafka.js';
 import { root, runProgram } from '../../scripts/programs.js';
 import { MetricSet } from '../../src/base/counters.js';
@@ -23,6 +22,7 @@ import { newTimelineName } from '../../src/storage/log/data-folder.js';
 import { type ProcessorContext, Worker } from '../../src/worker/worker.js';
 import { showFolder } from '../support/old-folder.js';
 import { unpackFolder } from '../support/packed-folder.js';
+import { poll } from '../support/poll.js';
 import { MemoryLogger } from '../support/rpc-pair.js';
 import type { Test } from '../support/tap.js';
 import { connected } from './kafka-logs.js';
@@ -91,15 +91,15 @@ async function work(
   const worker = new Worker({ servers, app: 'shop', processors, logger });
   await worker.start();
   const done = { ids: [] as string[], tokens: [] as number[] };
-  do {
+  await poll(async () => {
     const submits = Array.from({ length: 20 }, () => client.runs.submit('shop', { processor: 'token' }));
     for (const { id } of await Promise.all(submits)) {
       done.ids.push(id);
       done.tokens.push((await client.runs.result(id)).value as number);
     }
-    await setTimeout(50);
-  } while (!(await isTrimmed()));
-  while ((await client.runs.historyPage({ text: done.ids.at(-1)! })).runs.length === 0) await setTimeout(20);
+    return isTrimmed();
+  }, 50);
+  await poll(async () => (await client.runs.historyPage({ text: done.ids.at(-1)! })).runs.length !== 0);
   await worker.drain();
   return done;
 }
@@ -213,7 +213,7 @@ export async function testMoves(t: Test, kafka: LocalKafka): Promise<void> {
         return use(client).finally(() => worker.drain());
       };
     const waits = async ({ runs }: TaskdClient, id: string, name: string): Promise<string> => {
-      while (!(await runs.get(id)).waitsFor.includes(name)) await setTimeout(20);
+      await poll(async () => (await runs.get(id)).waitsFor.includes(name));
       return id;
     };
     const begin = async (client: TaskdClient): Promise<string> =>

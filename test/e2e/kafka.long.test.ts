@@ -1,8 +1,8 @@
 /** taskd on a real Kafka with one node. `npm run e2e:kafka` tests failures with three nodes. */
+
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { setTimeout } from 'node:timers/promises';
 import { createTopicsV7, deleteTopicsV6 } from '@platformatic/kafka';
 import { fetchJars, kafkaProblem, LocalKafka } from '../../scripts/kafka/local-kafka.js';
 import { LocalStore } from '../../scripts/kafka/local-store.js';
@@ -19,6 +19,7 @@ import { settingsFor } from '../../src/server/kafka/topic-rules.js';
 import { BatchClass } from '../../src/storage/batch/header.js';
 import { Worker } from '../../src/worker/worker.js';
 import { TestAuthority } from '../support/certificates.js';
+import { poll } from '../support/poll.js';
 import { batchOf } from '../support/produce-payload.js';
 import { MemoryLogger } from '../support/rpc-pair.js';
 import t, { type Test } from '../support/tap.js';
@@ -66,10 +67,6 @@ async function startKafka(): Promise<{
   const secure = (prefix: string, mechanism: string, password: string): string =>
     `kafka://localhost:${kafka.ports['SECURE']}/${prefix}?replicas=1&sasl=${mechanism}&user=taskd&password-file=${file(password, password)}&ca=${ca}`;
   return { kafka, secure };
-}
-
-async function until(isDone: () => Promise<boolean>): Promise<void> {
-  while (!(await isDone())) await setTimeout(50);
 }
 
 async function testRefusals(t: Test, { kafka, secure }: Awaited<ReturnType<typeof startKafka>>): Promise<void> {
@@ -231,7 +228,7 @@ async function testCluster(t: Test, url: string): Promise<void> {
     await each.return();
   }
   t.match((await control(adminB!, 'runs', 'logs', first.id)).out, /hello/);
-  await until(async () => (await client.runs.historyPage({ app: 'shop' })).runs.length >= 4);
+  await poll(async () => (await client.runs.historyPage({ app: 'shop' })).runs.length >= 4);
   await t.rejects(client.apps.pause('shop'), { code: ErrorCode.FORBIDDEN }, 'a pause needs the right manage');
   t.match(await control(adminB!, 'apps', 'pause', 'shop'), { code: 0 });
   const held = await client.runs.submit('shop', { processor: 'echo', arguments: 3 });

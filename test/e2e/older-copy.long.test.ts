@@ -1,12 +1,13 @@
 /** An operator puts an older copy of the broker's data folder back, while schedulers and workers continue. */
+
 import { cpSync, renameSync } from 'node:fs';
 import { basename, join } from 'node:path';
-import { setTimeout } from 'node:timers/promises';
 import { startTaskd } from '../../scripts/programs.js';
 import { silentLogger } from '../../src/base/logger.js';
 import { TaskdClient } from '../../src/client/client.js';
 import { Worker } from '../../src/worker/worker.js';
 import { temporaryFolder } from '../support/broker-node.js';
+import { poll } from '../support/poll.js';
 import t from '../support/tap.js';
 
 const common = ['--admin-port', '0', '--log-format', 'json'];
@@ -44,7 +45,7 @@ t.test('after an older copy was put back, the same scheduler and worker handle n
     return processors;
   };
   t.equal(await run(), 'SUCCEEDED');
-  while ((await history()).length < 1) await setTimeout(50);
+  await poll(async () => (await history()).length >= 1);
   await first.program.stop('SIGTERM');
   const isLock = (path: string): boolean => basename(path).startsWith('lock.');
   cpSync(data, join(folder, 'older'), { recursive: true, filter: (path) => !isLock(path) });
@@ -64,6 +65,6 @@ t.test('after an older copy was put back, the same scheduler and worker handle n
   const { id } = await newcomer.runs.submit('a', { processor: 'unknown' });
   t.match(await newcomer.runs.get(id), { processor: 'unknown', state: 'READY' }, 'not the lost run with this id');
   t.equal(await run(), 'SUCCEEDED');
-  while ((await history()).length < 2) await setTimeout(50);
+  await poll(async () => (await history()).length >= 2);
   t.same(await history(), ['work', 'work'], 'the history has the runs of the copy and the new ones');
 });

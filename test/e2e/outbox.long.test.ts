@@ -1,4 +1,5 @@
 /** Tests `taskd/outbox` with a real PostgreSQL, and a server that checks tokens. */
+
 import { execFile } from 'node:child_process';
 import { mkdtempSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -18,6 +19,7 @@ import { startRoles } from '../../src/server/roles.js';
 import { ClusterKeeper } from '../../src/server/security/keeper.js';
 import { Protection } from '../../src/server/security/protection.js';
 import { Worker } from '../../src/worker/worker.js';
+import { poll } from '../support/poll.js';
 import { openPool, type Pool, startPostgres } from '../support/postgres.js';
 import t, { type Test } from '../support/tap.js';
 import { makeProject } from '../support/typescript-project.js';
@@ -54,10 +56,6 @@ async function newDatabase(t: Test, name: string): Promise<Pool> {
   return pool;
 }
 
-async function until(isDone: () => boolean | Promise<boolean>): Promise<void> {
-  while (!(await isDone())) await delay(20);
-}
-
 /** Spares the test the wait for a claim to expire. */
 const dropClaims = (pool: Pool): Promise<unknown> =>
   pool.query('UPDATE taskd_outbox SET claimed_at = NULL WHERE claimed_at IS NOT NULL');
@@ -68,7 +66,7 @@ const isDrained = async (pool: Pool): Promise<boolean> =>
 async function relayAll(pool: Pool, through: TaskdClient = client): Promise<void> {
   await dropClaims(pool);
   const relay = outbox.relay(pool, through);
-  await until(() => isDrained(pool));
+  await poll(() => isDrained(pool));
   await relay.close();
 }
 
@@ -154,7 +152,7 @@ t.test('10,000 transactions, a third rolled back, relays killed: each committed 
   let next = 0;
   const writer = async (): Promise<void> => {
     for (let n = next++; n < 10_000; n = next++) {
-      // Keep rows coming until a relay has died at each place.
+      // Real time: slows the load, so that rows keep coming until a relay has died at each place.
       if (n >= 9_000 && kills.size < fatal.length) await delay(100);
       await (n % 2 === 0 ? withPg(n) : withPostgresJs(n));
     }
@@ -170,14 +168,14 @@ t.test('10,000 transactions, a third rolled back, relays killed: each committed 
   }
   await dropClaims(pool);
   const last = outbox.relay(sql, client);
-  await until(() => isDrained(pool));
+  await poll(() => isDrained(pool));
   await last.close();
 
   const numbers = [-1, ...Array(10_000).keys()].filter((n) => !isRolledBack(n));
   const committed = numbers.flatMap(rowsOf);
   const runs = await submitted('shop');
   t.equal(runs, committed.length);
-  await until(async () => (await client.apps.stats('shop')).succeededTotal >= runs);
+  await poll(async () => (await client.apps.stats('shop')).succeededTotal >= runs);
   t.equal(kills.size, fatal.length, 'a relay was killed at each place');
   t.equal(ran.size, committed.length, 'no other row ran');
   t.strictSame(
@@ -197,12 +195,12 @@ t.test('a relay that wakes up after the shard has forgotten its row creates no s
   const pool = await newDatabase(t, 'paused');
   await outbox.submit(pool, 'paused', { processor: 'p' });
   const relay = pausedRelay(pool, 'bytes_before');
-  await until(() => relay.isPaused);
+  await poll(() => relay.isPaused);
   await pool.query(`INSERT INTO taskd_outbox (app, processor, submission)
     SELECT app, processor, submission FROM taskd_outbox, generate_series(1, ${pastKeysMax})`);
   await relayAll(pool);
   relay.wake();
-  await until(() => relay.statementsSince > 0);
+  await poll(() => relay.statementsSince > 0);
   await relay.close();
   t.equal(await submitted('paused'), pastKeysMax + 1);
 });
@@ -302,9 +300,9 @@ t.test('locked rows hold up neither the pool nor other apps', async (t) => {
       throw error;
     });
   const relay = outbox.relay({ query }, client);
-  await until(() => refusedLocks >= 3);
+  await poll(() => refusedLocks >= 3);
   await outbox.submit(pool, 'unlocked', { processor: 'p' });
-  await until(async () => (await pool.query("SELECT FROM taskd_outbox WHERE app = 'unlocked'")).rows.length === 0);
+  await poll(async () => (await pool.query("SELECT FROM taskd_outbox WHERE app = 'unlocked'")).rows.length === 0);
   t.strictSame((await pool.query('SELECT FROM pg_locks WHERE NOT granted')).rows, []);
   await transaction.query('COMMIT');
   transaction.release();
@@ -343,12 +341,12 @@ t.test('a relay says what is wrong with its database, and submits nothing uncomm
   const logger = { ...silentLogger, warn: (...line: unknown[]) => void warnings.push(JSON.stringify(line)) };
   const warned = new TaskdClient({ servers, runtime: nodeRuntime({ ...logger, child: () => logger }) });
   new Outbox({ table: 'public.missing' }).relay(pool, warned);
-  await until(() => warnings.length === 1);
+  await poll(() => warnings.length === 1);
   const transaction = await pool.connect();
   await transaction.query('BEGIN');
   await outbox.submit(transaction, 'wrong', { processor: 'p' });
   outbox.relay(transaction, warned);
-  await until(() => warnings.length === 2);
+  await poll(() => warnings.length === 2);
   await warned.close();
   await transaction.query('ROLLBACK');
   transaction.release();

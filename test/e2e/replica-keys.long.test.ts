@@ -1,11 +1,11 @@
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { setTimeout } from 'node:timers/promises';
 import { freePort, Program, root, runProgram, startTaskd } from '../../scripts/programs.js';
 import { NameServerClient } from '../../src/admin/operations/name-servers.js';
 import { parseServers } from '../../src/discovery/name-servers.js';
 import { LocalAdmin } from '../../src/programs/taskctl/local-admin.js';
+import { poll } from '../support/poll.js';
 import t from '../support/tap.js';
 import { testTwoServers } from './two-servers.js';
 
@@ -37,7 +37,7 @@ t.test('tokens work after the first of three servers has lost its disk, and it j
     return clientOf(admin.use()!);
   };
   const healthy = async ({ brokers }: NameServerClient): Promise<void> => {
-    while ((await brokers.health().catch(() => undefined))?.problems.length !== 0) await setTimeout(50);
+    await poll(async () => (await brokers.health().catch(() => undefined))?.problems.length === 0);
   };
 
   const printed = await first.waitFor('it printed TASKD_JOIN', (line) => /TASKD_JOIN='(.*)'/.exec(line)?.[1]);

@@ -1,6 +1,7 @@
 /** A person works through two servers of one cluster. The tests of three brokers and of Kafka run this. */
-import { setTimeout } from 'node:timers/promises';
+
 import type { Answer } from '../support/http-server.js';
+import { poll } from '../support/poll.js';
 import type { Test } from '../support/tap.js';
 
 /** `one` and `other` are admin ports on loopback. `admin` is a connection string with the right admin. */
@@ -39,9 +40,9 @@ export async function testTwoServers(t: Test, one: number, other: number, admin:
   t.match(await asAdmin(one, 'POST', '/apps/team/runs', late), { body: { id: String } });
   for (const server of [one, other]) {
     const chart = async () => (await asAdmin(server, 'GET', '/chart?app=team&periodMs=3600000')).body;
-    while (!(await chart()).points.some(({ failed }: { failed: number }) => failed === 1)) await setTimeout(50);
+    await poll(async () => (await chart()).points.some(({ failed }: { failed: number }) => failed === 1));
     t.match(await chart(), { historyOff: false, backlogProblem: null }, 'the chart has the run that expired');
   }
-  while ((await ask(one, 'GET', '/session')).status === 200) await setTimeout(50);
+  await poll(async () => (await ask(one, 'GET', '/session')).status !== 200);
   t.match((await ask(one, 'GET', '/session')).body, { error: { message: /session of "ann" was ended/ } });
 }

@@ -11,7 +11,7 @@ const [servers, bankFile, slots] = process.argv.slice(2) as [string, string, str
 function act({ step }: ProcessorContext, action: string, order: number): Promise<string> {
   return step(action, async ({ idempotencyKey }) => {
     appendFileSync(bankFile, `${action} ${order} ${idempotencyKey}\n`);
-    // A kill during this pause comes after the effect, but before the step is stored.
+    // Real time: a kill during this pause comes after the effect, but before the step is stored.
     await setTimeout(5);
     return idempotencyKey;
   });

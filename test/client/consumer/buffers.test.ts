@@ -2,7 +2,7 @@
 import { readFileSync } from 'node:fs';
 import { PassThrough, Readable } from 'node:stream';
 import { pipeline } from 'node:stream/promises';
-import { setTimeout } from 'node:timers/promises';
+import { setImmediate as nextTurn } from 'node:timers/promises';
 import type { Consumer } from '../../../src/client/consumer/consumer.js';
 import t from '../../support/tap.js';
 import { ConsumerRig } from './rig.js';
@@ -53,7 +53,7 @@ t.test('records() warns once about a stream behind an await, and about commit() 
     const { length } = rig.log.lines;
     const consumer = rig.consumer({ group, autoCommit });
     async function* texts() {
-      await setTimeout(0);
+      await nextTurn();
       for await (const record of consumer.records()) yield record.text();
     }
     for await (const text of Readable.from(texts())) {
@@ -77,7 +77,7 @@ t.test('the export in docs/guide/record-batches.md never appends two batches at 
   const client = { consumer: (options: object) => (consumer = rig.consumer({ ...options, topics: ['orders'] })) };
   const appendFile = async () => {
     events.push('begin');
-    await setTimeout(50);
+    await rig.roundTrip();
     if (events.push('end') === 8) void consumer.close();
   };
   await runExample('appendFile(', { client, appendFile });
@@ -129,7 +129,7 @@ t.test('onRevoked gets idle partitions in one call, and its calls never overlap'
         .join(),
     );
     rig.changed();
-    await setTimeout(50);
+    await rig.roundTrip();
     events.push('end');
     if (events.length === 2) throw new Error('the disk is full');
     await consumer.commit();
@@ -141,7 +141,7 @@ t.test('onRevoked gets idle partitions in one call, and its calls never overlap'
     if (partition === 3) await rig.until(() => events.length > 0);
   });
   await rig.until(() => seen === 4);
-  await setTimeout(0);
+  await nextTurn();
   await consumer.close();
   t.same(events, ['0,1,2', 'end', '3', 'end']);
   t.same(await rig.committed(group), { 'orders/3': 2 });
@@ -162,7 +162,7 @@ t.test(
     let hasFailed = false;
     const client = { consumer: (options: object) => rig.consumer({ ...options, topics: ['orders'] }) };
     const insertAll = async (records: { partition: number }[]) => {
-      await setTimeout(20);
+      await rig.roundTrip();
       const { partition } = records[0]!;
       if (partition === 1 && stored[1] === 100 && !hasFailed) {
         hasFailed = true;

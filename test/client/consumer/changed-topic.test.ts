@@ -1,9 +1,12 @@
 /** Groups whose topic gains partitions, or is deleted and created again. */
+
 import { EventEmitter, once } from 'node:events';
-import { setTimeout } from 'node:timers/promises';
 import { ErrorCode } from '../../../src/base/errors.js';
+import { Consumption } from '../../../src/client/consumer/consumption.js';
 import { TopicProducer } from '../../../src/client/topics/topic-producer.js';
 import { Topics } from '../../../src/client/topics/topics.js';
+import { poll } from '../../support/poll.js';
+import { spy } from '../../support/spy.js';
 import t from '../../support/tap.js';
 import { ConsumerRig } from './rig.js';
 
@@ -64,9 +67,11 @@ for (const hangs of [false, true]) {
       if (record.text() === 'old') await once(gate, 'open');
     });
     await until(2);
+    const waits = new Promise((resolve) => spy(t, Consumption.prototype, 'awaitReplaced', resolve));
     await createAgain(rig, 'new');
     if (!hangs) {
-      await setTimeout(500);
+      await waits;
+      await rig.roundTrip();
       gate.emit('open');
     }
     await rig.until(() => events.includes('new'));
@@ -107,10 +112,12 @@ for (const hasCommit of [true, false]) {
     const rig = await ConsumerRig.start(t, 2);
     const { events, add, until } = recorder(rig);
     const start = async () => {
-      await setTimeout(50);
+      // 'latest' goes by append times, so the consumer must start in a later millisecond.
+      const filledMs = Date.now();
+      await poll(() => Date.now() > filledMs + 1, 1);
       const consumer = rig.consumer({ group: 'g', from: 'latest', autoCommit: false });
       void consumer.run((record) => add(record.text()));
-      while (consumer.stats.partitions[1]?.doneOffset === undefined) await setTimeout(50);
+      await poll(() => consumer.stats.partitions[1]?.doneOffset !== undefined);
       return consumer;
     };
     await fill(rig, 1, 'before');

@@ -27,6 +27,7 @@ export class ConsumerRig {
   readonly #consumers: Consumer[] = [];
   readonly #ends: (() => Promise<void>)[] = [];
   #changed: (() => void)[] = [];
+  #roundTrips = 0;
 
   private constructor(node: BrokerNode, client: ClientKit, log: MemoryLogger, folder: string, topic: string) {
     this.node = node;
@@ -79,6 +80,11 @@ export class ConsumerRig {
         this.#changed.push(resolve);
       });
     }
+  }
+
+  /** Stands for slow work: resolves after the broker has written to its disk, and has answered. */
+  async roundTrip(): Promise<void> {
+    await this.client.topics.create(`round-trip-${this.#roundTrips++}`, 1, false);
   }
 
   /** Sends a member's request to leave the group. */

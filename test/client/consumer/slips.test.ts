@@ -2,10 +2,11 @@
  * Common mistakes in handlers and callbacks. None of them may lose a record, stop a partition or end the consumer.
  * The first record of a partition has the offset 1.
  */
+
 import { once } from 'node:events';
-import { setTimeout } from 'node:timers/promises';
 import type { BatchContext, HandlerContext } from '../../../src/client/consumer/handler-context.js';
 import { NonRetryable } from '../../../src/worker/attempts/run-error.js';
+import { poll } from '../../support/poll.js';
 import t from '../../support/tap.js';
 import { ConsumerRig } from './rig.js';
 
@@ -232,10 +233,14 @@ t.test('a batch that returns promises ends only when all of them have settled', 
   const rig = await ConsumerRig.start(t);
   await rig.send('fails', 'slow');
   const seen: string[] = [];
-  void rig.consumer(fast).runBatch((records) =>
+  const consumer = rig.consumer(fast);
+  void consumer.runBatch((records) =>
     records.map(async (record) => {
       if (record.attempt === 1 && record.text() === 'fails') throw new Error('no');
-      if (record.attempt === 1) await setTimeout(1_500);
+      if (record.attempt === 1) {
+        await rig.roundTrip();
+        t.equal(consumer.stats.failed, 0, 'the batch has not failed yet');
+      }
       seen.push(`${record.text()} ${record.attempt}`);
       rig.changed();
     }),
@@ -265,10 +270,10 @@ t.test('a replay takes large dead letters', async (t) => {
     context.deadLetter('no');
   });
   for (let i = 0; i < count; i++) await rig.send({ value: Buffer.alloc(500_000, i) });
-  while ((await rig.committed(group))['orders/0'] !== count + 1) await setTimeout(20);
+  await poll(async () => (await rig.committed(group))['orders/0'] === count + 1);
   const { replayed, skipped } = await rig.dead.replay(group, {}, { perSecond: 1_000 });
   t.same([replayed.length, skipped], [count, []]);
-  while (failures < 2 * count) await setTimeout(20);
+  await poll(() => failures >= 2 * count);
 });
 
 t.test('a batch handler that returns at its time limit gets its records again', async (t) => {

@@ -1,6 +1,5 @@
 import { readdirSync } from 'node:fs';
 import { join } from 'node:path';
-import { setTimeout as elapse } from 'node:timers/promises';
 import { ErrorCode } from '../../../../src/base/errors.js';
 import { examineLogs, withLockedFolder } from '../../../../src/programs/taskctl/offline-logs.js';
 import { ClusterLog } from '../../../../src/roles/broker/topics/cluster-log.js';
@@ -17,6 +16,7 @@ import type { NewRecord } from '../../../../src/storage/batch/record.js';
 import { BrokerNode, temporaryFolder } from '../../../support/broker-node.js';
 import { ManualClock } from '../../../support/manual-clock.js';
 import { MemoryTaskLog } from '../../../support/memory-task-log.js';
+import { poll } from '../../../support/poll.js';
 import { MemoryLogger } from '../../../support/rpc-pair.js';
 import t from '../../../support/tap.js';
 
@@ -119,7 +119,7 @@ t.test('a broker trims a long log when it starts, and taskctl log still finds th
     readdirSync(join(folder, 'data', '0', '0-1')).filter((name) => name.endsWith('.log'));
   const [oldest] = segments();
   node = await BrokerNode.start(runtime, folder);
-  while (segments().includes(oldest!)) await elapse(10);
+  await poll(() => !segments().includes(oldest!));
   await node.stop();
 
   const { files } = runtime;

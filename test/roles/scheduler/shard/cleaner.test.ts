@@ -1,4 +1,3 @@
-import { setTimeout } from 'node:timers/promises';
 import { ErrorCode } from '../../../../src/base/errors.js';
 import { parseRunId } from '../../../../src/model/run-id.js';
 import { taskd } from '../../../../src/net/wire/generated/messages.js';
@@ -7,6 +6,7 @@ import { loadCheckpoint, readLog } from '../../../../src/roles/scheduler/shard/s
 import { BatchClass } from '../../../../src/storage/batch/header.js';
 import type { CommittedBatch, TaskLog } from '../../../../src/storage/state-machine/task-log.js';
 import type { MemoryTaskLog } from '../../../support/memory-task-log.js';
+import { poll } from '../../../support/poll.js';
 import t from '../../../support/tap.js';
 import { encode, everyPlanner } from '../core/harness.js';
 import { Rig } from '../rig.js';
@@ -15,14 +15,10 @@ const { RecordType } = taskd;
 const eager = { checkMs: 20, roundMs: 0, records: -1e9, bytes: 0, gainBytes: 1, freedPerCopied: 0, pieceBytes: 256 };
 const text = (bytes: Uint8Array | undefined): string => Buffer.from(bytes ?? []).toString();
 
-async function until(isDone: () => boolean | Promise<boolean>): Promise<void> {
-  while (!(await isDone())) await setTimeout(5);
-}
-
 /** Resolves when all records that are in the log now have been trimmed. */
 async function trimmed(log: MemoryTaskLog): Promise<void> {
   const end = log.nextOffset;
-  await until(async () => (await log.offsetAt(0)) >= end);
+  await poll(async () => (await log.offsetAt(0)) >= end);
 }
 
 t.test('jobs, waiting runs, dead letters and results of other apps outlive their records', async (t) => {
@@ -41,7 +37,7 @@ t.test('jobs, waiting runs, dead letters and results of other apps outlive their
   await client.runs.result((await client.jobs.run('shop', 'count')).id);
   const dead = await client.runs.submit('shop', { processor: 'fail', arguments: 7, retry: { attemptsMax: 1 } });
   await client.runs.result(dead.id);
-  await until(async () => (await client.runs.list('mail')).length > 0);
+  await poll(async () => (await client.runs.list('mail')).length > 0);
   const [report] = await client.runs.list('mail');
   const { shard } = parseRunId(dead.id);
   t.not(parseRunId(report!.id).shard, shard);
@@ -84,7 +80,7 @@ t.test('runs that a shard has forgotten reach the history before their records a
   }
   rig.cleanerPace = { ...eager, freedPerCopied: 2, pieceBytes: 65_536 };
   await rig.startScheduler('node-2');
-  await until(async () => (await log.offsetAt(0)) > first && rig.logs.history.nextOffset >= count);
+  await poll(async () => (await log.offsetAt(0)) > first && rig.logs.history.nextOffset >= count);
   await rig.close();
   let next = 0;
   await readLog(rig.logs.history, 0, Number.POSITIVE_INFINITY, ({ records }) => {
@@ -141,7 +137,7 @@ t.test('a round that always fails is repeated less and less often', async (t) =>
     return Promise.reject(new Error('refused'));
   };
   await rig.startScheduler('node-1');
-  await until(() => timesMs.length === 7);
+  await poll(() => timesMs.length === 7);
   t.ok(timesMs[6]! - timesMs[5]! >= 320);
   await rig.close();
 });
