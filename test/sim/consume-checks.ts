@@ -57,6 +57,7 @@ export class ConsumeChecks {
   /** By partition: the members that have handled its records, each with the `#moment` of its last start. */
   readonly #handlers = new Map<number, Map<string, number>>();
   handled = 0;
+  retriesInPlace = 0;
 
   /** A record becomes a dead letter after `tries` failed attempts. */
   constructor(tries: number, fail: (error: Error) => void, keyOrder?: KeyOrderChecks) {
@@ -90,6 +91,7 @@ export class ConsumeChecks {
     const what = `${piece.id} (${partition}:${offset}, try ${attempt})`;
     if (attempt > this.#tries) this.#fail(new Error(`${what}: there are only ${this.#tries} tries`));
     this.#keyOrder?.started(call);
+    if (attempt > 1 && this.#keyOrder !== undefined) this.retriesInPlace++;
     // A retry topic delivers later attempts, and its partitions are assigned separately.
     const isFromRetryTopic = (each: Started): boolean => each.attempt > 1 && this.#keyOrder === undefined;
     for (const other of this.#running) {

@@ -141,7 +141,11 @@ export async function runConsumeSeed(seed: number, options: ScenarioOptions = {}
   return {
     seed,
     problem,
-    counts: { sent: consume.checks.sentCount, handled: consume.checks.handled },
+    counts: {
+      sent: consume.checks.sentCount,
+      handled: consume.checks.handled,
+      'retries in place': consume.checks.retriesInPlace,
+    },
     events: world.events,
     virtualMs: world.nowMs,
     digest: world.digest,

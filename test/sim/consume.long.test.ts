@@ -1,8 +1,8 @@
 import t from '../support/tap.js';
 import { runConsumeSeed } from './consume-scenario.js';
+import { passesInSituation } from './situations.js';
 
-/** Seed 5 retries in place. */
-const seeds = [1, 2, 5];
+const seeds = [1, 2];
 
 await t.test('a group handles all records in order, although members are killed', async (t) => {
   let handled = 0;
@@ -17,3 +17,7 @@ await t.test('a group handles all records in order, although members are killed'
   }
   t.ok(handled > 100 * seeds.length, `${handled} handled`);
 });
+
+await t.test('records are retried in place under faults', (t) =>
+  passesInSituation(t, runConsumeSeed, ({ counts }) => counts['retries in place']! > 0, { first: 5 }),
+);

@@ -6,12 +6,15 @@ const seeds = [1, 4];
 
 await t.test('each delayed record is delivered once and never early, in spite of crashes', async (t) => {
   let lives = 0;
+  let deadLetters = 0;
   for (const seed of seeds) {
     const result = await runDelayedSeed(seed);
     t.equal(result.problem, undefined, `${result.faults}; again: npm run sim -- --world delay --seed ${seed} --print`);
     lives += result.counts.lives ?? 0;
+    deadLetters += result.counts['dead letters'] ?? 0;
   }
   t.ok(lives > 2 * seeds.length, `${lives} lives of the broker`);
+  t.ok(deadLetters > 0, `${deadLetters} records had a deleted target`);
 });
 
 await t.test(

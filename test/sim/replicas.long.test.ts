@@ -1,15 +1,37 @@
+import { Replica } from '../../src/roles/broker/replicas/replica.js';
+import { spy } from '../support/spy.js';
 import t from '../support/tap.js';
-import { runReplicasSeed } from './replicas-scenario.js';
+import { growingSeeds, runReplicasSeed } from './replicas-scenario.js';
+import { passesInSituation } from './situations.js';
 
 await t.test('several brokers keep every acknowledged record under faults, and heal', async (t) => {
-  // In 33, the founder's log is damaged before it has stored that the others have become voters.
-  // In 1813, a partition stops while a fetch reads from its disk.
-  // In 509, a damaged leader can commit nothing, because it cannot read the records that most followers lack.
-  // In 5, the cluster grows.
-  for (const seed of [1, 2, 3, 4, 5, 33, 509, 1813]) {
+  for (let seed = 1; seed <= 4; seed++) {
     const again = `npm run sim -- --world replicas --seed ${seed} --print`;
     t.equal((await runReplicasSeed(seed)).problem?.message, undefined, again);
   }
+});
+
+await t.test('the cluster grows under faults', async (t) => {
+  const sizes = new Set<number | undefined>();
+  spy(t, Replica.prototype, 'pump', ({ raft }) => sizes.add(raft?.log.membership.voters.length));
+  await passesInSituation(t, runReplicasSeed, () => sizes.has(3) && sizes.has(5), { first: growingSeeds, seeds: 1 });
+});
+
+await t.test("the founder's log is damaged before it has stored that the others have become voters", async (t) => {
+  let hasOccurred = false;
+  spy(t, Replica.prototype, 'pump', ({ problem, log }) => {
+    // `voters` has a bit for each voter.
+    hasOccurred ||= problem === 'is damaged' && Number.isInteger(Math.log2(log.keeper.state.raft!.voters));
+  });
+  await passesInSituation(t, runReplicasSeed, () => hasOccurred, { first: 33, seeds: 100 });
+});
+
+await t.test('a leader finds its damage before it has committed anything', async (t) => {
+  let hasOccurred = false;
+  spy(t, Replica.prototype, 'pump', ({ problem, raft }) => {
+    hasOccurred ||= problem === 'is damaged' && raft?.role === 'leader' && !raft.isEstablished;
+  });
+  await passesInSituation(t, runReplicasSeed, () => hasOccurred, { first: 509, seeds: 100 });
 });
 
 await t.test('the same seed gives the same result', async (t) => {

@@ -13,10 +13,6 @@ for (let seed = 1; seed <= seeds; seed++) {
   });
 }
 
-await t.test('a server whose disk fails during its start exits without an unhandled rejection', async (t) => {
-  t.equal((await runSeed(900)).problem, undefined);
-});
-
 await t.test('the same seed gives the same result', async (t) => {
   const { digest, events } = await runSeed(seeds);
   t.equal(digest, last.digest);

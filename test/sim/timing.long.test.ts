@@ -15,7 +15,3 @@ await t.test('under faults, runs start when their settings allow it', async (t) 
   for (const [name, count] of totals) t.ok(count > 0, `${count} ${name}`);
   t.equal((await runTimingSeed(seeds)).digest, lastDigest, 'the same seed gives the same log');
 });
-
-await t.test('a restarted owner that reads its first batches late keeps a deadline', async (t) => {
-  t.equal((await runTimingSeed(12)).problem, undefined);
-});

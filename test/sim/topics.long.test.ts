@@ -10,7 +10,3 @@ await t.test('after crashes while __cluster is trimmed, no topic is lost and no 
   }
   t.ok(trims > 24, `${trims} trims`);
 });
-
-await t.test('a trimmed segment that returns after a power loss is not taken for damage', async (t) => {
-  t.equal((await runTopicsSeed(156)).problem, undefined);
-});

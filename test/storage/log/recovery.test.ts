@@ -1,7 +1,9 @@
-import { mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { existsSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
-import { join } from 'node:path';
+import { basename, dirname, join } from 'node:path';
 import { ErrorCode, isTaskdError } from '../../../src/base/errors.js';
+import { writeGaps } from '../../../src/storage/log/gaps-file.js';
+import { isIndexName } from '../../../src/storage/log/index-file.js';
 import { LogStore } from '../../../src/storage/log/log-store.js';
 import type { PartitionLog } from '../../../src/storage/log/partition-log.js';
 import { copyFolder } from '../../support/copy-folder.js';
@@ -247,4 +249,48 @@ t.test('a read that finds bit rot fails with DATA_LOSS and names the position', 
   t.equal(valuesIn(await log.read(3, 1_000)).base, 3, 'reading can continue after the gap');
   t.same(await valuesOverGaps(log), { values: ['one', 'two', 'four'], gaps: ['2-3'] });
   await store.close();
+});
+
+/** Writes a log with several segments, and leaves it open. `paths` are those of the segments. */
+async function withSegments(folder: string): Promise<{ store: LogStore; log: PartitionLog; paths: string[] }> {
+  const store = await LogStore.open(runtime, folder, { segmentBytes: 4_096 });
+  const log = await store.create(1, 0);
+  for (let i = 0; i < 20; i++) {
+    log.append(batchOf(String(i).padEnd(600)));
+    await synced(log);
+  }
+  const logFolder = dirname(join(folder, segment));
+  const names = readdirSync(logFolder).filter((name) => name.endsWith('.log'));
+  return { store, log, paths: names.sort().map((name) => join(logFolder, name)) };
+}
+
+t.test('a trimmed segment that returns after a power loss is not taken for damage', async (t) => {
+  const folder = join(base, 'trimmed');
+  const { store, log, paths } = await withSegments(folder);
+  const first = readFileSync(paths[0]!);
+  const start = Number(basename(paths.at(-1)!, '.log'));
+  await log.trimTo(start);
+  t.equal(log.keeper.state.recoveryPoint, start, 'recovery would begin in the segment before the start');
+  t.notOk(existsSync(paths[1]!), 'the second segment stays deleted');
+  await withSegment(folder, first, async (again) => {
+    t.strictSame([again.problem, await allValues(again)], [undefined, await allValues(log)]);
+  });
+  await store.close();
+});
+
+t.test('an accepted gap stays accepted if a scan of the headers stops inside it', async (t) => {
+  const folder = join(base, 'accepted');
+  const { store, paths } = await withSegments(folder);
+  await store.close();
+  const { bytes, starts } = batches(folder);
+  // The scan passes the damaged body of the second batch, and stops at the header of the third.
+  bytes.fill(0xff, starts[2]! - 10, starts[2]! + 40);
+  const gap = { from: 1, to: 3, segmentBase: 0, position: starts[1]!, resume: starts[3]! };
+  const logFolder = dirname(paths[0]!);
+  await writeGaps(runtime.files, logFolder, [gap]);
+  for (const name of readdirSync(logFolder).filter(isIndexName)) rmSync(join(logFolder, name));
+  await withSegment(folder, bytes, async (log) => {
+    t.equal(valuesIn(await log.read(3, 1)).base, 3);
+    t.strictSame(log.gaps, [{ ...gap, isGivenUp: true }]);
+  });
 });

@@ -3,12 +3,15 @@ import { Fetcher } from '../../../../src/link/fetcher/fetcher.js';
 import { correlationOf, Kind } from '../../../../src/net/wire/frame.js';
 import { taskd } from '../../../../src/net/wire/generated/messages.js';
 import { fetch, listOffsets } from '../../../../src/net/wire/methods.js';
+import { Partitions } from '../../../../src/roles/broker/partitions/partitions.js';
 import { nodeRuntime } from '../../../../src/runtime/node/node-runtime.js';
 import { BatchClass, readBatch } from '../../../../src/storage/batch/header.js';
+import { PartitionLog } from '../../../../src/storage/log/partition-log.js';
 import { BrokerNode, brokerAndClient, ClientKit, temporaryFolder } from '../../../support/broker-node.js';
 import { GatedFiles } from '../../../support/gated-files.js';
 import { frameBytes, RawPeer } from '../../../support/raw-peer.js';
 import { MemoryLogger } from '../../../support/rpc-pair.js';
+import { spy } from '../../../support/spy.js';
 import t from '../../../support/tap.js';
 
 const value = (text: string): { value: Uint8Array } => ({ value: Buffer.from(text) });
@@ -132,6 +135,25 @@ t.test('a stopping broker answers waiting fetches', async (t) => {
   const stopping = node.broker.stop();
   t.match((await waiting).partitions, [{ payloadBytes: 0 }]);
   await stopping;
+});
+
+t.test('a fetch whose partition stops during the disk read gets an error, and no data', async (t) => {
+  const folder = temporaryFolder(t);
+  const runtime = nodeRuntime(new MemoryLogger());
+  const first = await BrokerNode.start(runtime, folder);
+  const topicId = await first.broker.ensureTopic('cold', 1);
+  await first.broker.taskLog(topicId, 0).append([value('a')], BatchClass.CLIENT);
+  await first.stop();
+  const node = await BrokerNode.start(runtime, folder);
+  t.teardown(() => node.stop());
+  const client = new ClientKit(runtime, node.address);
+  t.teardown(() => client.close());
+  let partitions: Partitions;
+  spy(t, Partitions.prototype, 'get', (self) => (partitions = self));
+  spy(t, PartitionLog.prototype, 'regions', () => partitions.get(topicId, 0).stop());
+  const request = { partitions: [{ topicId, offset: 0 }], waitMs: 0 };
+  const { message } = await client.connections.to(node.address, 'bulk').call(fetch, request);
+  t.match(message.partitions, [{ payloadBytes: 0, error: { code: ErrorCode.DRAINING } }]);
 });
 
 t.test("cancelled fetches that waited for a file don't delay later fetches", async (t) => {

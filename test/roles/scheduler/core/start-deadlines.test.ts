@@ -4,7 +4,7 @@ import { replayRulesSteps } from '../../../../src/roles/scheduler/core/replay-ru
 import { runDetails } from '../../../../src/roles/scheduler/queries/run-view.js';
 import { BatchClass } from '../../../../src/storage/batch/header.js';
 import t from '../../../support/tap.js';
-import { appId, encode, type Harness, Outcome, RunState } from './harness.js';
+import { appId, encode, Harness, Outcome, RunState } from './harness.js';
 import { TwinShard } from './steps/twin-shard.js';
 
 const policy = { startWithinMs: 5_000 };
@@ -67,6 +67,22 @@ t.test("a retry doesn't move the deadline, and a new owner knows it and the last
   h.acquire();
   t.same(statesAround(h, lease.run, 4_000), [RunState.RETRY_WAIT, RunState.TIMED_OUT]);
   t.match(errorOf(h, lease.run), /^expired: no further attempt .* The last attempt: busy$/);
+});
+
+t.test('a restarted owner that reads its first batches late keeps a deadline', async (t) => {
+  const h = new Harness();
+  // These batches are read 2 s after they were appended.
+  h.aheadMs = -2_000;
+  h.acquire('former');
+  const run = h.append([encode.submit(unserved)], BatchClass.CLIENT);
+  h.acquire();
+  h.aheadMs = 0;
+  h.look();
+  h.client(encode.submit({ processor: 'q' }));
+  h.pass(2_999);
+  const before = h.state(run);
+  h.pass(1);
+  t.same([before, h.state(run)], expires);
 });
 
 t.test('an attempt goes on past the deadline, but none follows its lost lease', async (t) => {
