@@ -11,8 +11,8 @@ export const pauseMutants: MutantList = {
     {
       name: 'a pause takes back prefetched runs, and waits for that',
       edits: [
-        [`${core}/owner.js`, 'this.recalls.recall();', ''],
-        ['client/jobs/app-pauses.js', 'answer.unconfirmed.length === 0', 'true'],
+        [`${core}/owner.js`, 'this.recalls.recall(control);', ''],
+        ['client/jobs/controls.js', 'answer.unconfirmed.length === 0', 'true'],
       ],
     },
     {

@@ -18,6 +18,7 @@ import { Alarms } from './jobs/alarms.js';
 import { Apps } from './jobs/apps.js';
 import { Bulk } from './jobs/bulk.js';
 import { Calendars } from './jobs/calendars.js';
+import { Controls } from './jobs/controls.js';
 import { DeadLetters } from './jobs/dead-letters.js';
 import { Jobs } from './jobs/jobs.js';
 import { Runs } from './jobs/runs.js';
@@ -179,10 +180,11 @@ export class TaskdClient<T extends TaskMap<T> = AnyTasks> {
     this.artifacts = new Artifacts(new Transfers(network.artifacts));
     this.payloads = new LargePayloads(schedulers, new Transfers(network.artifacts, options.deliveryTimeoutMs));
     this.#codec = options.codec;
-    this.jobs = new Jobs(schedulers, log, this.payloads, options.codec);
+    const controls = new Controls(network.clock, schedulers);
+    this.jobs = new Jobs(schedulers, log, controls, this.payloads, options.codec);
     this.runs = new Runs(network.clock, schedulers, log, network.topics, this.payloads, options.codec);
     this.dead = new DeadLetters(schedulers, log, this.runs);
-    this.apps = new Apps(schedulers, log, {
+    this.apps = new Apps(schedulers, log, controls, {
       clock: network.clock,
       schedulers,
       brokers: network.topics,

@@ -9,6 +9,7 @@ import { appSettings, appStats, listApps, splitApp } from '../../net/wire/method
 import type { AppEvents, AppEventsOptions } from '../events/app-events.js';
 import { type EventDeps, EventIterator } from '../events/event-iterator.js';
 import { AppPauses, type Paused, type PauseOptions, type PauseResult, pausedIn } from './app-pauses.js';
+import type { Controls } from './controls.js';
 import type { ShardLog } from './shard-log.js';
 
 export interface AppPlacement {
@@ -105,12 +106,14 @@ export class Apps<T extends TaskMap<T> = AnyTasks> {
   readonly #events: EventDeps;
   readonly #schedulers: Schedulers;
   readonly #log: ShardLog;
+  readonly #controls: Controls;
   readonly #pauses: AppPauses;
 
   /** @internal */
-  constructor(schedulers: Schedulers, log: ShardLog, events: EventDeps) {
+  constructor(schedulers: Schedulers, log: ShardLog, controls: Controls, events: EventDeps) {
     this.#events = events;
-    this.#pauses = new AppPauses(events.clock, schedulers, log);
+    this.#controls = controls;
+    this.#pauses = new AppPauses(controls, schedulers, log);
     this.#log = log;
     this.#schedulers = schedulers;
   }
@@ -131,8 +134,9 @@ export class Apps<T extends TaskMap<T> = AnyTasks> {
    * downloading its arguments. Retries, and runs that continue after a wait, don't start. Runs that workers have
    * prefetched come back without using an attempt. The app and the processor need not exist yet.
    *
-   * Resolves once no further attempt can start. That takes about 10 s if a worker has died with prefetched runs. Rejects
-   * with OUTCOME_UNKNOWN if a worker or a shard hasn't confirmed after 15 s; the pause is then stored, and stays.
+   * Resolves once no further attempt or step can begin. That takes about 10 s if a worker has died with runs. Rejects
+   * with OUTCOME_UNKNOWN if a worker or a shard may still start runs after 15 s; the pause is then stored, and stays.
+   * If a worker starts no more runs, but hasn't confirmed the same for steps after 11 s, resolves with a `warning`.
    */
   pause(appName: string, options: PauseOptions<keyof T & string> = {}): Promise<PauseResult> {
     return this.#pauses.change('pause', appName, options);
@@ -153,12 +157,19 @@ export class Apps<T extends TaskMap<T> = AnyTasks> {
     return limitsIn(limits);
   }
 
-  /** Replaces the limits for all runs of the app. `{}` removes them. Attempts that have started continue. */
+  /**
+   * Replaces the limits for all runs of the app. `{}` removes them. Attempts that have started continue. If the limits
+   * are stricter and have a `concurrency`, those with steps suspend before their next step, and continue within it.
+   *
+   * Resolves once the limits hold at every worker, also for prefetched runs. Waits and rejects as `pause` does.
+   */
   async setLimits(appName: string, limits: AppLimits): Promise<void> {
     const fields = limitFields(limits);
-    await this.#schedulers.using(appName, true, 'manage', (app) => {
+    await this.#schedulers.using(appName, true, 'manage', async (app) => {
+      const what = 'the change of the limits';
       const value = taskd.AppLimits.encode({ ...fields, appId: app.appId }).finish();
-      return this.#log.command(app, 'the change of the limits', taskd.RecordType.APP_LIMITS, value);
+      const { stored, settings } = await this.#log.command(app, what, taskd.RecordType.APP_LIMITS, value);
+      if (settings.mayRecall) await this.#controls.confirm('limits', what, app, stored);
     });
   }
 

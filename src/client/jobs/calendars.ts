@@ -58,9 +58,9 @@ export class Calendars {
   }
 
   #change(appName: string, put: taskd.CalendarPut.$Properties): Promise<void> {
-    return this.#schedulers.using(appName, !put.remove, 'manage', (app) => {
+    return this.#schedulers.using(appName, !put.remove, 'manage', async (app) => {
       const value = taskd.CalendarPut.encode({ ...put, appId: app.appId }).finish();
-      return this.#log.command(app, 'the change of the calendar', taskd.RecordType.CALENDAR_PUT, value);
+      await this.#log.command(app, 'the change of the calendar', taskd.RecordType.CALENDAR_PUT, value);
     });
   }
 }

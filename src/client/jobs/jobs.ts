@@ -15,6 +15,7 @@ import { taskd } from '../../net/wire/generated/messages.js';
 import { findRun, getJob, getRun, jobFires, listJobs } from '../../net/wire/methods.js';
 import { gatewaySettingOf } from '../../net/wire/policy-rules.js';
 import { type LargePayloads, needsArtifact } from '../artifacts/large-payloads.js';
+import type { Controls } from './controls.js';
 import { changedJob, type JobChange, type JobChangeFor, jobChange } from './job-change.js';
 import { restoringPut } from './job-restore.js';
 import { type JobPage, type JobSearch, searchPage } from './job-search.js';
@@ -63,12 +64,20 @@ const runNames: OptionNames<RunOptions<unknown>> = { arguments: true };
 export class Jobs<T extends TaskMap<T> = AnyTasks> {
   readonly #schedulers: Schedulers;
   readonly #log: ShardLog;
+  readonly #controls: Controls;
   readonly #payloads: LargePayloads;
   readonly #codec: PayloadCodec | undefined;
 
   /** @internal */
-  constructor(schedulers: Schedulers, log: ShardLog, payloads: LargePayloads, codec?: PayloadCodec) {
+  constructor(
+    schedulers: Schedulers,
+    log: ShardLog,
+    controls: Controls,
+    payloads: LargePayloads,
+    codec?: PayloadCodec,
+  ) {
     this.#codec = codec;
+    this.#controls = controls;
     this.#payloads = payloads;
     this.#schedulers = schedulers;
     this.#log = log;
@@ -83,6 +92,8 @@ export class Jobs<T extends TaskMap<T> = AnyTasks> {
    * run that is executing under another key keeps that key and its limits. A waiting run takes a new `processor`,
    * `summary` or choice of worker only if no connected worker can take it otherwise. With the processor it takes the
    * job's arguments, unless it is a replay or has its own. Runs keep their retries, timeout and priority.
+   *
+   * Stricter limits hold for prefetched runs too when the call resolves. It waits and rejects as `apps.pause` does.
    */
   async put<P extends ProcessorName<T>>(
     appName: string,
@@ -399,7 +410,9 @@ export class Jobs<T extends TaskMap<T> = AnyTasks> {
     const { app, offset } = stored;
     const { shard, appId, jobsTopicId } = app;
     const request = { shard, appId, jobsTopicId, name, atLeast: offset, decided: offset };
-    const { job } = await this.#schedulers.confirm(`the change of job ${name}`, app, stored, getJob, request);
+    const what = `the change of job ${name}`;
+    const { job, mayRecall } = await this.#schedulers.confirm(what, app, stored, getJob, request);
+    if (mayRecall) await this.#controls.confirm({ job: name }, what, app, stored);
     return jobOf(job as taskd.JobView);
   }
 }

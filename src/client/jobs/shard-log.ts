@@ -78,9 +78,15 @@ export class ShardLog {
    * Stores a command that concerns a whole app, and waits until the scheduler has applied it. If the scheduler refuses
    * the command, rejects with its reason. `what` names the command in error messages.
    */
-  async command(app: App, what: string, type: number, value: Uint8Array): Promise<void> {
+  async command(
+    app: App,
+    what: string,
+    type: number,
+    value: Uint8Array,
+  ): Promise<{ readonly stored: Stored; readonly settings: taskd.AppSettingsResponse }> {
     await this.#schedulers.awaitRules(app, policyRules, what);
     const stored = await this.append(app, type, value);
-    await this.#schedulers.confirm(what, app, stored, appSettings, { ...appFields(app), atLeast: stored.offset });
+    const request = { ...appFields(app), atLeast: stored.offset };
+    return { stored, settings: await this.#schedulers.confirm(what, app, stored, appSettings, request) };
   }
 }

@@ -129,7 +129,7 @@ function addShardRoutes(services: ServiceRegistry, deps: SchedulerDeps, schedule
     const app = shards.apps.nameOf(request.appId);
     answerNamedArtifacts(driver, request, call, shards, () => deps.historyArtifacts?.(app));
   });
-  on(methods.checkPause, ({ pauses }, driver, request, call) => pauses.check(driver, request, call));
+  on(methods.checkPause, ({ controls }, driver, request, call) => controls.check(driver, request, call));
   on(methods.splitApp, ({ splits }, driver, request, call) => splits.splitApp(driver, request, call));
   on(methods.submitTargets, ({ splits }, driver, request, call) => splits.submitTargets(driver, request, call));
   on(methods.appendRecords, ({ commands }, driver, request, call) => commands.append(driver, request, call));

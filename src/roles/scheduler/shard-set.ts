@@ -19,8 +19,8 @@ import { DiskLimits } from './shard/disk-limits.js';
 import { type SchedulerProcess, ShardDriver } from './shard/shard-driver.js';
 import { AutoSplit } from './split/auto-split.js';
 import { LoadMeter } from './split/load-meter.js';
+import { SharedControls } from './split/shared-controls.js';
 import { SharedLimits } from './split/shared-limits.js';
-import { SharedPauses } from './split/shared-pauses.js';
 import { Splits } from './split/splits.js';
 import { AppPlaces } from './steps/app-places.js';
 import { CallDeadlocks } from './steps/call-deadlocks.js';
@@ -66,7 +66,7 @@ export class ShardSet {
   readonly deadlocks: CallDeadlocks;
   readonly events: EventService;
   readonly splits: Splits;
-  readonly pauses: SharedPauses;
+  readonly controls: SharedControls;
   readonly alarms: Alarms | undefined;
   readonly isHistoryOff: boolean;
   /** What works on the drivers in the background, in the order of the starts. */
@@ -115,14 +115,14 @@ export class ShardSet {
     const meter = new LoadMeter(runtime, drivers);
     const limits: SharedLimits = new SharedLimits(runtime.clock, apps.splits, drivers);
     this.splits = new Splits(apps, drivers, meter, this.queries);
-    this.pauses = new SharedPauses(runtime.clock, apps, drivers, this.queries);
+    this.controls = new SharedControls(runtime.clock, apps, drivers, this.queries, limits);
     const autoSplit = new AutoSplit(runtime, apps, drivers, meter, this.splits);
     this.alarms = options.alarms && new Alarms(runtime, deps, drivers, apps, options.alarms);
     this.isHistoryOff = options.writesHistory === false;
     const history = this.isHistoryOff ? undefined : new HistoryWriter(runtime, deps, apps, drivers);
     this.events = new EventService(runtime, deps, { jobsTopicId, apps, queries: this.queries, history });
     const cleaner = new Cleaner(runtime, drivers, history, options.cleanerPace ?? cleanerPace);
-    this.#tasks = [this.alarms, this.pauses, autoSplit, history, cleaner].filter((task) => task !== undefined);
+    this.#tasks = [this.alarms, this.controls, autoSplit, history, cleaner].filter((task) => task !== undefined);
   }
 
   start(): void {

@@ -2,8 +2,10 @@ import { ErrorCode } from '../../../base/errors.js';
 import { nameLengthMax } from '../../../base/limits.js';
 import { taskd } from '../../../net/wire/generated/messages.js';
 import { calendarProblem, calendarsMax, limitsProblem } from '../../../net/wire/policy-rules.js';
+import { isStricter } from './dispatch/control.js';
 import { Pauses, pausedProcessorsMax, wholeApp } from './dispatch/pauses.js';
 import type { JobMachine } from './jobs/job-machine.js';
+import { replayRulesResumptions } from './replay-rules.js';
 import type { RunMachine } from './runs/run-machine.js';
 import type { ShardState } from './shard-state.js';
 
@@ -23,7 +25,13 @@ export class AppMachine {
     const problem = limitsProblem(limits.concurrency, limits.rate);
     if (problem !== '') return this.#refuse(offset, ErrorCode.INVALID, problem);
     const app = this.#state.queues.app(limits.appId);
+    const recalls = this.#state.rules >= replayRulesResumptions && isStricter(limits, app.limits);
     app.limits = limits.concurrency === 0 && limits.rate == null ? undefined : limits;
+    if (app.limits === undefined) app.limitedAt = 0;
+    else if (recalls) {
+      app.limitedAt = offset;
+      this.#state.observer.controlled({ appId: app.id, limits: true });
+    }
     app.isDeleted = false;
     return true;
   }
@@ -54,6 +62,7 @@ export class AppMachine {
     }
     pauses.version = offset;
     app.pauses = pauses;
+    if (pause) this.#state.observer.controlled({ appId });
     return true;
   }
 
@@ -61,6 +70,7 @@ export class AppMachine {
     const app = this.#state.queues.app(appId);
     if (state == null || state.homeEnd! < (app.pauses?.homeEnd ?? 0)) return false;
     app.pauses = Pauses.restored(state as taskd.PauseState);
+    this.#state.observer.controlled({ appId });
     return true;
   }
 
@@ -109,6 +119,7 @@ export class AppMachine {
     // A part can still succeed while it is being cancelled. That must not repeat a summary.
     for (const [row, group] of relations.groups) if (queues.of(row).app === app) group.isProvisional = false;
     app.limits = app.idempotencyKeys = undefined;
+    app.limitedAt = 0;
     app.pauses = undefined;
     app.calendars = new Map();
     app.outboxKeys?.releaseAll(offset);

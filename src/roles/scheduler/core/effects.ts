@@ -28,11 +28,17 @@ export type Effect =
   | { readonly kind: 'acknowledged'; readonly sessionId: number; readonly token: number; readonly offset: number }
   /** Answer to a session ping. */
   | { readonly kind: 'pong'; readonly sessionId: number; readonly sentMs: number; readonly epoch: number }
-  /** Answer to a claim. `kept` lists the tokens of the leases that the worker keeps. */
-  | { readonly kind: 'claimed'; readonly sessionId: number; readonly epoch: number; readonly kept: readonly number[] }
+  /** Answer to a claim. See `ClaimResponse`. */
+  | {
+      readonly kind: 'claimed';
+      readonly sessionId: number;
+      readonly epoch: number;
+      readonly kept: readonly number[];
+      readonly held: readonly number[];
+    }
   /** The core has ended the session, because this process no longer owns the shard, or is acquiring it again. */
   | { readonly kind: 'notOwner'; readonly sessionId: number }
-  /** Ask the worker to open a new session, because it holds paused runs. See recalls.ts. */
+  /** Ask the worker to open a new session, because it has outdated leases. See recalls.ts. */
   | { readonly kind: 'recall'; readonly sessionId: number }
   /** Our Acquire record was read back from the log and is valid, so this process owns the shard. */
   | { readonly kind: 'active'; readonly epoch: number }

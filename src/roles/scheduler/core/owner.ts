@@ -22,6 +22,7 @@ import { BatchClass } from '../../../storage/batch/header.js';
 import type { StoredRecord } from '../../../storage/batch/record.js';
 import { Decisions } from './decisions.js';
 import { Avoidance } from './dispatch/avoidance.js';
+import type { Control } from './dispatch/control.js';
 import { LeaseEnds } from './dispatch/lease-ends.js';
 import { cutOffMs, killGraceMs } from './dispatch/lease-times.js';
 import { PendingReports } from './dispatch/pending-reports.js';
@@ -89,7 +90,7 @@ export class Owner implements Observer {
     this.decisions = new Decisions(state);
     this.sessions = new SessionTable(state, (session) => this.#ends.forgetSession(session));
     this.starts = new Starts(state, this.sessions, this.decisions, effects);
-    this.recalls = new Recalls(state, this.sessions, this.starts, effects);
+    this.recalls = new Recalls(state, this.sessions, this.starts, this.decisions, effects);
     this.router = new Router(state, this.sessions, pickers);
     this.avoidance = new Avoidance(state, this.sessions, this.router, effects);
     this.heartbeats = new WorkerHeartbeats(state, this.sessions);
@@ -167,6 +168,7 @@ export class Owner implements Observer {
     this.#claims = [];
     this.#ends.drop();
     this.starts.clear();
+    this.recalls.clear();
     this.#reports.clear();
     this.heartbeats.clear();
     this.avoidance.clear();
@@ -244,6 +246,10 @@ export class Owner implements Observer {
     if (this.#watchedProposals.delete(offset)) this.#effects.add({ kind: 'decided', offset });
   }
 
+  controlled(control: Control): void {
+    this.recalls.recall(control);
+  }
+
   watchProposal(offset: number): void {
     this.#watchedProposals.add(offset);
   }
@@ -284,8 +290,6 @@ export class Owner implements Observer {
       this.#reports.replayed(replayer.runs.report, record.offset, tookEffect, this.#lastHolder);
     } else if (record.type === RecordType.WORKER_ALIVE && tookEffect) {
       this.heartbeats.read(record.value ?? noBytes, this.#monoMs);
-    } else if (tookEffect && (record.type === RecordType.APP_PAUSE || record.type === RecordType.PAUSE_COPY)) {
-      this.recalls.recall();
     }
     this.#lastHolder = undefined;
   }
@@ -295,11 +299,12 @@ export class Owner implements Observer {
     if (!this.decisions.isNext(run)) return;
     const queue = this.decisions.nextQueue;
     const session = this.decisions.take();
+    const isOvertaken = this.recalls.settled(run);
     this.#clearPending(run);
     if (!isLease || session === undefined) return;
     queue!.app.leasing--;
     session.leasing--;
-    if (tookEffect) this.#leased(this.#state.runs.find(run), session);
+    if (tookEffect) this.#leased(this.#state.runs.find(run), session, isOvertaken);
     else this.sessions.freeCredit(session, queue!, false, this.#monoMs);
   }
 
@@ -314,11 +319,11 @@ export class Owner implements Observer {
   }
 
   /**
-   * Dispatches a run once its lease is on disk. If the run was paused meanwhile, or the worker has no usable session,
-   * queues a LeaseReturned.
+   * Dispatches a run once its lease is on disk. If a control has overtaken the lease, or the worker has no usable
+   * session, queues a LeaseReturned.
    */
-  #leased(row: number, picked: Session): void {
-    if (this.#state.queues.of(row).isPaused || !this.#canRead(row, picked)) {
+  #leased(row: number, picked: Session, isOvertaken: boolean): void {
+    if (isOvertaken || !this.#canRead(row, picked)) {
       this.sessions.freeCredit(picked, this.#state.queues.of(row), false, this.#monoMs);
       this.#ends.handBack(row);
       return;
@@ -402,6 +407,7 @@ export class Owner implements Observer {
     const unstarted = new Set(claim.unstarted);
     const { adopter } = session.info;
     const kept: number[] = [];
+    const held: number[] = [];
     const again: number[] = [];
     const cancels: number[] = [];
     // If the claim and the session have different incarnations, the worker keeps no leases.
@@ -416,6 +422,7 @@ export class Owner implements Observer {
         this.#assign(row, session);
         runs.markStarted(row);
         kept.push(token);
+        if (running.has(token) && this.recalls.mustHold(row)) held.push(token);
         if (isCancelling && running.has(token)) cancels.push(row);
       } else if (note !== undefined && note.adopter === adopter && unstarted.has(token)) {
         // The only process that was allowed to start the attempt has not done so.
@@ -436,7 +443,7 @@ export class Owner implements Observer {
       } else if (this.#state.deadlines.applies(row) && !runs.hasFlag(row, Flag.UNBEGUN)) {
         // The worker would start this lease without asking again, however late.
         this.#ends.handBack(row);
-      } else if (this.#state.queues.of(row).isPaused) {
+      } else if (this.recalls.isControlled(row)) {
         this.#ends.handBack(row);
       } else if (this.#state.nextOffset - token >= restoreGapMin) {
         // The lease is from before a restore. Its attempt may have run since, and later ones too: take a new token.
@@ -449,7 +456,8 @@ export class Owner implements Observer {
       }
     }
     const { sessionId } = session.info;
-    this.#effects.add({ kind: 'claimed', sessionId, epoch: this.#state.ownership.epoch, kept });
+    if (claim.holdsSteps === true) session.hold = held.length > 0 ? 'requested' : 'confirmed';
+    this.#effects.add({ kind: 'claimed', sessionId, epoch: this.#state.ownership.epoch, kept, held });
     for (const row of cancels) this.#cancel(session, row);
     for (const row of again) this.#dispatch(row, session);
     this.sessions.makeAvailable(session, nowMs);

@@ -386,6 +386,12 @@ export class ShardCore {
     if (session !== undefined) this.#owner.draining(session);
   }
 
+  /** See `SessionPingRequest.has_held`. */
+  held(sessionId: number): void {
+    const session = this.#owner.sessions.find(sessionId);
+    if (session?.hold === 'requested') session.hold = 'confirmed';
+  }
+
   // Steps.
 
   /**

@@ -3,6 +3,7 @@ import { taskd } from '../../../net/wire/generated/messages.js';
 import { TimingWheel } from '../../../timer/timing-wheel.js';
 import { AuditTrail } from './audit/audit-trail.js';
 import { LogSpace } from './checkpoints/log-space.js';
+import type { Control } from './dispatch/control.js';
 import { DetachedLeases } from './dispatch/detached-leases.js';
 import { LeaseNotes } from './dispatch/lease-notes.js';
 import { ReadyQueues } from './dispatch/ready-queue.js';
@@ -59,9 +60,19 @@ export interface Observer {
   stepped(row: number): void;
   /** The proposal at `offset` was accepted or refused. */
   decided(offset: number): void;
+  /** A pause has begun, or limits have become stricter. */
+  controlled(control: Control): void;
 }
 
-const noObserver: Observer = { leaseEnds() {}, cancelling() {}, begun() {}, ended() {}, stepped() {}, decided() {} };
+const noObserver: Observer = {
+  leaseEnds() {},
+  cancelling() {},
+  begun() {},
+  ended() {},
+  stepped() {},
+  decided() {},
+  controlled() {},
+};
 
 /** The owner of the shard, according to the log. */
 interface Ownership {

@@ -54,7 +54,8 @@ export class QueryService {
       if (job === undefined) call.fail(new TaskdError(ErrorCode.NOT_FOUND, `there is no job "${request.name}"`));
       else {
         const view = jobView(driver.shard, this.#apps.nameOf(request.appId), job, true);
-        call.reply({ job: view, applied: driver.core.nextOffset - 1 });
+        const mayRecall = request.decided != null && driver.core.views.isJobLimited(request.appId, request.name);
+        call.reply({ job: view, applied: driver.core.nextOffset - 1, mayRecall });
       }
     };
     const proposal = request.decided;
@@ -262,6 +263,7 @@ export class QueryService {
       const days = app?.calendars.get(name);
       call.reply({
         limits: app?.limits ?? null,
+        mayRecall: (app?.limitedAt ?? 0) > 0,
         calendarNames: [...(app?.calendars.keys() ?? [])].sort(),
         calendar: days === undefined ? null : { name, days: [...days] },
         extraShards: this.extraShards(appId),

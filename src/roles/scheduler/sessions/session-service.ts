@@ -186,6 +186,7 @@ export class SessionService {
     const { workerId, sentMonotonicMs } = request;
     const nowMs = this.#runtime.clock.monotonicMs();
     if (session !== undefined) {
+      if (request.hasHeld) this.#core.held(session.id);
       if (!session.awaitPong(sentMonotonicMs, call)) return;
       if (call.peer === session.peer) session.compareClocks(sentMonotonicMs, nowMs);
       this.#core.ping(session.id, sentMonotonicMs, nowMs, request.isFull, request.isDeadlocked);
@@ -207,6 +208,7 @@ export class SessionService {
       running: [...request.running],
       unreported: [...request.unreported],
       unstarted: [...request.unstarted],
+      holdsSteps: request.holdsSteps,
       acknowledgedOffset: request.acknowledgedOffset ?? undefined,
     };
     this.#core.claim(session.id, claim, this.#runtime.clock.monotonicMs());

@@ -2,6 +2,7 @@ import { busy, ErrorCode, TaskdError } from '../../../base/errors.js';
 import { nameLengthMax } from '../../../base/limits.js';
 import type { Peer, ServerCall, ServerStream } from '../../../net/rpc/service.js';
 import type { taskd } from '../../../net/wire/generated/messages.js';
+import type { Effect } from '../core/effects.js';
 
 type Push = taskd.SessionPush.$Properties;
 type Stream = ServerStream<Push>;
@@ -146,12 +147,17 @@ export class SessionStream {
     this.#claim = call;
   }
 
-  claimed(epoch: number, kept: readonly number[], takesArtifacts: boolean, skipsTime: boolean): void {
+  claimed(
+    { epoch, kept, held }: Extract<Effect, { kind: 'claimed' }>,
+    takesArtifacts: boolean,
+    skipsTime: boolean,
+  ): void {
     // Adopted attempts must arrive before the answer.
     if (this.#dispatches.length > 0) this.flush();
     this.#claim?.reply({
       epoch,
       kept: [...kept],
+      held: [...held],
       sessionKey: this.key,
       takesLogs: true,
       takesArtifacts,

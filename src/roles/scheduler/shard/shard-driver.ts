@@ -545,7 +545,7 @@ export class ShardDriver {
       case 'claimed':
         this.sessions
           .find(effect.sessionId)
-          ?.claimed(effect.epoch, effect.kept, this.core.rules >= replayRulesArtifacts, this.core.skips.areEnabled);
+          ?.claimed(effect, this.core.rules >= replayRulesArtifacts, this.core.skips.areEnabled);
         break;
       case 'notOwner': {
         const session = this.sessions.find(effect.sessionId);

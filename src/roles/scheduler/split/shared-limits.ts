@@ -31,7 +31,7 @@ export class SharedLimits {
    * process last found them waiting (`seenMs`).
    */
   readonly #waits = new Map<string, { readonly sinceMs: number; readonly seenMs: number }>();
-  /** Shards for which `#hasCopy` has a write in progress. */
+  /** Shards for which `hasCopy` has a write in progress. */
   readonly #copying = new Set<number>();
   readonly #waking = new Set<number>();
 
@@ -54,7 +54,7 @@ export class SharedLimits {
     const drivers = this.#drivers;
     if (drivers[home]!.state === 'reading' && !drivers[home]!.isDamaged) return 0;
     const limits = drivers[home]!.core.views.app(appId)?.limits;
-    if (shard !== home && !this.#hasCopy(shard, appId, limits)) return 0;
+    if (shard !== home && !this.hasCopy(drivers[home]!, shard, appId)) return 0;
     if (limits === undefined) return unlimited;
     const shards = [home, ...used];
     if (shards.some((each) => !drivers[each]!.isCurrent && !drivers[each]!.isDamaged)) return 0;
@@ -97,13 +97,16 @@ export class SharedLimits {
   /**
    * True if an extra shard has the same limits as the home shard. Otherwise starts copying the limits to the extra
    * shard's log, and returns false. A shared rate limit needs the times of the recent leases in every shard. But replay
-   * tracks these times only if the shard's own log has a rate limit for the app.
+   * tracks these times only if the shard's own log has a rate limit for the app. The copy also recalls the runs that
+   * workers have prefetched from this shard.
    */
-  #hasCopy(shard: number, appId: number, limits: taskd.AppLimits | undefined): boolean {
+  hasCopy(home: ShardDriver, shard: number, appId: number): boolean {
+    const limits = home.core.views.app(appId)?.limits;
     const copy = this.#drivers[shard]!.core.views.app(appId)?.limits;
     const isSameRate = copy?.rate?.count === limits?.rate?.count && copy?.rate?.perMs === limits?.rate?.perMs;
     if (isSameRate && copy?.concurrency === limits?.concurrency) return true;
-    if (this.#copying.has(shard)) return false;
+    // If this process is behind in the home shard, the copy may be the newer of the two.
+    if (this.#copying.has(shard) || !(home.isCurrent || home.isDamaged)) return false;
     this.#copying.add(shard);
     const value = taskd.AppLimits.encode(limits ?? { appId }).finish();
     // Whether or not the write succeeds, a later call compares the limits again.

@@ -21,7 +21,7 @@ import { replayRulesCheckpoints } from '../core/replay-rules.js';
 import type { QueryService } from '../queries/query-service.js';
 import type { ShardDriver } from '../shard/shard-driver.js';
 import type { LoadMeter } from './load-meter.js';
-import { hasSamePauses } from './shared-pauses.js';
+import { hasSamePauses } from './shared-controls.js';
 
 const none: readonly number[] = [];
 

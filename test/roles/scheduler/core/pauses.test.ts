@@ -29,9 +29,9 @@ t.test('a worker that announces no starts confirms a pause with its next claim',
   shard.client(encode.pauseApp({ processor: 'p' }));
   t.match(shard.take('recall'), [{ sessionId }]);
   shard.core.detach(sessionId, true);
-  t.same(shard.core.views.mayStartPaused(appId), ['w']);
+  t.same(shard.core.views.unconfirmed({ appId }).mayStart, ['w']);
   shard.worker('w', {}, [running!.token]);
-  t.same(shard.core.views.mayStartPaused(appId), []);
+  t.same(shard.core.views.unconfirmed({ appId }).mayStart, []);
   t.same([shard.state(running!.run), shard.state(prefetched!.run)], [RunState.RUNNING, RunState.READY]);
   t.same(shard.take('dispatch'), []);
   t.end();

@@ -386,6 +386,7 @@ function savedJob({ jobs }: ShardState, job: Job): taskd.SavedJob.$Properties {
     paused: job.paused,
     isHeld: job.isHeld,
     pausedMs: job.pausedMs,
+    limitedAt: job.limitedAt || null,
     isDeleted: job.isDeleted,
     isUnplanned: jobs.unplanned.has(job),
     nextFireMs: job.nextFireMs ?? null,
@@ -431,6 +432,7 @@ function restoreJob(state: ShardState, maps: IndexMaps, saved: taskd.SavedJob): 
   job.paused = saved.paused;
   job.isHeld = saved.isHeld;
   job.pausedMs = saved.pausedMs;
+  job.limitedAt = saved.limitedAt ?? 0;
   job.handled.restore(saved.handled);
   job.fires = saved.fires;
   job.skipped = saved.skipped;
@@ -493,6 +495,7 @@ function savedApp(app: App): taskd.SavedApp.$Properties {
     replayed: app.replayedTotal,
     ended: app.endedTotal,
     limits: app.limits ?? null,
+    limitedAt: app.limitedAt || null,
     pauses: app.pauses?.saved() ?? null,
     window: app.window.saved(''),
     outbox: app.outboxKeys?.saved() ?? null,
@@ -512,6 +515,7 @@ function restoreApp(app: App, saved: taskd.SavedApp): void {
   app.replayedTotal = saved.replayed;
   app.endedTotal = saved.ended;
   app.limits = (saved.limits as taskd.AppLimits | null) ?? undefined;
+  app.limitedAt = saved.limitedAt ?? 0;
   if (saved.pauses != null) app.pauses = Pauses.restored(saved.pauses as taskd.PauseState);
   app.window.restore(saved.window as taskd.SavedWindow);
   if (saved.calendars.length > 0)

@@ -65,6 +65,8 @@ export class App {
   pickedKey = 0;
   /** See AppLimits. Undefined if the app has none. */
   limits: taskd.AppLimits | undefined;
+  /** Leases below this offset were granted under laxer limits: see recalls.ts. 0 if the app has no limits. */
+  limitedAt = 0;
   /** Undefined if nothing in the app was ever paused. */
   pauses: Pauses | undefined;
   readonly window: RateWindow = new RateWindow();

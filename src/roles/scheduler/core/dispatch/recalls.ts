@@ -1,62 +1,129 @@
 /**
- * Takes paused runs back from workers. Only the worker knows which of its runs have started, so the owner *recalls* its
- * session: it pushes `not_owner`. Workers of every release then stop starting runs, open a new session, and claim the
- * attempts that are running. The owner returns the paused leases that the claim omits, which counts no attempt.
+ * Makes a *control* hold at the workers. A control is a pause, or stricter limits of an app or a job. It *outdates* the
+ * leases that were granted without it.
+ *
+ * Only the worker knows which of its runs have started, so the owner *recalls* its session: it pushes `not_owner`.
+ * Workers of every release then stop starting runs, open a new session, and claim the attempts that are running. So a
+ * recall and a takeover lead to the same claim:
+ * - The owner returns the controlled leases that the claim omits, which counts no attempt.
+ * - Its answer names the running attempts that must *hold* their steps: they suspend instead of beginning another one.
+ *   The worker confirms that in a ping.
  *
  * The owner leaves it to the worker to close the session. If the worker's event loop is blocked, its watchdog can then
  * still report that on the session: see stall.ts.
  */
 
+import type { Decisions } from '../decisions.js';
 import type { EffectQueue } from '../effects.js';
 import type { RunList } from '../runs/run-list.js';
 import { Mark } from '../runs/run-table.js';
 import type { ShardState } from '../shard-state.js';
+import type { Control } from './control.js';
 import type { Session } from './session.js';
 import type { SessionTable } from './session-table.js';
 import type { Starts } from './starts.js';
+
+/** The ids of the workers at which a control doesn't hold yet. See `CheckPauseResponse`. */
+export interface Unconfirmed {
+  readonly mayStart: string[];
+  readonly mayStep: string[];
+}
 
 export class Recalls {
   readonly #state: ShardState;
   readonly #sessions: SessionTable;
   readonly #starts: Starts;
+  readonly #decisions: Decisions;
   readonly #effects: EffectQueue;
+  /** The runs on which a decision was on its way to the log when a control of theirs was replayed. */
+  readonly #overtaken = new Set<number>();
 
-  constructor(state: ShardState, sessions: SessionTable, starts: Starts, effects: EffectQueue) {
+  constructor(state: ShardState, sessions: SessionTable, starts: Starts, decisions: Decisions, effects: EffectQueue) {
     this.#state = state;
     this.#sessions = sessions;
     this.#starts = starts;
+    this.#decisions = decisions;
     this.#effects = effects;
   }
 
-  /** Recalls each session that holds a paused run. Call this when a pause has changed. */
-  recall(): void {
+  /** Recalls each session with a lease that a new control has outdated. */
+  recall(control: Control): void {
+    this.#decisions.each((run) => {
+      const row = this.#state.runs.find(run);
+      if (row !== 0 && this.#since(control, row) > 0) this.#overtaken.add(run);
+    });
     for (const session of this.#sessions.all()) {
-      if (session.isRecalled || this.#paused(session.leases).length === 0) continue;
+      if (session.isRecalled || this.#outdated(control, session.leases).length === 0) continue;
       session.isRecalled = true;
       this.#effects.add({ kind: 'recall', sessionId: session.info.sessionId });
     }
   }
 
-  /** Returns the ids of the workers that may still start a paused run of the app. */
-  unconfirmed(appId: number): string[] {
-    const { workers, queues } = this.#state;
-    const found = new Set<string>();
-    for (const { workerId, unclaimed } of workers.values()) {
-      if (this.#paused(unclaimed).some((row) => queues.of(row).app.id === appId)) found.add(workerId);
-    }
-    for (const session of this.#sessions.all()) {
-      if (session.info.appId !== appId) continue;
-      const mayStart = (row: number): boolean => isUnanswered(session) || this.#starts.isWaiting(row);
-      if (this.#paused(session.leases).some(mayStart)) found.add(session.info.workerId);
-    }
-    return [...found];
+  /** Call this when a decision on the run was read back. Returns true if a control has overtaken it. */
+  settled(run: number): boolean {
+    return this.#overtaken.size > 0 && this.#overtaken.delete(run);
   }
 
-  #paused(leases: RunList): number[] {
-    const { runs, queues, notes } = this.#state;
+  clear(): void {
+    this.#overtaken.clear();
+  }
+
+  /**
+   * True if an unstarted lease must be returned instead of being sent again. Its token doesn't decide that: an earlier
+   * owner may have granted the lease before it had read the control.
+   */
+  isControlled(row: number): boolean {
+    const { runs, queues, jobs } = this.#state;
+    const { app, isPaused } = queues.of(row);
+    return isPaused || app.limitedAt > 0 || (runs.job.get(row) !== 0 && jobs.at(runs.job.get(row)).limitedAt > 0);
+  }
+
+  /** True if a running attempt must hold its steps. Rates and the limits of jobs don't delay a suspended run. */
+  mustHold(row: number): boolean {
+    const { app, isPaused } = this.#state.queues.of(row);
+    return isPaused || (this.#state.runs.lease.get(row) < app.limitedAt && app.limits!.concurrency > 0);
+  }
+
+  unconfirmed(control: Control): Unconfirmed {
+    const mayStart = new Set<string>();
+    const mayStep = new Set<string>();
+    for (const { workerId, unclaimed } of this.#state.workers.values()) {
+      if (this.#outdated(control, unclaimed).length > 0) mayStart.add(workerId);
+    }
+    for (const session of this.#sessions.all()) {
+      if (session.info.appId !== control.appId) continue;
+      for (const row of this.#outdated(control, session.leases)) {
+        if (isUnanswered(session) || this.#starts.isWaiting(row)) mayStart.add(session.info.workerId);
+        else if (this.#mayStep(session, row)) mayStep.add(session.info.workerId);
+      }
+    }
+    return { mayStart: [...mayStart], mayStep: [...mayStep] };
+  }
+
+  #mayStep({ info, isRecalled, hold }: Session, row: number): boolean {
+    if (info.takesSteps !== true || !this.mustHold(row)) return false;
+    if (hold !== 'unsupported') return isRecalled || hold === 'requested';
+    // An older worker learns of a pause when it stores a step, and then suspends the run.
+    return this.#state.queues.of(row).isPaused && this.#state.journals.hasEntries(row);
+  }
+
+  #outdated(control: Control, leases: RunList): number[] {
+    const { runs, notes } = this.#state;
     return leases
       .rows(runs)
-      .filter((row) => queues.of(row).isPaused && !runs.hasMark(row, Mark.REPORTED) && notes.of(row) === undefined);
+      .filter((row) => runs.lease.get(row) < this.#since(control, row))
+      .filter((row) => !runs.hasMark(row, Mark.REPORTED) && notes.of(row) === undefined);
+  }
+
+  /** The control outdates the run's leases below this offset. 0 if it doesn't apply to the run. */
+  #since({ appId, limits, job: name }: Control, row: number): number {
+    const { runs, queues, jobs } = this.#state;
+    const { app, isPaused } = queues.of(row);
+    if (app.id !== appId) return 0;
+    if (!limits) return isPaused ? Number.POSITIVE_INFINITY : 0;
+    if (!name) return app.limitedAt;
+    const job = runs.job.get(row) === 0 ? undefined : jobs.at(runs.job.get(row));
+    return job?.name === name ? job.limitedAt : 0;
   }
 }
 

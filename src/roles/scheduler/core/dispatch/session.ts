@@ -52,6 +52,8 @@ export interface Claim {
   readonly acknowledgedOffset: number | undefined;
   /** See `ClaimRequest.unstarted`. */
   readonly unstarted?: readonly number[];
+  /** See `ClaimRequest.holds_steps`. */
+  readonly holdsSteps?: boolean;
 }
 
 export type Report = taskd.RunReport | taskd.IRunReport;
@@ -122,8 +124,10 @@ export class Session {
   pausedUntilMs: number = Number.NEGATIVE_INFINITY;
   /** Set when a lease expires or the worker hangs. The session's pings and claims are never answered again. */
   isFenced = false;
-  /** Set when the owner asks a worker that holds paused runs to open a new session. See recalls.ts. */
+  /** Set when the owner asks a worker with outdated leases to open a new session. See recalls.ts. */
   isRecalled = false;
+  /** How far the worker is with `ClaimResponse.held`. */
+  hold: 'unsupported' | 'requested' | 'confirmed' = 'unsupported';
   /** When the session was attached. Monotonic clock. */
   attachedMs = 0;
   /** When a ping was last answered. Monotonic clock. */

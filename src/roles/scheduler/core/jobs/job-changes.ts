@@ -9,8 +9,9 @@
 
 import { taskd } from '../../../../net/wire/generated/messages.js';
 import { hasParts } from '../../../../net/wire/policy-rules.js';
+import { isStricter } from '../dispatch/control.js';
 import { routeOf, stepsRouteOf, withSteps } from '../dispatch/route.js';
-import { replayRulesJobChanges } from '../replay-rules.js';
+import { replayRulesJobChanges, replayRulesResumptions } from '../replay-rules.js';
 import { Flag, Mark, Place, Trait } from '../runs/run-table.js';
 import type { RunWaiting } from '../runs/run-waiting.js';
 import type { ShardState } from '../shard-state.js';
@@ -28,13 +29,16 @@ export class JobChanges {
     this.#waiting = waiting;
   }
 
-  /** Call this when a new version of the job is in force. */
-  changed(job: Job): void {
+  /** Call this when a new version of the job has replaced `before`. */
+  changed(job: Job, before: Job['put']): void {
     if ((job.liveCount === 0 && !job.replayedParts?.size) || this.#state.rules < replayRulesJobChanges) return;
     const rows = liveRowsOf(this.#state, job);
     this.#followLimits(job, rows);
     this.#followOverlap(job, rows);
     this.#state.jobs.outdated.add(job);
+    if (this.#state.rules < replayRulesResumptions || !isStricterJob(job, before)) return;
+    job.limitedAt = this.#state.nextOffset - 1;
+    this.#state.observer.controlled({ appId: job.appId, limits: true, job: job.name });
   }
 
   /** Call this when the replay of a dead letter has been created, before it joins its job or a queue. */
@@ -200,6 +204,11 @@ function takesArguments({ runs, relations }: ShardState, row: number, before: st
   const whole = part === undefined ? row : runs.find(part.group.parent);
   if (before === after || whole === 0 || !runs.isLive(whole) || runs.hasFlag(whole, Flag.IS_REPLAY)) return false;
   return runs.argumentsAt(whole) !== runs.id.get(whole);
+}
+
+function isStricterJob({ put, policy }: Job, before: Job['put']): boolean {
+  if (before?.jobPolicy?.overlap === Overlap.OVERLAP_ALLOW && policy.overlap !== Overlap.OVERLAP_ALLOW) return true;
+  return isStricter(put!.policy, put!.policy?.key === before?.policy?.key ? before?.policy : undefined);
 }
 
 function policyOf({ runs }: ShardState, { runPolicy }: Job): taskd.RunPolicy {

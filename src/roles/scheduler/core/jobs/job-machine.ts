@@ -110,9 +110,10 @@ export class JobMachine {
     const wasPaused = job.isInForce && job.paused;
     const keepsFire = proposal.put !== undefined && isRelabelling(job, proposal.put, message.dialect);
     if (proposal.put !== undefined) {
+      const before = job.put;
       this.#putInForce(job, proposal.put, proposal.offset);
       job.dialect = message.dialect;
-      this.#runs.changes.changed(job);
+      this.#runs.changes.changed(job, before);
     } else {
       job.isHeld = proposal.kind === 'pause';
       job.paused = job.isHeld;

@@ -69,6 +69,8 @@ export class Job {
   isHeld = false;
   /** The log's time at which the current pause began. 0 if the job isn't paused, or if a checkpoint lacked the time. */
   pausedMs: number;
+  /** Like `App.limitedAt`, for the last change that made the limits or the overlap of existing runs stricter. */
+  limitedAt: number;
   nextFireMs: number | undefined;
   readonly handled: HandledTimes = new HandledTimes();
   /** Handle of the job's timer in `ShardState.wheel`, or 0. */
@@ -144,7 +146,7 @@ export class Job {
     // Assign these fields here, not in their declarations, so that V8 doesn't type them as small integers. If it did,
     // then the first double stored in such a field would make V8 change the layout of every existing job object.
     this.generation = this.version = this.newestRun = this.turn = this.#live = -1;
-    this.timer = this.missedMs = this.pausedMs = 0;
+    this.timer = this.missedMs = this.pausedMs = this.limitedAt = 0;
   }
 
   get isInForce(): boolean {

@@ -18,7 +18,7 @@
  * had the turn.
  */
 
-import { replayRulesFirst, replayRulesJobChanges } from '../replay-rules.js';
+import { replayRulesFirst, replayRulesJobChanges, replayRulesResumptions } from '../replay-rules.js';
 import { RunList } from '../runs/run-list.js';
 import { Flag, Trait } from '../runs/run-table.js';
 import type { ShardState } from '../shard-state.js';
@@ -110,6 +110,17 @@ export class JobTurns {
     if (runs.hasTrait(row, Trait.PART) || this.#state.journals.isResumed(row)) return;
     const isFirst = runs.attempts.get(row) + runs.lost.get(row) === 0;
     this.#occupy(row, isFirst && !runs.hasTrait(row, Trait.BACKFILL));
+    if (this.#state.rules >= replayRulesResumptions) this.#parkBehindStragglers(row);
+  }
+
+  /** Parks a returned run if it was leased together with others, before its job stopped allowing overlaps. */
+  #parkBehindStragglers(row: number): void {
+    const { runs, jobs, gates } = this.#state;
+    const job = jobs.at(runs.job.get(row));
+    if (!job.stragglers?.size || runs.hasTrait(row, Trait.CONCURRENT) || runs.isCancelledByCaller(row)) return;
+    job.stragglers.delete(runs.id.get(row));
+    if (job.stragglers.size > 0) this.#pass(row, job);
+    if (!this.request(row)) gates.release(row);
   }
 
   /** Releases the turn while the run waits for a retry. Returns the row of the run that gets the turn now, or 0. */

@@ -1,5 +1,7 @@
 import { taskd } from '../../../../net/wire/generated/messages.js';
+import type { Control } from '../dispatch/control.js';
 import type { App } from '../dispatch/ready-queue.js';
+import type { Unconfirmed } from '../dispatch/recalls.js';
 import { heldBack } from '../dispatch/worker-health.js';
 import { backfillEndMs } from '../jobs/backfills.js';
 import type { Dependencies, FoundSuccess } from '../jobs/dependencies.js';
@@ -188,7 +190,7 @@ export class Views {
   }
 
   /** Returns an app's settings, or undefined if this shard doesn't know the app yet. */
-  app(appId: number): Pick<App, 'limits' | 'pauses' | 'calendars' | 'isDeleted'> | undefined {
+  app(appId: number): Pick<App, 'limits' | 'limitedAt' | 'pauses' | 'calendars' | 'isDeleted'> | undefined {
     return this.#state.queues.apps.get(appId);
   }
 
@@ -200,8 +202,13 @@ export class Views {
   }
 
   /** See `Recalls.unconfirmed`. */
-  mayStartPaused(appId: number): string[] {
-    return this.#owner.recalls.unconfirmed(appId);
+  unconfirmed(control: Control): Unconfirmed {
+    return this.#owner.recalls.unconfirmed(control);
+  }
+
+  /** True if a change has made the job's limits stricter while it had runs. */
+  isJobLimited(appId: number, name: string): boolean {
+    return (this.#state.jobs.find(appId, name)?.limitedAt ?? 0) > 0;
   }
 
   /** The processors that the app's workers, jobs and runs have. */

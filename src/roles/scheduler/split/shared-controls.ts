@@ -1,5 +1,5 @@
 /**
- * Carries an app's pauses from its home shard to its extra shards, and tells clients when a pause has taken effect.
+ * Carries an app's pauses from its home shard to its extra shards, and tells clients when a pause or a limit holds.
  *
  * The owner of an extra shard copies the pauses into that shard's log: at once if a client asks, and otherwise within
  * `checkMs`. So a pause or a resume is completed even if its client dies. A shard that joins a paused app gets no runs
@@ -15,21 +15,30 @@ import type { AppDirectory } from '../apps/app-directory.js';
 import { replayRulesTiming } from '../core/replay-rules.js';
 import { checkAccepted, type QueryService } from '../queries/query-service.js';
 import type { ShardDriver } from '../shard/shard-driver.js';
+import type { SharedLimits } from './shared-limits.js';
 
 const checkMs = 1_000;
 const workersMax = 10;
 const processorsMax = 1_000;
 
-export class SharedPauses {
+export class SharedControls {
   readonly #clock: Clock;
   readonly #apps: AppDirectory;
   readonly #drivers: readonly ShardDriver[];
   readonly #queries: QueryService;
+  readonly #limits: SharedLimits;
   /** The copies that are being written, as `shard/appId`. */
   readonly #copying = new Set<string>();
   #timer: Timer | undefined;
 
-  constructor(clock: Clock, apps: AppDirectory, drivers: readonly ShardDriver[], queries: QueryService) {
+  constructor(
+    clock: Clock,
+    apps: AppDirectory,
+    drivers: readonly ShardDriver[],
+    queries: QueryService,
+    limits: SharedLimits,
+  ) {
+    this.#limits = limits;
     this.#clock = clock;
     this.#apps = apps;
     this.#drivers = drivers;
@@ -55,7 +64,7 @@ export class SharedPauses {
 
   check(
     driver: ShardDriver,
-    { appId, offset }: taskd.CheckPauseRequest,
+    { appId, offset, limits, job }: taskd.CheckPauseRequest,
     call: ServerCall<taskd.ICheckPauseResponse>,
   ): void {
     this.#queries.checkMayView(appId, call.peer);
@@ -65,18 +74,34 @@ export class SharedPauses {
     this.#queries.whenApplied(driver, driver === home ? offset : undefined, call, () => {
       const { views } = driver.core;
       const pauses = views.app(appId)?.pauses;
-      // An equal copy isn't enough: an older one that differs may still be on its way to the log.
-      const isApplied = driver === home || (pauses?.homeEnd ?? 0) > offset;
       if (driver === home) checkAccepted(driver, offset);
-      else if (!isApplied && home.core.nextOffset > offset) this.#copy(home, driver, appId);
+      const isApplied =
+        driver === home ||
+        (limits ? this.#hasLimits(home, driver, appId, offset) : this.#hasPauses(home, driver, appId, offset));
+      const { mayStart, mayStep } = views.unconfirmed({ appId, limits, job });
       call.reply({
         isApplied,
-        unconfirmed: views.mayStartPaused(appId).slice(0, workersMax),
+        unconfirmed: mayStart.slice(0, workersMax),
+        unheld: mayStep.slice(0, workersMax),
         paused: pauses?.shown() ?? null,
         processors: views.processors(appId).slice(0, processorsMax),
         extraShards: this.#apps.extraShards(appId),
       });
     });
+  }
+
+  /** True if the extra shard has the home shard's pauses from `offset` on. Otherwise starts to copy them. */
+  #hasPauses(home: ShardDriver, extra: ShardDriver, appId: number, offset: number): boolean {
+    // An equal copy isn't enough: an older one that differs may still be on its way to the log.
+    if ((extra.core.views.app(appId)?.pauses?.homeEnd ?? 0) > offset) return true;
+    if (home.core.nextOffset > offset) this.#copy(home, extra, appId);
+    return false;
+  }
+
+  /** The same for limits. */
+  #hasLimits(home: ShardDriver, extra: ShardDriver, appId: number, offset: number): boolean {
+    if (!this.#apps.extraShards(appId).includes(extra.shard)) return true;
+    return home.core.nextOffset > offset && this.#limits.hasCopy(home, extra.shard, appId);
   }
 
   #copy(home: ShardDriver, extra: ShardDriver, appId: number): void {

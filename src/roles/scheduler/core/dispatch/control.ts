@@ -1,0 +1,18 @@
+import type { taskd } from '../../../../net/wire/generated/messages.js';
+
+/** Names the pauses of an app, its limits, or the limits of one of its jobs. See recalls.ts. */
+export interface Control {
+  readonly appId: number;
+  readonly limits?: boolean;
+  readonly job?: string;
+}
+
+type Limits = Pick<taskd.AppLimits.$Properties, 'concurrency' | 'rate'>;
+
+/** True if `after` can forbid a lease that `before` has allowed. */
+export function isStricter(after: Limits | null | undefined, before: Limits | null | undefined): boolean {
+  const most = (limits: Limits | null | undefined): number => limits?.concurrency || Number.POSITIVE_INFINITY;
+  if (most(after) < most(before)) return true;
+  if (after?.rate == null) return false;
+  return before?.rate == null || after.rate.count! < before.rate.count! || after.rate.perMs! > before.rate.perMs!;
+}
