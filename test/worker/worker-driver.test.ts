@@ -325,8 +325,7 @@ t.test('without a server, drain stops waiting for guarded starts and for acknowl
 t.test('a drain that waits long warns once, and names the runs that it waits for', async (t) => {
   const warnings: object[] = [];
   const logger = { ...silentLogger, warn: (fields: object, text: string) => warnings.push({ ...fields, text }) };
-  // The worker can't see that the caller of `drain` is this processor.
-  const work = () => new Promise((resolve) => clock.timer(1, () => resolve(worker.drain())));
+  const work = () => new Promise(() => clock.timer(1, () => void worker.drain()));
   const { clock, owner, worker } = await rig({ work }, 1, logger);
   owner.session.push({ dispatches: [dispatch(100)] });
   await clock.settle();
