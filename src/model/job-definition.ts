@@ -224,20 +224,20 @@ export function checkNewProcessor(name: string): void {
 }
 
 /** Throws INVALID for invalid settings. Returns null if there are none. @internal */
-export function checkRetry(retry: Retry | undefined): taskd.RetryPolicy.$Properties | null {
+export function checkRetry(retry: Retry | undefined, name = 'retry'): taskd.RetryPolicy.$Properties | null {
   if (retry === undefined) return null;
-  checkOptions(retry, 'retry', retryNames, { attempts: 'did you mean attemptsMax?' });
-  checkInteger(retry.attemptsMax, 'retry.attemptsMax', 1, attemptsMax);
+  checkOptions(retry, name, retryNames, { attempts: 'did you mean attemptsMax?' });
+  checkInteger(retry.attemptsMax, `${name}.attemptsMax`, 1, attemptsMax);
   const delaysMs = retry.delaysMs ?? [];
   if (!Array.isArray(delaysMs)) {
     throw invalid(
-      `retry.delaysMs is ${shown(delaysMs)}: give an array of delays in milliseconds, such as [1000, 60000]`,
+      `${name}.delaysMs is ${shown(delaysMs)}: give an array of delays in milliseconds, such as [1000, 60000]`,
     );
   }
   if (delaysMs.length > retryDelaysMax) {
-    throw invalid(`retry.delaysMs has ${delaysMs.length} entries; at most ${retryDelaysMax} are allowed`);
+    throw invalid(`${name}.delaysMs has ${delaysMs.length} entries; at most ${retryDelaysMax} are allowed`);
   }
-  for (const delay of delaysMs) checkInteger(delay, 'an entry of retry.delaysMs', 0, retryDelayMsMax);
+  for (const delay of delaysMs) checkInteger(delay, `an entry of ${name}.delaysMs`, 0, retryDelayMsMax);
   return { attemptsMax: retry.attemptsMax ?? 0, delaysMs: [...delaysMs] };
 }
 

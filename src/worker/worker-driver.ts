@@ -176,8 +176,8 @@ export class WorkerDriver {
     this.#callers = home ? home.#callers : new StepCallers(runtime.clock, () => this.#session);
     this.#steps = new SessionSteps(runtime, this.#core, () => this.#session, link.payloads, options.codec, {
       needsSlot: ({ ownSlots }) => this.#state !== 'working' || this.#slots.isFull || ownSlots?.isFull === true,
-      suspended: (attempt, known) => this.#runner.suspend(attempt, known),
       awaitsInStep: (attempt, calls) => this.#callers.awaits(attempt, calls),
+      suspended: (attempt, known, isReady) => this.#runner.suspend(attempt, known, isReady),
       leaseLost: (attempt) => this.#runner.stop(attempt, 'lease-lost'),
     });
     this.#pools = home ? [] : [...options.processors.values()].filter((each) => each instanceof ProcessorPool);

@@ -4,7 +4,7 @@ import { checkOptions, type OptionNames, shown } from '../base/options.js';
 import { type AnyLogger, runtimeOf } from '../client/logger-option.js';
 import { checkCachePath } from '../discovery/cache-file.js';
 import { parseServers, type Servers } from '../discovery/name-servers.js';
-import { checkName } from '../model/job-definition.js';
+import { checkName, type Retry as RetrySettings } from '../model/job-definition.js';
 import { checkCodecOption, type PayloadCodec } from '../model/payload.js';
 import type { AnyTasks, TaskMap } from '../model/tasks.js';
 import type { Clock } from '../runtime/clock.js';
@@ -23,9 +23,11 @@ import {
   type ManagedProcessor,
   type Processor,
   type Processors,
+  type StepDefaults,
 } from './processors/processor.js';
 import { inlineProcessor } from './processors/processor-file.js';
 import { ProcessorPool } from './processors/processor-pool.js';
+import { stepRetryOf, withStepRetry } from './processors/step-retry.js';
 import { WorkerDriver } from './worker-driver.js';
 import type { WorkerEvents } from './worker-events.js';
 
@@ -42,6 +44,7 @@ export type { Middleware } from './processors/middleware.js';
 export type {
   BytesProcessor,
   FileProcessor,
+  FlowProcessor,
   JsonProcessor,
   ManagedProcessor,
   Processor,
@@ -51,6 +54,7 @@ export type {
   ProcessorType,
   RunContext,
   SchemaProcessor,
+  StepDefaults,
 } from './processors/processor.js';
 export type { Call, ChildRun, StepInfo, StepOptions, Steps, StepValue, WaitOptions } from './steps/step-context.js';
 export { StepFailed } from './steps/step-errors.js';
@@ -64,7 +68,7 @@ const prefetchDefault = 256;
 const offlineMsMin = 3_000;
 const processorsMax = 1_000;
 
-export interface WorkerOptions<T extends TaskMap<T> = AnyTasks, O = never> {
+export interface WorkerOptions<T extends TaskMap<T> = AnyTasks, O = never> extends StepDefaults {
   /**
    * The cluster's connection string (`taskd://…`), or addresses of name servers, as `host:port`. Default: the
    * environment variable TASKD_SERVER, otherwise 127.0.0.1:7400.
@@ -138,6 +142,7 @@ const workerOptions: OptionNames<WorkerOptions> = {
   weight: true,
   codec: true,
   retryRule: true,
+  stepRetry: true,
   discoveryCache: true,
   logger: true,
   runtime: true,
@@ -167,7 +172,11 @@ export class Worker<T extends TaskMap<T> = AnyTasks, O = never> {
     checkCodecOption(codec);
     checkRetryRuleOption(retryRule);
     const middleware = checkMiddleware(options.middleware);
-    const { processors, managed } = checkProcessors(runtime.clock, options.processors, codec, middleware);
+    const { processors, managed } = checkProcessors(runtime.clock, options.processors, {
+      codec,
+      middleware,
+      stepRetry: stepRetryOf(options),
+    });
     const slots = options.slots ?? slotsDefault;
     const prefetch = options.prefetch ?? Math.min(Math.max(slots, prefetchDefault), capacityMax - slots);
     checkInteger(slots, 'slots', 1, capacityMax);
@@ -267,11 +276,17 @@ export class Worker<T extends TaskMap<T> = AnyTasks, O = never> {
   }
 }
 
+/** The worker's options that apply to each of its processors. */
+interface SharedOptions {
+  readonly codec: PayloadCodec | undefined;
+  readonly middleware: readonly Middleware[];
+  readonly stepRetry: RetrySettings | undefined;
+}
+
 function checkProcessors(
   clock: Clock,
   given: unknown,
-  codec: PayloadCodec | undefined,
-  middleware: readonly Middleware[],
+  shared: SharedOptions,
 ): { processors: Map<string, Processor>; managed: Map<ManagedProcessor, string> } {
   if (typeof given !== 'object' || given === null || Array.isArray(given)) {
     const remedy = 'give an object with a function for each name, { greet: async (args, context) => result }';
@@ -281,7 +296,7 @@ function checkProcessors(
   const managed = new Map<ManagedProcessor, string>();
   for (const [name, processor] of Object.entries(given)) {
     checkName(name, 'a processor');
-    processors.set(name, decodingWith(codec, processorOf(clock, name, processor, codec, middleware)));
+    processors.set(name, decodingWith(shared.codec, processorOf(clock, name, processor, shared)));
     if (isManaged(processor)) managed.set(processor, name);
   }
   if (processors.size > 0 && processors.size <= processorsMax) return { processors, managed };
@@ -289,19 +304,15 @@ function checkProcessors(
   throw invalid(`${processors.size} processors: give 1 to ${processorsMax}${note}`);
 }
 
-function processorOf(
-  clock: Clock,
-  name: string,
-  given: unknown,
-  codec: PayloadCodec | undefined,
-  middleware: readonly Middleware[],
-): Processor {
-  if (isManaged(given)) return around(middleware, checkManaged(name, given));
+function processorOf(clock: Clock, name: string, given: unknown, shared: SharedOptions): Processor {
+  const { codec, middleware } = shared;
+  const stepRetry = stepRetryOf(given) ?? shared.stepRetry;
+  if (isManaged(given)) return withStepRetry(stepRetry, around(middleware, checkManaged(name, given)));
   if (typeof given !== 'object' || given === null || !('file' in given)) {
-    return around(middleware, callable(name, given));
+    return withStepRetry(stepRetry, around(middleware, callable(name, given)));
   }
   const options = given as FileProcessor;
   if (options.runIn === 'thread' || options.runIn === 'process')
-    return new ProcessorPool(clock, name, options, codec, middleware);
-  return inlineProcessor(name, options, codec, middleware);
+    return new ProcessorPool(clock, name, stepRetry ? { ...options, stepRetry } : options, codec, middleware);
+  return withStepRetry(stepRetry, inlineProcessor(name, options, codec, middleware));
 }

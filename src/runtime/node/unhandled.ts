@@ -13,3 +13,36 @@ export function captureUnhandled(handler: Handler): () => void {
     for (const listener of before) process.on('unhandledRejection', listener);
   };
 }
+
+/** The errors given to `neverUnhandled`, and the promises that were rejected with them. */
+const absorbed = new WeakSet<object>();
+let filter: unknown;
+
+/**
+ * A promise that is rejected with `error` neither ends the process nor reaches its listeners. All other rejections are
+ * treated as before. A listener could not do this: its mere presence changes how Node.js treats them, and the program's
+ * own listener may end the process. So this filters `process.emit`.
+ */
+export function neverUnhandled<E extends Error>(error: E): E {
+  absorbed.add(error);
+  // Other libraries replace `emit` too, and some put back the one that they found.
+  if (process.emit === filter) return error;
+  const { emit } = process;
+  filter = function (this: unknown, ...details: unknown[]): boolean {
+    return isAbsorbed(details) || Reflect.apply(emit, this, details);
+  };
+  process.emit = filter as typeof emit;
+  return error;
+}
+
+function isAbsorbed([event, subject, detail]: readonly unknown[]): boolean {
+  const has = (each: unknown): boolean => absorbed.has(each as object);
+  if (event === 'rejectionHandled') return has(subject);
+  // With --unhandled-rejections=strict, a rejection first becomes an uncaught exception, with this origin.
+  if (event !== 'unhandledRejection' && detail !== 'unhandledRejection') return false;
+  // `Promise.any` collects the errors of its members.
+  const errors = subject instanceof AggregateError && subject.errors?.length > 0 ? subject.errors : [subject];
+  if (!errors.every(has)) return false;
+  if (typeof detail === 'object' && detail !== null) absorbed.add(detail);
+  return true;
+}

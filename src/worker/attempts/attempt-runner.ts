@@ -5,12 +5,14 @@
  *   started ── returns or throws ──────────────────────────────► reported
  *      └─ timed out, cancelled, lease lost ──► signal aborted ── ends, or 10 s later ──► reported
  * ```
+ * After a first cancel, these 10 s are repeated while a step executes, so that the run undoes no work that is under way.
  */
 import { callHandler, type HandlerKind } from '../../base/handler-calls.js';
 import { runArgumentsBytesMax } from '../../base/limits.js';
 import type { LoopSignals } from '../../link/watchdog/loop-signals.js';
 import { retryDelayMsMax } from '../../model/job-definition.js';
 import { type PayloadCodec, resultValue } from '../../model/payload.js';
+import { compensationMsMax } from '../../model/steps.js';
 import { taskd } from '../../net/wire/generated/messages.js';
 import type { Runtime } from '../../runtime/runtime.js';
 import { Timers } from '../../timer/timers.js';
@@ -106,25 +108,43 @@ export class AttemptRunner {
    * processor is still running after `stopGraceMs`, the attempt is reported anyway.
    */
   stop(attempt: Attempt, cause: StopCause, reason?: string): void {
-    if (attempt.phase !== LeasePhase.RUNNING || attempt.stopCause !== undefined) return;
+    if (attempt.phase !== LeasePhase.RUNNING) return;
+    if (cause === 'lease-lost' && attempt.delaysUndoing) attempt.cancelFinally();
+    if (attempt.stopCause !== undefined) return;
     // Ignore the timeout if the processor has already returned, and its result is being uploaded as an artifact.
     if (cause === 'timed-out' && this.artifacts.isStoring(attempt)) return;
     attempt.stop(cause, reason);
     // A listener of the signal may have ended the attempt.
     if (attempt.phase !== LeasePhase.RUNNING) return;
     if (attempt.timeout !== undefined) this.#timers.cancel(attempt.timeout);
+    this.#awaitStop(attempt, stopGraceMs);
+  }
+
+  /** Like `stop` for a cancel after which the run doesn't undo its work. May follow a first cancel. */
+  cancelFinally(attempt: Attempt): void {
+    this.stop(attempt, 'cancelled');
+    if (attempt.phase === LeasePhase.RUNNING) attempt.cancelFinally();
+  }
+
+  #awaitStop(attempt: Attempt, totalMs: number): void {
     attempt.timeout = this.#timers.after(stopGraceMs, () => {
-      const error = `${cause}: the processor did not stop within ${stopGraceMs} ms after its signal, so the worker no longer waits for it`;
+      if (attempt.delaysUndoing && totalMs < compensationMsMax) {
+        this.#awaitStop(attempt, totalMs + stopGraceMs);
+        return;
+      }
+      const error = `${attempt.stopCause}: the processor did not stop within ${totalMs} ms after its signal, so the worker no longer waits for it`;
       this.#runtime.logger.warn({ run: attempt.runId, processor: attempt.processorName }, error);
       this.#giveUp(attempt, error);
     });
   }
 
   /** Reports an attempt whose processor only waits. See `JournalLink.suspend`. */
-  suspend(attempt: Attempt, knownEntries: number): void {
+  suspend(attempt: Attempt, knownEntries: number, isReady = false): void {
     attempt.suspended();
     if (attempt.stopCause !== undefined) this.#giveUp(attempt, (attempt.signal.reason as Error).message);
-    else if (this.finish(attempt, { outcome: taskd.Outcome.OUTCOME_SUSPENDED, knownEntries })) {
+    else if (
+      this.finish(attempt, { outcome: taskd.Outcome.OUTCOME_SUSPENDED, knownEntries, ...(isReady && { isReady }) })
+    ) {
       this.#events.suspended(attempt);
     }
   }
@@ -132,6 +152,7 @@ export class AttemptRunner {
   /** Reports an attempt whose signal was aborted, without waiting for its processor. */
   #giveUp(attempt: Attempt, error: string): void {
     const cause = attempt.stopCause!;
+    void attempt.cleanUp();
     const report = cause === 'worker-stops' ? handBackReport(error) : { outcome: stoppedOutcome[cause], error };
     if (!this.#finishFailed(attempt, report, attempt.signal.reason)) return;
     if (cause === 'timed-out') this.#events.failed(attempt, attempt.signal.reason);
@@ -200,9 +221,10 @@ export class AttemptRunner {
   }
 
   #returned(attempt: Attempt, value: unknown): void {
-    const failure = attempt.returned();
-    if (failure === undefined) this.#succeeded(attempt, value);
-    else this.#failed(attempt, failure);
+    const ended = attempt.returned();
+    if (ended === undefined) this.#succeeded(attempt, value);
+    else
+      void ended.then((failure) => (failure ? this.#failed(attempt, failure.error) : this.#succeeded(attempt, value)));
   }
 
   #threw(attempt: Attempt, thrown: unknown): void {

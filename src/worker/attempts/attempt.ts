@@ -2,6 +2,7 @@ import { assert, invalid } from '../../base/errors.js';
 import type { Logger } from '../../base/logger.js';
 import { copyable, copyTraps, SignalContext } from '../../base/signal-context.js';
 import { describeThrown } from '../../base/thrown.js';
+import type { Retry } from '../../model/job-definition.js';
 import { type PayloadCodec, payloadText, resultValue } from '../../model/payload.js';
 import { byInput, linksOf } from '../../model/run-links.js';
 import { logLineBytesMax } from '../../model/run-log-limits.js';
@@ -12,9 +13,10 @@ import { parseJsonArguments } from '../processors/json-arguments.js';
 import type { Processor, ProcessorContext, Related, RunContext } from '../processors/processor.js';
 import { Slots } from '../slots.js';
 import { Execution, tooLate } from '../steps/execution.js';
-import type { JournalLink, JournalStart, StepHost } from '../steps/journal-link.js';
+import type { JournalLink, JournalStart, RemoteSteps, StepHost } from '../steps/journal-link.js';
 import type { Steps } from '../steps/step-context.js';
 import type { AttemptLog, LogLine } from './attempt-log.js';
+import { Deferred, isInDeferredFunction } from './deferred.js';
 import type { Report } from './report.js';
 import { AttemptStopped, type StopCause } from './run-error.js';
 
@@ -22,6 +24,12 @@ import { AttemptStopped, type StopCause } from './run-error.js';
 export interface LogSink {
   write(attempt: Attempt, line: LogLine): void;
 }
+
+/** How an execution has ended. Undefined: the processor's result stands. */
+type Failure = { readonly error: unknown } | undefined;
+
+/** Maximum number of lines in `Attempt.#repeated`. */
+const repeatedLinesMax = 100;
 
 const noBytes = new Uint8Array(0);
 
@@ -107,6 +115,16 @@ export class Attempt extends HeldLease {
   /** Created when the processor first uses a step. */
   #execution: Execution | undefined;
   #hasEnded = false;
+  #deferred: Deferred | undefined;
+  /** The lines since the latest outcome of a step that were left out, because an earlier execution has logged them. */
+  #repeated: LogLine[] | undefined;
+  /** The default `retry` of its steps. */
+  declare stepRetry: Retry | undefined;
+  /** A processor whose steps execute elsewhere sets this. */
+  declare remoteSteps?: RemoteSteps | undefined;
+  /** True after `holdSteps`. */
+  declare isHeld?: true;
+  #isCancelFinal = false;
   // The next fields are only for the option `adoption`: see adoption.ts. With `declare`, other attempts lack them.
   declare note?: Uint8Array;
   /** An earlier session has begun the attempt. */
@@ -175,7 +193,7 @@ export class Attempt extends HeldLease {
   }
 
   get journalStart(): JournalStart {
-    const { length, originRun, originMs, isCancelled } = this.#journal ?? {
+    const { length, originRun, originMs, isCancelled, seenEntries, busyMs } = this.#journal ?? {
       originRun: this.run,
       originMs: this.createdMs,
     };
@@ -185,6 +203,8 @@ export class Attempt extends HeldLease {
       originRun: originRun ?? 0,
       originMs: originMs ?? 0,
       isCancelled: isCancelled ?? false,
+      seenEntries: seenEntries ?? 0,
+      busyMs: busyMs ?? 0,
     };
   }
 
@@ -198,7 +218,10 @@ export class Attempt extends HeldLease {
   }
 
   /** Calls the function `kind` of the context. */
-  ask(kind: keyof Steps, name: string, second: unknown, third?: unknown): Promise<unknown> {
+  ask(kind: keyof Steps, name: string, second?: unknown, third?: unknown): Promise<unknown> {
+    if (this.#hasEnded && this.#deferred !== undefined && isInDeferredFunction()) {
+      return Promise.reject(invalid(`it has called ${kind}, but the execution has ended: use finally for steps`));
+    }
     if (this.#execution === undefined) {
       if (this.#hasEnded) return tooLate(kind, name);
       if (ownSlots(this.processor) !== undefined) {
@@ -208,11 +231,55 @@ export class Attempt extends HeldLease {
       }
       const { journalLink, stepHost } = this;
       this.#execution = new Execution(this, journalLink, this.journalStart, stepHost!.clock, stepHost!.codec);
-      if (this.#stopped !== undefined) this.#execution.stop(this.#stopped);
+      if (this.#stopped !== undefined) this.#execution.stop(this.#stopped, this.#isFirstCancel);
+      if (this.isHeld) this.#execution.hold();
     }
-    if (this.#execution.isSuspended) this.stepHost!.wentOn?.(this);
     if (kind === 'step') return this.#execution.step(name, second, third as never);
     return this.#execution[kind](name, second as never);
+  }
+
+  /** Resolves when no further step can begin. The run is suspended once the steps that execute are stored. */
+  async holdSteps(): Promise<void> {
+    this.isHeld = true;
+    this.#execution?.hold();
+    await this.remoteSteps?.hold();
+  }
+
+  /** True while a step's function runs, or its outcome is being stored. */
+  get isInStep(): boolean {
+    return this.#execution?.isInStep ?? this.remoteSteps?.isExecuting ?? false;
+  }
+
+  get #isFirstCancel(): boolean {
+    return this.stopCause === 'cancelled' && !this.#journal?.isCancelled && !this.#isCancelFinal;
+  }
+
+  /** True if the attempt was cancelled, and must not end yet, because the run would undo work that is still under way. */
+  get delaysUndoing(): boolean {
+    return this.#isFirstCancel && this.isInStep;
+  }
+
+  /** The run will not undo its work, so no step is spared or waited for. Call this after `stop`. */
+  cancelFinally(): void {
+    this.#isCancelFinal = true;
+    this.#execution?.stop(this.#stopped!, false);
+    this.remoteSteps?.cancelFinally?.();
+  }
+
+  /** See `ProcessorContext.defer`. */
+  defer(fn: unknown): void {
+    (this.#deferred ??= new Deferred(this.stepHost!.clock, (text) => this.warn(text))).add(fn);
+    if (this.#hasEnded) void this.#deferred.run();
+  }
+
+  /** Call this when the execution has ended. Calls the deferred functions, or returns undefined if there are none. */
+  cleanUp(): Promise<void> | undefined {
+    this.#hasEnded = true;
+    return this.#deferred?.run();
+  }
+
+  wentOn(busyMs: number): void {
+    this.stepHost!.wentOn?.(this, busyMs);
   }
 
   /** The processor's promise never settles after a suspension, so code around it must be told by `listener`. */
@@ -222,15 +289,30 @@ export class Attempt extends HeldLease {
 
   /** Call this when the execution was suspended. */
   suspended(): void {
+    void this.cleanUp();
     for (const listener of this.#onSuspended?.splice(0) ?? []) listener();
   }
 
-  /** Call this when the processor has returned. Returns an error if its steps make the attempt fail all the same. */
-  returned(): unknown {
-    this.#hasEnded = true;
-    if (this.#execution?.isSuspended) this.stepHost!.wentOn?.(this);
-    if (this.#execution !== undefined) this.#warnOfForgotten(this.#execution.forgotten);
-    return this.#execution?.returned();
+  /**
+   * Call this when the processor has returned. Its steps can make the attempt fail all the same. Returns undefined if the
+   * attempt has succeeded, and nothing is left to do.
+   */
+  returned(): Promise<Failure> | undefined {
+    const execution = this.#execution;
+    if (execution?.isSuspended) return this.#endedTooLate(execution);
+    // For example, the processor has raced a step against its signal.
+    if (this.delaysUndoing && execution !== undefined) return this.threw(this.#stopped);
+    if (execution !== undefined) this.#warnOfForgotten(execution.forgotten);
+    const error = execution?.returned();
+    this.#writeRepeated();
+    const cleaned = this.cleanUp();
+    if (error === undefined && cleaned === undefined) return undefined;
+    return Promise.resolve(cleaned).then(() => (error === undefined ? undefined : { error }));
+  }
+
+  #endedTooLate(execution: Execution): Promise<never> {
+    execution.wentOn();
+    return new Promise(() => {});
   }
 
   #warnOfForgotten([first, ...others]: readonly string[]): void {
@@ -247,12 +329,15 @@ export class Attempt extends HeldLease {
   }
 
   /**
-   * Call this when the processor has thrown. If it has used steps, returns a promise of the error to report, which
-   * resolves once these steps have ended.
+   * Call this when the processor has thrown. If it has used steps or `defer`, returns a promise of the error to report,
+   * which resolves once these have ended.
    */
-  threw(thrown: unknown): Promise<{ readonly error: unknown }> | undefined {
-    this.#hasEnded = true;
-    return this.#execution?.threw(thrown);
+  threw(thrown: unknown): Promise<NonNullable<Failure>> | undefined {
+    const execution = this.#execution;
+    if (execution?.isSuspended) return this.#endedTooLate(execution);
+    this.#writeRepeated();
+    if (execution === undefined) return this.cleanUp()?.then(() => ({ error: thrown }));
+    return execution.threw(thrown).finally(() => this.cleanUp());
   }
 
   /** True if the processor has accessed its signal or used steps, so that it may react to an abort. */
@@ -263,6 +348,24 @@ export class Attempt extends HeldLease {
   /** Appends one or more lines of text to the run's log. Never throws. */
   write(line: LogLine): void {
     this.#sink?.write(this, line);
+  }
+
+  /** Like `write`, for the processor's own lines. Leaves out those that an earlier execution has logged. */
+  log(line: LogLine): void {
+    const isResumed = (this.#journal?.length ?? 0) > 0 && !this.#hasEnded && this.remoteSteps === undefined;
+    if (!isResumed || this.#execution?.isRepeating === false) this.write(line);
+    else if ((this.#repeated ??= []).push(line) > repeatedLinesMax) this.#repeated.shift();
+  }
+
+  /** The processor has reached its next step, so it has indeed repeated itself up to there. */
+  advanced(): void {
+    this.#repeated = undefined;
+  }
+
+  /** The processor has ended where earlier executions went on, so its last lines may be new, and may say why. */
+  #writeRepeated(): void {
+    if (this.#repeated === undefined || this.remoteSteps !== undefined) return;
+    for (const line of this.#repeated.splice(0)) if (line.progress == null) this.write(line);
   }
 
   /** Call this after writing lines that were copied from another log. See `logPosition`. */
@@ -279,7 +382,7 @@ export class Attempt extends HeldLease {
   stop(cause: StopCause, reason?: string): void {
     if (this.#stopped !== undefined) return;
     this.#stopped = new AttemptStopped(cause, reason);
-    this.#execution?.stop(this.#stopped);
+    this.#execution?.stop(this.#stopped, this.#isFirstCancel);
     this.#controller?.abort(this.#stopped);
   }
 
@@ -291,8 +394,8 @@ export class Attempt extends HeldLease {
     } catch (error) {
       throw ((await this.threw(error)) ?? { error }).error;
     }
-    const failure = this.returned();
-    if (failure !== undefined) throw failure;
+    const failure = await this.returned();
+    if (failure !== undefined) throw failure.error;
     return value;
   }
 
@@ -418,22 +521,38 @@ export class AttemptContext extends SignalContext implements ProcessorContext {
     return (name: string, run: unknown) => this.#source.ask('call', name, run) as Promise<never>;
   }
 
+  set patched(value: Steps['patched']) {
+    replace(this, 'patched', value);
+  }
+
+  get patched(): Steps['patched'] {
+    return (name) => this.#source.ask('patched', name) as Promise<never>;
+  }
+
+  set defer(value: ProcessorContext['defer']) {
+    replace(this, 'defer', value);
+  }
+
+  get defer(): ProcessorContext['defer'] {
+    return (fn) => this.#source.defer(fn);
+  }
+
   readonly log: RunContext['log'] = (...values) =>
-    this.#source.write({ source: taskd.LogSource.LOG_SOURCE_LOG, text: values.map(textOf).join(' '), timeMs: 0 });
+    this.#source.log({ source: taskd.LogSource.LOG_SOURCE_LOG, text: values.map(textOf).join(' '), timeMs: 0 });
 
   readonly progress: RunContext['progress'] = (done, text = '') => {
     const progress = Math.min(1, Math.max(0, Number(done) || 0));
     const note = progress === done ? '' : `(progress must be from 0 to 1, but is ${textOf(done)}) `;
-    this.#source.write({ source: taskd.LogSource.LOG_SOURCE_PROGRESS, text: `${note}${textOf(text)}`, progress });
+    this.#source.log({ source: taskd.LogSource.LOG_SOURCE_PROGRESS, text: `${note}${textOf(text)}`, progress });
   };
 }
 
 /** Lets users' code assign its own value to a name that has a getter. */
-function replace(context: AttemptContext, name: keyof Steps, value: unknown): void {
+function replace(context: AttemptContext, name: keyof ProcessorContext, value: unknown): void {
   Object.defineProperty(context, name, { value, writable: true, enumerable: true, configurable: true });
 }
 
-const contextTraps = copyTraps(AttemptContext.prototype, ['step', 'sleep', 'waitFor', 'call']);
+const contextTraps = copyTraps(AttemptContext.prototype, ['step', 'sleep', 'waitFor', 'call', 'patched', 'defer']);
 
 /** Converts a logged value to text. Processors may log any value, such as an error. */
 function textOf(value: unknown): string {

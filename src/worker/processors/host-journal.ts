@@ -2,9 +2,13 @@
  * Connects an execution in a processor's thread or process to its run's journal. The execution lives in the host, and
  * only the calls of its `JournalLink` go to the worker.
  */
-import type { JournalLink, JournalPage, Step, StoreAnswer } from '../steps/journal-link.js';
+import type { JournalLink, JournalPage, RemoteSteps, Step, StoreAnswer } from '../steps/journal-link.js';
 
 type Request =
+  | { readonly method: 'open' }
+  | { readonly method: 'held' }
+  | { readonly method: 'executes'; readonly isExecuting: boolean }
+  | { readonly method: 'awaitsInStep'; readonly callIds: readonly number[] }
   | { readonly method: 'store'; readonly steps: readonly Step[] }
   | { readonly method: 'read'; readonly from: number }
   | { readonly method: 'linger'; readonly limitMs: number; readonly mayBeAtWork: boolean };
@@ -23,20 +27,26 @@ export interface JournalAnswer {
   readonly value: unknown;
 }
 
+/** What the worker sends about the steps of the host's current run. */
+export type StepsMessage = JournalAnswer | { readonly kind: 'hold' } | { readonly kind: 'final cancel' };
+
 let callsTotal = 0;
 
 /** The host's end. */
 export class RemoteJournal implements JournalLink {
-  readonly suspend: (known: number) => void;
+  readonly opened: Promise<void>;
+  readonly suspend: JournalLink['suspend'];
+  #isExecuting = false;
   readonly #leaseToken: number;
   readonly #send: (call: JournalCall) => void;
   /** The latest call of each method. Earlier ones need no answer. */
   readonly #calls = new Map<Request['method'], { readonly number: number; resolve(value: unknown): void }>();
 
-  constructor(leaseToken: number, send: (call: JournalCall) => void, suspend: (known: number) => void) {
+  constructor(leaseToken: number, send: (call: JournalCall) => void, suspend: JournalLink['suspend']) {
     this.#leaseToken = leaseToken;
     this.#send = send;
     this.suspend = suspend;
+    this.opened = this.#call({ method: 'open' });
   }
 
   store(steps: readonly Step[]): Promise<StoreAnswer> {
@@ -49,6 +59,20 @@ export class RemoteJournal implements JournalLink {
 
   linger(limitMs: number, mayBeAtWork: boolean): Promise<void> {
     return this.#call({ method: 'linger', limitMs, mayBeAtWork });
+  }
+
+  awaitsInStep(callIds: readonly number[]): Promise<void> {
+    return this.#call({ method: 'awaitsInStep', callIds });
+  }
+
+  executes(isExecuting: boolean): void {
+    if (isExecuting !== this.#isExecuting) void this.#call({ method: 'executes', isExecuting });
+    this.#isExecuting = isExecuting;
+  }
+
+  /** Confirms the message `hold`. */
+  held(): void {
+    void this.#call({ method: 'held' });
   }
 
   answered({ number, value }: JournalAnswer): void {
@@ -64,12 +88,68 @@ export class RemoteJournal implements JournalLink {
   }
 }
 
-/** The worker's end: makes a host's call on the attempt's real link. */
-export async function answerCall(link: JournalLink, { number, request }: JournalCall): Promise<JournalAnswer> {
-  return { kind: 'journal', number, value: await perform(link, request) };
-}
+/** The worker's end, for one attempt. */
+export class HostSteps implements RemoteSteps {
+  isExecuting = false;
+  readonly #attempt: { readonly journalLink: JournalLink; readonly isHeld?: true };
+  readonly #post: (message: StepsMessage) => void;
+  /** True from the processor's first step to its end. Other processors may be too busy to confirm a hold. */
+  #isOpen = false;
+  readonly #onHeld: (() => void)[] = [];
 
-function perform(link: JournalLink, request: Request): Promise<unknown> {
-  if (request.method === 'store') return link.store(request.steps);
-  return request.method === 'read' ? link.read(request.from) : link.linger(request.limitMs, request.mayBeAtWork);
+  constructor(
+    attempt: { readonly journalLink: JournalLink; readonly isHeld?: true },
+    post: (message: StepsMessage) => void,
+  ) {
+    this.#attempt = attempt;
+    this.#post = post;
+  }
+
+  async hold(): Promise<void> {
+    if (!this.#isOpen) return;
+    this.#post({ kind: 'hold' });
+    await new Promise<void>((resolve) => this.#onHeld.push(resolve));
+  }
+
+  cancelFinally(): void {
+    if (this.#isOpen) this.#post({ kind: 'final cancel' });
+  }
+
+  /** The host has reported the run, or has ended. */
+  close(): void {
+    this.#isOpen = this.isExecuting = false;
+    this.#held();
+  }
+
+  called({ number, request }: JournalCall): void {
+    void this.#perform(request)?.then((value) => this.#post({ kind: 'journal', number, value }));
+  }
+
+  #held(): void {
+    for (const resolve of this.#onHeld.splice(0)) resolve();
+  }
+
+  /** Returns undefined if the request gets no answer. */
+  #perform(request: Request): Promise<unknown> | undefined {
+    const link = this.#attempt.journalLink;
+    switch (request.method) {
+      case 'open':
+        this.#isOpen = true;
+        return this.#attempt.isHeld ? this.hold() : Promise.resolve();
+      case 'held':
+        this.#held();
+        return undefined;
+      case 'executes':
+        this.isExecuting = request.isExecuting;
+        return undefined;
+      case 'awaitsInStep':
+        return link.awaitsInStep?.(request.callIds);
+      case 'store':
+        return link.store(request.steps);
+      case 'read':
+        return link.read(request.from);
+      case 'linger':
+        return link.linger(request.limitMs, request.mayBeAtWork);
+    }
+  }
 }

@@ -39,7 +39,7 @@ export class HostLog implements LogSink {
   readonly #clock: Clock;
   readonly #send: (leaseToken: number, lines: readonly LogLine[]) => void;
   #attempt: Attempt | undefined;
-  readonly output: OutputLines = new OutputLines((line) => this.#attempt && this.write(this.#attempt, line));
+  readonly output: OutputLines = new OutputLines((line) => this.#attempt?.log(line));
 
   constructor(clock: Clock, send: (leaseToken: number, lines: readonly LogLine[]) => void) {
     this.#clock = clock;

@@ -8,9 +8,10 @@ import { errorOf } from '../attempts/error-copy.js';
 import { LoadFailure } from '../attempts/report.js';
 import { parseJsonArguments } from './json-arguments.js';
 import { aroundFile, type Middleware } from './middleware.js';
-import { callable, type FileProcessor, hasSchema, type Processor, type ProcessorContext } from './processor.js';
+import { callable, type FileProcessor, hasJsonRun, type Processor, type ProcessorContext } from './processor.js';
+import { stepRetryOf, withStepRetry } from './step-retry.js';
 
-const options: OptionNames<FileProcessor> = { file: true, runIn: true, slots: true };
+const options: OptionNames<FileProcessor> = { file: true, runIn: true, slots: true, stepRetry: true };
 const poolSlotsMax = 256;
 
 /** Returns the URL of a processor's file. Throws INVALID if `given` is invalid. */
@@ -45,12 +46,12 @@ export async function loadProcessor(url: string, name: string): Promise<Processo
   // `export default` is in `module.exports.default`.
   const found =
     named(exported, name) ??
-    (hasSchema(byDefault) ? byDefault : named(byDefault, name)) ??
+    (hasJsonRun(byDefault) ? byDefault : named(byDefault, name)) ??
     byDefault?.['default'] ??
     byDefault;
   if (found === undefined)
     throw new Error(`${url} has no export named "${name}" and no default export: export the processor`);
-  return callable(name, found);
+  return withStepRetry(stepRetryOf(found), callable(name, found));
 }
 
 /**

@@ -47,12 +47,13 @@ const answer = listenToParent((received) => {
     );
     return;
   }
-  if (message.kind === 'journal') {
-    link?.answered(message);
-    return;
+  if (message.kind === 'journal') link?.answered(message);
+  else if (message.kind === 'hold') void present?.holdSteps().then(() => link?.held());
+  else if (message.kind === 'final cancel') present?.cancelFinally();
+  else {
+    stopCause = message.cause;
+    present?.stop(stopCause, message.reason);
   }
-  stopCause = message.cause;
-  present?.stop(stopCause, message.reason);
 });
 
 const clock = new NodeClock();
@@ -91,6 +92,7 @@ async function run({
   deadline,
   span,
   journal,
+  stepRetry,
 }: HostRun): Promise<Pick<HostReport, 'report' | 'thrown'>> {
   let attempt: Attempt | undefined;
   try {
@@ -115,6 +117,7 @@ async function run({
     attempt.app = app;
     attempt.related = decoded(context, codec);
     attempt.journalStart = journal;
+    attempt.stepRetry = stepRetry;
     present = attempt;
     log.begin(attempt);
     if (stopCause !== undefined) throw new AttemptStopped(stopCause);
@@ -133,9 +136,9 @@ async function run({
 /** Resolves when the processor has returned, or its execution is suspended. */
 function execute(attempt: Attempt, span: string, codec: PayloadCodec | undefined): Promise<Report> {
   return new Promise((resolve, reject) => {
-    const suspend = (knownEntries: number): void => {
+    const suspend = (knownEntries: number, isReady = false): void => {
       attempt.suspended();
-      resolve({ outcome: taskd.Outcome.OUTCOME_SUSPENDED, knownEntries });
+      resolve({ outcome: taskd.Outcome.OUTCOME_SUSPENDED, knownEntries, isReady });
     };
     const linkOf = (): RemoteJournal => {
       const created = new RemoteJournal(attempt.token, answer, suspend);
@@ -143,7 +146,9 @@ function execute(attempt: Attempt, span: string, codec: PayloadCodec | undefined
       if (attempt === present) link = created;
       return created;
     };
-    const wentOn = (): void => answer({ kind: 'taskd went on', leaseToken: attempt.token } satisfies HostWentOn);
+    // This message must follow the report of the suspension.
+    const wentOn = (_: Attempt, busyMs: number): void =>
+      clock.defer(() => answer({ kind: 'taskd went on', leaseToken: attempt.token, busyMs } satisfies HostWentOn));
     attempt.stepHost = { clock, codec, linkOf, wentOn };
     attempt
       .execute(span)

@@ -10,6 +10,7 @@
  */
 import { ErrorCode, TaskdError } from '../../base/errors.js';
 import { type AwaitedRun, AwaitedRuns, awaitedBy } from '../../model/awaited-runs.js';
+import type { Retry } from '../../model/job-definition.js';
 import type { PayloadCodec } from '../../model/payload.js';
 import { taskd } from '../../net/wire/generated/messages.js';
 import type { Clock, Timer } from '../../runtime/clock.js';
@@ -21,15 +22,18 @@ import type { LogLine } from '../attempts/attempt-log.js';
 import type { ErrorCopy } from '../attempts/error-copy.js';
 import { type Report, ReportedFailure } from '../attempts/report.js';
 import type { AttemptStopped, StopCause } from '../attempts/run-error.js';
+import { LeasePhase } from '../lease-core.js';
 import { Slots } from '../slots.js';
 import type { JournalStart } from '../steps/journal-link.js';
-import { answerCall, type JournalAnswer, type JournalCall } from './host-journal.js';
+import { HostSteps, type JournalCall, type StepsMessage } from './host-journal.js';
 import { OutputLines } from './host-log.js';
 import { aroundHost, type Middleware } from './middleware.js';
 import type { BytesProcessor, FileProcessor, RunContext } from './processor.js';
 import { checkFileProcessor, codecUrl } from './processor-file.js';
 
 const killGraceMs = 5_000;
+/** Maximum size of `Host.suspended`. */
+const suspendedMax = 10_000;
 
 /** A run, as it is sent to a thread or process. */
 export interface HostRun {
@@ -41,6 +45,7 @@ export interface HostRun {
   /** The attempt's tracing span, as a W3C `traceparent` string. Empty if the worker has not started a span. */
   readonly span: string;
   readonly journal: JournalStart;
+  readonly stepRetry: Retry | undefined;
 }
 
 /**
@@ -50,7 +55,7 @@ export interface HostRun {
 export interface HostReport {
   readonly kind: 'taskd report';
   readonly leaseToken: number;
-  /** With OUTCOME_SUSPENDED, only `knownEntries` counts: the worker decides how the attempt is reported. */
+  /** With OUTCOME_SUSPENDED, only `knownEntries` and `isReady` count: the worker decides how the attempt is reported. */
   readonly report: Report;
   /** What the processor threw, if the attempt has failed. */
   readonly thrown?: ErrorCopy;
@@ -79,11 +84,12 @@ export interface HostAwaits {
 export interface HostWentOn {
   readonly kind: 'taskd went on';
   readonly leaseToken: number;
+  readonly busyMs: number;
 }
 
 export type HostMessage =
   | HostRun
-  | JournalAnswer
+  | StepsMessage
   | { readonly kind: 'stop'; readonly cause: StopCause; readonly reason: string };
 
 /**
@@ -99,8 +105,8 @@ interface Host {
   awaits: (run: AwaitedRun | undefined) => void;
   called: (call: JournalCall) => void;
   failed: (error: Error) => void;
-  /** The attempt that was last suspended here. */
-  suspended?: Attempt;
+  /** The latest attempts that were suspended here, by their lease tokens. Their code may still be at work. */
+  readonly suspended: Map<number, Attempt>;
   runsTotal: number;
   /** Why the thread or process was killed, or undefined if it wasn't. */
   killedFor: StopCause | undefined;
@@ -136,6 +142,7 @@ export class ProcessorPool implements BytesProcessor<Uint8Array> {
   readonly #codecUrl: string;
   readonly #hostScript: URL = hostScript();
   readonly #runIn: 'thread' | 'process';
+  readonly #stepRetry: Retry | undefined;
   readonly #hosts = new Set<Host>();
   readonly #idle = new Set<Host>();
 
@@ -152,6 +159,7 @@ export class ProcessorPool implements BytesProcessor<Uint8Array> {
     this.#url = checkFileProcessor(name, options);
     this.#codecUrl = codec === undefined ? '' : codecUrl(codec);
     this.#runIn = options.runIn === 'process' ? 'process' : 'thread';
+    this.#stepRetry = options.stepRetry;
     this.slots = new Slots(options.slots ?? coreCount());
     this.run = aroundHost(middleware, codec, this.#run);
   }
@@ -171,32 +179,37 @@ export class ProcessorPool implements BytesProcessor<Uint8Array> {
     // that submitted the run. Send no span in that case.
     const active = activeTraceparent();
     const span = active === traceparent ? '' : active;
+    const source = AttemptContext.attemptOf(context);
+    const steps = new HostSteps(source, (message) => host.script.post(message));
+    source.remoteSteps = steps;
     let kill: Timer | undefined;
+    const planKill = (): void => {
+      kill = this.#clock.timer(killGraceMs, () => {
+        if (source.delaysUndoing && source.phase === LeasePhase.RUNNING) planKill();
+        else {
+          host.killedFor = source.stopCause;
+          host.script.kill();
+        }
+      });
+    };
     const stop = (): void => {
       const { stopCause: cause, message: reason } = signal.reason as AttemptStopped;
       host.script.post({ kind: 'stop', cause, reason } satisfies HostMessage);
-      kill = this.#clock.timer(killGraceMs, () => {
-        host.killedFor = cause;
-        host.script.kill();
-      });
+      planKill();
     };
     signal.addEventListener('abort', stop, { once: true });
     try {
       const { report, thrown } = await new Promise<HostReport>((resolve, reject) => {
         host.reported = resolve;
         host.logged = (lines) => {
-          for (const line of lines) AttemptContext.attemptOf(context).write(line);
+          for (const line of lines) source.write(line);
         };
         host.awaits = (run) => {
           const awaited = new AwaitedRuns();
           if (run !== undefined) awaited.pending.add(async () => run);
-          awaitedBy.set(AttemptContext.attemptOf(context), awaited);
+          awaitedBy.set(source, awaited);
         };
-        host.called = (call) => {
-          void answerCall(AttemptContext.attemptOf(context).journalLink, call).then((answer) =>
-            host.script.post(answer),
-          );
-        };
+        host.called = (call) => steps.called(call);
         host.failed = reject;
         host.leaseToken = leaseToken;
         host.runsTotal++;
@@ -209,9 +222,9 @@ export class ProcessorPool implements BytesProcessor<Uint8Array> {
           createdMs,
           app,
           traceparent,
-          ...AttemptContext.attemptOf(context).related,
+          ...source.related,
         };
-        const journal = AttemptContext.attemptOf(context).journalStart;
+        const journal = source.journalStart;
         host.script.post({
           kind: 'run',
           arguments: args,
@@ -219,14 +232,16 @@ export class ProcessorPool implements BytesProcessor<Uint8Array> {
           deadline,
           span,
           journal,
+          stepRetry: this.#stepRetry,
         } satisfies HostMessage);
       });
       // If the run was stopped, kill its process. This also ends any child processes that the processor has started.
       if (signal.aborted && this.#runIn === 'process') host.script.kill();
       else if (this.#hosts.has(host)) this.#idle.add(host);
       if (report.outcome === taskd.Outcome.OUTCOME_SUSPENDED) {
-        host.suspended = AttemptContext.attemptOf(context);
-        host.suspended.journalLink.suspend(report.knownEntries!);
+        host.suspended.set(leaseToken, source);
+        if (host.suspended.size > suspendedMax) host.suspended.delete(host.suspended.keys().next().value!);
+        source.journalLink.suspend(report.knownEntries!, report.isReady === true);
         return new Promise(() => {});
       }
       if (!(report.result instanceof Uint8Array)) throw new ReportedFailure(report, thrown);
@@ -235,6 +250,7 @@ export class ProcessorPool implements BytesProcessor<Uint8Array> {
       if (!host.wasInterrupted || signal.aborted) throw error;
     } finally {
       host.script.isBusy = false;
+      steps.close();
       kill?.cancel();
       signal.removeEventListener('abort', stop);
     }
@@ -260,8 +276,11 @@ export class ProcessorPool implements BytesProcessor<Uint8Array> {
       onOutput: (stream, text) => output.add(stream, text),
       onMessage: (message) => {
         const answer = (message ?? {}) as HostReport | HostLines | HostAwaits | HostWentOn | JournalCall;
-        if (answer.kind === 'taskd went on' && answer.leaseToken === host.suspended?.token) {
-          host.suspended.stepHost!.wentOn?.(host.suspended);
+        if (answer.kind === 'taskd went on') {
+          // The report of the suspension may still be waiting for the host's output.
+          script.afterOutput(() =>
+            this.#clock.defer(() => host.suspended.get(answer.leaseToken)?.wentOn(answer.busyMs)),
+          );
         }
         if (answer.leaseToken !== host.leaseToken) return;
         if (answer.kind === 'taskd log') host.logged(answer.lines);
@@ -293,6 +312,7 @@ export class ProcessorPool implements BytesProcessor<Uint8Array> {
       awaits: () => {},
       called: () => {},
       failed: () => {},
+      suspended: new Map(),
       runsTotal: 0,
       killedFor: undefined,
       wasInterrupted: false,

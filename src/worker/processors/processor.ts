@@ -1,5 +1,6 @@
 import { invalid } from '../../base/errors.js';
 import { isGeneratorFunction, shown } from '../../base/options.js';
+import type { Retry } from '../../model/job-definition.js';
 import { decodePayload, type PayloadCodec } from '../../model/payload.js';
 import type { RunLinks } from '../../model/run-links.js';
 import type { StandardSchema } from '../../model/standard-schema.js';
@@ -64,6 +65,32 @@ export interface ProcessorContext<T extends TaskMap<T> = AnyTasks> extends RunCo
   readonly createdMs: number;
   readonly processor: string;
   readonly app: string;
+  /**
+   * Calls `fn` when this execution ends: when the processor has returned or thrown, when the worker stops waiting for
+   * it, and when a run with steps is suspended, where `finally` doesn't run. Use it to release connections and timers.
+   *
+   * The functions are called one after another, the latest first, and each is awaited for up to 10 s. Their errors are
+   * logged, and don't change the run's outcome. They can't use steps.
+   */
+  readonly defer: (fn: () => unknown) => void;
+}
+
+/** A setting that workers and all processors that are objects can have. */
+export interface StepDefaults {
+  /**
+   * The `retry` of each step that has none of its own. A step is then tried again before the code sees its error, and
+   * throws `StepFailed` after the last try. `{}` gives the retries that a run has by default. A processor's value replaces
+   * the worker's. Default: steps have no retries of their own.
+   */
+  readonly stepRetry?: Retry;
+}
+
+/** A function with a default for the retries of its steps. */
+// biome-ignore lint/suspicious/noExplicitAny: as in `JsonProcessor`
+export interface FlowProcessor<A = any, R = unknown, C = ProcessorContext> extends Required<StepDefaults> {
+  readonly run: JsonProcessor<A, R, C>;
+  readonly bytes?: undefined;
+  readonly schema?: undefined;
 }
 
 /** The context's fields for the run's key, its scheduled time, its parent or parts, and its upstream runs. */
@@ -83,7 +110,7 @@ export type Related = Pick<RunContext, keyof RunLinks | 'after'>;
 export type JsonProcessor<A = any, R = unknown, C = RunContext> = (args: A, context: C) => R | Promise<R>;
 
 /** A processor that gets its arguments as bytes instead of JSON. */
-export interface BytesProcessor<R = unknown, C = RunContext> {
+export interface BytesProcessor<R = unknown, C = RunContext> extends StepDefaults {
   readonly bytes: true;
   readonly run: (args: Uint8Array, context: C) => R | Promise<R>;
 }
@@ -92,7 +119,7 @@ export interface BytesProcessor<R = unknown, C = RunContext> {
  * A processor whose arguments are checked. `I` is the schema's input, which clients submit, and `O` is its output, which
  * `run` gets.
  */
-export interface SchemaProcessor<I = unknown, O = I, R = unknown, C = RunContext> {
+export interface SchemaProcessor<I = unknown, O = I, R = unknown, C = RunContext> extends StepDefaults {
   /**
    * If the arguments don't match, the run becomes a dead letter at once, and its error names up to 10 wrong fields. If
    * the schema throws, the attempt fails as if `run` had. The check may be asynchronous. It is repeated for each attempt,
@@ -108,7 +135,7 @@ export interface SchemaProcessor<I = unknown, O = I, R = unknown, C = RunContext
  * killed if it doesn't stop. The file must export the processor under its name, or as its default export.
  * The processor gets the same context wherever it runs.
  */
-export interface FileProcessor {
+export interface FileProcessor extends StepDefaults {
   /**
    * `new URL('./resize.js', import.meta.url)`, or an absolute path. If the processor runs inline and a module that it
    * imports throws while it loads, restart the worker: Node.js caches the failure.
@@ -117,7 +144,7 @@ export interface FileProcessor {
   /**
    * `inline` (the default) runs the processor in the worker's own thread, like any other processor. `thread` and
    * `process` run it in a separate thread or process, which handles one run at a time. A run that is cancelled or times
-   * out has 5 s to stop. After that, its thread or process is killed.
+   * out has 5 s to stop. After that, its thread or process is killed. A first cancel also waits for a running step.
    *
    * Threads and processes are reused; one that has ended its output or changed its working folder is replaced. Programs
    * that a process has started are killed with it, and after a timeout or cancel, unless they have left its process
@@ -136,7 +163,7 @@ export type Processor = JsonProcessor<any, unknown, ProcessorContext> | BytesPro
 
 /** A processor that keeps a resource, such as a connection, between runs. It runs in the worker's own thread. */
 // biome-ignore lint/suspicious/noExplicitAny: as in `JsonProcessor`
-export interface ManagedProcessor<A = any, R = unknown, C = RunContext> {
+export interface ManagedProcessor<A = any, R = unknown, C = RunContext> extends StepDefaults {
   /** Called by the worker's `start`, before any run. If it throws, the worker stops, and `close` isn't called. */
   readonly start?: () => unknown;
   /** Handles a run, like a `JsonProcessor`. Several runs may be in progress at the same time. */
@@ -166,7 +193,7 @@ export type WithoutRun<A, R, C> = NotBytes<JsonProcessor<A, R, C> | ManagedProce
 // biome-ignore lint/suspicious/noExplicitAny: the map declares what clients submit, and the schema may accept more
 type AnyInput = any;
 
-type Decoding<A, R, C> = WithoutRun<A, R, C> | SchemaProcessor<AnyInput, A, R, C>;
+type Decoding<A, R, C> = WithoutRun<A, R, C> | SchemaProcessor<AnyInput, A, R, C> | FlowProcessor<A, R, C>;
 
 /**
  * The type of the processor named `P`. The task map `T` declares the argument and result types of each processor.
@@ -191,6 +218,7 @@ type Untyped<O> =
   // biome-ignore lint/suspicious/noExplicitAny: as in `JsonProcessor`
   | WithoutRun<any, unknown, ProcessorContext>
   | BytesProcessor<unknown, ProcessorContext>
+  | FlowProcessor<O>
   | SchemaProcessor<unknown, O, unknown, ProcessorContext>;
 
 /** The processors of a worker without a task map. The compiler infers `O`, the outputs of their schemas. */
@@ -212,13 +240,25 @@ export type Processors<T extends TaskMap<T> = AnyTasks> = string extends keyof T
 export function callable(name: string, given: unknown): Processor {
   const problem = problemOf(given);
   if (problem !== '') throw invalid(`processor "${name}" ${problem}`);
+  if (isFlow(given)) return tracedIfDraining(given, (args, context) => given.run(args, context));
   if (!hasSchema(given)) return tracedIfDraining(given, given as Processor);
   return tracedIfDraining(given, (args, context) =>
     withParsed(given.schema, args, (parsed) => given.run(parsed, context)),
   );
 }
 
-export function hasSchema(given: unknown): given is SchemaProcessor {
+/** True for an object whose `run` gets decoded arguments. */
+export function hasJsonRun(given: unknown): boolean {
+  return hasSchema(given) || isFlow(given);
+}
+
+function isFlow(given: unknown): given is FlowProcessor {
+  if (typeof given !== 'object' || given === null) return false;
+  const { schema, run, bytes } = given as Record<string, unknown>;
+  return bytes !== true && typeof run === 'function' && schema === undefined && 'stepRetry' in given;
+}
+
+function hasSchema(given: unknown): given is SchemaProcessor {
   if (typeof given !== 'object' || given === null) return false;
   const { schema, run, bytes } = given as Record<string, unknown>;
   return bytes !== true && typeof run === 'function' && isStandardSchema(schema);
@@ -243,7 +283,7 @@ function problemOf(given: unknown): string {
     return functionProblem(run);
   }
   if (typeof run !== 'function') return `is ${shown(given)}, not a function: give (args, context) => result`;
-  if (bytes === true) return problemOf(run);
+  if (bytes === true || isFlow(given)) return problemOf(run);
   return 'is an object with a run() method but without bytes: true; add that property or a schema, or give a function to get arguments as JSON';
 }
 

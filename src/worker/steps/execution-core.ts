@@ -12,11 +12,13 @@
  * - Nothing begins while there is such an outcome, or before the journal was read.
  * - The failure of a step without retries is handed out *unstored*, so that the next attempt tries the step again. If
  *   the processor goes on, the failure is stored first, with the place that it had among the outcomes.
+ * - The answer of `patched` is given at once, and is also stored before the processor goes on.
  */
 import { childCancelled } from '../../model/steps.js';
 import { taskd } from '../../net/wire/generated/messages.js';
 import { type Due, DueHeap } from '../../runtime/due-heap.js';
 import type { JournalEntry, JournalStart, Step } from './journal-link.js';
+import { Trail } from './trail.js';
 
 const { StepKind } = taskd;
 
@@ -48,6 +50,11 @@ export class Slot<A> implements Due {
   mayBeNested = false;
   /** The id of its first entry. 0 if it has none. */
   firstId = 0;
+  firstIndex: number = Number.POSITIVE_INFINITY;
+  /** True once this execution has asked for it with `patched`. */
+  isPatch = false;
+  /** The failure of the try that was running when the run was cancelled. */
+  lateFailure: Step | undefined;
   failedTries = 0;
   /** The entry that has opened its wait. */
   wait: JournalEntry | undefined;
@@ -93,7 +100,9 @@ export type Action<A> =
   | Hand<A>
   | { readonly kind: 'begin'; readonly slots: readonly Slot<A>[] }
   | { readonly kind: 'idle' }
-  | { readonly kind: 'suspend'; readonly known: number };
+  | { readonly kind: 'suspend'; readonly isReady: boolean };
+
+const suspendReady = { kind: 'suspend', isReady: true } as const;
 
 export class ExecutionCore<A> {
   /** Number of entries that were applied. */
@@ -102,13 +111,20 @@ export class ExecutionCore<A> {
   storedCount = 0;
   /** Set this when the attempt was stopped. No more steps begin. */
   isStopped = false;
+  /** Set this too if a first cancel has stopped it. The processor then gets no failure while a step executes. */
+  isCancelling = false;
   /** Set this when the worker drains or the run is paused. The execution then suspends instead of beginning a step. */
   isDraining = false;
+  /** Set this too if not even a step that only may be nested is allowed to begin. */
+  isHeld = false;
   /** True once the cancel was thrown into the processor. */
   isCancelHanded = false;
   /** The steps whose function is running. */
   readonly executing: Set<Slot<A>> = new Set();
+  /** What these functions are known to await. The driver finds that out. */
+  readonly awaitedInSteps: Set<Slot<A>> = new Set();
   readonly #start: JournalStart;
+  readonly #trail: Trail;
   #length: number;
   readonly #slots = new Map<string, Slot<A>>();
   readonly #byWait = new Map<number, Slot<A>>();
@@ -122,24 +138,25 @@ export class ExecutionCore<A> {
   readonly #spared = new Set<Slot<A>>();
   readonly #outcomes = new DueHeap<Slot<A>>();
   #toBegin: Slot<A>[] = [];
-  /** The unstored failures that were handed out. */
+  /** The unstored failures and answers of `patched` that were handed out. */
   #caught: Step[] = [];
   /** The steps to store, oldest first. Those of the request in progress stay here until it is answered. */
   #outbox: Step[] = [];
   /** Number of stored steps whose entries follow a gap. */
   #earlyOwn = 0;
-  /** The names of the caught failures that are being stored. */
+  /** The names of those of `#caught` that are being stored. */
   readonly #committing = new Set<string>();
   /** The id of the first entry with the cancel, or 0. */
   #cancelId = 0;
   #asks = 0;
   #orders = 0;
   #hasAwaitedSinceHand = true;
-  #hasJustHanded = false;
+  #hasJustHanded = true;
   #hasLosers = false;
 
   constructor(start: JournalStart) {
     this.#start = start;
+    this.#trail = new Trail(start);
     this.#length = start.length;
   }
 
@@ -165,6 +182,32 @@ export class ExecutionCore<A> {
   /** True if a wait may close while the execution is not idle. */
   get shouldWatch(): boolean {
     return this.#byWait.size > 0 && (this.executing.size > 0 || this.#hasLosers);
+  }
+
+  /** True until the turn after the start or the latest outcome. The processor can't have done slow work since. */
+  get isPrompt(): boolean {
+    return this.#hasJustHanded;
+  }
+
+  /** True while the processor repeats what earlier executions have done. */
+  get isRepeating(): boolean {
+    if (this.executing.size > 0) return false;
+    const isBeforeCancel = this.#start.isCancelled && this.known === this.#start.length && this.#cancelId === 0;
+    return !this.isLoaded || isBeforeCancel || this.#trail.isRepeating(this.#slots.values(), this.isPrompt);
+  }
+
+  /** Answers `patched`. `name` is that of its entry. */
+  patched(name: string): boolean {
+    const slot = this.#slotOf(name, 'step');
+    if (slot.state === 'new') {
+      const marks = [...this.#slots.values()].filter(({ isPatch }) => !isPatch);
+      const value = Buffer.from(String(!this.#trail.hasPassed(marks, this.isPrompt)));
+      slot.state = 'done';
+      slot.outcome = { kind: StepKind.STEP_KIND_RESULT, name, value };
+      this.#caught.push(slot.outcome);
+    }
+    slot.isPatch = true;
+    return Buffer.from(slot.outcome?.value ?? []).toString() === 'true';
   }
 
   /** Returns the name's slot. If its `kind` differs, the journal has the name for another kind, and nothing is asked. */
@@ -235,7 +278,7 @@ export class ExecutionCore<A> {
     const hand = this.nextOutcome();
     this.#hasJustHanded = hand !== undefined;
     if (hand !== undefined) return hand;
-    if (this.isStopped) return this.isBusy || this.#awaited.size === 0 ? undefined : this.#suspendReady();
+    if (this.isStopped) return this.isBusy || this.#awaited.size === 0 ? undefined : suspendReady;
     if (this.#committing.size > 0) return undefined;
     if (this.#start.isCancelled && this.#cancelId === 0) return this.#nextBeforeCancel();
     if (this.#start.isCancelled) this.#cancelWaits();
@@ -244,9 +287,14 @@ export class ExecutionCore<A> {
     if (this.#toBegin.length === 0 && !isQuiet) return undefined;
     if (this.#commit()) return undefined;
     if (this.#toBegin.length === 0) return { kind: 'idle' };
-    const slots = this.isDraining ? this.#toBegin.filter(({ mayBeNested }) => mayBeNested) : this.#toBegin;
-    if (slots.length === 0) return isQuiet ? this.#suspendReady() : undefined;
+    const slots = this.isDraining ? this.#toBegin.filter((slot) => this.#isNested(slot)) : this.#toBegin;
+    if (slots.length === 0) return isQuiet ? suspendReady : undefined;
     return this.#begin(slots);
+  }
+
+  /** A step that executes can't end without such a slot, so it counts as a part of that step. */
+  #isNested(slot: Slot<A>): boolean {
+    return this.awaitedInSteps.has(slot) || (slot.mayBeNested && !this.isHeld);
   }
 
   /** The run was cancelled, and the processor doesn't know yet. Only the steps that are not cancellable go on. */
@@ -255,7 +303,7 @@ export class ExecutionCore<A> {
     const isQuiet = !this.isBusy && !this.isBehind && this.#awaited.size > 0;
     if ((slots.length === 0 && !isQuiet) || this.#commit()) return undefined;
     if (slots.length > 0) return this.#begin(slots);
-    if (this.#spared.size > 0) return this.isDraining ? this.#suspendReady() : { kind: 'suspend', known: this.known };
+    if (this.#spared.size > 0) return { kind: 'suspend', isReady: this.isDraining };
     for (const each of this.#pending) this.#cancel(each);
     return undefined;
   }
@@ -301,6 +349,7 @@ export class ExecutionCore<A> {
     let keptAsks = 0;
     let keptId = 0;
     for (const slot of this.#slots.values()) {
+      if (slot.isPatch) continue;
       if (slot.ask === undefined) keptId = Math.max(keptId, slot.firstId);
       else if (slot.hasFailed && isHandled(slot)) keptAsks = Math.max(keptAsks, slot.asksBefore);
     }
@@ -309,25 +358,22 @@ export class ExecutionCore<A> {
       .map(({ firstId }) => firstId);
   }
 
-  /** A report that knows fewer entries than there are makes the run ready at once, even if a wait is open. */
-  #suspendReady(): Action<A> {
-    return { kind: 'suspend', known: Math.max(0, this.known - 1) };
-  }
-
   /** The part of `next` that only hands out outcomes. */
   nextOutcome(): Hand<A> | undefined {
+    if (this.isCancelling && this.isBusy && this.#outcomes.peek()?.hasFailed) return undefined;
     const slot = this.#outcomes.pop();
     if (slot === undefined) return undefined;
     const outcome = slot.outcome!;
     slot.outcome = undefined;
     slot.asksBefore = this.#asks;
+    this.#trail.handed(slot, slot.dueMs, this.#asks);
     this.#hasAwaitedSinceHand = false;
     if (slot.isUnstored) this.#caught.push(outcome);
     if (outcome.isCancel) this.isCancelHanded = true;
     return { kind: 'hand', slot, outcome };
   }
 
-  /** Queues the caught failures. Returns false if there are none. */
+  /** Queues `#caught`. Returns false if it is empty. */
   #commit(): boolean {
     for (const failure of this.#caught.splice(0)) {
       this.#committing.add(failure.name!);
@@ -336,12 +382,12 @@ export class ExecutionCore<A> {
     return this.#committing.size > 0;
   }
 
-  /** A run that compensates may not wait for a time, a signal, or a child that was cancelled with it. */
+  /** A run that compensates may not wait for a time or a signal, or go on with a child or the tries of a step from before. */
   #cancelWaits(): void {
     for (const slot of this.#toBegin) {
       const isWait = slot.kind === 'sleep' || slot.kind === 'waitFor';
-      const isOldCall = slot.kind === 'call' && slot.firstId !== 0 && slot.firstId < this.#cancelId;
-      if ((isWait || isOldCall) && (slot.state === 'new' || slot.state === 'open')) this.#cancel(slot);
+      const isOld = !this.#spared.has(slot) && slot.firstId !== 0 && slot.firstId < this.#cancelId;
+      if ((isWait || isOld) && (slot.state === 'new' || slot.state === 'open')) this.#cancel(slot);
     }
   }
 
@@ -349,7 +395,8 @@ export class ExecutionCore<A> {
     this.store(slot, {
       kind: StepKind.STEP_KIND_FAILURE,
       name: slot.name,
-      error: 'the run was cancelled',
+      error: slot.lateFailure?.error ?? 'the run was cancelled',
+      errorCopy: slot.lateFailure?.errorCopy ?? null,
       errorName: 'AttemptStopped',
       isCancel: true,
       closes: slot.wait?.id ?? null,
@@ -377,7 +424,10 @@ export class ExecutionCore<A> {
 
   #apply(entry: JournalEntry): void {
     const { id, step } = entry;
-    if (id !== 0) this.storedCount++;
+    if (id !== 0) {
+      this.storedCount++;
+      this.#trail.stored(this.known);
+    }
     const kind = waitKinds[step.insteadOf || step.kind!] ?? 'step';
     // A cancel may name a wait that has closed meanwhile, so a worker's entry is found by its name.
     const slot = id === 0 ? this.#byWait.get(step.closes!) : this.#slotOf(step.name!, kind);
@@ -385,12 +435,14 @@ export class ExecutionCore<A> {
     if (step.closes) this.#byWait.delete(step.closes);
     slot.wait = undefined;
     slot.firstId ||= id;
+    slot.firstIndex = Math.min(slot.firstIndex, this.known);
     slot.key ||= step.idempotencyKey ?? '';
     slot.childRun = entry.childRun || slot.childRun;
     if (slot.state === 'done') {
       if (this.#committing.delete(slot.name)) slot.isUnstored = false;
     } else if (step.kind === StepKind.STEP_KIND_RETRY || step.kind! in waitKinds) {
       if (step.kind === StepKind.STEP_KIND_RETRY) slot.failedTries++;
+      slot.lateFailure = step.errorCopy ? step : undefined;
       slot.state = 'open';
       // Without the child's arguments, which may be large.
       slot.wait = { id, step: { delayMs: step.delayMs ?? null, untilMs: step.untilMs ?? null } };

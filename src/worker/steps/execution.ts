@@ -1,5 +1,5 @@
 /**
- * Implements `step`, `sleep`, `waitFor` and `call` for one call of a processor, by performing the decisions of
+ * Implements `step`, `sleep`, `waitFor`, `call` and `patched` for one call of a processor, by performing the decisions of
  * `ExecutionCore`. Each *turn* is a turn of the event loop of its own, so all that one outcome triggers has settled before
  * the next. A turn performs one action, then stores the outbox, then reads the journal.
  *
@@ -9,30 +9,35 @@
 import { ErrorCode, invalid, isTaskdError, TaskdError } from '../../base/errors.js';
 import { isBytes, shown } from '../../base/options.js';
 import { retryErrorKey } from '../../base/thrown.js';
-import { retryDelayMsMax } from '../../model/job-definition.js';
+import { type Retry, retryDelayMsMax } from '../../model/job-definition.js';
 import { decodePayload, encodePayload, type PayloadCodec, resultValue } from '../../model/payload.js';
 import { stepsMax } from '../../model/steps.js';
 import { taskd } from '../../net/wire/generated/messages.js';
 import type { Clock, Timer } from '../../runtime/clock.js';
-import { failureReport, JudgedFailure } from '../attempts/report.js';
+import { neverUnhandled } from '../../runtime/node/unhandled.js';
+import { failureReport } from '../attempts/report.js';
 import { AttemptStopped, NonRetryable } from '../attempts/run-error.js';
 import { ExecutionCore, type Hand, type Slot, type SlotKind } from './execution-core.js';
 import type { JournalLink, JournalStart, Refusal, Step, StoreAnswer } from './journal-link.js';
 import type { ChildRun, StepInfo, StepOptions, WaitOptions } from './step-context.js';
-import { failureStep, StepFailed, storedError, withReplayAdvice } from './step-errors.js';
+import { failureStep, StepFailed, storedError } from './step-errors.js';
 import { callStepFunction, isInStepFunction, LazyStepInfo } from './step-function.js';
-import { stepKey } from './step-keys.js';
+import { patchName, stepKey } from './step-keys.js';
 import { StepPromise } from './step-promise.js';
 import { callStep, checkStepName, type StepWork, sleepStep, stepWork, waitStep } from './step-requests.js';
+import { cancelled, Verdict } from './verdict.js';
 
-const { StepKind, Outcome } = taskd;
+const { StepKind } = taskd;
 
 /** Maximum number of steps in one `store`. */
 const storeCountMax = 1_024;
 /** This long after a processor has thrown, its waits reject, because a step that still executes may be awaiting one. */
 const strandedMs = 10_000;
-/** A run gets a warning if a step executes and a call is awaited for this long without any outcome. */
-const stalledMs = 30_000;
+/** While a step executes and no outcome arrives, the execution looks for what it awaits. The intervals double. */
+const lookMsMin = 100;
+const lookMsMax = 3_200;
+/** Code that is known to work outside steps stays for at most this part of the time that its attempt has left. */
+const busyShare = 0.9;
 const limitCodes = [ErrorCode.QUOTA, ErrorCode.TOO_LARGE];
 /** The refusals that concern one step, so that the processor may handle them. */
 const stepCodes: readonly ErrorCode[] = [...limitCodes, ErrorCode.INVALID, ErrorCode.FORBIDDEN, ErrorCode.NOT_FOUND];
@@ -42,8 +47,10 @@ export const schedulerTooOld =
 
 /** One call of `step`, `sleep`, `waitFor` or `call`. */
 interface Ask {
-  readonly name: string;
+  /** The name in the journal. */
+  name: string;
   readonly kind: SlotKind;
+  promise: StepPromise | undefined;
   /** A step's function, or the entry that opens the wait. */
   request: StepWork | Step | undefined;
   resolve: (value: unknown) => void;
@@ -62,7 +69,15 @@ interface Ask {
 
 /** The attempt of an execution. */
 interface Owner {
+  readonly stepRetry: Retry | undefined;
+  readonly deadline: number | undefined;
   warn(text: string): void;
+  /** The processor is about to get an outcome. */
+  advanced(): void;
+  /** Calls the deferred functions. Returns undefined if there are none. */
+  cleanUp(): Promise<void> | undefined;
+  /** See `StepHost.wentOn`. */
+  wentOn(busyMs: number): void;
 }
 
 export class Execution {
@@ -73,30 +88,35 @@ export class Execution {
   readonly #codec: PayloadCodec | undefined;
   readonly #core: ExecutionCore<Ask>;
   #state: 'running' | 'failing' | 'ended' | 'suspended' = 'running';
+  readonly #verdict: Verdict<Ask>;
   readonly #names = new Set<string>();
+  /** The latest wait for each signal, and its number. */
+  #signalWaits: Map<string, { readonly ask: Ask; readonly number: number }> | undefined;
   readonly #unsettled = new Set<Ask>();
   /** The requests that came before the journal was read. */
-  #early: Ask[] = [];
-  /** The errors that were handed out, and their slots. */
-  readonly #handed = new Map<unknown, Slot<Ask>>();
-  /** What the functions of steps have thrown, by the copies that were handed out. */
-  readonly #originals = new Map<unknown, unknown>();
+  #early: (() => void)[] = [];
   #hands = 0;
-  /** The errors that say that the run has reached a limit. Another attempt would reach it too. */
-  readonly #limitErrors = new Set<unknown>();
   /** Why the signals of steps are aborted. */
   #abortReason: Error | undefined;
-  /** True if that is a first cancel, which spares the steps that are not cancellable. */
-  #isFirstCancel = false;
-  /** Why the journal can't be used any more. All requests fail with it. */
+  /** Why the execution can't go on. The attempt fails with it. */
   #broken: Error | undefined;
+  /** False before the link is open, and after the journal has refused a call. */
+  #isLinked: boolean;
   #isPlanned = false;
   #isStoring = false;
   #isReading = false;
   /** Identifies the linger in progress. */
   #linger: { isOver: boolean } | undefined;
   #onQuiet: (() => void) | undefined;
-  #stall: Timer | undefined;
+  /** When the execution last did anything but wait. */
+  #activeMs: number;
+  #busyTimer: Timer | undefined;
+  /** Resolves when the link was told of the suspension. Undefined before that begins, and after `#wentOn`. */
+  #suspension: Promise<void> | undefined;
+  #lookTimer: Timer | undefined;
+  #lookMs = lookMsMin;
+  /** The calls that the link was last told of, as text. */
+  #callsInSteps = '';
   #hasWarned = false;
 
   /** `attempt` is what `callingHandler` returns in the functions of steps. */
@@ -107,15 +127,32 @@ export class Execution {
     this.#clock = clock;
     this.#codec = codec;
     this.#core = new ExecutionCore(start);
+    this.#verdict = new Verdict(this.#core);
+    this.#activeMs = clock.monotonicMs();
+    this.#isLinked = link.opened === undefined;
     if (start.originMs === 0) this.#broken = new TaskdError(ErrorCode.NOT_READY, schedulerTooOld);
+    void link.opened?.then(() => {
+      this.#isLinked = true;
+      this.#plan();
+    });
   }
 
   get isSuspended(): boolean {
     return this.#state === 'suspended';
   }
 
+  /** True while a step's function runs, or its outcome is being stored. */
+  get isInStep(): boolean {
+    return this.#state !== 'ended' && this.#isLinked && this.#core.isBusy;
+  }
+
+  /** True while the processor repeats what earlier executions have done. */
+  get isRepeating(): boolean {
+    return this.#state === 'running' && this.#core.isRepeating;
+  }
+
   step(name: string, fn: unknown, options?: StepOptions): Promise<unknown> {
-    return this.#ask('step', name, () => stepWork(name, fn, options));
+    return this.#ask('step', name, () => stepWork(name, fn, options, this.#attempt.stepRetry));
   }
 
   sleep(name: string, duration: unknown): Promise<unknown> {
@@ -123,18 +160,51 @@ export class Execution {
   }
 
   waitFor(name: string, options?: WaitOptions): Promise<unknown> {
-    return this.#ask('waitFor', name, () => waitStep(name, options));
+    return this.#ask('waitFor', name, (ask) => {
+      const last = this.#signalWaits?.get(name);
+      if (last !== undefined && this.#unsettled.has(last.ask)) {
+        const problem = `waitFor "${name}" is used twice at the same time, because the earlier wait is still open`;
+        throw invalid(`${problem}: call waitFor once and await its promise in each round, until it has ended`);
+      }
+      const number = (last?.number ?? 0) + 1;
+      const step = waitStep(name, number, options);
+      ask.name = step.name!;
+      (this.#signalWaits ??= new Map()).set(name, { ask, number });
+      return step;
+    });
   }
 
   call(name: string, run: ChildRun): Promise<unknown> {
     return this.#ask('call', name, () => callStep(name, run, this.#clock, this.#codec));
   }
 
-  /** The attempt was stopped. Aborts the steps that execute, and begins no more. */
-  stop(reason: AttemptStopped): void {
+  patched(name: string): Promise<unknown> {
+    if (this.#state !== 'running') return this.#afterEnd('patched', name);
+    return new Promise((resolve, reject) => {
+      checkStepName(name, 'the name of a patch');
+      this.#checkAllowed('patched', name);
+      this.#whenLoaded(() => {
+        if (this.#broken === undefined) resolve(this.#core.patched(patchName(name)));
+        else reject(stopFor(this.#broken));
+      });
+    });
+  }
+
+  /**
+   * The attempt was stopped. Aborts the steps that execute, and begins no more. A first cancel spares the steps that are
+   * not cancellable.
+   */
+  stop(reason: AttemptStopped, isFirstCancel: boolean): void {
     this.#core.isStopped = true;
-    this.#isFirstCancel = reason.stopCause === 'cancelled' && !this.#start.isCancelled;
+    this.#core.isCancelling = isFirstCancel;
     this.#abort(reason);
+    this.#stopLooking();
+    this.#plan();
+  }
+
+  /** Begins no more steps, and suspends the run when those that execute are stored. */
+  hold(): void {
+    this.#core.isDraining = this.#core.isHeld = true;
     this.#plan();
   }
 
@@ -151,18 +221,21 @@ export class Execution {
   /** The processor has returned. Returns an error if the attempt has not succeeded all the same. */
   returned(): unknown {
     this.#state = 'ended';
-    this.#endStall();
-    this.#isFirstCancel = false;
+    this.#stopLooking();
+    this.#stopLingering();
+    this.#core.isCancelling = false;
     if (this.#core.executing.size > 0) this.#abort(new Error('the processor has returned without this step'));
-    if (this.#broken !== undefined) return this.#judged(this.#broken);
+    if (this.#broken !== undefined) return this.#verdict.judged(this.#broken);
     return this.#core.isCancelHanded ? cancelled(new AttemptStopped('cancelled')) : undefined;
   }
 
   /** The processor has thrown. Resolves with the error to report, once the executing steps have ended and are stored. */
   async threw(thrown: unknown): Promise<{ readonly error: unknown }> {
     this.#state = 'failing';
+    this.#stopLingering();
     const timer = this.#clock.timer(strandedMs, () => {
-      const error = new Error('the processor has failed, so this wait has no outcome in this attempt');
+      const text = 'the processor has failed, so this wait has no outcome in this attempt';
+      const error = neverUnhandled(new AttemptStopped('timed-out', text));
       for (const { slot, reject } of this.#unsettled)
         if (slot?.state === 'new' || slot?.state === 'open') reject(error);
     });
@@ -171,38 +244,35 @@ export class Execution {
       this.#plan();
     });
     timer.cancel();
-    return { error: this.#judged(thrown) };
+    return { error: this.#verdict.judged(this.#broken ?? thrown) };
   }
 
-  /** Adds to a thrown value what the journal says about it. */
-  #judged(thrown: unknown): unknown {
-    const original = this.#originals.has(thrown) ? this.#originals.get(thrown) : thrown;
-    if (this.#core.isStopped) return original;
-    const slot = causesOf(thrown)
-      .map((each) => this.#handed.get(each))
-      .find((each) => each !== undefined && !each.isUnstored);
-    const isItself = slot !== undefined && this.#handed.get(thrown) === slot;
-    if (isItself && thrown instanceof AttemptStopped) return cancelled(thrown);
-    const redoSteps = this.#core.redoSteps(slot);
-    const isLimit = slot === undefined && this.#limitErrors.has(original);
-    if (slot === undefined && !isLimit && redoSteps.length === 0) return original;
-    const report = failureReport(original, undefined);
-    const verdict = isItself || isLimit ? { nonRetryable: true, retryAfterMs: null } : {};
-    const isKept = slot !== undefined && !slot.isCancelled && redoSteps.length === 0;
-    const error = isKept
-      ? withReplayAdvice(report.error ?? '', slot.name, slot.isChildCancelled)
-      : (report.error ?? null);
-    return new JudgedFailure({ ...report, ...verdict, error, redoSteps }, original);
+  /** The processor has made a request, returned or thrown after its suspension. So it had not only been waiting. */
+  wentOn(): void {
+    const busyMs = Math.ceil(this.#clock.monotonicMs() - this.#activeMs);
+    void this.#suspension?.then(() => this.#attempt.wentOn(Math.max(1, busyMs)));
+    this.#suspension = undefined;
   }
 
   // ---- requests
 
-  #ask(kind: SlotKind, name: string, check: () => StepWork | Step): Promise<unknown> {
-    if (this.#state === 'suspended') return new Promise(() => {});
-    if (this.#state !== 'running') return tooLate(kind, name);
+  #afterEnd(kind: string, name: string): Promise<unknown> {
+    if (this.#state === 'suspended') {
+      this.wentOn();
+      return new Promise(ignore);
+    }
+    // Such a request comes from a branch that is still reacting to the stop.
+    if (this.#abortReason instanceof AttemptStopped) return Promise.reject(neverUnhandled(this.#abortReason));
+    if (this.#core.isCancelHanded) return Promise.reject(neverUnhandled(new AttemptStopped('cancelled')));
+    return tooLate(kind, name);
+  }
+
+  #ask(kind: SlotKind, name: string, check: (ask: Ask) => StepWork | Step): Promise<unknown> {
+    if (this.#state !== 'running') return this.#afterEnd(kind, name);
     const ask: Ask = {
       name,
       kind,
+      promise: undefined,
       request: undefined,
       resolve: ignore,
       reject: ignore,
@@ -223,32 +293,37 @@ export class Execution {
     try {
       checkStepName(name, `the name of a ${kind}`);
       this.#checkAllowed(kind, name);
-      ask.request = check();
+      ask.request = check(ask);
+      if (this.#names.has(ask.name)) {
+        throw invalid(
+          `the name "${ask.name}" is used twice in this run: in a loop, add the item's id or index to the name`,
+        );
+      }
     } catch (error) {
       ask.reject(error);
       return promise;
     }
-    this.#names.add(name);
+    ask.promise = promise;
+    this.#names.add(ask.name);
     this.#unsettled.add(ask);
     if (kind === 'step') void this.#makeTries(ask);
-    if (this.#core.isLoaded) this.#enter(ask);
-    else this.#early.push(ask);
-    this.#plan();
+    this.#whenLoaded(() => this.#enter(ask));
     return promise;
   }
 
-  #checkAllowed(kind: SlotKind, name: string): void {
+  #whenLoaded(enter: () => void): void {
+    if (this.#core.isLoaded) enter();
+    else this.#early.push(enter);
+    this.#plan();
+  }
+
+  #checkAllowed(kind: string, name: string): void {
     const what = `${kind} "${name}"`;
-    if (this.#broken !== undefined) throw this.#broken;
+    if (this.#broken !== undefined) throw stopFor(this.#broken);
     if (this.#core.executing.size > 0 && isInStepFunction()) {
       throw invalid(
         `${what} was called in the function of a step: call it in the processor, before or after that step`,
       );
-    }
-    if (this.#names.has(name)) {
-      const again = kind === 'waitFor' ? ', or call waitFor once and await its promise in each round' : '';
-      const remedy = `in a loop, add the item's id or index to the name${again}`;
-      throw invalid(`the name "${name}" is used twice in this run: ${remedy}`);
     }
   }
 
@@ -266,41 +341,65 @@ export class Execution {
 
   #awaited(ask: Ask, isAwaited: boolean): void {
     if (!this.#unsettled.has(ask)) return;
-    if (isAwaited && ask.kind !== 'step' && this.#core.executing.size > 0 && isInStepFunction()) {
-      this.#warnOfHeldSlot(`the function of a step awaits ${ask.kind} "${ask.name}", so the run`, ask.kind);
-    }
+    if (isAwaited && this.#state === 'suspended') this.wentOn();
+    if (isAwaited && ask.kind !== 'step' && this.#core.executing.size > 0 && isInStepFunction()) this.#foundInStep(ask);
     ask.isAwaited = isAwaited;
     if (ask.slot !== undefined && isAwaited) this.#core.awaited(ask.slot);
     else if (ask.slot !== undefined) this.#core.abandoned(ask.slot);
     this.#plan();
   }
 
-  /** The stack doesn't show each way in which a step can await a call, so a long standstill is reported too. */
-  #watchForStall(): void {
+  // ---- steps that await other steps, waits or calls
+
+  #planLook(): void {
     const core = this.#core;
-    if (this.#state !== 'running' || core.executing.size === 0 || !core.shouldWatch) this.#endStall();
-    else if (!this.#hasWarned) {
-      this.#stall ??= this.#clock.timer(stalledMs, () => {
-        const [step] = core.executing;
-        const call = [...this.#unsettled].find(({ kind, isAwaited }) => kind === 'call' && isAwaited);
-        if (step === undefined || call === undefined) return;
-        const seen = `step "${step.name}" and call "${call.name}" have not ended for ${stalledMs / 1_000} s`;
-        this.#warnOfHeldSlot(`${seen}. If the function of a step awaits the call, the run`, 'call');
-      });
+    if (this.#state === 'ended' || core.executing.size === 0) {
+      this.#stopLooking();
+      if (core.awaitedInSteps.size > 0) core.awaitedInSteps.clear();
+      this.#reportCalls([]);
+    } else if (core.shouldWatch || core.isDraining || core.isStopped) {
+      this.#lookTimer ??= this.#clock.timer(this.#lookMs, () => void this.#look());
     }
   }
 
-  #endStall(): void {
-    this.#stall?.cancel();
-    this.#stall = undefined;
+  #stopLooking(): void {
+    this.#lookTimer?.cancel();
+    this.#lookTimer = undefined;
+    this.#lookMs = lookMsMin;
   }
 
-  /** Warns once in an execution. `subject` begins the sentence. */
-  #warnOfHeldSlot(subject: string, kind: SlotKind): void {
-    if (this.#hasWarned) return;
+  /** Finds the requests that the functions of steps await, and sees to it that these functions can end. */
+  async #look(): Promise<void> {
+    const waiting = [...this.#unsettled].filter(({ slot }) => slot?.state !== 'executing' && slot?.state !== 'storing');
+    for (const ask of waiting) if (await StepPromise.isAwaitedInStep(ask.promise!)) this.#foundInStep(ask);
+    const found = waiting.filter(({ slot }) => this.#core.awaitedInSteps.has(slot!));
+    if (this.#core.isStopped) for (const { reject } of found) reject(neverUnhandled(this.#abortReason!));
+    else this.#reportCalls(found.filter(({ kind, slot }) => kind === 'call' && slot!.state === 'open'));
+    this.#lookTimer = undefined;
+    this.#lookMs = Math.min(2 * this.#lookMs, lookMsMax);
+    // After a stop, the attempt may have ended, and a step that hangs must not keep a timer alive.
+    if (!this.#core.isStopped || this.#lookMs < lookMsMax) this.#plan();
+  }
+
+  #foundInStep({ slot, kind, name }: Ask): void {
+    if (slot !== undefined) this.#core.awaitedInSteps.add(slot);
+    if (this.#hasWarned || kind === 'step' || kind === 'call') return;
     this.#hasWarned = true;
-    const harm = kind === 'call' ? 'the child may never get one' : 'other runs may get none';
-    this.#attempt.warn(`${subject} keeps its slot, and ${harm}: await the ${kind} in the processor, before the step`);
+    const problem = `the function of a step awaits ${kind} "${name}", so the run keeps its slot, and other runs may get none`;
+    this.#attempt.warn(`${problem}: await the ${kind} in the processor, before the step`);
+  }
+
+  #reportCalls(calls: readonly Ask[]): void {
+    if (calls.length === 0 && this.#callsInSteps === '') return;
+    const ids = calls.map(({ slot }) => slot!.wait!.id);
+    if (ids.join() === this.#callsInSteps) return;
+    this.#callsInSteps = ids.join();
+    void this.#link.awaitsInStep?.(ids).then(() => {
+      const call = calls.find((each) => this.#unsettled.has(each));
+      if (call === undefined || ids.join() !== this.#callsInSteps) return;
+      const problem = `the function of a step awaits call "${call.name}", so this run keeps the slot that its child needs`;
+      this.#break(new Error(`${problem}: await the call in the processor, before the step`));
+    });
   }
 
   // ---- turns
@@ -314,46 +413,68 @@ export class Execution {
   readonly #turn = (): void => {
     this.#isPlanned = false;
     const core = this.#core;
-    if (this.#state === 'running' && this.#broken === undefined) this.#act();
+    if (this.#state === 'running' && this.#broken === undefined && this.#isLinked) this.#act();
     // A step that executes may be awaiting the outcome of another.
     else if (this.#state === 'failing' && core.executing.size > 0) this.#hand(core.nextOutcome());
-    if (this.#state === 'failing' && core.executing.size === 0 && (!core.isBusy || this.#broken !== undefined)) {
+    if (this.#state === 'failing' && core.executing.size === 0 && (!core.isBusy || !this.#isLinked)) {
       this.#state = 'ended';
       this.#onQuiet!();
     }
-    this.#watchForStall();
-    if (this.#state === 'ended' || this.#state === 'suspended' || this.#broken !== undefined) return;
+    this.#link.executes?.(this.isInStep);
+    this.#planLook();
+    if (this.#state === 'ended' || this.#state === 'suspended' || !this.#isLinked) return;
     if (!this.#isStoring && core.outbox.length > 0) this.#store();
     if (!this.#isReading && (core.isBehind || core.shouldWatch)) this.#read();
   };
 
   #act(): void {
     const action = this.#core.next();
-    if (action?.kind !== 'idle') this.#linger = undefined;
+    if (action?.kind !== 'idle') this.#stopLingering();
     if (action === undefined) return;
     if (action.kind === 'idle') this.#idle();
-    else if (action.kind === 'suspend') this.#suspend(action.known);
+    else if (action.kind === 'suspend') this.#suspend(action.isReady);
     else if (action.kind === 'begin') for (const slot of action.slots) this.#begin(slot);
     else this.#hand(action);
   }
 
   #idle(): void {
-    if (this.#linger === undefined) {
-      const linger = { isOver: false };
-      this.#linger = linger;
+    if (this.#core.isHeld || this.#linger?.isOver) this.#suspend(false);
+    else if (this.#linger === undefined) this.#beginLingering();
+    else if (!this.#isReading) this.#read();
+  }
+
+  #beginLingering(): void {
+    const linger = { isOver: false };
+    this.#linger = linger;
+    const offerSlot = (): void => {
       void this.#link.linger(this.#core.lingerMs(this.#clock.wallMs()), this.#core.mayBeAtWork).then(() => {
         linger.isOver = true;
         this.#plan();
       });
-      // Read only in the next turn, because the linger may end at once.
-      this.#plan();
-    } else if (this.#linger.isOver) this.#suspend(this.#core.known);
-    else if (!this.#isReading) this.#read();
+    };
+    const { busyMs = 0 } = this.#start;
+    if (busyMs === 0) offerSlot();
+    else {
+      // An earlier execution seemed to wait while it worked. Give this one the time to finish that work.
+      const leftMs = (this.#attempt.deadline ?? Number.POSITIVE_INFINITY) - this.#clock.wallMs();
+      this.#busyTimer = this.#clock.timer(Math.max(0, Math.min(2 * busyMs + 100, leftMs * busyShare)), offerSlot);
+    }
+    // Read only in the next turn, because the linger may end at once.
+    this.#plan();
   }
 
-  #suspend(known: number): void {
+  #stopLingering(): void {
+    this.#linger = undefined;
+    this.#busyTimer?.cancel();
+    this.#activeMs = this.#clock.monotonicMs();
+  }
+
+  #suspend(isReady: boolean): void {
     this.#state = 'suspended';
-    this.#link.suspend(known);
+    this.#busyTimer?.cancel();
+    const { known } = this.#core;
+    const report = (): void => this.#link.suspend(known, isReady);
+    this.#suspension = this.#attempt.cleanUp()?.then(report) ?? Promise.resolve(report());
   }
 
   #hand(action: Hand<Ask> | undefined): void {
@@ -362,16 +483,16 @@ export class Execution {
     this.#plan();
     const ask = slot.ask!;
     this.#hands++;
-    this.#endStall();
+    this.#stopLooking();
+    this.#attempt.advanced();
     this.#unsettled.delete(ask);
     try {
       if (outcome.kind !== StepKind.STEP_KIND_FAILURE) ask.resolve(this.#valueOf(slot, outcome));
       else {
         // A stopped execution stores no such failure, so no other execution has to agree with it.
         const error = slot.isUnstored && this.#core.isStopped ? ask.thrown : errorOfOutcome(slot, outcome);
-        if (slot.isUnstored) this.#originals.set(error, ask.thrown);
-        this.#handed.set(error, slot);
-        ask.reject(error);
+        this.#verdict.handed(error, slot, ask.thrown);
+        ask.reject(error instanceof AttemptStopped ? neverUnhandled(error) : error);
       }
     } catch (error) {
       ask.reject(error);
@@ -415,6 +536,8 @@ export class Execution {
       const ranMs = (): number => Math.round(this.#clock.monotonicMs() - beganMs);
       try {
         const value: unknown = await callStepFunction(this.#attempt, fn, this.#infoOf(ask));
+        // The function may have caught the rejection of its call, so its value may not be the real one.
+        if (this.#broken !== undefined) throw this.#broken;
         this.#core.store(ask.slot!, this.#resultStep(ask.name, value, ranMs()));
       } catch (thrown) {
         this.#tryFailed(ask, thrown, ranMs());
@@ -452,12 +575,25 @@ export class Execution {
   #tryFailed(ask: Ask, thrown: unknown, ranMs: number): void {
     const slot = ask.slot!;
     const { retry } = ask.request as StepWork;
-    // After a stop, the step has probably failed because of its signal.
-    if (retry === undefined || (this.#core.isStopped && !this.#isSpared(ask))) {
+    const failure = { ...failureStep(slot.name, thrown), ranMs };
+    const retryEntry = (delayMs: number): Step => {
+      return { ...failure, kind: StepKind.STEP_KIND_RETRY, delayMs, idempotencyKey: this.#keyOf(slot) };
+    };
+    const isAborted = this.#core.isStopped && /^(AttemptStopped|AbortError|CanceledError)$/.test(failure.errorName!);
+    if (isAborted) {
+      this.#failUnstored(slot, this.#abortReason, ranMs);
+      return;
+    }
+    const isStopped = this.#core.isStopped && !this.#isSpared(ask);
+    // The execution that compensates ends the step, with the cancel and this error.
+    if (isStopped && this.#core.isCancelling) {
+      this.#core.store(slot, retryEntry(0));
+      return;
+    }
+    if (retry === undefined || isStopped || this.#broken !== undefined) {
       this.#failUnstored(slot, thrown, ranMs);
       return;
     }
-    const failure = { ...failureStep(slot.name, thrown), ranMs };
     const { nonRetryable, retryAfterMs } = failureReport(thrown, undefined);
     if (nonRetryable || slot.failedTries + 1 >= retry.attemptsMax) {
       this.#core.store(slot, failure);
@@ -465,13 +601,7 @@ export class Execution {
     }
     const usualMs = retry.delaysMs[Math.min(slot.failedTries, retry.delaysMs.length - 1)]!;
     const delayMs = Math.min(retryAfterMs ?? usualMs, retryDelayMsMax);
-    this.#core.store(slot, {
-      ...failure,
-      kind: StepKind.STEP_KIND_RETRY,
-      errorCopy: '',
-      delayMs,
-      idempotencyKey: this.#keyOf(slot),
-    });
+    this.#core.store(slot, { ...retryEntry(delayMs), errorCopy: '' });
   }
 
   #failUnstored(slot: Slot<Ask>, thrown: unknown, ranMs = 0): void {
@@ -487,7 +617,7 @@ export class Execution {
   }
 
   #isSpared(ask: Ask): boolean {
-    return this.#isFirstCancel && !isCancellable(ask);
+    return this.#core.isCancelling && !isCancellable(ask);
   }
 
   // ---- the journal
@@ -506,7 +636,7 @@ export class Execution {
     const error = this.#errorOf(refusal);
     const slot = this.#core.refused();
     if (slot !== undefined && stepCodes.includes(refusal.code)) this.#failUnstored(slot, error);
-    else this.#break(error);
+    else this.#unlink(error);
   }
 
   #read(): void {
@@ -516,25 +646,36 @@ export class Execution {
     void this.#link.read(from).then(({ entries, length, refusal }) => {
       this.#isReading = false;
       core.read(from, entries, length);
-      if (entries.length > 0) this.#linger = undefined;
-      if (refusal !== undefined) this.#break(new TaskdError(refusal.code, refusal.message));
-      else if (core.isLoaded && this.#state === 'running') for (const ask of this.#early.splice(0)) this.#enter(ask);
+      if (entries.length > 0 && this.#state === 'running') this.#stopLingering();
+      if (refusal !== undefined) this.#unlink(new TaskdError(refusal.code, refusal.message));
+      else if (core.isLoaded && this.#state === 'running') for (const enter of this.#early.splice(0)) enter();
       this.#plan();
     });
   }
 
   #errorOf({ code, message }: Refusal): Error {
     const error = new TaskdError(code, message);
-    if (isTaskdError(error, ...limitCodes)) this.#limitErrors.add(error);
+    if (isTaskdError(error, ...limitCodes)) this.#verdict.limitErrors.add(error);
     return error;
   }
 
-  #break(error: Error): void {
-    this.#broken ??= error;
-    if (this.#state !== 'running') return;
-    for (const ask of this.#unsettled) ask.reject(error);
-    this.#unsettled.clear();
+  #unlink(error: Error): void {
+    this.#isLinked = false;
+    this.#break(error);
   }
+
+  #break(error: Error): void {
+    if (this.#state !== 'running') return;
+    this.#broken ??= error;
+    for (const ask of this.#unsettled) ask.reject(stopFor(error));
+    this.#unsettled.clear();
+    for (const enter of this.#early.splice(0)) enter();
+  }
+}
+
+/** What the requests of an execution reject with when it has to give up its lease because of `error`. */
+function stopFor(error: Error): AttemptStopped {
+  return neverUnhandled(Object.assign(new AttemptStopped('lease-lost', error.message), { cause: error }));
 }
 
 function ignore(): void {}
@@ -544,7 +685,7 @@ function isCancellable({ kind, request }: Ask): boolean {
 }
 
 /** The promise of a step or wait whose processor has ended. */
-export function tooLate(kind: SlotKind, name: string): Promise<unknown> {
+export function tooLate(kind: string, name: string): Promise<unknown> {
   const problem = `${kind} ${shown(name)} was called after the processor had returned or thrown`;
   const error = invalid(`${problem}: await each step before the processor returns`);
   return StepPromise.create((_, reject) => reject(error), ignore);
@@ -554,26 +695,11 @@ function resultsOf(name: string): string {
   return `the results of step "${name}"`;
 }
 
-function cancelled(error: AttemptStopped): Error {
-  return new JudgedFailure({ outcome: Outcome.OUTCOME_CANCELLED, error: error.message }, error);
-}
-
 function errorOfOutcome(slot: Slot<Ask>, failure: Step): unknown {
   const { name, kind, childRun } = slot;
-  if (failure.isCancel) return new AttemptStopped('cancelled');
+  if (failure.isCancel) {
+    return Object.assign(new AttemptStopped('cancelled'), failure.errorCopy ? { cause: storedError(failure) } : {});
+  }
   if (failure.afterEntries != null) return Object.assign(storedError(failure), { stack: failure.error });
   return new StepFailed(name, storedError(failure), kind === 'call' && childRun !== '' ? childRun : undefined);
-}
-
-/** A thrown value and the first of its causes. Never throws. */
-function causesOf(thrown: unknown): unknown[] {
-  const causes = [thrown];
-  try {
-    for (let each = (thrown as Error).cause; each != null && causes.length < 6; each = (each as Error).cause) {
-      causes.push(each);
-    }
-  } catch {
-    // The value is null, or a getter has thrown.
-  }
-  return causes;
 }

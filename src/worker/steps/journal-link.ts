@@ -26,6 +26,8 @@ export interface JournalStart {
   /** 0 if the scheduler is too old for steps. */
   readonly originMs: number;
   readonly isCancelled: boolean;
+  readonly seenEntries?: number;
+  readonly busyMs?: number;
 }
 
 /** A failure that repeating the call would not mend. */
@@ -57,6 +59,8 @@ export interface JournalPage {
  * the attempt has ended.
  */
 export interface JournalLink {
+  /** If the worker is elsewhere: resolves when it knows of this execution. Nothing may begin before that. */
+  readonly opened?: Promise<void>;
   /** Resolves when the steps are on disk. */
   store(steps: readonly Step[]): Promise<StoreAnswer>;
   /** Returns entries from the index `from` on. If there is none, waits for one; it may give up, and return none. */
@@ -69,9 +73,17 @@ export interface JournalLink {
   linger(limitMs: number, mayBeAtWork: boolean): Promise<void>;
   /**
    * Ends the attempt, whose processor will never return. `known`: the number of entries that the execution has seen. If
-   * the attempt was stopped, it must be reported as stopped, and otherwise as OUTCOME_SUSPENDED.
+   * the attempt was stopped, it must be reported as stopped, and otherwise as OUTCOME_SUSPENDED. `isReady`: the run has
+   * more to do, and must not wait until a wait ends.
    */
-  suspend(known: number): void;
+  suspend(known: number, isReady?: boolean): void;
+  /**
+   * The functions of steps await these open calls, given by their ids, so the run keeps its slot. Resolves if that is a
+   * deadlock. Each call replaces the one before.
+   */
+  awaitsInStep?(callIds: readonly number[]): Promise<void>;
+  /** If the worker is elsewhere: a step is about to execute, or all steps that have executed are stored. */
+  executes?(isExecuting: boolean): void;
 }
 
 /** What executions need from the worker, thread, process or test in which they run. `A` is the attempt. */
@@ -80,8 +92,18 @@ export interface StepHost<A> {
   readonly codec: PayloadCodec | undefined;
   /** Called at most once by an attempt, when its processor first uses a step. */
   linkOf(attempt: A): JournalLink;
-  /** The processor has gone on after it was suspended, so it was at work outside steps. */
-  wentOn?(attempt: A): void;
+  /** The processor has gone on after it was suspended, so it had been at work outside steps, for `busyMs`. */
+  wentOn?(attempt: A, busyMs: number): void;
   /** Writes a warning about the processor's code to the worker's log. */
   warn?(attempt: A, message: string): void;
+}
+
+/** The steps of an attempt that executes in another thread, process or program. */
+export interface RemoteSteps {
+  /** True while a step's function may be running, or its outcome is not stored yet. */
+  readonly isExecuting: boolean;
+  /** Resolves when no further step can begin. */
+  hold(): Promise<void>;
+  /** See `Attempt.cancelFinally`. */
+  cancelFinally?(): void;
 }

@@ -9,7 +9,7 @@ import { ErrorCode, invalid, isTaskdError, mayRepeat } from '../../base/errors.j
 import { runArgumentsBytesMax } from '../../base/limits.js';
 import { thrownMessage } from '../../base/thrown.js';
 import type { PayloadCodec } from '../../model/payload.js';
-import { timingRules } from '../../model/policy.js';
+import { resumptionRules, timingRules } from '../../model/policy.js';
 import type { taskd } from '../../net/wire/generated/messages.js';
 import { readSteps, storeSteps } from '../../net/wire/methods.js';
 import type { Clock, Timer } from '../../runtime/clock.js';
@@ -50,7 +50,7 @@ const passingCodes: ErrorCode[] = [
 export interface StepEvents {
   /** True if a lingering attempt must give up its slot. */
   needsSlot(attempt: Attempt): boolean;
-  suspended(attempt: Attempt, known: number): void;
+  suspended(attempt: Attempt, known: number, isReady: boolean): void;
   leaseLost(attempt: Attempt): void;
   awaitsInStep(attempt: Attempt, calls: readonly number[]): Promise<void>;
 }
@@ -124,7 +124,7 @@ export class SessionSteps implements StepHost<Attempt> {
       read: (from) => this.#read(lease, from),
       linger: (limitMs, mayBeAtWork) =>
         this.#linger(lease, mayBeAtWork || !(lease.isLeaving || this.#session().skipsTime) ? limitMs : 0),
-      suspend: (known) => this.#events.suspended(attempt, known),
+      suspend: (known, isReady = false) => this.#suspend(attempt, known, isReady),
     };
   }
 
@@ -151,11 +151,17 @@ export class SessionSteps implements StepHost<Attempt> {
     for (const [attempt, { end }] of this.#lingering) if (this.#events.needsSlot(attempt)) end();
   }
 
+  #suspend(attempt: Attempt, known: number, isReady: boolean): void {
+    // Under older rules, a run is ready at once only if its report knows fewer entries than there are.
+    const isOlder = (this.#session().location?.rules ?? 0) < resumptionRules;
+    this.#events.suspended(attempt, isReady && isOlder ? Math.max(0, known - 1) : known, isReady);
+  }
+
   /** Suspends the lingering attempts without asking their executions, because the worker stops. */
   suspendLingering(): void {
-    // An execution may have gone on since it began to linger. If it knew fewer entries, its run is ready at once.
+    // An execution may have gone on since it began to linger, so its run must be ready at once.
     for (const [attempt, { lease }] of this.#lingering) {
-      this.#events.suspended(attempt, Math.max(0, lease.known - 1));
+      this.#suspend(attempt, lease.known, true);
       attempt.stop('worker-stops');
     }
   }
@@ -357,7 +363,7 @@ export class SessionSteps implements StepHost<Attempt> {
     const nowMs = this.clock.monotonicMs();
     if (nowMs - (lease.stalledMs ??= nowMs) < drainGraceMs) return;
     lease.attempt.stop('worker-stops');
-    this.#events.suspended(lease.attempt, 0);
+    this.#events.suspended(lease.attempt, 0, false);
   }
 
   /** Never settles if the attempt has ended. */

@@ -20,7 +20,9 @@ export interface StepOptions {
    * holds no slot between them. The step's function can throw `NonRetryable` and `RetryAfter`. After the last try, the
    * failure is stored, and thrown as `StepFailed`.
    *
-   * Without `retry`, the step rejects with a copy of what its function threw, which is the same in each execution: an
+   * Default: the `stepRetry` of the processor or the worker. Give `{ attemptsMax: 1 }` for a single try.
+   *
+   * Without any of these, the step rejects with a copy of what its function threw, which is the same in each execution: an
    * `Error` with its name, message and simple fields. An error that sets no name gets the name of its class. So compare
    * `error.name` instead of using `instanceof`. If the copy leaves the processor, the attempt fails with the original.
    * If it is caught and the processor goes on to another step, the failure is stored.
@@ -29,8 +31,7 @@ export interface StepOptions {
   /**
    * Set this to false for a step that undoes work, such as a refund. A first cancel then doesn't abort the step's signal
    * or end its retries. It waits until no such step is unfinished, and goes to the other steps and waits, or to the next
-   * one. So the step's function must not await those. A try that is still running 10 s after the cancel is repeated. A
-   * second cancel ends the run all the same. Default: true.
+   * one. So the step's function must not await those. A second cancel ends the run all the same. Default: true.
    */
   readonly cancellable?: boolean;
 }
@@ -59,11 +60,12 @@ export interface Call<T extends TaskMap<T> = AnyTasks> {
 
 /**
  * A run that uses these functions may be executed many times, each time from the processor's first line. Finished steps
- * then give their stored outcomes, in the order in which they were stored. Code outside steps is repeated, and a run
- * that awaits a wait may be suspended at any moment at which no step executes. So put all I/O into steps.
+ * then give their stored outcomes, in the order in which they were stored. Code outside steps is repeated, so put all
+ * I/O into steps. Only its calls of `log` and `progress` are not repeated.
  *
- * Each `name` has 1 to 256 characters, and may be used once in a run. The function of a step can't use these functions.
- * Nor should it await a wait or a call that the processor has begun: the run would keep its slot, and gets a warning.
+ * Each `name` has 1 to 256 characters, and may be used once in a run, except by `waitFor` and `patched`. The function of a
+ * step can't use these functions. If it awaits a wait or a call that the processor has begun, the run keeps its slot.
+ * If the child can't start because of that, the attempt fails.
  */
 export interface Steps<T extends TaskMap<T> = AnyTasks> {
   /** Calls `fn` unless its result is stored. Resolves with the decoded result, once that is on disk. */
@@ -78,11 +80,17 @@ export interface Steps<T extends TaskMap<T> = AnyTasks> {
    * Takes the oldest signal with this name that `runs.signal` has sent to the run, or waits for one. Resolves with
    * undefined after the timeout. The run holds no slot meanwhile.
    *
-   * A name is used once, so a run takes one signal of each name; further ones stay in its inbox. A wait that has lost a
-   * race stays open and still gets its signal: keep its promise, and await it again.
+   * Once a wait has ended, another with the same name takes the next signal. Lists of steps show it as `name #2`. A wait
+   * that has lost a race stays open and still gets its signal: keep its promise, and await it again.
    */
   // biome-ignore lint/suspicious/noExplicitAny: the value is what the sender sent; the processor says what it expects
   readonly waitFor: <V = any>(name: string, options?: WaitOptions) => Promise<{ readonly value: V } | undefined>;
   /** Submits a child run, once. Resolves with its result, or rejects with `StepFailed`. Holds no slot meanwhile. */
   readonly call: Call<T>;
+  /**
+   * Chooses between old and new code. Resolves with false if the run passed this place before the code had this call,
+   * and otherwise with true. A run has passed it once it has stored a later step or has waited there. The answer is
+   * stored, and is the same for each call with this name in the run.
+   */
+  readonly patched: (name: string) => Promise<boolean>;
 }

@@ -42,16 +42,6 @@ export function failureStep(name: string, thrown: unknown): Step {
   };
 }
 
-/** Adds a line to the error of a run whose plain replay would get the same stored failure again. @internal */
-export function withReplayAdvice(error: string, name: string, isChildCancelled: boolean): string {
-  const advice = isChildCancelled
-    ? `A plain replay keeps the failure of "${name}", because its child was cancelled. A new child repeats all its steps with new keys: to get one, replay with fromStep set to this call or an earlier step.`
-    : `A plain replay keeps the failure of "${name}", because other steps began after it. To try again, replay with fromStep set to this step or to the first one whose work was undone.`;
-  const text = error.slice(0, errorTextMax - advice.length - 1);
-  const { length } = withoutStack(text);
-  return `${text.slice(0, length)}\n${advice}${text.slice(length)}`;
-}
-
 /** Returns the error that a FAILURE stands for. @internal */
 export function storedError({ error, errorName, errorCopy }: Step): Error {
   try {

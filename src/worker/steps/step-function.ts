@@ -49,15 +49,34 @@ async function taskdStepFunction(fn: (info: StepInfo) => unknown, info: StepInfo
   return await fn(info);
 }
 
-/**
- * True if a step's function has called or awaits the current code. Uses the async stack trace, because
- * `AsyncLocalStorage` would slow down all promises of the process. A call from a timer or a listener is not found.
- */
 export function isInStepFunction(): boolean {
+  return isAwaitedBy(taskdStepFunction);
+}
+
+/**
+ * Finds out whether a step's function awaits the promise that `settle` would settle, also through other promises. V8
+ * follows the engine's settling functions when it makes an async stack trace. `settle` is never called.
+ */
+export function leadsToStepFunction(settle: (value: unknown) => unknown): Promise<boolean> {
+  return new Promise((answer) => {
+    const probe = async (): Promise<void> => {
+      await undefined;
+      answer(isInStepFunction());
+      await new Promise(() => {});
+    };
+    void probe().then(settle);
+  });
+}
+
+/**
+ * True if `caller` has called or awaits the current code. Uses the async stack trace, because `AsyncLocalStorage` would
+ * slow down all promises of the process. A call from a timer or a listener is not found.
+ */
+export function isAwaitedBy(caller: { readonly name: string }): boolean {
   const { stackTraceLimit } = Error;
   try {
     Error.stackTraceLimit = 50;
-    return String(new Error('where').stack).includes(`${taskdStepFunction.name} (`);
+    return String(new Error('where').stack).includes(`${caller.name} (`);
   } finally {
     Error.stackTraceLimit = stackTraceLimit;
   }

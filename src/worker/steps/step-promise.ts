@@ -7,6 +7,8 @@
  *
  * In doubt, a promise counts as awaited. For example, it can't be seen that a promise of another class has won a race.
  */
+import { leadsToStepFunction } from './step-function.js';
+
 const ignore = (): void => {};
 const settled = Promise.resolve();
 
@@ -24,6 +26,8 @@ export class StepPromise extends Promise<unknown> {
   /** True if `constructor` was just read, so that a combinator's call of `then` belongs to that subscription. */
   #isJustRead = false;
   #onAwaited: (isAwaited: boolean) => void = ignore;
+  /** The engine's functions that settle this promise, or that it calls. Shared with the promises derived from it. */
+  #settlers: Settle[] | undefined;
 
   static {
     Object.defineProperty(StepPromise.prototype, 'constructor', {
@@ -44,10 +48,24 @@ export class StepPromise extends Promise<unknown> {
     executor: (resolve: (value: unknown) => void, reject: (error: unknown) => void) => void,
     onAwaited: (isAwaited: boolean) => void,
   ): StepPromise {
-    const promise = new StepPromise(executor);
-    void promise.#derive(undefined, ignore);
+    let fulfil!: Settle;
+    let reject!: Settle;
+    const promise = new StepPromise((...both) => {
+      [fulfil, reject] = both;
+    });
     promise.#onAwaited = onAwaited;
+    promise.#settlers = [fulfil];
+    executor(fulfil, (error) => {
+      // Not earlier: an async stack trace ends at a promise that has two handlers.
+      void promise.#derive(undefined, ignore);
+      reject(error);
+    });
     return promise;
+  }
+
+  /** True if a step's function awaits the promise, which must be pending. */
+  static async isAwaitedInStep(promise: StepPromise): Promise<boolean> {
+    return (await Promise.all(promise.#settlers!.map(leadsToStepFunction))).includes(true);
   }
 
   /** The subscription also ends while the result was awaited and is not any more. */
@@ -74,6 +92,8 @@ export class StepPromise extends Promise<unknown> {
       ? this.#derive(deciding(resolved, end), deciding(rejected, end))
       : this.#derive(resolved, rejected);
     derived.#onAwaited = update;
+    derived.#settlers = this.#settlers;
+    if (isBuiltIn(resolved)) this.#settlers?.push(resolved);
     return derived as Promise<A | B>;
   }
 

@@ -2,7 +2,14 @@
 import { invalid } from '../../base/errors.js';
 import { checkBoolean, instantMs } from '../../base/option-values.js';
 import { checkOptions, type OptionNames, shown } from '../../base/options.js';
-import { aheadMsMax, checkName, checkRetry, runSubmit, submissionNames } from '../../model/job-definition.js';
+import {
+  aheadMsMax,
+  checkName,
+  checkRetry,
+  type Retry,
+  runSubmit,
+  submissionNames,
+} from '../../model/job-definition.js';
 import type { PayloadCodec } from '../../model/payload.js';
 import { attemptsDefault, ladderDefaultMs } from '../../model/retry-defaults.js';
 import { stepNameLengthMax } from '../../model/steps.js';
@@ -10,6 +17,7 @@ import { taskd } from '../../net/wire/generated/messages.js';
 import type { Clock } from '../../runtime/clock.js';
 import type { Step } from './journal-link.js';
 import type { ChildRun, StepInfo, StepOptions, WaitOptions } from './step-context.js';
+import { waitName } from './step-keys.js';
 
 const { StepKind } = taskd;
 
@@ -43,13 +51,18 @@ export function checkStepName(name: unknown, what: string): asserts name is stri
   if (/\p{Surrogate}/u.test(name)) throw invalid(`${what} has half of a character: don't cut it inside an emoji`);
 }
 
-export function stepWork(name: string, fn: unknown, options: StepOptions | undefined): StepWork {
+export function stepWork(
+  name: string,
+  fn: unknown,
+  options: StepOptions | undefined,
+  stepRetry: Retry | undefined,
+): StepWork {
   if (typeof fn !== 'function') {
     throw invalid(`step "${name}" has ${shown(fn)} instead of a function: write step(name, () => work())`);
   }
   if (options !== undefined) checkOptions(options, `step "${name}"`, stepOptions, stepRemedies);
   checkBoolean(options?.cancellable, `cancellable of step "${name}"`);
-  const given = checkRetry(options?.retry);
+  const given = checkRetry(options?.retry === undefined ? stepRetry : options.retry);
   const delaysMs = given?.delaysMs?.length ? given.delaysMs : ladderDefaultMs;
   const retry = given === null ? undefined : { attemptsMax: given.attemptsMax || attemptsDefault, delaysMs };
   return { fn: fn as StepWork['fn'], retry, isCancellable: options?.cancellable !== false };
@@ -70,11 +83,17 @@ export function sleepStep(name: string, duration: unknown, clock: Clock): Step {
   return { kind, name, untilMs };
 }
 
-export function waitStep(name: string, options: WaitOptions = {}): Step {
+/** `number` counts the run's waits for the signal `name`, from 1. */
+export function waitStep(name: string, number: number, options: WaitOptions = {}): Step {
   checkOptions(options, `the second argument of waitFor "${name}"`, waitOptions);
   const { timeoutMs } = options;
   const delayMs = timeoutMs === undefined ? null : durationMs(timeoutMs, `timeoutMs of "${name}"`, 'leave it out');
-  return { kind: StepKind.STEP_KIND_WAIT, name, delayMs };
+  return {
+    kind: StepKind.STEP_KIND_WAIT,
+    name: waitName(name, number),
+    delayMs,
+    ...(number > 1 && { signalName: name }),
+  };
 }
 
 export function callStep(name: string, run: ChildRun, clock: Clock, codec: PayloadCodec | undefined): Step {

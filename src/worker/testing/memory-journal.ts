@@ -108,7 +108,7 @@ export class MemoryJournal {
     const texts = [...this.#waits].map(([id, { step }]) =>
       step.kind === StepKind.STEP_KIND_CALL
         ? `call("${step.name}"), whose child waits for ${this.#stuck.get(id)}`
-        : `waitFor("${step.name}"), which has no timeout and gets no signal "${step.name}"`,
+        : `waitFor("${signalOf(step)}"), which has no timeout and gets no ${step.signalName ? 'further ' : ''}signal "${signalOf(step)}"`,
     );
     return texts.join(', and for ');
   }
@@ -142,7 +142,7 @@ export class MemoryJournal {
     const atMs = step.untilMs ?? (step.delayMs == null ? undefined : this.nowMs + step.delayMs);
     if (atMs !== undefined) this.#events.push({ atMs, step: { kind: StepKind.STEP_KIND_DUE, closes: id } });
     if (step.kind === StepKind.STEP_KIND_WAIT) {
-      const at = this.#inbox.findIndex(({ name }) => name === step.name);
+      const at = this.#inbox.findIndex(({ name }) => name === signalOf(step));
       if (at >= 0) this.#deliver(this.#inbox.splice(at, 1)[0]!);
     } else if (step.kind === StepKind.STEP_KIND_CALL) {
       const running = this.#runChild(step.child!, entry.childRun!, this.nowMs).then((end) => {
@@ -174,7 +174,7 @@ export class MemoryJournal {
 
   #deliver(step: Step): void {
     const takes = (wait: JournalEntry): boolean =>
-      wait.step.kind === StepKind.STEP_KIND_WAIT && wait.step.name === step.name;
+      wait.step.kind === StepKind.STEP_KIND_WAIT && signalOf(wait.step) === step.name;
     const wait = step.closes == null ? [...this.#waits.values()].find(takes) : this.#waits.get(step.closes);
     if (wait === undefined) this.#inbox.push(step);
     else this.#add({ ...wait, id: 0, step: { ...step, closes: wait.id } });
@@ -195,4 +195,9 @@ export class MemoryJournal {
       });
     }
   }
+}
+
+/** The name of the signal that a WAIT takes. */
+function signalOf({ name, signalName }: Step): string {
+  return signalName || name!;
 }

@@ -17,12 +17,14 @@ import {
   type BytesProcessor,
   callable,
   checkManaged,
+  type FlowProcessor,
   isManaged,
   type Processor,
   type ProcessorContext,
   type SchemaProcessor,
   type WithoutRun,
 } from '../processors/processor.js';
+import { stepRetryOf, withStepRetry } from '../processors/step-retry.js';
 import type { MemoryJournal } from './memory-journal.js';
 import { type AttemptOptions, type Ending, TestRun, type TestSignal } from './test-run.js';
 
@@ -65,6 +67,7 @@ const attemptOptions: OptionNames<AttemptOptions> = {
   onProgress: true,
   signals: true,
   children: true,
+  stepRetry: true,
   ...{ key: true, fireMs: true, part: true, parts: true, caller: true, after: true },
 };
 
@@ -73,6 +76,7 @@ const signalNames: OptionNames<TestSignal> = { name: true, value: true, afterMs:
 type AnyProcessor<A, R, O> =
   | WithoutRun<A, R, ProcessorContext>
   | BytesProcessor<R, ProcessorContext>
+  | FlowProcessor<O, R>
   | SchemaProcessor<A, O, R, ProcessorContext>;
 
 /**
@@ -108,11 +112,13 @@ export async function runProcessor(
   if (typeof processor === 'object' && processor !== null && 'file' in processor && !isManaged(processor)) {
     throw invalid("runProcessor doesn't load files: import the processor, and pass it");
   }
-  if (!isManaged(processor)) return runAttempt(callable('runProcessor', processor), args, options);
+  const stepRetry = stepRetryOf(processor) ?? stepRetryOf(options);
+  if (!isManaged(processor))
+    return runAttempt(withStepRetry(stepRetry, callable('runProcessor', processor)), args, options);
   const handle = checkManaged('runProcessor', processor);
   await processor.start?.();
   try {
-    return await runAttempt(handle, args, options);
+    return await runAttempt(withStepRetry(stepRetry, handle), args, options);
   } finally {
     await processor.close?.();
   }

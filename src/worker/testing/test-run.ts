@@ -11,17 +11,19 @@ import { around, type Middleware } from '../processors/middleware.js';
 import {
   callable,
   decodingWith,
-  hasSchema,
+  hasJsonRun,
   type Processor,
   type ProcessorContext,
   type Related,
+  type StepDefaults,
 } from '../processors/processor.js';
+import { stepRetryOf, withStepRetry } from '../processors/step-retry.js';
 import { type ChildEnd, MemoryJournal } from './memory-journal.js';
 
 const { Outcome, StepKind } = taskd;
 
 /** Properties of the attempt. The processor sees them in its context. */
-export interface AttemptOptions extends Related {
+export interface AttemptOptions extends Related, StepDefaults {
   /** The run's id, such as '3:17'. Default: '0:1'. */
   readonly runId?: string;
   /** Default 1. */
@@ -94,6 +96,7 @@ export class TestRun {
   readonly #family: Family;
   readonly #createdMs: number;
   #token = 1;
+  #seenEntries = 0;
 
   static create(processor: Processor, args: Uint8Array, options: AttemptOptions): TestRun {
     const clock = new NodeClock();
@@ -118,6 +121,7 @@ export class TestRun {
       const { outcome, knownEntries } = ending.report;
       const isCancelDue = (): boolean => !isCancelled && this.#options.cancel?.aborted === true;
       if (outcome === Outcome.OUTCOME_SUSPENDED) {
+        this.#seenEntries = knownEntries!;
         await journal.childrenEnded();
         if (!isCancelDue() && !(await journal.advance(knownEntries!))) return undefined;
       } else if (outcome === Outcome.OUTCOME_SUCCEEDED || !isCancelDue() || journal.entries.length === 0) return ending;
@@ -141,7 +145,8 @@ export class TestRun {
     try {
       return await new Promise<Ending>((resolve, reject) => {
         const { signal } = attempt;
-        const wait = (): void => void timers.push(clock.timer(stopGraceMs, () => reject(signal.reason)));
+        const wait = (): void =>
+          void timers.push(clock.timer(stopGraceMs, () => (attempt.delaysUndoing ? wait() : reject(signal.reason))));
         if (signal.aborted) wait();
         else signal.addEventListener('abort', wait, { once: true });
         const suspended = (knownEntries: number): void => {
@@ -159,6 +164,7 @@ export class TestRun {
       const report = failureReport(error, attempt.stopCause);
       return { report, error: error instanceof ReportedFailure ? error.original : error };
     } finally {
+      await attempt.cleanUp();
       this.journal.detach();
       for (const timer of timers) timer.cancel();
       cancel?.removeEventListener('abort', onCancel);
@@ -177,20 +183,31 @@ export class TestRun {
       write: (_, { text, progress }) => (progress == null ? onLog?.(text!) : onProgress?.(progress, text!)),
     });
     attempt.related = options;
+    attempt.stepRetry = options.stepRetry;
     attempt.app = options.app ?? 'test';
     // With a fixed time, the idempotency keys of steps depend only on the run's id.
-    attempt.journalStart = { length: this.journal.entries.length, shard, originRun: run, originMs: 1, isCancelled };
+    attempt.journalStart = {
+      length: this.journal.entries.length,
+      shard,
+      originRun: run,
+      originMs: 1,
+      isCancelled,
+      seenEntries: this.#seenEntries,
+    };
     return attempt;
   }
 
   async #runChild(child: taskd.RunSubmit.$Properties, runId: string, nowMs: number): Promise<ChildEnd | string> {
-    const { children = {}, codec, middleware = [] } = this.#options;
+    const { children = {}, codec, middleware = [], stepRetry } = this.#options;
     const name = child.processor!;
     if (!Object.hasOwn(children, name)) {
       throw invalid(`the processor calls "${name}": pass that processor or its result, as in children: { ${name}: … }`);
     }
     const given = children[name];
-    const processor = typeof given === 'function' || hasSchema(given) ? callable(name, given) : () => given;
+    const processor =
+      typeof given === 'function' || hasJsonRun(given)
+        ? withStepRetry(stepRetryOf(given), callable(name, given))
+        : () => given;
     const options = {
       runId,
       processor: name,
@@ -201,6 +218,7 @@ export class TestRun {
       timeoutMs: child.timeoutMs ?? 0,
       key: child.policy?.key || undefined,
       ...(codec && { codec }),
+      ...(stepRetry && { stepRetry }),
     };
     const startMs = Math.max(nowMs + (child.delayMs ?? 0), child.runAtMs ?? 0);
     const run = new TestRun(processor, child.arguments!, options, this.#family, startMs);

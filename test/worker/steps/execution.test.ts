@@ -165,36 +165,6 @@ t.test('a failure is reported even if a step awaits a wait', async (t) => {
   t.match(executed.report, { error: /down/ });
 });
 
-t.test('a step that awaits a wait or a call is warned of, with the remedy', async (t) => {
-  const child = { processor: 'p' };
-  const one = (): number => 1;
-  const warningsOf = async (flow: Flow, ms = 0): Promise<string> => {
-    const journal = new FakeJournal();
-    await journal.run(flow);
-    await journal.clock.advance(ms);
-    return journal.warnings.join('\n');
-  };
-  const direct: Flow = ({ step, call }) => {
-    const label = call('label', child);
-    return step('ship', async () => [await one(), await label]);
-  };
-  t.match(await warningsOf(direct, 60_000), /^the function of a step awaits call "label".*before the step$/);
-  const signalled: Flow = ({ step, waitFor }) => {
-    const paid = waitFor('paid');
-    return step('ship', () => paid);
-  };
-  t.match(await warningsOf(signalled), /awaits waitFor "paid", so the run keeps its slot/);
-  const hidden: Flow = ({ step, call }) => {
-    const label = (async () => await call('label', child))();
-    return step('ship', () => label);
-  };
-  t.match(await warningsOf(hidden, 30_000), /step "ship" and call "label" have not ended.*before the step$/);
-  const busy: Flow = ({ step, call }) => Promise.all([step('quick', one), call('label', child)]);
-  t.equal(await warningsOf(busy, 60_000), '');
-  const limited: Flow = ({ step, sleep }) => Promise.race([step('slow', () => new Promise(() => {})), sleep('s', 1e6)]);
-  t.equal(await warningsOf(limited, 60_000), '');
-});
-
 t.test('a caught failure is stored before the next step, and keeps its place in a race', async (t) => {
   const journal = new FakeJournal();
   let tries = 0;
@@ -246,10 +216,10 @@ t.test('the loser of a race is aborted when the processor returns, and its rejec
 t.test('a drain suspends between steps, and the run is ready although a wait is open', async (t) => {
   const journal = new FakeJournal();
   journal.isDraining = true;
-  const { known } = await journal.run(({ step, sleep }) =>
+  const { isReady } = await journal.run(({ step, sleep }) =>
     Promise.race([sleep('limit', hourMs), step('a', () => 1).then(() => step('b', () => 2))]),
   );
-  t.same([journal.listed, known], [['SLEEP limit', 'RESULT a'], 1]);
+  t.same([journal.listed, isReady], [['SLEEP limit', 'RESULT a'], true]);
 });
 
 t.test('a stopped attempt stores the step that ends, and begins no other', async (t) => {
@@ -260,7 +230,7 @@ t.test('a stopped attempt stores the step that ends, and begins no other', async
   });
   executed.attempt.stop('cancelled');
   await journal.clock.settle();
-  t.same([journal.listed, executed.known], [['RESULT a'], 0]);
+  t.same([journal.listed, executed.isReady], [['RESULT a'], true]);
 });
 
 t.test('a cancelled run compensates', async (t) => {

@@ -19,6 +19,7 @@ export interface Executed {
   error?: unknown;
   /** What the execution knew when it was suspended. */
   known?: number;
+  isReady?: boolean | undefined;
   /** Set this to cut the execution off from its journal and its clock, as a crash does. */
   isDead: boolean;
 }
@@ -30,6 +31,11 @@ export class FakeJournal {
   /** The ids of the open waits, by name. */
   readonly open: Map<string, number> = new Map();
   readonly warnings: string[] = [];
+  readonly lines: string[] = [];
+  /** The calls that steps await, and what declares that a deadlock. */
+  inSteps: { readonly ids: readonly number[]; readonly deadlock: () => void } | undefined;
+  seenEntries = 0;
+  busyMs = 0;
   isCancelled = false;
   isDraining = false;
   /** If false, lingering ends at once. */
@@ -63,9 +69,16 @@ export class FakeJournal {
   }
 
   start(flow: Flow): Executed {
-    const { entries, originMs, isCancelled } = this;
-    const journal = { length: entries.length, originRun: 5, originMs, isCancelled };
-    const attempt = new Attempt(taskd.Dispatch.create({ run: 5, token: 6, journal }), 3, (_, context) => flow(context));
+    const { entries, originMs, isCancelled, seenEntries, busyMs } = this;
+    const journal = { length: entries.length, originRun: 5, originMs, isCancelled, seenEntries, busyMs };
+    const attempt = new Attempt(
+      taskd.Dispatch.create({ run: 5, token: 6, journal }),
+      3,
+      (_, context) => flow(context),
+      {
+        write: (_, { text, progress }) => void this.lines.push(String(progress ?? text)),
+      },
+    );
     const executed: Executed = { attempt, isDead: false };
     const clock: Clock = {
       monotonicMs: () => this.clock.monotonicMs(),
@@ -77,6 +90,7 @@ export class FakeJournal {
       clock,
       codec: undefined,
       linkOf: () => this.#link(executed),
+      wentOn: (_, ms) => void (this.busyMs = Math.max(this.busyMs, ms)),
       warn: (_, message) => void this.warnings.push(message),
     };
     attempt.execute().then(
@@ -116,8 +130,10 @@ export class FakeJournal {
         return page;
       },
       linger: (limitMs) => new Promise((end) => (this.lingers && limitMs > 0 ? this.clock.timer(limitMs, end) : end())),
-      suspend: (known) => {
-        executed.known = known;
+      awaitsInStep: (ids) => new Promise((deadlock) => (this.inSteps = { ids, deadlock })),
+      suspend: (known, isReady) => {
+        executed.known = this.seenEntries = known;
+        executed.isReady = isReady;
       },
     };
   }

@@ -1,0 +1,118 @@
+/** Decides what the error of a processor with steps means for its run: another attempt, a dead letter, or its cancel. */
+import { withoutStack } from '../../base/thrown.js';
+import { taskd } from '../../net/wire/generated/messages.js';
+import { failureReport, JudgedFailure } from '../attempts/report.js';
+import { AttemptStopped, errorTextMax } from '../attempts/run-error.js';
+import type { ExecutionCore, Slot } from './execution-core.js';
+import { StepFailed } from './step-errors.js';
+
+const partsMax = 100;
+
+export class Verdict<A> {
+  /** The errors that say that the run has reached a limit. Another attempt would reach it too. */
+  readonly limitErrors: Set<unknown> = new Set();
+  readonly #core: ExecutionCore<A>;
+  /** The errors that were handed out, and their slots. */
+  readonly #handed = new Map<unknown, Slot<A>>();
+  /** What the functions of steps have thrown, by the copies that were handed out. */
+  readonly #originals = new Map<unknown, unknown>();
+
+  constructor(core: ExecutionCore<A>) {
+    this.#core = core;
+  }
+
+  /** The processor gets `error` for the slot. `original` counts only if the failure is not stored. */
+  handed(error: unknown, slot: Slot<A>, original: unknown): void {
+    if (slot.isUnstored) this.#originals.set(error, original);
+    this.#handed.set(error, slot);
+  }
+
+  /** Adds to a thrown value what the journal says about it. */
+  judged(thrown: unknown): unknown {
+    const original = this.#originals.has(thrown) ? this.#originals.get(thrown) : thrown;
+    if (this.#core.isStopped) return original;
+    const report = failureReport(original, undefined);
+    const parts = partsOf(thrown).filter((each) => this.#handed.has(each));
+    const failure = parts.length > 0 ? parts.find((each) => this.#isStored(each)) : this.#quotedIn(report.error ?? '');
+    const slot = this.#handed.get(failure);
+    if (slot?.isCancelled && failure === thrown) return cancelled(thrown as AttemptStopped);
+    const redoSteps = this.#core.redoSteps(slot);
+    const isRepeated = slot !== undefined && !slot.isCancelled;
+    const isFinal = isRepeated ? parts.every((each) => this.#isStored(each)) : this.limitErrors.has(original);
+    let advice = parts.length === 0 ? this.#hint() : '';
+    if (isRepeated) advice = adviceFor(slot, failure instanceof StepFailed, redoSteps.length === 0);
+    if (!isFinal && advice === '' && redoSteps.length === 0) return original;
+    const error = withAdvice(report.error ?? '', advice);
+    const retry = isFinal ? { nonRetryable: true, retryAfterMs: null } : {};
+    return new JudgedFailure({ ...report, ...retry, error, redoSteps }, original);
+  }
+
+  #isStored(error: unknown): boolean {
+    return !this.#handed.get(error)!.isUnstored;
+  }
+
+  /** The stored failures that the processor has got, latest first. */
+  #storedFailures(): Error[] {
+    const isFailure = (each: unknown): boolean => this.#isStored(each) && !(each instanceof AttemptStopped);
+    return [...this.#handed.keys()].filter(isFailure).reverse() as Error[];
+  }
+
+  /** Finds a failure that was wrapped without `cause`. After slow work, the same message may be that of a new error. */
+  #quotedIn(text: string): Error | undefined {
+    if (!this.#core.isPrompt) return undefined;
+    const quote = withoutStack(text);
+    return this.#storedFailures().find(
+      ({ message }) => message !== '' && quote.includes(`: ${message}`, quote.indexOf(':') + 1),
+    );
+  }
+
+  /** For an error that may follow from a stored failure, such as "2 of 5 have failed". */
+  #hint(): string {
+    const slot = this.#handed.get(this.#storedFailures().find((each) => !(each instanceof StepFailed)));
+    if (slot?.kind !== 'step') return '';
+    return `The failure of "${slot.name}" is stored, so no attempt tries that step again. If it has caused this error, replay with fromStep. ${retryAdvice}`;
+  }
+}
+
+export function cancelled(error: AttemptStopped): Error {
+  return new JudgedFailure({ outcome: taskd.Outcome.OUTCOME_CANCELLED, error: error.message }, error);
+}
+
+const retryAdvice =
+  'To try a step again before the code sees its error, give it retry, or set stepRetry on the worker or the processor.';
+
+/** `isKept`: a plain replay would get the same stored failure. */
+function adviceFor({ name, kind, isChildCancelled }: Slot<unknown>, hadRetries: boolean, isKept: boolean): string {
+  const kept = `A plain replay keeps the failure of "${name}", because`;
+  if (isChildCancelled) {
+    return `${kept} its child was cancelled. A new child repeats all its steps with new keys: to get one, replay with fromStep set to this call or an earlier step.`;
+  }
+  const fromStep = `${kept} other steps began after it. To try again, replay with fromStep set to this step or to the first one whose work was undone.`;
+  if (hadRetries || kind !== 'step') return isKept ? fromStep : '';
+  const replay = `The failure of "${name}" is stored, because the run went on after it. To try again, replay the dead letter, with fromStep if earlier work was undone.`;
+  return `${isKept ? fromStep : replay} ${retryAdvice}`;
+}
+
+/** Puts the advice between the message and the stack. */
+function withAdvice(error: string, advice: string): string {
+  if (advice === '') return error;
+  const text = error.slice(0, errorTextMax - advice.length - 1);
+  const { length } = withoutStack(text);
+  return `${text.slice(0, length)}\n${advice}${text.slice(length)}`;
+}
+
+/** A thrown value, its causes, and the members of an `AggregateError`. Never throws. */
+function partsOf(thrown: unknown): unknown[] {
+  const parts = new Set([thrown]);
+  try {
+    for (const each of parts) {
+      const { cause, errors } = (each ?? {}) as Partial<AggregateError>;
+      for (const part of [cause, ...(Array.isArray(errors) ? errors : [])]) {
+        if (part != null && parts.size < partsMax) parts.add(part);
+      }
+    }
+  } catch {
+    // A getter has thrown.
+  }
+  return [...parts];
+}
