@@ -29,6 +29,7 @@ import { fullDiskMutants } from './full-disk.js';
 import { groupsMutants } from './groups.js';
 import { jobsMutants } from './jobs.js';
 import { keepMutants } from './keep.js';
+import { lingeringMutants } from './lingering.js';
 import { logMutants } from './log.js';
 import type { Mutant, MutantList } from './mutant.js';
 import { pauseMutants } from './pauses.js';
@@ -68,6 +69,7 @@ const lists: readonly MutantList[] = [
   stopsMutants,
   takeoverMutants,
   splitMutants,
+  lingeringMutants,
   pauseMutants,
   debounceMutants,
   deadlineMutants,

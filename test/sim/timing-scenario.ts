@@ -18,6 +18,7 @@ import { layoutOf, serve } from './steps-scenario.js';
 import { Deadlines } from './timing/deadline.js';
 import { Debouncing } from './timing/debounce.js';
 import type { Feature, Stage } from './timing/feature.js';
+import { Lingering } from './timing/linger.js';
 import { Pausing } from './timing/pause.js';
 import type { ScenarioOptions, WorldResult } from './world-result.js';
 
@@ -25,6 +26,7 @@ import type { ScenarioOptions, WorldResult } from './world-result.js';
 const featureTypes: readonly (new (stage: Stage) => Feature)[] = [
   Debouncing,
   Deadlines,
+  Lingering,
   Pausing,
 ];
 
