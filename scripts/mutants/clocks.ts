@@ -16,7 +16,7 @@ export const clockMutants: MutantList = {
     },
     {
       name: "clients use the broker's clock",
-      edits: [['link/broker-clock.js', 'if (!brokerMs)', 'if (true)']],
+      edits: [['link/broker-clock.js', 'if (!timeMs)', 'if (true)']],
     },
     {
       name: "a delay ignores a broker's clock that is far ahead",
@@ -37,6 +37,38 @@ export const clockMutants: MutantList = {
     {
       name: 'plans that were made with a wrong clock are corrected',
       edits: [['roles/scheduler/core/jobs/plan-review.js', 'if (epoch !== this.#epoch ||', 'if (false && ']],
+    },
+  ],
+};
+
+const driver = 'roles/scheduler/shard/shard-driver.js';
+
+/** The rules for the time in which the host was suspended. */
+export const suspensionMutants: MutantList = {
+  subject: 'host-suspension',
+  simulation: 'host-suspension',
+  seeds: 3,
+  mutants: [
+    { name: 'a suspension counts for waits', edits: [[driver, 'this.#runtime.clock.suspendedMs?.() ?? 0', '0']] },
+    {
+      name: 'a suspension does not count for a wait that begins after it',
+      edits: [
+        ['roles/scheduler/core/shard-core.js', 'waits.observeTime(logClock.elapsedMs)', 'waits.observeTime(monoMs)'],
+      ],
+    },
+    {
+      name: 'a suspension does not count for an attempt',
+      edits: [
+        [
+          'roles/scheduler/core/dispatch/lease-ends.js',
+          'advance(this.#owner.monoMs,',
+          'advance(this.#state.logClock.elapsedMs,',
+        ],
+      ],
+    },
+    {
+      name: "a suspension counts in a client's estimate of the broker's time",
+      edits: [['link/broker-clock.js', 'this.#clock.suspendedMs?.() ?? 0', '0']],
     },
   ],
 };

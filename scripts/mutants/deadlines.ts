@@ -8,7 +8,7 @@ export const deadlineMutants: MutantList = {
   simulation: 'timing',
   seeds: 20,
   mutants: [
-    { name: 'a run expires at its deadline', edits: [[decider, 'this.#expireRuns(wallMs, monoMs);', '']] },
+    { name: 'a run expires at its deadline', edits: [[decider, 'this.#expireRuns(wallMs, elapsedMs);', '']] },
     {
       name: 'a prefetched run does not start late',
       edits: [

@@ -16,7 +16,7 @@ const rules: Record<string, Edit[]> = {
     ';\nruns.setPlace(row, Place.PERMIT);',
   ),
   'an ended run frees its permit': edit('runs/run-machine', '        gates.release(row);', ''),
-  'a gate opens when its rate has room': edit('decider', 'this.#state.gates.advance(monoMs);', ''),
+  'a gate opens when its rate has room': edit('decider', 'this.#state.gates.advance(elapsedMs);', ''),
   'the concurrency of an app': edit('dispatch/ready-queue', 'leases >= concurrency', 'false'),
   'pending leases count for the concurrency of an app': edit('dispatch/ready-queue', '] + this.leasing', ']'),
   'the rate of an app': edit('runs/gates', 'window.add(limits.rate, appendMs);', ';'),

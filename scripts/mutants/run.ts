@@ -18,7 +18,7 @@ import { adoptionMutants } from './adoption.js';
 import { artifactMutants } from './artifacts.js';
 import { badWorkersMutants } from './bad-workers.js';
 import { checkpointMutants, cleanerMutants } from './cleaner.js';
-import { clockMutants } from './clocks.js';
+import { clockMutants, suspensionMutants } from './clocks.js';
 import { consumeMutants, slowReleaseMutants } from './consume.js';
 import { deadlineMutants } from './deadlines.js';
 import { debounceMutants } from './debounce.js';
@@ -82,6 +82,7 @@ const lists: readonly MutantList[] = [
   fullDiskMutants,
   repairMutants,
   clockMutants,
+  suspensionMutants,
   raftMutants,
   replicasMutants,
   growthMutants,

@@ -1,6 +1,7 @@
 import { runSlowRelease } from '../../test/roles/broker/groups/slow-release.js';
 import { type Mode, World } from '../../test/roles/scheduler/core/simulation.js';
 import { clockSteps, runClockStep } from '../../test/sim/clock-steps.js';
+import { runHostSuspension } from '../../test/sim/host-suspension.js';
 import { growingSeeds, runReplicasSeed } from '../../test/sim/replicas-scenario.js';
 import { worlds } from '../../test/sim/worlds.js';
 
@@ -17,15 +18,16 @@ export const simulations: ReadonlyMap<string, Simulation> = new Map<string, Simu
   ['scheduler-outages', (seed: number) => runSchedulerCore(seed, 'outages')],
   ['scheduler-detached', (seed: number) => runSchedulerCore(seed, 'detached')],
   ['scheduler-stops', (seed: number) => runSchedulerCore(seed, 'stops')],
-  [
-    'clock-steps',
-    (seed: number) =>
-      runClockStep(clockSteps[(seed - 1) % clockSteps.length]!).then(
-        () => undefined,
-        ({ message }: Error) => message,
-      ),
-  ],
+  ['clock-steps', (seed: number) => problemOf(runClockStep(clockSteps[(seed - 1) % clockSteps.length]!))],
+  ['host-suspension', (seed: number) => problemOf(runHostSuspension(seed))],
 ]);
+
+function problemOf(run: Promise<unknown>): Promise<string | undefined> {
+  return run.then(
+    () => undefined,
+    ({ message }: Error) => message,
+  );
+}
 
 async function runSchedulerCore(seed: number, mode: Mode): Promise<string | undefined> {
   try {

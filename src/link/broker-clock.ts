@@ -4,9 +4,12 @@ import type { Clock } from '../runtime/clock.js';
 export interface Moment {
   readonly wallMs: number;
   readonly monoMs: number;
+  /** See `Clock.suspendedMs`. */
+  readonly suspendedMs: number;
 }
 
 interface Sample {
+  /** The broker's time, minus the suspensions of this host until then. */
   readonly brokerMs: number;
   readonly monoMs: number;
   /** Uncertainty of `monoMs` in either direction: half the round-trip time. */
@@ -41,16 +44,21 @@ export class BrokerClock {
   }
 
   now(): Moment {
-    return { wallMs: this.#clock.wallMs(), monoMs: this.#clock.monotonicMs() };
+    return {
+      wallMs: this.#clock.wallMs(),
+      monoMs: this.#clock.monotonicMs(),
+      suspendedMs: this.#clock.suspendedMs?.() ?? 0,
+    };
   }
 
   /**
-   * Records `brokerMs`, the broker's time in a response that has just arrived. `askedMs` is the local monotonic time at
-   * which the request was sent. Does nothing if `brokerMs` is missing, as it is from brokers of older releases.
+   * Records `timeMs`, the broker's time in a response that has just arrived. `askedMs` is the local monotonic time at
+   * which the request was sent. Does nothing if `timeMs` is missing, as it is from brokers of older releases.
    */
-  heard(brokerMs: number | null | undefined, askedMs: number): void {
-    if (!brokerMs) return;
-    const nowMs = this.#clock.monotonicMs();
+  heard(timeMs: number | null | undefined, askedMs: number): void {
+    if (!timeMs) return;
+    const { monoMs: nowMs, suspendedMs } = this.now();
+    const brokerMs = timeMs - suspendedMs;
     const errorMs = (nowMs - askedMs) / 2;
     const monoMs = askedMs + errorMs;
     const known = this.#sample;
@@ -79,10 +87,10 @@ export class BrokerClock {
   }
 
   /** Converts a moment to the brokers' time. Returns `wallMs` unchanged if the clocks agree. */
-  at({ wallMs, monoMs }: Moment): number {
+  at({ wallMs, monoMs, suspendedMs }: Moment): number {
     if (this.#sample === undefined) return wallMs;
     const { brokerMs, errorMs, monoMs: heardMs } = this.#sample;
-    const atMs = Math.floor(brokerMs + monoMs - heardMs);
+    const atMs = Math.floor(brokerMs + suspendedMs + monoMs - heardMs);
     return Math.abs(atMs - wallMs) <= errorMs + agreeMs ? wallMs : atMs;
   }
 

@@ -1,4 +1,4 @@
-import type { Clock } from './clock.js';
+import { type Clock, elapsedMs } from './clock.js';
 import { JumpDetector } from './jump-detector.js';
 
 const hourMs = 3_600_000;
@@ -28,7 +28,7 @@ export class AgeClock {
     this.#clock = clock;
     this.#jumped = jumped;
     this.#sinceMs = clock.monotonicMs();
-    this.#jumps = new JumpDetector(clock.wallMs() - (clock.skippedMs ?? 0), this.#sinceMs);
+    this.#jumps = new JumpDetector(clock.wallMs() - (clock.skippedMs ?? 0), elapsedMs(clock));
   }
 
   /**
@@ -38,7 +38,7 @@ export class AgeClock {
   isOlder(thenMs: number, ageMs: number): boolean {
     const monoMs = this.#clock.monotonicMs();
     const wallMs = this.#clock.wallMs();
-    const aheadMs = this.#jumps.observe(wallMs - (this.#clock.skippedMs ?? 0), monoMs);
+    const aheadMs = this.#jumps.observe(wallMs - (this.#clock.skippedMs ?? 0), elapsedMs(this.#clock));
     if (aheadMs > jumpMs) {
       this.#sinceMs = monoMs;
       this.#heldMs = heldAfterJumpMs;

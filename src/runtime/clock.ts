@@ -18,6 +18,11 @@ export interface Clock {
   monotonicMs(): number;
   /** Whole milliseconds since the Unix epoch. */
   wallMs(): number;
+  /**
+   * The total time that `monotonicMs` has missed because the host was suspended. Never decreases. Timers and timeouts
+   * leave this time out, because nothing could work or answer in it. Waits that users ask for include it.
+   */
+  suspendedMs?(): number;
   /** How far a test has moved `wallMs` ahead on purpose. Only the clock of a test server has this. */
   readonly skippedMs?: number;
   /** Calls `callback` once, at least `delayMs` from now (0 or more). */
@@ -27,6 +32,11 @@ export interface Clock {
    * queued.
    */
   defer(callback: () => void): void;
+}
+
+/** The monotonic time plus the host's suspensions. It keeps pace with a wall clock that nobody sets. */
+export function elapsedMs(clock: Clock): number {
+  return clock.monotonicMs() + (clock.suspendedMs?.() ?? 0);
 }
 
 /**

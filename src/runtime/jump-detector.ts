@@ -1,6 +1,7 @@
 /**
  * Detects jumps of the wall clock by comparing it with the monotonic clock. Both normally advance together. They differ
- * when the wall clock is set, or when the machine was suspended. Each caller decides how large a jump must be to matter.
+ * when the wall clock is set, or when the machine was suspended; pass `elapsedMs` to leave suspensions out.
+ * Each caller decides how large a jump must be to matter.
  */
 export class JumpDetector {
   /** Wall clock minus monotonic clock, at the last reading. */

@@ -20,6 +20,10 @@ export class SkippingClock implements Clock {
     return this.#real.wallMs() + this.skippedMs;
   }
 
+  suspendedMs(): number {
+    return this.#real.suspendedMs?.() ?? 0;
+  }
+
   timer(delayMs: number, callback: () => void): Timer {
     return this.#real.timer(delayMs, callback);
   }

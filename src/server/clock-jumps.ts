@@ -1,4 +1,4 @@
-import { untilMultiple } from '../runtime/clock.js';
+import { elapsedMs, untilMultiple } from '../runtime/clock.js';
 import { JumpDetector } from '../runtime/jump-detector.js';
 import type { Runtime } from '../runtime/runtime.js';
 
@@ -10,11 +10,12 @@ const jumpMs = 2_000;
 
 /** Logs each jump of the wall clock, so that an operator can see why a job fired early, late or not at all. */
 export function logClockJumps({ clock, logger }: Pick<Runtime, 'clock' | 'logger'>): void {
-  const jumps = new JumpDetector(clock.wallMs(), clock.monotonicMs());
+  const jumps = new JumpDetector(clock.wallMs(), elapsedMs(clock));
   const check = (): void => {
-    const byMs = jumps.observe(clock.wallMs(), clock.monotonicMs());
+    const byMs = jumps.observe(clock.wallMs(), elapsedMs(clock));
     if (Math.abs(byMs) >= jumpMs) {
-      const text = 'the clock of this machine has jumped, or the machine was suspended: see docs/operate/clocks.md';
+      const text =
+        'the clock of this machine has jumped, or its virtual machine was paused: see docs/operate/clocks.md';
       logger.warn({ seconds: Math.round(byMs / 1_000) }, text);
     }
     clock.timer(untilMultiple(clock, checkMs), check);

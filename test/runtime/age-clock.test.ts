@@ -35,3 +35,14 @@ t.test('data with a short life is not kept longer than that life after a jump', 
   runtime.pass(5_000);
   t.ok(ages.isOlder(thenMs, 5_000));
 });
+
+t.test('a suspension of the host does not hold up deletion', async (t) => {
+  const runtime = new FixedRuntime();
+  let suspendedMs = 0;
+  const ages = new AgeClock({ ...runtime.clock, suspendedMs: () => suspendedMs }, () => t.fail('a jump was reported'));
+  const thenMs = runtime.wallMs;
+  runtime.pass(hourMs);
+  runtime.wallMs += dayMs;
+  suspendedMs += dayMs;
+  t.ok(ages.isOlder(thenMs, dayMs));
+});

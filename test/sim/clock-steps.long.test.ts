@@ -3,6 +3,7 @@ import { SimWorld } from '../../src/runtime/sim/sim-world.js';
 import { startStandalone } from '../support/standalone.js';
 import t from '../support/tap.js';
 import { clockSteps, runClockStep } from './clock-steps.js';
+import { runHostSuspension } from './host-suspension.js';
 
 const address = { host: '127.0.0.1', port: 7400 };
 const hourMs = 3_600_000;
@@ -11,6 +12,12 @@ for (const step of clockSteps) {
   t.test(`the clock of the ${step.who} is wrong by ${step.name} for 28 s`, async (t) => {
     t.comment(await runClockStep(step));
   });
+}
+
+for (let seed = 1; seed <= 6; seed++) {
+  t.test(`a suspension of the host counts for waits, but not for attempts: seed ${seed}`, (t) =>
+    t.resolves(runHostSuspension(seed)),
+  );
 }
 
 t.test('a delay that begins right after the clock of the server was set back is accepted', async (t) => {

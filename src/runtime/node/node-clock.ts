@@ -1,6 +1,8 @@
 import { AsyncResource } from 'node:async_hooks';
+import os from 'node:os';
 import type { Clock, Timer } from '../clock.js';
 import { type Due, DueHeap } from '../due-heap.js';
+import { SuspensionMeter } from '../suspension-meter.js';
 import { clearImmediate, clearTimeout, performanceNow, setImmediate, setTimeout } from './real-timers.js';
 
 /** The longest delay that `setTimeout` accepts. Longer waits consist of several timeouts. */
@@ -12,6 +14,14 @@ const nodeDelayMaxMs = 0x7fff_ffff;
  * fire up to 1 ms early or late.
  */
 const loopOffsetMs = Number(process.hrtime.bigint()) / 1e6 - performanceNow();
+
+function uptimeMs(): number {
+  try {
+    return os.uptime() * 1_000;
+  } catch {
+    return Number.NaN; // Some systems and sandboxes don't provide it.
+  }
+}
 
 class NodeTimer implements Timer, Due {
   readonly dueMs: number;
@@ -49,6 +59,7 @@ export class NodeClock implements Clock {
   #armedDueMs = Number.POSITIVE_INFINITY;
   #deferred: (() => void)[] = [];
   #immediate: object | undefined;
+  #suspensions: SuspensionMeter | undefined;
 
   monotonicMs(): number {
     return performanceNow() + loopOffsetMs;
@@ -56,6 +67,11 @@ export class NodeClock implements Clock {
 
   wallMs(): number {
     return Date.now();
+  }
+
+  suspendedMs(): number {
+    this.#suspensions ??= new SuspensionMeter(this, uptimeMs);
+    return this.#suspensions.totalMs();
   }
 
   timer(delayMs: number, callback: () => void): Timer {

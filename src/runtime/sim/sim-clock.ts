@@ -7,6 +7,8 @@ export interface WallClock {
   offsetMs: number;
   /** Clock drift, in parts per million. */
   driftPpm: number;
+  /** The part of `offsetMs` that comes from suspensions of the host. */
+  suspendedMs: number;
 }
 
 /** The wall clock at virtual time 0 (2026-01-01, UTC). */
@@ -33,6 +35,10 @@ export class SimClock implements Clock {
   wallMs(): number {
     const nowMs = this.#loop.nowMs;
     return Math.floor(worldEpochMs + nowMs + this.#wall.offsetMs + (nowMs * this.#wall.driftPpm) / 1_000_000);
+  }
+
+  suspendedMs(): number {
+    return this.#wall.suspendedMs;
   }
 
   timer(delayMs: number, callback: () => void): Timer {

@@ -42,7 +42,7 @@ const monotonicStartMsMax = 86_400_000;
 export class SimProcess {
   readonly name: string;
   readonly disk: SimDisk;
-  readonly wallClock: WallClock = { offsetMs: 0, driftPpm: 0 };
+  readonly wallClock: WallClock = { offsetMs: 0, driftPpm: 0, suspendedMs: 0 };
   /** Exit code of the last incarnation; undefined if it was killed or is still running. */
   exitCode: number | undefined;
   /**
@@ -162,6 +162,12 @@ export class SimProcess {
   /** Moves the host's wall clock by `byMs`, which may be negative. */
   stepWall(byMs: number): void {
     this.wallClock.offsetMs += byMs;
+  }
+
+  /** Sets the host's clocks as if it had just been suspended for `ms`. No virtual time passes, so call it on all hosts. */
+  wakeAfter(ms: number): void {
+    this.stepWall(ms);
+    this.wallClock.suspendedMs += ms;
   }
 
   #newRuntime(incarnation: SimIncarnation): Runtime {

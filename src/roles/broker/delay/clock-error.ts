@@ -1,4 +1,4 @@
-import type { Clock } from '../../../runtime/clock.js';
+import { type Clock, elapsedMs } from '../../../runtime/clock.js';
 import { JumpDetector } from '../../../runtime/jump-detector.js';
 
 /** The wall clock must change by more than this to count as a jump. */
@@ -19,7 +19,7 @@ export class ClockError {
 
   constructor(clock: Clock) {
     this.#clock = clock;
-    this.#jumps = new JumpDetector(clock.wallMs(), clock.monotonicMs());
+    this.#jumps = new JumpDetector(clock.wallMs(), elapsedMs(clock));
   }
 
   /**
@@ -27,7 +27,7 @@ export class ClockError {
    * are detected only when this method is called.
    */
   aheadMs(): number {
-    const stepMs = Math.round(this.#jumps.observe(this.#clock.wallMs(), this.#clock.monotonicMs()));
+    const stepMs = Math.round(this.#jumps.observe(this.#clock.wallMs(), elapsedMs(this.#clock)));
     if (Math.abs(stepMs) > jumpMs) {
       const isUndone = Math.abs(this.#lastJumpMs + stepMs) <= jumpMs;
       this.#aheadMs = isUndone ? Math.max(0, -stepMs) : 0;

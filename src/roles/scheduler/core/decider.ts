@@ -60,16 +60,17 @@ export class Decider {
     if (!this.#owner.isActive) return [];
     const records = this.#decisions.begin();
     this.#monoMs = this.#state.logClock.monoMs = monoMs;
+    const { elapsedMs } = this.#state.logClock;
     this.#state.wheel.advance(wallMs, (payload) => {
       if ((payload & 1) === 0) this.#waiting.due(payload / 2);
       else this.#jobs.due((payload - 1) / 2);
     });
-    this.#state.waits.advance(monoMs, (row) => this.#waiting.due(row));
-    this.#state.gates.advance(monoMs);
-    this.#expireRuns(wallMs, monoMs);
+    this.#state.waits.advance(elapsedMs, (row) => this.#waiting.due(row));
+    this.#state.gates.advance(elapsedMs);
+    this.#expireRuns(wallMs, elapsedMs);
     this.#owner.decideOnLeases();
     this.#refuse();
-    this.#closeWaits(wallMs, monoMs);
+    this.#closeWaits(wallMs, elapsedMs);
     this.#expireCompensations(monoMs);
     this.#jobs.decide(wallMs, monoMs, disk !== undefined);
     this.#splitter.decide(monoMs, disk !== undefined);
@@ -82,14 +83,15 @@ export class Decider {
   nextWakeMs(wallMs: number, monoMs: number): number | undefined {
     if (!this.#owner.isActive) return undefined;
     if (this.#decisions.hasMore) return 0;
+    const elapsedMs = this.#state.logClock.elapsedAt(monoMs);
     const wait = Math.min(
       (this.#state.wheel.nextDueMs() ?? Number.POSITIVE_INFINITY) - wallMs,
       (this.#owner.nextDueMs() ?? Number.POSITIVE_INFINITY) - monoMs,
-      this.#state.waitTimers.nextWakeMs(wallMs, monoMs),
+      this.#state.waitTimers.nextWakeMs(wallMs, elapsedMs),
       this.#state.compensations.nextDueMs - monoMs,
-      this.#state.deadlines.nextWakeMs(wallMs, monoMs),
-      (this.#state.waits.nextDueMs() ?? Number.POSITIVE_INFINITY) - monoMs,
-      Math.min(this.#state.gates.nextDueMs() ?? Number.POSITIVE_INFINITY, this.#rateDueMs) - monoMs,
+      this.#state.deadlines.nextWakeMs(wallMs, elapsedMs),
+      (this.#state.waits.nextDueMs() ?? Number.POSITIVE_INFINITY) - elapsedMs,
+      Math.min(this.#state.gates.nextDueMs() ?? Number.POSITIVE_INFINITY, this.#rateDueMs) - elapsedMs,
     );
     return wait === Number.POSITIVE_INFINITY ? undefined : Math.max(0, wait);
   }
@@ -101,9 +103,9 @@ export class Decider {
   }
 
   /** Writes a StepDue for each wait whose time has come. */
-  #closeWaits(wallMs: number, monoMs: number): void {
+  #closeWaits(wallMs: number, elapsedMs: number): void {
     const { waitTimers, ownership } = this.#state;
-    waitTimers.advance(wallMs, monoMs);
+    waitTimers.advance(wallMs, elapsedMs);
     while (waitTimers.hasDue && this.#decisions.room > 0) {
       const message = { epoch: ownership.epoch, ...waitTimers.takeDue() };
       this.#decisions.add(RecordType.STEP_DUE, taskd.StepDue.encode(message).finish());
@@ -121,9 +123,9 @@ export class Decider {
   }
 
   /** Ends the runs that are too late to start. Must come before the decisions that grant leases and confirm starts. */
-  #expireRuns(wallMs: number, monoMs: number): void {
+  #expireRuns(wallMs: number, elapsedMs: number): void {
     const { runs, deadlines, ownership } = this.#state;
-    const overdue = deadlines.advance(wallMs, monoMs);
+    const overdue = deadlines.advance(wallMs, elapsedMs);
     if (overdue === undefined) return;
     for (const row of overdue) {
       if (this.#decisions.room === 0) return;
@@ -242,12 +244,12 @@ export class Decider {
 
   /** True if the app's limits forbid another lease now. */
   #isLimited(app: App): boolean {
-    const { nowMs } = this.#state.logClock;
+    const { nowMs, elapsedMs } = this.#state.logClock;
     const limit = app.limitReached(nowMs);
     // Leases that haven't been read back count towards the rate limit, but aren't in `app.window` yet. So the limit can
     // be reached while the window is empty. In that case, `waitMs` is undefined.
     const waitMs = limit === 'rate' ? app.window.waitMs(nowMs) : undefined;
-    if (waitMs !== undefined) this.#rateDueMs = Math.min(this.#rateDueMs, this.#monoMs + Math.ceil(waitMs));
+    if (waitMs !== undefined) this.#rateDueMs = Math.min(this.#rateDueMs, elapsedMs + Math.ceil(waitMs));
     return limit !== undefined || app.allowance <= 0;
   }
 

@@ -143,13 +143,14 @@ export class Owner implements Observer {
     this.#isActive = true;
     this.#resume(this.#monoMs);
     this.#ends.activate(this.#monoMs);
-    gates.activate(this.#monoMs);
+    const elapsedMs = this.#state.logClock.elapsedAt(this.#monoMs);
+    gates.activate(elapsedMs);
     for (const job of jobs.all()) if (job.isInForce && job.policy.after.length > 0) jobs.woken.add(job);
     for (const job of jobs.all()) if (job.isInForce && job.liveCount > 0) jobs.outdated.add(job);
-    waits.activate(this.#monoMs, appendMs);
+    waits.activate(elapsedMs, appendMs);
     this.#state.compensations.activate(this.#monoMs, appendMs);
     this.#state.deadlines.activate();
-    waitTimers.activate(this.#monoMs, appendMs);
+    waitTimers.activate(elapsedMs, appendMs);
     for (const [row, journal] of journals.byRow) if (runs.isLive(row)) waitTimers.armAll(journal, appendMs);
   }
 

@@ -209,9 +209,10 @@ export class ShardCore {
   }
 
   #apply(batch: CommittedBatch, monoMs: number): void {
-    this.#state.waits.observeTime(monoMs);
-    this.#state.waitTimers.observeTime(monoMs);
-    this.#state.logClock.batchRead(batch.appendTimestampMs, monoMs);
+    const { logClock, waits, waitTimers } = this.#state;
+    logClock.batchRead(batch.appendTimestampMs, monoMs);
+    waits.observeTime(logClock.elapsedMs);
+    waitTimers.observeTime(logClock.elapsedMs);
     this.#state.space.count(batch);
     for (const record of batch.records) this.#replayRecord(record, batch);
     this.#state.nextOffset = batch.baseOffset + batch.records.length;
@@ -418,6 +419,11 @@ export class ShardCore {
   }
 
   // Time.
+
+  /** Call this with `Clock.suspendedMs` before `replay`, `preview`, `decide`, and loading a checkpoint. */
+  observeSuspensions(totalMs: number): void {
+    this.#state.logClock.suspendedMs = totalMs;
+  }
 
   /**
    * Returns the decisions that are due now, but at most 16,384. If more are due, `nextWakeMs` returns 0. Append

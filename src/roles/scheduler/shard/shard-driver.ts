@@ -287,6 +287,11 @@ export class ShardDriver {
     return new TaskdError(ErrorCode.NOT_FOUND, 'this connection has no session on that shard: attach first');
   }
 
+  /** A suspension of the host needs no timer of its own, because each periodic check of the log causes a turn. */
+  #observeSuspensions(): void {
+    this.core.observeSuspensions(this.#runtime.clock.suspendedMs?.() ?? 0);
+  }
+
   // ---- the log
 
   #reader(): LogReader {
@@ -295,11 +300,13 @@ export class ShardDriver {
       batch: (batch) => {
         this.sessions.lastRead.offset = batch.baseOffset;
         this.sessions.lastRead.appendMs = batch.appendTimestampMs;
+        this.#observeSuspensions();
         this.core.replay(batch, this.#runtime.clock.monotonicMs());
         if (this.waiters.count > 0) this.records.keepReplayed(batch);
         this.#planTurn();
       },
       preview: (batch) => {
+        this.#observeSuspensions();
         const isTaken = this.core.preview(batch, this.#runtime.clock.monotonicMs());
         if (isTaken) this.#planTurn();
         return isTaken;
@@ -341,6 +348,7 @@ export class ShardDriver {
 
   /** Loads the latest checkpoint, and resumes reading from there. Used when the start of the log has been trimmed. */
   async #load(): Promise<void> {
+    this.#observeSuspensions();
     try {
       await loadCheckpoint(this.log, this.core, this.#runtime.clock, () => this.loadedBatches++);
     } catch (error) {
@@ -452,6 +460,7 @@ export class ShardDriver {
   readonly #turn = (): void => {
     this.#isTurnPlanned = false;
     if (this.#state === 'stopped') return;
+    this.#observeSuspensions();
     const { dispatchesTotal } = this;
     this.#scheduler.jobs.passSuccesses(this);
     this.#scheduler.relay.turn(this);

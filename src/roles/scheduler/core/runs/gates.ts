@@ -246,8 +246,8 @@ export class Gates {
   }
 
   /** Call this when this process has acquired the shard. */
-  activate(monoMs: number): void {
-    this.#wheel = new TimingWheel(monoMs);
+  activate(elapsedMs: number): void {
+    this.#wheel = new TimingWheel(elapsedMs);
     for (const gate of this.#byName.values()) this.#admit(gate);
   }
 
@@ -258,10 +258,10 @@ export class Gates {
     this.#byPayload.clear();
   }
 
-  advance(monoMs: number): void {
+  advance(elapsedMs: number): void {
     if (this.#byPayload.size === 0) return;
     const due: Gate[] = [];
-    this.#wheel!.advance(monoMs, (payload) => {
+    this.#wheel!.advance(elapsedMs, (payload) => {
       due.push(this.#byPayload.get(payload)!);
       this.#byPayload.delete(payload);
     });
@@ -271,7 +271,7 @@ export class Gates {
     }
   }
 
-  /** The monotonic time at which `advance` must be called next. */
+  /** The elapsed time at which `advance` must be called next. */
   nextDueMs(): number | undefined {
     return this.#byPayload.size === 0 ? undefined : this.#wheel!.nextDueMs();
   }
@@ -346,7 +346,7 @@ export class Gates {
     if (gate.waiting.size === 0 || this.#wheel === undefined) return;
     const waitMs = gate.window.waitMs(logClock.nowMs);
     if (waitMs === undefined) return;
-    const dueMs = logClock.monoMs + Math.ceil(waitMs);
+    const dueMs = logClock.elapsedMs + Math.ceil(waitMs);
     if (gate.timer !== 0) {
       // Keep the timer unless it is too late. It may have been set for a slower rate, or for a run that was cancelled.
       if (gate.dueMs <= dueMs + 1) return;

@@ -12,18 +12,32 @@ const setBackMs = 5_000;
 export class LogClock {
   #offsetMs: number = Number.NEGATIVE_INFINITY;
   monoMs = 0;
+  /** See `Clock.suspendedMs`. */
+  suspendedMs = 0;
+
+  /**
+   * The monotonic time plus the host's suspensions. Everything that a run waits for follows this time. Leases and the
+   * time limits of work follow `monoMs`, because no work is done during a suspension.
+   */
+  get elapsedMs(): number {
+    return this.elapsedAt(this.monoMs);
+  }
+
+  elapsedAt(monoMs: number): number {
+    return monoMs + this.suspendedMs;
+  }
 
   batchRead(appendMs: number, monoMs: number): void {
     this.monoMs = monoMs;
-    // `offsetMs` estimates the broker's clock minus our monotonic clock. Any delay between appending and reading a
+    // `offsetMs` estimates the broker's clock minus our elapsed time. Any delay between appending and reading a
     // batch makes the estimate too small, so the largest one is the most accurate. Accept a smaller value only if the
     // broker's clock was set back.
-    const offsetMs = appendMs - monoMs;
+    const offsetMs = appendMs - this.elapsedMs;
     if (offsetMs > this.#offsetMs || offsetMs < this.#offsetMs - setBackMs) this.#offsetMs = offsetMs;
   }
 
   get nowMs(): number {
-    return this.monoMs + this.#offsetMs;
+    return this.elapsedMs + this.#offsetMs;
   }
 }
 

@@ -5,13 +5,13 @@ import { Flag, type RunTable } from './run-table.js';
 const { RunState } = taskd;
 
 /**
- * Timers for runs that were submitted with a delay or are waiting for a retry. The timers use the monotonic clock, so a
- * jump of the wall clock neither shortens nor prolongs these waits. Only the owner of the shard has timers.
+ * Timers for runs that were submitted with a delay or are waiting for a retry. The timers follow `LogClock.elapsedMs`,
+ * so setting the wall clock neither shortens nor prolongs these waits. Only the owner of the shard has timers.
  */
 export class RunWaits {
   readonly #runs: RunTable;
   #wheel: TimingWheel | undefined;
-  #monoMs = 0;
+  #elapsedMs = 0;
 
   constructor(runs: RunTable) {
     this.#runs = runs;
@@ -24,10 +24,10 @@ export class RunWaits {
    * Every wait began before that record was written. So if a wait's recorded start is later than `logMs`, the wall
    * clock was set back in between. It is then unknown how long the run has waited, and it waits its full delay again.
    */
-  activate(monoMs: number, logMs: number): void {
+  activate(elapsedMs: number, logMs: number): void {
     const runs = this.#runs;
-    this.#monoMs = monoMs;
-    this.#wheel = new TimingWheel(monoMs);
+    this.#elapsedMs = elapsedMs;
+    this.#wheel = new TimingWheel(elapsedMs);
     runs.each((row) => {
       const state = runs.state.get(row);
       const sinceMs = runs.waitsSince.get(row);
@@ -48,25 +48,25 @@ export class RunWaits {
   }
 
   /** Updates the current time, from which `begin` measures its waits. */
-  observeTime(monoMs: number): void {
-    this.#monoMs = monoMs;
+  observeTime(elapsedMs: number): void {
+    this.#elapsedMs = elapsedMs;
   }
 
   begin(row: number, waitMs: number): void {
     if (this.#wheel === undefined) return;
-    this.#runs.timer.set(row, this.#wheel.add(this.#monoMs + Math.max(0, waitMs), row));
+    this.#runs.timer.set(row, this.#wheel.add(this.#elapsedMs + Math.max(0, waitMs), row));
   }
 
   cancel(timer: number): void {
     this.#wheel?.cancel(timer);
   }
 
-  advance(monoMs: number, due: (row: number) => void): void {
-    this.#monoMs = monoMs;
-    this.#wheel?.advance(monoMs, due);
+  advance(elapsedMs: number, due: (row: number) => void): void {
+    this.#elapsedMs = elapsedMs;
+    this.#wheel?.advance(elapsedMs, due);
   }
 
-  /** The monotonic time at which `advance()` must be called next. */
+  /** The elapsed time at which `advance()` must be called next. */
   nextDueMs(): number | undefined {
     return this.#wheel?.nextDueMs();
   }

@@ -7,7 +7,7 @@
  * 3. The dispatch has the deadline, so that the worker can check it again just before it calls the processor.
  *
  * Replay records each deadline, but never reads a clock. Only the owner has timers. Like the wait before it, a deadline
- * after a fixed time follows the owner's wall clock, and any other follows the monotonic clock.
+ * after a fixed time follows the owner's wall clock, and any other follows `LogClock.elapsedMs`.
  */
 import type { taskd } from '../../../../net/wire/generated/messages.js';
 import { type Due, DueHeap } from '../../../../runtime/due-heap.js';
@@ -46,11 +46,11 @@ interface Deadline extends Terms, Due {
 
 class Timers {
   readonly wall = new DueHeap<Deadline>();
-  readonly monotonic = new DueHeap<Deadline>();
+  readonly elapsed = new DueHeap<Deadline>();
   readonly unset: Set<Deadline>;
   /** The rows of runs whose deadline has passed, and that may have to end. */
   readonly overdue = new Set<number>();
-  /** The wall clock minus the monotonic clock. */
+  /** The wall clock minus the elapsed time. */
   aheadMs = 0;
   #inherited: Deadline[];
   #correctUntilMs: number | undefined;
@@ -65,21 +65,21 @@ class Timers {
    * A process that has just started may have read each batch late, so that its estimate of the broker's time is behind.
    * When the estimate improves, this unsets the timers that were set from it.
    */
-  correct(logMs: number, monoMs: number): void {
-    this.#correctUntilMs ??= monoMs + correctMs;
+  correct(logMs: number, elapsedMs: number): void {
+    this.#correctUntilMs ??= elapsedMs + correctMs;
     if (this.#inherited.length === 0) return;
-    if (monoMs > this.#correctUntilMs) this.#inherited = [];
-    if (logMs - monoMs <= this.#logAheadMs + 1) return;
-    this.#logAheadMs = logMs - monoMs;
+    if (elapsedMs > this.#correctUntilMs) this.#inherited = [];
+    if (logMs - elapsedMs <= this.#logAheadMs + 1) return;
+    this.#logAheadMs = logMs - elapsedMs;
     for (const deadline of this.#inherited) {
       if (deadline.isFixed || deadline.index < 0) continue;
-      this.monotonic.remove(deadline);
+      this.elapsed.remove(deadline);
       this.unset.add(deadline);
     }
   }
 
   heapOf({ isFixed }: Deadline): DueHeap<Deadline> {
-    return isFixed ? this.wall : this.monotonic;
+    return isFixed ? this.wall : this.elapsed;
   }
 }
 
@@ -181,7 +181,8 @@ export class StartDeadlines {
   startByMs(row: number): number | null {
     if (!this.applies(row)) return null;
     const { dueMs, isFixed } = this.#byRow.get(row)!;
-    return dueMs === Number.POSITIVE_INFINITY ? null : dueMs - (isFixed ? this.#timers!.aheadMs : 0);
+    if (dueMs === Number.POSITIVE_INFINITY) return null;
+    return dueMs - (isFixed ? this.#timers!.aheadMs : 0) - this.#state.logClock.suspendedMs;
   }
 
   /** Call this when a LeaseBegun has been read back. If it is too late, notes that and returns true. */
@@ -198,28 +199,28 @@ export class StartDeadlines {
   }
 
   /** Returns the rows of the runs whose deadline has passed. The caller deletes those that needn't end now. */
-  advance(wallMs: number, monoMs: number): Set<number> | undefined {
+  advance(wallMs: number, elapsedMs: number): Set<number> | undefined {
     const timers = this.#timers;
     if (timers === undefined || this.#byRow.size === 0) return undefined;
-    timers.aheadMs = wallMs - monoMs;
+    timers.aheadMs = wallMs - elapsedMs;
     // The broker's time. Each of the two estimates can be ahead, which would end runs early.
     const logMs = Math.max(this.#state.appendMs, Math.min(this.#state.logClock.nowMs, wallMs));
-    timers.correct(logMs, monoMs);
+    timers.correct(logMs, elapsedMs);
     for (const deadline of timers.unset) {
       const { isFixed, untilMs, sinceMs } = deadline;
-      deadline.dueMs = isFixed ? untilMs : monoMs + untilMs - Math.max(sinceMs, logMs);
+      deadline.dueMs = isFixed ? untilMs : elapsedMs + untilMs - Math.max(sinceMs, logMs);
       timers.heapOf(deadline).push(deadline);
     }
     timers.unset.clear();
     while (nextMs(timers.wall) <= wallMs) timers.overdue.add(timers.wall.pop()!.row);
-    while (nextMs(timers.monotonic) <= monoMs) timers.overdue.add(timers.monotonic.pop()!.row);
+    while (nextMs(timers.elapsed) <= elapsedMs) timers.overdue.add(timers.elapsed.pop()!.row);
     return timers.overdue;
   }
 
   /** How long until `advance` must be called again. */
-  nextWakeMs(wallMs: number, monoMs: number): number {
+  nextWakeMs(wallMs: number, elapsedMs: number): number {
     if (this.#timers === undefined) return Number.POSITIVE_INFINITY;
-    return Math.min(nextMs(this.#timers.wall) - wallMs, nextMs(this.#timers.monotonic) - monoMs);
+    return Math.min(nextMs(this.#timers.wall) - wallMs, nextMs(this.#timers.elapsed) - elapsedMs);
   }
 
   /** The fields of the run's RunExpired that explain it. */

@@ -3,23 +3,23 @@ import type { Journal, Wait } from './journal.js';
 
 /**
  * The timers of open waits. Only the owner of the shard has them. A wait until a time follows the wall clock. A wait with
- * a delay follows the monotonic clock, like the delay of a retry: see run-waits.ts.
+ * a delay follows the elapsed time, like the delay of a retry: see run-waits.ts.
  */
 export class WaitTimers {
   /** A timer's payload is the id of its wait. */
-  #wheels: { readonly wall: TimingWheel; readonly mono: TimingWheel } | undefined;
+  #wheels: { readonly wall: TimingWheel; readonly elapsed: TimingWheel } | undefined;
   /** The journal of each wait that has a timer or is in `#due`, by the wait's id. */
   readonly #journals = new Map<number, Journal>();
   /** The ids of the waits whose timer has fired. Those before `#first` were taken. */
   #due: number[] = [];
   #first = 0;
-  #monoMs = 0;
+  #elapsedMs = 0;
   readonly #fired = (id: number): void => void this.#due.push(id);
 
   /** Call this when this process acquires the shard, and then `armAll` for each unfinished run. */
-  activate(monoMs: number, wallMs: number): void {
-    this.#monoMs = monoMs;
-    this.#wheels = { wall: new TimingWheel(wallMs), mono: new TimingWheel(monoMs) };
+  activate(elapsedMs: number, wallMs: number): void {
+    this.#elapsedMs = elapsedMs;
+    this.#wheels = { wall: new TimingWheel(wallMs), elapsed: new TimingWheel(elapsedMs) };
   }
 
   /** Drops all timers when this process loses the shard. */
@@ -35,8 +35,8 @@ export class WaitTimers {
   }
 
   /** Updates the current time, from which `arm` measures delays. */
-  observeTime(monoMs: number): void {
-    this.#monoMs = monoMs;
+  observeTime(elapsedMs: number): void {
+    this.#elapsedMs = elapsedMs;
   }
 
   armAll(journal: Journal, logMs: number): void {
@@ -51,20 +51,20 @@ export class WaitTimers {
     wait.timer =
       sinceMs === 0
         ? this.#wheels.wall.add(dueMs, id)
-        : this.#wheels.mono.add(this.#monoMs + Math.max(0, dueMs - Math.max(sinceMs, logMs)), id);
+        : this.#wheels.elapsed.add(this.#elapsedMs + Math.max(0, dueMs - Math.max(sinceMs, logMs)), id);
   }
 
   disarm(wait: Wait): void {
     if (wait.timer === 0) return;
-    this.#wheels?.[wait.sinceMs === 0 ? 'wall' : 'mono'].cancel(wait.timer);
+    this.#wheels?.[wait.sinceMs === 0 ? 'wall' : 'elapsed'].cancel(wait.timer);
     this.#journals.delete(wait.id);
     wait.timer = 0;
   }
 
-  advance(wallMs: number, monoMs: number): void {
-    this.#monoMs = monoMs;
+  advance(wallMs: number, elapsedMs: number): void {
+    this.#elapsedMs = elapsedMs;
     this.#wheels?.wall.advance(wallMs, this.#fired);
-    this.#wheels?.mono.advance(monoMs, this.#fired);
+    this.#wheels?.elapsed.advance(elapsedMs, this.#fired);
   }
 
   /** True if a wait is due and still open. */
@@ -84,10 +84,10 @@ export class WaitTimers {
   }
 
   /** The milliseconds after which `advance` must be called. Infinite if no timer is armed. */
-  nextWakeMs(wallMs: number, monoMs: number): number {
+  nextWakeMs(wallMs: number, elapsedMs: number): number {
     return Math.min(
       (this.#wheels?.wall.nextDueMs() ?? Number.POSITIVE_INFINITY) - wallMs,
-      (this.#wheels?.mono.nextDueMs() ?? Number.POSITIVE_INFINITY) - monoMs,
+      (this.#wheels?.elapsed.nextDueMs() ?? Number.POSITIVE_INFINITY) - elapsedMs,
     );
   }
 }
