@@ -3,7 +3,7 @@ import { resolve } from 'node:path';
 import { invalid } from '../base/errors.js';
 import { checkInteger } from '../base/option-values.js';
 import { checkOptions, shown } from '../base/options.js';
-import { ServerThread } from './server-thread.js';
+import { startOwnServer } from './own-servers.js';
 
 export interface ServerOptions {
   /**
@@ -34,7 +34,8 @@ const optionNames = { data: true, port: true, adminPort: true } as const;
  * process alive until `close`. It handles no signal, never exits the process, and writes only warnings and errors, to
  * standard error. Everything that it has acknowledged is on disk, so the process may end without `close`.
  *
- * Rejects with CONFLICT if the folder or a port is in use.
+ * Rejects with CONFLICT if the folder or a port is in use, also by an earlier call in this process. For modules that
+ * a development server reloads, see docs/guide/embedded.md.
  */
 export async function startServer(options: ServerOptions): Promise<EmbeddedServer> {
   checkOptions(options, 'the argument of startServer', optionNames);
@@ -45,6 +46,6 @@ export async function startServer(options: ServerOptions): Promise<EmbeddedServe
   checkInteger(port, 'port', 0, 65_535);
   checkInteger(adminPort, 'adminPort', 1, 65_535);
   if (port === adminPort) throw invalid(`port and adminPort are both ${port}: give two different ports`);
-  const thread = new ServerThread({ dataFolder: resolve(data), port, adminPort, isForTests: false });
-  return { servers: [await thread.ask({ kind: 'start' })], close: () => thread.close() };
+  const { thread, address } = await startOwnServer({ dataFolder: resolve(data), port, adminPort, isForTests: false });
+  return { servers: [address], close: () => thread.close() };
 }

@@ -10,7 +10,8 @@ import type { FromThread, Question, ThreadSettings, ToThread } from './thread-me
  */
 export class ServerThread {
   readonly #thread: Worker;
-  readonly #ended: Promise<void>;
+  /** Resolves when the thread has ended, and its folder and ports are free. */
+  readonly ended: Promise<void>;
   /** The questions that have no answer yet, oldest first. */
   readonly #asked: { resolve(value: string): void; reject(error: TaskdError): void }[] = [];
   #failure: TaskdError | undefined;
@@ -28,7 +29,7 @@ export class ServerThread {
         new TaskdError(ErrorCode.INTERNAL, `the taskd server has failed: ${thrownMessage(cause)}`, { cause }),
       );
     });
-    this.#ended = new Promise((resolve) =>
+    this.ended = new Promise((resolve) =>
       this.#thread.once('exit', () => {
         this.#hasEnded = true;
         for (const { reject } of this.#asked.splice(0)) reject(this.#whyEnded());
@@ -47,7 +48,7 @@ export class ServerThread {
   /** Waits for the end of the thread. Rejects if the server has failed. */
   async close(): Promise<void> {
     this.#thread.postMessage({ kind: 'close' } satisfies ToThread);
-    await this.#ended;
+    await this.ended;
     if (this.#failure !== undefined) throw this.#failure;
   }
 

@@ -33,7 +33,7 @@ t.test('a server leaves its host alone, and says why it cannot start or continue
   const server = await startServer({ data, port });
   t.same(server.servers, [`127.0.0.1:${port}`]);
   t.same(listeners(), before);
-  await t.rejects(startServer({ data }), { codeName: 'CONFLICT', message: /first is in use by another taskd/ });
+  await t.rejects(startServer({ data }), { codeName: 'CONFLICT', message: /first is in use by a server that this/ });
   await t.rejects(startServer({ data: other, port }), { codeName: 'CONFLICT', message: `port ${port} is in use` });
   await t.rejects(startServer({ data: other, adminPort: port }), { message: `adminPort ${port} is in use` });
   writeFileSync(other, '');
