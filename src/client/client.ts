@@ -23,6 +23,7 @@ import { DeadLetters } from './jobs/dead-letters.js';
 import { Jobs } from './jobs/jobs.js';
 import { Runs } from './jobs/runs.js';
 import { ShardLog } from './jobs/shard-log.js';
+import { codecOf } from './logger-option.js';
 import { OutboxLink } from './outbox/outbox-link.js';
 import { cancelDelivery } from './topics/delayed.js';
 import { Groups } from './topics/groups.js';
@@ -179,10 +180,10 @@ export class TaskdClient<T extends TaskMap<T> = AnyTasks> {
 
     this.artifacts = new Artifacts(new Transfers(network.artifacts));
     this.payloads = new LargePayloads(schedulers, new Transfers(network.artifacts, options.deliveryTimeoutMs));
-    this.#codec = options.codec;
+    this.#codec = codecOf(options, network.clock);
     const controls = new Controls(network.clock, schedulers);
-    this.jobs = new Jobs(schedulers, log, controls, this.payloads, options.codec);
-    this.runs = new Runs(network.clock, schedulers, log, network.topics, this.payloads, options.codec);
+    this.jobs = new Jobs(schedulers, log, controls, this.payloads, this.#codec);
+    this.runs = new Runs(network.clock, schedulers, log, network.topics, this.payloads, this.#codec);
     this.dead = new DeadLetters(schedulers, log, this.runs);
     this.apps = new Apps(schedulers, log, controls, {
       clock: network.clock,

@@ -260,7 +260,7 @@ function workFields(work: Work, codec: PayloadCodec | undefined): WorkFields {
   checkInteger(work.priority, 'priority', 0, priorityMax);
   return {
     processor: work.processor,
-    arguments: encodePayload(work.arguments, 'the arguments', codec),
+    arguments: encodePayload(work.arguments, 'the arguments', codec, work.processor),
     argumentsArtifact: work.argumentsArtifact === undefined ? '' : checkedArtifact(work),
     retry: checkRetry(work.retry),
     timeoutMs: work.timeoutMs ?? 0,

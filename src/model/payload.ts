@@ -10,6 +10,7 @@ import { isBytes, isPromise, shown } from '../base/options.js';
 import { thrownMessage } from '../base/thrown.js';
 import { thrownLine, wrongReturn } from '../base/user-code.js';
 import { payloadBytesMax } from './artifact-limits.js';
+import { LossWarnings } from './json-losses.js';
 
 /** Arguments or results of a run: bytes, or anything that `JSON.stringify` or the codec accepts. */
 export type Payload = unknown;
@@ -29,6 +30,24 @@ export interface PayloadCodec {
    * Only needed if a processor runs in its own thread or process.
    */
   readonly file?: string | URL;
+}
+
+/**
+ * Stands in for a codec where the user has given none. The functions of this file treat it like `undefined`, except that
+ * `encodePayload` warns of what JSON loses. @internal
+ */
+export class CheckedJson extends LossWarnings implements PayloadCodec {
+  encode(value: unknown): Uint8Array {
+    return encodePayload(value, 'the values', this);
+  }
+
+  decode(bytes: Uint8Array): unknown {
+    return decodePayload(bytes, 'the bytes');
+  }
+}
+
+function isJson(codec: PayloadCodec | undefined): codec is CheckedJson | undefined {
+  return codec === undefined || codec instanceof CheckedJson;
 }
 
 export function isCodec(given: unknown): given is PayloadCodec {
@@ -55,11 +74,15 @@ const noBytes = new Uint8Array(0);
 
 /**
  * Encodes `value`. Throws INVALID if the value can't be encoded (in JSON: a function, a cycle, a bigint), and TOO_LARGE
- * above 64 MiB. The parameter `what` is the value's name in these errors.
+ * above 64 MiB. The parameter `what` is the value's name in these errors. A warning also names the `processor`.
  */
-export function encodePayload(value: Payload, what: string, codec?: PayloadCodec): Uint8Array {
+export function encodePayload(value: Payload, what: string, codec?: PayloadCodec, processor?: string): Uint8Array {
   if (value === undefined) return noBytes;
-  const bytes = isBytes(value) ? value : codec === undefined ? encodeJson(value, what) : encodeWith(codec, value, what);
+  const bytes = isBytes(value)
+    ? value
+    : isJson(codec)
+      ? encodeJson(value, what, codec, processor)
+      : encodeWith(codec, value, what);
   if (bytes.length > payloadBytesMax) {
     const limit = `${what} have ${bytes.length} bytes; at most ${payloadBytesMax} are allowed`;
     throw new TaskdError(ErrorCode.TOO_LARGE, `${limit}: store the data as an artifact and pass its digest`);
@@ -83,7 +106,7 @@ function encodeWith(codec: PayloadCodec, value: unknown, what: string): Uint8Arr
   throw invalid(`the codec returned ${got} for ${what}: ${remedy}`);
 }
 
-function encodeJson(value: unknown, what: string): Uint8Array {
+function encodeJson(value: unknown, what: string, losses?: LossWarnings, processor?: string): Uint8Array {
   let text: string | undefined;
   try {
     text = JSON.stringify(value);
@@ -102,6 +125,7 @@ function encodeJson(value: unknown, what: string): Uint8Array {
     const remedy = 'decode the bytes first, as in { ...client.decode(job.arguments), more }';
     throw invalid(`${what} can't be an object into which the bytes of a JSON text were spread: ${remedy}`);
   }
+  losses?.check(value, text, what, processor);
   return shortAscii(text) ?? Buffer.from(text, 'utf8');
 }
 
@@ -143,7 +167,7 @@ export function itemsDigest(
   const hasher = newHasher();
   const length = Buffer.alloc(4);
   encoded.forEach((payload, i) => {
-    const bytes = codec === undefined || isBytes(items[i]) ? payload : (comparableJson(items[i]) ?? payload);
+    const bytes = isJson(codec) || isBytes(items[i]) ? payload : (comparableJson(items[i]) ?? payload);
     length.writeUInt32BE(bytes.length);
     hasher.update(length);
     hasher.update(bytes);
@@ -166,7 +190,7 @@ function comparableJson(value: unknown): Uint8Array | undefined {
 
 /** Decodes a payload; an empty one gives `undefined`. Throws INVALID if the bytes can't be decoded. */
 export function decodePayload(bytes: Uint8Array, what: string, codec?: PayloadCodec): unknown {
-  if (codec === undefined) return parsePayload(payloadText(bytes), what);
+  if (isJson(codec)) return parsePayload(payloadText(bytes), what);
   if (bytes.length === 0) return undefined;
   try {
     return codec.decode(new Uint8Array(bytes));

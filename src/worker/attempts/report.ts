@@ -32,11 +32,11 @@ export const detached: unique symbol = Symbol('detached');
  * Returns the report of a successful attempt. Throws `NonRetryable` if the result can't be encoded or is too large,
  * because another attempt would have the same result.
  */
-export function resultReport(value: unknown, codec?: PayloadCodec): Report {
+export function resultReport(value: unknown, codec?: PayloadCodec, processor?: string): Report {
   // `return new NonRetryable(…)` means `throw`. A plain object with such a name is an ordinary result.
   if (typeof value === 'object' && value !== null && retryErrorKey in value) throw value;
   try {
-    const result = encodePayload(value, resultsName, codec);
+    const result = encodePayload(value, resultsName, codec, processor);
     // The zeros are placeholders, which `AttemptRunner.finish` overwrites. That is faster than adding the fields later.
     return { run: 0, token: 0, ranMs: 0, outcome: taskd.Outcome.OUTCOME_SUCCEEDED, result };
   } catch (error) {
