@@ -122,6 +122,7 @@ export class SessionSteps implements StepHost<Attempt> {
     return {
       store: (steps) => this.#store(lease, steps),
       read: (from) => this.#read(lease, from),
+      awaitsInStep: (calls) => this.#events.awaitsInStep(attempt, calls),
       linger: (limitMs, mayBeAtWork) =>
         this.#linger(lease, mayBeAtWork || !(lease.isLeaving || this.#session().skipsTime) ? limitMs : 0),
       suspend: (known, isReady = false) => this.#suspend(attempt, known, isReady),
