@@ -45,6 +45,7 @@ export interface Run extends RunLinks {
   readonly stops?: number;
   readonly dueMs: number;
   readonly createdMs: number;
+  /** When the latest attempt began, or 0. A run with steps keeps this time when it resumes. */
   readonly startedMs: number;
   readonly endedMs: number;
   readonly workerId: string;
@@ -196,4 +197,9 @@ export interface Submitted<P extends string = string> {
   readonly id: RunId<P>;
   /** Set if an earlier run has the idempotency key. `id` is then the id of that run, which is unchanged. */
   readonly isDuplicate?: true;
+}
+
+/** How many of a run's parts have ended. @internal */
+export function endedParts(parts: taskd.PartCounts.$Properties | null | undefined): number {
+  return (parts?.succeeded ?? 0) + (parts?.failed ?? 0);
 }

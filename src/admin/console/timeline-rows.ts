@@ -35,7 +35,7 @@ function attemptRows(run: Run, attempts: Timeline['attempts'], steps: readonly R
   /** Since when the run was ready for its next attempt. Undefined if that isn't known. */
   let readyMs: number | undefined;
   let previousEndMs = createdMs;
-  /** An attempt that was suspended has the start of its last execution, so its steps can be older. */
+  /** Older schedulers give a suspended attempt the start of its last execution, so its steps can be older. */
   const firstStart = (lastMs: number): number =>
     steps.reduce((ms, { startMs }) => (startMs >= previousEndMs ? Math.min(ms, startMs) : ms), lastMs);
   const queue = (endMs: number | undefined): void => {

@@ -89,5 +89,5 @@ export function logLineJson({ timeMs, attempt, source, text, progress }: RunLogL
 
 /** Converts an event of `runs.watch` for JSON output. */
 export function runEventJson(event: RunEvent): Record<string, unknown> {
-  return { type: event.type, ...('run' in event ? { run: runJson(event.run) } : logLineJson(event)) };
+  return 'run' in event ? { ...event, run: runJson(event.run) } : { type: event.type, ...logLineJson(event) };
 }

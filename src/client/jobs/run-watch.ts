@@ -6,7 +6,7 @@ import { onAbort } from '../../base/abortable.js';
 import { ErrorCode, isTaskdError, mayRepeat } from '../../base/errors.js';
 import { dataReplaced } from '../../link/log-mark.js';
 import type { Schedulers } from '../../link/schedulers.js';
-import { finalStates, type Run, runOf, type SucceededRun, stateNumber, type UnsuccessfulRun } from '../../model/run.js';
+import { endedParts, finalStates, type Run, runOf, type SucceededRun, stateNumber, type UnsuccessfulRun } from '../../model/run.js';
 import { parseRunId } from '../../model/run-id.js';
 import type { taskd } from '../../net/wire/generated/messages.js';
 import { getRun } from '../../net/wire/methods.js';
@@ -16,7 +16,12 @@ import { logPage, type RunLogLine, type RunLogPage } from './run-logs.js';
 
 /** What `runs.watch` yields. `R` is the type of the run's result. */
 export type RunEvent<R = unknown> =
-  | { readonly type: 'state'; readonly run: Run }
+  | {
+      readonly type: 'state';
+      readonly run: Run;
+      /** Set if the run is `RUNNING` again after a wait, in an attempt that this watch has shown before. */
+      readonly isResumed?: true;
+    }
   | ({ readonly type: 'progress'; readonly progress: number } & RunLogLine)
   | ({ readonly type: 'log' } & RunLogLine)
   | { readonly type: 'end'; readonly run: SucceededRun<R> | UnsuccessfulRun };
@@ -25,6 +30,8 @@ const longPollMs = 30_000;
 /** The last lines of an attempt can arrive after its report. They are awaited this long. */
 const lateLinesMs = 1_000;
 const pauseMs = 300;
+/** Minimum time between two polls while parts end, so that a large map doesn't cause one for each. */
+const partsMs = 100;
 /** After this many failures to read the rest of the log, the end is reported without it. */
 const failuresMax = 3;
 
@@ -52,6 +59,8 @@ export class RunWatch {
 
   async *events(stop: AbortSignal): AsyncGenerator<RunEvent, void, undefined> {
     let run = await this.#patiently(() => this.#runs.find(this.#id), stop);
+    /** The start of the latest attempt that was shown as under way. */
+    let begunMs = 0;
     for (let shown: Run | undefined; !finalStates.has(run.state); ) {
       stop.throwIfAborted();
       const round = new AbortController();
@@ -64,9 +73,10 @@ export class RunWatch {
         const hasStarted = run.startedMs > 0 || run.lost > 0 || run.stops !== undefined;
         // The lines of an attempt come before the state that follows it.
         if (hasStarted && !isExecuting) yield* this.#lines(0, stop);
-        // A run that waits in a worker's queue is still READY, but already has the number of its next attempt.
-        if (run.state !== shown?.state || (run.attempt !== shown.attempt && run.state !== 'READY')) {
-          yield { type: 'state', run: (shown = run) };
+        if (shown === undefined || isNews(run, shown)) {
+          const isResumed = run.state === 'RUNNING' && run.startedMs === begunMs;
+          if (run.state === 'RUNNING' || run.state === 'SCHEDULED') begunMs = run.startedMs;
+          yield { type: 'state', run: (shown = run), ...(isResumed && { isResumed }) };
         }
         if (hasStarted || isExecuting) yield* this.#lines(isExecuting ? longPollMs : lateLinesMs, round.signal);
         run = await next;
@@ -79,11 +89,12 @@ export class RunWatch {
     yield { type: 'end', run: await this.#runs.result(this.#id, { signal: stop }) };
   }
 
-  /** Resolves with the run once its state or attempt has changed, or after a long poll. Waits through outages. */
+  /** Resolves with the run once its state, attempt or number of ended parts has changed, or after a long poll. Waits through outages. */
   async #next(seen: Run, signal: AbortSignal): Promise<Run> {
     const { shard, run } = parseRunId(this.#id);
     // An older scheduler ignores what we have seen, and answers only at the end. `find` then gets the state.
-    const known = { seenState: stateNumber(seen.state), seenAttempt: seen.attempt };
+    const known = { seenState: stateNumber(seen.state), seenAttempt: seen.attempt, seenParts: endedParts(seen.parts) };
+    if (known.seenParts > 0) await elapse(this.#clock, partsMs, signal);
     const request = { shard, run, atLeast: run, untilFinal: true, ...known };
     const poll = async (): Promise<Run> => {
       try {
@@ -151,6 +162,12 @@ export class RunWatch {
     this.#after = page.next;
     return page;
   }
+}
+
+function isNews(run: Run, shown: Run): boolean {
+  if (endedParts(run.parts) !== endedParts(shown.parts)) return true;
+  // A run that waits in a worker's queue is still READY, but already has the number of its next attempt.
+  return run.state !== shown.state || (run.attempt !== shown.attempt && run.state !== 'READY');
 }
 
 function eventOf(line: RunLogLine): RunEvent {

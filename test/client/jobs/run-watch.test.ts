@@ -129,3 +129,31 @@ t.test('aborted calls end at once, and free their places at the scheduler', (t) 
     await t.rejects(client.runs.result(id, { timeoutMs: 100 }), { code: ErrorCode.DEADLINE });
   }),
 );
+
+t.test('a watch tells a resumption from a start', (t) =>
+  onStage(async ({ client, worker, elapse }) => {
+    await worker({
+      async p(_, { sleep, attempt }) {
+        await elapse(1_000);
+        await sleep('nap', 20_000);
+        if (attempt === 1) throw new Error('no');
+      },
+    });
+    const { id } = await client.runs.submit('a', { processor: 'p' });
+    const seen: string[] = [];
+    for await (const event of client.runs.watch(id)) {
+      if (event.type === 'state' && event.run.state === 'RUNNING') seen.push(event.isResumed ? 'resumed' : 'started');
+    }
+    t.same(seen, ['started', 'resumed', 'started']);
+  }),
+);
+
+t.test('a watch shows the parts of a map as they end', (t) =>
+  onStage(async ({ client, worker, elapse }) => {
+    await worker({ p: (ms) => elapse(ms as number) });
+    const { id } = await client.runs.map('a', { processor: 'p', items: [2_000, 4_000, 6_000] });
+    const seen = new Set<number>();
+    for await (const event of client.runs.watch(id)) if ('run' in event) seen.add(event.run.parts!.succeeded);
+    t.same([...seen], [0, 1, 2, 3]);
+  }),
+);

@@ -43,6 +43,7 @@ export const runLogRoutes: readonly Route[] = [
     event: namedObject('RunEvent', {
       type: namedEnum('RunEventType', ['state', 'end', 'progress', 'log']),
       run: run.optional().describe('For "state" and "end". The other types have the fields of a log line'),
+      isResumed: z.boolean().optional().describe('For "state": the run is RUNNING again after a wait of its attempt'),
       ...line.partial().shape,
     }),
     handle: ({ client, path, gone, relay }) =>

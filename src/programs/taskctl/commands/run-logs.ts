@@ -63,7 +63,7 @@ Examples:
         const signal = stopSignal(session);
         for await (const event of untilStopped(client.runs.watch(id, { signal }), signal)) {
           if (output.isJson) output.jsonLine(runEventJson(event));
-          else output.text('run' in event ? stateText(event.run) : logLineText(event));
+          else output.text('run' in event ? stateText(event.run, 'isResumed' in event) : logLineText(event));
           if (event.type === 'end' && event.run.state !== 'SUCCEEDED') return ExitCode.RUN_FAILED;
         }
         return undefined;
@@ -80,8 +80,8 @@ async function* untilStopped<V>(values: AsyncIterable<V>, signal: AbortSignal): 
   }
 }
 
-function stateText({ state, attempt, workerId, waitsFor, error, endedMs, result }: Run): string {
-  if (state === 'RUNNING') return `RUNNING: attempt ${attempt} on ${workerId}`;
+function stateText({ state, attempt, workerId, waitsFor, error, endedMs, result }: Run, isResumed: boolean): string {
+  if (state === 'RUNNING') return `RUNNING: attempt ${attempt}${isResumed ? ' resumed' : ''} on ${workerId}`;
   if (endedMs === 0) return waitsFor === '' ? state : `${state}: waits for ${waitsFor}`;
   const outcome =
     state !== 'SUCCEEDED' ? error.split('\n', 1)[0]! : result.length === 0 ? '' : jsonText(payloadValue(result));

@@ -17,8 +17,8 @@ const { RecordType, RunState, Outcome } = taskd;
  */
 export type Effect =
   | DispatchEffect
-  /** Ask the worker to stop the attempt with this token. */
-  | { readonly kind: 'cancel'; readonly sessionId: number; readonly token: number }
+  /** Ask the worker to stop the attempt with this token. For `isFinal`, see `SessionPush.final_cancels`. */
+  | { readonly kind: 'cancel'; readonly sessionId: number; readonly token: number; readonly isFinal?: true }
   /** Permission to start a single-attempt run. Its LeaseBegun is on disk, so the worker may call the processor. */
   | { readonly kind: 'begun'; readonly sessionId: number; readonly token: number }
   /**
@@ -148,6 +148,9 @@ export class EffectQueue {
   }
 }
 
+/** A head without an origin tells the worker that steps can't be stored, so that it calls no step's function. */
+const noSteps: taskd.JournalHead.$Properties = { originMs: 0 };
+
 /** Returns the effect that sends a leased run to the session. */
 export function dispatchOf(state: ShardState, row: number, session: Session): DispatchEffect {
   const { runs, queues, specs, jobs, ownership } = state;
@@ -166,7 +169,7 @@ export function dispatchOf(state: ShardState, row: number, session: Session): Di
     externalId: session.info.anyProcessor === true ? externalIdOf(state, row) : null,
     dueMs: runs.due.get(row),
     createdMs: runs.created.get(row),
-    journal: state.journals.of(row)?.head(runs.hasTrait(row, Trait.COMPENSATES)) ?? null,
+    journal: state.journals.of(row)?.head(runs.hasTrait(row, Trait.COMPENSATES)) ?? (state.hasSteps ? null : noSteps),
     timeoutMs: specs.at(runs.spec.get(row)).timeoutMs,
     number: session.dispatched(runs, row),
     guarded: runs.hasFlag(row, Flag.UNBEGUN),

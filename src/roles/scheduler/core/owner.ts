@@ -210,12 +210,13 @@ export class Owner implements Observer {
     runs.clearMark(row, Mark.REPORTED | Mark.HUNG | Mark.STARTED);
   }
 
-  cancelling(row: number): void {
+  cancelling(row: number, isAgain = false): void {
     const { runs } = this.#state;
     const holder = runs.holder.get(row);
     if (holder === 0) return;
     const session = this.sessions.at(holder)!;
-    this.#ends.setTimer(row, session.stall === undefined || runs.isCancelledByCaller(row) ? killGraceMs : 0);
+    if (isAgain) this.#ends.stopAwaitingStep(row);
+    else this.#ends.setTimer(row, session.stall === undefined || runs.isCancelledByCaller(row) ? killGraceMs : 0);
     this.#cancel(session, row);
   }
 
@@ -580,8 +581,10 @@ export class Owner implements Observer {
 
   #cancel(session: Session, row: number): void {
     if (!session.isCurrent) return;
-    const token = this.#state.runs.lease.get(row);
-    this.#effects.add({ kind: 'cancel', sessionId: session.info.sessionId, token });
+    const { runs } = this.#state;
+    const { sessionId, takesSteps } = session.info;
+    const cancel = { kind: 'cancel', sessionId, token: runs.lease.get(row) } as const;
+    this.#effects.add(takesSteps && !runs.isFirstCancel(row) ? { ...cancel, isFinal: true } : cancel);
   }
 
   #dispatch(row: number, session: Session): void {

@@ -89,6 +89,7 @@ for (const type of [
   RecordType.RUNS_FORGOTTEN,
   RecordType.RUN_STEP,
   RecordType.STEP_DUE,
+  RecordType.RUN_WOKEN,
   RecordType.CALL_TAKEN,
   RecordType.CALL_ANSWERED,
   RecordType.CALL_DROPPED,
@@ -203,6 +204,10 @@ export class Replayer {
         const message = tryDecode(taskd.StepDue, value);
         if (message === undefined || !this.#isCurrentEpoch(message.epoch)) return false;
         return this.runs.steps.due(message, offset, appendMs);
+      }
+      case RecordType.RUN_WOKEN: {
+        const message = this.#state.hasResumptions ? tryDecode(taskd.RunWoken, value) : undefined;
+        return message !== undefined && this.runs.steps.woken(message, appendMs);
       }
       case RecordType.RUN_CANCEL: {
         const message = tryDecode(taskd.RunCancel, value);

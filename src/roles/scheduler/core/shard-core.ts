@@ -31,7 +31,7 @@ import { endedRunsMaxDefault, type UnwrittenRuns } from './runs/ended-runs.js';
 import { Mark } from './runs/run-table.js';
 import { ShardState } from './shard-state.js';
 import type { Calls } from './steps/calls.js';
-import { type CheckedSteps, checkSteps, leasedRow, storedSteps } from './steps/step-requests.js';
+import { type CheckedSteps, checkSteps, checkWake, leasedRow, storedSteps } from './steps/step-requests.js';
 import type { Refusal } from './steps/step-rules.js';
 import { TimeSkips } from './time-skips.js';
 
@@ -400,6 +400,7 @@ export class ShardCore {
    * been replayed, or if there are none, call `storedSteps`. Call this only while this process owns the shard.
    */
   checkSteps(appId: number, lease: taskd.LeaseSteps): CheckedSteps {
+    if (lease.busyMs != null) return checkWake(this.#state, appId, lease);
     const checked = checkSteps(this.#state, appId, lease);
     if (checked.records.length === 0) return checked;
     const row = leasedRow(this.#state, appId, lease);

@@ -51,8 +51,8 @@ export interface Observer {
    * the lease (the run's `holder` column isn't 0), the observer must remove the run from this session's leases.
    */
   leaseEnds(row: number): void;
-  /** The run's attempt must be stopped. */
-  cancelling(row: number): void;
+  /** The run's attempt must be stopped. `isAgain`: it is being stopped already, and its cancel has become final. */
+  cancelling(row: number, isAgain?: boolean): void;
   /** The run's LeaseBegun is on disk, so its worker may call the processor. */
   begun(row: number): void;
   ended(row: number): void;

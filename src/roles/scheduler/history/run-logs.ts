@@ -166,7 +166,7 @@ export class RunLogs {
     const partition = partitionOf(run.run, partitions);
     const log = this.#deps.taskLog(topicId, partition);
     await this.#appends.get(partition);
-    // `startedMs` is the start of the latest lease. If there may have been earlier ones, scan from the run's creation.
+    // `startedMs` may be that of the latest lease. If there may have been earlier ones, scan from the run's creation.
     const journal = driver.core.views.journal(run.run, 0, 0);
     const hasSteps = journal !== undefined && (journal.length > 0 || journal.isForgotten);
     const sinceMs =

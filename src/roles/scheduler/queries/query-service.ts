@@ -1,3 +1,4 @@
+import { endedParts } from '../../../model/run.js';
 import { ErrorCode, notReady, TaskdError } from '../../../base/errors.js';
 import { metaBytesMax } from '../../../base/limits.js';
 import { formatRunId, restoreGapMin } from '../../../model/run-id.js';
@@ -321,10 +322,11 @@ export class QueryService {
     driver.planEffects();
   }
 
-  /** Calls `then` once the run's state or attempt differs from what the caller has seen. */
+  /** Calls `then` once the run's state, attempt or number of ended parts differs from what the caller has seen. */
   #changed<A>(driver: ShardDriver, request: taskd.GetRunRequest, call: ServerCall<A>, then: () => void): void {
     const run = driver.core.views.run(request.run);
-    if (run?.state !== request.seenState || run.attempt !== request.seenAttempt || isFinal(run.state)) {
+    const hasOtherParts = request.seenParts != null && request.seenParts !== endedParts(run?.links?.parts);
+    if (run?.state !== request.seenState || run.attempt !== request.seenAttempt || hasOtherParts || isFinal(run.state)) {
       then();
       return;
     }

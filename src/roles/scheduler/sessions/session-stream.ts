@@ -60,6 +60,7 @@ export class SessionStream {
   readonly #lastRead: LastRead;
   #dispatches: taskd.Dispatch.$Properties[] = [];
   #cancels: number[] = [];
+  #finalCancels: number[] = [];
   #begun: number[] = [];
   #acknowledged: number[] = [];
   #acknowledgedOffset = 0;
@@ -110,7 +111,8 @@ export class SessionStream {
     this.#begun.push(token);
   }
 
-  cancel(token: number): void {
+  cancel(token: number, isFinal = false): void {
+    if (isFinal) this.#finalCancels.push(token);
     this.#cancels.push(token);
   }
 
@@ -179,6 +181,7 @@ export class SessionStream {
         dispatches: isLast ? this.#dispatches : this.#dispatches.slice(0, taken),
         // Send all dispatches before the cancels, because a worker ignores cancels for unknown leases.
         cancels: isLast ? this.#cancels : [],
+        finalCancels: isLast ? this.#finalCancels : [],
         acknowledged: this.#acknowledged,
         acknowledgedOffset: this.#acknowledgedOffset,
         begun: this.#begun,
@@ -195,7 +198,10 @@ export class SessionStream {
         return;
       }
       this.#dispatches = isLast ? [] : this.#dispatches.slice(taken);
-      if (isLast) this.#cancels = [];
+      if (isLast) {
+this.#cancels = [];
+this.#finalCancels = [];
+}
       this.#acknowledged = [];
       this.#begun = [];
       this.#mustRecall = false;

@@ -537,7 +537,7 @@ export class ShardDriver {
         this.#dispatch(effect);
         break;
       case 'cancel':
-        this.sessions.touch(effect.sessionId)?.cancel(effect.token);
+        this.sessions.touch(effect.sessionId)?.cancel(effect.token, effect.isFinal);
         break;
       case 'recall':
         this.sessions.touch(effect.sessionId)?.recall();

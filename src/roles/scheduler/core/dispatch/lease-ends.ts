@@ -1,4 +1,5 @@
 import { adoptedGraceMs } from '../../../../model/adoption.js';
+import { compensationMsMax } from '../../../../model/steps.js';
 import { taskd } from '../../../../net/wire/generated/messages.js';
 import { TimingWheel } from '../../../../timer/timing-wheel.js';
 import type { Decisions } from '../decisions.js';
@@ -41,6 +42,8 @@ export class LeaseEnds {
   #wheel = new TimingWheel(0);
   /** Leases whose attempts never started, and which need a LeaseReturned: run id → token. */
   readonly #toReturn = new Map<number, number>();
+  /** The rows of the cancelled runs whose timers were prolonged for the function of a step. */
+  readonly #awaitingStep = new Set<number>();
 
   constructor(state: ShardState, owner: OwnerView) {
     this.#state = state;
@@ -56,6 +59,7 @@ export class LeaseEnds {
   /** Call this when this process no longer owns the shard. */
   drop(): void {
     this.#toReturn.clear();
+    this.#awaitingStep.clear();
     this.#state.detached.drop();
   }
 
@@ -102,6 +106,12 @@ export class LeaseEnds {
     const { runs } = this.#state;
     if (runs.timer.get(row) !== 0) this.#wheel.cancel(runs.timer.get(row));
     runs.timer.set(row, 0);
+    if (this.#awaitingStep.size > 0) this.#awaitingStep.delete(row);
+  }
+
+  /** Call this when the run's cancel has become final. */
+  stopAwaitingStep(row: number): void {
+    if (this.#awaitingStep.has(row)) this.setTimer(row, killGraceMs);
   }
 
   /** Replaces the attempt's timer. `#attemptTimer` says what happens when it fires. */
@@ -142,6 +152,9 @@ export class LeaseEnds {
       this.#endDetached(row);
     } else if (runs.state.get(row) === RunState.RUNNING) {
       this.#owner.decisions.addOnLease(row, RecordType.ATTEMPT_TIMED_OUT);
+    } else if (!this.#awaitingStep.has(row) && this.#mayBeInStep(row)) {
+      this.setTimer(row, compensationMsMax);
+      this.#awaitingStep.add(row);
     } else if (this.#owner.starts.isAnnounced(row)) {
       // The worker didn't stop the attempt in time. It has announced the start, so there is no risk that it starts the
       // attempt after the lease has ended. End this lease now, and keep the session.
@@ -155,6 +168,17 @@ export class LeaseEnds {
       // answering its pings. The worker can reconnect and reclaim every lease except this one.
       if (holder !== 0) this.#owner.sessions.at(holder)!.isFenced = true;
     }
+  }
+
+  /**
+   * True if the worker of a cancelled run may be waiting for the function of a step, whose work must end before it is
+   * undone. A worker that takes steps reports any other attempt within `killGraceMs`, unless its event loop is blocked.
+   */
+  #mayBeInStep(row: number): boolean {
+    const { runs, journals, hasSteps } = this.#state;
+    const session = this.#owner.sessions.at(runs.holder.get(row));
+    if (!hasSteps || !session?.info.takesSteps || !runs.isFirstCancel(row)) return false;
+    return runs.hasMark(row, Mark.STARTED) && (session.stall === undefined || journals.hasEntries(row));
   }
 
   #isOrphaned(row: number): boolean {

@@ -51,6 +51,7 @@ function obstacle(state: ShardState, owner: Owner, row: number): string {
   if (runs.hasFlag(row, Flag.PARKED)) return `run ${jobs.at(runs.job.get(row)).turn} of the same job to end`;
   if (runs.hasPlace(row, Place.HELD)) return partsText(state, row);
   if (runState === RunState.RETRY_WAIT) return `its next try after attempt ${runs.attempts.get(row)}`;
+  if (state.journals.awaitsChildren(row)) return 'its cancelled children to stop';
   if (state.journals.isSuspended(row)) return waitsText(state.journals.of(row)!);
   if (runState === RunState.SCHEDULED) return timeText(state, row);
   if (runs.hasMark(row, Mark.OFF_QUEUE)) return 'its lease to be stored; if this lasts, check the broker and its disk';

@@ -33,9 +33,8 @@ export class PastAttempts {
   }
 
   /** Call this before the attempt is counted in the run table. */
-  add(row: number, isLost: boolean, cause: number, endedMs: number): void {
-    const { attempts, started } = this.#runs;
-    const added = { attempt: attempts.get(row) + 1, startedMs: started.get(row), endedMs, isLost, cause, retryMs: 0 };
+  add(row: number, isLost: boolean, cause: number, startedMs: number, endedMs: number): void {
+    const added = { attempt: this.#runs.attempts.get(row) + 1, startedMs, endedMs, isLost, cause, retryMs: 0 };
     const kept = this.of(row).slice(1 - pastAttemptsMax);
     this.#byRow.delete(row);
     this.#byRow.set(row, kept.concat(added));

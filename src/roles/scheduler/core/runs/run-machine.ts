@@ -16,7 +16,7 @@
  * CANCELLING by RunCancel ─the lease ends─▶ CANCELLED, or SUCCEEDED if the attempt succeeded after all
  * with stored steps ─RunCancel─▶ READY instead of CANCELLED, to compensate (see steps/compensations.ts)
  * CANCELLING by AttemptTimedOut: as from RUNNING, but LeaseLost counts as a failed attempt
- * RUNNING ─RunReport: suspended─▶ SCHEDULED ─its journal gets an entry─▶ READY (no attempt used; see steps/)
+ * RUNNING ─RunReport: suspended─▶ SCHEDULED ─an entry, or RunWoken─▶ READY (no attempt used; see steps/)
  * RUNNING ─RunReport: detached─▶ RUNNING, without a worker (see detached-leases.ts)
  * ```
  *
@@ -124,7 +124,8 @@ export class RunMachine {
       runs.attempts.get(row) + 1 !== fields.attempt ||
       runs.lost.get(row) !== fields.lost ||
       runs.hasFlag(row, rules === replayRulesFirst ? Flag.INVALID | Flag.PARKED : Flag.INVALID) ||
-      runs.hasTrait(row, Trait.PARENT)
+      runs.hasTrait(row, Trait.PARENT) ||
+      this.#state.journals.awaitsChildren(row)
     ) {
       return false;
     }
@@ -283,6 +284,7 @@ export class RunMachine {
     else if (runs.state.get(row) === RunState.RUNNING) this.#stopAttempt(row);
     else runs.clearFlag(row, Flag.TIMED_OUT);
     this.children.cancelOpen(this.#state.journals.of(row), offset, appendMs);
+    if (runs.isWaiting(row) && this.#state.journals.isResumed(row)) this.#awaitChildren(row);
     return true;
   }
 
@@ -290,7 +292,10 @@ export class RunMachine {
   cancelFinally(run: number, offset: number, appendMs: number): void {
     const { runs, hasSteps } = this.#state;
     const row = runs.find(run);
-    if (hasSteps && row !== 0 && runs.isLive(row)) runs.setTrait(row, Trait.FINAL_CANCEL);
+    if (hasSteps && row !== 0 && runs.isLive(row)) {
+      runs.setTrait(row, Trait.FINAL_CANCEL);
+      if (runs.isCancelledByCaller(row)) this.#state.observer.cancelling(row, true);
+    }
     this.cancelled(run, offset, appendMs);
   }
 
@@ -343,9 +348,23 @@ export class RunMachine {
       this.end(row, RunState.DEAD, offset, appendMs);
       return;
     }
+    const hasBegun = this.#state.runs.lease.get(row) >= 0 || this.#state.journals.isResumed(row);
+    if (hasBegun) this.steps.attemptRests(row);
     this.#state.compensations.add(row);
     this.waiting.startSoon(row, appendMs);
     this.children.cancelOpen(this.#state.journals.of(row), offset, appendMs);
+    if (hasBegun) this.#awaitChildren(row);
+    this.children.stopped(row, appendMs);
+  }
+
+  /** Suspends a cancelled run, which is between two leases of an attempt, if any of its children is still at work. */
+  #awaitChildren(row: number): void {
+    const journal = this.#state.journals.ensure(row);
+    if (journal.stoppingChildren === 0) return;
+    this.waiting.stopWaiting(row);
+    if (!journal.isResumed) this.#state.gates.rest(row);
+    journal.isResumed = journal.isSuspended = true;
+    this.waiting.setState(row, RunState.SCHEDULED);
   }
 
   /** A worker that is told to stop an attempt reports OUTCOME_CANCELLED, also if the reason was its timeout. */
@@ -441,13 +460,15 @@ export class RunMachine {
     const { runs, journals, hasResumptions } = this.#state;
     const journal = journals.ensure(row);
     if (hasResumptions) journal.saw(knownEntries);
-    const mustWait = journal.waits !== undefined && knownEntries === journal.length && !(isReady && hasResumptions);
+    const hasWork = hasResumptions && (isReady || journal.isWoken);
+    const mustWait = journal.waits !== undefined && knownEntries === journal.length && !hasWork;
     if (!mustWait && journal.idleSuspensions >= stopsMax) {
       runs.abandoned.set(row, runs.abandoned.get(row) + 1);
       this.#lose(row, offset, appendMs);
       return;
     }
     journal.isResumed = true;
+    this.steps.attemptRests(row);
     this.#endLease(row);
     runs.clearFlag(row, Flag.TIMED_OUT);
     if (mustWait) {
@@ -472,7 +493,10 @@ export class RunMachine {
   #endLease(row: number): void {
     this.#releaseHolder(row);
     const journal = this.#state.journals.of(row);
-    if (journal !== undefined) journal.stored = undefined;
+    if (journal !== undefined) {
+      journal.stored = undefined;
+      journal.isWoken = false;
+    }
     if (this.#state.runs.policy.get(row) === 0) return;
     this.#state.gates.leaseEnded(row);
     this.#state.deadlines.leaseEnded(row);
@@ -490,7 +514,7 @@ export class RunMachine {
     const spec = specs.at(runs.spec.get(row));
     const attempts = runs.attempts.get(row) + 1;
     const isTimedOut = runs.hasFlag(row, Flag.TIMED_OUT);
-    if (this.#state.hasSteps) this.#state.pastAttempts.add(row, false, offset, appendMs);
+    this.#notePast(row, false, offset, appendMs);
     runs.attempts.set(row, attempts);
     runs.clearFlag(row, Flag.TIMED_OUT);
     runs.cause.set(row, offset);
@@ -507,6 +531,11 @@ export class RunMachine {
         ? Math.min(retryAfterMs, delayMsMax)
         : retryDelayMs(spec, runs.id.get(row), level, this.#state.skipsTime);
     this.#waitForTry(row, waitMs, appendMs);
+  }
+
+  #notePast(row: number, isLost: boolean, offset: number, appendMs: number): void {
+    const { pastAttempts, journals, hasSteps } = this.#state;
+    if (hasSteps) pastAttempts.add(row, isLost, offset, journals.startedMs(row), appendMs);
   }
 
   #waitForTry(row: number, waitMs: number, appendMs: number): void {
@@ -532,7 +561,7 @@ export class RunMachine {
       this.#fail(row, false, -1, offset, appendMs);
       return;
     }
-    if (this.#state.hasSteps) this.#state.pastAttempts.add(row, true, offset, appendMs);
+    this.#notePast(row, true, offset, appendMs);
     const lost = runs.lost.get(row) + 1;
     runs.lost.set(row, lost);
     runs.cause.set(row, offset);
@@ -621,8 +650,9 @@ export class RunMachine {
     const { group } = part;
     group.ended(part, runs.state.get(row), cause);
     if (runs.isDeadLetter(row)) group.deadLetters++;
-    if (!group.isComplete) return;
     const parent = runs.find(group.parent);
+    runs.touch(parent);
+    if (!group.isComplete) return;
     const isJoined = parent === 0 || !runs.hasTrait(parent, Trait.PARENT);
     // Without a summary, a parent that still has a cancelled or purged part would only die again.
     const canSucceed = group.failed === 0 || runs.policyOf(row)!.summary !== '';

@@ -247,6 +247,11 @@ export class RunTable {
     return this.state.get(row) === RunState.CANCELLING && !this.hasFlag(row, Flag.TIMED_OUT);
   }
 
+  /** True if the run's attempt is being stopped by a cancel after which it may undo its steps. */
+  isFirstCancel(row: number): boolean {
+    return this.isCancelledByCaller(row) && !this.hasTrait(row, Trait.COMPENSATES | Trait.FINAL_CANCEL);
+  }
+
   /** True if an unfinished run was cancelled: its attempt is being stopped, or it compensates. */
   isCancelled(row: number): boolean {
     return this.isCancelledByCaller(row) || this.hasTrait(row, Trait.COMPENSATES);

@@ -6,7 +6,12 @@ import type { StepMachine } from './step-machine.js';
 /** Cancels the run with this id, as `RunMachine.cancelled` does. */
 type CancelRun = (run: number, offset: number, appendMs: number) => void;
 
-/** Passes a child's end on to its caller, and a caller's end on to its children. */
+/**
+ * Passes a child's end on to its caller, and a caller's end on to its children.
+ *
+ * A cancelled caller must not undo while its children work. A local child is *at work* until the lease that the cancel
+ * found has ended, and none of its own children is at work. Its compensation doesn't count, as it may never get a worker.
+ */
 export class Children {
   readonly #state: ShardState;
   readonly #steps: StepMachine;
@@ -23,7 +28,12 @@ export class Children {
    * child's replay. A dead letter's children go on, because its replay may still use their outcomes.
    */
   runEnded(row: number, cause: number, appendMs: number): void {
-    const { runs, calls } = this.#state;
+    const { runs, calls, journals } = this.#state;
+    const journal = journals.of(row);
+    if (journal !== undefined) {
+      journal.stoppingChildren = 0;
+      this.stopped(row, appendMs);
+    }
     if (calls.open.size + calls.liveGuests.size === 0) return;
     const id = runs.id.get(row);
     const state = runs.state.get(row);
@@ -35,7 +45,7 @@ export class Children {
       const at = state === taskd.RunState.CANCELLED ? id : cause;
       this.#steps.add(runs.find(call.journal.run), { at, closes: id, appendMs });
     }
-    if (!runs.isDeadLetter(row)) this.cancelOpen(this.#state.journals.of(row), cause, appendMs);
+    if (!runs.isDeadLetter(row)) this.cancelOpen(journal, cause, appendMs);
   }
 
   /**
@@ -48,8 +58,33 @@ export class Children {
 
   /** Like `cancelOpen`, for the wait with this id. Does nothing unless it is an open call. */
   cancel(id: number, offset: number, appendMs: number): void {
-    const call = this.#state.calls.removeCall(id);
+    const { runs, calls, journals, hasResumptions } = this.#state;
+    const call = calls.removeCall(id);
     // The owner of a remote child's shard sees that the call is gone.
-    if (call !== undefined && call.shard < 0) this.#cancelRun(call.child, offset, appendMs);
+    if (call === undefined || call.shard >= 0) return;
+    this.#cancelRun(call.child, offset, appendMs);
+    const caller = runs.find(call.journal.run);
+    const child = runs.find(call.child);
+    if (!hasResumptions || !this.#isAtWork(child) || !runs.isLive(caller) || !runs.isCancelled(caller)) return;
+    journals.ensure(child).heldCaller = call.journal.run;
+    call.journal.stoppingChildren++;
+  }
+
+  /** Call this when a cancelled run may have stopped working. If it was the last child to do so, its caller compensates. */
+  stopped(row: number, appendMs: number): void {
+    const { runs, journals } = this.#state;
+    const journal = journals.of(row);
+    if (journal?.heldCaller == null || this.#isAtWork(row)) return;
+    const caller = runs.find(journal.heldCaller);
+    journal.heldCaller = null;
+    if (caller === 0 || !runs.isLive(caller)) return;
+    journals.ensure(caller).stoppingChildren--;
+    this.#steps.wake(caller, appendMs);
+    this.stopped(caller, appendMs);
+  }
+
+  #isAtWork(row: number): boolean {
+    const { runs, journals } = this.#state;
+    return runs.isCancelledByCaller(row) || (journals.of(row)?.stoppingChildren ?? 0) > 0;
   }
 }

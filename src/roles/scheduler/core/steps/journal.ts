@@ -64,6 +64,14 @@ export class Journal {
   isSuspended = false;
   /** True from that report until the attempt fails or is lost. The run's leases then go on with an attempt that has begun. */
   isResumed = false;
+  /** The times of the attempt's first lease, once that has ended and the attempt goes on. */
+  began: { readonly dueMs: number; readonly startedMs: number } | undefined;
+  /** True if a RunWoken came during the current lease. */
+  isWoken = false;
+  /** For a cancelled run: how many of its children are still at work. See children.ts. */
+  stoppingChildren = 0;
+  /** For such a child: the id of its caller. */
+  heldCaller: number | null = null;
   /** Number of suspensions since the last entry after which the run was ready at once. */
   idleSuspensions = 0;
   /** Number of entries that workers have stored. See `stepsMax`. */
@@ -243,6 +251,21 @@ export class Journals {
     if (journal === undefined) return;
     for (const id of journal.formerRuns ?? []) this.byFormerRun.delete(id);
     this.byRow.delete(row);
+  }
+
+  /** When the run's latest attempt was due. The run table has the time of its latest resumption. */
+  dueMs(row: number): number {
+    return this.of(row)?.began?.dueMs ?? this.#runs.due.get(row);
+  }
+
+  /** When the run's latest attempt began. The run table has the time of its latest lease. */
+  startedMs(row: number): number {
+    return this.of(row)?.began?.startedMs ?? this.#runs.started.get(row);
+  }
+
+  /** True if a cancelled run is suspended until its children have stopped. */
+  awaitsChildren(row: number): boolean {
+    return this.isSuspended(row) && this.of(row)!.stoppingChildren > 0;
   }
 
   hasEntries(row: number): boolean {

@@ -34,6 +34,10 @@ export function savedJournal(journal: Journal): taskd.SavedJournal.$Properties {
     bytes,
     seenEntries: journal.seenEntries,
     busyMs: journal.busyMs,
+    ...journal.began,
+    isWoken: journal.isWoken,
+    stoppingChildren: journal.stoppingChildren,
+    heldCaller: journal.heldCaller,
     stored: journal.stored ?? null,
     compensatesSinceMs: journal.compensatesSinceMs,
     redoSteps: journal.redoSteps ?? null,
@@ -74,6 +78,10 @@ export function restoreJournal(state: ShardState, saved: taskd.SavedJournal): vo
   journal.idleSuspensions = saved.idleSuspensions;
   journal.seenEntries = saved.seenEntries ?? null;
   journal.busyMs = saved.busyMs;
+  if (saved.startedMs !== 0) journal.began = { dueMs: saved.dueMs, startedMs: saved.startedMs };
+  journal.isWoken = saved.isWoken;
+  journal.stoppingChildren = saved.stoppingChildren;
+  journal.heldCaller = saved.heldCaller ?? null;
   journal.steps = saved.steps;
   journal.bytes = saved.bytes;
   if (journal.isResumed && state.runs.isWaiting(row)) keepPlaces(state, row);

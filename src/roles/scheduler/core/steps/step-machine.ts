@@ -1,4 +1,5 @@
 import { taskd } from '../../../../net/wire/generated/messages.js';
+import { stopsMax } from '../runs/retry-policy.js';
 import type { RunWaiting } from '../runs/run-waiting.js';
 import type { ShardState } from '../shard-state.js';
 import type { Entry, Journal, Wait } from './journal.js';
@@ -50,6 +51,21 @@ export class StepMachine {
     return true;
   }
 
+  /** RunWoken. It may come before the report of the suspension, or during a later lease that lacks its `busyMs`. */
+  woken({ run, busyMs }: taskd.RunWoken, appendMs: number): boolean {
+    const { runs, journals } = this.#state;
+    const row = runs.find(run);
+    const journal = journals.of(row);
+    if (journal === undefined || !runs.isLive(row)) return false;
+    journal.busyMs = Math.max(journal.busyMs, busyMs);
+    // Code that goes on each time, and never gets further, must not keep its run busy for ever.
+    if (journal.idleSuspensions >= stopsMax) return true;
+    if (runs.isLeased(row)) journal.isWoken = true;
+    else if (journal.isSuspended) journal.idleSuspensions++;
+    this.wake(row, appendMs);
+    return true;
+  }
+
   /** Every entry is added here. Closes the entry's wait, wakes the run if it is suspended, and tells the observer. */
   add(row: number, entry: Entry): void {
     const { journals, waitTimers, observer } = this.#state;
@@ -61,19 +77,30 @@ export class StepMachine {
     observer.stepped(row);
   }
 
-  /** Makes the run READY if it is suspended. */
+  /** Makes the run READY if it is suspended, unless its cancelled children are still at work. */
   wake(row: number, appendMs: number): void {
-    if (!this.#state.journals.isSuspended(row)) return;
+    const { journals } = this.#state;
+    if (!journals.isSuspended(row) || journals.awaitsChildren(row)) return;
     this.#waiting.stopWaiting(row);
     this.#waiting.startSoon(row, appendMs);
   }
 
+  /** Call this when a lease of the run ends, and a later one will go on with its attempt. */
+  attemptRests(row: number): void {
+    const { runs, journals, hasResumptions } = this.#state;
+    if (hasResumptions) journals.ensure(row).began ??= { dueMs: runs.due.get(row), startedMs: runs.started.get(row) };
+  }
+
   /** Call this when the run's attempt has failed or is lost, after its lease has ended. Its next lease is a new start. */
   attemptEnded(row: number): void {
-    const journal = this.#state.journals.of(row);
+    const { runs, journals, gates } = this.#state;
+    const journal = journals.of(row);
     if (journal === undefined) return;
+    runs.due.set(row, journals.dueMs(row));
+    runs.started.set(row, journals.startedMs(row));
+    journal.began = undefined;
     journal.isResumed = false;
-    this.#state.gates.stopResting(row);
+    gates.stopResting(row);
   }
 
   /** The waits of an ended run stay open, without timers, because the replay of a dead letter goes on with them. */

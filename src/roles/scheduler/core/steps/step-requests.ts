@@ -50,12 +50,24 @@ export function checkSteps(state: ShardState, appId: number, lease: taskd.LeaseS
   return { records, refusal: undefined };
 }
 
+/** Like `checkSteps`, for a request with `busy_ms`. A worker can wake only the runs of its own app. */
+export function checkWake(state: ShardState, appId: number, { run, busyMs }: taskd.LeaseSteps): CheckedSteps {
+  const { runs, queues, hasResumptions } = state;
+  const row = runs.find(run);
+  const records: NewRecord[] = [];
+  if (hasResumptions && row !== 0 && runs.isLive(row) && queues.of(row).app.id === appId) {
+    records.push({ type: taskd.RecordType.RUN_WOKEN, value: taskd.RunWoken.encode({ run, busyMs: busyMs! }).finish() });
+  }
+  return { records, refusal: undefined };
+}
+
 export function storedSteps(
   state: ShardState,
   appId: number,
   lease: taskd.LeaseSteps,
   refusal: Refusal | undefined,
 ): taskd.StoredSteps.$Properties {
+  if (lease.busyMs != null) return { isWoken: state.hasResumptions };
   const row = leasedRow(state, appId, lease);
   if (row === 0) return { indexes: [], ids: [], ...leaseEnded };
   const journal = state.journals.of(row);

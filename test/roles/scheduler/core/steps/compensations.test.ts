@@ -133,9 +133,10 @@ t.test('a second cancel ends a waiting run at once, and a leased one when its at
 
   const stopping = h.start();
   h.cancel(stopping.run);
+  h.take('cancel');
   for (const lease of [stopping, compensating(h)]) {
     h.cancel(lease.run, true);
-    t.match(h.take('cancel'), [{ token: lease.token }]);
+    t.match(h.take('cancel'), [{ token: lease.token, isFinal: true }]);
     h.step(lease, 'late');
     h.end(lease, OUTCOME_FAILED);
     t.equal(h.state(lease.run), RunState.CANCELLED);
@@ -263,8 +264,8 @@ t.test("a cancelled run's children compensate too, and its second cancel is none
   const late = h.call(parent, 'late');
   const lateLease = h.dispatch();
   h.end(parent, OUTCOME_CANCELLED);
-  const again = h.dispatch();
   h.end(lateLease, OUTCOME_CANCELLED);
+  const again = h.dispatch();
   t.equal(h.state(late), RunState.CANCELLED);
   const undo = h.call(again, 'undo');
   h.suspend(again);
