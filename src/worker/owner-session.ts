@@ -16,6 +16,7 @@ import { confirmMarks } from '../link/log-mark.js';
 import { appFields } from '../link/schedulers.js';
 import { LoopSignals } from '../link/watchdog/loop-signals.js';
 import { adoptionRules, adoptionRulesMissing } from '../model/adoption.js';
+import { stepRules } from '../model/steps.js';
 import { pauseLimitMs } from '../net/rpc/backoff.js';
 import type { ClientStream } from '../net/rpc/caller.js';
 import type { taskd } from '../net/wire/generated/messages.js';
@@ -161,6 +162,12 @@ export class OwnerSession {
   /** The app's shard and its owner, as found when the worker last connected. */
   get location(): AppLocation | undefined {
     return this.#location;
+  }
+
+  /** True if the shard's replay rules are older than steps. Rules 1 say nothing: a shard has them until it is acquired. */
+  get lacksSteps(): boolean {
+    const rules = this.#location?.rules ?? 0;
+    return rules > 1 && rules < stepRules;
   }
 
   /** The connection for messages to the owner, or undefined if there is no session. */
@@ -333,7 +340,7 @@ export class OwnerSession {
     this.#core.follow(location.jobsTopicId);
     const connection = await this.#link.dial(location.owner);
     await this.#checkLeases(connection);
-    if (this.#hasClosed()) {
+    if (this.hasClosed()) {
       connection.close();
       return;
     }
@@ -451,7 +458,7 @@ export class OwnerSession {
   }
 
   /** Reads `#isClosed` through a method, because TypeScript would keep it narrowed to false across an `await`. */
-  #hasClosed(): boolean {
+  hasClosed(): boolean {
     return this.#isClosed;
   }
 
@@ -477,6 +484,12 @@ export class OwnerSession {
     this.#connectLater(error);
   }
 
+  /** The session may have been located by a scheduler that had not yet read of an upgrade. */
+  async #renewRules(session: OpenSession): Promise<void> {
+    const { rules = 0 } = await this.#link.locate().catch(() => session.location);
+    if (this.#session === session && rules >= stepRules) this.#location = { ...session.location, rules };
+  }
+
   #ping(session: OpenSession, now: number): void {
     session.pingDueMs = now + pingMs;
     session.ownerCheckDueMs ??= now + answerLateMs;
@@ -487,6 +500,7 @@ export class OwnerSession {
         if (this.#session !== session) return;
         session.ownerCheckDueMs = undefined;
         this.#core.pingAnswered(message.sentMonotonicMs, this.#runtime.clock.monotonicMs());
+        if (this.lacksSteps) void this.#renewRules(session);
         this.#events.extraShards(message.extraShards);
         this.#events.changed();
       },

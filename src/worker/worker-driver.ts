@@ -526,6 +526,8 @@ export class WorkerDriver {
     for (const dispatch of push.dispatches as taskd.Dispatch[]) {
       const processor =
         this.#options.processors.get(dispatch.processor) ?? this.#options.anyProcessor?.(dispatch.processor);
+      // An owner of release 0.2 doesn't say so itself.
+      if (this.#session.lacksSteps) dispatch.journal ??= { originMs: 0 };
       const attempt = new Attempt(dispatch, shard, processor, this.#logs, this.#options.codec);
       attempt.stepHost = this.#steps;
       attempt.app = this.#options.app ?? '';
@@ -546,6 +548,10 @@ export class WorkerDriver {
         const error = 'cancelled before it started';
         this.#runner.finish(attempt, { outcome: taskd.Outcome.OUTCOME_CANCELLED, error });
       }
+    }
+    for (const token of push.finalCancels) {
+      const attempt = this.#core.lease(token);
+      if (attempt !== undefined) this.#runner.cancelFinally(attempt);
     }
     this.#waits.check();
     this.#planPump();

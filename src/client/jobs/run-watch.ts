@@ -6,7 +6,15 @@ import { onAbort } from '../../base/abortable.js';
 import { ErrorCode, isTaskdError, mayRepeat } from '../../base/errors.js';
 import { dataReplaced } from '../../link/log-mark.js';
 import type { Schedulers } from '../../link/schedulers.js';
-import { endedParts, finalStates, type Run, runOf, type SucceededRun, stateNumber, type UnsuccessfulRun } from '../../model/run.js';
+import {
+  endedParts,
+  finalStates,
+  type Run,
+  runOf,
+  type SucceededRun,
+  stateNumber,
+  type UnsuccessfulRun,
+} from '../../model/run.js';
 import { parseRunId } from '../../model/run-id.js';
 import type { taskd } from '../../net/wire/generated/messages.js';
 import { getRun } from '../../net/wire/methods.js';

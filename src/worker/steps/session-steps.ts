@@ -129,10 +129,25 @@ export class SessionSteps implements StepHost<Attempt> {
     };
   }
 
-  wentOn({ runId: run, processorName: processor, stopCause }: Attempt): void {
-    if (stopCause !== undefined || this.#core.isDraining) return;
+  /** Wakes the attempt's run. Tries until an owner has answered, or the worker has stopped. */
+  wentOn(attempt: Attempt, busyMs: number): void {
+    const { shard, run, token, stopCause, folder } = attempt;
+    if (stopCause !== undefined || folder !== this.#core.folder || this.#session().hasClosed()) return;
+    const again = (): void => void this.clock.timer(againMs, () => this.wentOn(attempt, busyMs));
+    const connection = this.#connectionFor({ attempt });
+    if (connection === undefined) {
+      again();
+      return;
+    }
+    connection.call(storeSteps, { shard, leases: [{ run, token, busyMs, steps: [] }] }).then(
+      ({ message }) => message.leases[0]?.isWoken || this.#notWoken(attempt),
+      (error: unknown) => (this.#isPassing(error) ? again() : this.#notWoken(attempt)),
+    );
+  }
+
+  #notWoken({ runId: run, processorName: processor }: Attempt): void {
     const cause = 'a run was suspended while it did work outside steps, and goes on only when one of its waits ends';
-    this.#warn({ run, processor }, `${cause}: put that work into a step`);
+    this.#warn({ run, processor }, `${cause}: put that work into a step, or update all schedulers`);
   }
 
   warn({ runId: run, processorName: processor }: Attempt, message: string): void {
@@ -179,7 +194,7 @@ export class SessionSteps implements StepHost<Attempt> {
   }
 
   /** The session, if its claim was answered and it belongs to the data folder of this lease. */
-  #connectionFor({ attempt }: Lease): OwnerSession['connection'] {
+  #connectionFor({ attempt }: Pick<Lease, 'attempt'>): OwnerSession['connection'] {
     const session = this.#session();
     return session.logTarget !== undefined && attempt.folder === this.#core.folder ? session.connection : undefined;
   }

@@ -3,7 +3,9 @@
  * the rules change. Each Acquire record specifies which rules apply to the records after it. If you change what replay
  * does, add a number here. Describe the change in the comment on `Acquire.rules` in scheduler-records.proto.
  */
+
 import { resumptionRules, timingRules } from '../../../model/policy.js';
+import { stepRules } from '../../../model/steps.js';
 
 /** The rules of the first release. Also the default if an Acquire record doesn't specify `rules`. */
 export const replayRulesFirst = 1;
@@ -43,7 +45,7 @@ export const replayRulesSuccesses = 13;
 /** Adds the records for a disk that is short of space: FiresHeld, RunsForgotten, and trims in steps. */
 export const replayRulesFullDisk = 14;
 /** Adds steps, signals and children. See steps/journal.ts. */
-export const replayRulesSteps = 15;
+export const replayRulesSteps: number = stepRules;
 /** Adds debounced runs, deadlines to start, pauses, and RunHurry. */
 export const replayRulesTiming: number = timingRules;
 /** Adds the authors of changes, and the description and owner of a job. */

@@ -1,6 +1,6 @@
-import { endedParts } from '../../../model/run.js';
 import { ErrorCode, notReady, TaskdError } from '../../../base/errors.js';
 import { metaBytesMax } from '../../../base/limits.js';
+import { endedParts } from '../../../model/run.js';
 import { formatRunId, restoreGapMin } from '../../../model/run-id.js';
 import type { Peer, ServerCall } from '../../../net/rpc/service.js';
 import { taskd } from '../../../net/wire/generated/messages.js';
@@ -326,7 +326,12 @@ export class QueryService {
   #changed<A>(driver: ShardDriver, request: taskd.GetRunRequest, call: ServerCall<A>, then: () => void): void {
     const run = driver.core.views.run(request.run);
     const hasOtherParts = request.seenParts != null && request.seenParts !== endedParts(run?.links?.parts);
-    if (run?.state !== request.seenState || run.attempt !== request.seenAttempt || hasOtherParts || isFinal(run.state)) {
+    if (
+      run?.state !== request.seenState ||
+      run.attempt !== request.seenAttempt ||
+      hasOtherParts ||
+      isFinal(run.state)
+    ) {
       then();
       return;
     }

@@ -199,9 +199,9 @@ export class SessionStream {
       }
       this.#dispatches = isLast ? [] : this.#dispatches.slice(taken);
       if (isLast) {
-this.#cancels = [];
-this.#finalCancels = [];
-}
+        this.#cancels = [];
+        this.#finalCancels = [];
+      }
       this.#acknowledged = [];
       this.#begun = [];
       this.#mustRecall = false;
