@@ -143,3 +143,18 @@ t.test('work outside steps that outlasts a suspension is logged with the remedy'
   t.same(outcomes(made), [Outcome.OUTCOME_SUSPENDED]);
   t.match(warnings, [/put that work into a step/]);
 });
+
+t.test("no step's function is called until the shard's rules can store steps", async (t) => {
+  let calls = 0;
+  const made = await stepRig((_, { step }) => step('a', () => ++calls));
+  const place = { ...(await made.owner.locate()), rules: 14 };
+  made.owner.locate = () => Promise.resolve({ ...place });
+  made.owner.session.lose();
+  await made.clock.advance(300);
+  await start(made, [11]);
+  t.equal(calls, 0);
+  place.rules = 15;
+  await made.clock.advance(2_000);
+  await start(made, [21]);
+  t.same(outcomes(made), [Outcome.OUTCOME_FAILED, Outcome.OUTCOME_SUCCEEDED]);
+});

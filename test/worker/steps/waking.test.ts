@@ -1,0 +1,47 @@
+import { onStage } from '../../roles/scheduler/policy-world.js';
+import t from '../../support/tap.js';
+
+t.test('code that goes on during an outage wakes its suspended run afterwards', (t) =>
+  onStage(async ({ client, worker, elapse, outage }) => {
+    let executions = 0;
+    await worker({
+      async p(_, { sleep, step }) {
+        executions++;
+        await Promise.race([sleep('a day', 86_400_000), elapse(8_000)]);
+        return step('last', () => 1);
+      },
+    });
+    const { id } = await client.runs.submit('a', { processor: 'p' });
+    await elapse(4_000);
+    await outage(10_000);
+    t.match(await client.runs.result(id, 60_000), { state: 'SUCCEEDED', attempt: 1 });
+    t.equal(executions, 2);
+  }),
+);
+
+for (const cancels of [1, 2]) {
+  t.test(`a slow first step is ${cancels === 1 ? 'undone after a cancel' : 'given up at a second cancel'}`, (t) =>
+    onStage(async ({ client, worker, elapse, outage }) => {
+      const done: string[] = [];
+      await worker({
+        async p(_, { step, waitFor }) {
+          await step('charge', () => elapse(200_000).then(() => done.push('charged')));
+          try {
+            await waitFor('shipped');
+          } finally {
+            await step('refund', () => done.push('refunded'), { cancellable: false });
+          }
+        },
+      });
+      const { id } = await client.runs.submit('a', { processor: 'p', timeoutMs: 20_000 });
+      await elapse(2_000);
+      await client.runs.cancel(id);
+      await elapse(50_000);
+      await outage(2_000);
+      await elapse(50_000);
+      if (cancels === 2) await client.runs.cancel(id);
+      t.equal((await client.runs.result(id, cancels === 1 ? 150_000 : 12_000)).state, 'CANCELLED');
+      t.same(done, cancels === 1 ? ['charged', 'refunded'] : []);
+    }),
+  );
+}
