@@ -11,7 +11,7 @@ import { callHandler, type HandlerKind } from '../../base/handler-calls.js';
 import { runArgumentsBytesMax } from '../../base/limits.js';
 import type { LoopSignals } from '../../link/watchdog/loop-signals.js';
 import { retryDelayMsMax } from '../../model/job-definition.js';
-import { type PayloadCodec, resultValue } from '../../model/payload.js';
+import { CheckedJson, type PayloadCodec, resultValue } from '../../model/payload.js';
 import { compensationMsMax } from '../../model/steps.js';
 import { taskd } from '../../net/wire/generated/messages.js';
 import type { Runtime } from '../../runtime/runtime.js';
@@ -76,7 +76,7 @@ export class AttemptRunner {
     ended: (attempt: Attempt) => void,
   ) {
     this.#signals = signals;
-    this.#codec = codec;
+    this.#codec = codec ?? new CheckedJson(runtime.clock, runtime.logger);
     this.#retryRule = retryRule;
     this.artifacts = artifacts;
     this.#runtime = runtime;
@@ -246,7 +246,7 @@ export class AttemptRunner {
     }
     let report: Report;
     try {
-      report = resultReport(value, this.#codec);
+      report = resultReport(value, this.#codec, attempt.processorName);
     } catch (error) {
       this.#failed(attempt, error);
       return;

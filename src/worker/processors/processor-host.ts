@@ -3,7 +3,7 @@
  * parent is a `ProcessorPool`, which kills this thread or process if a run doesn't stop in time.
  */
 import { AwaitedRuns, attributeWaits, awaitedBy } from '../../model/awaited-runs.js';
-import { type PayloadCodec, resultValue } from '../../model/payload.js';
+import { CheckedJson, type PayloadCodec, resultValue } from '../../model/payload.js';
 import { taskd } from '../../net/wire/generated/messages.js';
 import { NodeClock } from '../../runtime/node/node-clock.js';
 import { watchOutput } from '../../runtime/node/own-output.js';
@@ -17,7 +17,15 @@ import { RemoteJournal } from './host-journal.js';
 import { HostLog } from './host-log.js';
 import { decodingWith, type Related } from './processor.js';
 import { loadCodec, loadProcessor } from './processor-file.js';
-import type { HostAwaits, HostLines, HostMessage, HostReport, HostRun, HostWentOn } from './processor-pool.js';
+import type {
+  HostAwaits,
+  HostLines,
+  HostLoss,
+  HostMessage,
+  HostReport,
+  HostRun,
+  HostWentOn,
+} from './processor-pool.js';
 
 const [url = '', name = '', codecUrl = ''] = sideArguments();
 let present: Attempt | undefined;
@@ -59,6 +67,9 @@ const answer = listenToParent((received) => {
 const clock = new NodeClock();
 const log = new HostLog(clock, (leaseToken, lines) => {
   answer({ kind: 'taskd log', leaseToken, lines } satisfies HostLines);
+});
+const json = new CheckedJson(clock, {
+  warn: (_, text) => answer({ kind: 'taskd loss', leaseToken: present?.token ?? -1, text } satisfies HostLoss),
 });
 watchOutput(
   (stream, text) => log.output.add(stream, text),
@@ -121,7 +132,7 @@ async function run({
     present = attempt;
     log.begin(attempt);
     if (stopCause !== undefined) throw new AttemptStopped(stopCause);
-    return { report: await execute(attempt, span, codec) };
+    return { report: await execute(attempt, span, codec ?? json) };
   } catch (error) {
     const report = failureReport(error, attempt?.stopCause);
     if (folder === undefined) report.unfit = true;
@@ -152,7 +163,7 @@ function execute(attempt: Attempt, span: string, codec: PayloadCodec | undefined
     attempt.stepHost = { clock, codec, linkOf, wentOn };
     attempt
       .execute(span)
-      .then((value) => resultReport(value, codec))
+      .then((value) => resultReport(value, codec, name))
       .then(resolve, reject);
   });
 }

@@ -11,7 +11,7 @@
 import { ErrorCode, TaskdError } from '../../base/errors.js';
 import { type AwaitedRun, AwaitedRuns, awaitedBy } from '../../model/awaited-runs.js';
 import type { Retry } from '../../model/job-definition.js';
-import type { PayloadCodec } from '../../model/payload.js';
+import { CheckedJson, type PayloadCodec } from '../../model/payload.js';
 import { taskd } from '../../net/wire/generated/messages.js';
 import type { Clock, Timer } from '../../runtime/clock.js';
 import { coreCount, programFile } from '../../runtime/node/program-file.js';
@@ -87,6 +87,13 @@ export interface HostWentOn {
   readonly busyMs: number;
 }
 
+/** A warning that JSON has emptied a value, for the worker's logger. */
+export interface HostLoss {
+  readonly kind: 'taskd loss';
+  readonly leaseToken: number;
+  readonly text: string;
+}
+
 export type HostMessage =
   | HostRun
   | StepsMessage
@@ -103,6 +110,7 @@ interface Host {
   reported: (answer: HostReport) => void;
   logged: (lines: readonly LogLine[]) => void;
   awaits: (run: AwaitedRun | undefined) => void;
+  warned: (text: string) => void;
   called: (call: JournalCall) => void;
   failed: (error: Error) => void;
   /** The latest attempts that were suspended here, by their lease tokens. Their code may still be at work. */
@@ -204,6 +212,10 @@ export class ProcessorPool implements BytesProcessor<Uint8Array> {
         host.logged = (lines) => {
           for (const line of lines) source.write(line);
         };
+        host.warned = (text) => {
+          const codec = source.stepHost?.codec;
+          if (codec instanceof CheckedJson) codec.warn(text);
+        };
         host.awaits = (run) => {
           const awaited = new AwaitedRuns();
           if (run !== undefined) awaited.pending.add(async () => run);
@@ -275,7 +287,7 @@ export class ProcessorPool implements BytesProcessor<Uint8Array> {
       arguments: [this.#url, this.#name, this.#codecUrl],
       onOutput: (stream, text) => output.add(stream, text),
       onMessage: (message) => {
-        const answer = (message ?? {}) as HostReport | HostLines | HostAwaits | HostWentOn | JournalCall;
+        const answer = (message ?? {}) as HostReport | HostLines | HostLoss | HostAwaits | HostWentOn | JournalCall;
         if (answer.kind === 'taskd went on') {
           // The report of the suspension may still be waiting for the host's output.
           script.afterOutput(() =>
@@ -286,6 +298,7 @@ export class ProcessorPool implements BytesProcessor<Uint8Array> {
         if (answer.kind === 'taskd log') host.logged(answer.lines);
         else if (answer.kind === 'taskd journal') host.called(answer);
         else if (answer.kind === 'taskd awaits') host.awaits(answer.run);
+        else if (answer.kind === 'taskd loss') host.warned(answer.text);
         else if (answer.kind === 'taskd report') {
           afterOutput(() => {
             host.reported(answer);
@@ -310,6 +323,7 @@ export class ProcessorPool implements BytesProcessor<Uint8Array> {
       reported: () => {},
       logged: () => {},
       awaits: () => {},
+      warned: () => {},
       called: () => {},
       failed: () => {},
       suspended: new Map(),

@@ -8,7 +8,7 @@
 import { ErrorCode, invalid, isTaskdError, mayRepeat } from '../../base/errors.js';
 import { runArgumentsBytesMax } from '../../base/limits.js';
 import { thrownMessage } from '../../base/thrown.js';
-import type { PayloadCodec } from '../../model/payload.js';
+import { CheckedJson, type PayloadCodec } from '../../model/payload.js';
 import { resumptionRules, timingRules } from '../../model/policy.js';
 import type { taskd } from '../../net/wire/generated/messages.js';
 import { readSteps, storeSteps } from '../../net/wire/methods.js';
@@ -101,7 +101,7 @@ export class SessionSteps implements StepHost<Attempt> {
     events: StepEvents,
   ) {
     this.clock = runtime.clock;
-    this.codec = codec;
+    this.codec = codec ?? new CheckedJson(runtime.clock, runtime.logger);
     this.#runtime = runtime;
     this.#core = core;
     this.#session = session;

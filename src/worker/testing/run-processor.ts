@@ -26,7 +26,7 @@ import {
 } from '../processors/processor.js';
 import { stepRetryOf, withStepRetry } from '../processors/step-retry.js';
 import type { MemoryJournal } from './memory-journal.js';
-import { type AttemptOptions, type Ending, TestRun, type TestSignal } from './test-run.js';
+import { type AttemptOptions, type Ending, TestRun, type TestSignal, testJson } from './test-run.js';
 
 /**
  * How the attempt ended. `error` is what the processor threw. `steps` is absent if it has stored none. Their times are
@@ -129,7 +129,7 @@ async function runAttempt(
   args: unknown,
   options: AttemptOptions,
 ): Promise<AttemptOutcome<unknown>> {
-  const { codec } = options;
+  const { codec = testJson } = options;
   const run = TestRun.create(processor, encodePayload(args, 'the arguments', codec), options);
   for (const { name, value, afterMs = 0 } of options.signals ?? []) {
     run.journal.signal(name, encodePayload(value, `the contents of signal ${shown(name)}`, codec), afterMs);

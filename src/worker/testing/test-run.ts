@@ -1,5 +1,6 @@
 /** Executes a run of a unit test until it ends: the worker's part, with a `MemoryJournal` as its scheduler. */
 import { invalid } from '../../base/errors.js';
+import { codecOf } from '../../client/logger-option.js';
 import type { PayloadCodec } from '../../model/payload.js';
 import { formatRunId, parseRunId } from '../../model/run-id.js';
 import { taskd } from '../../net/wire/generated/messages.js';
@@ -21,6 +22,9 @@ import { stepRetryOf, withStepRetry } from '../processors/step-retry.js';
 import { type ChildEnd, MemoryJournal } from './memory-journal.js';
 
 const { Outcome, StepKind } = taskd;
+
+/** Warns on standard error of what JSON loses. @internal */
+export const testJson: PayloadCodec = codecOf({}, new NodeClock());
 
 /** Properties of the attempt. The processor sees them in its context. */
 export interface AttemptOptions extends Related, StepDefaults {
@@ -131,7 +135,7 @@ export class TestRun {
 
   async #execute(isCancelled: boolean): Promise<Ending> {
     const { clock } = this.#family;
-    const { timeoutMs = 0, codec } = this.#options;
+    const { timeoutMs = 0, codec = testJson } = this.#options;
     const cancel = isCancelled ? undefined : this.#options.cancel;
     const attempt = this.#newAttempt(isCancelled);
     const timers: Timer[] = [];
@@ -224,9 +228,11 @@ export class TestRun {
     const run = new TestRun(processor, child.arguments!, options, this.#family, startMs);
     const ending = await run.finish();
     if (ending === undefined) return run.journal.endlessWaits;
-    const { result, error = '' } = ending.report;
+    const { result, error = '', errorCopy = '' } = ending.report;
     const step =
-      result == null ? { kind: StepKind.STEP_KIND_FAILURE, error } : { kind: StepKind.STEP_KIND_RESULT, value: result };
+      result == null
+        ? { kind: StepKind.STEP_KIND_FAILURE, error, errorCopy }
+        : { kind: StepKind.STEP_KIND_RESULT, value: result };
     return { step, endedMs: run.journal.nowMs };
   }
 }
