@@ -22,12 +22,18 @@ const address = { host: '127.0.0.1', port: 7400 };
 const servers = [address];
 const dataFolder = '/data/taskd';
 
-export async function runRotSeed(seed: number, options: ScenarioOptions & { harm?: Harm } = {}): Promise<WorldResult> {
+interface RotOptions extends ScenarioOptions {
+  readonly harm?: Harm;
+  /** A scheduler in another process has not yet written some ends to the history when the broker stops. */
+  readonly hasLateEnds?: true;
+}
+
+export async function runRotSeed(seed: number, options: RotOptions = {}): Promise<WorldResult> {
   const world = new SimWorld(seed, options);
   const { random } = world;
   const server = world.process('server');
   const promises = new Promises(random.fork());
-  const isApart = random.below(3) === 0;
+  const isApart = random.below(3) === 0 || options.hasLateEnds === true;
   const cleanerPace =
     random.below(3) === 0 ? { ...fastPace(seed), checkMs: 500, roundMs: 1_000, pieceBytes: 1_024 } : undefined;
   const settings = {
@@ -80,6 +86,7 @@ export async function runRotSeed(seed: number, options: ScenarioOptions & { harm
     await stopServer(running);
     running = await step('server', 'the second start', startServer);
     await withClient('the second work', (client, runtime) => promises.make(client, runtime.clock));
+    if (options.hasLateEnds) await withClient('the last runs', (client, { clock }) => promises.burst(client, clock));
     await stopServer(running);
 
     const kind = options.harm ?? harms[random.below(harms.length)]!;
@@ -111,6 +118,7 @@ export async function runRotSeed(seed: number, options: ScenarioOptions & { harm
     server.kill({ powerLoss: true });
     running = await step('server', 'the start after the repair', startServer);
     await withClient('the check', (client, runtime) => promises.check(client, runtime.clock, repair.losses, isApart));
+    counts['lost runs in the history'] = promises.addedLate;
   } catch (error) {
     problem = error as Error;
   }

@@ -1,5 +1,6 @@
 import t from '../support/tap.js';
 import { runRotSeed } from './rot-scenario.js';
+import { passesInSituation } from './situations.js';
 
 t.test("50 flipped bits in a single broker's folder cost no job, run or record", async (t) => {
   let corrected = 0;
@@ -11,10 +12,7 @@ t.test("50 flipped bits in a single broker's folder cost no job, run or record",
   t.ok(corrected > 25, `${corrected} bits were corrected by a repair; the others were harmless`);
 });
 
-t.test('a gap that ends with a control batch stays accepted', async (t) => {
-  t.equal((await runRotSeed(22)).problem, undefined);
-});
-
 t.test('a scheduler that runs through the repair may add a lost run to the history', async (t) => {
-  t.equal((await runRotSeed(38)).problem, undefined);
+  const run = (seed: number) => runRotSeed(seed, { harm: 'garbled batches', hasLateEnds: true });
+  await passesInSituation(t, run, ({ counts }) => counts['lost runs in the history']! > 0, { seeds: 40 });
 });

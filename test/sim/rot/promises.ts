@@ -25,6 +25,8 @@ function missing(error: unknown): undefined {
 
 /** The model of the world `rot`: what the cluster has acknowledged to its clients. */
 export class Promises {
+  /** The number of runs that the repair has listed as lost, and that a scheduler has then added to the history. */
+  addedLate = 0;
   readonly #random: Random;
   readonly #runs = new Map<string, { app: string; key: string; state: string }>();
   readonly #jobs = new Map<string, { app: string; name: string; key: string; shard: string; version: number }>();
@@ -72,6 +74,12 @@ export class Promises {
     this.#artifacts.set((await client.artifacts.putBytes(apps[0]!, Buffer.from(text))).digest, text);
   }
 
+  /** Submits many runs in separate batches, and resolves as soon as they have ended. */
+  async burst(client: TaskdClient, clock: Clock): Promise<void> {
+    const submit = (): Promise<string> => this.#submit(client, apps[0]!, 'succeeds');
+    await Promise.all(Array.from({ length: 30 }, (_, i) => elapse(clock, 3 * i).then(submit)));
+  }
+
   /** While the folder is damaged, a run is refused or executed. */
   async makeMore(client: TaskdClient, clock: Clock): Promise<void> {
     await elapse(clock, 1_000);
@@ -110,8 +118,10 @@ export class Promises {
       const [shard, offset] = id.split(':');
       const run = await client.runs.get(id).catch(missing);
       const isAddedLate = isApart && run?.state === state && run.endedMs > 0;
-      if (effect.startsWith('is lost') && !isAddedLate)
-        check(run === undefined, `the run ${id} is listed as lost, but is ${run?.state}`);
+      if (effect.startsWith('is lost')) {
+        if (isAddedLate) this.addedLate++;
+        else check(run === undefined, `the run ${id} is listed as lost, but is ${run?.state}`);
+      }
       if (effect.startsWith('has ended')) check(run?.state === state, `the run ${id} ${effect}, but is ${run?.state}`);
       if (effect !== '' || (run === undefined && isInGap(shard!, Number(offset)))) continue;
       check(run?.state === state, `the run ${id} was ${state} and isn't listed, but is ${run?.state}`);
