@@ -7,10 +7,13 @@
  * 2. A day later, so that the logs begin new segments, they write checkpoints and delete the old segments.
  * 3. They get the work of `late` and `late-waits`, and are killed while a worker executes runs. The folders are packed.
  * 4. On the unpacked folders, they give the answers.
+ *
+ * A second set of folders, `flows-*`, has runs that are halfway through their steps. A set that exists is kept.
  */
+
 import assert from 'node:assert/strict';
 import { once } from 'node:events';
-import { mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { existsSync, mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { createRequire } from 'node:module';
 import { tmpdir } from 'node:os';
 import { basename, join, resolve } from 'node:path';
@@ -19,6 +22,7 @@ import { silentLogger } from '../src/base/logger.js';
 import type { RunState, Submission, TaskdClient } from '../src/client/client.js';
 import type { Worker, WorkerOptions } from '../src/worker/worker.js';
 import { packFolder, unpackFolder } from '../test/support/packed-folder.js';
+import { flowApps, flows, flowsDueMs } from '../test/support/released-flows.js';
 import {
   all,
   askLeased,
@@ -78,6 +82,13 @@ async function live(
 
 function reaches(client: TaskdClient, id: string, state: RunState): Promise<unknown> {
   return until(`run ${id} is ${state}`, async () => (await client.runs.get(id)).state === state);
+}
+
+function waitsIn({ runs }: TaskdClient, id: string, step: string): Promise<unknown> {
+  return until(`run ${id} waits in ${step}`, async () => {
+    const hasBegun = (await runs.steps(id)).some(({ name }) => name === step);
+    return hasBegun && !['READY', 'RUNNING'].includes((await runs.get(id)).state);
+  });
 }
 
 /** Throws an error whose stack has no paths of this machine. */
@@ -188,18 +199,13 @@ async function writeApp({ client, startWorker }: Life, app: string): Promise<voi
 async function writeWaits({ client, startWorker }: Life, app: string): Promise<void> {
   const { apps, jobs, runs } = client;
   const submit = async (run: Submission): Promise<string> => (await runs.submit(app, run)).id;
-  const waitsIn = (id: string, step: string): Promise<unknown> =>
-    until(`run ${id} waits in ${step}`, async () => {
-      const hasBegun = (await runs.steps(id)).some(({ name }) => name === step);
-      return hasBegun && !['READY', 'RUNNING'].includes((await runs.get(id)).state);
-    });
   const untilDueMs = times.dueMs - Date.now();
   const worker = await startWorker(app, waitingProcessors('the release'));
 
   const approval = await submit({ processor: 'approve' });
   await runs.signal(approval, 'early', 'from the inbox');
-  await waitsIn(approval, 'approved');
-  await waitsIn(await submit({ processor: 'nap', arguments: untilDueMs }), 'nap');
+  await waitsIn(client, approval, 'approved');
+  await waitsIn(client, await submit({ processor: 'nap', arguments: untilDueMs }), 'nap');
   for (const value of ['replaced', 'newest']) {
     await submit({ processor: 'echo', arguments: value, debounce: { key: 'product-7', delayMs: untilDueMs } });
   }
@@ -212,6 +218,61 @@ async function writeWaits({ client, startWorker }: Life, app: string): Promise<v
   await jobs.put(app, 'second', { processor: 'echo', strategy: 'failover-last' });
   await jobs.put(app, 'either', { processor: 'echo', after: ['first', 'second'], afterAny: true });
   await jobs.update(app, 'first', { owner: 'bob' });
+  await worker.stop();
+}
+
+const oldStep = (_run: string, step: string): string => (step === 'flaky' ? fail('the bank is closed') : 'old');
+
+async function submitFlow({ runs }: TaskdClient, app: string, name: string, processor: string): Promise<string> {
+  const settings = { idempotencyKey: name, idempotencyMs: 7 * DAY_MS, retry: { delaysMs: [10] } };
+  const waitMs = flowsDueMs - Date.now();
+  return (await runs.submit(app, { ...settings, processor, arguments: { name, waitMs } })).id;
+}
+
+async function writeSuspendedFlows({ client, startWorker }: Life, app: string): Promise<void> {
+  const worker = await startWorker(app, flows(oldStep));
+  const leave = async (name: string, processor: string, step: string, ...votes: string[]): Promise<void> => {
+    const id = await submitFlow(client, app, name, processor);
+    for (const vote of votes) await client.runs.signal(id, 'vote', vote);
+    await waitsIn(client, id, step);
+  };
+  await Promise.all([
+    leave('sleeping', 'sleep', 'nap'),
+    leave('waiting', 'wait', 'vote'),
+    leave('timing out', 'timeOut', 'vote'),
+    leave('after a race', 'race', 'nap', 'ann'),
+    leave('with an inbox', 'vote', 'nap', 'ann', 'bob', 'cy'),
+    leave('calling', 'call', 'child'),
+    leave('retrying', 'retry', 'flaky'),
+    leave('retrying in vain', 'retry', 'flaky'),
+    leave('after a failure', 'recover', 'nap'),
+    leave('not yet cancelled', 'undoFlaky', 'paid'),
+  ]);
+  for (const { id, processor } of await client.runs.list(app))
+    if (processor === 'sleep') await waitsIn(client, id, 'nap');
+  await worker.stop();
+}
+
+/** Kills the servers while runs execute a step, or undo their work. */
+async function killInFlows({ servers, client, startWorker }: Life, app: string): Promise<void> {
+  const slowSteps: (() => void)[] = [];
+  const hang = (): Promise<void> => new Promise((resolve) => slowSteps.push(resolve));
+  const worker = await startWorker(
+    app,
+    flows((run, step) => (step === 'slow' ? hang() : oldStep(run, step))),
+  );
+  const cancelled = async (name: string, processor: string): Promise<string> => {
+    const id = await submitFlow(client, app, name, processor);
+    await waitsIn(client, id, 'paid');
+    await client.runs.cancel(id);
+    return id;
+  };
+  await waitsIn(client, await cancelled('undoing, before a retry', 'undoFlaky'), 'flaky');
+  await cancelled('undoing, in a step', 'undoSlow');
+  await submitFlow(client, app, 'in a step', 'work');
+  await until('both slow steps have begun', () => slowSteps.length === 2);
+  await servers.stop('SIGKILL');
+  for (const end of slowSteps) end();
   await worker.stop();
 }
 
@@ -260,40 +321,65 @@ async function killAtWork({ servers, client, startWorker }: Life): Promise<void>
   await worker.stop();
 }
 
-async function record(target: string, name: string, size: number): Promise<void> {
-  const temporary = mkdtempSync(join(tmpdir(), 'taskd-release-'));
-  const folders = Array.from({ length: size }, (_, i) => join(temporary, String(i + 1)));
-  try {
-    await live(folders, times.dayBeforeMs, async (life) => {
-      await writeBulk(life);
-      await writeApp(life, 'early');
-      await writeWaits(life, waitingApps[0]);
-    });
-    await live(folders, times.killedMs - 600_000, (life) => awaitTrim(life, folders), eagerCleaner());
-    await live(folders, times.killedMs, async (life) => {
-      await writeWaits(life, waitingApps[1]);
-      await writeApp(life, 'late');
-      await killAtWork(life);
-    });
-    for (const [i, folder] of folders.entries()) {
-      const packed = join(target, `${name}-${i + 1}.bin`);
-      packFolder(folder, packed);
-      rmSync(folder, { recursive: true });
-      unpackFolder(packed, folder);
-    }
-    await live(folders, times.reopenedMs, async ({ client }) => {
-      const answers = { leased: await askLeased(client), stored: await askStored(client) };
-      writeFileSync(join(target, `${name}.json`), JSON.stringify(answers));
-    });
-  } finally {
-    rmSync(temporary, { recursive: true, force: true });
+/** Has the release write `folders`. The names of the resulting files begin with `prefix`. */
+async function record(folders: string[], prefix: string): Promise<void> {
+  await live(folders, times.dayBeforeMs, async (life) => {
+    await writeBulk(life);
+    await writeApp(life, 'early');
+    await writeWaits(life, waitingApps[0]);
+  });
+  await live(folders, times.killedMs - 600_000, (life) => awaitTrim(life, folders), eagerCleaner());
+  await live(folders, times.killedMs, async (life) => {
+    await writeWaits(life, waitingApps[1]);
+    await writeApp(life, 'late');
+    await killAtWork(life);
+  });
+  for (const [i, folder] of folders.entries()) {
+    const packed = `${prefix}-${i + 1}.bin`;
+    packFolder(folder, packed);
+    rmSync(folder, { recursive: true });
+    unpackFolder(packed, folder);
   }
+  await live(folders, times.reopenedMs, async ({ client }) => {
+    const answers = { leased: await askLeased(client), stored: await askStored(client) };
+    writeFileSync(`${prefix}.json`, JSON.stringify(answers));
+  });
+}
+
+async function recordFlows(folders: string[], prefix: string): Promise<void> {
+  const [early, late] = flowApps;
+  await live(folders, times.dayBeforeMs, async (life) => {
+    // Both shards need records that the cleaner can drop.
+    await writeApp(life, 'early');
+    await writeApp(life, 'late');
+    await writeSuspendedFlows(life, early);
+  });
+  await live(folders, times.killedMs - 900_000, (life) => killInFlows(life, early));
+  await live(folders, times.killedMs - 600_000, (life) => awaitTrim(life, folders), eagerCleaner());
+  await live(folders, times.killedMs, async (life) => {
+    await writeSuspendedFlows(life, late);
+    await killInFlows(life, late);
+  });
+  for (const [i, folder] of folders.entries()) packFolder(folder, `${prefix}-${i + 1}.bin`);
 }
 
 const { version } = JSON.parse(readFileSync(join(release, 'package.json'), 'utf8'));
 const target = join(releasesFolder, version);
 mkdirSync(target, { recursive: true });
 for (const { name, size } of clusters) {
-  await record(target, name, size);
-  process.stdout.write(`wrote ${join(target, name)}*\n`);
+  for (const [set, write] of [
+    [name, record],
+    [`flows-${name}`, recordFlows],
+  ] as const) {
+    const prefix = join(target, set);
+    if (existsSync(`${prefix}-1.bin`)) continue;
+    const temporary = mkdtempSync(join(tmpdir(), 'taskd-release-'));
+    const folders = Array.from({ length: size }, (_, i) => join(temporary, String(i + 1)));
+    try {
+      await write(folders, prefix);
+    } finally {
+      rmSync(temporary, { recursive: true, force: true });
+    }
+    process.stdout.write(`wrote ${prefix}*\n`);
+  }
 }

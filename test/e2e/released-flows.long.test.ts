@@ -1,0 +1,124 @@
+/** Flows that a release left halfway, by `kill -9`, end rightly with this tree, and repeat no stored step. */
+import { mkdtempSync, readdirSync, rmSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { root } from '../../scripts/programs.js';
+import { silentLogger } from '../../src/base/logger.js';
+import { TaskdClient } from '../../src/client/client.js';
+import { Worker } from '../../src/worker/worker.js';
+import { unpackFolder } from '../support/packed-folder.js';
+import { type Flow, flowApps, flows, flowsDueMs } from '../support/released-flows.js';
+import { clusters, releasesFolder, startServers } from '../support/released-folders.js';
+import t, { type Test } from '../support/tap.js';
+
+/** For each run: its value or else its state, and the steps that this tree executes. Those return 'new'. */
+const ends: Record<string, [end: unknown, steps: string[]]> = {
+  sleeping: [['old', 'old', 'new'], ['last']],
+  waiting: [['old', 'dan', 'new'], ['last']],
+  'timing out': ['no vote', []],
+  'after a race': ['ann', []],
+  'with an inbox': [['ann'], []],
+  calling: [['old', 'old', 'new'], []],
+  retrying: [['old', 'new'], ['flaky']],
+  'retrying in vain': [['old', 'StepFailed'], ['flaky']],
+  'after a failure': [['the bank is closed', 'new'], ['apologize']],
+  'in a step': [['old', 'new'], ['slow']],
+  'not yet cancelled': ['CANCELLED', ['refund', 'flaky', 'apologize']],
+  'undoing, before a retry': ['CANCELLED', ['flaky', 'apologize']],
+  'undoing, in a step': ['CANCELLED', ['slow', 'apologize']],
+};
+
+/** Some of the flows, with patches and further waits. */
+const changedFlows: Record<string, Flow> = {
+  sleep: async (_args, { step, sleep, patched }) => {
+    const patches = [await patched('at the start')];
+    await step('first', () => 'new');
+    patches.push(await patched('between the steps'));
+    await step('second', () => 'new');
+    patches.push(await patched('before the sleep'));
+    await sleep('nap', 1);
+    return [...patches, await patched('after the sleep')];
+  },
+  wait: async (_args, { step, waitFor, patched }) => {
+    await step('first', () => 'new');
+    const vote = async (): Promise<unknown> => (await waitFor('vote'))?.value;
+    return [await patched('before the wait'), await vote(), await patched('after the wait'), await vote()];
+  },
+  vote: async (_args, { waitFor, sleep }) => {
+    const first = await waitFor('vote');
+    await sleep('nap', 1);
+    return [first, await waitFor('vote'), await waitFor('vote')].map((signal) => signal?.value);
+  },
+};
+
+/** Starts servers on a copy of the folders, at a time when all their timers are due. They stop with the test. */
+async function reopen(t: Test, prefix: string, size: number) {
+  const temporary = mkdtempSync(join(tmpdir(), 'taskd-released-'));
+  const folders = Array.from({ length: size }, (_, i) => join(temporary, String(i + 1)));
+  for (const [i, folder] of folders.entries()) unpackFolder(`${prefix}-${i + 1}.bin`, folder);
+  const servers = await startServers(root, folders, flowsDueMs + 300_000);
+  const common = { servers: servers.addresses, logger: silentLogger };
+  const client = new TaskdClient(common);
+  const workers: Worker[] = [];
+  t.teardown(async () => {
+    await Promise.all([client.close(), ...workers.map((worker) => worker.stop())]);
+    await servers.stop('SIGKILL');
+    rmSync(temporary, { recursive: true, force: true });
+  });
+  const { runs } = client;
+  const idOf = async (app: string, name: string): Promise<string> => (await runs.withKey(app, name))!.id;
+  const endOf = async (app: string, name: string): Promise<unknown> => {
+    const { state, value } = await runs.result(await idOf(app, name));
+    return value ?? state;
+  };
+  const startWorker = (app: string, processors: Record<string, Flow>): Promise<void> => {
+    workers.push(new Worker({ ...common, app, processors }));
+    return workers.at(-1)!.start();
+  };
+  return { runs, idOf, endOf, startWorker };
+}
+
+// 0.1.0 has no steps.
+for (const release of readdirSync(releasesFolder).filter((name) => name !== '0.1.0')) {
+  for (const { name, size } of clusters) {
+    const prefix = join(releasesFolder, release, `flows-${name}`);
+
+    await t.test(`the flows of ${release} end: ${name}`, async (t) => {
+      const { runs, idOf, endOf, startWorker } = await reopen(t, prefix, size);
+      for (const app of flowApps) {
+        const executed: Record<string, string[]> = {};
+        const work = (run: string, step: string): string => {
+          (executed[run] ??= []).push(step);
+          if (run === 'retrying in vain') throw new Error('the bank is still closed');
+          return 'new';
+        };
+        await startWorker(app, flows(work));
+        await runs.signal(await idOf(app, 'waiting'), 'vote', 'dan');
+        await runs.cancel(await idOf(app, 'not yet cancelled'));
+        for (const [run, expected] of Object.entries(ends))
+          t.strictSame([await endOf(app, run), executed[run] ?? []], expected, `${app}: ${run}`);
+        t.strictSame(executed['child'], ['last'], `${app}: the child`);
+      }
+    });
+
+    await t.test(`changed code goes on with the flows of ${release}: ${name}`, async (t) => {
+      const { runs, idOf, endOf, startWorker } = await reopen(t, prefix, size);
+      for (const app of flowApps) {
+        await startWorker(app, changedFlows);
+        await runs.signal(await idOf(app, 'waiting'), 'vote', 'dan');
+        await runs.signal(await idOf(app, 'waiting'), 'vote', 'eve');
+        await runs.submit(app, { processor: 'sleep', idempotencyKey: 'new' });
+        const expect = async (run: string, end: unknown, what: string) =>
+          t.strictSame(await endOf(app, run), end, `${app}: ${what}`);
+        await expect('sleeping', [false, false, false, true], 'a patch applies only after the sleep');
+        await expect('new', [true, true, true, true], 'all patches apply to a new run');
+        await expect(
+          'waiting',
+          [false, 'dan', true, 'eve'],
+          'an old wait takes the first signal, and a new one the next',
+        );
+        await expect('with an inbox', ['ann', 'bob', 'cy'], 'further waits take the signals of the old inbox');
+      }
+    });
+  }
+}
