@@ -2,7 +2,7 @@ import type { MutantList } from './mutant.js';
 
 const core = 'roles/scheduler/core';
 
-/** The rules that keep runs from starting in a pause, and start them after it. */
+/** The rules that keep runs from starting in a pause or above a new limit, and start them afterwards. */
 export const pauseMutants: MutantList = {
   subject: 'pauses',
   simulation: 'timing',
@@ -14,6 +14,18 @@ export const pauseMutants: MutantList = {
         [`${core}/owner.js`, 'this.recalls.recall(control);', ''],
         ['client/jobs/controls.js', 'answer.unconfirmed.length === 0', 'true'],
       ],
+    },
+    {
+      name: 'running attempts begin no step in a pause',
+      edits: [[`${core}/owner.js`, 'held.push(token);', ';']],
+    },
+    {
+      name: "an app's new limit takes back prefetched runs",
+      edits: [[`${core}/app-machine.js`, 'app.limitedAt = offset;', '']],
+    },
+    {
+      name: "a job's new limit takes back prefetched runs",
+      edits: [[`${core}/jobs/job-changes.js`, '!isStricterJob(job, before)', 'true']],
     },
     {
       name: 'extra shards copy the pause',

@@ -115,6 +115,8 @@ interface OpenSession {
   pingDueMs: number;
   /** True if the worker serves several shards and has no free slot. See `SessionPingRequest.is_full`. */
   isFull: boolean;
+  /** See `SessionPingRequest.has_held`. */
+  hasHeld: boolean;
   /** When to ask whether another scheduler owns the app; undefined if all pings are answered. */
   ownerCheckDueMs: number | undefined;
   readonly signals: LoopSignals;
@@ -353,6 +355,7 @@ export class OwnerSession {
       pushesTaken: 0,
       pingDueMs: now,
       isFull: false,
+      hasHeld: false,
       ownerCheckDueMs: undefined,
       signals,
       logTarget: undefined,
@@ -395,6 +398,7 @@ export class OwnerSession {
       incarnation,
       running: [...lists.running],
       unreported: [...lists.unreported],
+      holdsSteps: true,
       ...(adopter === undefined ? {} : { unstarted: this.#events.unstarted() }),
       acknowledgedOffset: lists.acknowledgedOffset ?? null,
     });
@@ -431,7 +435,15 @@ export class OwnerSession {
       const watched = { key: message.sessionKey, incarnation, processors: [...processors], tags: [...tags] };
       this.#watch = { signals, end: this.#link.watch(location, watched, signals.memory) };
     }
+    if (message.held.length > 0) void this.#hold(session, message.held);
     this.#events.claimed(this.#core.claimed(message.epoch, message.kept), message.takesArtifacts);
+  }
+
+  /** Keeps these attempts from beginning further steps, and then tells the owner. Doesn't wait for running steps. */
+  async #hold(session: OpenSession, tokens: readonly number[]): Promise<void> {
+    await Promise.all(tokens.map((token) => this.#core.lease(token)?.holdSteps()));
+    session.hasHeld = true;
+    if (this.#session === session) this.#ping(session, this.#runtime.clock.monotonicMs());
   }
 
   /**
@@ -494,7 +506,7 @@ export class OwnerSession {
     session.pingDueMs = now + pingMs;
     session.ownerCheckDueMs ??= now + answerLateMs;
     const { location, isFull } = session;
-    const ping = { shard: location.shard, sentMonotonicMs: now, isFull };
+    const ping = { shard: location.shard, sentMonotonicMs: now, isFull, ...(session.hasHeld && { hasHeld: true }) };
     session.connection.call(sessionPing, this.isDeadlocked ? { ...ping, isDeadlocked: true } : ping).then(
       ({ message }) => {
         if (this.#session !== session) return;

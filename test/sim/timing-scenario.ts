@@ -19,6 +19,7 @@ import { Deadlines } from './timing/deadline.js';
 import { Debouncing } from './timing/debounce.js';
 import type { Feature, Stage } from './timing/feature.js';
 import { Lingering } from './timing/linger.js';
+import { Limiting } from './timing/limits.js';
 import { Pausing } from './timing/pause.js';
 import type { ScenarioOptions, WorldResult } from './world-result.js';
 
@@ -28,6 +29,7 @@ const featureTypes: readonly (new (stage: Stage) => Feature)[] = [
   Deadlines,
   Lingering,
   Pausing,
+  Limiting,
 ];
 
 /** Faults begin within `calmMs`, and last for `faultsMs`. After that, all features must be done within `settleMs`. */

@@ -5,7 +5,7 @@ import type { ProcessorContext } from '../../../src/worker/worker.js';
 import { expectPassing } from '../expect-passing.js';
 import type { Feature, Stage } from './feature.js';
 
-const fates = ['is retried', 'sleeps', 'has one attempt'] as const;
+const fates = ['is retried', 'sleeps', 'polls', 'has one attempt'] as const;
 
 interface Task {
   readonly workMs: number;
@@ -13,8 +13,8 @@ interface Task {
 }
 
 /**
- * Pauses and resumes an app or its processor while runs arrive. Checks that no processor is called between the answer to
- * a pause and the next call of resume, and that every run has ended after the last resume.
+ * Pauses and resumes an app or its processor while runs arrive. Checks that no processor is called and no step begins
+ * between the answer to a pause and the next call of resume, and that every run has ended after the last resume.
  */
 export class Pausing implements Feature {
   readonly app = 'pause';
@@ -23,6 +23,10 @@ export class Pausing implements Feature {
   /** The acknowledged runs that are not known to have ended. */
   readonly #open = new Set<string>();
   #isPaused = false;
+  /** False if the answer to the pause had a warning. */
+  #holdsSteps = false;
+  /** The runs that began a step in a pause. That is allowed only on a worker that had lost the lease. */
+  readonly #stepped = new Set<string>();
 
   constructor(stage: Stage) {
     this.#stage = stage;
@@ -38,7 +42,9 @@ export class Pausing implements Feature {
       for (await this.#resume(client, runtime); !this.#stage.isClosing; await this.#resume(client, runtime)) {
         await elapse(clock, 200 + random.unit() * 1_500);
         const options = random.below(2) === 0 ? {} : { processor: 'task' };
-        if ((await client.apps.pause(this.app, options).catch(expectPassing)) === undefined) continue;
+        const answer = await client.apps.pause(this.app, options).catch(expectPassing);
+        if (answer === undefined) continue;
+        this.#holdsSteps = answer.warning === undefined;
         this.#isPaused = true;
         this.counts.pauses++;
         this.#stage.promised(true);
@@ -67,12 +73,19 @@ export class Pausing implements Feature {
     if (this.#isPaused) this.#stage.world.fail(new Error(`run ${context.runId} (${fate}) has started in a pause`));
     await elapse(clock, workMs);
     if (fate === 'sleeps') await context.sleep('nap', 500);
+    for (let i = 0; fate === 'polls' && i < 2; i++) {
+      await context.step(`poll ${i}`, () => {
+        if (this.#isPaused && this.#holdsSteps) this.#stepped.add(context.runId);
+      });
+      await context.sleep(`gap ${i}`, 200);
+    }
     if (fate === 'is retried' && context.attempt === 1) throw new Error('fails once');
   }
 
   async awaited(client: TaskdClient): Promise<string> {
     for (const id of this.#open) {
       const { state, lost, stops = 0, waitsFor } = await client.runs.get(id);
+      if (this.#stepped.has(id) && lost === 0) throw new Error(`run ${id} has begun a step in a pause`);
       // A run with one attempt dies with its worker.
       if (state === 'DEAD' && lost + stops === 0) throw new Error(`run ${id} is dead, but has lost no worker`);
       if (state !== 'SUCCEEDED' && state !== 'DEAD') return `run ${id}, which is ${state} (${waitsFor})`;

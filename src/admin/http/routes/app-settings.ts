@@ -21,7 +21,7 @@ const pauseScope = namedObject('PauseScope', {
 
 const pauseResult = namedObject('PauseResult', {
   paused,
-  warning: z.string().optional().describe('A name looks mistyped: no worker, job or run has it'),
+  warning: z.string().optional().describe('A name looks mistyped, or a worker may still begin a step'),
 });
 
 const calendar = namedObject('JobCalendar', {

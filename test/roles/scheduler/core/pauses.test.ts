@@ -62,3 +62,64 @@ t.test('a checkpoint has the pauses, and the times of the resumes', (t) => {
   t.equal(core.views.app(appId)!.pauses!.openSinceMs('q'), shard.wallMs);
   t.end();
 });
+
+const limits = (concurrency: number) => ({
+  type: taskd.RecordType.APP_LIMITS,
+  value: taskd.AppLimits.encode({ appId, concurrency }).finish(),
+});
+
+t.test('leases that a limit has overtaken on their way to the log are granted again within it', (t) => {
+  const shard = new Harness();
+  shard.acquire();
+  const session = shard.worker();
+  shard.append([encode.submit({}), encode.submit({})], BatchClass.CLIENT);
+  const leases = shard.core.decide(shard.wallMs, shard.nowMs);
+  t.equal(leases.length, 2);
+  shard.append([limits(1)], BatchClass.CLIENT);
+  shard.append(leases, BatchClass.OWNER);
+  shard.pass(100, [session]);
+  t.equal(shard.take('dispatch').length, 1);
+  t.end();
+});
+
+t.test('only a stricter limit recalls, and the next owner completes the recall', (t) => {
+  const shard = new Harness();
+  shard.acquire();
+  shard.client(limits(2));
+  shard.worker();
+  for (let i = 0; i < 2; i++) shard.client(encode.submit({}));
+  const [running] = shard.take('dispatch');
+  for (const concurrency of [2, 3]) shard.client(limits(concurrency));
+  t.same(shard.take('recall'), []);
+  shard.client(limits(1));
+  t.equal(shard.take('recall').length, 1);
+  const control = { appId, limits: true };
+  const { core } = new Harness();
+  core.checkpoints.load(Buffer.concat(shard.core.checkpoints.save()), shard.nowMs);
+  t.same(core.views.unconfirmed(control).mayStart, ['w']);
+  shard.acquire();
+  shard.worker('w', {}, [running!.token]);
+  t.same(shard.take('claimed').at(-1)!.held, [running!.token]);
+  t.same(shard.take('dispatch'), []);
+  t.same(shard.core.views.unconfirmed(control).mayStart, []);
+  t.end();
+});
+
+t.test('a pause waits until the worker has held the steps of its attempts', (t) => {
+  const shard = new Harness();
+  shard.acquire();
+  const info = { takesSteps: true };
+  shard.worker('w', info);
+  shard.client(encode.submit({}));
+  const running = [shard.dispatch().token];
+  shard.client(encode.pauseApp({}));
+  const session = shard.worker('w', info, running);
+  t.same(shard.core.views.unconfirmed({ appId }).mayStep, [], 'an older worker never confirms that');
+  const claim = { incarnation: 1, running, unreported: [], acknowledgedOffset: undefined, holdsSteps: true };
+  shard.core.claim(session, claim, shard.nowMs);
+  shard.pass(1_000, [session]);
+  t.same(shard.core.views.unconfirmed({ appId }), { mayStart: [], mayStep: ['w'] });
+  shard.core.held(session);
+  t.same(shard.core.views.unconfirmed({ appId }).mayStep, []);
+  t.end();
+});
