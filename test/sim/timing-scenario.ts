@@ -18,8 +18,8 @@ import { layoutOf, serve } from './steps-scenario.js';
 import { Deadlines } from './timing/deadline.js';
 import { Debouncing } from './timing/debounce.js';
 import type { Feature, Stage } from './timing/feature.js';
-import { Lingering } from './timing/linger.js';
 import { Limiting } from './timing/limits.js';
+import { Lingering } from './timing/linger.js';
 import { Pausing } from './timing/pause.js';
 import type { ScenarioOptions, WorldResult } from './world-result.js';
 

@@ -158,8 +158,8 @@ export class Apps<T extends TaskMap<T> = AnyTasks> {
   }
 
   /**
-   * Replaces the limits for all runs of the app. `{}` removes them. Attempts that have started continue. If the limits
-   * are stricter and have a `concurrency`, those with steps suspend before their next step, and continue within it.
+   * Replaces the limits for all runs of the app. `{}` removes them. Attempts that have started continue. If they exceed
+   * the new `concurrency`, those with steps suspend before their next step, and continue within it.
    *
    * Resolves once the limits hold at every worker, also for prefetched runs. Waits and rejects as `pause` does.
    */

@@ -2,6 +2,7 @@ import { ErrorCode } from '../../../base/errors.js';
 import { taskd } from '../../../net/wire/generated/messages.js';
 import type { NewRecord } from '../../../storage/batch/record.js';
 import type { Decisions } from './decisions.js';
+import type { Allowance } from './dispatch/control.js';
 import { JobSpread } from './dispatch/external-ids.js';
 import type { App, ReadyQueue } from './dispatch/ready-queue.js';
 import type { Session } from './dispatch/session.js';
@@ -15,9 +16,6 @@ import { Splitter } from './runs/splitter.js';
 import type { ShardState } from './shard-state.js';
 
 const { RecordType, RunState } = taskd;
-
-/** How many leases the app may get now, given its leases in other shards. See split/shared-limits.ts. */
-export type Allowance = (appId: number) => number;
 
 /** Applies while the broker's disk is low. The owner then creates no runs, and grants at most `leases` leases. */
 export interface DiskLimit {

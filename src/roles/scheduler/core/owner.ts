@@ -22,7 +22,7 @@ import { BatchClass } from '../../../storage/batch/header.js';
 import type { StoredRecord } from '../../../storage/batch/record.js';
 import { Decisions } from './decisions.js';
 import { Avoidance } from './dispatch/avoidance.js';
-import type { Control } from './dispatch/control.js';
+import type { Allowance, Control } from './dispatch/control.js';
 import { LeaseEnds } from './dispatch/lease-ends.js';
 import { cutOffMs, killGraceMs } from './dispatch/lease-times.js';
 import { PendingReports } from './dispatch/pending-reports.js';
@@ -84,13 +84,13 @@ export class Owner implements Observer {
   /** If the record that is being replayed has ended a lease, this is the session that held the lease. */
   #lastHolder: Session | undefined;
 
-  constructor(state: ShardState, effects: EffectQueue, pickers: PickerSource) {
+  constructor(state: ShardState, effects: EffectQueue, pickers: PickerSource, allowance: Allowance) {
     this.#state = state;
     this.#effects = effects;
     this.decisions = new Decisions(state);
     this.sessions = new SessionTable(state, (session) => this.#ends.forgetSession(session));
     this.starts = new Starts(state, this.sessions, this.decisions, effects);
-    this.recalls = new Recalls(state, this.sessions, this.starts, this.decisions, effects);
+    this.recalls = new Recalls(state, this.sessions, this.starts, this.decisions, effects, allowance);
     this.router = new Router(state, this.sessions, pickers);
     this.avoidance = new Avoidance(state, this.sessions, this.router, effects);
     this.heartbeats = new WorkerHeartbeats(state, this.sessions);

@@ -6,10 +6,11 @@ import type { CommittedBatch } from '../../../storage/state-machine/task-log.js'
 import { isAudited } from './audit/audit-recorder.js';
 import type { AuditTrail } from './audit/audit-trail.js';
 import { Checkpoints } from './checkpoints/checkpoints.js';
-import type { Allowance, DiskLimit } from './decider.js';
+import type { DiskLimit } from './decider.js';
 import { Decider } from './decider.js';
 import { isFailedTry } from './dispatch/avoidance.js';
 import type { BlockedWorker } from './dispatch/blocked-workers.js';
+import type { Allowance } from './dispatch/control.js';
 import type { PickerSource } from './dispatch/router.js';
 import type { Claim, Report, SessionInfo } from './dispatch/session.js';
 import type { StallReport } from './dispatch/stall.js';
@@ -114,12 +115,12 @@ export class ShardCore {
     const { endedRunsMax = endedRunsMaxDefault, argumentsBytesMax = argumentsBytesDefault } = options;
     const deadMax = options.deadLettersMax ?? deadLettersMax;
     this.#state = new ShardState(wallMs, endedRunsMax, deadMax, argumentsBytesMax);
-    this.#owner = new Owner(this.#state, this.#effects, options.pickers ?? (() => undefined));
+    const { allowance = () => Number.POSITIVE_INFINITY } = options;
+    this.#owner = new Owner(this.#state, this.#effects, options.pickers ?? (() => undefined), allowance);
     this.#state.observer = this.#owner;
     this.#replayer = new Replayer(this.#state);
     const planner = new JobPlanner(options.planner, this.#state);
     const dependencies = new Dependencies(options.directory ?? { nameOf: () => '', find: () => undefined });
-    const { allowance = () => Number.POSITIVE_INFINITY } = options;
     const jobs = new JobDecider(this.#state, this.#owner, planner, dependencies);
     const { waiting } = this.#replayer.runs;
     this.#jobs = jobs;

@@ -7,6 +7,9 @@ export interface Control {
   readonly job?: string;
 }
 
+/** How many leases the app may get now, given its leases in other shards. See split/shared-limits.ts. */
+export type Allowance = (appId: number) => number;
+
 type Limits = Pick<taskd.AppLimits.$Properties, 'concurrency' | 'rate'>;
 
 /** True if `after` can forbid a lease that `before` has allowed. */

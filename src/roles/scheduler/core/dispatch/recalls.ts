@@ -13,12 +13,13 @@
  * still report that on the session: see stall.ts.
  */
 
+import { taskd } from '../../../../net/wire/generated/messages.js';
 import type { Decisions } from '../decisions.js';
 import type { EffectQueue } from '../effects.js';
 import type { RunList } from '../runs/run-list.js';
 import { Mark } from '../runs/run-table.js';
 import type { ShardState } from '../shard-state.js';
-import type { Control } from './control.js';
+import type { Allowance, Control } from './control.js';
 import type { Session } from './session.js';
 import type { SessionTable } from './session-table.js';
 import type { Starts } from './starts.js';
@@ -35,10 +36,19 @@ export class Recalls {
   readonly #starts: Starts;
   readonly #decisions: Decisions;
   readonly #effects: EffectQueue;
+  readonly #allowance: Allowance;
   /** The runs on which a decision was on its way to the log when a control of theirs was replayed. */
   readonly #overtaken = new Set<number>();
 
-  constructor(state: ShardState, sessions: SessionTable, starts: Starts, decisions: Decisions, effects: EffectQueue) {
+  constructor(
+    state: ShardState,
+    sessions: SessionTable,
+    starts: Starts,
+    decisions: Decisions,
+    effects: EffectQueue,
+    allowance: Allowance,
+  ) {
+    this.#allowance = allowance;
     this.#state = state;
     this.#sessions = sessions;
     this.#starts = starts;
@@ -81,7 +91,11 @@ export class Recalls {
   /** True if a running attempt must hold its steps. Rates and the limits of jobs don't delay a suspended run. */
   mustHold(row: number): boolean {
     const { app, isPaused } = this.#state.queues.of(row);
-    return isPaused || (this.#state.runs.lease.get(row) < app.limitedAt && app.limits!.concurrency > 0);
+    if (isPaused) return true;
+    if (this.#state.runs.lease.get(row) >= app.limitedAt || app.limits!.concurrency === 0) return false;
+    const leases = app.counts[taskd.RunState.RUNNING]! + app.counts[taskd.RunState.CANCELLING]!;
+    // If other shards have runs of the app too, this one can't be sure that all of them fit into the limit.
+    return leases > app.limits!.concurrency || Number.isFinite(this.#allowance(app.id));
   }
 
   unconfirmed(control: Control): Unconfirmed {
