@@ -61,9 +61,15 @@ class Taskd:
         self._process.wait()
 
     def get(self, path: str) -> Any:
+        return self._send(Request("GET", path))
+
+    def post(self, path: str) -> Any:
+        return self._send(Request("POST", path, {}))
+
+    def _send(self, request: Request) -> Any:
         http = Http(Server(self.url))
         with http.transport:
-            return http.send(Request("GET", path), 30)
+            return http.send(request, 30)
 
 
 @pytest.fixture(scope="session")

@@ -4,7 +4,7 @@ from datetime import datetime, timezone
 from typing import Any
 
 import pytest
-from conftest import until
+from conftest import Taskd, until
 
 import taskd
 
@@ -123,3 +123,44 @@ def test_compensation_after_a_cancel(client: taskd.Client, worker: taskd.Worker,
             client.result(run_id, timeout=60)
     # A cancel during the undoing is raised in the place of the call.
     assert done == ["hotel", "flight", "refund", "release"] + ["mail"] * (during != "undo")
+
+
+def test_a_resumption_repeats_no_lines(server: Taskd, client: taskd.Client, worker: taskd.Worker, app: str) -> None:
+    @worker.processor
+    def poll(ctx: taskd.Context) -> None:
+        for turn in range(3):
+            ctx.log.info("turn %d", turn)
+            ctx.step(f"ask {turn}", lambda _: ctx.log.info("not yet"))
+            ctx.progress(turn / 4)
+            ctx.sleep(f"rest {turn}", 0.05)
+        ctx.log.info("done")
+
+    with worker:
+        run_id = client.submit(app, "poll")
+        client.result(run_id)
+    until(lambda: any(each["text"] == "done" for each in server.get(f"/runs/{run_id}/logs")["lines"]))
+    lines = server.get(f"/runs/{run_id}/logs")["lines"]
+    texts = [each["text"] for each in lines if each["progress"] is None]
+    assert texts == ["turn 0", "not yet", "turn 1", "not yet", "turn 2", "not yet", "done"]
+    assert [each["progress"] for each in lines if each["progress"] is not None] == [0, 0.25, 0.5]
+
+
+def test_no_step_begins_in_a_pause(server: Taskd, client: taskd.Client, worker: taskd.Worker, app: str) -> None:
+    done: list[str] = []
+
+    def pause(_: str) -> None:
+        server.post(f"/apps/{app}/pause")
+        done.append("first")
+
+    @worker.processor
+    def flow(ctx: taskd.Context) -> None:
+        ctx.step("first", pause)
+        ctx.step("second", lambda _: done.append("second"))
+
+    with worker:
+        run_id = client.submit(app, "flow", attempts_max=1)
+        until(lambda: done and client.get(run_id).state != "RUNNING")
+        assert done == ["first"]
+        server.post(f"/apps/{app}/resume")
+        client.result(run_id)
+    assert done == ["first", "second"]

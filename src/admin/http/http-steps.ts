@@ -3,12 +3,22 @@ import { shown } from '../../base/options.js';
 import { type ListedStep, stepList } from '../../client/jobs/step-list.js';
 import { taskd } from '../../net/wire/generated/messages.js';
 import type { JournalEntry, JournalLink, JournalStart, Refusal, Step } from '../../worker/steps/journal-link.js';
+import { patchName, waitName } from '../../worker/steps/step-keys.js';
 
 const { StepKind } = taskd;
 
 /** The step that marks the place of a cancel in a journal without open waits. */
 const cancelName = 'taskd.cancel';
 const cancelled = { kind: StepKind.STEP_KIND_FAILURE, isCancel: true, error: 'the run was cancelled' };
+
+export type NamedStep = Step & { readonly name: string };
+
+/** A step as an HTTP worker gets it. */
+export interface ToldStep extends ListedStep {
+  /** An earlier execution has got the step in this state. */
+  readonly isSeen: boolean;
+  readonly wait?: { readonly signal: string; readonly number: number };
+}
 
 /**
  * The steps of one execution by an HTTP worker. Does what the library does for other workers, as far as a server can:
@@ -17,6 +27,7 @@ const cancelled = { kind: StepKind.STEP_KIND_FAILURE, isCancel: true, error: 'th
 export class HttpSteps {
   readonly #link: JournalLink;
   readonly #start: JournalStart;
+  readonly #mustSuspend: () => void;
   /** The entries of each step. The steps are in the order of their last entries. */
   readonly #byName = new Map<string, taskd.StepEntry[]>();
   readonly #names = new Map<number, string>();
@@ -24,17 +35,25 @@ export class HttpSteps {
   readonly #used = new Set<string>();
   /** The steps that were waiting when the worker last heard of them. */
   readonly #awaited = new Set<string>();
+  /** The indexes of each step's first and last entry. */
+  readonly #places = new Map<string, { readonly first: number; readonly last: number }>();
+  /** The steps that have changed since the worker last heard of them. */
+  readonly #untold = new Set<string>();
+  /** The steps that the code has not come to, as far as the worker has said. */
+  readonly #ahead = new Set<string>();
   #length = 0;
   #lastBegun = '';
   #queue: Promise<unknown> = Promise.resolve();
 
-  constructor(link: JournalLink, start: JournalStart) {
+  /** `mustSuspend` is called for each answer with `StoreAnswer.isDraining`. */
+  constructor(link: JournalLink, start: JournalStart, mustSuspend: () => void) {
+    this.#mustSuspend = mustSuspend;
     this.#link = link;
     this.#start = start;
   }
 
   /** Reads the journal, and returns its steps. The first execution after a cancel ends the open waits. */
-  async load(): Promise<ListedStep[]> {
+  async load(): Promise<ToldStep[]> {
     await this.#readTo(this.#start.length);
     const names = (): string[] => [...this.#byName.keys()];
     if (this.#start.isCancelled && !names().some((name) => this.#get(name).step.state === 'cancelled')) {
@@ -44,20 +63,22 @@ export class HttpSteps {
         await this.#store({ ...cancelled, name: cancelName });
       }
     }
-    return names().map((name) => this.#tell(name));
+    for (const name of names()) if (name !== cancelName) this.#ahead.add(name);
+    return names().map((name) => this.tell(name));
   }
 
-  /** Stores a step, or opens a wait, unless an earlier execution has done so. Resolves with its current state. */
-  add(kind: ListedStep['step']['kind'], step: Step & { readonly name: string }): Promise<ListedStep> {
+  /** Stores a step, or opens a wait, unless an earlier execution has done so. `number`: as in `waitName`. */
+  add(kind: ListedStep['step']['kind'], step: NamedStep, number: number): Promise<void> {
     return this.#inTurn(async () => {
       const { name } = step;
-      if (this.#used.has(name)) {
+      if (this.#used.has(name) && kind !== 'waitFor') {
         throw invalid(`the name ${shown(name)} is used twice in this run: in a loop, put the item's id into the name`);
       }
-      const stored = this.#byName.has(name) ? this.#get(name).step : undefined;
+      const stored = this.find(name)?.step;
       if (stored !== undefined && stored.kind !== kind) {
         throw invalid(`the name ${shown(name)} is stored as a ${stored.kind}, not as a ${kind}: choose another name`);
       }
+      if (kind === 'waitFor') this.#checkWait(name, step.signalName || name, number);
       if (stored === undefined || (kind === 'step' && stored.state === 'waiting')) {
         await this.#store(step);
         const isRefused = this.#start.isCancelled && (kind === 'sleep' || kind === 'waitFor');
@@ -66,20 +87,55 @@ export class HttpSteps {
         }
       }
       this.#used.add(name);
-      return this.#tell(name);
+      this.#ahead.delete(name);
     });
   }
 
-  /** Resolves with the `known_entries` of a suspension. Rejects with INVALID if the run has nothing to wait for. */
-  known(): Promise<number> {
+  /**
+   * Resolves with the stored answer for a patch. If there is none, stores false if an earlier execution has come further
+   * than this one. `reached`: the stored steps that the code has come to without a request.
+   */
+  patched(patch: string, reached: readonly string[]): Promise<boolean> {
     return this.#inTurn(async () => {
-      if (this.#awaited.size === 0) {
-        throw invalid('no step of the run is waiting: open a sleep, a wait or a call first, or report the run');
+      const name = patchName(patch);
+      for (const each of [...reached, name]) this.#ahead.delete(each);
+      if (!this.#byName.has(name)) {
+        await this.#store({ kind: StepKind.STEP_KIND_RESULT, name, value: Buffer.from(`${this.#ahead.size === 0}`) });
       }
-      // A wait may have ended after the worker was told about it. The run must then be executed again at once.
-      const isBehind = [...this.#awaited].some((name) => this.#get(name).step.state !== 'waiting');
-      return isBehind ? this.#length - 1 : this.#length;
+      return Buffer.from(this.tell(name).outcome?.value ?? []).toString() === 'true';
     });
+  }
+
+  find(name: string): ToldStep | undefined {
+    if (!this.#byName.has(name)) return undefined;
+    const listed = { ...this.#get(name), isSeen: this.#places.get(name)!.last < (this.#start.seenEntries ?? 0) };
+    if (listed.step.kind !== 'waitFor') return listed;
+    const signal = this.#byName.get(name)![0]!.step!.signalName || name;
+    return { ...listed, wait: { signal, number: signal === name ? 1 : Number(/ #(\d+)$/.exec(name)?.[1] ?? 1) } };
+  }
+
+  /** Returns a step that is about to be sent to the worker. */
+  tell(name: string): ToldStep {
+    const told = this.find(name)!;
+    this.#untold.delete(name);
+    if (told.step.state === 'waiting') this.#awaited.add(name);
+    else this.#awaited.delete(name);
+    return told;
+  }
+
+  /** True if the code had come to this step before the run's latest suspension. */
+  wasReached(name: string): boolean {
+    return (this.#places.get(name)?.first ?? Number.POSITIVE_INFINITY) < (this.#start.seenEntries ?? 0);
+  }
+
+  /** Resolves after the earlier requests. True if the worker has heard of a step that is waiting. */
+  isAwaiting(): Promise<boolean> {
+    return this.#inTurn(async () => this.#awaited.size > 0);
+  }
+
+  /** The `known_entries` of a suspension. If the worker has missed an entry, the run is executed again at once. */
+  get known(): number {
+    return [...this.#untold].reduce((known, name) => Math.min(known, this.#places.get(name)!.last), this.#length);
   }
 
   /** For the report of a failure: the last step, if it has failed, so that a replay does it again. */
@@ -98,16 +154,22 @@ export class HttpSteps {
     return stepList(this.#byName.get(name)!, false)[0]!;
   }
 
-  #tell(name: string): ListedStep {
-    const listed = this.#get(name);
-    if (listed.step.state === 'waiting') this.#awaited.add(name);
-    else this.#awaited.delete(name);
-    return listed;
+  #checkWait(name: string, signal: string, number: number): void {
+    const stored = this.find(name);
+    if (stored !== undefined && stored.wait!.signal !== signal) {
+      throw invalid(`the name ${shown(name)} is stored as a wait for another signal: rename one of the two signals`);
+    }
+    if (stored !== undefined || number === 1) return;
+    const before = this.find(waitName(signal, number - 1));
+    const what = `wait ${number - 1} for the signal ${shown(signal)}`;
+    if (before?.wait?.signal !== signal) throw invalid(`${what} has not begun: number the waits of a name from 1`);
+    if (before.step.state === 'waiting') throw invalid(`${what} is still open: begin the next one after it has ended`);
   }
 
   async #store(step: Step): Promise<void> {
     for (;;) {
-      const { ids, length, refusal } = await this.#link.store([step]);
+      const { ids, length, refusal, isDraining } = await this.#link.store([step]);
+      if (isDraining) this.#mustSuspend();
       if (refusal !== undefined) throw refused(refusal);
       if (ids.length === 0) continue;
       if (length === this.#length + 1 && step.child == null) this.#note({ id: ids[0]!, step });
@@ -124,10 +186,12 @@ export class HttpSteps {
   }
 
   #note({ id, step, childRun = '' }: JournalEntry): void {
-    this.#length++;
+    const last = this.#length++;
     const name = step.closes == null ? step.name! : this.#names.get(step.closes)!;
     if (step.closes == null) this.#names.set(id, name);
     if (!this.#byName.has(name)) this.#lastBegun = name;
+    this.#places.set(name, { first: this.#places.get(name)?.first ?? last, last });
+    this.#untold.add(name);
     const entries = this.#byName.get(name) ?? [];
     entries.push(taskd.StepEntry.create({ id, step: taskd.Step.create(step), childRun }));
     this.#byName.delete(name);

@@ -1,5 +1,4 @@
 import { ErrorCode, invalid, TaskdError } from '../../base/errors.js';
-import type { ListedStep } from '../../client/jobs/step-list.js';
 import { taskd } from '../../net/wire/generated/messages.js';
 import { type Attempt, AttemptContext } from '../../worker/attempts/attempt.js';
 import { handBackReport, type Report, ReportedFailure } from '../../worker/attempts/report.js';
@@ -7,9 +6,12 @@ import { errorTextMax } from '../../worker/attempts/run-error.js';
 import { LeasePhase } from '../../worker/lease-core.js';
 import type { BytesProcessor, RunContext } from '../../worker/processors/processor.js';
 import type { WorkerDriver } from '../../worker/worker-driver.js';
-import { HttpSteps } from './http-steps.js';
+import { HttpExecution } from './http-execution.js';
+import type { ToldStep } from './http-steps.js';
 
 const storeMsMax = 20_000;
+/** Limits a poll while a run is being dismissed, because only the next poll shows that the worker has given it up. */
+const dismissalPollMs = 500;
 /**
  * An HTTP worker identifies an attempt only by its lease token, but two shards of a split app can issue the same token.
  * To keep tokens unique, each extra shard's tokens are shifted into a separate range of this size.
@@ -23,15 +25,22 @@ export interface HttpRun {
   readonly arguments: Uint8Array;
   readonly context: RunContext;
   /** For a worker that uses steps: the steps of earlier executions. Undefined until they are loaded. */
-  stored?: readonly ListedStep[];
+  stored?: readonly ToldStep[];
 }
 
 interface HeldRun extends HttpRun {
   /** True once a poll has returned the run to the worker. */
   isGiven: boolean;
-  steps?: HttpSteps;
+  execution?: HttpExecution;
   resolve(result: Uint8Array): void;
   reject(error: unknown): void;
+}
+
+export interface StepUse {
+  /** True if the worker uses steps. Otherwise it gets no run that has stored any. */
+  readonly steps?: boolean;
+  /** True if the worker asks before it begins a step. */
+  readonly announcesSteps?: boolean;
 }
 
 export interface HttpFailure {
@@ -65,15 +74,21 @@ export class HttpWorker {
   /** The runs that have started and have not been reported or lost, by lease token. */
   readonly #runs = new Map<number, HeldRun>();
   readonly #usesSteps: boolean;
+  readonly #announcesSteps: boolean;
   #poll: { end(): void } | undefined;
   #lostWhy: string | undefined;
   #stopsInOrder = false;
   #isDraining = false;
 
   /** `create` builds the driver, which must use this worker's `processorOf`, `mayStart` and `sessionEnded`. */
-  constructor(id: string, create: (worker: HttpWorker) => WorkerDriver, usesSteps = false) {
+  constructor(
+    id: string,
+    create: (worker: HttpWorker) => WorkerDriver,
+    { steps = false, announcesSteps = false }: StepUse = {},
+  ) {
     this.id = id;
-    this.#usesSteps = usesSteps;
+    this.#usesSteps = steps;
+    this.#announcesSteps = announcesSteps;
     this.#driver = create(this);
   }
 
@@ -112,7 +127,8 @@ export class HttpWorker {
     const poll = { end: (): void => {} };
     this.#poll = poll;
     await new Promise<void>((resolve) => {
-      const timer = setTimeout(resolve, waitMs);
+      const isDismissing = [...this.#runs.values()].some(({ execution }) => execution?.isDismissed);
+      const timer = setTimeout(resolve, isDismissing ? Math.min(waitMs, dismissalPollMs) : waitMs);
       poll.end = () => {
         clearTimeout(timer);
         resolve();
@@ -131,7 +147,10 @@ export class HttpWorker {
         this.#lose(run.leaseToken, run, 'it is too late to start the run');
     }
     const runs = this.#deliverable();
-    for (const run of runs) run.isGiven = true;
+    for (const run of runs) {
+      run.isGiven = true;
+      run.execution?.permits.given();
+    }
     return runs;
   }
 
@@ -158,15 +177,16 @@ export class HttpWorker {
   }
 
   log(token: number, text: string, progress: number | undefined): void {
-    const { context } = this.#requireRun(token);
-    if (progress === undefined) context.log(text);
+    const { context, execution } = this.#requireRun(token);
+    if (execution !== undefined) execution.log.write({ text, progress });
+    else if (progress === undefined) context.log(text);
     else context.progress(progress, text);
   }
 
-  /** Calls `work` with the steps of a run. Rejects with OUTCOME_UNKNOWN if it takes longer than `storeMsMax`. */
-  async withSteps<T>(token: number, work: (steps: HttpSteps) => Promise<T>): Promise<T> {
-    const { steps, context } = this.#requireRun(token);
-    if (steps === undefined) throw invalid('this worker uses no steps: create it with "steps": true');
+  /** Calls `work` with the execution of a run. Rejects with OUTCOME_UNKNOWN if it takes longer than `storeMsMax`. */
+  async withSteps<T>(token: number, work: (execution: HttpExecution) => Promise<T>): Promise<T> {
+    const { execution, context } = this.#requireRun(token);
+    if (execution === undefined) throw invalid('this worker uses no steps: create it with "steps": true');
     if (AttemptContext.attemptOf(context).phase !== LeasePhase.RUNNING) {
       throw new TaskdError(ErrorCode.NOT_FOUND, `the run with the lease token ${token} was stopped: give it up`);
     }
@@ -175,14 +195,17 @@ export class HttpWorker {
       const text = `the step is not on disk after ${storeMsMax} ms: give the run up, and take it again`;
       timer = setTimeout(() => reject(new TaskdError(ErrorCode.OUTCOME_UNKNOWN, text)), storeMsMax);
     });
-    return Promise.race([work(steps), late]).finally(() => clearTimeout(timer));
+    return Promise.race([work(execution), late]).finally(() => {
+      clearTimeout(timer);
+      if (execution.isDismissed) this.#poll?.end();
+    });
   }
 
-  /** Reports that a run only waits. Resolves and rejects like `succeeded`. */
+  /** Reports that a run only waits, or may not begin its next step. Resolves and rejects like `succeeded`. */
   async suspend(token: number): Promise<void> {
-    const known = await this.withSteps(token, (steps) => steps.known());
+    await this.withSteps(token, (execution) => execution.checkSuspension());
     const run = this.#removeForReport(token);
-    AttemptContext.attemptOf(run.context).journalLink.suspend(known);
+    run.execution!.suspend();
     await this.#stored(run);
   }
 
@@ -192,7 +215,8 @@ export class HttpWorker {
    */
   succeeded(token: number, result: Uint8Array): Promise<void> {
     const run = this.#removeForReport(token);
-    if (!AttemptContext.attemptOf(run.context).journalStart.isCancelled) run.resolve(result);
+    if (run.execution?.isDismissed) run.execution.suspend();
+    else if (!AttemptContext.attemptOf(run.context).journalStart.isCancelled) run.resolve(result);
     else run.reject(new ReportedFailure({ outcome: taskd.Outcome.OUTCOME_CANCELLED, error: 'the run was cancelled' }));
     return this.#stored(run);
   }
@@ -203,9 +227,11 @@ export class HttpWorker {
     const report: Report = { outcome: taskd.Outcome.OUTCOME_FAILED, error: error.slice(0, errorTextMax) };
     if (isFinal) report.nonRetryable = true;
     else if (retryAfterMs !== undefined) report.retryAfterMs = retryAfterMs;
-    const redoStep = run.steps?.redoStep;
+    const redoStep = run.execution?.steps.redoStep;
     if (redoStep !== undefined) report.redoSteps = [redoStep];
-    run.reject(new ReportedFailure(report));
+    // The error may be the dismissal itself.
+    if (run.execution?.isDismissed) run.execution.suspend();
+    else run.reject(new ReportedFailure(report));
     return this.#stored(run);
   }
 
@@ -246,6 +272,7 @@ export class HttpWorker {
   #removeForReport(token: number): HeldRun {
     const run = this.#requireRun(token);
     this.#runs.delete(token);
+    run.execution?.end();
     if (AttemptContext.attemptOf(run.context).phase === LeasePhase.RUNNING) return run;
     throw new TaskdError(
       ErrorCode.NOT_FOUND,
@@ -255,7 +282,8 @@ export class HttpWorker {
 
   #hold(processor: string, bytes: Uint8Array, context: RunContext): Promise<Uint8Array> {
     return new Promise((resolve, reject) => {
-      const { shard } = AttemptContext.attemptOf(context);
+      const attempt = AttemptContext.attemptOf(context);
+      const { shard } = attempt;
       const token = context.leaseToken + (this.#driver.isExtra(shard) ? (shard + 1) * tokensPerShard : 0);
       const run: HeldRun = { leaseToken: token, processor, arguments: bytes, context, isGiven: false, resolve, reject };
       this.#runs.set(token, run);
@@ -263,16 +291,26 @@ export class HttpWorker {
       context.signal.addEventListener('abort', () => {
         if (!run.isGiven) this.#lose(token, run, 'the run was stopped before a worker received it');
       });
+      attempt.remoteSteps = {
+        hold: async () => {
+          if (run.isGiven) await run.execution?.permits.hold();
+          else if (this.#runs.get(token) === run)
+            this.#lose(token, run, 'the run was paused before a worker received it');
+        },
+        get isExecuting() {
+          return run.execution?.permits.isExecuting === true;
+        },
+      };
+      if (attempt.isHeld) void attempt.remoteSteps.hold();
       if (this.#usesSteps && this.#runs.has(token)) void this.#load(run);
       else this.#poll?.end();
     });
   }
 
   async #load(run: HeldRun): Promise<void> {
-    const { journalLink, journalStart } = AttemptContext.attemptOf(run.context);
-    run.steps = new HttpSteps(journalLink, journalStart);
+    run.execution = new HttpExecution(run.context, this.#announcesSteps, () => this.#isDraining);
     try {
-      run.stored = await run.steps.load();
+      run.stored = await run.execution.steps.load();
       if (this.#runs.get(run.leaseToken) === run) this.#poll?.end();
     } catch (error) {
       if (this.#runs.get(run.leaseToken) === run) this.#runs.delete(run.leaseToken);
@@ -282,6 +320,11 @@ export class HttpWorker {
 
   #lose(token: number, run: HeldRun, why: string): void {
     this.#runs.delete(token);
+    if (run.execution?.isDismissed) {
+      run.execution.suspend();
+      return;
+    }
+    run.execution?.end();
     // A run that was never sent must not use an attempt. Once its lease is returned, the driver ignores the rejection.
     const attempt = AttemptContext.attemptOf(run.context);
     if (!run.isGiven && (attempt.stopCause === undefined || attempt.stopCause === 'timed-out'))

@@ -4,7 +4,7 @@ import { nameLengthMax } from '../../base/limits.js';
 import { checkName } from '../../model/job-definition.js';
 import type { Placement } from '../../worker/placement.js';
 import type { WorkerDriver } from '../../worker/worker-driver.js';
-import { HttpWorker } from './http-worker.js';
+import { HttpWorker, type StepUse } from './http-worker.js';
 import { HttpProblem } from './problems.js';
 
 const workersMax = 256;
@@ -15,14 +15,12 @@ const startMsMax = 10_000;
 /** A worker that sends no request for this long is considered lost, unless it has chosen another time. */
 export const silentMsMax = 30_000;
 
-export interface HttpWorkerProfile {
+export interface HttpWorkerProfile extends StepUse {
   readonly app: string;
   readonly name: string;
   readonly processors: readonly string[];
   readonly slots: number;
   readonly placement: Placement;
-  /** True if the worker uses steps. Otherwise it gets no run that has stored any. */
-  readonly steps?: boolean;
   /** The worker is lost if it sends no request for this long. */
   readonly silentMsMax?: number | undefined;
 }
@@ -56,6 +54,9 @@ export class HttpWorkers {
     const { app, name, processors, slots } = profile;
     checkName(app, 'the app');
     for (const processor of processors) checkName(processor, 'a processor');
+    if (profile.announcesSteps && !profile.steps) {
+      throw new TaskdError(ErrorCode.INVALID, '"announcesSteps" is only for workers with steps: add "steps": true');
+    }
     const suffix = `-${randomBytes(8).toString('hex')}`;
     const [bytes, bytesMax] = [Buffer.byteLength(name), nameLengthMax - suffix.length];
     if (bytes > bytesMax) {
@@ -71,7 +72,7 @@ export class HttpWorkers {
         `a server allows at most ${limits}: use another server, or log out workers`,
       );
     }
-    const worker = new HttpWorker(id, (created) => this.#create(token, created, profile), profile.steps);
+    const worker = new HttpWorker(id, (created) => this.#create(token, created, profile), profile);
     const silentMs = profile.silentMsMax ?? this.#silentMs;
     this.#entries.set(id, { worker, token, slots, silentMs, calls: 0, timer: undefined });
     return this.use(id, token, async () => {

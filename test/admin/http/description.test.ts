@@ -154,9 +154,12 @@ t.test('jobs, runs and workers are answered as described', async (t) => {
 
 t.test('the steps of HTTP workers are answered as described', async (t) => {
   const app = 'shop';
-  const { id: worker } = (await call('openWorker', { app }, { processors: ['stepper'], steps: true })).body;
+  const { id: worker } = (
+    await call('openWorker', { app }, { processors: ['stepper'], steps: true, announcesSteps: true })
+  ).body;
   await call('submitRun', { app }, { processor: 'stepper' });
   const [{ leaseToken }] = (await call('takeRuns', { worker }, {})).body.runs;
+  await call('announceStep', { worker }, { leaseToken, name: 'a' });
   await call('storeStep', { worker }, { leaseToken, name: 'a', result: 1 });
   await call('openWait', { worker }, { leaseToken, name: 'b', timeoutMs: 3_600_000 });
   await call('openCall', { worker }, { leaseToken, name: 'c', run: { processor: 'absent' } });
@@ -165,6 +168,7 @@ t.test('the steps of HTTP workers are answered as described', async (t) => {
   await call('suspendRun', { worker }, { leaseToken });
   const [again] = (await call('takeRuns', { worker }, {})).body.runs;
   t.equal(again.steps.length, 5);
+  await call('checkPatch', { worker }, { leaseToken: again.leaseToken, name: 'f', reached: ['a'] });
   await call('reportRun', { worker }, { leaseToken: again.leaseToken });
   await call('closeWorker', { worker });
 });

@@ -134,3 +134,69 @@ t.test('a worker without steps stores none, and gets no run that has some', asyn
   t.match(await take(), { id: later });
   t.match((await ask('GET', `/runs/${id}`)).body, { state: 'READY' });
 });
+
+t.test('a signal creates its run, and further waits for its name carry a number', async (t) => {
+  const name = 'v'.repeat(256);
+  const signal = (value: number) =>
+    ask('POST', '/apps/votes/idempotency-keys/k/signals', { body: { name, value, submit: { processor: 'p' } } });
+  t.equal((await signal(1)).status, 204);
+  const take = await login(t, 'votes');
+  const { post } = await take();
+  t.match(await post('waits', { name, number: 2 }), refused(/wait 1 .* has not begun/));
+  t.match((await post('waits', { name })).body, { value: 1, signal: name, number: 1 });
+  t.match((await post('waits', { name, number: 1 })).body, { value: 1 }, 'a repeated request');
+  t.match((await post('waits', { name, number: 2 })).body, { state: 'waiting', signal: name, number: 2 });
+  t.match(await post('waits', { name, number: 3 }), refused(/wait 2 .* is still open/));
+  await post('suspensions');
+  await signal(2);
+  await signal(3);
+  const second = await take();
+  t.match(second.steps, [{ value: 1 }, { value: 2, number: 2 }]);
+  t.match(await second.post('waits', { name: second.steps[1].name }), refused(/for another signal/));
+  t.match((await second.post('waits', { name, number: 3 })).body, { value: 3 });
+});
+
+t.test('a patch is false for a run that has passed its place, and stays as it was stored', async (t) => {
+  const take = await login(t, 'patch');
+  const id = await submit('patch');
+  const patched = async (
+    run: { post(name: string, body: object): Promise<Answer> },
+    name: string,
+    ...reached: string[]
+  ) => (await run.post('patches', { name, reached })).body.patched;
+  const first = await take();
+  t.equal(await patched(first, 'early'), true);
+  await first.post('steps', { name: 'a' });
+  await first.post('waits', { name: 'go' });
+  await first.post('suspensions');
+  await ask('POST', `/runs/${id}/signals`, { body: { name: 'go' } });
+  const second = await take();
+  t.equal(await patched(second, 'early'), true);
+  t.equal(await patched(second, 'middle', 'a'), false);
+  t.equal(await patched(second, 'late', 'go'), true);
+  t.equal(await patched(second, 'middle'), false);
+  const { steps } = (await ask('GET', `/runs/${id}/steps`)).body;
+  t.match(steps[3], { name: 'taskd.patched middle', value: false });
+});
+
+t.test('a resumption says what was seen, and repeats no lines of a worker that sends its requests again', async (t) => {
+  const take = await login(t, 'lines');
+  const id = await submit('lines');
+  for (let execution = 1; execution <= 3; execution++) {
+    const { post, isResumed, steps } = await take();
+    t.equal(isResumed, execution > 1);
+    if (execution === 3) t.match(steps, [{ isSeen: true }, { isSeen: false }]);
+    for (let round = 1; round <= execution; round++) {
+      await post('logs', { text: 'same' });
+      await post('logs', { text: `${round}/4`, progress: round / 4 });
+      if (round < 3) await post('waits', { name: 'go', number: round });
+    }
+    await post(execution < 3 ? 'suspensions' : 'reports');
+    if (execution < 3) await ask('POST', `/runs/${id}/signals`, { body: { name: 'go' } });
+  }
+  const client = new TaskdClient({ servers });
+  t.teardown(() => client.close());
+  const texts: string[] = [];
+  for await (const { text } of client.runs.logs(id, { follow: true })) texts.push(text);
+  t.same(texts, ['same', '1/4', 'same', '2/4', 'same', '3/4']);
+});

@@ -55,6 +55,8 @@ class Journal:
         if name in self._used:
             raise InvalidRequest(f"the name {name!r} is used twice in this run: in a loop, put the item's id into it")
         stored = self._stored.get(name)
+        if stored is None or not stored.get("isSeen") or (kind == "step" and stored["state"] == "waiting"):
+            self._lease.is_repeating = False
         # Each execution gets the cancel at the same place: the first operation that had not ended before it.
         if self._owes_cancel and cancellable and name not in self._before_cancel:
             self._owes_cancel = False

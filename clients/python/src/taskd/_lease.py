@@ -31,6 +31,8 @@ class Lease:
         self.why = ""
         self.on_stop: Callable[[], object] = lambda: None
         self.is_abandoned = False
+        self.is_repeating: bool = run.get("isResumed", False)
+        """True while the code repeats what an earlier execution has done, and has logged."""
         self._http = http
         self._lines: deque[str] = deque()
         self._dropped = 0
@@ -60,6 +62,8 @@ class Lease:
         return await self._http.send(Request("POST", f"{self.session}/{operation}", body, repeatable), retry_for)
 
     def write(self, text: str) -> None:
+        if self.is_repeating:
+            return
         if len(self._lines) < _LINES_MAX:
             self._lines.append(text[:_LINE_LENGTH_MAX])
         else:
@@ -67,6 +71,8 @@ class Lease:
         self._wake_sender()
 
     def set_progress(self, done: float, text: str) -> None:
+        if self.is_repeating:
+            return
         self._progress.append({"progress": min(1, max(0, done)), "text": text[:_LINE_LENGTH_MAX]})
         self._wake_sender()
 

@@ -2,11 +2,14 @@
 import { z } from 'zod';
 import type { ListedStep } from '../../../client/jobs/step-list.js';
 import { checkName, runSubmit } from '../../../model/job-definition.js';
-import { stepNameLengthMax } from '../../../model/steps.js';
+import { stepNameLengthMax, stepsMax } from '../../../model/steps.js';
 import { taskd } from '../../../net/wire/generated/messages.js';
 import { payloadValue } from '../../../text/json.js';
 import { errorTextMax } from '../../../worker/attempts/run-error.js';
 import type { Step } from '../../../worker/steps/journal-link.js';
+import { waitName } from '../../../worker/steps/step-keys.js';
+import type { HttpExecution } from '../http-execution.js';
+import type { ToldStep } from '../http-steps.js';
 import { instant } from '../instant-shape.js';
 import { namedObject } from '../named-shapes.js';
 import { HttpProblem } from '../problems.js';
@@ -29,6 +32,9 @@ export interface StoredStepJson {
   readonly value: unknown;
   readonly error: string | null;
   readonly child?: string | undefined;
+  readonly signal?: string | undefined;
+  readonly number?: number | undefined;
+  readonly isSeen: boolean;
 }
 
 export const storedStep: z.ZodType<StoredStepJson> = namedObject('StoredStep', {
@@ -38,22 +44,32 @@ export const storedStep: z.ZodType<StoredStepJson> = namedObject('StoredStep', {
   value: payload.describe('The result of the step or the child, or the value of the signal. Otherwise null'),
   error: z.string().nullable(),
   child: z.string().optional().describe("For a call: the child's id, once it is known"),
+  signal: z.string().optional().describe('For a wait: the name of its signal'),
+  number: z.int().optional().describe('For a wait: its number among the waits for that signal'),
+  isSeen: z.boolean().describe('The code had got the step in this state before the run was suspended'),
 });
 
-export function storedStepJson({ step, outcome }: ListedStep): StoredStepJson {
+export function storedStepJson({ step, outcome, wait, isSeen }: ToldStep): StoredStepJson {
   const { name, kind, state, error = null, child } = step;
   const value = outcome === undefined ? null : payloadValue(outcome.value);
-  return { name, kind, state, value, error, ...given({ child: child?.runId }) };
+  return { name, kind, state, value, error, ...given({ child: child?.runId }), ...wait, isSeen };
 }
 
-function add(
-  { workers, token, path, body }: ApiCall<unknown, { leaseToken: number; name: string }>,
+function withExecution<T>(
+  { workers, token, path, body }: ApiCall<unknown, { leaseToken: number }>,
+  work: (execution: HttpExecution) => Promise<T>,
+): Promise<T> {
+  return workers.use(path['worker']!, token, (worker) => worker.withSteps(body.leaseToken, work));
+}
+
+async function add(
+  call: ApiCall<unknown, { leaseToken: number; name: string }>,
   kind: StoredStepJson['kind'],
   step: Step,
+  number = 1,
 ): Promise<StoredStepJson> {
-  return workers.use(path['worker']!, token, async (worker) =>
-    storedStepJson(await worker.withSteps(body.leaseToken, (steps) => steps.add(kind, { ...step, name: body.name }))),
-  );
+  const name = step.name ?? call.body.name;
+  return storedStepJson(await withExecution(call, (execution) => execution.add(kind, { ...step, name }, number)));
 }
 
 function invalidBody(remedy: string): HttpProblem {
@@ -61,6 +77,20 @@ function invalidBody(remedy: string): HttpProblem {
 }
 
 export const workerStepRoutes: readonly Route[] = [
+  route({
+    method: 'POST',
+    path: '/workers/{worker}/starts',
+    id: 'announceStep',
+    summary: 'Ask whether a step or a call may begin. For workers with "announcesSteps".',
+    body: namedObject('StartRequest', named),
+    status: 200,
+    answer: namedObject('StartAnswer', {
+      mayBegin: z
+        .boolean()
+        .describe('False if the run was paused or stopped: store its executing steps, and then suspend it'),
+    }),
+    handle: (call) => withExecution(call, async (execution) => ({ mayBegin: execution.announce(call.body.name) })),
+  }),
   route({
     method: 'POST',
     path: '/workers/{worker}/steps',
@@ -110,14 +140,24 @@ export const workerStepRoutes: readonly Route[] = [
     id: 'openWait',
     summary: 'Begin to wait for the signal with this name, or get the state of the wait.',
     body: namedObject('WaitRequest', {
-      ...named,
+      leaseToken,
+      name: name.describe('The name of the signal'),
+      number: z
+        .int()
+        .min(1)
+        .max(stepsMax)
+        .default(1)
+        .describe(
+          'Counts the waits for this name. The same number gives the same wait, and the next one takes the next signal',
+        ),
       timeoutMs: duration.optional().describe('Counted from when the wait is first stored. Default: no limit'),
     }),
     status: 200,
     answer: storedStep,
     handle: (call) => {
-      const { timeoutMs: delayMs } = call.body;
-      return add(call, 'waitFor', { kind: StepKind.STEP_KIND_WAIT, ...given({ delayMs }) });
+      const { name, number, timeoutMs: delayMs } = call.body;
+      const names = number === 1 ? {} : { name: waitName(name, number), signalName: name };
+      return add(call, 'waitFor', { kind: StepKind.STEP_KIND_WAIT, ...names, ...given({ delayMs }) }, number);
     },
   }),
   route({
@@ -138,9 +178,34 @@ export const workerStepRoutes: readonly Route[] = [
   }),
   route({
     method: 'POST',
+    path: '/workers/{worker}/patches',
+    id: 'checkPatch',
+    summary: 'Ask whether a run takes the new code at this place. The answer is stored, and never changes.',
+    body: namedObject('PatchRequest', {
+      leaseToken,
+      name: name.describe('Identifies the change of the code'),
+      reached: z
+        .array(name)
+        .max(stepsMax)
+        .describe(
+          'The names among the "steps" of the run that this execution has come to. Those of its earlier requests can be left out',
+        ),
+    }),
+    status: 200,
+    answer: namedObject('PatchAnswer', {
+      patched: z.boolean().describe('False if the run has passed this place under older code'),
+    }),
+    handle: (call) =>
+      withExecution(call, async (execution) => ({
+        patched: await execution.patched(call.body.name, call.body.reached),
+      })),
+  }),
+  route({
+    method: 'POST',
     path: '/workers/{worker}/suspensions',
     id: 'suspendRun',
-    summary: 'Give up a run that only waits. A worker gets it again when one of its waits has ended.',
+    summary:
+      'Give up a run that only waits, or whose next step may not begin. A worker gets it again when it can go on.',
     body: namedObject('SuspendRequest', { leaseToken }),
     status: 204,
     handle: ({ workers, token, path, body }) =>

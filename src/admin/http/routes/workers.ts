@@ -50,7 +50,7 @@ const takenRun = namedObject('TakenRun', {
     .array(storedStep)
     .optional()
     .describe(
-      'Only for workers with "steps", as are the next two fields. The stored steps; those that have ended, in the order in which they did',
+      'Only for workers with "steps", as are the next three fields. The stored steps; those that have ended, in the order in which they did',
     ),
   idempotencyBase: z
     .string()
@@ -59,6 +59,12 @@ const takenRun = namedObject('TakenRun', {
       "A UUID that is the same for each attempt and plain replay of the run. A step's idempotency key is the UUID of version 5 for its name in this namespace",
     ),
   isCancelled: z.boolean().optional().describe('The run was cancelled, and is executed so that it can compensate'),
+  isResumed: z
+    .boolean()
+    .optional()
+    .describe(
+      'The run was suspended before. Send no log lines or progress until the code comes to a step that is not stored, or whose "isSeen" is false',
+    ),
 });
 
 /** Returns the results of the upstream runs. Parses them from their raw bytes, so that large numbers stay exact. */
@@ -86,9 +92,17 @@ function takenJson({ leaseToken, processor, arguments: bytes, context, stored }:
   };
 }
 
-function journalJson(context: HttpRun['context']): { idempotencyBase: string; isCancelled: boolean } {
+function journalJson(context: HttpRun['context']): {
+  idempotencyBase: string;
+  isCancelled: boolean;
+  isResumed: boolean;
+} {
   const start = AttemptContext.attemptOf(context).journalStart;
-  return { idempotencyBase: idempotencyBase(start), isCancelled: start.isCancelled };
+  return {
+    idempotencyBase: idempotencyBase(start),
+    isCancelled: start.isCancelled,
+    isResumed: (start.seenEntries ?? 0) > 0,
+  };
 }
 
 interface ReportBody {
@@ -124,6 +138,10 @@ export const workerRoutes: readonly Route[] = [
       zone: z.string().optional().describe('Runs with this "workerZone" prefer this worker'),
       weight: z.int().optional().describe("The worker's share of the runs, relative to others. Default: slots"),
       steps: z.boolean().default(false).describe('The worker uses steps. Only such workers get runs with stored steps'),
+      announcesSteps: z
+        .boolean()
+        .default(false)
+        .describe('The worker asks at /workers/{worker}/starts before it begins a step or a call'),
       silentMsMax: z
         .int()
         .min(3_000)

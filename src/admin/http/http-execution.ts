@@ -1,0 +1,104 @@
+import { ErrorCode, invalid, TaskdError } from '../../base/errors.js';
+import type { Clock, Timer } from '../../runtime/clock.js';
+import { elapse } from '../../runtime/waiting.js';
+import { type Attempt, AttemptContext } from '../../worker/attempts/attempt.js';
+import { LeasePhase } from '../../worker/lease-core.js';
+import type { RunContext } from '../../worker/processors/processor.js';
+import { HttpSteps, type NamedStep, type ToldStep } from './http-steps.js';
+import { ResumedLog } from './resumed-log.js';
+import { StepPermits } from './step-permits.js';
+
+/** A dismissal is sent this late, because a worker may abort the run's other steps when it gets one. */
+const dismissalDelayMs = 5_000;
+/** A dismissed execution is suspended at the latest this long before its attempt would time out. */
+const beforeTimeoutMs = 500;
+
+/**
+ * One execution by an HTTP worker with steps. For each request, it first tells the log how far the code has come, then
+ * stores the step, and then decides whether the worker may go on.
+ *
+ * A worker that doesn't announce its steps can only be stopped by a *dismissal*: its step is stored, but the answer is
+ * NOT_FOUND, on which a worker gives a run up. Its other steps are still stored until it has done so.
+ */
+export class HttpExecution {
+  readonly steps: HttpSteps;
+  readonly permits: StepPermits;
+  readonly log: ResumedLog;
+  readonly #attempt: Attempt;
+  readonly #clock: Clock;
+  readonly #announces: boolean;
+  #timer: Timer | undefined;
+
+  constructor(context: RunContext, announces: boolean, isDraining: () => boolean) {
+    this.#attempt = AttemptContext.attemptOf(context);
+    const { journalLink, journalStart, stepHost } = this.#attempt;
+    this.#clock = stepHost!.clock;
+    this.#announces = announces;
+    this.permits = new StepPermits(this.#clock, announces);
+    // A draining HTTP worker finishes its runs.
+    this.steps = new HttpSteps(journalLink, journalStart, () => (this.permits.isHeld ||= !isDraining()));
+    this.log = new ResumedLog(this.#clock, context, (journalStart.seenEntries ?? 0) > 0);
+  }
+
+  get isDismissed(): boolean {
+    return !this.#announces && this.permits.hasDenied;
+  }
+
+  /** Returns true if the step may begin. */
+  announce(name: string): boolean {
+    if (!this.#announces) throw invalid('this worker announces no steps: create it with "announcesSteps": true');
+    this.log.release();
+    return this.permits.announce(name, this.#attempt.stopCause !== undefined);
+  }
+
+  /** Like `HttpSteps.add`. Resolves with the state of the step. */
+  async add(kind: ToldStep['step']['kind'], step: NamedStep, number = 1): Promise<ToldStep> {
+    const { name } = step;
+    const stored = this.steps.find(name);
+    // A request for an open wait proves nothing: the worker may have read a new outcome from the run's list of steps.
+    if (this.steps.wasReached(name) && stored!.step.state !== 'waiting') this.log.drop();
+    if (!stored?.isSeen) this.log.release();
+    if (kind === 'call' && stored === undefined && !this.#mayGoOn()) return this.#dismiss();
+    await this.steps.add(kind, step, number);
+    this.permits.stored(name);
+    return this.steps.find(name)!.step.state === 'waiting' || this.#mayGoOn() ? this.steps.tell(name) : this.#dismiss();
+  }
+
+  async patched(name: string, reached: readonly string[]): Promise<boolean> {
+    const isPatched = await this.steps.patched(name, reached);
+    return this.#mayGoOn() ? isPatched : this.#dismiss();
+  }
+
+  /** Rejects with INVALID if the run has no reason to be suspended. */
+  async checkSuspension(): Promise<void> {
+    if ((await this.steps.isAwaiting()) || this.permits.hasDenied) return;
+    throw invalid('no step of the run is waiting: open a sleep, a wait or a call first, or report the run');
+  }
+
+  suspend(): void {
+    this.end();
+    if (this.#attempt.phase !== LeasePhase.RUNNING) return;
+    this.#attempt.journalLink.suspend(this.steps.known, this.permits.hasDenied);
+  }
+
+  /** Call this before the attempt is reported. */
+  end(): void {
+    this.#timer?.cancel();
+    this.log.release();
+  }
+
+  #mayGoOn(): boolean {
+    return this.permits.mayGoOn(this.#attempt.stopCause === 'cancelled');
+  }
+
+  async #dismiss(): Promise<never> {
+    const { deadline, stopCause } = this.#attempt;
+    if (deadline !== undefined && stopCause === undefined) {
+      const leftMs = Math.max(0, deadline - beforeTimeoutMs - this.#clock.wallMs());
+      this.#timer ??= this.#clock.timer(leftMs, () => this.suspend());
+    }
+    await elapse(this.#clock, dismissalDelayMs);
+    const cause = `the run was ${stopCause === 'cancelled' ? 'cancelled' : 'paused'}, and its finished steps are stored`;
+    throw new TaskdError(ErrorCode.NOT_FOUND, `${cause}: give it up, and leave it out of "running"`);
+  }
+}
