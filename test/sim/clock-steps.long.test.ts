@@ -1,5 +1,6 @@
 import { TaskdClient } from '../../src/client/client.js';
 import { SimWorld } from '../../src/runtime/sim/sim-world.js';
+import { elapse } from '../../src/runtime/waiting.js';
 import { startStandalone } from '../support/standalone.js';
 import t from '../support/tap.js';
 import { clockSteps, runClockStep } from './clock-steps.js';
@@ -32,6 +33,8 @@ t.test('a delay that begins right after the clock of the server was set back is 
     void client.consumer({ group: 'g', topics: ['new'] }).run((record) => void seen.push(record.text()));
     const producer = client.producer();
     await producer.send('new', { value: 'first', delayMs: 100 });
+    // A record that still waited would follow the broker's clock, and come an hour later.
+    while (seen.length === 0) await elapse(runtime.clock, 10);
     world.process('server').stepWall(-hourMs);
     await producer.send('new', { value: 'second', delayMs: 100 });
   });
