@@ -4,6 +4,7 @@ import { elapse } from '../../runtime/waiting.js';
 import { type Attempt, AttemptContext } from '../../worker/attempts/attempt.js';
 import { LeasePhase } from '../../worker/lease-core.js';
 import type { RunContext } from '../../worker/processors/processor.js';
+import { schedulerTooOld } from '../../worker/steps/execution.js';
 import { HttpSteps, type NamedStep, type ToldStep } from './http-steps.js';
 import { ResumedLog } from './resumed-log.js';
 import { StepPermits } from './step-permits.js';
@@ -47,6 +48,7 @@ export class HttpExecution {
   /** Returns true if the step may begin. */
   announce(name: string): boolean {
     if (!this.#announces) throw invalid('this worker announces no steps: create it with "announcesSteps": true');
+    if (this.#attempt.journalStart.originMs === 0) throw new TaskdError(ErrorCode.UNSUPPORTED_VERSION, schedulerTooOld);
     this.log.release();
     return this.permits.announce(name, this.#attempt.stopCause !== undefined);
   }

@@ -3,6 +3,7 @@ import { HttpWorker } from '../../../src/admin/http/http-worker.js';
 import { ErrorCode } from '../../../src/base/errors.js';
 import { parseServers } from '../../../src/discovery/name-servers.js';
 import { taskd } from '../../../src/net/wire/generated/messages.js';
+import { AttemptContext } from '../../../src/worker/attempts/attempt.js';
 import { ClusterLink } from '../../../src/worker/cluster-link.js';
 import { WorkerDriver } from '../../../src/worker/worker-driver.js';
 import { address, onStage, type Stage } from '../../roles/scheduler/policy-world.js';
@@ -31,7 +32,7 @@ async function begin({ runtime, client }: Stage, announcesSteps: boolean, timeou
       context,
     } = (await worker.take(new Set(), 30_000, new AbortController().signal))[0]!;
     return {
-      ...{ token, attempt: context.attempt, names: stored!.map(({ step }) => step.name) },
+      ...{ token, context, attempt: context.attempt, names: stored!.map(({ step }) => step.name) },
       announce: (name: string) => worker.withSteps(token, async (execution) => execution.announce(name)),
       store: (name: string) =>
         worker.withSteps(token, (execution) => execution.add('step', { kind: StepKind.STEP_KIND_RESULT, name })),
@@ -129,5 +130,14 @@ t.test('a draining worker goes on with its steps', (t) =>
     for (const name of ['a', 'b']) await run.store(name);
     await worker.succeeded(run.token, new Uint8Array(0));
     t.equal(await state(), 'SUCCEEDED');
+  }),
+);
+
+t.test('no step may begin if the shard cannot store it', (t) =>
+  onStage(async (stage) => {
+    const { run } = await begin(stage, true);
+    const attempt = AttemptContext.attemptOf(run.context);
+    attempt.journalStart = { ...attempt.journalStart, originMs: 0 };
+    await t.rejects(run.announce('charge'), { code: ErrorCode.UNSUPPORTED_VERSION });
   }),
 );

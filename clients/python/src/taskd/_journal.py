@@ -52,6 +52,8 @@ class Journal:
         self._lease.check()
         if self._has_ended:
             raise Interrupted(f"{name!r} began after the processor had ended: await each step")
+        if problem := self._lease.run.get("stepsError"):
+            raise Unavailable(problem)
         if name in self._used:
             raise InvalidRequest(f"the name {name!r} is used twice in this run: in a loop, put the item's id into it")
         stored = self._stored.get(name)

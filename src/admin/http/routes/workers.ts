@@ -4,6 +4,7 @@ import { jsonText, payloadValue } from '../../../text/json.js';
 import { isoInstant } from '../../../text/shown-instants.js';
 import { AttemptContext } from '../../../worker/attempts/attempt.js';
 import { placementOf } from '../../../worker/placement.js';
+import { schedulerTooOld } from '../../../worker/steps/execution.js';
 import { idempotencyBase } from '../../../worker/steps/step-keys.js';
 import type { HttpRun } from '../http-worker.js';
 import { silentMsMax } from '../http-workers.js';
@@ -59,6 +60,10 @@ const takenRun = namedObject('TakenRun', {
       "A UUID that is the same for each attempt and plain replay of the run. A step's idempotency key is the UUID of version 5 for its name in this namespace",
     ),
   isCancelled: z.boolean().optional().describe('The run was cancelled, and is executed so that it can compensate'),
+  stepsError: z
+    .string()
+    .optional()
+    .describe("Set while an older scheduler can't store steps. Instead of beginning a step, report this error"),
   isResumed: z
     .boolean()
     .optional()
@@ -88,6 +93,7 @@ function takenJson({ leaseToken, processor, arguments: bytes, context, stored }:
     ...{ due: isoInstant(dueMs), deadline: isoInstant(deadline), traceparent: traceparent || null },
     ...given({ key, fire: fireMs === undefined ? undefined : isoInstant(fireMs), part, parts, caller }),
     ...given({ after: afterJson(context) }),
+    ...(stored && AttemptContext.attemptOf(context).journalStart.originMs === 0 && { stepsError: schedulerTooOld }),
     ...(stored && { steps: stored.map(storedStepJson), ...journalJson(context) }),
   };
 }
