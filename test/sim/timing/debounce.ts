@@ -66,7 +66,7 @@ export class Debouncing implements Feature {
       }
     };
     const look = async (): Promise<void> => {
-      for (; !this.#stage.isClosing; await elapse(clock, 700)) await this.#list(client).catch(expectPassing);
+      for (; !this.#stage.isClosing; await elapse(clock, 300)) await this.#list(client).catch(expectPassing);
     };
     await Promise.all([write(a), write(b), look()]);
     for (; busy.starts.length === 0 || busy.unanswered !== undefined; await elapse(clock, delayMs / 3))
@@ -78,7 +78,7 @@ export class Debouncing implements Feature {
       key: key.name,
       number: ++key.updates,
       workMs: random.unit() * (random.below(3) === 0 ? 1_200 : 30),
-      fate: fates[random.below(12)] ?? 'succeeds',
+      fate: fates[random.below(9)] ?? 'succeeds',
     });
     const { id } = await client.runs.submit(this.app, {
       processor: 'task',
@@ -120,7 +120,10 @@ export class Debouncing implements Feature {
     }
     if (update.fate === 'sleeps') await context.sleep('nap', 800);
     if (update.fate === 'dies') throw new NonRetryable('dies');
+    // Time for a successor to come before the failure.
+    if (failsAfterStep || (update.fate === 'is retried' && update.number % 2 === 0)) await elapse(clock, 2 * delayMs);
     if ((failsAfterStep || update.fate === 'is retried') && attempt === 1) throw new Error('fails once');
+    if (failsAfterStep) await context.step('rest', () => 2);
   }
 
   async awaited(client: TaskdClient): Promise<string> {
