@@ -18,9 +18,20 @@ export class Limiting implements Feature {
   readonly #stage: Stage;
   /** The limit that holds now, and the run that has started under it. */
   #limit: { readonly isOfJob: boolean; started?: string } | undefined;
+  /** Rates use the broker's clock, so a large jump of it can end the period. */
+  #hasClockJumped = false;
 
   constructor(stage: Stage) {
     this.#stage = stage;
+    const watch = (): void => {
+      if (this.#areClocksSteady() && !stage.isClosing) stage.world.after(5, watch);
+    };
+    watch();
+  }
+
+  #areClocksSteady(): boolean {
+    this.#hasClockJumped ||= this.#stage.servers.some(({ wallClock }) => Math.abs(wallClock.offsetMs) > rate.perMs / 2);
+    return !this.#hasClockJumped;
   }
 
   async use(client: TaskdClient, runtime: Runtime): Promise<void> {
@@ -54,7 +65,7 @@ export class Limiting implements Feature {
   }
 
   async process(workMs: number, { runId, job }: ProcessorContext, { clock }: Runtime): Promise<void> {
-    const limit = this.#limit;
+    const limit = this.#areClocksSteady() ? this.#limit : undefined;
     if (limit !== undefined && (!limit.isOfJob || job === 'job') && (limit.started ??= runId) !== runId)
       this.#stage.world.fail(new Error(`the runs ${limit.started} and ${runId} have started under a rate of 1`));
     await elapse(clock, workMs);
