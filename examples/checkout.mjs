@@ -13,12 +13,12 @@ function request(/** @type {string} */ what, /** @type {string} */ idempotencyKe
 const worker = new Worker({
   servers,
   app: 'checkout',
+  // Each step is tried again before the code sees its error.
+  stepRetry: { attemptsMax: 5, delaysMs: [1_000, 10_000] },
   processors: {
     checkout: async ({ order, packWithinMs }, { step, waitFor, call }) => {
       await step('reserve', ({ idempotencyKey }) => request(`${order}: reserved`, idempotencyKey));
-      const charge = await step('charge', ({ idempotencyKey }) => request(`${order}: charged`, idempotencyKey), {
-        retry: { attemptsMax: 5, delaysMs: [1_000, 10_000] },
-      });
+      const charge = await step('charge', ({ idempotencyKey }) => request(`${order}: charged`, idempotencyKey));
       // The run holds no slot while it waits, and survives restarts of workers and servers.
       const packed = await waitFor('packed', { timeoutMs: packWithinMs });
       if (packed === undefined) {

@@ -22,6 +22,30 @@ export const stepsMutants: MutantList = {
       edits: [[core, 'this.#caught.push(outcome);', ';']],
     },
     {
+      name: 'the answer of patched is stored',
+      edits: [[core, 'this.#caught.push(slot.outcome);', '']],
+    },
+    {
+      name: 'patched is false for a run that has passed its place',
+      edits: [[core, '!this.#trail.hasPassed(marks, this.isPrompt)', 'true']],
+    },
+    {
+      name: 'a further wait of a name takes the next signal of that name',
+      edits: [['worker/steps/step-requests.js', '{ signalName: name }', '{}']],
+    },
+    {
+      name: 'the cancel of a wait that nobody awaits ends no process',
+      edits: [['runtime/node/unhandled.js', 'absorbed.add(error);', '']],
+    },
+    {
+      name: 'code that goes on after its suspension wakes the run',
+      edits: [['worker/attempts/attempt.js', 'this.stepHost.wentOn?.(this, busyMs);', '']],
+    },
+    {
+      name: 'undoing waits for a step that is running',
+      edits: [['worker/attempts/attempt-runner.js', 'attempt.delaysUndoing && totalMs', 'false && totalMs']],
+    },
+    {
       name: 'a signal that comes before its wait is kept',
       edits: [[`${steps}/signals.js`, '(journal.inbox ??= []).push(received);', ';']],
     },

@@ -8,10 +8,20 @@ interface Order {
   readonly servers?: string[];
 }
 
-export async function stepping({ way, servers }: Order, { step, waitFor, call }: ProcessorContext): Promise<unknown> {
+let tries = 0;
+let hasWorked = false;
+
+export async function stepping({ way, servers }: Order, context: ProcessorContext): Promise<unknown> {
+  const { step, waitFor, call, defer } = context;
   const host = `${process.pid}/${threadId}`;
   if (way === 'host') return host;
   if (way === 'fail') return step('pay', () => Promise.reject(new Error('no money')), { retry: { attemptsMax: 1 } });
+  if (way === 'flaky') return step('pay', () => (++tries < 3 ? Promise.reject(new Error('down')) : tries));
+  if (way === 'busy') {
+    // The first execution's work outlasts its suspension.
+    const work = new Promise((done) => (hasWorked ? done(1) : defer(() => done((hasWorked = true)))));
+    return Promise.race([waitFor('never'), work]);
+  }
   if (way === 'block') {
     const client = new TaskdClient({ servers: servers! });
     const { id } = await client.runs.submit('shop', { processor: 'stepping', arguments: { way: 'host' } });
@@ -19,6 +29,7 @@ export async function stepping({ way, servers }: Order, { step, waitFor, call }:
   }
   const first = await step('first', () => ({ host, large: 'x'.repeat(100_000) }));
   const child = await call('child', { processor: 'stepping', arguments: { way: 'host' } });
+  void waitFor('beside').then(() => {});
   try {
     const go = await waitFor('go');
     return { hosts: new Set([host, first.host, child]).size, length: first.large.length, go };

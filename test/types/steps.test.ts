@@ -44,6 +44,13 @@ export function typed(): Worker<Tasks> {
   });
 }
 
+export function withStepRetry(): Worker<Tasks> {
+  return new Worker<Tasks>({
+    app: 'hello',
+    processors: { greet: { stepRetry: {}, run: async ({ name }, { patched }) => ({ at: new Date(+(await patched(name))) }) } },
+  });
+}
+
 export async function withCodec({ step, call }: ProcessorContext<WithCodec<Tasks>>): Promise<void> {
   const [date, greeted] = [
     await step('a', () => new Date()),
@@ -63,6 +70,7 @@ export function untyped(): Worker {
         isTrue<Same<[typeof date, typeof bytes], [string, Uint8Array]>>();
         return call('c', { processor: 'whatever', arguments: date });
       },
+      flow: { stepRetry: {}, run: ({ day }: { day: number }, { sleep }) => sleep('a', day) },
       managed: { process: (_, { sleep }) => sleep('a', 5) },
     },
   });

@@ -15,7 +15,7 @@ for (const runIn of ['thread', 'process'] as const) {
     const server = await startStandalone(runtime, { dataFolder: temporaryFolder(t), listen, shards: 1 });
     const servers = [`127.0.0.1:${server.address.port}`];
     const client = new TaskdClient({ servers, runtime });
-    const worker = new Worker({ servers, runtime, app: 'shop', processors: { stepping: { file, runIn, slots: 1 } } });
+    const worker = new Worker({ servers, runtime, app: 'shop', stepRetry: { delaysMs: [1] }, processors: { stepping: { file, runIn, slots: 1 } } });
     t.teardown(async () => {
       await worker.stop();
       await client.close();
@@ -27,14 +27,17 @@ for (const runIn of ['thread', 'process'] as const) {
       (await runs.submit('shop', { processor: 'stepping', arguments: { way, servers } })).id;
 
     const [signalled, cancelled] = [await submit('flow'), await submit('flow')];
-    for (const id of [signalled, cancelled]) while ((await runs.steps(id)).length < 3);
+    for (const id of [signalled, cancelled]) while ((await runs.steps(id)).length < 4);
     await runs.signal(signalled, 'go', 7);
     const value = { hosts: 1, length: 100_000, go: { value: 7 } };
     t.match(await runs.result(signalled), { state: 'SUCCEEDED', attempt: 1, value }, 'parent and child share the host');
 
     await runs.cancel(cancelled);
     t.match(await runs.result(cancelled), { state: 'CANCELLED' });
-    t.match((await runs.steps(cancelled)).slice(2), [{ state: 'cancelled' }, { value: 'undone' }]);
+    t.match((await runs.steps(cancelled)).slice(3), [{ state: 'cancelled' }, { value: 'undone' }]);
+
+    t.match(await runs.result(await submit('flaky')), { attempt: 1, value: 3 });
+    t.match(await runs.result(await submit('busy')), { attempt: 1, value: 1 });
 
     const failure = new Promise((resolve) => worker.on('failed', (_, error) => resolve(error)));
     t.match(await runs.result(await submit('fail')), { state: 'DEAD', attempt: 1, error: /no money/ });

@@ -16,7 +16,7 @@ export class ShopProcessors {
   ) {}
 
   readonly all: Required<Processors<Tasks>> = {
-    checkout: { schema: order, run: (args, context) => this.checkout(args, context) },
+    checkout: { schema: order, stepRetry: { attemptsMax: 10 }, run: (args, context) => this.checkout(args, context) },
     reindex: { schema: product, run: ({ sku, cents }) => this.index.put(sku, cents) },
     sendMail: { schema: mail, run: ({ to, subject }) => this.mailer.send(to, subject) },
     salesReport: (_, context) => this.salesReport(context),

@@ -3,7 +3,7 @@ import type { Runtime } from '../../../src/runtime/runtime.js';
 import { elapse } from '../../../src/runtime/waiting.js';
 import { AttemptStopped, NonRetryable, type ProcessorContext, StepFailed } from '../../../src/worker/worker.js';
 import type { Flow, Ledger } from './ledger.js';
-import { has, type Plan, type Scene } from './plans.js';
+import { has, type Plan, type Scene, signalName } from './plans.js';
 
 /** Each error that a plan causes on purpose has this text. */
 export const planned = 'as planned';
@@ -11,6 +11,8 @@ export const planned = 'as planned';
 export const causedByFaults: RegExp = /\blost\b/;
 export const runRetry = { attemptsMax: 20, delaysMs: [200] } as const;
 
+/** The faults are over by then, and so are their consequences. */
+const calmAfterMs = 20_000;
 const stepRetry = { retry: { attemptsMax: 3, delaysMs: [30, 1_500] } };
 
 /** One call of the processor. It acts out a plan, and tells the ledger what it does and sees. */
@@ -109,7 +111,17 @@ export class Execution {
         if (isFirstRun) throw new NonRetryable(`it needs a redo ${planned}`);
         return;
       }
+      case 'patched':
+        return this.#patched(name);
+      case 'calm':
+        return this.#sleep(name, calmAfterMs);
+      case 'slow work':
+        return Promise.race([this.#context.waitFor(name), elapse(this.#runtime.clock, 1_500)]);
+      case 'slow step':
+        return this.#step('slow step', { workMs: 14_000 });
       case 'forever':
+        // The simulator fails if the cancel of this branch counts as an unhandled rejection.
+        void this.#context.waitFor(`${name} beside`).then(() => {});
         await this.#context.waitFor(name);
         return this.#fail('a wait has ended without a signal');
     }
@@ -121,13 +133,13 @@ export class Execution {
    */
   async #step(
     name: string,
-    { failures = 0, isFatal = false, label = name, options = {} }: StepPlan = {},
+    { failures = 0, isFatal = false, label = name, options = {}, workMs }: StepPlan = {},
   ): Promise<string> {
     const { clock, random } = this.#runtime;
     const { step, leaseToken } = this.#context;
     const work = async ({ idempotencyKey }: { idempotencyKey: string }): Promise<string> => {
       const count = this.#ledger.called(this.#plan.id, label, idempotencyKey, leaseToken);
-      await elapse(clock, random.unit() * (random.below(6) === 0 ? 1_500 : 30));
+      await elapse(clock, workMs ?? random.unit() * (random.below(6) === 0 ? 1_500 : 30));
       if (isFatal) throw new NonRetryable(`the step dies ${planned}`);
       if (count <= failures) throw new Error(`the step fails ${planned}`);
       return `${label} #${count}`.padEnd(random.below(8) === 0 ? 2_000 : 0, '.');
@@ -140,6 +152,16 @@ export class Execution {
   async #sleep(name: string, ms: number): Promise<void> {
     await this.#context.sleep(name, Math.round(ms));
     this.#saw(name, 'over');
+  }
+
+  /** The code always has the first patch, and gets the second after the run has passed its place. */
+  async #patched(name: string): Promise<void> {
+    const { patched, leaseToken } = this.#context;
+    if (!(await patched('first'))) this.#fail('a run of the new code takes the old branch');
+    const hasPassed = (this.#flow.seen.get(name)?.leaseToken ?? leaseToken) < leaseToken;
+    if (hasPassed && (await patched('second'))) this.#fail('a run of the old code takes the new branch');
+    await this.#step(name);
+    for (const pause of ['a', 'b']) await this.#sleep(`${name} ${pause}`, 1_500);
   }
 
   /** The pause at the end lets the losers end too, so that later executions find all outcomes stored. */
@@ -165,7 +187,7 @@ export class Execution {
       const number = this.#signalsTaken;
       const label = `${name} ${number}`;
       const timeout = number % 2 === 1 ? { timeoutMs: 1 + this.#runtime.random.below(1_000) } : undefined;
-      const wait = this.#context.waitFor(`number ${number}`, timeout);
+      const wait = this.#context.waitFor(signalName(number), timeout);
       if (timeout === undefined) await this.#remindUntil(label, wait);
       const signal = await wait;
       if (signal !== undefined && !this.#flow.seen.has(label)) this.#ledger.counts.signals++;
@@ -200,6 +222,7 @@ export class Execution {
 
   async #compensate(): Promise<void> {
     await this.#step('undo');
+    if (has(this.#plan, 'slow step') && !this.#flow.seen.has('slow step')) this.#fail('it has undone work that was under way');
     this.#ledger.counts.compensations++;
   }
 
@@ -222,5 +245,6 @@ interface StepPlan {
   readonly failures?: number;
   readonly isFatal?: boolean;
   readonly label?: string;
+  readonly workMs?: number;
   readonly options?: Partial<typeof stepRetry>;
 }

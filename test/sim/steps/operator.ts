@@ -6,8 +6,8 @@ import type { Runtime } from '../../../src/runtime/runtime.js';
 import type { SimWorld } from '../../../src/runtime/sim/sim-world.js';
 import { elapse } from '../../../src/runtime/waiting.js';
 import { causedByFaults, planned, runRetry } from './execution.js';
-import type { Ledger } from './ledger.js';
-import { apps, has, neededChildren, type Plan, randomPlan, signalsOf } from './plans.js';
+import type { Flow, Ledger } from './ledger.js';
+import { apps, has, neededChildren, type Plan, randomPlan, signalName, signalsOf } from './plans.js';
 
 const flowsMax = 7;
 const liveStates = ['SCHEDULED', 'READY', 'RUNNING', 'RETRY_WAIT', 'CANCELLING'] as const;
@@ -98,7 +98,7 @@ export class Operator {
     const id = this.#ledger.flow(order.plan.id).runs[0]!;
     while (order.sent < signalsOf(order.plan) && random.below(3) > 0) {
       const number = random.below(3) === 0 ? random.below(order.sent + 1) : order.sent;
-      await client.runs.signal(id, `number ${number}`, number, { idempotencyKey: `number-${number}` });
+      await client.runs.signal(id, signalName(number), number, { idempotencyKey: `number-${number}` });
       order.sent = Math.max(order.sent, number + 1);
       this.#ledger.onSeen();
     }
@@ -124,7 +124,7 @@ export class Operator {
     } else if (finalStates.has(run.state)) {
       await this.#checkEnd(client, order, run);
       this.#open.delete(order);
-    } else if (run.state !== 'CANCELLING' && this.#world.nowMs >= order.cancelMs) {
+    } else if (run.state !== 'CANCELLING' && this.#world.nowMs >= order.cancelMs && isFarEnough(order.plan, flow)) {
       flow.cancels++;
       await client.runs.cancel(run.id);
     }
@@ -144,8 +144,8 @@ export class Operator {
     const { steps, inbox } = timeline;
     const signals = [...inbox, ...steps.filter(({ state }) => state === 'succeeded')];
     for (let number = 0; number < sent && cancels === 0; number++) {
-      const { length } = signals.filter(({ name }) => name === `number ${number}`);
-      if (length !== 1) fail(`the signal ${number} was taken or kept ${length} times`);
+      const { length } = signals.filter(({ name }) => name.split(' #')[0] === signalName(number));
+      if (length !== (number % 2 === 0 ? Math.ceil(sent / 2) : 1)) fail(`the signal ${number} was taken or kept ${length} times`);
     }
     for (const { name, kind, state, value } of steps) {
       const outcome = seen.get(name)?.outcome;
@@ -173,4 +173,9 @@ export class Operator {
 /** Calls may fail with a `TaskdError` while a server is down. Any other error ends the simulation. */
 function expectPassing(error: unknown): void {
   if (!isTaskdError(error) || error.code === ErrorCode.INVALID) throw error;
+}
+
+/** A flow with a slow step is cancelled during that step. */
+function isFarEnough(plan: Plan, { calls }: Flow): boolean {
+  return !has(plan, 'slow step') || calls.has('slow step');
 }

@@ -5,7 +5,7 @@ export const apps: readonly string[] = ['shop', 'bank'];
 /** One piece of a processor's code. execution.ts says what each kind does. */
 export type Scene =
   | { readonly kind: 'steps' | 'changed code' | 'race' | 'retries' | 'caught' | 'failed attempt' | 'sleep' }
-  | { readonly kind: 'dies' | 'dies in a step' | 'redo' | 'forever' }
+  | { readonly kind: 'dies' | 'dies in a step' | 'redo' | 'forever' | 'patched' | 'calm' | 'slow work' | 'slow step' }
   | { readonly kind: 'signals'; readonly count: number }
   | { readonly kind: 'children' | 'abandoned child' | 'needed child'; readonly children: readonly Plan[] };
 
@@ -19,9 +19,14 @@ export interface Plan {
 
 const plainKinds = ['steps', 'changed code', 'race', 'race', 'retries', 'caught', 'failed attempt', 'sleep'] as const;
 
+const calmPlans = [['calm', 'slow work'], ['calm', 'slow step', 'forever']] as const;
+
 export const pick = <T>(random: Random, items: readonly T[]): T => items[random.below(items.length)]!;
 
 export const has = ({ scenes }: Plan, kind: Scene['kind']): boolean => scenes.some((scene) => scene.kind === kind);
+
+/** The even signals share a name, so a flow waits for it again and again. */
+export const signalName = (number: number): string => (number % 2 === 0 ? 'even' : `number ${number}`);
 
 /** Number of signals that the flow takes. */
 export function signalsOf(plan: Plan): number {
@@ -34,6 +39,9 @@ export function randomPlan(random: Random, id: string): Plan {
   const app = pick(random, apps);
   // A replay from a step also drops the steps of other scenes that began later, so this scene stays alone.
   if (random.below(10) === 0) return { id, app, scenes: [{ kind: 'redo' }] };
+  if (random.below(10) === 0) return { id, app, scenes: [{ kind: 'race' }, { kind: 'patched' }] };
+  // What these scenes check holds only while the worker keeps its lease.
+  if (random.below(12) === 0) return { id, app, scenes: pick(random, calmPlans).map((kind) => ({ kind })) };
   if (random.below(5) === 0) return { id, app, scenes: [neededChild(random, id, 1 + random.below(2))] };
   const scenes = Array.from({ length: 2 + random.below(3) }, (_, i) => randomScene(random, `${id}/${i}`));
   const fate = random.below(8);
