@@ -64,7 +64,8 @@ function apply(listed: ListedStep, { appendMs, childRun }: taskd.StepEntry, stor
       end('succeeded');
       break;
     case StepKind.STEP_KIND_FAILURE:
-      end(stored.isCancel ? 'cancelled' : 'failed');
+      // A cancel has the copy of an error if the step went on, and then failed by itself.
+      end(stored.isCancel && stored.errorCopy === '' ? 'cancelled' : 'failed');
       break;
     case StepKind.STEP_KIND_DUE:
       // A step whose next try is due stays `waiting` until that try is stored.

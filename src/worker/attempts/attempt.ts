@@ -289,6 +289,8 @@ export class Attempt extends HeldLease {
 
   /** Call this when the execution was suspended. */
   suspended(): void {
+    // A pool keeps its suspended attempts.
+    this.#bytes = noBytes;
     void this.cleanUp();
     for (const listener of this.#onSuspended?.splice(0) ?? []) listener();
   }

@@ -33,7 +33,7 @@ import { checkFileProcessor, codecUrl } from './processor-file.js';
 
 const killGraceMs = 5_000;
 /** Maximum size of `Host.suspended`. */
-const suspendedMax = 10_000;
+const suspendedMax = 4_096;
 
 /** A run, as it is sent to a thread or process. */
 export interface HostRun {

@@ -119,13 +119,17 @@ export class SessionSteps implements StepHost<Attempt> {
       isLeaving: false,
       isPlaceNeeded: false,
     };
+    let wasAtWork = false;
     return {
       store: (steps) => this.#store(lease, steps),
       read: (from) => this.#read(lease, from),
       awaitsInStep: (calls) => this.#events.awaitsInStep(attempt, calls),
-      linger: (limitMs, mayBeAtWork) =>
-        this.#linger(lease, mayBeAtWork || !(lease.isLeaving || this.#session().skipsTime) ? limitMs : 0),
-      suspend: (known, isReady = false) => this.#suspend(attempt, known, isReady),
+      linger: (limitMs, mayBeAtWork) => {
+        wasAtWork = mayBeAtWork;
+        return this.#linger(lease, mayBeAtWork || !(lease.isLeaving || this.#session().skipsTime) ? limitMs : 0);
+      },
+      // A worker that has stopped can't wake the run.
+      suspend: (known, isReady = false) => this.#suspend(attempt, known, isReady || (wasAtWork && this.#core.isDraining)),
     };
   }
 

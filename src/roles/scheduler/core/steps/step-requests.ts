@@ -50,12 +50,19 @@ export function checkSteps(state: ShardState, appId: number, lease: taskd.LeaseS
   return { records, refusal: undefined };
 }
 
+/**
+ * Code that goes on this late, after its run has been executed again, has probably awaited a timer that lost a race. It
+ * must not make each later execution keep its slot for that long.
+ */
+const staleBusyMsMax = 60_000;
+
 /** Like `checkSteps`, for a request with `busy_ms`. A worker can wake only the runs of its own app. */
-export function checkWake(state: ShardState, appId: number, { run, busyMs }: taskd.LeaseSteps): CheckedSteps {
+export function checkWake(state: ShardState, appId: number, { run, token, busyMs }: taskd.LeaseSteps): CheckedSteps {
   const { runs, queues, hasResumptions } = state;
   const row = runs.find(run);
   const records: NewRecord[] = [];
-  if (hasResumptions && row !== 0 && runs.isLive(row) && queues.of(row).app.id === appId) {
+  const isStale = busyMs! > staleBusyMsMax && runs.lease.get(row) > token;
+  if (hasResumptions && row !== 0 && !isStale && runs.isLive(row) && queues.of(row).app.id === appId) {
     records.push({ type: taskd.RecordType.RUN_WOKEN, value: taskd.RunWoken.encode({ run, busyMs: busyMs! }).finish() });
   }
   return { records, refusal: undefined };

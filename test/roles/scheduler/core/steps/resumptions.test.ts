@@ -50,6 +50,7 @@ t.test('a wake counts before the report, after it, and during a later lease', as
   const third = h.dispatch();
   t.equal(third.journal!.busyMs, 3_000);
   wake(h, first, 5_000);
+  wake(h, first, 3_600_000);
   h.suspend(third);
   t.match(h.dispatch(), { attempt: 1, journal: { busyMs: 5_000 } });
 });
