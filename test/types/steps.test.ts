@@ -47,7 +47,9 @@ export function typed(): Worker<Tasks> {
 export function withStepRetry(): Worker<Tasks> {
   return new Worker<Tasks>({
     app: 'hello',
-    processors: { greet: { stepRetry: {}, run: async ({ name }, { patched }) => ({ at: new Date(+(await patched(name))) }) } },
+    processors: {
+      greet: { stepRetry: {}, run: async ({ name }, { patched }) => ({ at: new Date(+(await patched(name))) }) },
+    },
   });
 }
 

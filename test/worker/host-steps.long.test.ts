@@ -15,7 +15,13 @@ for (const runIn of ['thread', 'process'] as const) {
     const server = await startStandalone(runtime, { dataFolder: temporaryFolder(t), listen, shards: 1 });
     const servers = [`127.0.0.1:${server.address.port}`];
     const client = new TaskdClient({ servers, runtime });
-    const worker = new Worker({ servers, runtime, app: 'shop', stepRetry: { delaysMs: [1] }, processors: { stepping: { file, runIn, slots: 1 } } });
+    const worker = new Worker({
+      servers,
+      runtime,
+      app: 'shop',
+      stepRetry: { delaysMs: [1] },
+      processors: { stepping: { file, runIn, slots: 1 } },
+    });
     t.teardown(async () => {
       await worker.stop();
       await client.close();

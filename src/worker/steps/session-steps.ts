@@ -129,7 +129,8 @@ export class SessionSteps implements StepHost<Attempt> {
         return this.#linger(lease, mayBeAtWork || !(lease.isLeaving || this.#session().skipsTime) ? limitMs : 0);
       },
       // A worker that has stopped can't wake the run.
-      suspend: (known, isReady = false) => this.#suspend(attempt, known, isReady || (wasAtWork && this.#core.isDraining)),
+      suspend: (known, isReady = false) =>
+        this.#suspend(attempt, known, isReady || (wasAtWork && this.#core.isDraining)),
     };
   }
 

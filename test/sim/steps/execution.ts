@@ -222,7 +222,8 @@ export class Execution {
 
   async #compensate(): Promise<void> {
     await this.#step('undo');
-    if (has(this.#plan, 'slow step') && !this.#flow.seen.has('slow step')) this.#fail('it has undone work that was under way');
+    if (has(this.#plan, 'slow step') && !this.#flow.seen.has('slow step'))
+      this.#fail('it has undone work that was under way');
     this.#ledger.counts.compensations++;
   }
 

@@ -145,7 +145,8 @@ export class Operator {
     const signals = [...inbox, ...steps.filter(({ state }) => state === 'succeeded')];
     for (let number = 0; number < sent && cancels === 0; number++) {
       const { length } = signals.filter(({ name }) => name.split(' #')[0] === signalName(number));
-      if (length !== (number % 2 === 0 ? Math.ceil(sent / 2) : 1)) fail(`the signal ${number} was taken or kept ${length} times`);
+      if (length !== (number % 2 === 0 ? Math.ceil(sent / 2) : 1))
+        fail(`the signal ${number} was taken or kept ${length} times`);
     }
     for (const { name, kind, state, value } of steps) {
       const outcome = seen.get(name)?.outcome;

@@ -19,7 +19,10 @@ export interface Plan {
 
 const plainKinds = ['steps', 'changed code', 'race', 'race', 'retries', 'caught', 'failed attempt', 'sleep'] as const;
 
-const calmPlans = [['calm', 'slow work'], ['calm', 'slow step', 'forever']] as const;
+const calmPlans = [
+  ['calm', 'slow work'],
+  ['calm', 'slow step', 'forever'],
+] as const;
 
 export const pick = <T>(random: Random, items: readonly T[]): T => items[random.below(items.length)]!;
 
