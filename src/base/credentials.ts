@@ -4,10 +4,10 @@
  */
 
 const secretName =
-  /(authorization|cookies?|password|passwd|passphrase|secret|credentials?|(api|access|private|secret)[-_]?key|(^|access|api|auth|bearer|id|refresh|security|session)[-_]?token|^auth|^_header)$/i;
+  /(authorization|cookies?|password|passwd|passphrase|secret|credentials?|(api|access|private|secret)[-_]?key|(access|api|auth|bearer|id|refresh|security|session)[-_]?token|^auth|^_header)$/i;
 const headersName = /headers$/i;
 /** The headers by which code decides on a retry, or finds a request in another system's log. */
-const usefulHeader = /^(retry-after|content-type$|(x-)?rate-?limit)|request-?id$/i;
+const usefulHeader = /^(retry-after|content-type$|location$|(x-)?rate-?limit)|request-?id$/i;
 const urlUser = /(?<=:\/\/)[^\s/:]*:[^\s/]*@/g;
 const summaryKeys = ['code', 'status', 'statusCode', 'statusText', 'method', 'url'];
 

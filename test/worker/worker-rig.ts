@@ -139,7 +139,7 @@ export class FakeOwner implements OwnerLink {
     if (name === 'worker.storeRunLogs') return this.storeError ?? {};
     if (name === 'worker.claim') {
       const { epoch, kept, takesLogs, takesArtifacts } = this;
-      return this.claimError ?? { epoch, kept, sessionKey: 1, takesLogs, takesArtifacts };
+      return this.claimError ?? { epoch, kept, held: [], sessionKey: 1, takesLogs, takesArtifacts };
     }
     if (!this.answersPings) return undefined;
     return { epoch: this.epoch, sentMonotonicMs: request.sentMonotonicMs, extraShards: [] };

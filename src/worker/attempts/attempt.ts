@@ -193,7 +193,7 @@ export class Attempt extends HeldLease {
   }
 
   get journalStart(): JournalStart {
-    const { length, originRun, originMs, isCancelled, seenEntries, busyMs } = this.#journal ?? {
+    const { length, originRun, originMs, isCancelled, seenEntries, busyMs, isNewAttempt } = this.#journal ?? {
       originRun: this.run,
       originMs: this.createdMs,
     };
@@ -205,6 +205,7 @@ export class Attempt extends HeldLease {
       isCancelled: isCancelled ?? false,
       seenEntries: seenEntries ?? 0,
       busyMs: busyMs ?? 0,
+      isNewAttempt: isNewAttempt ?? false,
     };
   }
 
@@ -301,7 +302,7 @@ export class Attempt extends HeldLease {
    */
   returned(): Promise<Failure> | undefined {
     const execution = this.#execution;
-    if (execution?.isSuspended) return this.#endedTooLate(execution);
+    if (execution?.isSuspended) return this.endedLate();
     // For example, the processor has raced a step against its signal.
     if (this.delaysUndoing && execution !== undefined) return this.threw(this.#stopped);
     if (execution !== undefined) this.#warnOfForgotten(execution.forgotten);
@@ -312,8 +313,13 @@ export class Attempt extends HeldLease {
     return Promise.resolve(cleaned).then(() => (error === undefined ? undefined : { error }));
   }
 
-  #endedTooLate(execution: Execution): Promise<never> {
-    execution.wentOn();
+  /** The processor has returned or thrown after its suspension. That wakes the run, and the result never settles. */
+  endedLate(thrown?: unknown): Promise<never> {
+    // A time limit around the flow, whose `clearTimeout` stands in a `finally`. It must not fail a run that only waits.
+    if (/^TimeoutError\b|\bTimeout\._onTimeout\b/.test(describeThrown(thrown, logLineBytesMax))) {
+      const problem = 'a timer has failed the processor after its run was suspended, and is ignored';
+      this.stepHost!.warn?.(this, `${problem}: clear it with defer, and race a sleep to limit the whole flow`);
+    } else this.#execution?.wentOn();
     return new Promise(() => {});
   }
 
@@ -336,7 +342,7 @@ export class Attempt extends HeldLease {
    */
   threw(thrown: unknown): Promise<NonNullable<Failure>> | undefined {
     const execution = this.#execution;
-    if (execution?.isSuspended) return this.#endedTooLate(execution);
+    if (execution?.isSuspended) return this.endedLate(thrown);
     this.#writeRepeated();
     if (execution === undefined) return this.cleanUp()?.then(() => ({ error: thrown }));
     return execution.threw(thrown).finally(() => this.cleanUp());
@@ -354,7 +360,7 @@ export class Attempt extends HeldLease {
 
   /** Like `write`, for the processor's own lines. Leaves out those that an earlier execution has logged. */
   log(line: LogLine): void {
-    const isResumed = (this.#journal?.length ?? 0) > 0 && !this.#hasEnded && this.remoteSteps === undefined;
+    const isResumed = (this.#journal?.length ?? 0) > 0 && !this.#journal!.isNewAttempt && !this.#hasEnded && this.remoteSteps === undefined;
     if (!isResumed || this.#execution?.isRepeating === false) this.write(line);
     else if ((this.#repeated ??= []).push(line) > repeatedLinesMax) this.#repeated.shift();
   }

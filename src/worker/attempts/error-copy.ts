@@ -74,7 +74,9 @@ class Copier {
     try {
       const given: unknown = Reflect.get(object, key);
       if (given === undefined || this.#parents.includes(given)) return undefined;
-      const value = key === 'message' && typeof given === 'string' ? given : withoutCredentials(key, given);
+      // Validation errors have their messages under the names of the fields, as in `errors.password`.
+      const isMessage = key === 'message' || (this.#parents.at(-2) as AggregateError | undefined)?.errors === object;
+      const value = isMessage && typeof given === 'string' ? given : withoutCredentials(key, given);
       const budget = outer ?? { length: 8 * errorCopyLengthMax };
       budget.length -= key.length + (typeof value === 'string' ? Math.min(value.length, errorTextMax) : 8);
       if (typeof value !== 'object') return copyOfPrimitive(value);

@@ -5,7 +5,7 @@
 import type { JournalLink, JournalPage, RemoteSteps, Step, StoreAnswer } from '../steps/journal-link.js';
 
 type Request =
-  | { readonly method: 'open' }
+  | { readonly method: 'permit' }
   | { readonly method: 'held' }
   | { readonly method: 'executes'; readonly isExecuting: boolean }
   | { readonly method: 'awaitsInStep'; readonly callIds: readonly number[] }
@@ -34,7 +34,6 @@ let callsTotal = 0;
 
 /** The host's end. */
 export class RemoteJournal implements JournalLink {
-  readonly opened: Promise<void>;
   readonly suspend: JournalLink['suspend'];
   #isExecuting = false;
   readonly #leaseToken: number;
@@ -46,7 +45,10 @@ export class RemoteJournal implements JournalLink {
     this.#leaseToken = leaseToken;
     this.#send = send;
     this.suspend = suspend;
-    this.opened = this.#call({ method: 'open' });
+  }
+
+  permit(): Promise<void> {
+    return this.#call({ method: 'permit' });
   }
 
   store(steps: readonly Step[]): Promise<StoreAnswer> {
@@ -133,9 +135,9 @@ export class HostSteps implements RemoteSteps {
   #perform(request: Request): Promise<unknown> | undefined {
     const link = this.#attempt.journalLink;
     switch (request.method) {
-      case 'open':
+      case 'permit':
         this.#isOpen = true;
-        return this.#attempt.isHeld ? this.hold() : Promise.resolve();
+        return this.#attempt.isHeld ? this.hold() : Promise.resolve(link.permit?.());
       case 'held':
         this.#held();
         return undefined;

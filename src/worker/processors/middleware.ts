@@ -99,8 +99,11 @@ function callChain(
     // A slow middleware may have used up the attempt's time, or outlived its lease.
     if (attempt.stopCause !== undefined) throw attempt.signal.reason;
     try {
-      return await processor();
+      const value = await processor();
+      if (suspended !== undefined) void attempt.endedLate();
+      return value;
     } catch (failure) {
+      if (suspended !== undefined) void attempt.endedLate(failure);
       if (!(failure instanceof ReportedFailure)) throw failure;
       reported = { failure, error: failure.original };
       throw reported.error;

@@ -124,6 +124,7 @@ export class ExecutionCore<A> {
   /** What these functions are known to await. The driver finds that out. */
   readonly awaitedInSteps: Set<Slot<A>> = new Set();
   readonly #start: JournalStart;
+  readonly #mayBegin: () => boolean;
   readonly #trail: Trail;
   #length: number;
   readonly #slots = new Map<string, Slot<A>>();
@@ -154,7 +155,9 @@ export class ExecutionCore<A> {
   #hasJustHanded = true;
   #hasLosers = false;
 
-  constructor(start: JournalStart) {
+  /** While `mayBegin` returns false, nothing begins. */
+  constructor(start: JournalStart, mayBegin: () => boolean) {
+    this.#mayBegin = mayBegin;
     this.#start = start;
     this.#trail = new Trail(start);
     this.#length = start.length;
@@ -308,7 +311,8 @@ export class ExecutionCore<A> {
     return undefined;
   }
 
-  #begin(slots: readonly Slot<A>[]): Action<A> {
+  #begin(slots: readonly Slot<A>[]): Action<A> | undefined {
+    if (!this.#mayBegin()) return undefined;
     for (const each of slots) {
       each.state = 'executing';
       this.executing.add(each);

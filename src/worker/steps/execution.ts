@@ -100,8 +100,10 @@ export class Execution {
   #abortReason: Error | undefined;
   /** Why the execution can't go on. The attempt fails with it. */
   #broken: Error | undefined;
-  /** False before the link is open, and after the journal has refused a call. */
-  #isLinked: boolean;
+  /** False after the journal has refused a call. */
+  #isLinked = true;
+  /** See `JournalLink.permit`. One that was given holds for the next turn. */
+  #permit: 'asked' | 'given' | undefined;
   #isPlanned = false;
   #isStoring = false;
   #isReading = false;
@@ -126,15 +128,10 @@ export class Execution {
     this.#start = start;
     this.#clock = clock;
     this.#codec = codec;
-    this.#core = new ExecutionCore(start);
+    this.#core = new ExecutionCore(start, () => this.#mayBegin());
     this.#verdict = new Verdict(this.#core);
     this.#activeMs = clock.monotonicMs();
-    this.#isLinked = link.opened === undefined;
     if (start.originMs === 0) this.#broken = new TaskdError(ErrorCode.NOT_READY, schedulerTooOld);
-    void link.opened?.then(() => {
-      this.#isLinked = true;
-      this.#plan();
-    });
   }
 
   get isSuspended(): boolean {
@@ -264,7 +261,8 @@ export class Execution {
     // Such a request comes from a branch that is still reacting to the stop.
     if (this.#abortReason instanceof AttemptStopped) return Promise.reject(neverUnhandled(this.#abortReason));
     if (this.#core.isCancelHanded) return Promise.reject(neverUnhandled(new AttemptStopped('cancelled')));
-    return tooLate(kind, name);
+    if (this.#onQuiet === undefined) return tooLate(kind, name);
+    return Promise.reject(stopFor(new Error(`${kind} ${shown(name)} was called after the processor had thrown`)));
   }
 
   #ask(kind: SlotKind, name: string, check: (ask: Ask) => StepWork | Step): Promise<unknown> {
@@ -413,13 +411,14 @@ export class Execution {
   readonly #turn = (): void => {
     this.#isPlanned = false;
     const core = this.#core;
-    if (this.#state === 'running' && this.#broken === undefined && this.#isLinked) this.#act();
+    if (this.#state === 'running' && this.#broken === undefined) this.#act();
     // A step that executes may be awaiting the outcome of another.
     else if (this.#state === 'failing' && core.executing.size > 0) this.#hand(core.nextOutcome());
     if (this.#state === 'failing' && core.executing.size === 0 && (!core.isBusy || !this.#isLinked)) {
       this.#state = 'ended';
       this.#onQuiet!();
     }
+    if (this.#permit === 'given') this.#permit = undefined;
     this.#link.executes?.(this.isInStep);
     this.#planLook();
     if (this.#state === 'ended' || this.#state === 'suspended' || !this.#isLinked) return;
@@ -435,6 +434,18 @@ export class Execution {
     else if (action.kind === 'suspend') this.#suspend(action.isReady);
     else if (action.kind === 'begin') for (const slot of action.slots) this.#begin(slot);
     else this.#hand(action);
+  }
+
+  #mayBegin(): boolean {
+    if (this.#permit !== undefined) return this.#permit === 'given';
+    const permit = this.#link.permit?.();
+    if (permit === undefined) return true;
+    this.#permit = 'asked';
+    void permit.then(() => {
+      this.#permit = 'given';
+      this.#plan();
+    });
+    return false;
   }
 
   #idle(): void {
@@ -489,8 +500,8 @@ export class Execution {
     try {
       if (outcome.kind !== StepKind.STEP_KIND_FAILURE) ask.resolve(this.#valueOf(slot, outcome));
       else {
-        // A stopped execution stores no such failure, so no other execution has to agree with it.
-        const error = slot.isUnstored && this.#core.isStopped ? ask.thrown : errorOfOutcome(slot, outcome);
+        // The step has probably failed because of the stop. That isn't stored, so no other execution has to agree.
+        const error = slot.isUnstored && this.#core.isStopped ? this.#abortReason : errorOfOutcome(slot, outcome);
         this.#verdict.handed(error, slot, ask.thrown);
         ask.reject(error instanceof AttemptStopped ? neverUnhandled(error) : error);
       }
@@ -581,7 +592,7 @@ export class Execution {
     };
     const isAborted = this.#core.isStopped && /^(AttemptStopped|AbortError|CanceledError)$/.test(failure.errorName!);
     if (isAborted) {
-      this.#failUnstored(slot, this.#abortReason, ranMs);
+      this.#failUnstored(slot, thrown, ranMs);
       return;
     }
     const isStopped = this.#core.isStopped && !this.#isSpared(ask);

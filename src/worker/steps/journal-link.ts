@@ -28,6 +28,7 @@ export interface JournalStart {
   readonly isCancelled: boolean;
   readonly seenEntries?: number;
   readonly busyMs?: number;
+  readonly isNewAttempt?: boolean;
 }
 
 /** A failure that repeating the call would not mend. */
@@ -59,8 +60,11 @@ export interface JournalPage {
  * the attempt has ended.
  */
 export interface JournalLink {
-  /** If the worker is elsewhere: resolves when it knows of this execution. Nothing may begin before that. */
-  readonly opened?: Promise<void>;
+  /**
+   * Asked before steps begin. Returns undefined if the worker would know of a pause or a lost lease by now. Otherwise
+   * resolves when it would, and has passed that on.
+   */
+  permit?(): Promise<void> | undefined;
   /** Resolves when the steps are on disk. */
   store(steps: readonly Step[]): Promise<StoreAnswer>;
   /** Returns entries from the index `from` on. If there is none, waits for one; it may give up, and return none. */

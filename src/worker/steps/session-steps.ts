@@ -121,6 +121,7 @@ export class SessionSteps implements StepHost<Attempt> {
     };
     let wasAtWork = false;
     return {
+      permit: () => (this.#isInformed(lease) ? undefined : this.#untilInformed(lease)),
       store: (steps) => this.#store(lease, steps),
       read: (from) => this.#read(lease, from),
       awaitsInStep: (calls) => this.#events.awaitsInStep(attempt, calls),
@@ -202,6 +203,18 @@ export class SessionSteps implements StepHost<Attempt> {
   #connectionFor({ attempt }: Pick<Lease, 'attempt'>): OwnerSession['connection'] {
     const session = this.#session();
     return session.logTarget !== undefined && attempt.folder === this.#core.folder ? session.connection : undefined;
+  }
+
+  /** False after this process was paused or cut off: the owner may have given up the lease, and confirmed a pause. */
+  #isInformed(lease: Lease): boolean {
+    return this.#connectionFor(lease) !== undefined && this.#core.isValid(this.clock.monotonicMs());
+  }
+
+  async #untilInformed(lease: Lease): Promise<void> {
+    while (!this.#isInformed(lease)) {
+      this.#stalled(lease);
+      await this.#pause(lease);
+    }
   }
 
   // ---- storing

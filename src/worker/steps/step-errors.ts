@@ -15,7 +15,8 @@ export class StepFailed extends Error {
    * A copy of the error of the step or the child, with its name, message, code, status, plain fields and causes. If the
    * child did not catch a `StepFailed` of its own, this is a copy of that one. Above 8,192 characters of JSON, the largest
    * fields are shortened. Fields with names like `password` or `apiKey` become "[redacted]". Of a request, only the method
-   * and the URL without its query remain; of headers, only the content type, request id, rate limits and `retry-after`.
+   * and the URL without its query remain; of headers, only the content type, location, request id, rate limits and
+   * `retry-after`.
    */
   declare readonly cause: Error;
   /** The name of the step or the call. */

@@ -38,9 +38,11 @@ export class Verdict<A> {
     if (slot?.isCancelled && failure === thrown) return cancelled(thrown as AttemptStopped);
     const redoSteps = this.#core.redoSteps(slot);
     const isRepeated = slot !== undefined && !slot.isCancelled;
-    const isFinal = isRepeated ? parts.every((each) => this.#isStored(each)) : this.limitErrors.has(original);
+    // The next attempt would try a step with an unstored failure again, and may then end differently.
+    const hasTriesLeft = [...this.#handed.values()].some(({ isUnstored }) => isUnstored);
+    const isFinal = isRepeated ? !hasTriesLeft : this.limitErrors.has(original);
     let advice = parts.length === 0 ? this.#hint() : '';
-    if (isRepeated) advice = adviceFor(slot, failure instanceof StepFailed, redoSteps.length === 0);
+    if (isRepeated && isFinal) advice = adviceFor(slot, failure instanceof StepFailed, redoSteps.length === 0);
     if (!isFinal && advice === '' && redoSteps.length === 0) return original;
     const error = withAdvice(report.error ?? '', advice);
     const retry = isFinal ? { nonRetryable: true, retryAfterMs: null } : {};

@@ -166,3 +166,17 @@ for (const [when, afterMs] of [
     }),
   );
 }
+
+t.test('a successor replaces a run that only waits for another try of its first step', (t) =>
+  onStage(async ({ client, worker, elapse }) => {
+    const publish = (value: string) => elapse(5_000).then(() => value === 'right' || Promise.reject(new Error('no')));
+    await worker({ p: (value, { step }) => step('a', () => publish(value), { retry: { delaysMs: [600_000] } }) });
+    for (const afterMs of [2_000, 20_000]) {
+      const first = await client.runs.submit('a', update('wrong'));
+      await elapse(afterMs);
+      const second = await client.runs.submit('a', update('right'));
+      t.equal((await client.runs.result(second.id, 30_000)).state, 'SUCCEEDED');
+      t.match(await client.runs.get(first.id), { state: 'CANCELLED', error: /^replaced/ });
+    }
+  }),
+);

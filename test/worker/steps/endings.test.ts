@@ -166,5 +166,8 @@ t.test('an error that only repeats a stored failure uses no more attempts, and n
   t.match(await reportOf((cause) => new AggregateError([cause])), { error, nonRetryable: true });
   t.match(await reportOf(({ message }) => new Error(`no order: ${message}`)), { error, nonRetryable: true });
   t.match(await reportOf(() => new Error('ECONNRESET')), { error, nonRetryable: false }, 'this may be a new error');
+  const undoing = (cause: Error, { step }: ProcessorContext) =>
+    step('release', () => Promise.reject(new Error('down'))).catch(() => new Error('not undone', { cause }));
+  t.match(await reportOf(undoing), { nonRetryable: false }, 'the next attempt tries the release again');
   t.match(await reportOf((cause, { step }) => step('mail', () => Promise.reject(cause))), { nonRetryable: false });
 });

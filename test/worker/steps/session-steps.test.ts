@@ -158,3 +158,20 @@ t.test("no step's function is called until the shard's rules can store steps", a
   await start(made, [21]);
   t.same(outcomes(made), [Outcome.OUTCOME_FAILED, Outcome.OUTCOME_SUCCEEDED]);
 });
+
+t.test('after the process was paused, no step begins until the owner has confirmed the lease', async (t) => {
+  for (const kept of [[], [11]]) {
+    let calls = 0;
+    const made = await stepRig(async (_, { step }) => {
+      await step('a', () => 1);
+      made.clock.ms += 15_000;
+      await step('b', () => ++calls);
+    });
+    await start(made, [11]);
+    t.equal(calls, 0);
+    made.owner.kept = kept;
+    made.owner.session.lose();
+    await made.clock.advance(2_000);
+    t.equal(calls, kept.length);
+  }
+});

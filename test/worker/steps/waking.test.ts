@@ -45,3 +45,51 @@ for (const cancels of [1, 2]) {
     }),
   );
 }
+
+t.test('behind middleware, a late return wakes the run, and a leftover time limit does not', (t) =>
+  onStage(async ({ client, worker, elapse }) => {
+    const late = (ends: string) =>
+      elapse(8_000).then(() => (ends === 'work' ? ends : Promise.reject(new DOMException('too long', 'TimeoutError'))));
+    await worker(
+      { p: (ends: string, { sleep }) => Promise.race([sleep('nap', 60_000).then(() => 'nap'), late(ends)]) },
+      { middleware: [(_args, _context, next) => next()] },
+    );
+    for (const value of ['work', 'nap']) {
+      const { id } = await client.runs.submit('a', { processor: 'p', arguments: value });
+      t.match(await client.runs.result(id, 90_000), { value, attempt: 1 });
+    }
+  }),
+);
+
+t.test('a child that succeeds after the cancel is undone by its caller', (t) =>
+  onStage(async ({ client, worker, elapse }) => {
+    await worker({
+      charge: (_, { step }) => step('charge', () => elapse(20_000)),
+      async p(_, { call, step, waitFor }) {
+        await call('pay', { processor: 'charge' });
+        await waitFor('shipped').finally(() => step('refund', () => 1, { cancellable: false }));
+      },
+    });
+    const { id } = await client.runs.submit('a', { processor: 'p' });
+    await elapse(3_000);
+    await client.runs.cancel(id);
+    t.equal((await client.runs.result(id, 60_000)).state, 'CANCELLED');
+    t.match(await client.runs.steps(id), [{ state: 'succeeded' }, { state: 'cancelled' }, { name: 'refund' }]);
+  }),
+);
+
+t.test('each attempt has its own log lines, once', (t) =>
+  onStage(async ({ client, worker }) => {
+    await worker({
+      async p(_, { log, attempt, sleep }) {
+        log(`try ${attempt}`);
+        await sleep(`nap ${attempt}`, 5_000);
+        if (attempt === 1) throw new Error('down');
+      },
+    });
+    const { id } = await client.runs.submit('a', { processor: 'p' });
+    const lines: string[] = [];
+    for await (const { text } of client.runs.logs(id, { follow: true })) if (text.startsWith('try')) lines.push(text);
+    t.same(lines, ['try 1', 'try 2']);
+  }),
+);

@@ -7,7 +7,7 @@
  * is replayed, so it includes an update that the owner hadn't seen when it decided on the lease.
  *
  * A successor *replaces* a run that only waits for a retry and has no stored steps: that run is cancelled, because its
- * arguments are outdated. A run with steps must finish, or its work would stay half done.
+ * arguments are outdated. A run with steps must finish, or its work would stay half done. Failed tries don't count.
  *
  * A newer run of a key *supersedes* the key's older dead letters, unless it was cancelled. They can't be replayed, because
  * their arguments would overwrite newer ones.
@@ -95,6 +95,9 @@ export class Debounces {
     if (line === undefined || line.length < 2) return 0;
     const runs = this.#runs;
     const first = line[0]!;
+    if (this.#journals.isSuspended(first)) {
+      return this.#journals.of(first)!.hasOnlyFailedTries && !runs.isCancelled(first) ? first : 0;
+    }
     const awaitsRetry = runs.isWaiting(first) && runs.attempts.get(first) + runs.lost.get(first) > 0;
     return awaitsRetry && !this.#journals.hasEntries(first) && !this.#journals.isResumed(first) ? first : 0;
   }

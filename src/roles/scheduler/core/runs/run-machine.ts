@@ -244,6 +244,7 @@ export class RunMachine {
       this.end(row, RunState.CANCELLED, record.offset, appendMs);
     } else if (fields.outcome === Outcome.OUTCOME_SUSPENDED && this.#state.hasSteps) {
       this.#suspend(row, fields, record.offset, appendMs);
+      if (this.#state.journals.isSuspended(row)) this.debouncer.replaceOutdated(row, record.offset, appendMs);
     } else if (fields.outcome === Outcome.OUTCOME_ABANDONED) {
       if (fields.workerStops && this.#mayHandBack(row)) this.#handBack(row, appendMs);
       else {

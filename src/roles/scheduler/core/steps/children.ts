@@ -31,6 +31,7 @@ export class Children {
     const { runs, calls, journals } = this.#state;
     const journal = journals.of(row);
     if (journal !== undefined) {
+      if (journal.heldCaller !== null) this.#passLateResult(row, journal.heldCaller, cause, appendMs);
       journal.stoppingChildren = 0;
       this.stopped(row, appendMs);
     }
@@ -81,6 +82,14 @@ export class Children {
     journals.ensure(caller).stoppingChildren--;
     this.#steps.wake(caller, appendMs);
     this.stopped(caller, appendMs);
+  }
+
+  /** A child that has succeeded in spite of the cancel undoes nothing, so its caller must get the result, and undo it. */
+  #passLateResult(row: number, callerId: number, cause: number, appendMs: number): void {
+    const { runs, journals } = this.#state;
+    const [id, caller] = [runs.id.get(row), runs.find(callerId)];
+    if (runs.state.get(row) !== taskd.RunState.SUCCEEDED || caller === 0 || !runs.isLive(caller)) return;
+    if (journals.of(caller)?.waits?.get(id) !== undefined) this.#steps.add(caller, { at: cause, closes: id, appendMs });
   }
 
   #isAtWork(row: number): boolean {

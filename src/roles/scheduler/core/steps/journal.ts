@@ -109,7 +109,18 @@ export class Journal {
     const head: taskd.JournalHead.$Properties = { length, originRun, originMs, isCancelled };
     if (seenEntries !== null) head.seenEntries = seenEntries;
     if (busyMs > 0) head.busyMs = busyMs;
+    if (length > 0 && !this.isResumed && this.began === undefined) head.isNewAttempt = true;
     return head;
+  }
+
+  /** True if nothing is stored but failed tries of steps, which all wait for their next try. */
+  get hasOnlyFailedTries(): boolean {
+    let count = 0;
+    for (const ids of this.tries?.values() ?? []) {
+      if (this.waits?.get(ids.at(-1)!) === undefined) return false;
+      count += ids.length;
+    }
+    return count > 0 && count === this.steps;
   }
 
   /** Call this when an execution suspends. One that was cut short may know fewer entries than an earlier one. */
