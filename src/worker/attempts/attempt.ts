@@ -360,7 +360,11 @@ export class Attempt extends HeldLease {
 
   /** Like `write`, for the processor's own lines. Leaves out those that an earlier execution has logged. */
   log(line: LogLine): void {
-    const isResumed = (this.#journal?.length ?? 0) > 0 && !this.#journal!.isNewAttempt && !this.#hasEnded && this.remoteSteps === undefined;
+    const isResumed =
+      (this.#journal?.length ?? 0) > 0 &&
+      !this.#journal!.isNewAttempt &&
+      !this.#hasEnded &&
+      this.remoteSteps === undefined;
     if (!isResumed || this.#execution?.isRepeating === false) this.write(line);
     else if ((this.#repeated ??= []).push(line) > repeatedLinesMax) this.#repeated.shift();
   }

@@ -1,5 +1,4 @@
 /** Turns thrown values into errors, and copies errors for another thread or process, a journal, or a child's caller. */
-import { types } from 'node:util';
 import { isError, isPlain, withoutCredentials } from '../../base/credentials.js';
 import { errorCopyLengthMax } from '../../base/limits.js';
 import { shortened } from '../../base/shortened.js';
@@ -84,7 +83,7 @@ class Copier {
       if (budget.length < 0 || this.#parents.length >= depthMax) return undefined;
       if (isError(value)) return { [errorKey]: this.error(value, key === 'cause' ? outer : budget) };
       if (Array.isArray(value)) return this.#items(value, budget);
-      if (types.isDate(value)) return value.toJSON();
+      if (Object.prototype.toString.call(value) === '[object Date]') return (value as Date).toJSON();
       if (isPlain(value)) return this.#fields(value, ownKeys(value), budget);
       // Maps, bytes and the like have no fields that JSON would keep.
       if (Symbol.toStringTag in value) return undefined;

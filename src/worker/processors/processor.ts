@@ -225,7 +225,7 @@ type Untyped<O> =
 export type InferredProcessors<O> =
   | { readonly [P in keyof O]: Untyped<O[P]> }
   // For a choice between objects with different names.
-  | Readonly<Record<string, Exclude<Untyped<never>, { readonly schema: unknown }>>>;
+  | Readonly<Record<string, Exclude<Untyped<never>, { readonly schema: unknown } | Required<StepDefaults>>>>;
 
 /** The processors of a worker, by name. A worker doesn't have to implement every processor that `T` declares. */
 export type Processors<T extends TaskMap<T> = AnyTasks> = string extends keyof T

@@ -76,8 +76,8 @@ export class AuditService {
           const { timeMs, sequence, action } = entry;
           if (timeMs < oldestMs || !action.startsWith(prefix) || (name !== '' && entry.name !== name)) continue;
           if (run !== undefined && entry.run !== run.run) continue;
-          // A split app is deleted in each of its shards.
-          if (action === 'app.delete' && shard !== app.shard) continue;
+          // A split app is deleted in each of its shards, and each has a copy of its limits.
+          if ((action === 'app.delete' || action === 'limits.change') && shard !== app.shard) continue;
           const candidate = { timeMs, source, sequence, app: app.name, entry };
           if (before != null && newestFirst(before, candidate) >= 0) continue;
           if (found.push(candidate) < 4 * count) continue;
