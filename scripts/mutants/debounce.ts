@@ -36,7 +36,9 @@ export const debounceMutants: MutantList = {
     },
     {
       name: 'a run that fails is replaced by its successor',
-      edits: [['roles/scheduler/core/runs/run-machine.js', 'this.debouncer.replaceOutdated(', 'void (']],
+      edits: [
+        ['roles/scheduler/core/runs/run-machine.js', 'this.debouncer.replaceOutdated(row, this.', 'void (row, this.'],
+      ],
     },
     {
       name: 'a run with stored steps is not replaced',

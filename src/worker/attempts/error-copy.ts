@@ -83,7 +83,7 @@ class Copier {
       if (budget.length < 0 || this.#parents.length >= depthMax) return undefined;
       if (isError(value)) return { [errorKey]: this.error(value, key === 'cause' ? outer : budget) };
       if (Array.isArray(value)) return this.#items(value, budget);
-      if (Object.prototype.toString.call(value) === '[object Date]') return (value as Date).toJSON();
+      if (Object.prototype.toString.call(value) === '[object Date]') return (value as { toJSON(): string }).toJSON();
       if (isPlain(value)) return this.#fields(value, ownKeys(value), budget);
       // Maps, bytes and the like have no fields that JSON would keep.
       if (Symbol.toStringTag in value) return undefined;
