@@ -37,7 +37,7 @@ export class JobChanges {
     this.#followOverlap(job, rows);
     this.#state.jobs.outdated.add(job);
     if (this.#state.rules < replayRulesResumptions || !isStricterJob(job, before)) return;
-    job.limitedAt = this.#state.nextOffset - 1;
+    job.limitedAt = this.#state.nextOffset;
     this.#state.observer.controlled({ appId: job.appId, limits: true, job: job.name });
   }
 
