@@ -54,7 +54,7 @@ class Processor(Generic[P, R]):
     ) -> None:
         self.function: Callable[..., R] = function.function if isinstance(function, Processor) else function
         functools.update_wrapper(self, self.function, updated=())
-        self.name, self._destination = name, destination
+        self.name, self.plain_json, self._destination = name, plain_json, destination
         self._options = _checked(options or {})
         self._signature = _Signature(self.function, plain_json)
 
