@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import math
 import time
-from collections.abc import AsyncIterator, Iterator, Mapping
+from collections.abc import AsyncIterator, Iterator, Mapping, Sequence
 from typing import TYPE_CHECKING, Any
 from urllib.parse import quote
 
@@ -17,13 +17,16 @@ if TYPE_CHECKING:
 
 
 class Client:
-    """Submits and controls runs and jobs. Threads can share one client.
+    """Submits and controls runs and jobs. Threads and forked processes can share one client.
 
     `url` is an HTTP string; the default is the variable TASKD_HTTP, or else the local server. While the server is away,
     a call is repeated for `retry_for`, unless that could make its change twice.
+
+    For several servers, pass a list, or separate the strings or their hosts by commas. The client uses one server until
+    it fails. A call that can be repeated tries each server at least once.
     """
 
-    def __init__(self, url: str | None = None, *, retry_for: Duration = 30) -> None:
+    def __init__(self, url: str | Sequence[str] | None = None, *, retry_for: Duration = 30) -> None:
         self._http = Http(Server(url))
         self._retry_for = seconds(retry_for)
 
@@ -97,9 +100,9 @@ class Client:
 
 
 class AsyncClient:
-    """Like `Client`, for `async` code."""
+    """Like `Client`, for `async` code. Event loops can share one client."""
 
-    def __init__(self, url: str | None = None, *, retry_for: Duration = 30) -> None:
+    def __init__(self, url: str | Sequence[str] | None = None, *, retry_for: Duration = 30) -> None:
         self._http = AsyncHttp(Server(url))
         self._retry_for = seconds(retry_for)
 
