@@ -6,7 +6,7 @@ import { LeasePhase } from '../../worker/lease-core.js';
 import type { RunContext } from '../../worker/processors/processor.js';
 import { schedulerTooOld } from '../../worker/steps/execution.js';
 import { HttpSteps, type NamedStep, type ToldStep } from './http-steps.js';
-import { ResumedLog } from './resumed-log.js';
+import { isResumed, ResumedLog } from './resumed-log.js';
 import { StepPermits } from './step-permits.js';
 
 /** A dismissal is sent this late, because a worker may abort the run's other steps when it gets one. */
@@ -38,18 +38,24 @@ export class HttpExecution {
     this.permits = new StepPermits(this.#clock, announces);
     // A draining HTTP worker finishes its runs.
     this.steps = new HttpSteps(journalLink, journalStart, () => (this.permits.isHeld ||= !isDraining()));
-    this.log = new ResumedLog(this.#clock, context, (journalStart.seenEntries ?? 0) > 0);
+    this.log = new ResumedLog(this.#clock, context, isResumed(journalStart));
   }
 
   get isDismissed(): boolean {
     return !this.#announces && this.permits.hasDenied;
   }
 
-  /** Returns true if the step may begin. */
-  announce(name: string): boolean {
+  /** False once the outcomes of the executing steps are no longer awaited: after a timeout, or a second cancel. */
+  get mayFinish(): boolean {
+    return this.#attempt.stopCause === undefined || this.#attempt.delaysUndoing;
+  }
+
+  /** Resolves with true if the step may begin. */
+  async announce(name: string): Promise<boolean> {
     if (!this.#announces) throw invalid('this worker announces no steps: create it with "announcesSteps": true');
     if (this.#attempt.journalStart.originMs === 0) throw new TaskdError(ErrorCode.UNSUPPORTED_VERSION, schedulerTooOld);
     this.log.release();
+    if (this.#attempt.stopCause === undefined) await this.#attempt.journalLink.permit?.();
     return this.permits.announce(name, this.#attempt.stopCause !== undefined);
   }
 
