@@ -21,6 +21,8 @@ from ._errors import (
     WaitTimeout,
 )
 from ._model import Job, Run, RunKey
+from ._submissions import Submission, SubmitManyFailed
+from ._watch import RunEvent
 from ._worker import Worker
 
 __all__ = [
@@ -41,9 +43,12 @@ __all__ = [
     "ResultTimeout",
     "RetryAfter",
     "Run",
+    "RunEvent",
     "RunFailed",
     "RunKey",
     "StepFailed",
+    "Submission",
+    "SubmitManyFailed",
     "TaskdError",
     "Unavailable",
     "WaitTimeout",
