@@ -20,7 +20,9 @@ from ._errors import (
     Unavailable,
     WaitTimeout,
 )
+from ._middleware import Middleware
 from ._model import Job, Run, RunKey
+from ._pool.processes import ProcessPool
 from ._submissions import Submission, SubmitManyFailed
 from ._watch import RunEvent
 from ._worker import Worker
@@ -36,10 +38,12 @@ __all__ = [
     "Interrupted",
     "InvalidRequest",
     "Job",
+    "Middleware",
     "NonRetryable",
     "NotAllowed",
     "NotFound",
     "OutcomeUnknown",
+    "ProcessPool",
     "ResultTimeout",
     "RetryAfter",
     "Run",

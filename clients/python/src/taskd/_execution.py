@@ -3,54 +3,125 @@
 from __future__ import annotations
 
 import asyncio
+import contextlib
+import contextvars
 import inspect
 import traceback
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from typing import Any
 
 from ._context import AsyncContext, Context
 from ._errors import FINAL, Cancelled, InvalidRequest, NotFound, RetryAfter, TaskdError, cause_of
 from ._journal import Journal
 from ._lease import Lease, logger
+from ._middleware import Middleware, around, around_async
 from ._model import Json, milliseconds
-from ._threads import start_daemon
+from ._threads import Job, start_alone
 
 _ERROR_LENGTH_MAX = 4_000
-_STOP_GRACE = 10
+STOP_GRACE = 10.0
 
 Outcome = tuple[Any, BaseException | None]
+Ending = tuple[str, Json]
+"""The operation that ends an execution, and its body."""
 
 
-async def execute(lease: Lease, processor: Callable[..., Any]) -> None:
-    journal, run = Journal(lease), lease.run
-    given = run["arguments"]
-    args = () if given is None or isinstance(given, dict) else (given,)
-    kwargs = given if isinstance(given, dict) else {}
-    if inspect.iscoroutinefunction(processor):
-        result, error = await _in_task(lease, lambda: processor(AsyncContext(lease, journal), *args, **kwargs))
+async def execute(
+    lease: Lease,
+    processor: Callable[..., Any],
+    middleware: Sequence[Middleware] = (),
+    start: Callable[[Job], None] = start_alone,
+) -> None:
+    await report(lease, await perform(lease, processor, middleware, start, STOP_GRACE))
+
+
+async def perform(
+    lease: Lease,
+    processor: Callable[..., Any],
+    middleware: Sequence[Middleware],
+    start: Callable[[Job], None],
+    grace: float | None,
+) -> Ending:
+    """Calls the processor. `start` gives a plain function a thread. After a stop, waits only `grace` seconds."""
+    journal, function = Journal(lease), processor
+    is_async = inspect.iscoroutinefunction(inspect.unwrap(function, stop=inspect.iscoroutinefunction))
+    context = (AsyncContext if is_async else Context)(lease, journal)
+
+    def call() -> Any:
+        given = lease.run["arguments"]
+        args = () if given is None or isinstance(given, dict) else (given,)
+        kwargs = given if isinstance(given, dict) else {}
+        return function(context, *args, **kwargs)
+
+    async def call_wrapper() -> Any:
+        # A plain function that wraps an async one may block, and may return the coroutine or its result.
+        returned = _in_thread(lease, call, start)
+        with contextlib.suppress(asyncio.CancelledError):  # A stop can't end the thread, so keep waiting.
+            await asyncio.shield(returned)
+        result, error = await returned
+        if error is not None:
+            raise error
+        if not inspect.isawaitable(result):
+            return result
+        lease.check()
+        return await result
+
+    if is_async:
+        inner = call if inspect.iscoroutinefunction(function) else call_wrapper
+        ended = _in_task(lease, lambda: around_async(middleware, context, inner))
     else:
-        wraps_async = inspect.iscoroutinefunction(inspect.unwrap(processor, stop=inspect.iscoroutinefunction))
-        context = (AsyncContext if wraps_async else Context)(lease, journal)
-        result, error = await _in_thread(lease, lambda: processor(context, *args, **kwargs))
-        if wraps_async and inspect.isawaitable(result):
-            result, error = await _in_task(lease, lambda: result)
-    await journal.close()
+        ended = _in_thread(lease, lambda: around(middleware, context, call), start)
+    if await ends_in_time(lease, ended, grace):
+        await journal.close()
+        if not (journal.is_suspended or lease.is_abandoned):
+            return "reports", _report(lease, *ended.result())
+    else:
+        text = "run %s has not stopped within %g s (%s). Its function still executes, but its slot is free again: %s"
+        logger.warning(text, lease.run["id"], grace, lease.why, 'let it call ctx.check(), or use pool="process"')
+    return ("suspensions", {}) if journal.is_suspended else ("reports", {"error": lease.why})
+
+
+async def ends_in_time(lease: Lease, ended: asyncio.Future[Any], grace: float | None) -> bool:
+    """Waits for `ended`, but only `grace` seconds after a stop, or after the step that a first cancel waits for."""
+    woken, on_stop = asyncio.Event(), lease.on_stop
+
+    def wake() -> None:
+        on_stop()
+        woken.set()
+
+    lease.on_stop = wake
+    ended.add_done_callback(lambda _: woken.set())
+    if not lease.stopping.is_set():
+        await woken.wait()
+    was_in_step = False
+    while not ended.done():
+        await asyncio.wait([ended], timeout=grace)
+        if lease.is_abandoned or not lease.may_finish_step or not (was_in_step or lease.steps_executing):
+            break
+        was_in_step = lease.steps_executing > 0
+    return ended.done()
+
+
+async def report(lease: Lease, ending: Ending) -> None:
     await lease.close_log()
     if lease.is_abandoned:
         return
     try:
-        if journal.is_suspended:
-            await lease.post("suspensions", {}, repeatable=True)
-            return
         try:
             # A repeated report does no harm: the server answers that it has no such run.
-            await lease.post("reports", _report(lease, result, error), repeatable=True)
+            await lease.post(*ending, repeatable=True)
         except InvalidRequest as refusal:
-            await lease.post("reports", _report(lease, None, refusal), repeatable=True)
+            if ending[0] != "reports":
+                raise
+            await lease.post(*failure(lease, refusal), repeatable=True)
     except NotFound as refusal:
-        logger.warning("run %s: the server did not take the report: %s", run["id"], refusal)
-    except TaskdError as failure:
-        logger.warning("run %s could not be reported, and may be executed again: %s", run["id"], failure)
+        logger.warning("run %s: the server did not take the report: %s", lease.run["id"], refusal)
+    except TaskdError as error:
+        logger.warning("run %s could not be reported, and may be executed again: %s", lease.run["id"], error)
+
+
+def failure(lease: Lease, error: BaseException) -> Ending:
+    return "reports", _report(lease, None, error)
 
 
 def _report(lease: Lease, result: Any, error: BaseException | None) -> Json:
@@ -69,9 +140,12 @@ def _report(lease: Lease, result: Any, error: BaseException | None) -> Json:
     return {"error": text, "final": isinstance(cause, FINAL)}
 
 
-async def _in_task(lease: Lease, call: Callable[[], Any]) -> Outcome:
+def _in_task(lease: Lease, call: Callable[[], Any]) -> asyncio.Future[Outcome]:
+    has_begun = False  # A task that is cancelled before it begins would give no outcome.
+
     async def guarded() -> Outcome:
-        lease.on_stop = task.cancel
+        nonlocal has_begun
+        has_begun = True
         try:
             lease.check()
             return await call(), None
@@ -79,22 +153,24 @@ async def _in_task(lease: Lease, call: Callable[[], Any]) -> Outcome:
             return None, error
 
     task = asyncio.create_task(guarded())
-    return await task
+    lease.on_stop = lambda: has_begun and task.cancel()
+    return task
 
 
-async def _in_thread(lease: Lease, call: Callable[[], Any]) -> Outcome:
+def _in_thread(lease: Lease, call: Callable[[], Any], start: Callable[[Job], None]) -> asyncio.Future[Outcome]:
+    ended: asyncio.Future[Outcome] = lease.loop.create_future()
+    variables = contextvars.copy_context()
+
     def guarded() -> Outcome:
         try:
             lease.check()
-            return call(), None
+            return variables.run(call), None
         except BaseException as error:
             return None, error
 
-    def warn() -> None:
-        if not ended.done():
-            text = "run %s should have stopped (%s), but its function still holds a slot: let it call ctx.check()"
-            logger.warning(text, lease.run["id"], lease.why)
+    def deliver(outcome: Outcome) -> None:
+        with contextlib.suppress(RuntimeError):  # A thread can outlive the loop.
+            lease.loop.call_soon_threadsafe(ended.set_result, outcome)
 
-    lease.on_stop = lambda: lease.loop.call_later(_STOP_GRACE, warn)
-    ended: asyncio.Future[Outcome] = asyncio.wrap_future(start_daemon(f"taskd run {lease.run['id']}", guarded))
-    return await ended
+    start((guarded, deliver))
+    return ended

@@ -24,6 +24,10 @@ _BATCH_LENGTH = 100_000
 class Lease:
     """Only `check`, `write` and `set_progress` may be called from other threads than that of the event loop."""
 
+    steps_executing = 0
+    may_finish_step = False
+    """The stop is a first cancel, so the server waits for the steps that are executing."""
+
     def __init__(self, http: AsyncHttp, session: str, run: Json) -> None:
         self.session, self.run = session, run
         self.loop = asyncio.get_running_loop()
@@ -52,6 +56,9 @@ class Lease:
         """Stops the run without a report. The server gives it to a worker again, and counts no failed attempt."""
         self.is_abandoned = True
         self.stop(why)
+
+    def count_steps(self, change: int) -> None:
+        self.steps_executing += change
 
     def check(self) -> None:
         if self.stopping.is_set():

@@ -10,13 +10,16 @@ import signal
 import socket
 from collections.abc import Callable, Coroutine, Sequence
 from concurrent.futures import FIRST_COMPLETED, Future, wait
-from typing import TYPE_CHECKING, Any, TypeVar, overload
+from typing import TYPE_CHECKING, Any, Literal, TypeVar, overload
 
 from ._errors import InvalidRequest, NotAllowed, NotFound, OutcomeUnknown, TaskdError, Unavailable
-from ._execution import execute
 from ._http import AsyncHttp, Request, Server, path_of
 from ._lease import Lease, logger
+from ._middleware import Middleware
 from ._model import Duration, Json, milliseconds, seconds
+from ._pool.processes import InProcesses, ProcessPool
+from ._pool.program import LOG_FORMAT, Program, refuse_start_on_import
+from ._pool.threads import InThreads
 from ._threads import DaemonExecutor, start_daemon
 
 if TYPE_CHECKING:
@@ -36,6 +39,9 @@ class Worker:
     `url` is as for `Client`. At most `slots` runs execute at once (up to 100). A drain waits `drain_timeout` for them,
     and then hands them back; keep that 5 s below the time after which the process is killed. If the server hears
     nothing for `lost_after` (3 s to 10 minutes, by default 30 s), it gives the runs to other workers.
+
+    With `pool="process"` or a `ProcessPool`, each slot is a child process. Each `middleware` gets a run's context, and
+    returns a context manager that is entered around the processor, in its thread or child.
     """
 
     def __init__(
@@ -49,7 +55,13 @@ class Worker:
         name: str | None = None,
         tags: Sequence[str] = (),
         zone: str | None = None,
+        pool: Literal["thread", "process"] | ProcessPool = "thread",
+        middleware: Sequence[Middleware] = (),
     ) -> None:
+        if pool not in ("thread", "process") and not isinstance(pool, ProcessPool):
+            raise ValueError(f'pool must be "thread", "process" or a taskd.ProcessPool, not {pool!r}')
+        self._pool_options = ProcessPool() if pool == "process" else pool
+        self._middleware = list(middleware)
         self._app, self._url, self._slots = app, url, slots
         self._drain_timeout = seconds(drain_timeout)
         self._profile: Json = {"name": name or socket.gethostname(), "slots": slots, "tags": tags, "steps": True}
@@ -94,7 +106,7 @@ class Worker:
 
         Sets up logging to standard error, unless the program has configured it.
         """
-        logging.basicConfig(level=logging.INFO, format="%(asctime)s %(levelname)s %(name)s: %(message)s")
+        logging.basicConfig(level=logging.INFO, format=LOG_FORMAT)
         previous = {each: signal.getsignal(each) for each in (signal.SIGTERM, signal.SIGINT)}
 
         def restore() -> None:
@@ -126,10 +138,24 @@ class Worker:
         """
         if self._loop is not None:
             raise RuntimeError("a worker can be started only once: create another one")
+        refuse_start_on_import()
         if not self._processors:
             raise RuntimeError("the worker has no processors: decorate a function with @worker.processor")
         self._http = AsyncHttp(Server(self._url))
         self._loop = asyncio.get_running_loop()
+        self._pool = self._create_pool()
+        try:
+            await self._work()
+        finally:
+            await self._pool.close()
+
+    def _create_pool(self) -> InThreads | InProcesses:
+        if not isinstance(options := self._pool_options, ProcessPool):
+            return InThreads(Program(self, self._processors, self._middleware))
+        program = Program(self, self._processors, self._middleware, options.runs_max, options.memory_bytes_max)
+        return InProcesses(program, options.start_method, self._slots, self.drain)
+
+    async def _work(self) -> None:
         taking, beating = asyncio.create_task(self._take_runs()), asyncio.create_task(self._send_heartbeats())
         draining = asyncio.create_task(self._draining.wait())
         try:
@@ -178,6 +204,7 @@ class Worker:
         await self._serving
 
     async def _take_runs(self) -> None:
+        await self._pool.open()
         last_failure = ""
         while not self._draining.is_set():
             if len(self._executions) >= self._slots and self._executions:
@@ -225,7 +252,7 @@ class Worker:
             _, pending = await asyncio.wait(earlier, return_when=asyncio.FIRST_COMPLETED)
             earlier = {task: earlier[task] for task in pending}
         earlier.clear()  # Otherwise each execution would keep all those before it in memory.
-        await execute(lease, self._processors[lease.run["processor"]])
+        await self._pool.execute(lease)
 
     async def _send_heartbeats(self) -> None:
         while True:
@@ -241,6 +268,7 @@ class Worker:
             else:
                 for lease in self._leases(session):
                     if lease.run["leaseToken"] in answer["stop"]:
+                        lease.may_finish_step = lease.run["leaseToken"] in answer.get("finishStep", answer["stop"])
                         lease.stop("the run was cancelled or has timed out")
 
     def _leases(self, session: str) -> list[Lease]:
