@@ -6,6 +6,7 @@ import argparse
 import importlib
 import sys
 
+from . import django
 from ._errors import TaskdError
 from ._worker import Worker
 
@@ -19,6 +20,7 @@ def main() -> None:
     example = "for the variable worker in ./shop/tasks.py, write shop.tasks:worker"
     if not module_name or module_name.startswith(".") or module_name.endswith(".py"):
         command.error(f"{module_name!r} is not the name of a module: {example}")
+    django.set_up()
     try:
         module = importlib.import_module(module_name)
     except ModuleNotFoundError as error:

@@ -14,6 +14,7 @@ from dataclasses import dataclass
 from types import ModuleType
 from typing import Any
 
+from .. import django
 from .._errors import TaskdError
 from .._middleware import Middleware
 
@@ -28,6 +29,9 @@ class Program:
     middleware: Sequence[Middleware]
     runs_max: int | None = None
     memory_bytes_max: int | None = None
+
+    def __post_init__(self) -> None:
+        object.__setattr__(self, "middleware", django.with_tended_connections(self.middleware))
 
 
 def dump(program: Program) -> bytes:
@@ -51,6 +55,7 @@ def load(data: bytes) -> Program:
     _is_loading = True
     try:
         multiprocessing.spawn.prepare(main)
+        django.set_up()
         found = [getattr(importlib.import_module(name), variable, None) for name, variable in homes]
         worker = next(filter(None, found), None)
         middleware = worker._middleware if worker else _unpickled("the middleware", middleware)
