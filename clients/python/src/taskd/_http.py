@@ -9,6 +9,7 @@ import random
 import time
 from collections.abc import Sequence
 from dataclasses import dataclass
+from functools import lru_cache
 from typing import Any
 from urllib.parse import quote
 
@@ -54,6 +55,7 @@ class Request:
     """When `ResultTimeout` ends the tries, by `time.monotonic`. An open request gets 2 s more."""
 
 
+@lru_cache(256)
 def path_of(*segments: str) -> str:
     # Without escapes, a proxy would resolve the segments "." and "..".
     return "".join("/" + quote(each, safe="").replace(".", "%2E") for each in segments)
