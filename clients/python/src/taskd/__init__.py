@@ -25,6 +25,7 @@ from ._model import Job, Run, RunKey
 from ._pool.processes import ProcessPool
 from ._submissions import Submission, SubmitManyFailed
 from ._watch import RunEvent
+from ._processor import Processor
 from ._worker import Worker
 
 __all__ = [
@@ -44,6 +45,7 @@ __all__ = [
     "NotFound",
     "OutcomeUnknown",
     "ProcessPool",
+    "Processor",
     "ResultTimeout",
     "RetryAfter",
     "Run",

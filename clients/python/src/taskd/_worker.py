@@ -10,22 +10,22 @@ import signal
 import socket
 from collections.abc import Callable, Coroutine, Sequence
 from concurrent.futures import FIRST_COMPLETED, Future, wait
-from typing import TYPE_CHECKING, Any, Literal, TypeVar, overload
+from typing import TYPE_CHECKING, Any, Concatenate, Literal, overload
 
 from ._errors import InvalidRequest, NotAllowed, NotFound, OutcomeUnknown, TaskdError, Unavailable
 from ._http import AsyncHttp, Request, Server, path_of
 from ._lease import Lease, logger
 from ._middleware import Middleware
-from ._model import Duration, Json, milliseconds, seconds
+from ._model import Duration, Json, RunOptions, milliseconds, seconds
 from ._pool.processes import InProcesses, ProcessPool
 from ._pool.program import LOG_FORMAT, Program, refuse_start_on_import
 from ._pool.threads import InThreads
+from ._processor import Destination, P, Processor, R
 from ._threads import DaemonExecutor, start_daemon
 
 if TYPE_CHECKING:
-    from typing_extensions import Self
+    from typing_extensions import Self, Unpack
 
-F = TypeVar("F", bound=Callable[..., Any])
 
 # The answer to a heartbeat lists the runs to stop, so this is also how late a cancel or a timeout is noticed.
 _HEARTBEAT_SECONDS = 1
@@ -42,6 +42,8 @@ class Worker:
 
     With `pool="process"` or a `ProcessPool`, each slot is a child process. Each `middleware` gets a run's context, and
     returns a context manager that is entered around the processor, in its thread or child.
+
+    Values are converted to their annotated types. With `plain_json`, annotations are ignored.
     """
 
     def __init__(
@@ -55,6 +57,7 @@ class Worker:
         name: str | None = None,
         tags: Sequence[str] = (),
         zone: str | None = None,
+        plain_json: bool = False,
         pool: Literal["thread", "process"] | ProcessPool = "thread",
         middleware: Sequence[Middleware] = (),
     ) -> None:
@@ -69,7 +72,8 @@ class Worker:
             self._profile["silentMsMax"] = milliseconds(lost_after)
         if zone is not None:
             self._profile["zone"] = zone
-        self._processors: dict[str, Callable[..., Any]] = {}
+        self._processors: dict[str, Processor[..., Any]] = {}
+        self._destination, self._plain_json = Destination(app, url), plain_json
         self._executions: dict[asyncio.Task[None], Lease] = {}
         self._loop: asyncio.AbstractEventLoop | None = None
         self._session: str | None = None
@@ -78,17 +82,21 @@ class Worker:
         self._draining = asyncio.Event()
 
     @overload
-    def processor(self, function: F, /) -> F: ...
+    def processor(
+        self, function: Callable[Concatenate[Any, P], R], /, *, name: str | None = None, **options: Unpack[RunOptions]
+    ) -> Processor[P, R]: ...
     @overload
-    def processor(self, /, *, name: str) -> Callable[[F], F]: ...
-    def processor(self, function: F | None = None, /, *, name: str | None = None) -> F | Callable[[F], F]:
-        """Registers a function under its own name, or under `name`.
+    def processor(
+        self, /, *, name: str | None = None, **options: Unpack[RunOptions]
+    ) -> Callable[[Callable[Concatenate[Any, P], R]], Processor[P, R]]: ...
+    def processor(self, function: Any = None, /, *, name: str | None = None, **options: Unpack[RunOptions]) -> Any:
+        """Registers a function under its own name, or under `name`. `options` are the defaults of its `submit`.
 
         It gets a `Context`, or an `AsyncContext` if it is `async`, and then the run's arguments: a JSON object as
         keyword arguments, and any other value except null as one argument. Plain functions run in threads.
         """
 
-        def register(function: F) -> F:
+        def register(function: Callable[..., Any]) -> Processor[..., Any]:
             if not callable(function):
                 raise TypeError(f"{function!r} is no function: write @worker.processor(name={function!r})")
             key = name or function.__name__
@@ -96,8 +104,8 @@ class Worker:
                 raise ValueError(f"there are two processors named {key!r}: give one of them another name")
             if self._loop is not None:
                 raise RuntimeError(f"the worker has started: register {key!r} before that")
-            self._processors[key] = function
-            return function
+            self._processors[key] = Processor(function, key, self._destination, options, self._plain_json)
+            return self._processors[key]
 
         return register if function is None else register(function)
 
