@@ -138,7 +138,7 @@ def test_a_signal_to_all_processes_drains(
 ) -> None:
     process, run_id = start(slots=2, start_method=method), client.submit(app, "gated", attempts_max=1)
     (child,) = pids(process)
-    endless = client.submit(app, "hold_gil", attempts_max=1)
+    endless = client.submit(app, "hold_gil")
     holding = pids(process)
     os.killpg(process.pid, number)
     os.kill(child, number)
@@ -155,7 +155,7 @@ def test_children_that_die_at_their_start(client: taskd.Client, app: str, start:
     process = start(runs_max=1)
     client.submit(app, "gated")
     pids(process)
-    waiting = client.submit(app, "pid", attempts_max=1)
+    waiting = client.submit(app, "pid")
     for name in ("broken", "go"):
         (tmp_path / name).touch()
     errors = process.communicate(timeout=60)[1]
