@@ -16,6 +16,7 @@ from ._journal import Journal
 from ._lease import Lease, logger
 from ._middleware import Middleware, around, around_async
 from ._model import Json, milliseconds
+from ._processor import Processor
 from ._threads import Job, start_alone
 
 _ERROR_LENGTH_MAX = 4_000
@@ -28,7 +29,7 @@ Ending = tuple[str, Json]
 
 async def execute(
     lease: Lease,
-    processor: Callable[..., Any],
+    processor: Processor[..., Any],
     middleware: Sequence[Middleware] = (),
     start: Callable[[Job], None] = start_alone,
 ) -> None:
@@ -37,20 +38,18 @@ async def execute(
 
 async def perform(
     lease: Lease,
-    processor: Callable[..., Any],
+    processor: Processor[..., Any],
     middleware: Sequence[Middleware],
     start: Callable[[Job], None],
     grace: float | None,
 ) -> Ending:
     """Calls the processor. `start` gives a plain function a thread. After a stop, waits only `grace` seconds."""
-    journal, function = Journal(lease), processor
+    journal, function = Journal(lease), processor.function
     is_async = inspect.iscoroutinefunction(inspect.unwrap(function, stop=inspect.iscoroutinefunction))
     context = (AsyncContext if is_async else Context)(lease, journal)
 
     def call() -> Any:
-        given = lease.run["arguments"]
-        args = () if given is None or isinstance(given, dict) else (given,)
-        kwargs = given if isinstance(given, dict) else {}
+        args, kwargs = processor.bind(lease.run["arguments"])
         return function(context, *args, **kwargs)
 
     async def call_wrapper() -> Any:

@@ -9,7 +9,7 @@ import os
 import pickle
 import sys
 import traceback
-from collections.abc import Callable, Sequence
+from collections.abc import Sequence
 from dataclasses import dataclass
 from types import ModuleType
 from typing import Any
@@ -17,6 +17,7 @@ from typing import Any
 from .. import django
 from .._errors import TaskdError
 from .._middleware import Middleware
+from .._processor import Destination, Processor
 
 LOG_FORMAT = "%(asctime)s %(levelname)s %(name)s: %(message)s"
 _is_loading = False
@@ -25,7 +26,7 @@ _is_loading = False
 @dataclass(frozen=True)
 class Program:
     worker: object
-    processors: dict[str, Callable[..., Any]]
+    processors: dict[str, Processor[..., Any]]
     middleware: Sequence[Middleware]
     runs_max: int | None = None
     memory_bytes_max: int | None = None
@@ -43,7 +44,7 @@ def dump(program: Program) -> bytes:
         for variable, value in list(vars(module).items())
         if value is program.worker
     ]
-    processors = {name: _pickled(each) for name, each in program.processors.items()}
+    processors = {name: _dump_processor(each) for name, each in program.processors.items()}
     limits = (program.runs_max, program.memory_bytes_max)
     log_level = logging.root.level if logging.root.handlers else None
     return pickle.dumps((_main_module(), homes, processors, _pickled(program.middleware), limits, log_level))
@@ -60,7 +61,7 @@ def load(data: bytes) -> Program:
         worker = next(filter(None, found), None)
         middleware = worker._middleware if worker else _unpickled("the middleware", middleware)
         known = worker._processors if worker else {}
-        processors = {key: known.get(key) or _unpickled(f"the processor {key!r}", pickles[key]) for key in pickles}
+        processors = {key: known.get(key) or _load_processor(key, *pickles[key]) for key in pickles}
     except TaskdError:
         raise
     except Exception:
@@ -87,6 +88,17 @@ def _main_module() -> dict[str, Any]:
     if os.path.isfile(path := getattr(main, "__file__", "")):
         return {"sys_argv": sys.argv, "init_main_from_path": path}
     return {"sys_argv": sys.argv}
+
+
+def _dump_processor(processor: Processor[..., Any]) -> tuple[bytes | str, str, bool]:
+    # Pickle goes by the function's name. After a decorator, that name holds the processor instead.
+    decorated = _pickled(processor)
+    pickled = decorated if isinstance(decorated, bytes) else _pickled(processor.function)
+    return pickled, processor._destination.app, processor.plain_json
+
+
+def _load_processor(name: str, pickled: bytes | str, app: str, plain_json: bool) -> Processor[..., Any]:
+    return Processor(_unpickled(f"the processor {name!r}", pickled), name, Destination(app), plain_json=plain_json)
 
 
 def _pickled(value: object) -> bytes | str:
