@@ -1,10 +1,10 @@
 /** Holds the OpenAPI description to the answers of a real server. */
 import { Validator } from '@seriousme/openapi-schema-validator';
 import { Ajv2020 } from 'ajv/dist/2020.js';
-import { bodyBytesMax } from '../../../src/admin/http/api.js';
 import { routes } from '../../../src/admin/http/routes.js';
 import { TaskdClient } from '../../../src/client/client.js';
 import type { AlarmOutlet } from '../../../src/model/alarm-rules.js';
+import { payloadBytesMax } from '../../../src/model/artifact-limits.js';
 import { NonRetryable, Worker } from '../../../src/worker/worker.js';
 import { type Answer, openHttpServer } from '../../support/http-server.js';
 import { openProvider } from '../../support/oidc-provider.js';
@@ -363,10 +363,10 @@ t.test('sessions are answered as described', async (t) => {
   t.match((await call('startSignIn', {}, { returnTo: 'http://127.0.0.1/' })).body.url, /code_challenge=/);
 });
 
-t.test("a report's result is described with the limit of a request body", async (t) => {
+t.test("a report's result is described with the limit of a payload", async (t) => {
   t.match(
     description.components.schemas.Report.properties.result.description,
-    `limited to ${bodyBytesMax / 2 ** 20} MiB`,
+    `limited to ${payloadBytesMax / 2 ** 20} MiB`,
   );
 });
 

@@ -56,7 +56,7 @@ t.test('a worker takes runs by HTTP and reports their ends', async (t) => {
   const [final] = await take();
   t.match(await report(final.leaseToken, { error: 'x', result: 1 }), { status: 400 });
   t.match(await report(final.leaseToken, { retryAfterMs: 1 }), { status: 400 });
-  t.match(await report(final.leaseToken, { result: 'x'.repeat(1_100_000) }), { status: 413 });
+  t.match(await report(final.leaseToken, { result: 'x'.repeat(2 ** 26) }), { status: 413 });
   await report(final.leaseToken, { error: 'wrong arguments', final: true });
   t.match(await ended(third), { state: 'DEAD', attempt: 1, error: 'wrong arguments' });
   t.same(await take({ waitMs: 1 }), []);

@@ -4,7 +4,7 @@ import type { ListedStep } from '../../../client/jobs/step-list.js';
 import { checkName, retryDelayMsMax, runSubmit } from '../../../model/job-definition.js';
 import { stepNameLengthMax, stepsMax } from '../../../model/steps.js';
 import { taskd } from '../../../net/wire/generated/messages.js';
-import { payloadValue } from '../../../text/json.js';
+import { rawPayload } from '../../../text/raw-json.js';
 import { errorTextMax } from '../../../worker/attempts/run-error.js';
 import type { Step } from '../../../worker/steps/journal-link.js';
 import { waitName } from '../../../worker/steps/step-keys.js';
@@ -60,7 +60,7 @@ export const storedStep: z.ZodType<StoredStepJson> = namedObject('StoredStep', {
 
 export function storedStepJson({ step, outcome, wait, failure, retry, isSeen }: ToldStep): StoredStepJson {
   const { name, kind, state, error = null, child } = step;
-  const value = outcome === undefined ? null : payloadValue(outcome.value);
+  const value = outcome === undefined ? null : rawPayload(outcome.value);
   return {
     name,
     kind,

@@ -1,6 +1,6 @@
 import { z } from 'zod';
 import { aheadMsMax } from '../../../model/job-definition.js';
-import { jsonText, payloadValue } from '../../../text/json.js';
+import { rawPayload } from '../../../text/raw-json.js';
 import { isoInstant } from '../../../text/shown-instants.js';
 import { AttemptContext } from '../../../worker/attempts/attempt.js';
 import { placementOf } from '../../../worker/placement.js';
@@ -13,6 +13,7 @@ import { partCounts, partOf } from '../policy-shapes.js';
 import { HttpProblem } from '../problems.js';
 import { given, type Route, route } from '../route.js';
 import { waitMsMax } from '../shapes.js';
+import { jsonBytes } from '../work-body.js';
 import { storedStep, storedStepJson } from './worker-steps.js';
 
 const processorsMax = 1_000;
@@ -80,7 +81,7 @@ function afterJson(context: HttpRun['context']): z.infer<typeof takenRun>['after
   return Object.fromEntries(
     Object.entries(after).map(([job, { runId, fireMs }]) => [
       job,
-      { runId, value: payloadValue(afterBytes![job]!), ...(fireMs === undefined ? {} : { fire: isoInstant(fireMs) }) },
+      { runId, value: rawPayload(afterBytes![job]!), ...(fireMs === undefined ? {} : { fire: isoInstant(fireMs) }) },
     ]),
   );
 }
@@ -88,7 +89,7 @@ function afterJson(context: HttpRun['context']): z.infer<typeof takenRun>['after
 function takenJson({ leaseToken, processor, arguments: bytes, context, stored }: HttpRun): z.infer<typeof takenRun> {
   const { runId, job, attempt, dueMs, deadline, traceparent, key, fireMs, part, parts, caller } = context;
   return {
-    ...{ id: runId, leaseToken, processor, arguments: payloadValue(bytes), job: job === '' ? null : job, attempt },
+    ...{ id: runId, leaseToken, processor, arguments: rawPayload(bytes), job: job === '' ? null : job, attempt },
     ...{ app: context.app!, created: isoInstant(context.createdMs) },
     ...{ due: isoInstant(dueMs), deadline: isoInstant(deadline), traceparent: traceparent || null },
     ...given({ key, fire: fireMs === undefined ? undefined : isoInstant(fireMs), part, parts, caller }),
@@ -121,10 +122,7 @@ interface ReportBody {
 
 const report: z.ZodType<ReportBody> = namedObject('Report', {
   leaseToken,
-  result: z
-    .unknown()
-    .optional()
-    .describe('Any JSON value. The whole request body is limited to 1 MiB. Omit it if there is no result'),
+  result: z.unknown().optional().describe('Any JSON value, limited to 64 MiB. Omit it if there is no result'),
   error: z.string().nullish().describe('Why the attempt failed'),
   final: z.boolean().optional().describe('Only with "error". If true, the run is not retried'),
   retryAfterMs: z.int().min(0).max(aheadMsMax).optional().describe('Only with "error". Delay before the next attempt'),
@@ -226,7 +224,7 @@ export const workerRoutes: readonly Route[] = [
         if (error != null && result == null) {
           await worker.failed(leaseToken, { error: error || 'failed without a message', isFinal: final, retryAfterMs });
         } else if (error == null && !final && retryAfterMs === undefined) {
-          await worker.succeeded(leaseToken, result === undefined ? new Uint8Array(0) : Buffer.from(jsonText(result)));
+          await worker.succeeded(leaseToken, result === undefined ? new Uint8Array(0) : jsonBytes(result));
         } else {
           const remedy = 'send either a result, or an error (optionally with "final" and "retryAfterMs")';
           throw new HttpProblem(400, 'INVALID', `the body is invalid: ${remedy}`);
