@@ -47,9 +47,9 @@ def test_options_reach_the_run(client: taskd.Client, app: str) -> None:
         ({"run_at": datetime(2030, 1, 1)}, "no time zone"),
         ({"delay": "5s"}, "no duration"),
         ({"retries": 3}, "no field retries"),
-        ({"arguments": {1}}, "convert the set"),
+        ({"arguments": object()}, "convert the object"),
         ({"arguments": float("nan")}, "JSON"),
-        ({"arguments": "x" * 2**20}, "above 1 MiB"),
+        ({"arguments": "x" * 2**20 * 65}, "above 64 MiB"),
     ],
 )
 def test_bad_input_is_refused(client: taskd.Client, app: str, options: Any, message: str) -> None:

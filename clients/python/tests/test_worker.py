@@ -48,7 +48,7 @@ def test_failures(client: taskd.Client, worker: taskd.Worker, app: str) -> None:
             sys.exit(3)
         if how == "long":
             raise ValueError("start" + "x" * 10_000)
-        return {"later": ctx.attempt, "set": {1}, "large": "x" * 2**20}[how]
+        return "x" * 2**20 * 65 if how == "large" else {"later": ctx.attempt, "object": object()}[how]
 
     with worker:
         assert client.result(client.submit(app, "fail", "later", delays=[3_600])) == 2
@@ -57,8 +57,8 @@ def test_failures(client: taskd.Client, worker: taskd.Worker, app: str) -> None:
             ("exit", 2, "SystemExit: 3"),
             ("long", 2, "ValueError: start"),
             ("final", 1, "no such customer"),
-            ("set", 1, "convert the set"),
-            ("large", 1, "above 1 MiB"),
+            ("object", 1, "convert the object"),
+            ("large", 1, "above 64 MiB"),
         ):
             with pytest.raises(taskd.RunFailed, match=error) as raised:
                 client.result(client.submit(app, "fail", how, attempts_max=2, delays=[0.001]))

@@ -67,9 +67,14 @@ def evaluated(written: Any, owner: Any, names: Mapping[str, Any]) -> Any:
             if missing and missing not in known and (found := _import(missing, module)) is not None:
                 known[missing] = found
                 continue
-            text = "values for the annotation %r of %s stay plain JSON (%s): define or import its types in that module"
-            logging.getLogger("taskd").warning(text, written, getattr(owner, "__qualname__", owner), error)
+            _warn_once(repr(written), getattr(owner, "__qualname__", "a function"), str(error))
             return Any
+
+
+@functools.cache
+def _warn_once(annotation: str, owner: str, why: str) -> None:
+    text = "values for the annotation %s of %s stay plain JSON (%s): define or import its types in that module"
+    logging.getLogger("taskd").warning(text, annotation, owner, why)
 
 
 def _innermost(function: Any) -> Any:
@@ -77,6 +82,7 @@ def _innermost(function: Any) -> Any:
     return _innermost(function.func) if isinstance(function, functools.partial) else function
 
 
+@functools.cache
 def _import(name: str, module: Any) -> Any:
     """Executes the module's import of this one name, such as an import under `if TYPE_CHECKING`."""
     with contextlib.suppress(Exception):

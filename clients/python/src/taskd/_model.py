@@ -17,7 +17,8 @@ Duration: TypeAlias = timedelta | float
 
 Json: TypeAlias = dict[str, Any]
 
-BODY_BYTES_MAX = 1024 * 1024
+BODY_BYTES_MAX = 65 * 1024 * 1024
+"""64 MiB for a value, and 1 MiB for the other fields. The server checks both."""
 
 
 class WorkOptions(TypedDict, total=False):
@@ -170,5 +171,5 @@ def encode(body: Json) -> bytes:
     # For a lone surrogate, Python's escape is also the one of JSON.
     data = json_text(body).encode(errors="backslashreplace")
     if len(data) > BODY_BYTES_MAX:
-        raise InvalidRequest(f"the request has {len(data)} bytes, above 1 MiB: store the value, and pass its address")
+        raise InvalidRequest(f"the request has {len(data)} bytes, above 64 MiB: store the value, and pass its address")
     return data

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import functools
 import inspect
+import sys
 from collections.abc import Callable, Coroutine
 from inspect import Parameter
 from typing import TYPE_CHECKING, Any, Concatenate, Generic, ParamSpec, TypeVar, overload
@@ -11,7 +12,7 @@ from typing import TYPE_CHECKING, Any, Concatenate, Generic, ParamSpec, TypeVar,
 from ._annotations import evaluated, locals_around, result_type, signature_of
 from ._client import AsyncClient, Client
 from ._model import Duration, RunOptions
-from ._values import Converter
+from ._values import Converter, UnknownClass
 
 if TYPE_CHECKING:
     from typing_extensions import Self, Unpack
@@ -70,7 +71,11 @@ class Processor(Generic[P, R]):
             return getattr(self.function, name)
 
         def __reduce__(self):
-            return self.__qualname__
+            if getattr(sys.modules.get(self.__module__), getattr(self, "__qualname__", ""), None) is self:
+                return self.__qualname__
+            to = Destination(self._destination.app, self._destination.url)
+            state = {name: each for name, each in vars(self).items() if not name.startswith("_")}
+            return Processor, (self.function, self.name, to, self._options, self.plain_json), state
 
     def options(self, *, idempotency_key: str | None = None, **options: Unpack[RunOptions]) -> Self:
         """Returns a copy whose `submit` uses these options, and the defaults for all others."""
@@ -168,7 +173,12 @@ class _Signature:
     def _convert(self, value: Any, parameter: Parameter | None, name: str) -> Any:
         if parameter is None or value is parameter.default is None:
             return value
-        return self._converter.convert(value, self._type_of(parameter), f"the argument {name}")
+        try:
+            return self._converter.convert(value, self._type_of(parameter), f"the argument {name}")
+        except UnknownClass:
+            if hasattr(self._function, "__wrapped__"):  # A decorator may load the object, for example by its id.
+                return value
+            raise
 
     def _type_of(self, parameter: Parameter) -> Any:
         if parameter.name not in self._types:

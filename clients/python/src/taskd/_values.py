@@ -29,6 +29,10 @@ _COLLECTIONS: dict[Any, Any] = {abc.Set: set, abc.MutableSet: set} | {it: it for
 _MAPS: dict[Any, Any] = {abc.Mapping: dict, abc.MutableMapping: dict} | {it: it for it in (dict, OrderedDict, Counter)}
 
 
+class UnknownClass(InvalidRequest):
+    """No value can be converted to this annotation."""
+
+
 def json_text(value: Any) -> str:
     try:
         try:
@@ -65,7 +69,7 @@ def _plain(value: Any) -> Any:
     if isinstance(value, pydantic.BaseModel):
         return value.model_dump(round_trip=True)
     # pydantic would write a secret as asterisks.
-    adapter = None if hasattr(value, "get_secret_value") else _adapter(type(value))
+    adapter = None if hasattr(value, "get_secret_value") else _adapter(value.__class__)
     if adapter is None:
         raise TypeError(f"convert the {type(value).__name__} to a string, number, list, dict or dataclass")
     return adapter.dump_python(value, mode="json")
@@ -149,7 +153,8 @@ class Converter:
         if is_named_tuple or _is_typed_dict(kind) or _is_dataclass(kind):
             need(isinstance(value, dict), "an object")
             fields = self._fields_of(annotation)
-            need(not is_trial or value.keys() <= fields.keys(), "without other fields")
+            fits = value.keys() >= kind.__required_keys__ if _is_typed_dict(kind) else value.keys() <= fields.keys()
+            need(fits or not is_trial, "an object with its fields")
             given = {
                 name: None
                 if each is getattr(kind, name, ...) is None
@@ -179,8 +184,9 @@ class Converter:
             try:
                 return self._convert(value, choice, field, is_exact)
             except InvalidRequest as error:
-                errors[id(choice)] = str(error)
-        raise InvalidRequest("; ".join(errors.values()))
+                errors[id(choice)] = error
+        kind = UnknownClass if UnknownClass in map(type, errors.values()) else InvalidRequest
+        raise kind("; ".join(map(str, errors.values())))
 
     def _key(self, key: str, annotation: Any, field: str) -> Any:
         field, kind = f"a key of {field}", self._bare(annotation)
@@ -259,7 +265,7 @@ def _adapter(annotation: Any) -> Any:
     import pydantic
 
     try:
-        return pydantic.TypeAdapter(annotation)
+        return pydantic.TypeAdapter(annotation, config={"allow_inf_nan": True} if annotation is Decimal else None)
     except pydantic.PydanticSchemaGenerationError:
         return None
 
@@ -274,7 +280,9 @@ def _validated(value: Any, annotation: Any, field: str) -> Any:
     except TypeError:  # `Annotated` may hold values that have no hash.
         adapter = _adapter.__wrapped__(annotation)
     if adapter is None:
-        raise _misfit(field, value, annotation, "taskd can't create this class: use a dataclass or a pydantic model")
+        if isinstance(annotation, type) and issubclass(annotation, type(value)):
+            return _built(lambda: annotation(value), field, value, annotation)
+        raise UnknownClass(f"{field} can't become a {annotation}: use a dataclass or a pydantic model, or pass an id")
     while True:
         try:
             return adapter.validate_python(value, strict=False, by_name=True)
