@@ -16,7 +16,7 @@ def add(ctx: taskd.Context, number: int, text: str) -> int:
 
 
 def submit(number: int, text: str) -> str:
-    return client.submit("bench", "add", {"number": number, "text": text})
+    return add.submit(number=number, text=text)
 
 
 def result(run_id: str) -> int | None:
