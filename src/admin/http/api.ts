@@ -23,6 +23,8 @@ import { writeJson } from './stand-ins.js';
 const prefix = '/api/v1';
 const noQuery: z.ZodType = z.strictObject({});
 const streamCheckMs = 500;
+/** The default reason of an abort, made once: it would otherwise cost a stack trace for each request. */
+const responseClosed: unknown = AbortSignal.abort().reason;
 
 interface Caller {
   readonly token: string;
@@ -71,7 +73,7 @@ export class HttpApi {
     signIns: SignInLimiter,
   ): Promise<void> {
     const gone = new AbortController();
-    response.once('close', () => gone.abort());
+    response.once('close', () => gone.abort(responseClosed));
     try {
       const { status, body, load } = await this.#answer(request, response, source, signIns, gone);
       await send(response, status, body, load);
