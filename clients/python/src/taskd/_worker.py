@@ -50,7 +50,7 @@ class Worker:
         self,
         app: str,
         *,
-        url: str | None = None,
+        url: str | Sequence[str] | None = None,
         slots: int = 10,
         drain_timeout: Duration = 25,
         lost_after: Duration | None = None,
