@@ -29,7 +29,7 @@ def start(server: Taskd, app: str) -> Iterator[Start]:
         return started[-1]
 
     backend = settings.TASKS["default"]
-    options = {**backend["OPTIONS"], "app": app, "url": server.url}
+    options = {**backend["OPTIONS"], "app": app, "url": [server.url]}
     with override_settings(TASKS={"default": {**backend, "OPTIONS": options}}):
         yield python
     for each in started:

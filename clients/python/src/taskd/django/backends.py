@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import bisect
 import functools
+import os
 import re
 import uuid
 from collections.abc import Mapping, Sequence
@@ -63,7 +64,8 @@ class TaskdBackend(BaseTaskBackend):
     @property
     def client(self) -> Client:
         """For what Django has no call for, such as `cancel(result.id)`."""
-        return _shared_client(self.options.get("url"), retry_for=self.options.get("retry_for", 30))
+        url = self.options.get("url") or os.environ.get("TASKD_HTTP")  # A test may change the variable.
+        return _shared_client(tuple(url) if isinstance(url, list) else url, retry_for=self.options.get("retry_for", 30))
 
     def enqueue(self, task: Task, args: Sequence[Any], kwargs: Mapping[str, Any]) -> TaskResult:
         self.validate_task(task)
