@@ -55,7 +55,7 @@ class TaskdTask(Task):
 
 
 @dataclasses.dataclass(frozen=True, kw_only=True)
-class TaskContext(BaseContext):
+class TaskContext(BaseContext):  # type: ignore[misc]  # The stubs omit that the base is frozen.
     """What a task with `takes_context=True` gets."""
 
     taskd: Context

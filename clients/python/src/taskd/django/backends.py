@@ -67,7 +67,7 @@ class TaskdBackend(BaseTaskBackend):
         url = self.options.get("url") or os.environ.get("TASKD_HTTP")  # A test may change the variable.
         return _shared_client(tuple(url) if isinstance(url, list) else url, retry_for=self.options.get("retry_for", 30))
 
-    def enqueue(self, task: Task, args: Sequence[Any], kwargs: Mapping[str, Any]) -> TaskResult:
+    def enqueue(self, task: Task, args: Sequence[Any], kwargs: Mapping[str, Any]) -> tasks.TaskResult[Any, Any]:
         self.validate_task(task)
         options = {name: value for name, value in self.options.items() if name in RUN_OPTIONS}
         options.update(getattr(task, "run_options", {}))
@@ -118,7 +118,7 @@ class ImmediateBackend(BaseTaskBackend):
     task_class = TaskdTask
     supports_defer = supports_async_task = supports_priority = True
 
-    def enqueue(self, task: Task, args: Sequence[Any], kwargs: Mapping[str, Any]) -> TaskResult:
+    def enqueue(self, task: Task, args: Sequence[Any], kwargs: Mapping[str, Any]) -> tasks.TaskResult[Any, Any]:
         from ..testing import run_processor
 
         self.validate_task(task)
