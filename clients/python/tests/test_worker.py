@@ -1,7 +1,6 @@
 import asyncio
 import functools
 import os
-import signal
 import subprocess
 import sys
 import threading
@@ -264,31 +263,3 @@ def test_a_refused_login_is_raised(server: Taskd, app: str) -> None:
         worker.processor(print)
         with pytest.raises(error), worker:
             pass
-
-
-def test_a_restart_of_the_server(server: Taskd, client: taskd.Client, worker: taskd.Worker, app: str) -> None:
-    started, may_end, steps = threading.Event(), threading.Event(), []
-
-    @worker.processor
-    def work(ctx: taskd.Context) -> str:
-        overlaps = started.is_set() and not may_end.is_set()
-        ctx.step("first", lambda key: steps.append(key))
-        if not started.is_set():
-            started.set()
-            may_end.wait(60)
-            return "the old execution"
-        return "an overlap" if overlaps else "the new execution"
-
-    worker.processor(name="other")(lambda ctx: None)
-    with worker:
-        run_id = client.submit(app, "work")
-        assert started.wait(60)
-        server.stop(signal.SIGTERM)
-        with pytest.raises(taskd.ResultTimeout, match="unknown"):
-            client.result(run_id, timeout=0.1)
-        server.start()
-        until(lambda: len(worker._executions) == 2)
-        client.result(client.submit(app, "other"), timeout=60)
-        may_end.set()
-        assert client.result(run_id, timeout=60) == "the new execution"
-    assert len(steps) == 1

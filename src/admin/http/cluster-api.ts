@@ -52,17 +52,19 @@ export function clusterApi(
       client.shardLog.via = 'HTTP API';
       return { client, names: new NameServerClient(parseServers(serversFor(token))) };
     },
-    createDriver: (token, worker, { app, processors, slots, placement, steps }) => {
+    createDriver: (token, worker, { app, processors, slots, placement, steps, prefetch = 0 }) => {
       const link = new ClusterLink(runtime, parseServers(serversFor(token)), app, worker.id);
       link.loadPayload = loadingStandIns(link.loadPayload);
       return new WorkerDriver(runtime, link, {
         app,
         workerId: worker.id,
-        incarnation: runtime.clock.wallMs(),
+        incarnation: worker.succession ? 1 : runtime.clock.wallMs(),
+        succession: worker.succession,
+        lookahead: worker.lookahead,
         processors: new Map(processors.map((name) => [name, worker.processorOf(name)])),
         slots,
         ...placement,
-        prefetch: 0,
+        prefetch,
         takesSteps: steps === true,
         mayStart: worker.mayStart,
         sessionEnded: worker.sessionEnded,

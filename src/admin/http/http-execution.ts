@@ -38,7 +38,7 @@ export class HttpExecution {
     this.permits = new StepPermits(this.#clock, announces);
     // A draining HTTP worker finishes its runs.
     this.steps = new HttpSteps(journalLink, journalStart, () => (this.permits.isHeld ||= !isDraining()));
-    this.log = new ResumedLog(this.#clock, context, isResumed(journalStart));
+    this.log = new ResumedLog(this.#clock, context, isResumed(journalStart) && !this.#attempt.isAdopted);
   }
 
   get isDismissed(): boolean {
@@ -79,20 +79,25 @@ export class HttpExecution {
 
   /** Rejects with INVALID if the run has no reason to be suspended. */
   async checkSuspension(): Promise<void> {
-    if ((await this.steps.isAwaiting()) || this.permits.hasDenied) return;
+    if ((await this.steps.isAwaiting()) || this.#isReady) return;
     throw invalid('no step of the run is waiting: open a sleep, a wait or a call first, or report the run');
   }
 
   suspend(): void {
     this.end();
     if (this.#attempt.phase !== LeasePhase.RUNNING) return;
-    this.#attempt.journalLink.suspend(this.steps.known, this.permits.hasDenied);
+    this.#attempt.journalLink.suspend(this.steps.known, this.#isReady);
   }
 
   /** Call this before the attempt is reported. */
   end(): void {
     this.#timer?.cancel();
     this.log.release();
+  }
+
+  /** True if the run may have work left. Only an earlier server knew what the worker of an adopted attempt has seen. */
+  get #isReady(): boolean {
+    return this.permits.hasDenied || this.#attempt.isAdopted === true;
   }
 
   #mayGoOn(): boolean {

@@ -46,6 +46,7 @@ export class HttpSteps {
   /** The steps that the code has not come to, as far as the worker has said. */
   readonly #ahead = new Set<string>();
   #length = 0;
+  #isInherited = false;
   #lastBegun = '';
   #queue: Promise<unknown> = Promise.resolve();
 
@@ -72,6 +73,15 @@ export class HttpSteps {
     }
     for (const name of names()) if (name !== cancelName) this.#ahead.add(name);
     return names().map((name) => this.tell(name));
+  }
+
+  /** Like `load`, for an execution that began at another server. If it has stored a step, it is past the earlier ones. */
+  resume(hasStored: boolean): Promise<void> {
+    return this.#inTurn(async () => {
+      await this.load();
+      this.#isInherited = true;
+      if (hasStored) this.#ahead.clear();
+    });
   }
 
   /** Stores a step, or opens a wait, unless an earlier execution has done so. `number`: as in `waitName`. */
@@ -191,6 +201,12 @@ export class HttpSteps {
       if (isDraining) this.#mustSuspend();
       if (refusal !== undefined) throw refused(refusal);
       if (ids.length === 0) continue;
+      if (this.#isInherited) {
+        // The earlier server's last step may have taken this place in the lease's sequence.
+        await this.#readTo(length);
+        if (this.#byName.get(step.name!)?.some(({ id }) => id === ids[0]) || !this.#names.has(ids[0]!)) return;
+        continue;
+      }
       if (length === this.#length + 1 && step.child == null) this.#note({ id: ids[0]!, step });
       return this.#readTo(length);
     }

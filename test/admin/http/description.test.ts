@@ -120,7 +120,7 @@ t.test('jobs, runs and workers are answered as described', async (t) => {
   await call('deleteJob', { app, job });
   t.equal((await call('previewFires', { cron: '0 3 * * *', count: '3' })).body.fires.length, 3);
 
-  const { body: opened } = await call('openWorker', { app }, { processors: ['by-http'] });
+  const { body: opened } = await call('openWorker', { app }, { processors: ['by-http'], resumable: true });
   await call('submitRun', { app }, { processor: 'by-http', arguments: [1] });
   const { body: taken } = await call('takeRuns', { worker: opened.id }, {});
   t.match(taken.runs, [{ processor: 'by-http', arguments: [1] }]);
@@ -129,6 +129,7 @@ t.test('jobs, runs and workers are answered as described', async (t) => {
   await call('logRun', { worker: opened.id }, { leaseToken, text: 'one\ntwo' });
   await call('logRun', { worker: opened.id }, { leaseToken, progress: 0.5 });
   await call('reportRun', { worker: opened.id }, { leaseToken, result: 1 });
+  await call('exchangeRuns', { worker: opened.id }, { reports: [{ leaseToken }], waitMs: 0 });
   await call('drainWorker', { worker: opened.id });
   await call('closeWorker', { worker: opened.id });
   t.match((await call('getRunLogs', { id })).body.lines, [{ text: 'one' }, { text: 'two' }, { progress: 0.5 }]);

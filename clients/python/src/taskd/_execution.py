@@ -107,12 +107,11 @@ async def report(lease: Lease, ending: Ending) -> None:
         return
     try:
         try:
-            # A repeated report does no harm: the server answers that it has no such run.
-            await lease.post(*ending, repeatable=True)
+            await lease.post(*ending)
         except InvalidRequest as refusal:
             if ending[0] != "reports":
                 raise
-            await lease.post(*failure(lease, refusal), repeatable=True)
+            await lease.post(*failure(lease, refusal))
     except NotFound as refusal:
         logger.warning("run %s: the server did not take the report: %s", lease.run["id"], refusal)
     except TaskdError as error:

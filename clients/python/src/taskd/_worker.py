@@ -1,4 +1,4 @@
-"""Logs in, takes runs, sends heartbeats, and drains."""
+"""A worker's options and processors, and the ways to start and stop it."""
 
 from __future__ import annotations
 
@@ -12,25 +12,19 @@ from collections.abc import Callable, Coroutine, Sequence
 from concurrent.futures import FIRST_COMPLETED, Future, wait
 from typing import TYPE_CHECKING, Any, Concatenate, Literal, overload
 
-from ._errors import InvalidRequest, NotAllowed, NotFound, OutcomeUnknown, TaskdError, Unavailable
-from ._http import AsyncHttp, Request, Server, path_of
-from ._lease import Lease, logger
+from ._http import AsyncHttp, Server
+from ._lease import logger
 from ._middleware import Middleware
 from ._model import Duration, Json, RunOptions, milliseconds, seconds
 from ._pool.processes import InProcesses, ProcessPool
 from ._pool.program import LOG_FORMAT, Program, refuse_start_on_import
 from ._pool.threads import InThreads
 from ._processor import Destination, P, Processor, R
+from ._session import Session
 from ._threads import DaemonExecutor, start_daemon
 
 if TYPE_CHECKING:
     from typing_extensions import Self, Unpack
-
-
-# The answer to a heartbeat lists the runs to stop, so this is also how late a cancel or a timeout is noticed.
-_HEARTBEAT_SECONDS = 1
-# The server learns at the next take that a run was given up.
-_TAKE_WAIT_MS = 10_000
 
 
 class Worker:
@@ -74,10 +68,7 @@ class Worker:
             self._profile["zone"] = zone
         self._processors: dict[str, Processor[..., Any]] = {}
         self._destination, self._plain_json = Destination(app, url), plain_json
-        self._executions: dict[asyncio.Task[None], Lease] = {}
         self._loop: asyncio.AbstractEventLoop | None = None
-        self._session: str | None = None
-        self._is_taking = False
         self._ready: Future[None] = Future()
         self._draining = asyncio.Event()
 
@@ -164,17 +155,20 @@ class Worker:
         return InProcesses(program, options.start_method, self._slots, self.drain)
 
     async def _work(self) -> None:
-        taking, beating = asyncio.create_task(self._take_runs()), asyncio.create_task(self._send_heartbeats())
-        draining = asyncio.create_task(self._draining.wait())
+        profile = {**self._profile, "processors": list(self._processors)}
+        session = Session(self._http, self._app, profile, self._pool.execute)
+        tasks = [asyncio.create_task(self._keep(session)), asyncio.create_task(self._drain(session))]
         try:
-            await asyncio.wait([taking, draining], return_when=asyncio.FIRST_COMPLETED)
-            if taking.done():
-                taking.result()
-            await self._finish_runs(taking)
+            done, _ = await asyncio.wait(tasks, return_when=asyncio.FIRST_COMPLETED)
+            for task in done:
+                task.result()
         finally:
-            for task in (taking, beating, draining):
+            for task in tasks:
                 task.cancel()
-            await self._log_out()
+            try:
+                await session.log_out()
+            finally:
+                await self._http.transport.aclose()
 
     def drain(self) -> None:
         """Takes no more runs, and ends the worker when its runs have ended. Returns at once; any thread may call it."""
@@ -211,109 +205,16 @@ class Worker:
         self.drain()
         await self._serving
 
-    async def _take_runs(self) -> None:
+    async def _keep(self, session: Session) -> None:
         await self._pool.open()
-        last_failure = ""
-        while not self._draining.is_set():
-            if len(self._executions) >= self._slots and self._executions:
-                await asyncio.wait(self._executions, return_when=asyncio.FIRST_COMPLETED)
-                continue
-            try:
-                await (self._log_in() if self._session is None else self._take(self._session))
-                last_failure = ""
-            except TaskdError as error:
-                # Before the first login, only an outage is worth waiting for. Anything else is a wrong setting.
-                is_outage = isinstance(error, Unavailable | OutcomeUnknown)
-                if isinstance(error, NotAllowed | InvalidRequest) or not (is_outage or self._ready.done()):
-                    raise
-                if str(error) != last_failure:
-                    logger.warning("%s; trying again each second", error)
-                last_failure = str(error)
-                await asyncio.sleep(1)
+        await session.keep(lambda: self._ready.done() or self._ready.set_result(None))
 
-    async def _log_in(self) -> None:
-        profile = {**self._profile, "processors": list(self._processors)}
-        answer = await self._http.send(Request("POST", path_of("apps", self._app, "workers"), profile), 0)
-        self._session = path_of("workers", answer["id"])
-        logger.info("waiting for runs of %s as %s", self._app, answer["id"])
-        if not self._ready.done():
-            self._ready.set_result(None)
-
-    async def _take(self, session: str) -> None:
-        body = {"running": [each.run["leaseToken"] for each in self._leases(session)], "waitMs": _TAKE_WAIT_MS}
-        self._is_taking = True
-        try:
-            answer = await self._http.send(Request("POST", f"{session}/take", body, timeout=20), 0)
-        except NotFound as error:
-            return self._lose(session, error)
-        finally:
-            self._is_taking = False
-        for run in answer["runs"] if session == self._session else ():
-            lease = Lease(self._http, session, run)
-            task = asyncio.create_task(self._execute(lease, dict(self._executions)))
-            self._executions[task] = lease
-            task.add_done_callback(self._executions.pop)
-
-    async def _execute(self, lease: Lease, earlier: dict[asyncio.Task[None], Lease]) -> None:
-        # The server doesn't count the functions of a lost session, which may still execute, even for this very run.
-        while len(earlier) >= self._slots or any(each.run["id"] == lease.run["id"] for each in earlier.values()):
-            _, pending = await asyncio.wait(earlier, return_when=asyncio.FIRST_COMPLETED)
-            earlier = {task: earlier[task] for task in pending}
-        earlier.clear()  # Otherwise each execution would keep all those before it in memory.
-        await self._pool.execute(lease)
-
-    async def _send_heartbeats(self) -> None:
-        while True:
-            await asyncio.sleep(_HEARTBEAT_SECONDS)
-            if (session := self._session) is None or not self._executions:
-                continue
-            try:
-                answer = await self._http.send(Request("POST", f"{session}/heartbeat", timeout=10), 0)
-            except NotFound as error:
-                self._lose(session, error)
-            except TaskdError as error:
-                logger.debug("a heartbeat has failed: %s", error)
-            else:
-                for lease in self._leases(session):
-                    if lease.run["leaseToken"] in answer["stop"]:
-                        lease.may_finish_step = lease.run["leaseToken"] in answer.get("finishStep", answer["stop"])
-                        lease.stop("the run was cancelled or has timed out")
-
-    def _leases(self, session: str) -> list[Lease]:
-        return [each for each in self._executions.values() if each.session == session]
-
-    def _lose(self, session: str, error: TaskdError) -> None:
-        if session == self._session:
-            logger.warning("logging in again, and giving up %d runs: %s", len(self._leases(session)), error)
-            self._session = None
-            for lease in self._leases(session):
-                lease.abandon("the server has lost this worker")
-
-    async def _finish_runs(self, taking: asyncio.Task[None]) -> None:
-        logger.info("draining: waiting up to %g s for %d runs", self._drain_timeout, len(self._executions))
-        if self._session is not None:
-            # Let the server end the open take. Closing its connection could lose a run that is on its way.
-            with contextlib.suppress(TaskdError):
-                await self._http.send(Request("POST", f"{self._session}/drain", timeout=2), 0)
-                if self._is_taking:
-                    await asyncio.wait([taking], timeout=2)
-        taking.cancel()
-        if self._executions:
-            await asyncio.wait(self._executions, timeout=self._drain_timeout)
-
-    async def _log_out(self) -> None:
-        try:
-            if self._executions:
-                logger.warning("handing back %d unfinished runs", len(self._executions))
-                for lease in self._executions.values():
-                    lease.abandon("the worker stops")
-                await asyncio.wait(self._executions, timeout=1)
-            if self._session is not None:
-                await self._http.send(Request("DELETE", self._session, timeout=3), 0)
-        except TaskdError as error:
-            logger.warning("could not log out: %s", error)
-        finally:
-            await self._http.transport.aclose()
+    async def _drain(self, session: Session) -> None:
+        await self._draining.wait()
+        logger.info("draining: waiting up to %g s for %d runs", self._drain_timeout, len(session.slots.executions))
+        session.drain()
+        with contextlib.suppress(asyncio.TimeoutError):
+            await asyncio.wait_for(session.drained(), self._drain_timeout)
 
 
 def _run_loop(work: Callable[[], Coroutine[Any, Any, None]]) -> None:
