@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 import contextlib
 import contextvars
+import functools
 import inspect
 import traceback
 from collections.abc import Callable, Sequence
@@ -44,13 +45,8 @@ async def perform(
     grace: float | None,
 ) -> Ending:
     """Calls the processor. `start` gives a plain function a thread. After a stop, waits only `grace` seconds."""
-    journal, function = Journal(lease), processor.function
-    is_async = inspect.iscoroutinefunction(inspect.unwrap(function, stop=inspect.iscoroutinefunction))
-    context = (AsyncContext if is_async else Context)(lease, journal)
-
-    def call() -> Any:
-        args, kwargs = processor.bind(lease.run["arguments"])
-        return function(context, *args, **kwargs)
+    journal, context = _begin(lease, processor)
+    call = functools.partial(_call, processor, context)
 
     async def call_wrapper() -> Any:
         # A plain function that wraps an async one may block, and may return the coroutine or its result.
@@ -65,19 +61,31 @@ async def perform(
         lease.check()
         return await result
 
-    if is_async:
-        inner = call if inspect.iscoroutinefunction(function) else call_wrapper
+    if isinstance(context, AsyncContext):
+        inner = call if inspect.iscoroutinefunction(processor.function) else call_wrapper
         ended = _in_task(lease, lambda: around_async(middleware, context, inner))
     else:
         ended = _in_thread(lease, lambda: around(middleware, context, call), start)
     if await ends_in_time(lease, ended, grace):
         await journal.close()
-        if not (journal.is_suspended or lease.is_abandoned):
-            return "reports", _report(lease, *ended.result())
-    else:
-        text = "run %s has not stopped within %g s (%s). Its function still executes, but its slot is free again: %s"
-        logger.warning(text, lease.run["id"], grace, lease.why, 'let it call ctx.check(), or use pool="process"')
-    return ("suspensions", {}) if journal.is_suspended else ("reports", {"error": lease.why})
+        return _ending(lease, journal, ended.result())
+    text = "run %s has not stopped within %g s (%s). Its function still executes, but its slot is free again: %s"
+    logger.warning(text, lease.run["id"], grace, lease.why, 'let it call ctx.check(), or use pool="process"')
+    return _ending(lease, journal, None)
+
+
+def perform_here(
+    lease: Lease, processor: Processor[..., Any], middleware: Sequence[Middleware], close: Callable[[Journal], None]
+) -> Ending:
+    """Calls a plain function in this thread, which is not that of the lease's loop."""
+    journal, context = _begin(lease, processor)
+    outcome = _outcome(lease, lambda: around(middleware, context, lambda: _call(processor, context)))
+    close(journal)
+    return _ending(lease, journal, outcome)
+
+
+def is_async(processor: Processor[..., Any]) -> bool:
+    return inspect.iscoroutinefunction(inspect.unwrap(processor.function, stop=inspect.iscoroutinefunction))
 
 
 async def ends_in_time(lease: Lease, ended: asyncio.Future[Any], grace: float | None) -> bool:
@@ -122,6 +130,30 @@ def failure(lease: Lease, error: BaseException) -> Ending:
     return "reports", _report(lease, None, error)
 
 
+def _begin(lease: Lease, processor: Processor[..., Any]) -> tuple[Journal, Context | AsyncContext]:
+    journal = Journal(lease)
+    return journal, (AsyncContext if is_async(processor) else Context)(lease, journal)
+
+
+def _call(processor: Processor[..., Any], context: Context | AsyncContext) -> Any:
+    args, kwargs = processor.bind(context.raw["arguments"])
+    return processor.function(context, *args, **kwargs)
+
+
+def _outcome(lease: Lease, call: Callable[[], Any]) -> Outcome:
+    try:
+        lease.check()
+        return call(), None
+    except BaseException as error:
+        return None, error
+
+
+def _ending(lease: Lease, journal: Journal, outcome: Outcome | None) -> Ending:
+    if journal.is_suspended:
+        return "suspensions", {}
+    return "reports", {"error": lease.why} if outcome is None or lease.is_abandoned else _report(lease, *outcome)
+
+
 def _report(lease: Lease, result: Any, error: BaseException | None) -> Json:
     run, cause = lease.run, cause_of(error)
     if error is None or (run["isCancelled"] and isinstance(cause, Cancelled)):
@@ -159,16 +191,9 @@ def _in_thread(lease: Lease, call: Callable[[], Any], start: Callable[[Job], Non
     ended: asyncio.Future[Outcome] = lease.loop.create_future()
     variables = contextvars.copy_context()
 
-    def guarded() -> Outcome:
-        try:
-            lease.check()
-            return variables.run(call), None
-        except BaseException as error:
-            return None, error
-
     def deliver(outcome: Outcome) -> None:
         with contextlib.suppress(RuntimeError):  # A thread can outlive the loop.
             lease.loop.call_soon_threadsafe(ended.set_result, outcome)
 
-    start((guarded, deliver))
+    start((lambda: variables.run(_outcome, lease, call), deliver))
     return ended

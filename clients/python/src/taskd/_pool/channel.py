@@ -1,14 +1,22 @@
 """Messages between the supervisor and a child: pickled tuples, each after its length.
 
-To the child: run, stop, answer (to a post), exit.
-From the child: ready or broken, and then post, lease (a call of a method of the real lease), end.
+To the child's main thread, on `runs`: run, exit. To another thread, on `control`: stop, answer (to a post).
+From the child, on `runs`: ready or broken, and then post, lease (a call of the real lease's method), end.
 """
 
 from __future__ import annotations
 
 import pickle
+import socket
 from collections.abc import Iterator
-from typing import Any
+from typing import Any, NamedTuple
+
+
+class Sockets(NamedTuple):
+    runs: socket.socket
+    control: socket.socket
+    lifeline: socket.socket
+    """Carries nothing. When it closes, the child is killed."""
 
 
 def pack(*message: object) -> bytes:

@@ -5,46 +5,47 @@ from __future__ import annotations
 import asyncio
 import atexit
 import contextlib
+import contextvars
 import faulthandler
 import itertools
 import mmap
 import os
-import queue
 import signal
 import socket
 import sys
 import threading
 import traceback
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
 from typing import Any, NoReturn
 
 from .._errors import InvalidRequest, NotFound, TaskdError
-from .._execution import failure, perform
+from .._execution import Ending, failure, is_async, perform, perform_here
+from .._journal import Journal
 from .._lease import Lease
 from .._model import Json, encode
-from .._threads import Job
-from .channel import pack, unpack
+from .._threads import Threads
+from .channel import Sockets, pack, unpack
 from .launch import flush_output, settle
 from .program import Program, load
 
 
 def spawned() -> NoReturn:
-    program, channel, lifeline = map(int, sys.argv[1:4])
+    program, *sockets = map(int, sys.argv[1:5])
     with open(program, "rb") as file:
         data = file.read()
-    main(lambda: load(data), socket.socket(fileno=channel), socket.socket(fileno=lifeline))
+    main(lambda: load(data), Sockets._make(socket.socket(fileno=each) for each in sockets))
 
 
-def main(get_program: Callable[[], Program], channel: socket.socket, lifeline: socket.socket) -> NoReturn:
+def main(get_program: Callable[[], Program], sockets: Sockets) -> NoReturn:
     try:
-        settle(channel, lifeline)
+        settle(sockets)
         faulthandler.enable(2)
         try:
             program = get_program()
         except TaskdError as error:
-            channel.sendall(pack("broken", str(error)))
+            sockets.runs.sendall(pack("broken", str(error)))
         else:
-            _Child(program, channel).work()
+            _Child(program, sockets).work()
             atexit._run_exitfuncs()
     except BaseException:
         _crash()
@@ -60,12 +61,21 @@ def _crash() -> NoReturn:
         os._exit(1)
 
 
+def _messages(channel: socket.socket) -> Iterator[Any]:
+    received = bytearray()
+    with contextlib.suppress(OSError):
+        while data := channel.recv(65_536):
+            received += data
+            yield from unpack(received)
+    os.killpg(os.getpid(), signal.SIGKILL)  # The supervisor is gone.
+
+
 class _Child:
-    def __init__(self, program: Program, channel: socket.socket) -> None:
-        self._program, self._channel = program, channel
-        self._loop = asyncio.new_event_loop()
-        self._jobs: queue.SimpleQueue[Job | None] = queue.SimpleQueue()
-        self._received = bytearray()
+    def __init__(self, program: Program, sockets: Sockets) -> None:
+        self._program, self._channel, self._control = program, sockets.runs, sockets.control
+        self.loop, self._threads = asyncio.new_event_loop(), Threads()
+        self._stop: str | None = None
+        """It can overtake its run. It is never cleared, because a child gets no more runs after a stop."""
         self._sending = threading.RLock()
         self._lease: Lease | None = None
         self._answers: dict[int, asyncio.Future[Any]] = {}
@@ -73,11 +83,22 @@ class _Child:
         self._runs = 0
 
     def work(self) -> None:
-        self._loop.add_reader(self._channel, self._read)
+        for target in (self._run_loop, self._read_control):
+            threading.Thread(target=target, name="taskd child", daemon=True).start()
+        plain = {name: each for name, each in self._program.processors.items() if not is_async(each)}
         self.send(None, "ready")
-        threading.Thread(target=self._run_loop, name="taskd loop", daemon=True).start()
-        while job := self._jobs.get():
-            job[1](job[0]())
+        for kind, *fields in _messages(self._channel):
+            if kind == "exit":
+                return
+            with self._sending:
+                lease = self._lease = _ChildLease(self, *fields)
+            if self._stop is not None:
+                lease.stop(self._stop)
+            if processor := plain.get(lease.run["processor"]):
+                variables, middleware = contextvars.copy_context(), self._program.middleware
+                self._end(lease, variables.run(perform_here, lease, processor, middleware, lease.close_journal))
+            else:
+                self._task = asyncio.run_coroutine_threadsafe(self._execute_async(lease), self.loop)
 
     def send(self, lease: Lease | None, *message: object) -> None:
         """Sends from the calling thread, so that a crash or a held GIL right afterwards loses no log line."""
@@ -91,7 +112,7 @@ class _Child:
         if lease is not self._lease:
             raise NotFound("the run has ended")
         number = next(self._numbers)
-        answer = self._answers[number] = self._loop.create_future()
+        answer = self._answers[number] = self.loop.create_future()
         self.send(lease, "post", number, *request)
         value, error = await answer
         if error is not None:
@@ -100,48 +121,47 @@ class _Child:
 
     def _run_loop(self) -> None:
         try:
-            self._loop.run_forever()
+            self.loop.run_forever()
         finally:
             _crash()
 
-    def _read(self) -> None:
+    def _read_control(self) -> None:
         try:
-            data = self._channel.recv(65_536)
-        except OSError:
-            data = b""
-        if not data:
-            os.killpg(os.getpid(), signal.SIGKILL)
-        self._received += data
-        for message in unpack(self._received):
-            match message:
-                case ("run", run):
-                    self._lease = _ChildLease(self, run)
-                    self._task = self._loop.create_task(self._execute(self._lease))
-                case ("stop", why, is_abandoned) if self._lease:
-                    self._lease.is_abandoned |= is_abandoned
-                    self._lease.stop(why)
-                case ("answer", number, *outcome):
-                    if not (answer := self._answers.pop(number)).done():
-                        answer.set_result(outcome)
-                case ("exit",):
-                    self._jobs.put(None)
+            for message in _messages(self._control):
+                self.loop.call_soon_threadsafe(self._obey, message)
+        finally:
+            _crash()
 
-    async def _execute(self, lease: Lease) -> None:
+    def _obey(self, message: Any) -> None:
+        match message:
+            case ("stop", why, is_abandoned, may_finish_step):
+                self._stop = why
+                if lease := self._lease:
+                    lease.is_abandoned |= is_abandoned
+                    lease.may_finish_step = may_finish_step
+                    lease.stop(why)
+            case ("answer", number, *outcome):
+                if not (answer := self._answers.pop(number)).done():
+                    answer.set_result(outcome)
+
+    async def _execute_async(self, lease: Lease) -> None:
         try:
             processor = self._program.processors[lease.run["processor"]]
             # No time limit after a stop, because the supervisor kills this process.
-            operation, body = await perform(lease, processor, self._program.middleware, self._jobs.put, None)
-            try:
-                data = encode(body)
-            except InvalidRequest as refusal:
-                data = encode(failure(lease, refusal)[1])
-            self._runs += 1
-            flush_output()
-            with self._sending:
-                self.send(lease, "end", operation, data, self._is_worn())
-                self._lease = None
+            self._end(lease, await perform(lease, processor, self._program.middleware, self._threads.start, None))
         except BaseException:
             _crash()
+
+    def _end(self, lease: Lease, ending: Ending) -> None:
+        try:
+            body = encode(ending[1])
+        except InvalidRequest as refusal:
+            body = encode(failure(lease, refusal)[1])
+        self._runs += 1
+        flush_output()
+        with self._sending:
+            self.send(lease, "end", ending[0], body, self._is_worn())
+            self._lease = None
 
     def _is_worn(self) -> bool:
         bytes_max = self._program.memory_bytes_max
@@ -163,9 +183,19 @@ class _ChildLease(Lease):
 
     def __init__(self, child: _Child, run: Json) -> None:
         self._child, self.run = child, run
-        self.loop, self.stopping = asyncio.get_running_loop(), threading.Event()
+        self.stopping, self._has_used_loop = threading.Event(), False
         self.why, self.on_stop = "", lambda: None
         self.is_abandoned, self.is_repeating = False, run.get("isResumed", False)
+
+    @property
+    def loop(self) -> asyncio.AbstractEventLoop:  # type: ignore[override]
+        self._has_used_loop = True
+        return self._child.loop
+
+    def close_journal(self, journal: Journal) -> None:
+        # A run without steps never wakes the loop's thread. That would cost more than the rest of a short run.
+        if self._has_used_loop:
+            asyncio.run_coroutine_threadsafe(journal.close(), self.loop).result()
 
     async def post(self, operation: str, body: Json, **options: Any) -> Any:
         return await self._child.post(self, operation, encode(body), options)
@@ -176,6 +206,7 @@ class _ChildLease(Lease):
 
     def count_steps(self, change: int) -> None:
         self._relay("count_steps", change)
+        super().count_steps(change)
 
     def write(self, text: str) -> None:
         if not self.is_repeating:

@@ -14,8 +14,10 @@ import tempfile
 from collections.abc import Callable
 from typing import NoReturn
 
+from .channel import Sockets
+
 _DRAIN_SIGNALS = (signal.SIGTERM, signal.SIGINT)
-_SPAWN = "import sys; sys.path[:] = sys.argv[4:]; from taskd._pool.child import spawned; spawned()"
+_SPAWN = "import sys; sys.path[:] = sys.argv[5:]; from taskd._pool.child import spawned; spawned()"
 
 # Each side learns of the other's death when a socket closes, so no forked process may keep a copy.
 _private: set[socket.socket] = set()
@@ -31,30 +33,30 @@ if hasattr(os, "register_at_fork"):
 
 
 class Process:
-    """Spawns a child for a pickled program, or forks one for a function of the channel and the lifeline."""
+    """Spawns a child for a pickled program, or forks one for a function."""
 
-    def __init__(self, program: bytes | Callable[[socket.socket, socket.socket], NoReturn]) -> None:
-        self.channel, channel = socket.socketpair()
-        self._lifeline, lifeline = socket.socketpair()
+    def __init__(self, program: bytes | Callable[[Sockets], NoReturn]) -> None:
+        pairs = [socket.socketpair() for _ in Sockets._fields]
+        self.sockets, theirs = map(Sockets._make, zip(*pairs, strict=True))
         self._is_killed = False
-        _private.update((self.channel, self._lifeline))
+        _private.update(self.sockets)
         mask = signal.pthread_sigmask(signal.SIG_BLOCK, _DRAIN_SIGNALS)  # in the child, until `settle`
         try:
             if isinstance(program, bytes):
-                self.pid = _spawn(program, channel, lifeline)
+                self.pid = _spawn(program, theirs)
             else:
                 flush_output()
                 self.pid = os.fork()
                 if self.pid == 0:
                     atexit._clear()  # These handlers are the supervisor's.
-                    program(channel, lifeline)
+                    program(theirs)
         except OSError:
             self._close()
             raise
         finally:
             signal.pthread_sigmask(signal.SIG_SETMASK, mask)
-            channel.close()
-            lifeline.close()
+            for each in theirs:
+                each.close()
 
     def kill(self) -> None:
         if not self._is_killed:
@@ -79,16 +81,16 @@ class Process:
         return f"was killed by {name}" + (", perhaps for lack of memory" if name == "SIGKILL" else "")
 
     def _close(self) -> None:
-        for each in (self.channel, self._lifeline):
+        for each in self.sockets:
             _private.discard(each)
             each.close()
 
 
-def _spawn(program: bytes, channel: socket.socket, lifeline: socket.socket) -> int:
+def _spawn(program: bytes, sockets: Sockets) -> int:
     with tempfile.TemporaryFile() as file:
         file.write(program)
         file.seek(0)
-        passed = [each.fileno() for each in (file, channel, lifeline)]
+        passed = [file.fileno(), *(each.fileno() for each in sockets)]
         for each in passed:
             os.set_inheritable(each, True)
         flags = subprocess._args_from_interpreter_flags()  # type: ignore[attr-defined]
@@ -96,10 +98,11 @@ def _spawn(program: bytes, channel: socket.socket, lifeline: socket.socket) -> i
         return os.posix_spawn(sys.executable, command, os.environ)
 
 
-def settle(channel: socket.socket, lifeline: socket.socket) -> None:
+def settle(sockets: Sockets) -> None:
     """Makes this child end with its supervisor, but not at the signals that make the supervisor drain."""
     os.setsid()
-    for each in (channel, lifeline):
+    lifeline = sockets.lifeline
+    for each in sockets:
         each.set_inheritable(False)
         each.setblocking(True)
         _private.add(each)

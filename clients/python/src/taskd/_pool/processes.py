@@ -123,7 +123,7 @@ class InProcesses:
         remote = Remote(Process(self._program))
         self._children.add(remote)
         try:
-            await asyncio.get_running_loop().create_unix_connection(lambda: remote, sock=remote.process.channel)
+            await remote.connect()
             first: list[asyncio.Future[None] | asyncio.Future[str]] = [remote.ready, remote.gone]
             if not (await asyncio.wait(first, timeout=_START_SECONDS_MAX, return_when=asyncio.FIRST_COMPLETED))[0]:
                 return f"was not ready after {_START_SECONDS_MAX} s"

@@ -15,7 +15,7 @@ from .launch import Process
 STOP_GRACE = 5.0
 
 
-class Remote(asyncio.Protocol):
+class Remote(asyncio.BufferedProtocol):
     def __init__(self, process: Process) -> None:
         self.process = process
         self.runs = 0
@@ -25,19 +25,22 @@ class Remote(asyncio.Protocol):
         self.problem: str | None = None
         """Why the child can't load its program."""
         self.gone: asyncio.Future[str] = self._loop.create_future()
-        self._received = bytearray()
+        self._received, self._buffer = bytearray(), memoryview(bytearray(65_536))
         self._lease: Lease | None = None
         self._ended: asyncio.Future[Ending] = self._loop.create_future()
         self._posts: set[asyncio.Task[None]] = set()
-        self._last_sent = ""
         self.has_missed_run = False
         """The child died before it had read its run, so another child can execute that."""
+
+    async def connect(self) -> None:
+        self._control, _ = await self._loop.create_unix_connection(asyncio.Protocol, sock=self.process.sockets.control)
+        await self._loop.create_unix_connection(lambda: self, sock=self.process.sockets.runs)
 
     async def perform(self, lease: Lease) -> Ending:
         self._send("run", lease.run)
         self._lease, self._ended = lease, self._loop.create_future()
         self.runs += 1
-        lease.on_stop = lambda: self._send("stop", lease.why, lease.is_abandoned)
+        lease.on_stop = lambda: self._send("stop", lease.why, lease.is_abandoned, lease.may_finish_step)
         try:
             if await ends_in_time(lease, self._ended, STOP_GRACE):
                 return self._ended.result()
@@ -66,8 +69,11 @@ class Remote(asyncio.Protocol):
     def connection_made(self, transport: asyncio.BaseTransport) -> None:
         self._transport = cast(asyncio.Transport, transport)
 
-    def data_received(self, data: bytes) -> None:
-        self._received += data
+    def get_buffer(self, sizehint: int) -> memoryview:
+        return self._buffer
+
+    def buffer_updated(self, nbytes: int) -> None:
+        self._received += self._buffer[:nbytes]
         for message in unpack(self._received):
             lease = self._lease
             match message:
@@ -94,7 +100,8 @@ class Remote(asyncio.Protocol):
     def connection_lost(self, error: Exception | None) -> None:
         self.is_usable = False
         # A socket that is closed with unread data gives an error instead of an end of file.
-        self.has_missed_run = isinstance(error, ConnectionError) and self._last_sent == "run"
+        self.has_missed_run = isinstance(error, ConnectionError) and self._lease is not None
+        self._control.abort()
         self._collecting = asyncio.create_task(self._collect())
 
     async def _collect(self) -> None:
@@ -112,6 +119,6 @@ class Remote(asyncio.Protocol):
             self._send("answer", number, None, error if isinstance(error, TaskdError) else TaskdError(repr(error)))
 
     def _send(self, kind: str, *fields: object) -> None:
-        if not self._transport.is_closing():
-            self._transport.write(pack(kind, *fields))
-            self._last_sent = kind
+        transport = self._transport if kind in ("run", "exit") else self._control
+        if not transport.is_closing():
+            transport.write(pack(kind, *fields))
