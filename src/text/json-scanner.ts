@@ -1,5 +1,23 @@
 /** Checks JSON and finds its values without building them. Parsed, 64 MiB of `[{},{},…]` would take gigabytes. */
+import { setImmediate } from 'node:timers/promises';
 
+/** Work that yields where it may be paused. */
+export type Scan<T = void> = Generator<void, T, void>;
+
+export function atOnce<T>(scan: Scan<T>): T {
+  let step = scan.next();
+  while (!step.done) step = scan.next();
+  return step.value;
+}
+
+/** Lets the event loop run at each pause. A scheduler in this process would lose its shards if it stood still. */
+export async function inSlices<T>(scan: Scan<T>): Promise<T> {
+  let step = scan.next();
+  for (; !step.done; step = scan.next()) await setImmediate();
+  return step.value;
+}
+
+const sliceBytes = 256 * 1024;
 const depthMax = 10_000;
 const codeOf = (character: string): number => character.charCodeAt(0);
 const quote = 0x22;
@@ -18,6 +36,7 @@ const words = new Map(['true', 'false', 'null'].map((word) => [codeOf(word), [..
 /** The methods throw a `SyntaxError`, or a `RangeError` for nesting that is too deep. They don't check UTF-8. */
 export class JsonScanner {
   at = 0;
+  #pauseAt = sliceBytes;
   readonly #bytes: Buffer;
 
   constructor(bytes: Buffer) {
@@ -31,16 +50,32 @@ export class JsonScanner {
     return code;
   }
 
-  skipValue(): void {
+  *skipValue(): Scan {
     const open: number[] = [];
+    while (!this.#skipSlice(open)) {
+      yield;
+      this.#pauseAt = this.at + sliceBytes;
+    }
+  }
+
+  /** Returns false at a pause. `open` has the brackets, braces and the quote that are not closed yet. */
+  #skipSlice(open: number[]): boolean {
+    let isInString = open.at(-1) === quote;
+    if (isInString) open.pop();
     do {
-      const code = this.peek();
+      if (this.at >= this.#pauseAt) return false;
+      const code = isInString ? quote : this.peek();
       let hasMember = false;
       if (code === openBrace || code === openBracket) {
         hasMember = this.#enter(code);
         if (hasMember && open.push(code) > depthMax) throw new RangeError('the JSON is nested too deeply');
-      } else if (code === quote) this.#skipString();
-      else if (code! > openBracket) this.#skipWord(code!);
+      } else if (code === quote) {
+        isInString = !this.#skipString(this.#pauseAt);
+        if (isInString) {
+          open.push(quote);
+          return false;
+        }
+      } else if (code! > openBracket) this.#skipWord(code!);
       else this.#skipNumber();
       while (!hasMember && open.length > 0) {
         hasMember = this.#hasNext(open[open.length - 1]!);
@@ -48,15 +83,18 @@ export class JsonScanner {
       }
       if (hasMember && open[open.length - 1] === openBrace) this.#skipKey();
     } while (open.length > 0);
+    return true;
   }
 
   /** Moves past the next value. If it is an array or an object, `visit` must move past each of its members. */
-  eachMember(visit: (key: string | number) => void): void {
+  *eachMember(visit: (key: string | number) => Scan): Scan {
     const code = this.peek();
-    if (code !== openBrace && code !== openBracket) this.skipValue();
+    if (code !== openBrace && code !== openBracket) yield* this.skipValue();
     else {
       for (let index = 0, more = this.#enter(code); more; more = this.#hasNext(code)) {
-        visit(code === openBracket ? index++ : JSON.parse(this.#bytes.toString('utf8', this.at, this.#skipKey())));
+        yield* visit(
+          code === openBracket ? index++ : JSON.parse(this.#bytes.toString('utf8', this.at, this.#skipKey())),
+        );
       }
     }
   }
@@ -81,25 +119,30 @@ export class JsonScanner {
   /** Returns the offset of the colon. */
   #skipKey(): number {
     if (this.peek() !== quote) this.#fail('a key in double quotes');
-    this.#skipString();
+    this.#skipString(this.#bytes.length);
     if (this.peek() !== codeOf(':')) this.#fail("':'");
     return this.at++;
   }
 
-  #skipString(): void {
+  /** Continues a string after the byte at `at`. Returns false if it pauses before the closing quote. */
+  #skipString(pauseAt: number): boolean {
     const bytes = this.#bytes;
-    for (;;) {
+    while (this.at < pauseAt) {
       let at = this.at;
-      let code: number;
-      do code = bytes[++at]!;
-      while (code >= 0x20 && code !== quote && code !== backslash);
+      let isOrdinary: boolean;
+      do {
+        const code = bytes[++at]!;
+        isOrdinary = code >= 0x20 && code !== quote && code !== backslash;
+      } while (isOrdinary && at < pauseAt);
       this.at = at;
-      if (this.#take(quote)) return;
+      if (isOrdinary) break;
+      if (this.#take(quote)) return true;
       if (!this.#take(backslash)) this.#fail("the string's closing quote");
       if (escapes.has(bytes[this.at]!)) continue;
       if (bytes[this.at] !== codeOf('u')) this.#fail('an escape such as \\n');
       for (let i = 0; i < 4; i++) if (!hexDigits.has(bytes[++this.at]!)) this.#fail('a hexadecimal digit');
     }
+    return false;
   }
 
   #skipWord(first: number): void {

@@ -2,7 +2,7 @@
 import { isUtf8 } from 'node:buffer';
 import { randomBytes } from 'node:crypto';
 import { jsonText, payloadValue } from './json.js';
-import { JsonScanner } from './json-scanner.js';
+import { atOnce, JsonScanner, type Scan } from './json-scanner.js';
 
 /** Up to this size, JSON is tidied. */
 const tidiedBytesMax = 1024 * 1024;
@@ -11,6 +11,8 @@ const stringOrSpace = /"[^"\\]*(?:\\.[^"\\]*)*"|\s+/g;
 const mark = randomBytes(12).toString('base64url');
 /** While `jsonChunks` runs: the values that it has met. */
 let met: RawJson[] | undefined;
+/** Large payloads that need no second scan, such as a step's value, which the answer repeats. */
+const checked = new WeakMap<Uint8Array, RawJson>();
 
 /** A payload that `jsonChunks` writes as it is. For `jsonText`, it is the same as its `payloadValue`. */
 export class RawJson {
@@ -19,6 +21,7 @@ export class RawJson {
   /** `bytes` must be valid JSON. */
   constructor(bytes: Buffer) {
     this.bytes = bytes.length > tidiedBytesMax ? bytes : tidied(bytes);
+    if (bytes.length > tidiedBytesMax) checked.set(bytes, this);
   }
 
   toJSON(): unknown {
@@ -38,11 +41,16 @@ function tidied(bytes: Buffer): Buffer {
 
 /** Like `payloadValue`, but returns JSON as a `RawJson`. */
 export function rawPayload(payload: Uint8Array): unknown {
+  return checked.get(payload) ?? atOnce(scanPayload(payload));
+}
+
+/** Like `rawPayload`, for a payload that may be large. */
+export function* scanPayload(payload: Uint8Array): Scan<unknown> {
   if (payload.length === 0 || !isUtf8(payload)) return payloadValue(payload);
   const bytes = Buffer.from(payload.buffer, payload.byteOffset, payload.length);
   try {
     const scanner = new JsonScanner(bytes);
-    scanner.skipValue();
+    yield* scanner.skipValue();
     scanner.end();
   } catch {
     return bytes.toString();

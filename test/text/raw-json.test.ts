@@ -1,4 +1,5 @@
-import { jsonChunks, RawJson, rawPayload } from '../../src/text/raw-json.js';
+import { atOnce } from '../../src/text/json-scanner.js';
+import { jsonChunks, RawJson, rawPayload, scanPayload } from '../../src/text/raw-json.js';
 import t from '../support/tap.js';
 
 function isJson(text: string): boolean {
@@ -30,4 +31,13 @@ t.test('only whitespace and the escapes in strings change', async (t) => {
   t.same(jsonChunks([payload]), ['[{"2":1.0,"1":"ä / \\" \\u2028"}]']);
   const escapes = JSON.stringify('\n'.repeat(500_000));
   t.ok(jsonChunks(rawPayload(Buffer.from(escapes))).join('') === escapes);
+});
+
+t.test('the scan of a large payload pauses, wherever a slice ends', async (t) => {
+  const item = '{"k":"a\\"\\u00e4"},';
+  const texts = [...item].map((_, i) => `[${' '.repeat(i)}${item.repeat(60_000)}0]`);
+  for (const text of [...texts, `"${'x'.repeat(2 ** 21)}"`]) {
+    const scan = scanPayload(Buffer.from(text));
+    t.ok(!scan.next().done && !scan.next().done && atOnce(scan) instanceof RawJson);
+  }
 });

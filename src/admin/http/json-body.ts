@@ -1,7 +1,7 @@
 import { isSafeNumber, LosslessNumber, parse } from 'lossless-json';
 import { payloadBytesMax } from '../../model/artifact-limits.js';
 import { jsonText, losslessValue } from '../../text/json.js';
-import { JsonScanner } from '../../text/json-scanner.js';
+import { JsonScanner, type Scan } from '../../text/json-scanner.js';
 import { RawJson } from '../../text/raw-json.js';
 import { HttpProblem } from './problems.js';
 
@@ -19,10 +19,10 @@ const nestingFields = new Set<Key>(['run', 'runs', 'reports', 'items']);
  * Parses the JSON of a request. Its payloads (arguments, items, results and values) become `RawJson`, unless they are
  * null. `what` names the text in the error message.
  */
-export function parseJsonBody(json: Buffer | string, what: string): unknown {
+export function* parseJsonBody(json: Buffer | string, what: string): Scan<unknown> {
   const bytes = typeof json === 'string' ? Buffer.from(json) : json;
   try {
-    const { settings, payloads } = split(bytes, what);
+    const { settings, payloads } = yield* split(bytes, what);
     // Where it is cheap, refuse repeated keys in payloads too, and nesting that taskctl couldn't show.
     if (bytes.length <= settingsBytesMax) jsonText(losslessValue(json.toString()));
     const body = parse(settings, null, parseNumber) as Fields;
@@ -49,7 +49,10 @@ export function tooLarge(
 }
 
 /** Cuts the payloads out of a body. `settings` has a 0 in place of each. */
-function split(bytes: Buffer, what: string): { settings: string; payloads: { path: Key[]; payload: RawJson }[] } {
+function* split(
+  bytes: Buffer,
+  what: string,
+): Scan<{ settings: string; payloads: { path: Key[]; payload: RawJson }[] }> {
   const scanner = new JsonScanner(bytes);
   const payloads: { path: Key[]; payload: RawJson }[] = [];
   let settings = '';
@@ -58,24 +61,24 @@ function split(bytes: Buffer, what: string): { settings: string; payloads: { pat
     if (settings.length + scanner.at - copied <= settingsBytesMax) return;
     throw tooLarge(`${what}, without its arguments and results,`, settingsBytesMax, 'send less in one request');
   };
-  const cut = (path: Key[]): void => {
+  const cut = function* (path: Key[]): Scan {
     const start = scanner.at;
-    scanner.skipValue();
+    yield* scanner.skipValue();
     if (scanner.at - start > payloadBytesMax) throw tooLarge(`the field ${path.join('.')}`, payloadBytesMax);
     payloads.push({ path, payload: new RawJson(bytes.subarray(start, scanner.at)) });
     settings += `${bytes.toString('utf8', copied, start)}0`;
     copied = scanner.at;
   };
-  const visit = (path: Key[]): void =>
+  const visit = (path: Key[]): Scan =>
     scanner.eachMember((key) => {
       const isNull = scanner.peek() === 'n'.charCodeAt(0);
       const isItem = path.length === 1 && typeof key === 'number';
       checkSize();
-      if (!isNull && (payloadFields.has(key) || (isItem && path[0] === 'items'))) cut([...path, key]);
-      else if (isItem || (path.length === 0 && nestingFields.has(key))) visit([...path, key]);
-      else scanner.skipValue();
+      if (!isNull && (payloadFields.has(key) || (isItem && path[0] === 'items'))) return cut([...path, key]);
+      if (isItem || (path.length === 0 && nestingFields.has(key))) return visit([...path, key]);
+      return scanner.skipValue();
     });
-  visit([]);
+  yield* visit([]);
   scanner.end();
   checkSize();
   return { settings: settings + bytes.toString('utf8', copied), payloads };

@@ -1,7 +1,9 @@
 /** Reads the bodies of requests, within limits on their size, their time and their total memory. */
+
 import { isUtf8 } from 'node:buffer';
 import type { IncomingMessage } from 'node:http';
 import { payloadBytesMax } from '../../model/artifact-limits.js';
+import { inSlices } from '../../text/json-scanner.js';
 import { startBodyDeadline, stopBodyDeadline } from '../body-deadline.js';
 import { parseJsonBody, settingsBytesMax, tooLarge } from './json-body.js';
 import { PayloadMemory } from './payload-memory.js';
@@ -48,5 +50,5 @@ export async function readBody(request: IncomingMessage, isOpen: boolean, gone: 
   const body = large?.subarray(0, bytes) ?? Buffer.concat(chunks);
   if (!isUtf8(body)) throw new HttpProblem(400, 'INVALID', 'the body is not UTF-8: encode it as UTF-8');
   const json = byteOrderMark.equals(body.subarray(0, 3)) ? body.subarray(3) : body;
-  return large === undefined && json.toString().trim() === '' ? undefined : parseJsonBody(json, 'the body');
+  return large === undefined && json.toString().trim() === '' ? undefined : inSlices(parseJsonBody(json, 'the body'));
 }

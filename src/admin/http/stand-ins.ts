@@ -8,7 +8,8 @@ import type { ServerResponse } from 'node:http';
 import { ErrorCode, isTaskdError } from '../../base/errors.js';
 import { payloadBytesMax } from '../../model/artifact-limits.js';
 import type { Run } from '../../model/run.js';
-import { jsonChunks, rawPayload } from '../../text/raw-json.js';
+import { inSlices } from '../../text/json-scanner.js';
+import { jsonChunks, scanPayload } from '../../text/raw-json.js';
 import type { LoadPayload } from '../../worker/cluster-link.js';
 import { PayloadMemory } from './payload-memory.js';
 
@@ -61,7 +62,9 @@ export async function writeJson(response: ServerResponse, body: unknown, load?: 
       else {
         const [app, digest, bytes] = part.toString().split(' ') as [string, string, string];
         await memory.use(Number(bytes), async () => {
-          if (!response.destroyed) await write(jsonChunks(rawPayload(await load!(app, digest, Number(bytes)))));
+          if (response.destroyed) return;
+          const payload = await load!(app, digest, Number(bytes));
+          await write(jsonChunks(await inSlices(scanPayload(payload))));
         });
       }
     }
