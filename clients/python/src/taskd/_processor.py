@@ -7,7 +7,7 @@ import inspect
 import sys
 from collections.abc import Callable, Coroutine
 from inspect import Parameter
-from typing import TYPE_CHECKING, Any, Concatenate, Generic, ParamSpec, TypeVar, overload
+from typing import TYPE_CHECKING, Any, Concatenate, Generic, ParamSpec, Protocol, TypeVar, overload
 
 from ._annotations import evaluated, locals_around, result_type, signature_of
 from ._client import AsyncClient, Client
@@ -113,6 +113,13 @@ class Processor(Generic[P, R]):
     def bind(self, arguments: Any) -> tuple[tuple[Any, ...], dict[str, Any]]:
         """Converts a run's JSON to the function's arguments after `ctx`. Raises `InvalidRequest` if one doesn't fit."""
         return self._signature.bind(arguments)
+
+
+class Decorator(Protocol):
+    @overload
+    def __call__(self, function: Callable[Concatenate[Any, P], T], /) -> Processor[P, T]: ...
+    @overload  # mypy can't take a named `ctx` off a function with `**kwargs`.
+    def __call__(self, function: Callable[..., T], /) -> Processor[..., T]: ...
 
 
 def _checked(options: RunOptions) -> RunOptions:

@@ -19,7 +19,7 @@ from ._model import Duration, Json, RunOptions, milliseconds, seconds
 from ._pool.processes import InProcesses, ProcessPool
 from ._pool.program import LOG_FORMAT, Program, refuse_start_on_import
 from ._pool.threads import InThreads
-from ._processor import Destination, P, Processor, R
+from ._processor import Decorator, Destination, P, Processor, R
 from ._session import Session
 from ._threads import DaemonExecutor, start_daemon
 
@@ -78,8 +78,10 @@ class Worker:
     ) -> Processor[P, R]: ...
     @overload
     def processor(
-        self, /, *, name: str | None = None, **options: Unpack[RunOptions]
-    ) -> Callable[[Callable[Concatenate[Any, P], R]], Processor[P, R]]: ...
+        self, function: Callable[..., R], /, *, name: str | None = None, **options: Unpack[RunOptions]
+    ) -> Processor[..., R]: ...
+    @overload
+    def processor(self, /, *, name: str | None = None, **options: Unpack[RunOptions]) -> Decorator: ...
     def processor(self, function: Any = None, /, *, name: str | None = None, **options: Unpack[RunOptions]) -> Any:
         """Registers a function under its own name, or under `name`. `options` are the defaults of its `submit`.
 
