@@ -119,7 +119,7 @@ class Decorator(Protocol):
     @overload
     def __call__(self, function: Callable[Concatenate[Any, P], T], /) -> Processor[P, T]: ...
     @overload  # mypy can't take a named `ctx` off a function with `**kwargs`.
-    def __call__(self, function: Callable[..., T], /) -> Processor[..., T]: ...
+    def __call__(self, function: Callable[..., T], /) -> Processor[..., T]: ...  # type: ignore[overload-cannot-match]
 
 
 def _checked(options: RunOptions) -> RunOptions:

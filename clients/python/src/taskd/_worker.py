@@ -77,7 +77,7 @@ class Worker:
         self, function: Callable[Concatenate[Any, P], R], /, *, name: str | None = None, **options: Unpack[RunOptions]
     ) -> Processor[P, R]: ...
     @overload
-    def processor(
+    def processor(  # type: ignore[overload-cannot-match]
         self, function: Callable[..., R], /, *, name: str | None = None, **options: Unpack[RunOptions]
     ) -> Processor[..., R]: ...
     @overload
