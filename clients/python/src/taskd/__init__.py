@@ -23,9 +23,9 @@ from ._errors import (
 from ._middleware import Middleware
 from ._model import Job, Run, RunKey
 from ._pool.processes import ProcessPool
+from ._processor import Processor
 from ._submissions import Submission, SubmitManyFailed
 from ._watch import RunEvent
-from ._processor import Processor
 from ._worker import Worker
 
 __all__ = [
