@@ -73,7 +73,7 @@ def test_a_lost_answer(
 def test_runs_behind_long_ones_go_back(
     server: Taskd, client: taskd.Client, app: str, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr("taskd._slots._AHEAD_SECONDS", 600)
+    monkeypatch.setattr("taskd._slots._AHEAD_SECONDS", 0.2)
     busy, other = (taskd.Worker(app, url=server.url, slots=2) for _ in range(2))
     may_end, begun = threading.Event(), []
 
@@ -84,7 +84,7 @@ def test_runs_behind_long_ones_go_back(
             await asyncio.to_thread(may_end.wait, 60)
 
     other.processor(name="work")(lambda ctx: begun.append(ctx.run_id))
-    ids = [client.submit(app, "work") for _ in range(100)]
+    ids = client.submit_many(app, [{"processor": "work"}] * 100)
     with busy:
         until(lambda: len(begun) == 62)
         with other:
@@ -92,6 +92,26 @@ def test_runs_behind_long_ones_go_back(
         may_end.set()
     assert sorted(begun) == sorted(ids)
     assert {(run.state, run.raw["attempt"], run.raw["lost"]) for run in map(client.get, ids)} == {("SUCCEEDED", 1, 0)}
+
+
+def test_a_refused_report_fails_only_its_run(client: taskd.Client, worker: taskd.Worker, app: str) -> None:
+    begun, together = [], asyncio.Event()
+
+    @worker.processor
+    async def work(ctx: taskd.AsyncContext, number: int) -> int:
+        begun.append(number)
+        if len(begun) == 3:
+            together.set()
+        await together.wait()
+        if number == 0:
+            raise taskd.RetryAfter(10**12)
+        return number
+
+    with worker:
+        bad, *good = (client.submit(app, "work", each) for each in range(3))
+        assert [client.result(each, timeout=60) for each in good] == [1, 2]
+        with pytest.raises(taskd.RunFailed, match="retryAfterMs"):
+            client.result(bad, timeout=60)
 
 
 PROGRAM = """
@@ -119,7 +139,7 @@ def test_single_attempts_through_restarts_and_crashes(
     begun.touch()
     restarts.touch()
     (tmp_path / "program.py").write_text(PROGRAM)
-    ids = [client.submit(app, "pay", number, attempts_max=1) for number in range(1_000)]
+    ids = client.submit_many(app, ({"processor": "pay", "arguments": each, "attempts_max": 1} for each in range(1_000)))
     env = {**os.environ, "TASKD_HTTP": server.url, "APP": app, "PYTHONPATH": str(Path(taskd.__file__).parents[1])}
     with subprocess.Popen([sys.executable, "program.py"], cwd=tmp_path, env=env) as process:
         try:

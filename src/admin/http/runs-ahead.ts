@@ -1,8 +1,10 @@
 import { setTimeout } from 'node:timers/promises';
 import type { Lookahead } from '../../worker/proxy.js';
 
-/** A worker begins or returns a run that is ahead within this time. Its wish for such runs lasts as long. */
+/** A worker begins or returns a run that is ahead within this time. */
 export const beginWithinMs = 100;
+/** How long a request for runs ahead holds. The worker may have begun long runs since. */
+const wantedMs = 1_000;
 /** The time that an answer gets to reach its worker. */
 const travelMs = 250;
 
@@ -14,7 +16,7 @@ export class RunsAhead implements Lookahead {
 
   want(count: number): void {
     this.#count = count;
-    this.#wantedUntilMs = performance.now() + beginWithinMs;
+    this.#wantedUntilMs = performance.now() + wantedMs;
   }
 
   count(): number {

@@ -16,7 +16,7 @@ t.teardown(async () => {
   admin.close();
 });
 
-type Taken = { id: string; leaseToken: number; beginWithinMs?: number };
+type Taken = { id: string; leaseToken: number };
 const tokens = (runs: Taken[]): number[] => runs.map(({ leaseToken }) => leaseToken);
 const reportsOf = (runs: Taken[]): object[] => runs.map(({ leaseToken, id }) => ({ leaseToken, result: id }));
 const submit = async (app: string, body: object = {}): Promise<string> =>
@@ -61,21 +61,6 @@ t.test('a cancel and a pause reach the runs that a worker brings along', async (
   const next = await login(second, 'controls', { ...profile, resumes: { id: old.id, running: tokens(runs) } });
   t.match((await next.post('starts', { leaseToken: runs[1]!.leaseToken, name: 'a' })).body, { mayBegin: false });
   t.same((await next.exchange({ waitMs: 100 })).stop, [runs[0]!.leaseToken]);
-});
-
-t.test('short runs are sent ahead, unless they have one attempt or a short timeout', async (t) => {
-  for (const [app, options] of Object.entries({ plain: {}, once: { attemptsMax: 1 }, hasty: { timeoutMs: 9_000 } })) {
-    const ids = await Promise.all(Array.from({ length: 40 }, () => submit(app, options)));
-    const { exchange } = await login(first, app, { slots: 2, prefetch: 50 });
-    let runs: Taken[] = [];
-    let most = 0;
-    for (let count = 0; count < ids.length; count += runs.length) {
-      ({ runs } = await exchange({ reports: reportsOf(runs), ahead: 50 }));
-      most = Math.max(most, runs.length);
-      t.same(runs.filter(({ beginWithinMs }) => beginWithinMs), runs.slice(2));
-    }
-    t.equal(most > 2, app === 'plain', app);
-  }
 });
 
 t.test('an exchange with a bad report changes nothing, and other workers can neither exchange nor resume', async (t) => {

@@ -37,6 +37,8 @@ class _Login:
         self.received: set[int] = set()
         """The ends that the server has in memory."""
         self.returned: list[int] = []
+        self.suspects: set[int] = set()
+        """The ends of a refused exchange. Each is sent alone, to find the bad report."""
 
     def end(self, error: TaskdError) -> None:
         if not self.ended.done():
@@ -124,7 +126,7 @@ class Session:
     async def post(self, lease: Lease, operation: str, body: Json, retry_for: float) -> Any:
         """Sends a request for a run. Waits through outages, and for `retry_for` seconds while the server is busy."""
         data = encode({"leaseToken": lease.token, **body})
-        if operation == "reports" and _fits_batch(body, data) and self._forget(lease):
+        if operation == "reports" and len(data) <= _BATCHED_BYTES_MAX and self._forget(lease):
             return self._add_end(lease, data)
         logins, end = 0, self._loop.time() + retry_for
         while self._leases.get(lease.token) is lease:
@@ -160,7 +162,12 @@ class Session:
         body = self._profile
         if self._login is not None:
             body = {**body, "resumes": {"id": self._login.id, "running": [*self._leases, *self._ends]}}
-        answer = await self._http.send(Request("POST", path_of("apps", self._app, "workers"), body, timeout=15), 0)
+        try:
+            answer = await self._http.send(Request("POST", path_of("apps", self._app, "workers"), body, timeout=15), 0)
+        except InvalidRequest as error:
+            if "there is no field" in str(error) and "resumable" in str(error):
+                raise Unavailable("the server is of an older release than this worker: update the server") from None
+            raise
         logger.info("waiting for runs of %s as %s", self._app, answer["id"].rpartition("~")[0])
         kept = set(answer.get("running", ()))
         for token in self._leases.keys() - kept:
@@ -212,7 +219,8 @@ class Session:
         if self._gathering is not None:
             self._gathering.cancel()
         self._gathering, self._is_urgent = None, False
-        ends = {token: self._ends[token] for token in itertools.islice(login.unsent, _BATCH_MAX)}
+        tokens = [login.suspects.pop()] if login.suspects else itertools.islice(login.unsent, _BATCH_MAX)
+        ends = {token: self._ends[token] for token in tokens}
         for token in ends:
             del login.unsent[token]
         returned, login.returned = login.returned, []
@@ -220,6 +228,16 @@ class Session:
         login.exchanges.add(exchange)
         exchange.add_done_callback(login.exchanges.discard)
         exchange.add_done_callback(lambda _: self._plan())
+
+    def _refused(self, login: _Login, ends: dict[int, bytes | None], error: InvalidRequest) -> None:
+        login.unsent.update(dict.fromkeys(ends))
+        if len(ends) > 1:
+            login.suspects.update(ends)
+        else:
+            [token], text = ends, f"the server has refused the run's report: {error}"
+            logger.warning("%s", text)
+            failure = encode({"leaseToken": token, "error": text, "final": True})
+            self._ends[token] = None if failure == ends[token] else failure
 
     async def _exchange(self, login: _Login, ends: dict[int, bytes | None], returned: list[int]) -> None:
         wait_ms = 10 if self._is_draining and not self._leases else 1_000 if self._leases or self._ends else 10_000
@@ -233,6 +251,9 @@ class Session:
         try:
             answer = await self._http.send(request, 0)
         except TaskdError as error:
+            if isinstance(error, InvalidRequest) and reports:
+                login.returned += returned
+                return self._refused(login, ends, error)
             self._patience = min(2 * self._patience, 120)  # The server may be slow, and not gone.
             return login.end(error)
         if login.ended.done():
@@ -254,11 +275,6 @@ class Session:
         for token in self._leases.keys() & answer["stop"]:
             self._leases[token].may_finish_step = token in answer["finishStep"]
             self._leases[token].stop("the run was cancelled or has timed out")
-
-
-def _fits_batch(report: Json, data: bytes) -> bool:
-    """False for a report that the server might refuse, for its size, its depth or its delay."""
-    return len(data) <= _BATCHED_BYTES_MAX and data.count(b"[") + data.count(b"{") < 50 and "retryAfterMs" not in report
 
 
 def _ends_login(error: TaskdError) -> bool:

@@ -11,7 +11,7 @@ from typing import Any
 from ._lease import Lease
 
 AHEAD_MAX = 256
-# The worker takes as many runs ahead as it has lately begun and ended within this time.
+# The worker takes as many runs ahead as it can execute in this time, judging by its last runs.
 _AHEAD_SECONDS = 0.04
 
 
@@ -26,7 +26,7 @@ class Slots:
         self.waiting: dict[Lease, float] = {}
         """The latest time at which each run may begin. A pause is confirmed once that time has passed."""
         self._began: dict[str, float] = {}
-        self._recent: deque[float] = deque(maxlen=AHEAD_MAX)
+        self._durations: deque[float] = deque(maxlen=32)
         self._timer: asyncio.TimerHandle | None = None
 
     def add(self, lease: Lease) -> None:
@@ -36,8 +36,10 @@ class Slots:
         self._fill()
 
     def ahead(self) -> int:
-        since = self._loop.time() - _AHEAD_SECONDS
-        return sum(began > since for began in self._recent)
+        now = self._loop.time()
+        # Runs that still execute count with their time so far, so that nothing keeps queuing behind long ones.
+        busy = sum(self._durations) + sum(now - began for began in self._began.values())
+        return min(AHEAD_MAX, int(_AHEAD_SECONDS * self._count * len(self._durations) / max(busy, 1e-6)))
 
     def return_waiting(self, before: float = math.inf) -> None:
         for lease in [each for each, latest in self.waiting.items() if latest <= before]:
@@ -65,6 +67,6 @@ class Slots:
 
     def _ended(self, task: asyncio.Task[None]) -> None:
         lease = self.executions.pop(task)
-        self._recent.append(self._began.pop(lease.run["id"]))
+        self._durations.append(self._loop.time() - self._began.pop(lease.run["id"]))
         self._release(lease, True)
         self._fill()
