@@ -61,6 +61,7 @@ export type HttpEnd = Uint8Array | HttpFailure | 'given-up' | 'returned';
 
 export interface HttpFailure {
   readonly error: string;
+  readonly errorCopy?: string;
   readonly isFinal: boolean;
   readonly retryAfterMs: number | undefined;
 }
@@ -286,9 +287,10 @@ export class HttpWorker {
     return this.#stored(this.#fail(token, failure));
   }
 
-  #fail(token: number, { error, isFinal, retryAfterMs }: HttpFailure): HeldRun {
+  #fail(token: number, { error, errorCopy, isFinal, retryAfterMs }: HttpFailure): HeldRun {
     const run = this.#removeForReport(token);
     const report: Report = { outcome: taskd.Outcome.OUTCOME_FAILED, error: error.slice(0, errorTextMax) };
+    if (errorCopy) report.errorCopy = errorCopy;
     if (isFinal) report.nonRetryable = true;
     else if (retryAfterMs !== undefined) report.retryAfterMs = retryAfterMs;
     const redoStep = run.execution?.steps.redoStep;

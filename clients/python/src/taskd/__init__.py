@@ -24,6 +24,7 @@ from ._middleware import Middleware
 from ._model import Job, Run, RunKey
 from ._pool.processes import ProcessPool
 from ._processor import Processor
+from ._retry import Retry
 from ._submissions import Submission, SubmitManyFailed
 from ._watch import RunEvent
 from ._worker import Worker
@@ -47,6 +48,7 @@ __all__ = [
     "ProcessPool",
     "Processor",
     "ResultTimeout",
+    "Retry",
     "RetryAfter",
     "Run",
     "RunEvent",

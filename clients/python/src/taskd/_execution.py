@@ -12,7 +12,8 @@ from collections.abc import Callable, Sequence
 from typing import Any
 
 from ._context import AsyncContext, Context
-from ._errors import FINAL, Cancelled, InvalidRequest, NotFound, RetryAfter, TaskdError, cause_of
+from ._error_fields import error_fields
+from ._errors import Cancelled, InvalidRequest, NotFound, RetryAfter, TaskdError, cause_of, is_final, stored_step_of
 from ._journal import Journal
 from ._lease import Lease, logger
 from ._middleware import Middleware, around, around_async
@@ -132,7 +133,7 @@ def failure(lease: Lease, error: BaseException) -> Ending:
 
 def _begin(lease: Lease, processor: Processor[..., Any]) -> tuple[Journal, Context | AsyncContext]:
     journal = Journal(lease)
-    return journal, (AsyncContext if is_async(processor) else Context)(lease, journal)
+    return journal, (AsyncContext if is_async(processor) else Context)(lease, journal, processor)
 
 
 def _call(processor: Processor[..., Any], context: Context | AsyncContext) -> Any:
@@ -165,9 +166,13 @@ def _report(lease: Lease, result: Any, error: BaseException | None) -> Json:
     text = "".join(traceback.format_exception(error)).rstrip()
     if len(text) > _ERROR_LENGTH_MAX:  # The server keeps the start of a long text, but the message is at its end.
         text = f"{''.join(traceback.format_exception_only(error))[:1_000].rstrip()}\n…{text[-2_900:]}"
-    if isinstance(cause, RetryAfter):
-        return {"error": text, "retryAfterMs": max(0, milliseconds(cause.delay))}
-    return {"error": text, "final": isinstance(cause, FINAL)}
+    if (step := stored_step_of(cause)) is not None:
+        remedy = "Replay from that step or an earlier one. To try a step again before the code sees its error"
+        text = f"The error of {step!r} is stored, because the run went on. {remedy}, set step_retry.\n{text}"
+    fields = {"error": text, "errorFields": error_fields(cause or error)}
+    if isinstance(cause, RetryAfter) and step is None:
+        return {**fields, "retryAfterMs": max(0, milliseconds(cause.delay))}
+    return {**fields, "final": is_final(cause)}
 
 
 def _in_task(lease: Lease, call: Callable[[], Any]) -> asyncio.Future[Outcome]:
@@ -182,8 +187,14 @@ def _in_task(lease: Lease, call: Callable[[], Any]) -> asyncio.Future[Outcome]:
         except BaseException as error:  # also SystemExit, which would end the event loop
             return None, error
 
+    def stop() -> None:
+        if lease.steps_executing and lease.may_finish_step and not lease.is_abandoned:
+            lease.loop.call_later(0.1, stop)
+        elif has_begun:
+            task.cancel()
+
     task = asyncio.create_task(guarded())
-    lease.on_stop = lambda: has_begun and task.cancel()
+    lease.on_stop = stop
     return task
 
 

@@ -12,6 +12,7 @@ from typing import TYPE_CHECKING, Any, Concatenate, Generic, ParamSpec, Protocol
 from ._annotations import evaluated, locals_around, result_type, signature_of
 from ._client import AsyncClient, Client
 from ._model import Duration, RunOptions
+from ._retry import Retry
 from ._values import Converter, UnknownClass
 
 if TYPE_CHECKING:
@@ -44,6 +45,7 @@ class Processor(Generic[P, R]):
 
     __name__: str
     __qualname__: str
+    step_retry: Retry | None = None
 
     def __init__(
         self,

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
+import copy
 import logging
 import os
 import signal
@@ -20,6 +21,7 @@ from ._pool.processes import InProcesses, ProcessPool
 from ._pool.program import LOG_FORMAT, Program, refuse_start_on_import
 from ._pool.threads import InThreads
 from ._processor import Decorator, Destination, P, Processor, R
+from ._retry import Retry, checked_retry
 from ._session import Session
 from ._threads import DaemonExecutor, start_daemon
 
@@ -36,6 +38,8 @@ class Worker:
 
     With `pool="process"` or a `ProcessPool`, each slot is a child process. Each `middleware` gets a run's context, and
     returns a context manager that is entered around the processor, in its thread or child.
+
+    `step_retry` gives each step tries of its own, unless its processor or the step sets others.
 
     Values are converted to their annotated types. With `plain_json`, annotations are ignored.
     """
@@ -54,6 +58,7 @@ class Worker:
         plain_json: bool = False,
         pool: Literal["thread", "process"] | ProcessPool = "thread",
         middleware: Sequence[Middleware] = (),
+        step_retry: Retry | None = None,
     ) -> None:
         if pool not in ("thread", "process") and not isinstance(pool, ProcessPool):
             raise ValueError(f'pool must be "thread", "process" or a taskd.ProcessPool, not {pool!r}')
@@ -62,6 +67,8 @@ class Worker:
         self._app, self._url, self._slots = app, url, slots
         self._drain_timeout = seconds(drain_timeout)
         self._profile: Json = {"name": name or socket.gethostname(), "slots": slots, "tags": tags, "steps": True}
+        self._profile["announcesSteps"] = True
+        self._step_retry = checked_retry(step_retry)
         if lost_after is not None:
             self._profile["silentMsMax"] = milliseconds(lost_after)
         if zone is not None:
@@ -74,15 +81,37 @@ class Worker:
 
     @overload
     def processor(
-        self, function: Callable[Concatenate[Any, P], R], /, *, name: str | None = None, **options: Unpack[RunOptions]
+        self,
+        function: Callable[Concatenate[Any, P], R],
+        /,
+        *,
+        name: str | None = None,
+        step_retry: Retry | None = None,
+        **options: Unpack[RunOptions],
     ) -> Processor[P, R]: ...
     @overload
     def processor(  # type: ignore[overload-cannot-match]
-        self, function: Callable[..., R], /, *, name: str | None = None, **options: Unpack[RunOptions]
+        self,
+        function: Callable[..., R],
+        /,
+        *,
+        name: str | None = None,
+        step_retry: Retry | None = None,
+        **options: Unpack[RunOptions],
     ) -> Processor[..., R]: ...
     @overload
-    def processor(self, /, *, name: str | None = None, **options: Unpack[RunOptions]) -> Decorator: ...
-    def processor(self, function: Any = None, /, *, name: str | None = None, **options: Unpack[RunOptions]) -> Any:
+    def processor(
+        self, /, *, name: str | None = None, step_retry: Retry | None = None, **options: Unpack[RunOptions]
+    ) -> Decorator: ...
+    def processor(
+        self,
+        function: Any = None,
+        /,
+        *,
+        name: str | None = None,
+        step_retry: Retry | None = None,
+        **options: Unpack[RunOptions],
+    ) -> Any:
         """Registers a function under its own name, or under `name`. `options` are the defaults of its `submit`.
 
         It gets a `Context`, or an `AsyncContext` if it is `async`, and then the run's arguments: a JSON object as
@@ -98,6 +127,7 @@ class Worker:
             if self._loop is not None:
                 raise RuntimeError(f"the worker has started: register {key!r} before that")
             self._processors[key] = Processor(function, key, self._destination, options, self._plain_json)
+            self._processors[key].step_retry = checked_retry(step_retry) or self._step_retry
             return self._processors[key]
 
         return register if function is None else register(function)
@@ -149,6 +179,13 @@ class Worker:
             await self._work()
         finally:
             await self._pool.close()
+
+    def _copy_for(self, url: str) -> Self:
+        """Returns a worker that has not started, for a test server. It uses threads, so that a test's mocks apply."""
+        other = copy.copy(self)
+        other._url, other._pool_options = url, "thread"
+        other._loop, other._ready, other._draining = None, Future(), asyncio.Event()
+        return other
 
     def _create_pool(self) -> InThreads | InProcesses:
         if not isinstance(options := self._pool_options, ProcessPool):

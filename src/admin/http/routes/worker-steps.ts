@@ -107,12 +107,10 @@ export const workerStepRoutes: readonly Route[] = [
       mayBegin: z
         .boolean()
         .describe('False if the run was paused or stopped: store its executing steps, and then suspend it'),
-      mayFinish: z.boolean().describe('False after a timeout or a second cancel: abort the executing steps too'),
     }),
     handle: (call) =>
       withExecution(call, async (execution) => ({
         mayBegin: await execution.announce(call.body.name),
-        mayFinish: execution.mayFinish,
       })),
   }),
   route({

@@ -6,11 +6,13 @@ import { AttemptContext } from '../../../worker/attempts/attempt.js';
 import { placementOf } from '../../../worker/placement.js';
 import { schedulerTooOld } from '../../../worker/steps/execution.js';
 import { idempotencyBase } from '../../../worker/steps/step-keys.js';
+import { type ErrorFields, errorCopyOf, errorFields } from '../error-fields.js';
 import type { HttpFailure, HttpRun } from '../http-worker.js';
 import { silentMsMax } from '../http-workers.js';
 import { namedObject } from '../named-shapes.js';
 import { partCounts, partOf } from '../policy-shapes.js';
 import { HttpProblem } from '../problems.js';
+import { isResumed } from '../resumed-log.js';
 import { given, type Route, route } from '../route.js';
 import { beginWithinMs } from '../runs-ahead.js';
 import { waitMsMax } from '../shapes.js';
@@ -75,7 +77,7 @@ const takenRun = namedObject('TakenRun', {
     .boolean()
     .optional()
     .describe(
-      'The run was suspended before. Send no log lines or progress until the code comes to a step that is not stored, or whose "isSeen" is false',
+      'This attempt was suspended before. Send no log lines or progress until the code comes to a step that is not stored, or whose "isSeen" is false',
     ),
 });
 
@@ -122,7 +124,7 @@ function journalJson(context: HttpRun['context']): {
   return {
     idempotencyBase: idempotencyBase(start),
     isCancelled: start.isCancelled,
-    isResumed: (start.seenEntries ?? 0) > 0,
+    isResumed: isResumed(start),
   };
 }
 
@@ -130,6 +132,7 @@ interface ReportBody {
   readonly leaseToken: number;
   readonly result?: unknown;
   readonly error?: string | null | undefined;
+  readonly errorFields?: ErrorFields | undefined;
   readonly final?: boolean | undefined;
   readonly retryAfterMs?: number | undefined;
 }
@@ -138,13 +141,19 @@ const report: z.ZodType<ReportBody> = namedObject('Report', {
   leaseToken,
   result: z.unknown().optional().describe('Any JSON value, limited to 64 MiB. Omit it if there is no result'),
   error: z.string().nullish().describe('Why the attempt failed'),
+  errorFields,
   final: z.boolean().optional().describe('Only with "error". If true, the run is not retried'),
   retryAfterMs: z.int().min(0).max(aheadMsMax).optional().describe('Only with "error". Delay before the next attempt'),
 });
 
-function endOf({ result, error, final = false, retryAfterMs }: ReportBody): Uint8Array | HttpFailure {
+function endOf({ result, error, errorFields, final = false, retryAfterMs }: ReportBody): Uint8Array | HttpFailure {
   if (error != null && result == null)
-    return { error: error || 'failed without a message', isFinal: final, retryAfterMs };
+    return {
+      error: error || 'failed without a message',
+      errorCopy: errorCopyOf(errorFields),
+      isFinal: final,
+      retryAfterMs,
+    };
   if (error == null && !final && retryAfterMs === undefined) {
     return result === undefined ? new Uint8Array(0) : jsonBytes(result);
   }
