@@ -74,7 +74,8 @@ export async function pytest(t: Test, { interpreter, requirements, argv, environ
   const flags = ['-q', '-rpfE', '--tb=short', '-p', 'no:cacheprovider', '--basetemp', join(folder, 'tmp')];
   const env = { PATH: `${process.env['PATH']}:/usr/sbin:/sbin`, ...environment };
   const { error, out } = await new Promise<{ error: unknown; out: string }>((resolve) => {
-    const options = { cwd: packageFolder, env, timeout: 420_000, maxBuffer: 64 << 20 };
+    // At SIGINT, pytest stops its servers and reports what has failed so far.
+    const options = { cwd: packageFolder, env, timeout: 480_000, killSignal: 'SIGINT' as const, maxBuffer: 64 << 20 };
     execFile(installed, ['-m', 'pytest', ...flags, ...argv], options, (error, out, err) => {
       resolve({ error, out: out + err });
     });

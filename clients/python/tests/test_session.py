@@ -132,6 +132,7 @@ if __name__ == "__main__":
 """
 
 
+@pytest.mark.heavy
 def test_single_attempts_through_restarts_and_crashes(
     server: Taskd, client: taskd.Client, app: str, tmp_path: Path
 ) -> None:
