@@ -1,3 +1,4 @@
+import { once } from 'node:events';
 import type { IncomingMessage, ServerResponse } from 'node:http';
 import { z } from 'zod';
 import { ErrorCode, isTaskdError } from '../../base/errors.js';
@@ -5,7 +6,6 @@ import type { Logger } from '../../base/logger.js';
 import { isTraceparent } from '../../base/traceparent.js';
 import type { AccessControl, Principal } from '../../net/rpc/access.js';
 import type { Clock } from '../../runtime/clock.js';
-import type { LoadPayload } from '../../worker/cluster-link.js';
 import type { SignIn } from '../sign-in/sign-in.js';
 import { type ApiClient, ApiClients } from './api-clients.js';
 import { EventStreams, failedEvent } from './event-stream.js';
@@ -18,7 +18,7 @@ import type { RequestSource } from './request-source.js';
 import type { ApiCall, OpenCall } from './route.js';
 import { RouteTable, routes, routesByTag } from './routes.js';
 import type { SignInLimiter } from './sign-in-limiter.js';
-import { writeJson } from './stand-ins.js';
+import { type OpenPayloads, writeJson } from './stand-ins.js';
 
 const prefix = '/api/v1';
 const noQuery: z.ZodType = z.strictObject({});
@@ -75,8 +75,8 @@ export class HttpApi {
     const gone = new AbortController();
     response.once('close', () => gone.abort(responseClosed));
     try {
-      const { status, body, load } = await this.#answer(request, response, source, signIns, gone);
-      await send(response, status, body, load);
+      const { status, body, open } = await this.#answer(request, response, source, signIns, gone);
+      await send(response, status, body, open);
     } catch (error) {
       if (gone.signal.aborted) return;
       const { status, code, message, headers } = problemOf(error);
@@ -101,7 +101,7 @@ export class HttpApi {
     source: RequestSource,
     signIns: SignInLimiter,
     abort: AbortController,
-  ): Promise<{ status: number; body: unknown; load?: LoadPayload }> {
+  ): Promise<{ status: number; body: unknown; open?: OpenPayloads }> {
     const gone = abort.signal;
     const { headers, url = '/' } = request;
     const { access } = this.#options;
@@ -149,9 +149,15 @@ export class HttpApi {
       ...streams,
     };
     const answer = await this.#clients.use(token, (clients) => route.handle({ ...clients, ...call }));
-    const load: LoadPayload = (app, digest) =>
-      this.#clients.use(token, ({ client }) => client.artifacts.read(app, digest));
-    return { status: route.status, body: answer, load };
+    const open: OpenPayloads = () => {
+      const { worker } = variables;
+      // A worker that receives a long answer is not silent.
+      if (worker !== undefined && !gone.aborted) {
+        this.#workers.use(worker, token, () => once(gone, 'abort')).catch(() => {});
+      }
+      return (app, digest) => this.#clients.use(token, ({ client }) => client.artifacts.read(app, digest));
+    };
+    return { status: route.status, body: answer, open };
   }
 
   /** Checks the request's token, or else its session. Resolves with undefined if the cluster has no tokens. */
@@ -214,7 +220,7 @@ function queryOf(text: string): Record<string, string> {
   return Object.fromEntries(query);
 }
 
-async function send(response: ServerResponse, status: number, body: unknown, load?: LoadPayload): Promise<void> {
+async function send(response: ServerResponse, status: number, body: unknown, open?: OpenPayloads): Promise<void> {
   if (response.headersSent) {
     // The response was an event stream, whose events were already sent. Just end it.
     response.end();
@@ -228,7 +234,7 @@ async function send(response: ServerResponse, status: number, body: unknown, loa
     return;
   }
   response.setHeader('content-type', 'application/json; charset=utf-8');
-  await writeJson(response, body, load).catch((error: unknown) => {
+  await writeJson(response, body, open).catch((error: unknown) => {
     // A part of an answer must not look like a whole one.
     if (response.headersSent) response.destroy();
     throw error;

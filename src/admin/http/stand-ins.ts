@@ -46,10 +46,14 @@ export function withStandIns(run: Run): Run {
   return whole;
 }
 
+/** Is called when a large answer begins. */
+export type OpenPayloads = () => LoadPayload;
+
 /** Writes `body` as JSON, with the payloads of its stand-ins one after another, and ends the response. */
-export async function writeJson(response: ServerResponse, body: unknown, load?: LoadPayload): Promise<void> {
+export async function writeJson(response: ServerResponse, body: unknown, open?: OpenPayloads): Promise<void> {
   const chunks = jsonChunks(body);
   if (chunks.length === 1 && !chunks[0]!.includes(mark)) return void response.end(`${chunks[0]}\n`);
+  const load = open?.();
   const closed = new Promise((resolve) => (response.destroyed ? resolve(undefined) : response.once('close', resolve)));
   const write = async (pieces: readonly (string | Buffer)[]): Promise<void> => {
     response.setTimeout(stalledMs);
