@@ -69,7 +69,7 @@ def _plain(value: Any) -> Any:
     if isinstance(value, pydantic.BaseModel):
         return value.model_dump(round_trip=True)
     # pydantic would write a secret as asterisks.
-    adapter = None if hasattr(value, "get_secret_value") else _adapter(value.__class__)
+    adapter = None if type(value) is object or hasattr(value, "get_secret_value") else _adapter(value.__class__)
     if adapter is None:
         raise TypeError(f"convert the {type(value).__name__} to a string, number, list, dict or dataclass")
     return adapter.dump_python(value, mode="json")
