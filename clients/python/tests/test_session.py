@@ -28,7 +28,7 @@ def test_a_restart_keeps_runs(server: Taskd, client: taskd.Client, worker: taskd
         if not has_steps:
             return 0
         ctx.log.info("meanwhile")
-        return first + ctx.step("second", lambda key: 2)
+        return int(first + ctx.step("second", lambda key: 2))
 
     with worker:
         ids = [client.submit(app, "work", each, attempts_max=1) for each in (False, True)]

@@ -37,10 +37,20 @@ async function polling(fields: taskd.Dispatch.$Properties, lookahead?: Lookahead
 }
 
 t.test('runs start ahead of the slots, unless they have one attempt or a short timeout', async (t) => {
-  for (const [fields, count] of [[{}, 6], [{ guarded: true }, 4], [{ timeoutMs: 9_000 }, 4]] as const) {
+  for (const [fields, count] of [
+    [{}, 6],
+    [{ guarded: true }, 4],
+    [{ timeoutMs: 9_000 }, 4],
+  ] as const) {
     const { clock, session, worker, gone } = await polling({}, { count: () => 3, settled: async () => {} });
     const poll = worker.poll(30_000, gone.signal, true);
-    session.push({ dispatches: [20, 30, 40, 50, 60, 70, 80].map((token) => ({ ...dispatch(token), number: token, ...(token === 60 && fields) })) });
+    session.push({
+      dispatches: [20, 30, 40, 50, 60, 70, 80].map((token) => ({
+        ...dispatch(token),
+        number: token,
+        ...(token === 60 && fields),
+      })),
+    });
     await clock.settle();
     t.equal((await poll).length, count);
     worker.end(50, 'returned');

@@ -9,7 +9,12 @@ import t from '../../support/tap.js';
 const host = '127.0.0.1';
 const { ask, port: first, servers } = await openHttpServer(t);
 const api = clusterApi(nodeRuntime(silentLogger), [{ host, port: Number(servers.split(':')[1]) }], undefined, {});
-const admin = new AdminServer(new MetricSet(), () => ({ status: 'ready', roles: {} }), () => undefined, async () => api);
+const admin = new AdminServer(
+  new MetricSet(),
+  () => ({ status: 'ready', roles: {} }),
+  () => undefined,
+  async () => api,
+);
 const second = await admin.listen({ host, port: 0 });
 t.teardown(async () => {
   await api.close();
@@ -24,7 +29,9 @@ const submit = async (app: string, body: object = {}): Promise<string> =>
 const ended = async (id: string) => (await ask('GET', `/runs/${id}?waitMs=30000`)).body;
 
 async function login(port: number, app: string, profile: object = {}) {
-  const { body } = await send(port, 'POST', `/apps/${app}/workers`, { body: { processors: ['p'], slots: 100, resumable: true, ...profile } });
+  const { body } = await send(port, 'POST', `/apps/${app}/workers`, {
+    body: { processors: ['p'], slots: 100, resumable: true, ...profile },
+  });
   const post = (name: string, fields?: object) => send(port, 'POST', `/workers/${body.id}/${name}`, { body: fields });
   const exchange = async (fields: object = {}) => (await post('exchange', fields)).body;
   const take = async (count: number): Promise<Taken[]> => {
@@ -39,7 +46,8 @@ t.test('a worker of a split app goes on at another server, and the first one let
   const old = await login(first, 'moves');
   await ask('PUT', '/apps/moves/split', { body: { groups: 2 } });
   const ids: string[] = [];
-  while (ids.length < 6 || new Set(ids.map((id) => id.split(':')[0])).size < 2) ids.push(await submit('moves', { attemptsMax: 1 }));
+  while (ids.length < 6 || new Set(ids.map((id) => id.split(':')[0])).size < 2)
+    ids.push(await submit('moves', { attemptsMax: 1 }));
   const [unreceived, ...runs] = await old.take(ids.length);
   const open = old.post('exchange');
   const next = await login(second, 'moves', { resumes: { id: old.id, running: [...tokens(runs), 999_999] } });
@@ -63,14 +71,17 @@ t.test('a cancel and a pause reach the runs that a worker brings along', async (
   t.same((await next.exchange({ waitMs: 100 })).stop, [runs[0]!.leaseToken]);
 });
 
-t.test('an exchange with a bad report changes nothing, and other workers can neither exchange nor resume', async (t) => {
-  const { take, post, exchange } = await login(first, 'bad');
-  await submit('bad');
-  const runs = await take(1);
-  t.match(await post('exchange', { reports: [...reportsOf(runs), { leaseToken: 1, final: true }] }), { status: 400 });
-  t.same((await exchange({ reports: [...reportsOf(runs), { leaseToken: 999_999 }], waitMs: 0 })).refused, [999_999]);
-  const plain = await login(first, 'bad', { resumable: false });
-  t.match(await plain.post('exchange'), { status: 400 });
-  const body = { processors: ['p'], resumes: { id: plain.id, running: [] } };
-  t.match(await ask('POST', '/apps/bad/workers', { body }), { status: 400 });
-});
+t.test(
+  'an exchange with a bad report changes nothing, and other workers can neither exchange nor resume',
+  async (t) => {
+    const { take, post, exchange } = await login(first, 'bad');
+    await submit('bad');
+    const runs = await take(1);
+    t.match(await post('exchange', { reports: [...reportsOf(runs), { leaseToken: 1, final: true }] }), { status: 400 });
+    t.same((await exchange({ reports: [...reportsOf(runs), { leaseToken: 999_999 }], waitMs: 0 })).refused, [999_999]);
+    const plain = await login(first, 'bad', { resumable: false });
+    t.match(await plain.post('exchange'), { status: 400 });
+    const body = { processors: ['p'], resumes: { id: plain.id, running: [] } };
+    t.match(await ask('POST', '/apps/bad/workers', { body }), { status: 400 });
+  },
+);

@@ -246,7 +246,7 @@ class Worker:
 
     async def _keep(self, session: Session) -> None:
         await self._pool.open()
-        await session.keep(lambda: self._ready.done() or self._ready.set_result(None))
+        await session.keep(lambda: None if self._ready.done() else self._ready.set_result(None))
 
     async def _drain(self, session: Session) -> None:
         await self._draining.wait()
