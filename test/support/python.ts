@@ -74,8 +74,9 @@ export async function pytest(t: Test, { interpreter, requirements, argv, environ
   const flags = ['-q', '-rpfE', '--tb=short', '-p', 'no:cacheprovider', '--basetemp', join(folder, 'tmp')];
   const env = { PATH: `${process.env['PATH']}:/usr/sbin:/sbin`, ...environment };
   const { error, out } = await new Promise<{ error: unknown; out: string }>((resolve) => {
-    // At SIGINT, pytest stops its servers and reports what has failed so far.
-    const options = { cwd: packageFolder, env, timeout: 480_000, killSignal: 'SIGINT' as const, maxBuffer: 64 << 20 };
+    // End before the runner's limit for the file. At SIGINT, pytest stops its servers and reports its failures.
+    const timeout = Math.max(1, 520 - Math.round(process.uptime())) * 1_000;
+    const options = { cwd: packageFolder, env, timeout, killSignal: 'SIGINT' as const, maxBuffer: 64 << 20 };
     execFile(installed, ['-m', 'pytest', ...flags, ...argv], options, (error, out, err) => {
       resolve({ error, out: out + err });
     });
