@@ -1,13 +1,14 @@
 import asyncio
 import base64
 import ssl
-import subprocess
 import threading
 from collections.abc import Iterator
 from datetime import datetime, timedelta, timezone
 from http.server import BaseHTTPRequestHandler, HTTPServer
+from pathlib import Path
 from typing import Any
 
+import certifi
 import pytest
 from conftest import Taskd, free_port
 
@@ -47,9 +48,9 @@ def test_options_reach_the_run(client: taskd.Client, app: str) -> None:
         ({"run_at": datetime(2030, 1, 1)}, "no time zone"),
         ({"delay": "5s"}, "no duration"),
         ({"retries": 3}, "no field retries"),
-        ({"arguments": object()}, "convert the object"),
+        ({"arguments": {1}}, "convert the set"),
         ({"arguments": float("nan")}, "JSON"),
-        ({"arguments": "x" * 2**20 * 65}, "above 64 MiB"),
+        ({"arguments": "x" * 2**20}, "above 1 MiB"),
     ],
 )
 def test_bad_input_is_refused(client: taskd.Client, app: str, options: Any, message: str) -> None:
@@ -90,7 +91,7 @@ def test_async_client_and_pages(server: Taskd, client: taskd.Client, app: str) -
 
 
 def test_the_certificate_is_checked(server: Taskd, app: str) -> None:
-    pem = subprocess.check_output(["node", "-p", "tls.rootCertificates[0]"], text=True)
+    pem = Path(certifi.where()).read_text()
     end = "-----END CERTIFICATE-----"
     stranger = ssl.PEM_cert_to_DER_cert(pem[pem.index("-----BEGIN") : pem.index(end)] + end)
     for fragment, why in (

@@ -10,8 +10,7 @@ import { WorkerDriver } from '../../worker/worker-driver.js';
 import { NameServerClient } from '../operations/name-servers.js';
 import type { ProviderSettings } from '../sign-in/provider-file.js';
 import { SignIn } from '../sign-in/sign-in.js';
-import { HttpApi } from './api.js';
-import { heldBytesMax, loadingStandIns } from './stand-ins.js';
+import { bodyBytesMax, HttpApi } from './api.js';
 
 interface Protection {
   readonly access: AccessControl;
@@ -48,23 +47,23 @@ export function clusterApi(
       }),
     connect: (token) => {
       const client = new TaskdClient({ servers: serversFor(token), runtime, deliveryTimeoutMs: httpDeliveryTimeoutMs });
-      client.payloads.loadedBytesMax = heldBytesMax;
+      // Limit the size of the payloads that are loaded from artifacts, here and in `createDriver`. Converting larger
+      // payloads to JSON would block the event loop.
+      client.payloads.loadedBytesMax = bodyBytesMax;
       client.shardLog.via = 'HTTP API';
       return { client, names: new NameServerClient(parseServers(serversFor(token))) };
     },
-    createDriver: (token, worker, { app, processors, slots, placement, steps, prefetch = 0 }) => {
+    createDriver: (token, worker, { app, processors, slots, placement, steps }) => {
       const link = new ClusterLink(runtime, parseServers(serversFor(token)), app, worker.id);
-      link.loadPayload = loadingStandIns(link.loadPayload);
+      link.argumentsBytesMax = bodyBytesMax;
       return new WorkerDriver(runtime, link, {
         app,
         workerId: worker.id,
-        incarnation: worker.succession ? 1 : runtime.clock.wallMs(),
-        succession: worker.succession,
-        lookahead: worker.lookahead,
+        incarnation: runtime.clock.wallMs(),
         processors: new Map(processors.map((name) => [name, worker.processorOf(name)])),
         slots,
         ...placement,
-        prefetch,
+        prefetch: 0,
         takesSteps: steps === true,
         mayStart: worker.mayStart,
         sessionEnded: worker.sessionEnded,

@@ -138,7 +138,6 @@ export class SessionService {
       takesSteps: request.takesSteps,
       anyProcessor: request.anyProcessor,
       adopter: request.adopter || undefined,
-      generation: request.generation || undefined,
     };
     if (info.adopter !== undefined && this.#core.isActive && this.#core.rules < adoptionRules) {
       stream.end(notReady(adoptionRulesMissing, 1_000));
@@ -208,7 +207,6 @@ export class SessionService {
       incarnation: request.incarnation,
       running: [...request.running],
       unreported: [...request.unreported],
-      inherited: [...request.inherited],
       unstarted: [...request.unstarted],
       holdsSteps: request.holdsSteps,
       acknowledgedOffset: request.acknowledgedOffset ?? undefined,

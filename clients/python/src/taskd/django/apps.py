@@ -1,6 +1,0 @@
-from django.apps import AppConfig
-
-
-class TaskdConfig(AppConfig):
-    name = "taskd.django"
-    label = "taskd"
