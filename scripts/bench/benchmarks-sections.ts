@@ -118,6 +118,17 @@ export const sections: readonly Section[] = [
     ],
   },
   {
+    title: 'Python',
+    commands: { '': 'python --peer celery' },
+    rounds: 3,
+    load:
+      'A Python client submits 6,000 runs of 100 bytes, one after another. Then a worker with four child processes ' +
+      'executes them, and their results are stored. The rate is that of the execution.',
+    columns: { ...rate, submitMs: 'one submit, ms', cpuUsPerSubmit: 'CPU µs per submit' },
+    termsHeading: 'durability',
+    sides: () => [taskd(synced), rival('Celery 5 on Redis', 'celery.', `${syncedRedis}; late acknowledgements`)],
+  },
+  {
     title: 'Steps',
     commands: { '': 'steps --seconds 3 --peer restate,dbos' },
     rounds: 3,

@@ -17,8 +17,17 @@ function statOf(pid: string): { pid: number; parent: number; ticks: number }[] {
 
 /** CPU time used by the running children of this process and all their descendants, in microseconds. */
 export function childrenCpuUs(): number {
+  return cpuUsFrom(({ parent }) => parent === process.pid);
+}
+
+/** CPU time used by a process and all its descendants, in microseconds. */
+export function treeCpuUs(root: number): number {
+  return cpuUsFrom(({ pid }) => pid === root);
+}
+
+function cpuUsFrom(isRoot: (stat: { pid: number; parent: number }) => boolean): number {
   const all = readdirSync('/proc').flatMap((name) => (/^\d+$/.test(name) ? statOf(name) : []));
-  const tree = all.filter(({ parent }) => parent === process.pid);
+  const tree = all.filter(isRoot);
   for (const { pid } of tree) tree.push(...all.filter(({ parent }) => parent === pid));
   return tree.reduce((sum, { ticks }) => sum + ticks, 0) * usPerTick;
 }

@@ -5,8 +5,8 @@ import type { Logger } from '../base/logger.js';
 import { ByHost } from '../runtime/by-host.js';
 import type { Address, ServerIdentity } from '../runtime/net.js';
 import { TlsAcceptor } from '../runtime/node/tls-acceptor.js';
+import { startBodyDeadline } from './body-deadline.js';
 
-const requestMs = 10_000;
 const logMs = 1_000;
 
 /**
@@ -37,8 +37,11 @@ export class AdminPort {
     this.#identity = identity;
     this.#logger = logger;
     this.#http = createHttpServer(
-      { headersTimeout: helloDeadlineMs, requestTimeout: requestMs, connectionsCheckingInterval: helloDeadlineMs },
-      serve,
+      { headersTimeout: helloDeadlineMs, requestTimeout: 0, connectionsCheckingInterval: helloDeadlineMs },
+      (request, response) => {
+        startBodyDeadline(request);
+        serve(request, response);
+      },
     );
   }
 

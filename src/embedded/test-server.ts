@@ -2,8 +2,8 @@ import { rmSync } from 'node:fs';
 import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { invalid } from '../base/errors.js';
-import { integerIn } from '../base/option-values.js';
+import { checkInteger, integerIn } from '../base/option-values.js';
+import { checkOptions } from '../base/options.js';
 import { aheadMsMax } from '../model/job-definition.js';
 import { ServerThread } from './server-thread.js';
 
@@ -42,13 +42,16 @@ function removeFolders(): void {
 
 /**
  * Starts a real server whose time a test can move. It has a temporary folder and a free port on 127.0.0.1. It runs on a
- * thread of its own, where fake timers don't apply. Its retries have no jitter.
+ * thread of its own, where fake timers don't apply. Its retries have no jitter. With `adminPort`, it also serves the
+ * HTTP API.
  */
-export function startTestServer(): Promise<TestServer>;
-export async function startTestServer(...given: unknown[]): Promise<TestServer> {
-  if (given.length > 0) throw invalid('startTestServer has no options: for a fixed folder or port, use startServer');
+export async function startTestServer(options: { readonly adminPort?: number } = {}): Promise<TestServer> {
+  const remedy = 'for a fixed folder or port, use startServer';
+  checkOptions(options, 'the argument of startTestServer', { adminPort: true }, { data: remedy, port: remedy });
+  const { adminPort } = options;
+  checkInteger(adminPort, 'adminPort', 1, 65_535);
   const dataFolder = await mkdtemp(join(tmpdir(), 'taskd-test-'));
-  const thread = new ServerThread({ dataFolder, port: 0, adminPort: undefined, isForTests: true });
+  const thread = new ServerThread({ dataFolder, port: 0, adminPort, isForTests: true });
   if (folders.size === 0) process.on('exit', removeFolders);
   folders.add(dataFolder);
   const remove = async (): Promise<void> => {

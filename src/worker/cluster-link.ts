@@ -14,6 +14,9 @@ import type { NewRecord } from '../storage/batch/record.js';
 import type { PayloadStore } from './attempts/attempt-artifacts.js';
 import type { AppLocation, OwnerLink, SessionConnection, WatchedSession } from './owner-link.js';
 
+/** Rejects with TOO_LARGE if the artifact exceeds `bytesMax`. */
+export type LoadPayload = (app: string, digest: string, bytesMax: number) => Promise<Uint8Array>;
+
 /** If a worker's event loop is blocked for this long, its unstarted runs are reassigned to other workers. */
 const stallMs = 1_000;
 
@@ -25,6 +28,8 @@ export class ClusterLink implements OwnerLink {
   readonly payloads: PayloadStore;
   /** Size limit for arguments that are loaded from an artifact. An attempt fails if that artifact is larger. */
   argumentsBytesMax: number = payloadBytesMax;
+  /** What `payloads` loads with. The HTTP API wraps it. */
+  loadPayload: LoadPayload;
   readonly #runtime: Runtime;
   readonly #self: ClientIdentity;
   readonly #app: string;
@@ -49,8 +54,9 @@ export class ClusterLink implements OwnerLink {
     this.#network = new ClusterNetwork(runtime, servers, this.#self, discoveryCache);
     this.#schedulers = new Schedulers(this.#network);
     const transfers = new Transfers(this.#network.artifacts);
+    this.loadPayload = (...artifact) => transfers.load(...artifact);
     this.payloads = {
-      load: (digest, from = app) => transfers.load(from, digest, this.argumentsBytesMax),
+      load: (digest, from = app) => this.loadPayload(from, digest, this.argumentsBytesMax),
       store: (bytes, to = app) => transfers.store(to, bytes),
     };
   }

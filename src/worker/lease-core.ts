@@ -326,10 +326,7 @@ export class LeaseCore<L extends HeldLease> {
     this.#currentFolder.byToken.set(lease.token, lease);
     lease.folder = this.#currentFolder;
     lease.mark = this.#currentFolder.mark;
-    lease.phase = LeasePhase.RUNNING;
-    this.#runningCount++;
-    this.#slots.used++;
-    this.#slotQueueOf(lease).slots.used++;
+    this.#occupy(lease);
     return true;
   }
 
@@ -365,6 +362,24 @@ export class LeaseCore<L extends HeldLease> {
       tried = -1;
     }
     return undefined;
+  }
+
+  /** Like `next`, but needs no free slot. A guarded lease never starts this way, and is not overtaken. See `Lookahead`. */
+  nextAhead(nowMs: number, accepts: (lease: L) => boolean): L | undefined {
+    const mayStart = this.#isClaimed && this.isValid(nowMs) && this.#currentFolder.unreportedCount < unreportedMax;
+    if (!mayStart || this.#beginning.length > 0) return undefined;
+    const lease = this.#slotQueues[0]!.take((each) => !each.isGuarded && accepts(each));
+    if (lease === undefined) return undefined;
+    this.#queuedCount--;
+    this.#occupy(lease);
+    return lease;
+  }
+
+  #occupy(lease: L): void {
+    lease.phase = LeasePhase.RUNNING;
+    this.#runningCount++;
+    this.#slots.used++;
+    this.#slotQueueOf(lease).slots.used++;
   }
 
   /** Returns the guarded leases whose start confirmation must now be requested from the owner. */

@@ -16,6 +16,7 @@ import { confirmMarks } from '../link/log-mark.js';
 import { appFields } from '../link/schedulers.js';
 import { LoopSignals } from '../link/watchdog/loop-signals.js';
 import { adoptionRules, adoptionRulesMissing } from '../model/adoption.js';
+import { resumptionRules } from '../model/policy.js';
 import { stepRules } from '../model/steps.js';
 import { pauseLimitMs } from '../net/rpc/backoff.js';
 import type { ClientStream } from '../net/rpc/caller.js';
@@ -36,6 +37,7 @@ import type { Attempt } from './attempts/attempt.js';
 import type { LogTarget } from './attempts/run-logs.js';
 import type { LeaseCore } from './lease-core.js';
 import type { AppLocation, OwnerLink, SessionConnection } from './owner-link.js';
+import type { Lookahead, Succession } from './proxy.js';
 import { removeReplaced } from './replaced-leases.js';
 
 const pingMs = 1_000;
@@ -75,6 +77,8 @@ export interface WorkerProfile {
   readonly takesAny?: boolean;
   /** See `AttachRequest.adopter`. */
   readonly adopter?: number;
+  readonly succession?: Succession | undefined;
+  readonly lookahead?: Lookahead;
 }
 
 export interface SessionEvents {
@@ -99,6 +103,8 @@ export interface SessionEvents {
   standsBy(): void;
   /** See `ClaimRequest.unstarted`. */
   unstarted(): number[];
+  /** See `ClaimRequest.inherited`. */
+  inherited(shard: number): number[];
   trouble(error: unknown, message: string, fields: object): void;
   /**
    * The worker's first session was refused, because the access token is invalid or lacks a right. If this callback is
@@ -145,6 +151,7 @@ export class OwnerSession {
   #reportDueMs = 0;
   #hasReported = false;
   #hasHadSession = false;
+  #incarnation: number | undefined;
   #retry: Timer | undefined;
 
   constructor(
@@ -309,6 +316,10 @@ export class OwnerSession {
       this.#retryAfter(standbyMs);
       return;
     }
+    if (this.#profile.succession !== undefined && isTaskdError(error, ErrorCode.CONFLICT)) {
+      this.#profile.succession.replaced();
+      return;
+    }
     const isRefused = isTokenRefused(error);
     const limit = isRefused ? refusedMs : pauseLimitMs(backoffMinMs, backoffMaxMs, this.#failures);
     this.#failures++;
@@ -335,11 +346,12 @@ export class OwnerSession {
   async #open(): Promise<void> {
     const location = await this.#link.locate();
     if (this.#isClosed) return;
-    const { adopter } = this.#profile;
+    const { adopter, succession, lookahead } = this.#profile;
     // An older scheduler would take an adopter for an ordinary worker.
     if (adopter !== undefined && (location.rules ?? 0) < adoptionRules) throw notReady(adoptionRulesMissing, 1_000);
     this.#location = location;
     this.#core.follow(location.jobsTopicId);
+    if (lookahead !== undefined) await lookahead.settled();
     const connection = await this.#link.dial(location.owner);
     await this.#checkLeases(connection);
     if (this.hasClosed()) {
@@ -363,7 +375,11 @@ export class OwnerSession {
     this.#session = session;
     connection.onDrain(() => this.#lost(session, new Error('the scheduler is shutting down')));
     connection.onClose((error) => this.#lost(session, error ?? new Error('connection closed')));
-    const { workerId, incarnation, processors, processorSlots, slots, prefetch } = this.#profile;
+    const inherited = this.#hasHadSession ? [] : this.#events.inherited(location.shard);
+    // An older scheduler would start inherited attempts again. With another incarnation, it lets their leases expire.
+    const isRefused = inherited.length > 0 && (location.rules ?? 0) < resumptionRules;
+    const incarnation = (this.#incarnation ??= isRefused ? succession!.generation : this.#profile.incarnation);
+    const { workerId, processors, processorSlots, slots, prefetch } = this.#profile;
     const { tags = [], zone = '', weight = slots, takesSteps = true } = this.#profile;
     session.stream = connection.open(
       attach,
@@ -384,6 +400,7 @@ export class OwnerSession {
         anyProcessor: this.#profile.takesAny === true,
         processorSlots: [...processorSlots],
         ...(adopter === undefined ? {} : { adopter }),
+        ...(succession && { generation: succession.generation }),
       },
       pushCredit,
       {
@@ -399,6 +416,7 @@ export class OwnerSession {
       running: [...lists.running],
       unreported: [...lists.unreported],
       holdsSteps: true,
+      ...(succession && { inherited }),
       ...(adopter === undefined ? {} : { unstarted: this.#events.unstarted() }),
       acknowledgedOffset: lists.acknowledgedOffset ?? null,
     });

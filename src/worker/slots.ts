@@ -32,12 +32,15 @@ export class SlotQueue<L> {
   }
 
   /**
-   * Removes and returns the first lease that is still waiting. Returns undefined if there is none or no slot is free.
+   * Removes and returns the first lease that is still waiting. Returns undefined if there is none or no slot is free,
+   * or if `accepts` refuses it.
    */
-  take(): L | undefined {
+  take(accepts?: (lease: L) => boolean): L | undefined {
     if (this.slots.isFull) return undefined;
     while (this.#head < this.#leases.length) {
-      const lease = this.#leases[this.#head++]!;
+      const lease = this.#leases[this.#head]!;
+      if (accepts?.(lease) === false && this.#isWaiting(lease)) return undefined;
+      this.#head++;
       if (this.#head > 1_024 && this.#head * 2 > this.#leases.length) {
         this.#leases = this.#leases.slice(this.#head);
         this.#head = 0;

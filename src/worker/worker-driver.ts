@@ -35,6 +35,7 @@ import { OwnerSession, type WorkerProfile } from './owner-session.js';
 import { ManagedProcessors } from './processors/managed-processors.js';
 import type { ManagedProcessor, Processor } from './processors/processor.js';
 import { ProcessorPool } from './processors/processor-pool.js';
+import { aheadTimeoutMsMin, inheritedGraceMs } from './proxy.js';
 import { ShardDrivers } from './shard-drivers.js';
 import { SlotDeadlock } from './slot-deadlock.js';
 import { Slots } from './slots.js';
@@ -45,6 +46,7 @@ import { WorkerEmitter } from './worker-events.js';
 
 /** `isConnected` becomes false after this long without a ping reply. A normal scheduler takeover is faster. */
 const disconnectedMs = 10_000;
+const confirmedMs = 2_000;
 const tickMs = 250;
 /** Maximum time spent starting runs before yielding to the event loop. */
 const pumpMs = 20;
@@ -136,6 +138,7 @@ export class WorkerDriver {
   /** True from the answer to a claim until another process is found to have the session. */
   #hasAdopted = false;
   #isReleased = false;
+  #knowsShards = false;
 
   /** `home` is given only for the driver of an extra shard. */
   constructor(runtime: Runtime, link: OwnerLink, options: WorkerDriverOptions, home?: WorkerDriver) {
@@ -200,6 +203,7 @@ export class WorkerDriver {
         this.#noted?.claimed();
         for (const attempt of gone) this.#runner.stop(attempt, 'lease-lost');
         for (const { resolve } of this.#attached.splice(0)) resolve();
+        (home ?? this).#waits.check();
         this.#planPump();
       },
       replaced: (attempts) => {
@@ -213,6 +217,8 @@ export class WorkerDriver {
       changed: () => this.#planPump(),
       extraShards: (shards) => {
         if (this.#isHome && this.#state === 'working') this.#shards.follow(shards);
+        this.#knowsShards = true;
+        this.#waits.check();
       },
       ended: () => {
         // Forget the leases that were waiting to be returned. Returning them on the next session would be wrong,
@@ -229,6 +235,7 @@ export class WorkerDriver {
         for (const driver of [this, ...this.#extra()]) driver.#leave();
       },
       unstarted: () => this.#noted?.unstarted ?? [],
+      inherited: (shard) => options.succession?.inherited(home && shard) ?? [],
       trouble: (error, message, fields) => this.events.trouble(error, message, fields),
       refused: home ? undefined : (error) => this.#failStart(error),
     });
@@ -423,6 +430,29 @@ export class WorkerDriver {
     await this.stop();
   }
 
+  /** For the option `succession`: resolves when the attempts in these extra shards have been claimed too. */
+  claimedIn(shards: readonly number[]): Promise<void> {
+    return this.#waits.until(() => this.#knowsShards && shards.every((shard) => this.#shards.of(shard).#hasAdopted));
+  }
+
+  /** True if the owner has just answered a ping, which it doesn't do for a proxy that was replaced. */
+  get isConfirmed(): boolean {
+    return this.#runtime.clock.monotonicMs() - this.#core.ownerHeardMs < confirmedMs;
+  }
+
+  /**
+   * Like `release`, for the option `succession`. Holds the attempts while it waits up to `limitMs` for the last reports
+   * and log lines, because a claim without them would start them again.
+   */
+  async passOn(limitMs: number): Promise<void> {
+    const drivers = this.#shards.all;
+    for (const driver of drivers) driver.#session.drain();
+    const isSent = (driver: WorkerDriver): boolean => driver.#core.unreportedCount === 0 && driver.#logs.isEmpty;
+    if (limitMs > 0) await Promise.all(drivers.map((driver) => driver.#waits.until(() => isSent(driver), limitMs)));
+    for (const driver of drivers) driver.#leave();
+    await this.stop();
+  }
+
   /** Forgets the running attempts without reports, because another process adopts them. */
   #leave(): void {
     this.#hasAdopted = false;
@@ -557,12 +587,14 @@ export class WorkerDriver {
     this.#planPump();
   }
 
-  #adopt(attempt: Attempt, { note, ranMs, logPosition }: taskd.AdoptedLease, now: number): void {
+  #adopt(attempt: Attempt, { note, ranMs, logPosition, storedSteps }: taskd.AdoptedLease, now: number): void {
     if (this.#isReleased || !this.#core.adopted(attempt)) return;
     attempt.note = new Uint8Array(note);
     attempt.isAdopted = true;
     attempt.logPosition = logPosition;
-    this.#runner.adopt(attempt, now, ranMs, this.#options.adoption?.reportDelayMs ?? 0);
+    attempt.storedSteps = storedSteps;
+    const { adoption } = this.#options;
+    this.#runner.adopt(attempt, now, ranMs, adoption ? (adoption.reportDelayMs ?? 0) : inheritedGraceMs);
   }
 
   /** The owner also acknowledges the reports that other processes have appended. */
@@ -584,10 +616,11 @@ export class WorkerDriver {
     if (this.#session.connection !== undefined) this.#returned.push(attempt);
   }
 
-  /** Returns the lease of a running attempt whose processor has done no work. Does nothing without a session. */
+  /** Returns the lease of a running attempt whose processor has done no work. Without a session, the next claim omits it. */
   giveBack(attempt: Attempt): void {
     const driver = this.#shards.of(attempt.shard);
-    if (driver.#session.connection === undefined || !driver.#runner.withdraw(attempt)) return;
+    // An adopter would get an omitted lease back as begun.
+    if ((this.#noted && driver.#session.connection === undefined) || !driver.#runner.withdraw(attempt)) return;
     driver.#returnLease(attempt);
     driver.#waits.check();
     this.wake();
@@ -648,11 +681,17 @@ export class WorkerDriver {
     const isSerial = this.#pace.isSerial(now);
     if (isSerial && this.#shards.all.some(WorkerDriver.#awaitsServer)) return attempts;
     while (attempts.length < burst && this.#options.mayStart?.() !== false) {
-      const attempt = this.#core.next(now, isSerial);
+      const attempt = this.#core.next(now, isSerial) ?? this.#nextAhead(now);
       if (attempt === undefined) break;
       attempts.push(attempt);
     }
     return attempts;
+  }
+
+  #nextAhead(now: number): Attempt | undefined {
+    const { lookahead, slots } = this.#options;
+    if (lookahead === undefined || this.#slots.used >= slots + lookahead.count()) return undefined;
+    return this.#core.nextAhead(now, mayBeAhead);
   }
 
   /**
@@ -688,7 +727,10 @@ export class WorkerDriver {
     const { connection, location } = this.#session;
     if (connection === undefined || location === undefined) return;
     const { shard } = location;
-    if (this.#returned.length > 0) connection.send(returnLeases, leaseList(shard, this.#returned.splice(0)));
+    // A claim that is still open would undo the return of a lease that it lists.
+    const mayReturn = this.#options.lookahead === undefined || this.#session.logTarget !== undefined;
+    if (mayReturn && this.#returned.length > 0)
+      connection.send(returnLeases, leaseList(shard, this.#returned.splice(0)));
     this.#noted?.sweep();
     const beginning = this.#core.takeBeginning(this.#runtime.clock.monotonicMs(), this.#noted && this.#mayBegin);
     if (beginning.length > 0) {
@@ -706,6 +748,10 @@ export class WorkerDriver {
 
 function isRunning({ phase }: Attempt): boolean {
   return phase === LeasePhase.RUNNING;
+}
+
+function mayBeAhead({ timeoutMs, argumentsArtifact }: Attempt): boolean {
+  return argumentsArtifact === '' && (timeoutMs === 0 || timeoutMs >= aheadTimeoutMsMin);
 }
 
 interface Wait {

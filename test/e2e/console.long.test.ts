@@ -292,7 +292,7 @@ async function searchHistory(t: Test, cluster: Cluster, client: TaskdClient): Pr
   }
 
   // The answer for a run of which the history has only the beginning of the arguments.
-  await page.route(`**/runs/${encodeURIComponent(good)}`, async (route) => {
+  await page.route(`**/runs/${encodeURIComponent(good)}?truncate=true`, async (route) => {
     await route.fulfill({ json: { ...(await (await route.fetch()).json()), argumentsBytes: 20_000 } });
   });
   await page.getByLabel('Worker').focus();
@@ -307,7 +307,7 @@ async function runAgain(t: Test, cluster: Cluster, client: TaskdClient): Promise
   await client.runs.cancel(empty.id);
   const binary = await client.runs.submit('mail', { processor: 'absent', arguments: Buffer.from([255]) });
   const page = await openPage(t, cluster);
-  await page.route(`**/runs/${encodeURIComponent(binary.id)}`, async (route) => {
+  await page.route(`**/runs/${encodeURIComponent(binary.id)}?truncate=true`, async (route) => {
     const waiting = { state: 'RETRY_WAIT', started: '2026-01-01T00:00:00Z' };
     await route.fulfill({ json: { ...(await (await route.fetch()).json()), ...waiting } });
   });

@@ -68,10 +68,10 @@ t.test('the worker in Java', async (t) => {
   t.match(await result('shout', { name: 'Zoë "b"\n', job: 1 }), { result: 'HELLO ZOË "B"\n' });
   t.match(await result('shout', ['you']), { state: 'DEAD', error: /JsonSyntaxException/ });
   // In upper case, this letter needs three bytes instead of two.
-  t.match(await result('shout', { name: 'ɐ'.repeat(400_000) }), {
+  t.match(await result('shout', { name: 'ɐ'.repeat(22_400_000) }), {
     state: 'DEAD',
     lost: 0,
-    error: /larger than 1048576/,
+    error: /larger than 67108864/,
   });
   await stop();
   t.same((await ask('GET', '/apps/hello')).workers, [], 'it has logged out');

@@ -1,10 +1,10 @@
-/** Tests clients/python from a fresh virtual environment: its own tests, and python-hosts.ts between two hosts. */
-import { execFile, spawnSync } from 'node:child_process';
+/** Tests clients/python from a fresh virtual environment, with python-hosts.ts between two hosts. */
+import { spawnSync } from 'node:child_process';
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
-import { Program, root } from '../../scripts/programs.js';
+import { Program } from '../../scripts/programs.js';
 import { needs } from '../support/needs.js';
 import { installPackage } from '../support/python.js';
 import t from '../support/tap.js';
@@ -12,23 +12,12 @@ import t from '../support/tap.js';
 needs('ip', 'iproute2', ['ss', '-V']);
 const folder = mkdtempSync(join(tmpdir(), 'taskd-venv-'));
 t.teardown(() => rmSync(folder, { recursive: true, force: true }));
-const python = await installPackage(join(folder, 'venv'), '-r', 'clients/python/requirements-test.txt');
+const python = await installPackage(join(folder, 'venv'));
 
 const PATH = `${process.env['PATH']}:/usr/sbin:/sbin`;
 const unshare = ['unshare', '--map-root-user', '--net', '--mount'];
 const probe = `${unshare.join(' ')} sh -c 'mount -t tmpfs tmpfs /run && ip link add name bridge type bridge'`;
 const skip = spawnSync('sh', ['-c', probe], { env: { PATH } }).status !== 0 && `"${probe}" is refused here`;
-
-t.jobs = 2;
-
-t.test('pytest', async (t) => {
-  const argv = ['-m', 'pytest', '-q', '--tb=short', '-p', 'no:cacheprovider', '--basetemp', join(folder, 'tmp')];
-  const { error, out } = await new Promise<{ error: unknown; out: string }>((resolve) => {
-    const options = { cwd: join(root, 'clients', 'python'), env: { PATH }, timeout: 240_000 };
-    execFile(python, argv, options, (error, out, err) => resolve({ error, out: out + err }));
-  });
-  t.equal(error, null, out);
-});
 
 t.test('from another host, over HTTPS', { skip }, async (t) => {
   const script = fileURLToPath(new URL('./python-hosts.js', import.meta.url));

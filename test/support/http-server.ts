@@ -92,7 +92,7 @@ export async function openHttpServer(
   };
 }
 
-function send(port: number, method: string, path: string, question: Question = {}): Promise<Answer> {
+export function send(port: number, method: string, path: string, question: Question = {}): Promise<Answer> {
   const { headers = {}, body, signal } = question;
   const isRaw = typeof body === 'string' || body instanceof Uint8Array;
   const type = method === 'GET' ? {} : { 'content-type': 'application/json' };

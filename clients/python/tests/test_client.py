@@ -1,14 +1,13 @@
 import asyncio
 import base64
 import ssl
+import subprocess
 import threading
 from collections.abc import Iterator
 from datetime import datetime, timedelta, timezone
 from http.server import BaseHTTPRequestHandler, HTTPServer
-from pathlib import Path
 from typing import Any
 
-import certifi
 import pytest
 from conftest import Taskd, free_port
 
@@ -48,9 +47,9 @@ def test_options_reach_the_run(client: taskd.Client, app: str) -> None:
         ({"run_at": datetime(2030, 1, 1)}, "no time zone"),
         ({"delay": "5s"}, "no duration"),
         ({"retries": 3}, "no field retries"),
-        ({"arguments": {1}}, "convert the set"),
+        ({"arguments": object()}, "convert the object"),
         ({"arguments": float("nan")}, "JSON"),
-        ({"arguments": "x" * 2**20}, "above 1 MiB"),
+        ({"arguments": "x" * 2**20 * 65}, "above 64 MiB"),
     ],
 )
 def test_bad_input_is_refused(client: taskd.Client, app: str, options: Any, message: str) -> None:
@@ -91,7 +90,7 @@ def test_async_client_and_pages(server: Taskd, client: taskd.Client, app: str) -
 
 
 def test_the_certificate_is_checked(server: Taskd, app: str) -> None:
-    pem = Path(certifi.where()).read_text()
+    pem = subprocess.check_output(["node", "-p", "tls.rootCertificates[0]"], text=True)
     end = "-----END CERTIFICATE-----"
     stranger = ssl.PEM_cert_to_DER_cert(pem[pem.index("-----BEGIN") : pem.index(end)] + end)
     for fragment, why in (

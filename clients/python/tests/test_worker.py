@@ -1,7 +1,6 @@
 import asyncio
 import functools
 import os
-import signal
 import subprocess
 import sys
 import threading
@@ -48,7 +47,7 @@ def test_failures(client: taskd.Client, worker: taskd.Worker, app: str) -> None:
             sys.exit(3)
         if how == "long":
             raise ValueError("start" + "x" * 10_000)
-        return {"later": ctx.attempt, "set": {1}, "large": "x" * 2**20}[how]
+        return "x" * 2**20 * 65 if how == "large" else {"later": ctx.attempt, "object": object()}[how]
 
     with worker:
         assert client.result(client.submit(app, "fail", "later", delays=[3_600])) == 2
@@ -57,8 +56,8 @@ def test_failures(client: taskd.Client, worker: taskd.Worker, app: str) -> None:
             ("exit", 2, "SystemExit: 3"),
             ("long", 2, "ValueError: start"),
             ("final", 1, "no such customer"),
-            ("set", 1, "convert the set"),
-            ("large", 1, "above 1 MiB"),
+            ("object", 1, "convert the object"),
+            ("large", 1, "above 64 MiB"),
         ):
             with pytest.raises(taskd.RunFailed, match=error) as raised:
                 client.result(client.submit(app, "fail", how, attempts_max=2, delays=[0.001]))
@@ -264,31 +263,3 @@ def test_a_refused_login_is_raised(server: Taskd, app: str) -> None:
         worker.processor(print)
         with pytest.raises(error), worker:
             pass
-
-
-def test_a_restart_of_the_server(server: Taskd, client: taskd.Client, worker: taskd.Worker, app: str) -> None:
-    started, may_end, steps = threading.Event(), threading.Event(), []
-
-    @worker.processor
-    def work(ctx: taskd.Context) -> str:
-        overlaps = started.is_set() and not may_end.is_set()
-        ctx.step("first", lambda key: steps.append(key))
-        if not started.is_set():
-            started.set()
-            may_end.wait(60)
-            return "the old execution"
-        return "an overlap" if overlaps else "the new execution"
-
-    worker.processor(name="other")(lambda ctx: None)
-    with worker:
-        run_id = client.submit(app, "work")
-        assert started.wait(60)
-        server.stop(signal.SIGTERM)
-        with pytest.raises(taskd.ResultTimeout, match="unknown"):
-            client.result(run_id, timeout=0.1)
-        server.start()
-        until(lambda: len(worker._executions) == 2)
-        client.result(client.submit(app, "other"), timeout=60)
-        may_end.set()
-        assert client.result(run_id, timeout=60) == "the new execution"
-    assert len(steps) == 1

@@ -62,7 +62,9 @@ export function JobGraph({ app, job }: Focus): VNode {
 /** Loads a job's newest run. If that run is a part of another run, returns the parent run instead. */
 async function latestRun({ app, job }: Reference, signal: AbortSignal): Promise<Run | null> {
   const [run] = (await get<RunList>(pathOf(['apps', app, 'runs'], { job, limit: '1' }), signal)).runs;
-  return run?.part === undefined ? (run ?? null) : get<Run>(pathOf(['runs', run.part.parent]), signal);
+  return run?.part === undefined
+    ? (run ?? null)
+    : get<Run>(`${pathOf(['runs', run.part.parent])}?truncate=true`, signal);
 }
 
 function Pictures({ jobs, focus }: { jobs: readonly GraphJob[]; focus: Focus }): VNode {

@@ -24,7 +24,7 @@ const refreshMs = 1_000;
 /** The page for one run. Polls every second until the run ends. */
 export function RunPage({ id, place }: { id: string; place: Place }): VNode {
   const path = pathOf(['runs', id]);
-  const loaded = useLoaded(path, refreshMs, (signal) => get<Run>(path, signal), isOver);
+  const loaded = useLoaded(path, refreshMs, (signal) => get<Run>(`${path}?truncate=true`, signal), isOver);
   return <Answer of={loaded} show={(run) => <Details of={run} place={place} reload={loaded.reload} />} />;
 }
 

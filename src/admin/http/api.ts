@@ -1,3 +1,4 @@
+import { once } from 'node:events';
 import type { IncomingMessage, ServerResponse } from 'node:http';
 import { z } from 'zod';
 import { ErrorCode, isTaskdError } from '../../base/errors.js';
@@ -5,26 +6,25 @@ import type { Logger } from '../../base/logger.js';
 import { isTraceparent } from '../../base/traceparent.js';
 import type { AccessControl, Principal } from '../../net/rpc/access.js';
 import type { Clock } from '../../runtime/clock.js';
-import { jsonText, utf8Text } from '../../text/json.js';
 import type { SignIn } from '../sign-in/sign-in.js';
 import { type ApiClient, ApiClients } from './api-clients.js';
 import { EventStreams, failedEvent } from './event-stream.js';
 import { checkSite, tokenAdvice, tokenIn } from './guard.js';
 import { type CreateDriver, HttpWorkers } from './http-workers.js';
-import { parseJsonBody } from './json-body.js';
 import { openApi } from './openapi.js';
 import { checked, draining, HttpProblem, problemOf } from './problems.js';
+import { readBody } from './request-body.js';
 import type { RequestSource } from './request-source.js';
 import type { ApiCall, OpenCall } from './route.js';
 import { RouteTable, routes, routesByTag } from './routes.js';
 import type { SignInLimiter } from './sign-in-limiter.js';
+import { type OpenPayloads, writeJson } from './stand-ins.js';
 
 const prefix = '/api/v1';
-export const bodyBytesMax: number = 1024 * 1024;
-/** The limit for routes that need no token. */
-const openBodyBytesMax = 16 * 1024;
 const noQuery: z.ZodType = z.strictObject({});
 const streamCheckMs = 500;
+/** The default reason of an abort, made once: it would otherwise cost a stack trace for each request. */
+const responseClosed: unknown = AbortSignal.abort().reason;
 
 interface Caller {
   readonly token: string;
@@ -73,17 +73,17 @@ export class HttpApi {
     signIns: SignInLimiter,
   ): Promise<void> {
     const gone = new AbortController();
-    response.once('close', () => gone.abort());
+    response.once('close', () => gone.abort(responseClosed));
     try {
-      const { status, body } = await this.#answer(request, response, source, signIns, gone);
-      send(response, status, body);
+      const { status, body, open } = await this.#answer(request, response, source, signIns, gone);
+      await send(response, status, body, open);
     } catch (error) {
       if (gone.signal.aborted) return;
       const { status, code, message, headers } = problemOf(error);
       if (status === 500) this.#options.logger.error({ error, path: request.url }, 'an HTTP API request failed');
       if (!response.headersSent) for (const [name, value] of Object.entries(headers)) response.setHeader(name, value);
       if (status === 401 && !response.headersSent) response.setHeader('www-authenticate', 'Bearer');
-      send(response, status === 401 && hasProxyPassword(request) ? 403 : status, { error: { code, message } });
+      await send(response, status === 401 && hasProxyPassword(request) ? 403 : status, { error: { code, message } });
     }
   }
 
@@ -101,7 +101,7 @@ export class HttpApi {
     source: RequestSource,
     signIns: SignInLimiter,
     abort: AbortController,
-  ): Promise<{ status: number; body: unknown }> {
+  ): Promise<{ status: number; body: unknown; open?: OpenPayloads }> {
     const gone = abort.signal;
     const { headers, url = '/' } = request;
     const { access } = this.#options;
@@ -122,7 +122,7 @@ export class HttpApi {
     const token = caller?.token;
     const principal = caller?.principal;
     const query = checked(route.query ?? noQuery, queryOf(url.slice(path.length)), 'the query');
-    const given = method === 'GET' ? undefined : await readBody(request, route.isOpen === true);
+    const given = method === 'GET' ? undefined : await readBody(request, route.isOpen === true, gone);
     if (route.body === undefined) checkNoBody(given, `${method} ${route.path}`);
     const body = route.body === undefined ? undefined : checked(route.body, given, 'the body');
     if (route.isOpen) {
@@ -149,7 +149,15 @@ export class HttpApi {
       ...streams,
     };
     const answer = await this.#clients.use(token, (clients) => route.handle({ ...clients, ...call }));
-    return { status: route.status, body: answer };
+    const open: OpenPayloads = () => {
+      const { worker } = variables;
+      // A worker that receives a long answer is not silent.
+      if (worker !== undefined && !gone.aborted) {
+        this.#workers.use(worker, token, () => once(gone, 'abort')).catch(() => {});
+      }
+      return (app, digest) => this.#clients.use(token, ({ client }) => client.artifacts.read(app, digest));
+    };
+    return { status: route.status, body: answer, open };
   }
 
   /** Checks the request's token, or else its session. Resolves with undefined if the cluster has no tokens. */
@@ -212,34 +220,7 @@ function queryOf(text: string): Record<string, string> {
   return Object.fromEntries(query);
 }
 
-/**
- * If a body exceeds its limit, the server still reads and discards it, up to this size, before it responds with an
- * error. Some HTTP clients, such as Java's, don't read the response until they have sent the whole body. They would
- * miss the error if the server stopped reading earlier.
- */
-const discardedBytesMax = 64 * 1024 * 1024;
-
-async function readBody(request: IncomingMessage, isOpen: boolean): Promise<unknown> {
-  const bytesMax = isOpen ? openBodyBytesMax : bodyBytesMax;
-  const chunks: Buffer[] = [];
-  let bytes = 0;
-  // Don't destroy the request when the loop exits early, or the client would never get the error response.
-  for await (const chunk of request.iterator({ destroyOnReturn: false }) as AsyncIterable<Buffer>) {
-    bytes += chunk.length;
-    if (bytes <= bytesMax) chunks.push(chunk);
-    else if (bytes > discardedBytesMax) break;
-  }
-  if (bytes > bytesMax) {
-    const remedy = isOpen ? 'send only what signing in needs' : 'store the data elsewhere, such as in an artifact';
-    throw new HttpProblem(413, 'TOO_LARGE', `the body is larger than ${bytesMax} bytes: ${remedy}`);
-  }
-  const text = utf8Text(Buffer.concat(chunks))?.replace(/^\ufeff/, '');
-  if (text === undefined) throw new HttpProblem(400, 'INVALID', 'the body is not UTF-8: encode it as UTF-8');
-  if (text.trim() === '') return undefined;
-  return parseJsonBody(text, 'the body');
-}
-
-function send(response: ServerResponse, status: number, body: unknown): void {
+async function send(response: ServerResponse, status: number, body: unknown, open?: OpenPayloads): Promise<void> {
   if (response.headersSent) {
     // The response was an event stream, whose events were already sent. Just end it.
     response.end();
@@ -253,5 +234,9 @@ function send(response: ServerResponse, status: number, body: unknown): void {
     return;
   }
   response.setHeader('content-type', 'application/json; charset=utf-8');
-  response.end(`${jsonText(body)}\n`);
+  await writeJson(response, body, open).catch((error: unknown) => {
+    // A part of an answer must not look like a whole one.
+    if (response.headersSent) response.destroy();
+    throw error;
+  });
 }

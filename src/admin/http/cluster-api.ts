@@ -10,7 +10,8 @@ import { WorkerDriver } from '../../worker/worker-driver.js';
 import { NameServerClient } from '../operations/name-servers.js';
 import type { ProviderSettings } from '../sign-in/provider-file.js';
 import { SignIn } from '../sign-in/sign-in.js';
-import { bodyBytesMax, HttpApi } from './api.js';
+import { HttpApi } from './api.js';
+import { heldBytesMax, loadingStandIns } from './stand-ins.js';
 
 interface Protection {
   readonly access: AccessControl;
@@ -47,23 +48,23 @@ export function clusterApi(
       }),
     connect: (token) => {
       const client = new TaskdClient({ servers: serversFor(token), runtime, deliveryTimeoutMs: httpDeliveryTimeoutMs });
-      // Limit the size of the payloads that are loaded from artifacts, here and in `createDriver`. Converting larger
-      // payloads to JSON would block the event loop.
-      client.payloads.loadedBytesMax = bodyBytesMax;
+      client.payloads.loadedBytesMax = heldBytesMax;
       client.shardLog.via = 'HTTP API';
       return { client, names: new NameServerClient(parseServers(serversFor(token))) };
     },
-    createDriver: (token, worker, { app, processors, slots, placement, steps }) => {
+    createDriver: (token, worker, { app, processors, slots, placement, steps, prefetch = 0 }) => {
       const link = new ClusterLink(runtime, parseServers(serversFor(token)), app, worker.id);
-      link.argumentsBytesMax = bodyBytesMax;
+      link.loadPayload = loadingStandIns(link.loadPayload);
       return new WorkerDriver(runtime, link, {
         app,
         workerId: worker.id,
-        incarnation: runtime.clock.wallMs(),
+        incarnation: worker.succession ? 1 : runtime.clock.wallMs(),
+        succession: worker.succession,
+        lookahead: worker.lookahead,
         processors: new Map(processors.map((name) => [name, worker.processorOf(name)])),
         slots,
         ...placement,
-        prefetch: 0,
+        prefetch,
         takesSteps: steps === true,
         mayStart: worker.mayStart,
         sessionEnded: worker.sessionEnded,

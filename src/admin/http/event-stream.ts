@@ -1,7 +1,7 @@
 import { once } from 'node:events';
 import type { ServerResponse } from 'node:http';
 import { setTimeout as elapse } from 'node:timers/promises';
-import { jsonText } from '../../text/json.js';
+import { jsonChunks } from '../../text/raw-json.js';
 import { draining, HttpProblem, problemOf } from './problems.js';
 
 const streamsMax = 100;
@@ -35,13 +35,13 @@ export class EventStreams {
    */
   async follow(response: ServerResponse, gone: AbortSignal, name: string, read: () => Promise<unknown>): Promise<void> {
     await this.#counted(gone, async () => {
-      let before = jsonText(await read());
+      let before = jsonLine(await read());
       response.writeHead(200, streamHeaders);
       if (response.req.method === 'HEAD') return;
       await write(response, gone, eventText(name, before));
       for (let sentMs = Date.now(); ; ) {
         await elapse(checkMs, undefined, { signal: gone });
-        const now = jsonText(await read());
+        const now = jsonLine(await read());
         if (now === before && Date.now() - sentMs < aliveMs) continue;
         await write(response, gone, now === before ? ':\n\n' : eventText(name, now));
         before = now;
@@ -62,7 +62,7 @@ export class EventStreams {
           if (!response.headersSent) response.writeHead(200, streamHeaders);
           if (response.req.method === 'HEAD') return;
           alive ??= setInterval(() => response.writableNeedDrain || response.write(':\n\n'), aliveMs);
-          await write(response, gone, (id === undefined ? '' : `id: ${id}\n`) + eventText(name, jsonText(data)));
+          await write(response, gone, (id === undefined ? '' : `id: ${id}\n`) + eventText(name, jsonLine(data)));
         }
       } catch (cause) {
         const error = this.#isDraining() ? draining() : cause;
@@ -94,9 +94,14 @@ const eventText = (name: string, json: string): string => `event: ${name}\ndata:
 
 /** The last event of a stream that ends with an error. */
 export function failedEvent(code: string, message: string): string {
-  return eventText('failed', jsonText({ error: { code, message } }));
+  return eventText('failed', jsonLine({ error: { code, message } }));
 }
 
 async function write(response: ServerResponse, gone: AbortSignal, text: string): Promise<void> {
   if (!response.write(text)) await once(response, 'drain', { signal: gone });
+}
+
+/** Events have no large payloads, and only those may contain line breaks. */
+function jsonLine(value: unknown): string {
+  return jsonChunks(value).join('');
 }

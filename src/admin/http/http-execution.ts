@@ -6,7 +6,7 @@ import { LeasePhase } from '../../worker/lease-core.js';
 import type { RunContext } from '../../worker/processors/processor.js';
 import { schedulerTooOld } from '../../worker/steps/execution.js';
 import { HttpSteps, type NamedStep, type ToldStep } from './http-steps.js';
-import { ResumedLog } from './resumed-log.js';
+import { isResumed, ResumedLog } from './resumed-log.js';
 import { StepPermits } from './step-permits.js';
 
 /** A dismissal is sent this late, because a worker may abort the run's other steps when it gets one. */
@@ -38,18 +38,24 @@ export class HttpExecution {
     this.permits = new StepPermits(this.#clock, announces);
     // A draining HTTP worker finishes its runs.
     this.steps = new HttpSteps(journalLink, journalStart, () => (this.permits.isHeld ||= !isDraining()));
-    this.log = new ResumedLog(this.#clock, context, (journalStart.seenEntries ?? 0) > 0);
+    this.log = new ResumedLog(this.#clock, context, isResumed(journalStart) && !this.#attempt.isAdopted);
   }
 
   get isDismissed(): boolean {
     return !this.#announces && this.permits.hasDenied;
   }
 
-  /** Returns true if the step may begin. */
-  announce(name: string): boolean {
+  /** False once the outcomes of the executing steps are no longer awaited: after a timeout, or a second cancel. */
+  get mayFinish(): boolean {
+    return this.#attempt.stopCause === undefined || this.#attempt.delaysUndoing;
+  }
+
+  /** Resolves with true if the step may begin. */
+  async announce(name: string): Promise<boolean> {
     if (!this.#announces) throw invalid('this worker announces no steps: create it with "announcesSteps": true');
     if (this.#attempt.journalStart.originMs === 0) throw new TaskdError(ErrorCode.UNSUPPORTED_VERSION, schedulerTooOld);
     this.log.release();
+    if (this.#attempt.stopCause === undefined) await this.#attempt.journalLink.permit?.();
     return this.permits.announce(name, this.#attempt.stopCause !== undefined);
   }
 
@@ -73,20 +79,25 @@ export class HttpExecution {
 
   /** Rejects with INVALID if the run has no reason to be suspended. */
   async checkSuspension(): Promise<void> {
-    if ((await this.steps.isAwaiting()) || this.permits.hasDenied) return;
+    if ((await this.steps.isAwaiting()) || this.#isReady) return;
     throw invalid('no step of the run is waiting: open a sleep, a wait or a call first, or report the run');
   }
 
   suspend(): void {
     this.end();
     if (this.#attempt.phase !== LeasePhase.RUNNING) return;
-    this.#attempt.journalLink.suspend(this.steps.known, this.permits.hasDenied);
+    this.#attempt.journalLink.suspend(this.steps.known, this.#isReady);
   }
 
   /** Call this before the attempt is reported. */
   end(): void {
     this.#timer?.cancel();
     this.log.release();
+  }
+
+  /** True if the run may have work left. Only an earlier server knew what the worker of an adopted attempt has seen. */
+  get #isReady(): boolean {
+    return this.permits.hasDenied || this.#attempt.isAdopted === true;
   }
 
   #mayGoOn(): boolean {

@@ -3,7 +3,7 @@ import { shown } from '../../base/options.js';
 import { type ListedStep, stepList } from '../../client/jobs/step-list.js';
 import { taskd } from '../../net/wire/generated/messages.js';
 import type { JournalEntry, JournalLink, JournalStart, Refusal, Step } from '../../worker/steps/journal-link.js';
-import { patchName, waitName } from '../../worker/steps/step-keys.js';
+import { patchName, stepKey, waitName } from '../../worker/steps/step-keys.js';
 
 const { StepKind } = taskd;
 
@@ -18,6 +18,10 @@ export interface ToldStep extends ListedStep {
   /** An earlier execution has got the step in this state. */
   readonly isSeen: boolean;
   readonly wait?: { readonly signal: string; readonly number: number };
+  /** The entry that has the error of a failed step or call. */
+  readonly failure?: Step;
+  /** Set for a step with a failed try. `isDue`: the next try may begin. */
+  readonly retry?: { readonly tries: number; readonly isDue: boolean; readonly idempotencyKey: string };
 }
 
 /**
@@ -42,6 +46,7 @@ export class HttpSteps {
   /** The steps that the code has not come to, as far as the worker has said. */
   readonly #ahead = new Set<string>();
   #length = 0;
+  #isInherited = false;
   #lastBegun = '';
   #queue: Promise<unknown> = Promise.resolve();
 
@@ -58,13 +63,25 @@ export class HttpSteps {
     const names = (): string[] => [...this.#byName.keys()];
     if (this.#start.isCancelled && !names().some((name) => this.#get(name).step.state === 'cancelled')) {
       const open = names().filter((name) => this.#get(name).step.state === 'waiting');
-      for (const name of open) await this.#store({ ...cancelled, name, closes: this.#byName.get(name)!.at(-1)!.id });
+      for (const name of open) {
+        // A step whose next try is due has no wait to close.
+        await this.#store({ ...cancelled, name, closes: this.#byName.get(name)!.at(-1)!.id || null });
+      }
       if (!names().some((name) => this.#get(name).step.state === 'cancelled')) {
         await this.#store({ ...cancelled, name: cancelName });
       }
     }
     for (const name of names()) if (name !== cancelName) this.#ahead.add(name);
     return names().map((name) => this.tell(name));
+  }
+
+  /** Like `load`, for an execution that began at another server. If it has stored a step, it is past the earlier ones. */
+  resume(hasStored: boolean): Promise<void> {
+    return this.#inTurn(async () => {
+      await this.load();
+      this.#isInherited = true;
+      if (hasStored) this.#ahead.clear();
+    });
   }
 
   /** Stores a step, or opens a wait, unless an earlier execution has done so. `number`: as in `waitName`. */
@@ -74,19 +91,22 @@ export class HttpSteps {
       if (this.#used.has(name) && kind !== 'waitFor') {
         throw invalid(`the name ${shown(name)} is used twice in this run: in a loop, put the item's id into the name`);
       }
-      const stored = this.find(name)?.step;
+      const { step: stored, retry } = this.find(name) ?? {};
+      const isRetry = step.kind === StepKind.STEP_KIND_RETRY;
       if (stored !== undefined && stored.kind !== kind) {
         throw invalid(`the name ${shown(name)} is stored as a ${stored.kind}, not as a ${kind}: choose another name`);
       }
       if (kind === 'waitFor') this.#checkWait(name, step.signalName || name, number);
-      if (stored === undefined || (kind === 'step' && stored.state === 'waiting')) {
-        await this.#store(step);
+      if (stored === undefined || (kind === 'step' && stored.state === 'waiting' && (!isRetry || retry?.isDue))) {
+        await this.#store(
+          isRetry ? { ...step, idempotencyKey: retry?.idempotencyKey ?? stepKey(this.#start, name) } : step,
+        );
         const isRefused = this.#start.isCancelled && (kind === 'sleep' || kind === 'waitFor');
         if (isRefused && this.#get(name).step.state === 'waiting') {
           await this.#store({ ...cancelled, name, closes: this.#byName.get(name)![0]!.id });
         }
       }
-      this.#used.add(name);
+      if (!isRetry) this.#used.add(name);
       this.#ahead.delete(name);
     });
   }
@@ -109,8 +129,17 @@ export class HttpSteps {
   find(name: string): ToldStep | undefined {
     if (!this.#byName.has(name)) return undefined;
     const listed = { ...this.#get(name), isSeen: this.#places.get(name)!.last < (this.#start.seenEntries ?? 0) };
-    if (listed.step.kind !== 'waitFor') return listed;
-    const signal = this.#byName.get(name)![0]!.step!.signalName || name;
+    const entries = this.#byName.get(name)!;
+    const [first, last] = [entries[0]!.step!, entries.at(-1)!.step!];
+    if (listed.step.kind !== 'waitFor') {
+      const retry = first.kind === StepKind.STEP_KIND_RETRY && {
+        tries: listed.step.tries!,
+        isDue: last.kind === StepKind.STEP_KIND_DUE,
+        idempotencyKey: first.idempotencyKey || stepKey(this.#start, name),
+      };
+      return { ...listed, ...(retry && { retry }), ...(listed.step.state === 'failed' && { failure: last }) };
+    }
+    const signal = first.signalName || name;
     return { ...listed, wait: { signal, number: signal === name ? 1 : Number(/ #(\d+)$/.exec(name)?.[1] ?? 1) } };
   }
 
@@ -172,6 +201,12 @@ export class HttpSteps {
       if (isDraining) this.#mustSuspend();
       if (refusal !== undefined) throw refused(refusal);
       if (ids.length === 0) continue;
+      if (this.#isInherited) {
+        // The earlier server's last step may have taken this place in the lease's sequence.
+        await this.#readTo(length);
+        if (this.#byName.get(step.name!)?.some(({ id }) => id === ids[0]) || !this.#names.has(ids[0]!)) return;
+        continue;
+      }
       if (length === this.#length + 1 && step.child == null) this.#note({ id: ids[0]!, step });
       return this.#readTo(length);
     }

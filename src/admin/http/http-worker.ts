@@ -5,9 +5,11 @@ import { handBackReport, type Report, ReportedFailure } from '../../worker/attem
 import { errorTextMax } from '../../worker/attempts/run-error.js';
 import { LeasePhase } from '../../worker/lease-core.js';
 import type { BytesProcessor, RunContext } from '../../worker/processors/processor.js';
+import type { Succession } from '../../worker/proxy.js';
 import type { WorkerDriver } from '../../worker/worker-driver.js';
 import { HttpExecution } from './http-execution.js';
 import type { ToldStep } from './http-steps.js';
+import { RunsAhead } from './runs-ahead.js';
 
 const storeMsMax = 20_000;
 /** Limits a poll while a run is being dismissed, because only the next poll shows that the worker has given it up. */
@@ -18,6 +20,9 @@ const dismissalPollMs = 500;
  */
 const tokensPerShard = 2 ** 42;
 
+/** Returns -1 for a token of the home shard. */
+const extraShardOf = (token: number): number => Math.floor(token / tokensPerShard) - 1;
+
 /** A run that has started but has not been reported yet. */
 export interface HttpRun {
   readonly leaseToken: number;
@@ -26,6 +31,8 @@ export interface HttpRun {
   readonly context: RunContext;
   /** For a worker that uses steps: the steps of earlier executions. Undefined until they are loaded. */
   stored?: readonly ToldStep[];
+  /** True if the worker had no free slot when the run was sent. */
+  isAhead?: boolean;
 }
 
 interface HeldRun extends HttpRun {
@@ -43,8 +50,18 @@ export interface StepUse {
   readonly announcesSteps?: boolean;
 }
 
+interface HttpWorkerOptions extends StepUse {
+  readonly slots?: number;
+  /** Only for a resumable worker. `running`: the lease tokens that it brings from an earlier login. */
+  readonly resumption?: (Omit<Succession, 'inherited'> & { readonly running: readonly number[] }) | undefined;
+}
+
+/** How a run has ended: with a result or a failure, unfinished, or before it began. */
+export type HttpEnd = Uint8Array | HttpFailure | 'given-up' | 'returned';
+
 export interface HttpFailure {
   readonly error: string;
+  readonly errorCopy?: string;
   readonly isFinal: boolean;
   readonly retryAfterMs: number | undefined;
 }
@@ -67,15 +84,23 @@ export interface HttpFailure {
  *
  * A poll can end while a run is starting. The run is then held for the next poll. If a heartbeat, a logout or the run's
  * timeout comes first, its lease is returned.
+ *
+ * A *resumable* worker outlives this proxy: its next login creates another one, which inherits its runs. See `Succession`.
  */
 export class HttpWorker {
   readonly id: string;
+  readonly succession: Succession | undefined;
+  readonly lookahead: RunsAhead = new RunsAhead();
   readonly #driver: WorkerDriver;
+  readonly #slots: number;
+  readonly #inherited: readonly number[];
+  /** The attempts that `end` has reported, until `unstored` finds them on disk. */
+  readonly #reported = new Map<number, Attempt>();
   /** The runs that have started and have not been reported or lost, by lease token. */
   readonly #runs = new Map<number, HeldRun>();
   readonly #usesSteps: boolean;
   readonly #announcesSteps: boolean;
-  #poll: { end(): void } | undefined;
+  #poll: { readonly isExchange: boolean; end(): void } | undefined;
   #lostWhy: string | undefined;
   #stopsInOrder = false;
   #isDraining = false;
@@ -84,11 +109,18 @@ export class HttpWorker {
   constructor(
     id: string,
     create: (worker: HttpWorker) => WorkerDriver,
-    { steps = false, announcesSteps = false }: StepUse = {},
+    { steps = false, announcesSteps = false, slots = Number.POSITIVE_INFINITY, resumption }: HttpWorkerOptions = {},
   ) {
     this.id = id;
     this.#usesSteps = steps;
     this.#announcesSteps = announcesSteps;
+    this.#slots = slots;
+    this.#inherited = resumption?.running ?? [];
+    this.succession = resumption && {
+      ...resumption,
+      inherited: (shard = -1) =>
+        this.#inherited.filter((token) => extraShardOf(token) === shard).map((token) => token % tokensPerShard),
+    };
     this.#driver = create(this);
   }
 
@@ -107,8 +139,16 @@ export class HttpWorker {
     return { bytes: true, run: (bytes, context) => this.#hold(name, bytes, context) };
   }
 
-  start(): Promise<void> {
-    return this.#driver.start();
+  /** Resolves with the lease tokens of the inherited runs that the worker keeps. */
+  async start(): Promise<number[]> {
+    await this.#driver.start();
+    if (this.#inherited.length > 0) await this.#driver.claimedIn(this.#inherited.map(extraShardOf));
+    return [...this.#runs.keys()];
+  }
+
+  /** True if the worker may have moved to another server, so that its silence here means nothing. */
+  get mayHaveMoved(): boolean {
+    return this.succession !== undefined && !this.#driver.isConfirmed;
   }
 
   /**
@@ -119,12 +159,17 @@ export class HttpWorker {
    * that is neither in this list nor reported, that run counts as lost: the worker never received the run, or has
    * forgotten it.
    */
-  async take(running: ReadonlySet<number>, waitMs: number, gone: AbortSignal): Promise<readonly HttpRun[]> {
+  take(running: ReadonlySet<number>, waitMs: number, gone: AbortSignal): Promise<readonly HttpRun[]> {
     for (const [token, run] of this.#runs) {
       if (run.isGiven && !running.has(token)) this.#lose(token, run, 'the worker no longer has the run');
     }
+    return this.poll(this.#isDraining ? 0 : waitMs, gone);
+  }
+
+  /** Like `take`, but loses no run, and also waits during a drain. The poll of an exchange ends when a run must stop. */
+  async poll(waitMs: number, gone: AbortSignal, isExchange = false): Promise<readonly HttpRun[]> {
     this.#poll?.end();
-    const poll = { end: (): void => {} };
+    const poll = { isExchange, end: (): void => {} };
     this.#poll = poll;
     await new Promise<void>((resolve) => {
       const isDismissing = [...this.#runs.values()].some(({ execution }) => execution?.isDismissed);
@@ -134,8 +179,7 @@ export class HttpWorker {
         resolve();
       };
       gone.addEventListener('abort', poll.end, { once: true });
-      const takesNoMore = this.#lostWhy !== undefined || this.#isDraining;
-      if (gone.aborted || takesNoMore || this.#deliverable().length > 0) poll.end();
+      if (gone.aborted || this.#lostWhy !== undefined || this.#deliverable().length > 0) poll.end();
       else this.#driver.wake();
     });
     gone.removeEventListener('abort', poll.end);
@@ -147,7 +191,10 @@ export class HttpWorker {
         this.#lose(run.leaseToken, run, 'it is too late to start the run');
     }
     const runs = this.#deliverable();
+    let free = this.#slots - (this.#runs.size - this.#undelivered().length);
     for (const run of runs) {
+      run.isAhead = isExchange && free-- <= 0;
+      if (run.isAhead) this.lookahead.given();
       run.isGiven = true;
       run.execution?.permits.given();
     }
@@ -162,6 +209,15 @@ export class HttpWorker {
     if (this.#poll === undefined) {
       for (const run of this.#undelivered()) this.#lose(run.leaseToken, run, 'the worker did not take the run');
     }
+    return this.stopping();
+  }
+
+  /** True if the steps that a stopped run is executing are still awaited. */
+  mayFinishStep(token: number): boolean {
+    return this.#runs.get(token)?.execution?.mayFinish === true;
+  }
+
+  stopping(): number[] {
     return [...this.#runs].filter(([, { context }]) => context.signal.aborted).map(([token]) => token);
   }
 
@@ -170,6 +226,7 @@ export class HttpWorker {
    * poll's connection, because an answer with runs may be on its way.
    */
   drain(): void {
+    if (this.#isDraining) return;
     this.#isDraining = true;
     this.#poll?.end();
     // `close` awaits the same drain, and gets its error.
@@ -214,17 +271,26 @@ export class HttpWorker {
    * longer than `storeMsMax`.
    */
   succeeded(token: number, result: Uint8Array): Promise<void> {
+    return this.#stored(this.#succeed(token, result));
+  }
+
+  #succeed(token: number, result: Uint8Array): HeldRun {
     const run = this.#removeForReport(token);
     if (run.execution?.isDismissed) run.execution.suspend();
     else if (!AttemptContext.attemptOf(run.context).journalStart.isCancelled) run.resolve(result);
     else run.reject(new ReportedFailure({ outcome: taskd.Outcome.OUTCOME_CANCELLED, error: 'the run was cancelled' }));
-    return this.#stored(run);
+    return run;
   }
 
   /** Reports that an attempt has failed. Resolves and rejects like `succeeded`. */
-  failed(token: number, { error, isFinal, retryAfterMs }: HttpFailure): Promise<void> {
+  failed(token: number, failure: HttpFailure): Promise<void> {
+    return this.#stored(this.#fail(token, failure));
+  }
+
+  #fail(token: number, { error, errorCopy, isFinal, retryAfterMs }: HttpFailure): HeldRun {
     const run = this.#removeForReport(token);
     const report: Report = { outcome: taskd.Outcome.OUTCOME_FAILED, error: error.slice(0, errorTextMax) };
+    if (errorCopy) report.errorCopy = errorCopy;
     if (isFinal) report.nonRetryable = true;
     else if (retryAfterMs !== undefined) report.retryAfterMs = retryAfterMs;
     const redoStep = run.execution?.steps.redoStep;
@@ -232,7 +298,36 @@ export class HttpWorker {
     // The error may be the dismissal itself.
     if (run.execution?.isDismissed) run.execution.suspend();
     else run.reject(new ReportedFailure(report));
-    return this.#stored(run);
+    return run;
+  }
+
+  /** Ends a run without waiting for the disk. Returns false if the run had ended already. */
+  end(token: number, end: HttpEnd): boolean {
+    const run = this.#runs.get(token);
+    if (run === undefined) return false;
+    const attempt = AttemptContext.attemptOf(run.context);
+    const isRunning = attempt.phase === LeasePhase.RUNNING;
+    if (end === 'returned') run.isGiven = false;
+    if (typeof end === 'string' || !isRunning) this.#lose(token, run, 'the worker no longer has the run');
+    else if (end instanceof Uint8Array) this.#succeed(token, end);
+    else this.#fail(token, end);
+    this.#reported.set(token, attempt);
+    return isRunning;
+  }
+
+  /** Returns the lease tokens of the runs whose `end` is not on disk yet. */
+  unstored(): number[] {
+    for (const [token, { phase }] of this.#reported) if (phase === LeasePhase.FORGOTTEN) this.#reported.delete(token);
+    return [...this.#reported.keys()];
+  }
+
+  /** Leaves the worker's runs to its next login. Waits at most `limitMs` for the last reports and log lines. */
+  async passOn(limitMs: number): Promise<void> {
+    this.#lostWhy = 'the worker has left this server';
+    this.#poll?.end();
+    for (const run of this.#undelivered()) this.#lose(run.leaseToken, run, this.#lostWhy);
+    for (const { execution } of this.#runs.values()) execution?.end();
+    await this.#driver.passOn(limitMs);
   }
 
   async #stored({ context }: HeldRun): Promise<void> {
@@ -285,11 +380,13 @@ export class HttpWorker {
       const attempt = AttemptContext.attemptOf(context);
       const { shard } = attempt;
       const token = context.leaseToken + (this.#driver.isExtra(shard) ? (shard + 1) * tokensPerShard : 0);
-      const run: HeldRun = { leaseToken: token, processor, arguments: bytes, context, isGiven: false, resolve, reject };
+      const isGiven = attempt.isAdopted === true;
+      const run: HeldRun = { leaseToken: token, processor, arguments: bytes, context, isGiven, resolve, reject };
       this.#runs.set(token, run);
-      if (this.#lostWhy !== undefined) this.#lose(token, run, this.#lostWhy);
+      if (this.#lostWhy !== undefined && !isGiven) this.#lose(token, run, this.#lostWhy);
       context.signal.addEventListener('abort', () => {
         if (!run.isGiven) this.#lose(token, run, 'the run was stopped before a worker received it');
+        else if (this.#poll?.isExchange) this.#poll.end();
       });
       attempt.remoteSteps = {
         hold: async () => {
@@ -310,6 +407,10 @@ export class HttpWorker {
   async #load(run: HeldRun): Promise<void> {
     run.execution = new HttpExecution(run.context, this.#announcesSteps, () => this.#isDraining);
     try {
+      if (run.isGiven) {
+        run.execution.permits.inherited();
+        return await run.execution.steps.resume(AttemptContext.attemptOf(run.context).storedSteps! > 0);
+      }
       run.stored = await run.execution.steps.load();
       if (this.#runs.get(run.leaseToken) === run) this.#poll?.end();
     } catch (error) {

@@ -7,11 +7,15 @@ import type { WorkerDriver } from '../../worker/worker-driver.js';
 import { HttpWorker, type StepUse } from './http-worker.js';
 import { HttpProblem } from './problems.js';
 
-const workersMax = 256;
+const workersMax = 2_560;
 /** Maximum number of slots across all HTTP workers. Bounds the memory used for run arguments. */
-const slotsMax = 1_024;
+const slotsMax = 10_240;
 /** Time limit for connecting to the app's scheduler. */
 const startMsMax = 10_000;
+/** How long a stopping server waits for the reports and log lines of a resumable worker. */
+const passOnMs = 2_000;
+/** The id of a resumable worker's login: the id that the scheduler knows, and the generation. */
+const resumableId = /^(.*-[0-9a-f]{16})~(\d{1,15})$/;
 /** A worker that sends no request for this long is considered lost, unless it has chosen another time. */
 export const silentMsMax = 30_000;
 
@@ -23,6 +27,10 @@ export interface HttpWorkerProfile extends StepUse {
   readonly placement: Placement;
   /** The worker is lost if it sends no request for this long. */
   readonly silentMsMax?: number | undefined;
+  readonly prefetch?: number;
+  readonly resumable?: boolean;
+  /** The worker's previous login, and the runs that it has from there. */
+  readonly resumes?: { readonly id: string; readonly running: readonly number[] } | undefined;
 }
 
 /** Creates the driver that talks to the scheduler for an HTTP worker. The driver authenticates with `token`. */
@@ -33,8 +41,8 @@ interface Entry {
   readonly token: string | undefined;
   readonly slots: number;
   readonly silentMs: number;
-  /** Number of requests in flight. */
-  calls: number;
+  /** Rejects each request in flight. */
+  readonly calls: Set<(error: Error) => void>;
   timer: NodeJS.Timeout | undefined;
 }
 
@@ -49,9 +57,9 @@ export class HttpWorkers {
     this.#silentMs = silentMs;
   }
 
-  /** Resolves with the id of the new worker once it is ready to receive runs. */
-  async open(token: string | undefined, profile: HttpWorkerProfile): Promise<string> {
-    const { app, name, processors, slots } = profile;
+  /** Resolves with the id of the new worker once it is ready to receive runs, and with the runs that it keeps. */
+  async open(token: string | undefined, profile: HttpWorkerProfile): Promise<{ id: string; running: number[] }> {
+    const { app, name, processors, slots, resumes } = profile;
     checkName(app, 'the app');
     for (const processor of processors) checkName(processor, 'a processor');
     if (profile.announcesSteps && !profile.steps) {
@@ -62,8 +70,20 @@ export class HttpWorkers {
     if (bytes > bytesMax) {
       throw new TaskdError(ErrorCode.INVALID, `the name has ${bytes} bytes; at most ${bytesMax} are allowed`);
     }
-    const id = name + suffix;
-    checkName(id, 'the name');
+    const previous = resumes && resumableId.exec(resumes.id);
+    if (previous === null) {
+      throw new TaskdError(ErrorCode.INVALID, '"resumes" needs the id from a login with "resumable": true');
+    }
+    const workerId = previous?.[1] ?? name + suffix;
+    checkName(workerId, 'the name');
+    // The clock orders the logins whose answers were lost.
+    const generation = Math.max(Date.now(), Number(previous?.[2] ?? 0) + 1);
+    const isResumable = profile.resumable === true || resumes !== undefined;
+    const id = isResumable ? `${workerId}~${generation}` : workerId;
+    for (const [key, each] of this.#entries) {
+      if (each.worker.id === workerId && each.token === token) void this.#passOn(key);
+    }
+    if (this.#entries.has(id)) throw gone(id);
     const slotsUsed = [...this.#entries.values()].reduce((sum, each) => sum + each.slots, 0);
     if (this.#entries.size >= workersMax || slotsUsed + slots > slotsMax) {
       const limits = `${workersMax} HTTP workers with ${slotsMax} slots in total`;
@@ -72,9 +92,15 @@ export class HttpWorkers {
         `a server allows at most ${limits}: use another server, or log out workers`,
       );
     }
-    const worker = new HttpWorker(id, (created) => this.#create(token, created, profile), profile);
+    const resumption = isResumable
+      ? { generation, running: resumes?.running ?? [], replaced: () => void this.#passOn(id) }
+      : undefined;
+    const worker = new HttpWorker(workerId, (created) => this.#create(token, created, profile), {
+      ...profile,
+      resumption,
+    });
     const silentMs = profile.silentMsMax ?? this.#silentMs;
-    this.#entries.set(id, { worker, token, slots, silentMs, calls: 0, timer: undefined });
+    this.#entries.set(id, { worker, token, slots, silentMs, calls: new Set(), timer: undefined });
     return this.use(id, token, async () => {
       let timer: NodeJS.Timeout | undefined;
       const late = new Promise<never>((_, reject) => {
@@ -82,10 +108,9 @@ export class HttpWorkers {
         timer = setTimeout(reject, startMsMax, problem);
       });
       try {
-        await Promise.race([worker.start(), late]);
-        return id;
+        return { id, running: await Promise.race([worker.start(), late]) };
       } catch (error) {
-        void this.#remove(id, 'the worker did not start', true);
+        if (this.#entries.get(id)?.worker === worker) void this.#leave(id, 'the worker did not start', 0);
         throw error;
       } finally {
         clearTimeout(timer);
@@ -100,18 +125,25 @@ export class HttpWorkers {
   async use<T>(id: string, token: string | undefined, work: (worker: HttpWorker) => Promise<T>): Promise<T> {
     const entry = this.#entries.get(id);
     if (entry === undefined || entry.token !== token) {
+      if (resumableId.test(id)) throw gone(id);
       const text = `there is no worker ${id} on this server: it has logged out or sent no request for too long (by default ${this.#silentMs} ms)`;
       throw new TaskdError(ErrorCode.NOT_FOUND, `${text}, or the server was restarted; create a new one`);
     }
     clearTimeout(entry.timer);
-    entry.calls++;
+    let fail!: (error: Error) => void;
     try {
-      return await work(entry.worker);
+      return await new Promise<T>((resolve, reject) => {
+        entry.calls.add((fail = reject));
+        work(entry.worker).then(resolve, reject);
+      });
     } finally {
-      entry.calls--;
-      if (entry.calls === 0 && this.#entries.has(id)) {
+      entry.calls.delete(fail);
+      if (entry.calls.size === 0 && this.#entries.get(id) === entry) {
         const why = `the HTTP worker sent no request for ${entry.silentMs} ms`;
-        entry.timer = setTimeout(() => void this.#remove(id, why, false), entry.silentMs);
+        entry.timer = setTimeout(
+          () => void (entry.worker.mayHaveMoved ? this.#passOn(id) : this.#remove(id, why, false)),
+          entry.silentMs,
+        );
       }
     }
   }
@@ -122,15 +154,33 @@ export class HttpWorkers {
 
   async close(): Promise<void> {
     await Promise.all(
-      [...this.#entries.keys()].map((id) => this.#remove(id, "the HTTP worker's server is stopping", true)),
+      [...this.#entries.keys()].map((id) => this.#leave(id, "the HTTP worker's server is stopping", passOnMs)),
     );
   }
 
-  async #remove(id: string, why: string, stopsInOrder: boolean): Promise<void> {
-    const entry = this.#entries.get(id);
-    if (entry === undefined) return;
-    this.#entries.delete(id);
-    clearTimeout(entry.timer);
-    await entry.worker.close(why, stopsInOrder);
+  /** A resumable worker keeps its runs. Those of any other are handed back. */
+  #leave(id: string, why: string, limitMs: number): Promise<void> {
+    return resumableId.test(id) ? this.#passOn(id, limitMs) : this.#remove(id, why, true);
   }
+
+  async #passOn(id: string, limitMs = 0): Promise<void> {
+    const entry = this.#forget(id);
+    for (const fail of entry?.calls ?? []) fail(gone(id));
+    await entry?.worker.passOn(limitMs);
+  }
+
+  async #remove(id: string, why: string, stopsInOrder: boolean): Promise<void> {
+    await this.#forget(id)?.worker.close(why, stopsInOrder);
+  }
+
+  #forget(id: string): Entry | undefined {
+    const entry = this.#entries.get(id);
+    this.#entries.delete(id);
+    clearTimeout(entry?.timer);
+    return entry;
+  }
+}
+
+function gone(id: string): HttpProblem {
+  return new HttpProblem(410, 'SUPERSEDED', `this server does not have the login ${id}: log in again with "resumes"`);
 }

@@ -1,16 +1,37 @@
 import { isSafeNumber, LosslessNumber, parse } from 'lossless-json';
+import { payloadBytesMax } from '../../model/artifact-limits.js';
 import { jsonText, losslessValue } from '../../text/json.js';
+import { JsonScanner, type Scan } from '../../text/json-scanner.js';
+import { RawJson } from '../../text/raw-json.js';
 import { HttpProblem } from './problems.js';
 
-/** Parses the JSON of a request without rounding its numbers. `what` names the text in the error message. */
-export function parseJsonBody(text: string, what: string): unknown {
+/** Maximum size of a body without its payloads. Only this part is parsed. */
+export const settingsBytesMax: number = 1024 * 1024;
+
+type Key = string | number;
+type Fields = Record<Key, unknown>;
+
+const payloadFields = new Set<Key>(['arguments', 'result', 'value']);
+/** Fields of a body whose members have payloads. */
+const nestingFields = new Set<Key>(['run', 'runs', 'reports', 'items']);
+
+/**
+ * Parses the JSON of a request. Its payloads (arguments, items, results and values) become `RawJson`, unless they are
+ * null. `what` names the text in the error message.
+ */
+export function* parseJsonBody(json: Buffer | string, what: string): Scan<unknown> {
+  const bytes = typeof json === 'string' ? Buffer.from(json) : json;
   try {
-    const value = parse(text, null, parseNumber);
-    keepPayloadNumbers(value, () => losslessValue(text));
-    // Throws if the value is nested too deeply to be serialised.
-    jsonText(value);
-    return value;
+    const { settings, payloads } = yield* split(bytes, what);
+    // Where it is cheap, refuse repeated keys in payloads too, and nesting that taskctl couldn't show.
+    if (bytes.length <= settingsBytesMax) jsonText(losslessValue(json.toString()));
+    const body = parse(settings, null, parseNumber) as Fields;
+    for (const { path, payload } of payloads) {
+      path.slice(0, -1).reduce((fields, key) => fields[key] as Fields, body)[path.at(-1)!] = payload;
+    }
+    return body;
   } catch (error) {
+    if (error instanceof HttpProblem) throw error;
     const why = error instanceof RangeError ? 'it is nested too deeply' : (error as Error).message;
     throw new HttpProblem(400, 'INVALID', `${what} is not JSON that taskd can read: ${why}`);
   }
@@ -19,17 +40,46 @@ export function parseJsonBody(text: string, what: string): unknown {
 /** Parses a JSON number. If a JavaScript number can't represent it exactly, keeps its text in a `LosslessNumber`. */
 const parseNumber = (text: string): unknown => (isSafeNumber(text) ? Number(text) : new LosslessNumber(text));
 
-/**
- * Preserves the original text of numbers in `arguments`, `items`, `result` and `value`, of the body and of each of its
- * `runs`. Otherwise 10.0 would become 10, and a program in most other languages would read it as an integer instead of
- * a float. `exact` returns the body with the text of all numbers.
- */
-function keepPayloadNumbers(body: unknown, exact: () => unknown): void {
-  if (typeof body !== 'object' || body === null) return;
-  for (const name of ['arguments', 'items', 'result', 'value']) {
-    if (name in body) Reflect.set(body, name, Reflect.get(exact() as object, name));
-  }
-  if (!('runs' in body) || !Array.isArray(body.runs)) return;
-  const { runs } = exact() as { runs: unknown[] };
-  for (const [i, run] of body.runs.entries()) keepPayloadNumbers(run, () => runs[i]);
+export function tooLarge(
+  what: string,
+  bytesMax: number,
+  remedy = 'store the data elsewhere, such as in an artifact',
+): HttpProblem {
+  return new HttpProblem(413, 'TOO_LARGE', `${what} is larger than ${bytesMax} bytes: ${remedy}`);
+}
+
+/** Cuts the payloads out of a body. `settings` has a 0 in place of each. */
+function* split(
+  bytes: Buffer,
+  what: string,
+): Scan<{ settings: string; payloads: { path: Key[]; payload: RawJson }[] }> {
+  const scanner = new JsonScanner(bytes);
+  const payloads: { path: Key[]; payload: RawJson }[] = [];
+  let settings = '';
+  let copied = 0;
+  const checkSize = (): void => {
+    if (settings.length + scanner.at - copied <= settingsBytesMax) return;
+    throw tooLarge(`${what}, without its arguments and results,`, settingsBytesMax, 'send less in one request');
+  };
+  const cut = function* (path: Key[]): Scan {
+    const start = scanner.at;
+    yield* scanner.skipValue();
+    if (scanner.at - start > payloadBytesMax) throw tooLarge(`the field ${path.join('.')}`, payloadBytesMax);
+    payloads.push({ path, payload: new RawJson(bytes.subarray(start, scanner.at)) });
+    settings += `${bytes.toString('utf8', copied, start)}0`;
+    copied = scanner.at;
+  };
+  const visit = (path: Key[]): Scan =>
+    scanner.eachMember((key) => {
+      const isNull = scanner.peek() === 'n'.charCodeAt(0);
+      const isItem = path.length === 1 && typeof key === 'number';
+      checkSize();
+      if (!isNull && (payloadFields.has(key) || (isItem && path[0] === 'items'))) return cut([...path, key]);
+      if (isItem || (path.length === 0 && nestingFields.has(key))) return visit([...path, key]);
+      return scanner.skipValue();
+    });
+  yield* visit([]);
+  scanner.end();
+  checkSize();
+  return { settings: settings + bytes.toString('utf8', copied), payloads };
 }

@@ -1,5 +1,6 @@
 import type { Clock, Timer } from '../../runtime/clock.js';
 import type { RunContext } from '../../worker/processors/processor.js';
+import type { JournalStart } from '../../worker/steps/journal-link.js';
 
 const keptMsMax = 1_000;
 const keptLengthMax = 64 * 1_024;
@@ -7,6 +8,11 @@ const keptLengthMax = 64 * 1_024;
 interface Line {
   readonly text: string;
   readonly progress: number | undefined;
+}
+
+/** True if an earlier execution of the same attempt has logged the first lines. */
+export function isResumed({ seenEntries = 0, isNewAttempt }: JournalStart): boolean {
+  return seenEntries > 0 && !isNewAttempt;
 }
 
 /**

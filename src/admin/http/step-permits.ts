@@ -5,6 +5,7 @@ import { elapse } from '../../runtime/waiting.js';
 const travelMs = 250;
 /** How long a cancelled execution may go on after it has stored the step that was executing. */
 const afterCancelMs = 10_000;
+const unknownStep = '';
 
 /**
  * Decides whether an HTTP worker may begin another step of an execution.
@@ -36,6 +37,12 @@ export class StepPermits {
     this.#grantedMs = this.#clock.monotonicMs();
   }
 
+  /** Call this instead of `given` if another server has sent the run. A step may be executing until one is stored. */
+  inherited(): void {
+    this.given();
+    this.#executing?.add(unknownStep);
+  }
+
   /** Denies further permits. Resolves when the last one should have arrived. */
   async hold(): Promise<void> {
     this.isHeld = true;
@@ -52,6 +59,7 @@ export class StepPermits {
 
   stored(name: string): void {
     this.#executing?.delete(name);
+    this.#executing?.delete(unknownStep);
   }
 
   /** Returns true if the worker may get an answer after which its code goes on. */

@@ -1,5 +1,6 @@
 import type { Retry } from '../../model/job-definition.js';
 import { jsonText } from '../../text/json.js';
+import { RawJson } from '../../text/raw-json.js';
 import type { WorkBody } from './shapes.js';
 
 type Present<T> = { [K in keyof T]?: NonNullable<T[K]> };
@@ -15,9 +16,9 @@ export function present<T extends object>(fields: T): Present<T> {
   return Object.fromEntries(Object.entries(fields).filter(([, value]) => value != null)) as Present<T>;
 }
 
-/** Encodes a value as JSON bytes. Large numbers from a request body stay exact. */
+/** Encodes a value as JSON bytes. A payload from a request body stays as it is. */
 export function jsonBytes(value: unknown): Uint8Array {
-  return Buffer.from(jsonText(value));
+  return value instanceof RawJson ? value.bytes : Buffer.from(jsonText(value));
 }
 
 /** Converts the settings in a job or run request to client options, omitting null values. */

@@ -5,7 +5,7 @@ import type { RunLogLine } from '../../client/jobs/run-logs.js';
 import type { RunEvent } from '../../client/jobs/run-watch.js';
 import type { Part, Run, RunState } from '../../model/run.js';
 import { isClear } from '../../text/job-views.js';
-import { payloadValue } from '../../text/json.js';
+import { rawPayload } from '../../text/raw-json.js';
 import { isoInstant } from '../../text/shown-instants.js';
 
 export const runStates: readonly RunState[] = [
@@ -42,9 +42,9 @@ export function runJson(run: Run): Record<string, unknown> {
     started: isoInstant(run.startedMs),
     ended: isoInstant(run.endedMs),
     worker: run.workerId || null,
-    arguments: payloadValue(run.arguments),
+    arguments: rawPayload(run.arguments),
     ...(isClear(run.arguments) ? {} : { argumentsBase64: Buffer.from(run.arguments).toString('base64') }),
-    result: payloadValue(run.result),
+    result: rawPayload(run.result),
     error: run.error || null,
     waitsFor: run.waitsFor || null,
     replayOf: run.replayOf ?? null,
@@ -78,7 +78,7 @@ interface PartJson {
 
 /** A part as `--json` and the HTTP API show it. */
 export function partJson({ index, id, state, workerId, result, error }: Part): PartJson {
-  const outcome = { result: payloadValue(result), error: error || null };
+  const outcome = { result: rawPayload(result), error: error || null };
   return { index, id: id ?? null, state: state ?? null, worker: workerId || null, ...outcome };
 }
 

@@ -2,8 +2,8 @@
 
 import type { StoredStep } from '../../client/jobs/run-steps.js';
 import type { RunStep } from '../../model/steps.js';
-import { payloadValue } from '../../text/json.js';
 import { counted } from '../../text/quantities.js';
+import { rawPayload } from '../../text/raw-json.js';
 import { isoInstant } from '../../text/shown-instants.js';
 
 export const stepKinds: readonly RunStep['kind'][] = ['step', 'sleep', 'waitFor', 'call'];
@@ -27,7 +27,7 @@ export async function stepJson(step: StoredStep): Promise<Record<string, unknown
   const loaded = await step.load();
   return {
     ...stepHeadJson(step),
-    value: loaded === undefined ? null : payloadValue(loaded.bytes),
+    value: loaded === undefined ? null : rawPayload(loaded.bytes),
     error: step.error ?? null,
     ...(step.artifact === undefined ? {} : { valueArtifact: step.artifact }),
     ...(loaded?.fullBytes === undefined ? {} : { valueBytes: loaded.fullBytes }),

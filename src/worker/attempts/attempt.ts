@@ -135,6 +135,8 @@ export class Attempt extends HeldLease {
   declare hasEndedElsewhere?: true;
   /** For an adopted attempt: the last argument of `loggedUpTo` whose lines the scheduler knows to be stored, or 0. */
   declare logPosition?: number;
+  /** For an adopted attempt: the number of steps that it had stored before. */
+  declare storedSteps?: number;
   #onSuspended: (() => void)[] | undefined;
 
   /**

@@ -112,7 +112,7 @@ export class SessionSteps implements StepHost<Attempt> {
   linkOf(attempt: Attempt): JournalLink {
     const lease: Lease = {
       attempt,
-      sequence: 1,
+      sequence: 1 + (attempt.storedSteps ?? 0),
       known: 0,
       length: attempt.journalStart.length,
       stalledMs: undefined,

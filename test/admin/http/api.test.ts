@@ -75,7 +75,7 @@ t.test('wrong requests are answered with the cause', async (t) => {
     ['POST', runs, { processor: 'p', priority: 'high', delay: 5 }, 400, /priority: .*; there is no field delay/],
     ['POST', runs, { processor: 'p', priority: 10 }, 400, /priority/],
     ['POST', runs, { processor: 'p', runAt: 'tomorrow' }, 400, /runAt/],
-    ['POST', runs, { processor: 'p', arguments: 'x'.repeat(5_000_000) }, 413, /larger than 1048576 bytes/],
+    ['POST', runs, { processor: 'p', key: 'x'.repeat(5_000_000) }, 413, /larger than 1048576 bytes/],
     ['POST', '/apps/%E0%A4%A/runs', { processor: 'p' }, 400, /percent-encoding: %E0%A4%A/],
     ['GET', '/apps/%zz', undefined, 400, /percent-encoding/],
     ['GET', `${runs}?limit=0`, undefined, 400, /limit/],

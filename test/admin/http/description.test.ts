@@ -1,10 +1,10 @@
 /** Holds the OpenAPI description to the answers of a real server. */
 import { Validator } from '@seriousme/openapi-schema-validator';
 import { Ajv2020 } from 'ajv/dist/2020.js';
-import { bodyBytesMax } from '../../../src/admin/http/api.js';
 import { routes } from '../../../src/admin/http/routes.js';
 import { TaskdClient } from '../../../src/client/client.js';
 import type { AlarmOutlet } from '../../../src/model/alarm-rules.js';
+import { payloadBytesMax } from '../../../src/model/artifact-limits.js';
 import { NonRetryable, Worker } from '../../../src/worker/worker.js';
 import { type Answer, openHttpServer } from '../../support/http-server.js';
 import { openProvider } from '../../support/oidc-provider.js';
@@ -120,7 +120,7 @@ t.test('jobs, runs and workers are answered as described', async (t) => {
   await call('deleteJob', { app, job });
   t.equal((await call('previewFires', { cron: '0 3 * * *', count: '3' })).body.fires.length, 3);
 
-  const { body: opened } = await call('openWorker', { app }, { processors: ['by-http'] });
+  const { body: opened } = await call('openWorker', { app }, { processors: ['by-http'], resumable: true });
   await call('submitRun', { app }, { processor: 'by-http', arguments: [1] });
   const { body: taken } = await call('takeRuns', { worker: opened.id }, {});
   t.match(taken.runs, [{ processor: 'by-http', arguments: [1] }]);
@@ -129,6 +129,7 @@ t.test('jobs, runs and workers are answered as described', async (t) => {
   await call('logRun', { worker: opened.id }, { leaseToken, text: 'one\ntwo' });
   await call('logRun', { worker: opened.id }, { leaseToken, progress: 0.5 });
   await call('reportRun', { worker: opened.id }, { leaseToken, result: 1 });
+  await call('exchangeRuns', { worker: opened.id }, { reports: [{ leaseToken }], waitMs: 0 });
   await call('drainWorker', { worker: opened.id });
   await call('closeWorker', { worker: opened.id });
   t.match((await call('getRunLogs', { id })).body.lines, [{ text: 'one' }, { text: 'two' }, { progress: 0.5 }]);
@@ -363,10 +364,10 @@ t.test('sessions are answered as described', async (t) => {
   t.match((await call('startSignIn', {}, { returnTo: 'http://127.0.0.1/' })).body.url, /code_challenge=/);
 });
 
-t.test("a report's result is described with the limit of a request body", async (t) => {
+t.test("a report's result is described with the limit of a payload", async (t) => {
   t.match(
     description.components.schemas.Report.properties.result.description,
-    `limited to ${bodyBytesMax / 2 ** 20} MiB`,
+    `limited to ${payloadBytesMax / 2 ** 20} MiB`,
   );
 });
 

@@ -5,13 +5,14 @@ import type { taskd } from '../../../src/net/wire/generated/messages.js';
 import { returnLeases } from '../../../src/net/wire/methods.js';
 import type { Runtime } from '../../../src/runtime/runtime.js';
 import { SeededRandom } from '../../../src/runtime/sim/seeded-random.js';
+import type { Lookahead } from '../../../src/worker/proxy.js';
 import { WorkerDriver } from '../../../src/worker/worker-driver.js';
 import { ManualClock } from '../../support/manual-clock.js';
 import t from '../../support/tap.js';
 import { dispatch, FakeOwner } from '../../worker/worker-rig.js';
 
 /** A worker whose pending poll has received the lease with token 10. The test acts as the scheduler. */
-async function polling(fields: taskd.Dispatch.$Properties) {
+async function polling(fields: taskd.Dispatch.$Properties, lookahead?: Lookahead) {
   const clock = new ManualClock();
   const owner = new FakeOwner();
   const runtime = { clock, random: new SeededRandom(1), logger: silentLogger } as unknown as Runtime;
@@ -20,6 +21,7 @@ async function polling(fields: taskd.Dispatch.$Properties) {
     const profile = { workerId: 'w', incarnation: 1, slots: 4, prefetch: 0 };
     return new WorkerDriver(runtime, owner, {
       ...profile,
+      ...(lookahead && { lookahead }),
       processors,
       mayStart: proxy.mayStart,
       sessionEnded: proxy.sessionEnded,
@@ -31,8 +33,44 @@ async function polling(fields: taskd.Dispatch.$Properties) {
   const { session } = owner;
   session.push({ dispatches: [{ ...dispatch(10), number: 1, ...fields }] });
   await clock.settle();
-  return { clock, session, worker, gone, poll };
+  return { clock, owner, session, worker, gone, poll };
 }
+
+t.test('runs start ahead of the slots, unless they have one attempt or a short timeout', async (t) => {
+  for (const [fields, count] of [
+    [{}, 6],
+    [{ guarded: true }, 4],
+    [{ timeoutMs: 9_000 }, 4],
+  ] as const) {
+    const { clock, session, worker, gone } = await polling({}, { count: () => 3, settled: async () => {} });
+    const poll = worker.poll(30_000, gone.signal, true);
+    session.push({
+      dispatches: [20, 30, 40, 50, 60, 70, 80].map((token) => ({
+        ...dispatch(token),
+        number: token,
+        ...(token === 60 && fields),
+      })),
+    });
+    await clock.settle();
+    t.equal((await poll).length, count);
+    worker.end(50, 'returned');
+    await clock.settle();
+    t.match(session.named(returnLeases.name), [{ tokens: [50] }]);
+  }
+});
+
+t.test('a recall is confirmed only when the runs that are ahead can no longer begin', async (t) => {
+  let settled = Promise.resolve();
+  let settle = (): void => {};
+  const { clock, owner, session } = await polling({}, { count: () => 1, settled: () => settled });
+  settled = new Promise((resolve) => (settle = resolve));
+  session.push({ notOwner: true });
+  await clock.advance(2_000);
+  t.ok(owner.session === session);
+  settle();
+  await clock.settle();
+  t.ok(owner.session !== session);
+});
 
 t.test('a report is refused once the timeout of its run was reported', async (t) => {
   for (const report of [

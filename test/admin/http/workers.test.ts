@@ -56,7 +56,7 @@ t.test('a worker takes runs by HTTP and reports their ends', async (t) => {
   const [final] = await take();
   t.match(await report(final.leaseToken, { error: 'x', result: 1 }), { status: 400 });
   t.match(await report(final.leaseToken, { retryAfterMs: 1 }), { status: 400 });
-  t.match(await report(final.leaseToken, { result: 'x'.repeat(1_100_000) }), { status: 413 });
+  t.match(await report(final.leaseToken, { result: 'x'.repeat(2 ** 26) }), { status: 413 });
   await report(final.leaseToken, { error: 'wrong arguments', final: true });
   t.match(await ended(third), { state: 'DEAD', attempt: 1, error: 'wrong arguments' });
   t.same(await take({ waitMs: 1 }), []);
@@ -186,12 +186,12 @@ t.test('workers need the right to work, and belong to their token', async (t) =>
 });
 
 t.test('the number of workers and slots is limited', async (t) => {
-  const all = await Promise.all(Array.from({ length: 10 }, () => login(t, 'many', { slots: 100 })));
-  t.equal(all.length, 10);
+  const all = await Promise.all(Array.from({ length: 102 }, () => login(t, 'many', { slots: 100 })));
+  t.equal(all.length, 102);
   const body = { processors: ['p'], slots: 100 };
   t.match(await ask('POST', '/apps/many/workers', { body }), {
     status: 429,
-    body: { error: { message: /at most 256 HTTP workers with 1024 slots/ } },
+    body: { error: { message: /at most 2560 HTTP workers with 10240 slots/ } },
   });
   t.match(await ask('POST', '/apps/many/workers', { body: { processors: [] } }), { status: 400 });
 });

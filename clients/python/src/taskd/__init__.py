@@ -20,7 +20,13 @@ from ._errors import (
     Unavailable,
     WaitTimeout,
 )
+from ._middleware import Middleware
 from ._model import Job, Run, RunKey
+from ._pool.processes import ProcessPool
+from ._processor import Processor
+from ._retry import Retry
+from ._submissions import Submission, SubmitManyFailed
+from ._watch import RunEvent
 from ._worker import Worker
 
 __all__ = [
@@ -34,16 +40,23 @@ __all__ = [
     "Interrupted",
     "InvalidRequest",
     "Job",
+    "Middleware",
     "NonRetryable",
     "NotAllowed",
     "NotFound",
     "OutcomeUnknown",
+    "ProcessPool",
+    "Processor",
     "ResultTimeout",
+    "Retry",
     "RetryAfter",
     "Run",
+    "RunEvent",
     "RunFailed",
     "RunKey",
     "StepFailed",
+    "Submission",
+    "SubmitManyFailed",
     "TaskdError",
     "Unavailable",
     "WaitTimeout",

@@ -4,26 +4,32 @@ from __future__ import annotations
 
 import math
 import time
-from collections.abc import AsyncIterator, Iterator, Mapping
+from collections.abc import AsyncIterator, Iterable, Iterator, Mapping, Sequence
+from contextlib import suppress
 from typing import TYPE_CHECKING, Any
 from urllib.parse import quote
 
 from ._errors import ResultTimeout, RunFailed, TaskdError
 from ._http import AsyncHttp, Http, Request, Server, path_of
 from ._model import Duration, Job, JobOptions, Run, RunKey, RunOptions, fields_of, job_of, run_of, seconds
+from ._submissions import ManySubmissions, Submission, body_of
+from ._watch import RunEvent, watch
 
 if TYPE_CHECKING:
     from typing_extensions import Self, Unpack
 
 
 class Client:
-    """Submits and controls runs and jobs. Threads can share one client.
+    """Submits and controls runs and jobs. Threads and forked processes can share one client.
 
     `url` is an HTTP string; the default is the variable TASKD_HTTP, or else the local server. While the server is away,
     a call is repeated for `retry_for`, unless that could make its change twice.
+
+    For several servers, pass a list, or separate the strings or their hosts by commas. The client uses one server until
+    it fails. A call that can be repeated tries each server at least once.
     """
 
-    def __init__(self, url: str | None = None, *, retry_for: Duration = 30) -> None:
+    def __init__(self, url: str | Sequence[str] | None = None, *, retry_for: Duration = 30) -> None:
         self._http = Http(Server(url))
         self._retry_for = seconds(retry_for)
 
@@ -39,6 +45,20 @@ class Client:
         """Returns the id of the new run once it is on disk, or of the run that has the `idempotency_key` already."""
         return str(self._send(_submit(app, processor, arguments, idempotency_key, options))["id"])
 
+    def submit_many(self, app: str, runs: Iterable[Submission]) -> list[str]:
+        """Submits any number of runs in order, in few requests, and returns their ids.
+
+        A bad run doesn't stop the others: `SubmitManyFailed` then has the id or the error of each. If all runs have an
+        `idempotency_key`, the call is safe to repeat.
+        """
+        many = ManySubmissions(app, runs)
+        for request in many.requests():
+            try:
+                many.answered(self._send(request))
+            except TaskdError as error:
+                many.failed(error)
+        return many.ids()
+
     def get(self, run: str | RunKey) -> Run:
         return run_of(self._send(Request("GET", _run_path(run), repeatable=True)))
 
@@ -49,9 +69,33 @@ class Client:
             pass
         return run.result
 
-    def signal(self, run: str | RunKey, name: str, value: Any = None, *, idempotency_key: str | None = None) -> None:
-        """Sends a value to the run's `wait_for(name)`. It is kept if the run doesn't wait yet."""
-        self._send(_signal(run, name, value, idempotency_key))
+    def watch(self, run_id: str) -> Iterator[RunEvent]:
+        """Yields a run's states, progress and log lines, and last an event of the type "end".
+
+        It reads twice a second, so it can skip a short state, but no line.
+        """
+        steps, answer = watch(run_id), None
+        with suppress(StopIteration):
+            while True:
+                if isinstance(step := steps.send(answer), Request):
+                    answer = self._send(step)
+                else:
+                    yield step
+
+    def signal(
+        self,
+        run: str | RunKey,
+        name: str,
+        value: Any = None,
+        *,
+        idempotency_key: str | None = None,
+        submit: Submission | None = None,
+    ) -> None:
+        """Sends a value to the run's `wait_for(name)`. It is kept if the run doesn't wait yet.
+
+        If `run` is a `RunKey` that no run has, `submit` is submitted with that key first.
+        """
+        self._send(_signal(run, name, value, idempotency_key, submit))
 
     def cancel(self, run_id: str) -> Run:
         """Cancels a run. A second cancel also ends its compensation."""
@@ -97,9 +141,9 @@ class Client:
 
 
 class AsyncClient:
-    """Like `Client`, for `async` code."""
+    """Like `Client`, for `async` code. Event loops can share one client."""
 
-    def __init__(self, url: str | None = None, *, retry_for: Duration = 30) -> None:
+    def __init__(self, url: str | Sequence[str] | None = None, *, retry_for: Duration = 30) -> None:
         self._http = AsyncHttp(Server(url))
         self._retry_for = seconds(retry_for)
 
@@ -114,6 +158,15 @@ class AsyncClient:
     ) -> str:
         return str((await self._send(_submit(app, processor, arguments, idempotency_key, options)))["id"])
 
+    async def submit_many(self, app: str, runs: Iterable[Submission]) -> list[str]:
+        many = ManySubmissions(app, runs)
+        for request in many.requests():
+            try:
+                many.answered(await self._send(request))
+            except TaskdError as error:
+                many.failed(error)
+        return many.ids()
+
     async def get(self, run: str | RunKey) -> Run:
         return run_of(await self._send(Request("GET", _run_path(run), repeatable=True)))
 
@@ -123,10 +176,25 @@ class AsyncClient:
             pass
         return run.result
 
+    async def watch(self, run_id: str) -> AsyncIterator[RunEvent]:
+        steps, answer = watch(run_id), None
+        with suppress(StopIteration):
+            while True:
+                if isinstance(step := steps.send(answer), Request):
+                    answer = await self._send(step)
+                else:
+                    yield step
+
     async def signal(
-        self, run: str | RunKey, name: str, value: Any = None, *, idempotency_key: str | None = None
+        self,
+        run: str | RunKey,
+        name: str,
+        value: Any = None,
+        *,
+        idempotency_key: str | None = None,
+        submit: Submission | None = None,
     ) -> None:
-        await self._send(_signal(run, name, value, idempotency_key))
+        await self._send(_signal(run, name, value, idempotency_key, submit))
 
     async def cancel(self, run_id: str) -> Run:
         return run_of(await self._send(Request("POST", path_of("runs", run_id, "cancel"))))
@@ -211,8 +279,9 @@ def _submit(app: str, processor: str, arguments: Any, key: str | None, options: 
     return _keyed_post(path_of("apps", app, "runs"), body, key)
 
 
-def _signal(run: str | RunKey, name: str, value: Any, key: str | None) -> Request:
-    return _keyed_post(f"{_run_path(run)}/signals", {"name": name, "value": value}, key)
+def _signal(run: str | RunKey, name: str, value: Any, key: str | None, submit: Submission | None) -> Request:
+    body = {"name": name, "value": value} | ({} if submit is None else {"submit": body_of(submit)})
+    return _keyed_post(f"{_run_path(run)}/signals", body, key)
 
 
 def _write_job(method: str, app: str, name: str, options: Mapping[str, Any]) -> Request:

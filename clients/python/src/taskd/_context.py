@@ -7,15 +7,19 @@ import concurrent.futures
 import inspect
 import logging
 import threading
-from collections.abc import Callable, Coroutine
+from collections.abc import Awaitable, Callable, Coroutine
 from datetime import datetime
 from functools import cached_property
-from typing import TYPE_CHECKING, Any, TypeVar
+from typing import TYPE_CHECKING, Any, TypeVar, get_args, get_origin
 
+from ._annotations import result_type
 from ._errors import Interrupted
-from ._journal import Journal, value_of
+from ._journal import Journal, Try
 from ._lease import Lease, RunLogger
 from ._model import Duration, Json, RunOptions, fields_of, time_of
+from ._processor import Processor
+from ._retry import Retry, checked_retry
+from ._values import UnknownClass, from_json
 
 if TYPE_CHECKING:
     from typing_extensions import Unpack
@@ -24,8 +28,8 @@ T = TypeVar("T")
 
 
 class _BaseContext:
-    def __init__(self, lease: Lease, journal: Journal) -> None:
-        self._lease, self._journal = lease, journal
+    def __init__(self, lease: Lease, journal: Journal, processor: Processor[..., Any]) -> None:
+        self._lease, self._journal, self._processor = lease, journal, processor
         self.raw: Json = lease.run
         """All fields of the run, such as `part`, `parts` and `after`."""
         self.run_id: str = self.raw["id"]
@@ -49,6 +53,19 @@ class _BaseContext:
         """Raises `Interrupted` if the run was cancelled or has timed out, or if the worker has given it up."""
         self._lease.check()
 
+    def _typed(self, name: str, value: Any, returns: Any, source: object = None) -> Any:
+        """Converts a value to `returns`, or else to the return type of the function that has made it."""
+        if returns is None and callable(source) and not self._processor.plain_json:
+            if isinstance(source, Processor):
+                return source._signature.result_of(value)
+            returns = result_type(source)
+            if get_origin(returns) in (Awaitable, Coroutine, asyncio.Future, asyncio.Task):
+                returns = (Any, *get_args(returns))[-1]
+        try:
+            return from_json(value, returns, f"the value of {name!r}")
+        except UnknownClass:  # such as a library's subclass of dict
+            return value
+
 
 class Context(_BaseContext):
     """The context of a plain function. Nothing can stop its thread, so call `check` during long work."""
@@ -58,34 +75,62 @@ class Context(_BaseContext):
         """Set once `check` would raise. `stopping.wait(5)` is a pause that ends early."""
         return self._lease.stopping
 
-    def step(self, name: str, work: Callable[[str], object], *, cancellable: bool = True) -> Any:
-        """Calls `work(idempotency_key)`, unless its result is stored. Returns the result as it comes back from JSON.
+    def step(
+        self,
+        name: str,
+        work: Callable[[str], object],
+        *,
+        retry: Retry | None = None,
+        cancellable: bool = True,
+        returns: Any = None,
+    ) -> Any:
+        """Calls `work(idempotency_key)`, unless its result is stored. Returns it as `returns`, or as `work` annotates.
 
-        `NonRetryable` is stored too, and becomes `StepFailed`. Other errors pass, and the step runs again in the next
-        execution. Give a step that undoes work `cancellable=False`, so that `Cancelled` is not raised in its place.
+        Raises `StepFailed` after `NonRetryable`, or after the last try of `retry`, whose default is `step_retry`.
+        Without retries, other errors pass. They are stored if the processor goes on to another step or wait.
+        Give a step that undoes work `cancellable=False`, so that `Cancelled` is not raised in its place.
         """
-        stored = self._on_loop(self._journal.begin("step", name, cancellable=cancellable))
-        if stored is None:
-            try:
-                fields = {"result": work(self._journal.key_of(name))}
-            except Exception as error:
-                fields = self._journal.fail(name, error)
-            stored = self._on_loop(self._journal.store("step", name, fields))
-        return value_of(stored)
+        journal, retry = self._journal, checked_retry(retry) or self._processor.step_retry
+        step = self._on_loop(journal.begin(name, cancellable=cancellable, parks=False))
+        while isinstance(step, Try):
+            with journal.in_step():
+                try:
+                    result = work(step.key)
+                except Exception as error:
+                    if (fields := journal.failed(step, error, retry)) is None:
+                        raise
+                else:
+                    fields = {"result": result}
+                stored = self._on_loop(journal.store(step, fields))
+            step = self._on_loop(journal.after(step, stored, parks=False))
+        return self._typed(name, step["value"], returns, work)
+
+    def patched(self, name: str) -> bool:
+        """Returns False if the run has passed this place under older code. The answer is stored."""
+        return self._on_loop(self._journal.patched(name))
 
     def sleep(self, name: str, duration: Duration | datetime) -> None:
         """Sleeps for a duration or until a time, without a slot."""
         self._on_loop(self._journal.wait("sleep", name, _sleep(duration), parks=False))
 
-    def wait_for(self, name: str, *, timeout: Duration | None = None) -> Any:
-        """Waits for the signal with this name, without a slot. Returns its value, or raises `WaitTimeout`."""
-        return self._on_loop(self._journal.wait("waitFor", name, _wait(timeout), parks=False))
+    def wait_for(self, name: str, *, timeout: Duration | None = None, returns: Any = None) -> Any:
+        """Waits for the next signal with this name, without a slot. Returns its value, or raises `WaitTimeout`."""
+        value = self._on_loop(self._journal.wait("waitFor", name, _wait(timeout), parks=False))
+        return self._typed(name, value, returns)
 
     def call(
-        self, name: str, processor: str, arguments: Any = None, *, app: str | None = None, **options: Unpack[RunOptions]
+        self,
+        name: str,
+        processor: str | Processor[..., Any],
+        arguments: Any = None,
+        *,
+        app: str | None = None,
+        returns: Any = None,
+        **options: Unpack[RunOptions],
     ) -> Any:
         """Submits a child once, and waits for it without a slot. Returns its result, or raises `StepFailed`."""
-        return self._on_loop(self._journal.wait("call", name, _call(processor, arguments, app, options), parks=False))
+        value = self._on_loop(self._journal.wait("call", name, _call(processor, arguments, app, options), parks=False))
+        return self._typed(name, value, returns, processor)
 
     def _on_loop(self, coroutine: Coroutine[Any, Any, T]) -> T:
         if not self._lease.is_abandoned:
@@ -100,28 +145,53 @@ class Context(_BaseContext):
 class AsyncContext(_BaseContext):
     """The context of an `async` function. Its methods are those of `Context`, and work with `asyncio.gather`."""
 
-    async def step(self, name: str, work: Callable[[str], object], *, cancellable: bool = True) -> Any:
-        stored = await self._journal.begin("step", name, cancellable=cancellable)
-        if stored is None:
-            with self._journal.working():
+    async def step(
+        self,
+        name: str,
+        work: Callable[[str], object],
+        *,
+        retry: Retry | None = None,
+        cancellable: bool = True,
+        returns: Any = None,
+    ) -> Any:
+        journal, retry = self._journal, checked_retry(retry) or self._processor.step_retry
+        step = await journal.begin(name, cancellable=cancellable, parks=True)
+        while isinstance(step, Try):
+            with journal.working(), journal.in_step():
                 try:
-                    result = work(self._journal.key_of(name))
-                    fields = {"result": await result if inspect.isawaitable(result) else result}
+                    result = work(step.key)
+                    result = await result if inspect.isawaitable(result) else result
                 except Exception as error:
-                    fields = self._journal.fail(name, error)
-                stored = await self._journal.store("step", name, fields)
-        return value_of(stored)
+                    if (fields := journal.failed(step, error, retry)) is None:
+                        raise
+                else:
+                    fields = {"result": result}
+                stored = await journal.store(step, fields)
+            step = await journal.after(step, stored, parks=True)
+        return self._typed(name, step["value"], returns, work)
+
+    async def patched(self, name: str) -> bool:
+        return await self._journal.patched(name)
 
     async def sleep(self, name: str, duration: Duration | datetime) -> None:
         await self._journal.wait("sleep", name, _sleep(duration), parks=True)
 
-    async def wait_for(self, name: str, *, timeout: Duration | None = None) -> Any:
-        return await self._journal.wait("waitFor", name, _wait(timeout), parks=True)
+    async def wait_for(self, name: str, *, timeout: Duration | None = None, returns: Any = None) -> Any:
+        value = await self._journal.wait("waitFor", name, _wait(timeout), parks=True)
+        return self._typed(name, value, returns)
 
     async def call(
-        self, name: str, processor: str, arguments: Any = None, *, app: str | None = None, **options: Unpack[RunOptions]
+        self,
+        name: str,
+        processor: str | Processor[..., Any],
+        arguments: Any = None,
+        *,
+        app: str | None = None,
+        returns: Any = None,
+        **options: Unpack[RunOptions],
     ) -> Any:
-        return await self._journal.wait("call", name, _call(processor, arguments, app, options), parks=True)
+        value = await self._journal.wait("call", name, _call(processor, arguments, app, options), parks=True)
+        return self._typed(name, value, returns, processor)
 
 
 def _sleep(duration: Duration | datetime) -> Json:
@@ -132,6 +202,8 @@ def _wait(timeout: Duration | None) -> Json:
     return {} if timeout is None else fields_of({"timeout": timeout})
 
 
-def _call(processor: str, arguments: Any, app: str | None, options: RunOptions) -> Json:
+def _call(processor: str | Processor[..., Any], arguments: Any, app: str | None, options: RunOptions) -> Json:
+    if isinstance(processor, Processor):
+        return _call(processor.name, arguments, app or processor._destination.app, processor._options | options)
     run = {"processor": processor, "arguments": arguments, **fields_of(options)}
     return {"run": run if app is None else {**run, "app": app}}

@@ -69,6 +69,11 @@ class StepFailed(TaskdError):
         super().__init__(name, error, child_id)
         self.name, self.error, self.child_id = name, error, child_id
 
+    @property
+    def cause(self) -> BaseException | None:
+        """A copy of the error of the step or the child, with its class, its fields and its own `__cause__`."""
+        return self.__cause__
+
     def __str__(self) -> str:
         return f"{self.name!r} has failed: {self.error}"
 
@@ -102,9 +107,24 @@ class RetryAfter(Exception):
 FINAL = (NonRetryable, StepFailed, WaitTimeout, InvalidRequest)
 
 
+def mark_stored(error: Exception, step: str) -> Exception:
+    """Marks the error of a step that no further attempt would try again."""
+    vars(error)["_taskd_step"] = step
+    return error
+
+
+def stored_step_of(error: BaseException | None) -> str | None:
+    return None if error is None else vars(error).get("_taskd_step")
+
+
+def is_final(error: BaseException | None) -> bool:
+    return isinstance(error, FINAL) or stored_step_of(error) is not None
+
+
 def cause_of(error: BaseException | None) -> BaseException | None:
     """Returns the error that decides: of an exception group, a final one first, and `Cancelled` last."""
     members = getattr(error, "exceptions", None)  # Python 3.10 has no class for groups.
     causes = map(cause_of, members) if isinstance(members, tuple) else ()
-    kinds = (FINAL, RetryAfter)
-    return max(causes, key=lambda e: [*(isinstance(e, k) for k in kinds), not isinstance(e, Cancelled)], default=error)
+    return max(
+        causes, key=lambda e: [is_final(e), isinstance(e, RetryAfter), not isinstance(e, Cancelled)], default=error
+    )

@@ -3,54 +3,156 @@
 from __future__ import annotations
 
 import asyncio
+import contextlib
+import contextvars
+import functools
 import inspect
 import traceback
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from typing import Any
 
 from ._context import AsyncContext, Context
-from ._errors import FINAL, Cancelled, InvalidRequest, NotFound, RetryAfter, TaskdError, cause_of
+from ._error_fields import error_fields
+from ._errors import Cancelled, InvalidRequest, NotFound, RetryAfter, TaskdError, cause_of, is_final, stored_step_of
 from ._journal import Journal
 from ._lease import Lease, logger
+from ._middleware import Middleware, around, around_async
 from ._model import Json, milliseconds
-from ._threads import start_daemon
+from ._processor import Processor
+from ._threads import Job, start_alone
 
 _ERROR_LENGTH_MAX = 4_000
-_STOP_GRACE = 10
+STOP_GRACE = 10.0
 
 Outcome = tuple[Any, BaseException | None]
+Ending = tuple[str, Json]
+"""The operation that ends an execution, and its body."""
 
 
-async def execute(lease: Lease, processor: Callable[..., Any]) -> None:
-    journal, run = Journal(lease), lease.run
-    given = run["arguments"]
-    args = () if given is None or isinstance(given, dict) else (given,)
-    kwargs = given if isinstance(given, dict) else {}
-    if inspect.iscoroutinefunction(processor):
-        result, error = await _in_task(lease, lambda: processor(AsyncContext(lease, journal), *args, **kwargs))
+async def execute(
+    lease: Lease,
+    processor: Processor[..., Any],
+    middleware: Sequence[Middleware] = (),
+    start: Callable[[Job], None] = start_alone,
+) -> None:
+    await report(lease, await perform(lease, processor, middleware, start, STOP_GRACE))
+
+
+async def perform(
+    lease: Lease,
+    processor: Processor[..., Any],
+    middleware: Sequence[Middleware],
+    start: Callable[[Job], None],
+    grace: float | None,
+) -> Ending:
+    """Calls the processor. `start` gives a plain function a thread. After a stop, waits only `grace` seconds."""
+    journal, context = _begin(lease, processor)
+    call = functools.partial(_call, processor, context)
+
+    async def call_wrapper() -> Any:
+        # A plain function that wraps an async one may block, and may return the coroutine or its result.
+        returned = _in_thread(lease, call, start)
+        with contextlib.suppress(asyncio.CancelledError):  # A stop can't end the thread, so keep waiting.
+            await asyncio.shield(returned)
+        result, error = await returned
+        if error is not None:
+            raise error
+        if not inspect.isawaitable(result):
+            return result
+        lease.check()
+        return await result
+
+    if isinstance(context, AsyncContext):
+        inner = call if inspect.iscoroutinefunction(processor.function) else call_wrapper
+        ended = _in_task(lease, lambda: around_async(middleware, context, inner))
     else:
-        wraps_async = inspect.iscoroutinefunction(inspect.unwrap(processor, stop=inspect.iscoroutinefunction))
-        context = (AsyncContext if wraps_async else Context)(lease, journal)
-        result, error = await _in_thread(lease, lambda: processor(context, *args, **kwargs))
-        if wraps_async and inspect.isawaitable(result):
-            result, error = await _in_task(lease, lambda: result)
-    await journal.close()
+        ended = _in_thread(lease, lambda: around(middleware, context, call), start)
+    if await ends_in_time(lease, ended, grace):
+        await journal.close()
+        return _ending(lease, journal, ended.result())
+    text = "run %s has not stopped within %g s (%s). Its function still executes, but its slot is free again: %s"
+    logger.warning(text, lease.run["id"], grace, lease.why, 'let it call ctx.check(), or use pool="process"')
+    return _ending(lease, journal, None)
+
+
+def perform_here(
+    lease: Lease, processor: Processor[..., Any], middleware: Sequence[Middleware], close: Callable[[Journal], None]
+) -> Ending:
+    """Calls a plain function in this thread, which is not that of the lease's loop."""
+    journal, context = _begin(lease, processor)
+    outcome = _outcome(lease, lambda: around(middleware, context, lambda: _call(processor, context)))
+    close(journal)
+    return _ending(lease, journal, outcome)
+
+
+def is_async(processor: Processor[..., Any]) -> bool:
+    return inspect.iscoroutinefunction(inspect.unwrap(processor.function, stop=inspect.iscoroutinefunction))
+
+
+async def ends_in_time(lease: Lease, ended: asyncio.Future[Any], grace: float | None) -> bool:
+    """Waits for `ended`, but only `grace` seconds after a stop, or after the step that a first cancel waits for."""
+    woken, on_stop = asyncio.Event(), lease.on_stop
+
+    def wake() -> None:
+        on_stop()
+        woken.set()
+
+    lease.on_stop = wake
+    ended.add_done_callback(lambda _: woken.set())
+    if not lease.stopping.is_set():
+        await woken.wait()
+    was_in_step = False
+    while not ended.done():
+        await asyncio.wait([ended], timeout=grace)
+        if lease.is_abandoned or not lease.may_finish_step or not (was_in_step or lease.steps_executing):
+            break
+        was_in_step = lease.steps_executing > 0
+    return ended.done()
+
+
+async def report(lease: Lease, ending: Ending) -> None:
     await lease.close_log()
     if lease.is_abandoned:
         return
     try:
-        if journal.is_suspended:
-            await lease.post("suspensions", {}, repeatable=True)
-            return
         try:
-            # A repeated report does no harm: the server answers that it has no such run.
-            await lease.post("reports", _report(lease, result, error), repeatable=True)
+            await lease.post(*ending)
         except InvalidRequest as refusal:
-            await lease.post("reports", _report(lease, None, refusal), repeatable=True)
+            if ending[0] != "reports":
+                raise
+            await lease.post(*failure(lease, refusal))
     except NotFound as refusal:
-        logger.warning("run %s: the server did not take the report: %s", run["id"], refusal)
-    except TaskdError as failure:
-        logger.warning("run %s could not be reported, and may be executed again: %s", run["id"], failure)
+        logger.warning("run %s: the server did not take the report: %s", lease.run["id"], refusal)
+    except TaskdError as error:
+        logger.warning("run %s could not be reported, and may be executed again: %s", lease.run["id"], error)
+
+
+def failure(lease: Lease, error: BaseException) -> Ending:
+    return "reports", _report(lease, None, error)
+
+
+def _begin(lease: Lease, processor: Processor[..., Any]) -> tuple[Journal, Context | AsyncContext]:
+    journal = Journal(lease)
+    return journal, (AsyncContext if is_async(processor) else Context)(lease, journal, processor)
+
+
+def _call(processor: Processor[..., Any], context: Context | AsyncContext) -> Any:
+    args, kwargs = processor.bind(context.raw["arguments"])
+    return processor.function(context, *args, **kwargs)
+
+
+def _outcome(lease: Lease, call: Callable[[], Any]) -> Outcome:
+    try:
+        lease.check()
+        return call(), None
+    except BaseException as error:
+        return None, error
+
+
+def _ending(lease: Lease, journal: Journal, outcome: Outcome | None) -> Ending:
+    if journal.is_suspended:
+        return "suspensions", {}
+    return "reports", {"error": lease.why} if outcome is None or lease.is_abandoned else _report(lease, *outcome)
 
 
 def _report(lease: Lease, result: Any, error: BaseException | None) -> Json:
@@ -64,37 +166,45 @@ def _report(lease: Lease, result: Any, error: BaseException | None) -> Json:
     text = "".join(traceback.format_exception(error)).rstrip()
     if len(text) > _ERROR_LENGTH_MAX:  # The server keeps the start of a long text, but the message is at its end.
         text = f"{''.join(traceback.format_exception_only(error))[:1_000].rstrip()}\n…{text[-2_900:]}"
-    if isinstance(cause, RetryAfter):
-        return {"error": text, "retryAfterMs": max(0, milliseconds(cause.delay))}
-    return {"error": text, "final": isinstance(cause, FINAL)}
+    if (step := stored_step_of(cause)) is not None:
+        remedy = "Replay from that step or an earlier one. To try a step again before the code sees its error"
+        text = f"The error of {step!r} is stored, because the run went on. {remedy}, set step_retry.\n{text}"
+    fields = {"error": text, "errorFields": error_fields(cause or error)}
+    if isinstance(cause, RetryAfter) and step is None:
+        return {**fields, "retryAfterMs": max(0, milliseconds(cause.delay))}
+    return {**fields, "final": is_final(cause)}
 
 
-async def _in_task(lease: Lease, call: Callable[[], Any]) -> Outcome:
+def _in_task(lease: Lease, call: Callable[[], Any]) -> asyncio.Future[Outcome]:
+    has_begun = False  # A task that is cancelled before it begins would give no outcome.
+
     async def guarded() -> Outcome:
-        lease.on_stop = task.cancel
+        nonlocal has_begun
+        has_begun = True
         try:
             lease.check()
             return await call(), None
         except BaseException as error:  # also SystemExit, which would end the event loop
             return None, error
 
+    def stop() -> None:
+        if lease.steps_executing and lease.may_finish_step and not lease.is_abandoned:
+            lease.loop.call_later(0.1, stop)
+        elif has_begun:
+            task.cancel()
+
     task = asyncio.create_task(guarded())
-    return await task
+    lease.on_stop = stop
+    return task
 
 
-async def _in_thread(lease: Lease, call: Callable[[], Any]) -> Outcome:
-    def guarded() -> Outcome:
-        try:
-            lease.check()
-            return call(), None
-        except BaseException as error:
-            return None, error
+def _in_thread(lease: Lease, call: Callable[[], Any], start: Callable[[Job], None]) -> asyncio.Future[Outcome]:
+    ended: asyncio.Future[Outcome] = lease.loop.create_future()
+    variables = contextvars.copy_context()
 
-    def warn() -> None:
-        if not ended.done():
-            text = "run %s should have stopped (%s), but its function still holds a slot: let it call ctx.check()"
-            logger.warning(text, lease.run["id"], lease.why)
+    def deliver(outcome: Outcome) -> None:
+        with contextlib.suppress(RuntimeError):  # A thread can outlive the loop.
+            lease.loop.call_soon_threadsafe(ended.set_result, outcome)
 
-    lease.on_stop = lambda: lease.loop.call_later(_STOP_GRACE, warn)
-    ended: asyncio.Future[Outcome] = asyncio.wrap_future(start_daemon(f"taskd run {lease.run['id']}", guarded))
-    return await ended
+    start((lambda: variables.run(_outcome, lease, call), deliver))
+    return ended

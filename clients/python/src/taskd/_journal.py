@@ -1,4 +1,8 @@
-"""The steps of one execution. Runs on the event loop."""
+"""The steps of one execution. Runs on the event loop.
+
+The error of a step without retries is first only *caught*: the processor gets it, and the next attempt would try the
+step again. It is stored as soon as the processor goes on to anything new, so each execution takes the same branch.
+"""
 
 from __future__ import annotations
 
@@ -7,8 +11,11 @@ import contextlib
 import itertools
 import uuid
 from collections.abc import Iterator
-from typing import Any
+from contextvars import ContextVar
+from dataclasses import dataclass
+from typing import Any, NoReturn
 
+from ._error_fields import error_fields, error_from
 from ._errors import (
     Cancelled,
     Interrupted,
@@ -20,11 +27,27 @@ from ._errors import (
     Unavailable,
     WaitTimeout,
     cause_of,
+    mark_stored,
 )
 from ._lease import Lease, logger
 from ._model import Json
+from ._retry import Retry, next_delay_ms
 
-_OPERATIONS = {"step": "steps", "sleep": "sleeps", "waitFor": "waits", "call": "calls"}
+_OPERATIONS = {"sleep": "sleeps", "waitFor": "waits", "call": "calls"}
+_NAME_LENGTH_MAX = 256
+
+_in_step_of: ContextVar[Journal | None] = ContextVar("taskd step", default=None)
+
+
+@dataclass(frozen=True)
+class Try:
+    """A step whose function may be called now."""
+
+    name: str
+    entry: str
+    """Its name in the journal: `charge #2` if the processor has caught the error of `charge`, and begins it again."""
+    key: str
+    number: int
 
 
 class Journal:
@@ -33,7 +56,11 @@ class Journal:
         self._lease = lease
         steps = lease.run["steps"]
         self._stored: dict[str, Json] = {each["name"]: each for each in steps}
+        self._stored |= {entry_name(each["signal"], each["number"]): each for each in steps if "signal" in each}
         self._used: set[str] = set()
+        self._numbers: dict[tuple[str, str], int] = {}
+        self._caught: list[tuple[str, Exception]] = []
+        self._committing = asyncio.Lock()
         self._owes_cancel: bool = lease.run["isCancelled"]
         earlier = itertools.takewhile(lambda each: each["state"] != "cancelled", steps)
         self._before_cancel = {each["name"] for each in earlier}
@@ -44,67 +71,82 @@ class Journal:
         self._watcher: asyncio.Task[None] | None = None
         self._has_ended = False
 
-    def key_of(self, name: str) -> str:
-        return str(uuid.uuid5(uuid.UUID(self._lease.run["idempotencyBase"]), name))
+    async def begin(self, name: str, *, cancellable: bool, parks: bool) -> Try | Json:
+        """Returns the step's stored result, raises its stored error, or returns its next try."""
+        key = str(uuid.uuid5(uuid.UUID(self._lease.run["idempotencyBase"]), name))
+        while True:
+            entry, stored = self._claim("step", name, cancellable)
+            key = stored.get("idempotencyKey", key) if entry == name else key
+            # The server ends all waits at a cancel, but a step that undoes work must get its next try.
+            if cancellable or stored.get("state") != "cancelled":
+                break
+            self._free("step", name)
+        if stored.get("errorFields", {}).get("python", {}).get("isCaught"):
+            self._free("step", name)
+            raise mark_stored(error_from(stored["errorFields"]), entry)
+        return await self.after(Try(name, entry, key, 0), stored, parks=parks)
 
-    async def begin(self, kind: str, name: str, *, cancellable: bool = True) -> Json | None:
-        """Claims a name. Returns what an earlier execution has stored for it."""
-        self._lease.check()
-        if self._has_ended:
-            raise Interrupted(f"{name!r} began after the processor had ended: await each step")
-        if problem := self._lease.run.get("stepsError"):
-            raise Unavailable(problem)
-        if name in self._used:
-            raise InvalidRequest(f"the name {name!r} is used twice in this run: in a loop, put the item's id into it")
-        stored = self._stored.get(name)
-        if stored is None or not stored.get("isSeen") or (kind == "step" and stored["state"] == "waiting"):
-            self._lease.is_repeating = False
-        # Each execution gets the cancel at the same place: the first operation that had not ended before it.
-        if self._owes_cancel and cancellable and name not in self._before_cancel:
-            self._owes_cancel = False
-            raise Cancelled("the run was cancelled")
-        if stored is not None and stored["kind"] != kind:
-            raise InvalidRequest(f"the name {name!r} is stored as a {stored['kind']}, not a {kind}: choose another")
-        self._used.add(name)
-        # A step is waiting if a Node.js worker has stored a failed try.
-        return None if stored is None or (kind == "step" and stored["state"] == "waiting") else stored
+    def failed(self, tried: Try, error: Exception, retry: Retry | None) -> Json | None:
+        """Returns what to store, or None if the processor gets the error itself. Runs on the step's thread."""
+        cause = cause_of(error)
+        if isinstance(cause, NonRetryable):
+            return {**_failure(cause), "error": str(cause)}
+        if retry is None or isinstance(cause, Cancelled) or self._lease.stopping.is_set():
+            self._free("step", tried.name)
+            if not isinstance(cause, Cancelled):
+                self._caught.append((tried.entry, error))
+            return None
+        text = "run %s: try %d of the step %r has failed"
+        logger.warning(text, self._lease.run["id"], tried.number, tried.name, exc_info=error)
+        delay_ms = next_delay_ms(retry, tried.number, error)
+        return _failure(error) | ({} if delay_ms is None else {"retryAfterMs": delay_ms})
 
-    def fail(self, name: str, error: Exception) -> Json:
-        """Returns what to store for `NonRetryable`. Raises other errors, and lets the processor try the step again."""
-        if isinstance(cause := cause_of(error), NonRetryable):
-            return {"error": str(cause)}
-        self._used.discard(name)
-        raise error
+    async def store(self, tried: Try, fields: Json) -> Json:
+        return await self._post("steps", {"name": tried.entry, **fields})
 
-    async def store(self, kind: str, name: str, fields: Json) -> Json:
-        # Finished work is stored even if the run is being stopped, so that it is not repeated and can be undone.
-        request = asyncio.create_task(self._lease.post(_OPERATIONS[kind], {"name": name, **fields}))
-        self._add_busy(1)
-        request.add_done_callback(lambda _: self._add_busy(-1))
-        try:
-            stored: Json = await asyncio.shield(request)
-        except (NotFound, OutcomeUnknown, Unavailable) as error:
-            if not self._lease.stopping.is_set():
-                logger.warning("run %s is given up, and will be executed again: %s", self._lease.run["id"], error)
-                self._lease.abandon(str(error))
-            raise Interrupted(str(error)) from None
-        return stored
+    async def after(self, last: Try, stored: Json, *, parks: bool) -> Try | Json:
+        """Like `begin`, after a try was stored."""
+        if stored and stored["state"] != "waiting":
+            return _succeeded(stored)
+        if stored and not stored["isDue"]:
+            await self._park(parks)
+        await self._announce(last.entry, parks)
+        return Try(last.name, last.entry, last.key, stored.get("tries", 0) + 1)
 
     async def wait(self, kind: str, name: str, fields: Json, *, parks: bool) -> Any:
         """Opens a sleep, a wait or a call. With `parks`, other tasks of the processor get time to open theirs."""
-        stored = await self.begin(kind, name) or await self.store(kind, name, fields)
-        if stored["state"] != "waiting":
-            return value_of(stored)
-        if not parks:
-            self._suspend()
-        self._lease.check()
-        never = self._lease.loop.create_future()
-        self._parked.add(never)
-        self._watch()
+        _, stored = self._claim(kind, name, True)
+        if not stored:
+            await (self._announce(name, parks) if kind == "call" else self._commit())
+            number = {"number": self._numbers.get((kind, name), 1)} if kind == "waitFor" else {}
+            stored = await self._post(_OPERATIONS[kind], {"name": name, **fields, **number})
+        if stored["state"] == "waiting":
+            await self._park(parks)
+        if kind == "waitFor":
+            self._free(kind, name)
+        return _succeeded(stored)["value"]
+
+    async def patched(self, name: str) -> bool:
+        self._check(name)
+        entry = f"taskd.patched {name}"
+        if entry not in self._stored:
+            await self._commit()
+            reached = [each["name"] for key, each in self._stored.items() if key in self._used and "name" in each]
+            answer = await self._post("patches", {"name": name, "reached": reached})
+            self._stored[entry] = {"kind": "patch", "value": answer["patched"]}
+        self._used.add(entry)
+        return bool(self._stored[entry]["value"])
+
+    @contextlib.contextmanager
+    def in_step(self) -> Iterator[None]:
+        """Surrounds a try and its storing, on the step's thread."""
+        token = _in_step_of.set(self)
+        self._lease.count_steps(1)
         try:
-            await never
+            yield
         finally:
-            self._parked.discard(never)
+            self._lease.count_steps(-1)
+            _in_step_of.reset(token)
 
     @contextlib.contextmanager
     def working(self) -> Iterator[None]:
@@ -122,6 +164,86 @@ class Journal:
         self._watch()
         for never in self._parked:
             never.cancel()
+
+    def _check(self, name: str) -> None:
+        if _in_step_of.get() is not self or self._lease.is_abandoned:
+            self._lease.check()
+        if self._has_ended:
+            raise Interrupted(f"{name!r} began after the processor had ended: await each step")
+        if problem := self._lease.run.get("stepsError"):
+            raise Unavailable(problem)
+
+    def _claim(self, kind: str, name: str, cancellable: bool) -> tuple[str, Json]:
+        """Returns the name of the entry, and what an earlier execution has stored there, which may be empty."""
+        self._check(name)
+        entry = entry_name(name, self._numbers.get((kind, name), 1))
+        if entry in self._used:
+            raise InvalidRequest(f"the name {name!r} is used twice in this run: in a loop, put the item's id into it")
+        stored = self._stored.get(entry, {})
+        if not stored.get("isSeen") or stored.get("isDue"):
+            self._lease.is_repeating = False
+        # Each execution gets the cancel at the same place: the first operation that had not ended before it.
+        if self._owes_cancel and cancellable and stored.get("name") not in self._before_cancel:
+            self._owes_cancel = False
+            raise Cancelled("the run was cancelled")
+        if stored and stored["kind"] != kind:
+            raise InvalidRequest(f"the name {name!r} is stored as a {stored['kind']}, not a {kind}: choose another")
+        self._used.add(entry)
+        return entry, stored
+
+    def _free(self, kind: str, name: str) -> None:
+        """Lets the processor use a name again, for a new entry."""
+        self._numbers[kind, name] = self._numbers.get((kind, name), 1) + 1
+
+    async def _announce(self, entry: str, parks: bool) -> None:
+        with self.working():
+            await self._commit()
+            # A nested step is a part of the outer one, which could not end without it.
+            if _in_step_of.get() is self or (await self._post("starts", {"name": entry}))["mayBegin"]:
+                return
+        await self._park(parks)
+
+    async def _commit(self) -> None:
+        """Stores the caught errors."""
+        async with self._committing:
+            while self._caught:
+                entry, error = self._caught.pop(0)
+                fields = _failure(error)
+                if isinstance(error_from(fields["errorFields"]), type(error)):
+                    fields["errorFields"]["python"]["isCaught"] = True
+                    await self._post("steps", {"name": entry, **fields})
+                    mark_stored(error, entry)
+                else:  # The processor's `except` would miss the copy.
+                    text = "run %s: a %s can't be copied, so the step %r will run again: give it retry=taskd.Retry(1)"
+                    logger.warning(text, self._lease.run["id"], type(error).__name__, entry)
+
+    async def _post(self, operation: str, body: Json) -> Json:
+        # Finished work is stored even if the run is being stopped, so that it is not repeated and can be undone.
+        request = asyncio.create_task(self._lease.post(operation, body))
+        self._add_busy(1)
+        request.add_done_callback(lambda _: self._add_busy(-1))
+        try:
+            stored: Json = await asyncio.shield(request)
+        except (NotFound, OutcomeUnknown, Unavailable) as error:
+            if not self._lease.stopping.is_set():
+                logger.warning("run %s is given up, and will be executed again: %s", self._lease.run["id"], error)
+                self._lease.abandon(str(error))
+            raise Interrupted(str(error)) from None
+        return stored
+
+    async def _park(self, parks: bool) -> NoReturn:
+        await self._commit()
+        if not parks or _in_step_of.get() is self:
+            self._suspend()
+        self._lease.check()
+        never = self._lease.loop.create_future()
+        self._parked.add(never)
+        self._watch()
+        try:
+            await never
+        finally:
+            self._parked.discard(never)
+        raise Interrupted(self._lease.why)
 
     def _add_busy(self, change: int) -> None:
         self._busy += change
@@ -141,6 +263,8 @@ class Journal:
         # Count turns of the loop as well as time: on a busy loop, nested tasks need several turns to reach a step.
         for _ in range(20):
             await asyncio.sleep(0.001)
+        if self._parked and self._caught:
+            await asyncio.shield(self._commit())  # A request replaces this watcher.
         if self._parked:
             self._suspend()
 
@@ -150,12 +274,24 @@ class Journal:
             self._lease.stop("the run waits, and will be executed again")
 
 
-def value_of(stored: Json) -> Any:
+def entry_name(name: str, number: int) -> str:
+    entry = name if number == 1 else f"{name} #{number}"
+    return entry if number == 1 or len(entry) <= _NAME_LENGTH_MAX else str(uuid.uuid5(uuid.NAMESPACE_OID, entry))
+
+
+def _failure(error: Exception) -> Json:
+    fields = error_fields(error)
+    return {"error": f"{fields['name']}: {fields['message']}", "errorFields": fields}
+
+
+def _succeeded(stored: Json) -> Json:
     match stored["state"]:
         case "failed":
-            raise StepFailed(stored["name"], stored["error"], stored.get("child"))
+            raise StepFailed(stored["name"], stored["error"], stored.get("child")) from error_from(
+                stored["errorFields"]
+            )
         case "timed-out":
-            raise WaitTimeout(f"the signal {stored['name']!r} has not come in time")
+            raise WaitTimeout(f"the signal {stored['signal']!r} has not come in time")
         case "cancelled":
             raise Cancelled("the run was cancelled")
-    return stored["value"]
+    return stored

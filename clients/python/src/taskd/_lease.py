@@ -8,11 +8,13 @@ import logging
 import threading
 from collections import deque
 from collections.abc import Callable
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
 from ._errors import Interrupted, TaskdError
-from ._http import AsyncHttp, Request
 from ._model import Json
+
+if TYPE_CHECKING:
+    from ._session import Session
 
 logger = logging.getLogger("taskd")
 
@@ -24,8 +26,13 @@ _BATCH_LENGTH = 100_000
 class Lease:
     """Only `check`, `write` and `set_progress` may be called from other threads than that of the event loop."""
 
-    def __init__(self, http: AsyncHttp, session: str, run: Json) -> None:
-        self.session, self.run = session, run
+    steps_executing = 0
+    may_finish_step = False
+    """The stop is a first cancel, so the server waits for the steps that are executing."""
+
+    def __init__(self, session: Session, run: Json) -> None:
+        self._session, self.run = session, run
+        self.token: int = run["leaseToken"]
         self.loop = asyncio.get_running_loop()
         self.stopping = threading.Event()
         self.why = ""
@@ -33,14 +40,12 @@ class Lease:
         self.is_abandoned = False
         self.is_repeating: bool = run.get("isResumed", False)
         """True while the code repeats what an earlier execution has done, and has logged."""
-        self._http = http
         self._lines: deque[str] = deque()
         self._dropped = 0
         self._progress: deque[Json] = deque(maxlen=1)
-        self._wake = asyncio.Event()
         self._is_woken = False
         self._is_closed = False
-        self._sender = asyncio.create_task(self._send_logs())
+        self._sender: asyncio.Task[None] | None = None
 
     def stop(self, why: str) -> None:
         if not self.stopping.is_set():
@@ -53,13 +58,15 @@ class Lease:
         self.is_abandoned = True
         self.stop(why)
 
+    def count_steps(self, change: int) -> None:
+        self.steps_executing += change
+
     def check(self) -> None:
         if self.stopping.is_set():
             raise Interrupted(self.why)
 
-    async def post(self, operation: str, body: Json, *, repeatable: bool = False, retry_for: float = 30) -> Any:
-        body = {"leaseToken": self.run["leaseToken"], **body}
-        return await self._http.send(Request("POST", f"{self.session}/{operation}", body, repeatable), retry_for)
+    async def post(self, operation: str, body: Json, *, retry_for: float = 30) -> Any:
+        return await self._session.post(self, operation, body, retry_for)
 
     def write(self, text: str) -> None:
         if self.is_repeating:
@@ -78,20 +85,24 @@ class Lease:
 
     async def close_log(self) -> None:
         """Sends what is left of the log. The server takes no lines after the report."""
+        self._start_sender()
         self._is_closed = True
-        self._wake.set()
-        await self._sender
+        if self._sender is not None:
+            await self._sender
 
     def _wake_sender(self) -> None:
         if not self._is_woken:
             self._is_woken = True
             with contextlib.suppress(RuntimeError):  # A thread can outlive the loop.
-                self.loop.call_soon_threadsafe(self._wake.set)
+                self.loop.call_soon_threadsafe(self._start_sender)
+
+    def _start_sender(self) -> None:
+        self._is_woken = False
+        if (self._lines or self._progress) and not self._is_closed and (self._sender is None or self._sender.done()):
+            self._sender = asyncio.create_task(self._send_logs())
 
     async def _send_logs(self) -> None:
-        while not self.is_abandoned:
-            self._is_woken = False
-            self._wake.clear()
+        while (self._lines or self._progress) and not self.is_abandoned:
             try:
                 if self._lines:
                     await self.post("logs", {"text": self._next_batch()}, retry_for=2)
@@ -100,11 +111,6 @@ class Lease:
             except TaskdError as error:
                 logger.warning("run %s: log lines were lost: %s", self.run["id"], error)
                 self._lines.clear()
-            if self._lines or self._progress:
-                continue
-            if self._is_closed:
-                return
-            await self._wake.wait()
 
     def _next_batch(self) -> str:
         batch, length = [], 0

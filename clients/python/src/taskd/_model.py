@@ -2,25 +2,23 @@
 
 from __future__ import annotations
 
-import dataclasses
-import json
 import math
 import re
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
-from datetime import date, datetime, timedelta
-from decimal import Decimal
+from datetime import datetime, timedelta
 from typing import Any, Literal, TypeAlias, TypedDict
-from uuid import UUID
 
 from ._errors import InvalidRequest
+from ._values import json_text
 
 Duration: TypeAlias = timedelta | float
 """A number means seconds."""
 
 Json: TypeAlias = dict[str, Any]
 
-BODY_BYTES_MAX = 1024 * 1024
+BODY_BYTES_MAX = 65 * 1024 * 1024
+"""64 MiB for a value, and 1 MiB for the other fields. The server checks both."""
 
 
 class WorkOptions(TypedDict, total=False):
@@ -170,20 +168,8 @@ def fields_of(options: Mapping[str, Any]) -> Json:
 
 
 def encode(body: Json) -> bytes:
-    try:
-        text = json.dumps(body, ensure_ascii=False, allow_nan=False, separators=(",", ":"), default=_plain)
-    except (TypeError, ValueError, RecursionError) as error:
-        raise InvalidRequest(f"the value can't be sent as JSON: {error}") from None
     # For a lone surrogate, Python's escape is also the one of JSON.
-    data = text.encode(errors="backslashreplace")
+    data = json_text(body).encode(errors="backslashreplace")
     if len(data) > BODY_BYTES_MAX:
-        raise InvalidRequest(f"the request has {len(data)} bytes, above 1 MiB: store the value, and pass its address")
+        raise InvalidRequest(f"the request has {len(data)} bytes, above 64 MiB: store the value, and pass its address")
     return data
-
-
-def _plain(value: object) -> Json | str:
-    if isinstance(value, date | Decimal | UUID):
-        return value.isoformat() if isinstance(value, date) else str(value)
-    if dataclasses.is_dataclass(value) and not isinstance(value, type):
-        return dataclasses.asdict(value)
-    raise TypeError(f"convert the {type(value).__name__} to a string, number, list, dict or dataclass")

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import contextvars
+import queue
 import threading
 from collections.abc import Callable
 from concurrent.futures import FIRST_COMPLETED, Future, ThreadPoolExecutor, wait
@@ -21,6 +22,48 @@ def start_daemon(name: str, call: Callable[[], Any]) -> Future[Any]:
 
     threading.Thread(target=contextvars.copy_context().run, args=(work,), name=name, daemon=True).start()
     return ended
+
+
+Job = tuple[Callable[[], Any], Callable[[Any], None]]
+"""A call that doesn't raise, and the receiver of its value."""
+
+
+class Threads:
+    """Reuses threads, and with them their connections to databases. Starts one only if all are busy."""
+
+    def __init__(self) -> None:
+        self._idle: list[queue.SimpleQueue[Job | None]] = []
+        self._lock = threading.Lock()
+        self._is_closed = False
+
+    def start(self, job: Job) -> None:
+        with self._lock:
+            jobs = self._idle.pop() if self._idle else None
+        if jobs is None:
+            jobs = queue.SimpleQueue()
+            threading.Thread(target=self._work, args=(jobs,), name="taskd run", daemon=True).start()
+        jobs.put(job)
+
+    def close(self) -> None:
+        with self._lock:
+            self._is_closed = True
+            while self._idle:
+                self._idle.pop().put(None)
+
+    def _work(self, jobs: queue.SimpleQueue[Job | None]) -> None:
+        while job := jobs.get():
+            value = job[0]()
+            with self._lock:  # Become idle before the slot is free, or the next run would start another thread.
+                if self._is_closed:
+                    jobs.put(None)
+                else:
+                    self._idle.append(jobs)
+            job[1](value)
+            del job, value
+
+
+def start_alone(job: Job) -> None:
+    start_daemon("taskd run", lambda: job[1](job[0]()))
 
 
 class DaemonExecutor(ThreadPoolExecutor):

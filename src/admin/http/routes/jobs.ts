@@ -2,6 +2,7 @@ import { z } from 'zod';
 import { jobEndMs } from '../../../base/option-values.js';
 import type { Job } from '../../../model/job.js';
 import { jobJson } from '../../../text/job-views.js';
+import { rawPayload } from '../../../text/raw-json.js';
 import { planCron } from '../../../timer/cron-plan.js';
 import { instant } from '../instant-shape.js';
 import { namedObject } from '../named-shapes.js';
@@ -38,6 +39,8 @@ const msOf = (time: string | null | undefined): number | null | undefined => (ti
 const endMsOf: typeof msOf = (time) => (time == null ? time : jobEndMs(Date.parse(time)));
 const isoOf = (ms: number): string => new Date(ms).toISOString();
 
+const jobAnswer = (job: Job): object => ({ ...jobJson(job), arguments: rawPayload(job.arguments) });
+
 /** Converts a PATCH body to a job change. Null values, which reset a setting, are passed through. */
 function changeOf({ arguments: args, attemptsMax, delaysMs, start, end, ...rest }: JobChangeBody) {
   const retry = given({ attemptsMax, delaysMs: delaysMs?.length === 0 ? null : delaysMs });
@@ -70,7 +73,7 @@ export const jobRoutes: readonly Route[] = [
         after: after === undefined ? after : parsePosition(after),
       });
       const { jobs, hasMore } = await client.jobs.searchPage(search, pageBytesMax);
-      return { jobs: jobs.map(jobJson), next: hasMore ? positionOf(jobs.at(-1)!) : null };
+      return { jobs: jobs.map(jobAnswer), next: hasMore ? positionOf(jobs.at(-1)!) : null };
     },
   }),
   route({
@@ -87,7 +90,7 @@ export const jobRoutes: readonly Route[] = [
     handle: async ({ client, path, query: { after, limit } }) => {
       const options = { limit, ...(after === undefined ? {} : { after }) };
       const { jobs, hasMore } = await client.jobs.page(path['app']!, options, pageBytesMax);
-      return { jobs: jobs.map(jobJson), next: hasMore ? jobs.at(-1)!.name : null };
+      return { jobs: jobs.map(jobAnswer), next: hasMore ? jobs.at(-1)!.name : null };
     },
   }),
   route({
@@ -97,7 +100,7 @@ export const jobRoutes: readonly Route[] = [
     summary: 'Show a job.',
     status: 200,
     answer: job,
-    handle: async ({ client, path }) => jobJson(await client.jobs.get(path['app']!, path['job']!)),
+    handle: async ({ client, path }) => jobAnswer(await client.jobs.get(path['app']!, path['job']!)),
   }),
   route({
     method: 'PUT',
@@ -109,7 +112,7 @@ export const jobRoutes: readonly Route[] = [
     answer: job,
     handle: async ({ client, path, body: { processor, start, end, ...rest } }) => {
       const settings = workOf({ ...rest, startMs: msOf(start), endMs: endMsOf(end) });
-      return jobJson(await client.jobs.put(path['app']!, path['job']!, { ...settings, processor }));
+      return jobAnswer(await client.jobs.put(path['app']!, path['job']!, { ...settings, processor }));
     },
   }),
   route({
@@ -121,7 +124,7 @@ export const jobRoutes: readonly Route[] = [
     status: 200,
     answer: job,
     handle: async ({ client, path, body }) =>
-      jobJson(await client.jobs.update(path['app']!, path['job']!, changeOf(body))),
+      jobAnswer(await client.jobs.update(path['app']!, path['job']!, changeOf(body))),
   }),
   route({
     method: 'DELETE',

@@ -8,6 +8,7 @@ import { namedObject } from '../named-shapes.js';
 import { HttpProblem } from '../problems.js';
 import { given, type Route, route } from '../route.js';
 import { errorDetail, newRun, run, singleSubmission, submission, submitted, waitMs } from '../shapes.js';
+import { withStandIns } from '../stand-ins.js';
 import { submissionOf, submitEach } from '../submissions.js';
 
 const pageMax = 1_000;
@@ -115,10 +116,14 @@ export const runRoutes: readonly Route[] = [
     summary: 'Show a run with its arguments and result.',
     query: z.strictObject({
       waitMs: waitMs('How long to wait for the run to end'),
+      truncate: z.enum(['true', 'false']).optional().describe('Show only the beginning of payloads above 1 MiB'),
     }),
     status: 200,
     answer: run,
-    handle: async ({ client, path, query, gone }) => runJson(await ended(client, path['id']!, query.waitMs, gone)),
+    handle: async ({ client, path, query, gone }) => {
+      const found = await ended(client, path['id']!, query.waitMs, gone);
+      return runJson(query.truncate === 'true' ? found : withStandIns(found));
+    },
   }),
   route({
     method: 'GET',
@@ -129,7 +134,7 @@ export const runRoutes: readonly Route[] = [
     answer: run,
     handle: async ({ client, path }) => {
       const found = await client.runs.withKey(path['app']!, path['key']!);
-      if (found !== undefined) return runJson(found);
+      if (found !== undefined) return runJson(withStandIns(found));
       const why = 'it was never used, or has expired';
       throw new HttpProblem(404, 'NOT_FOUND', `no run of the app ${path['app']} has this idempotency key: ${why}`);
     },

@@ -1,13 +1,14 @@
 /** The operations with which an HTTP worker stores the steps of its runs. */
 import { z } from 'zod';
 import type { ListedStep } from '../../../client/jobs/step-list.js';
-import { checkName, runSubmit } from '../../../model/job-definition.js';
+import { checkName, retryDelayMsMax, runSubmit } from '../../../model/job-definition.js';
 import { stepNameLengthMax, stepsMax } from '../../../model/steps.js';
 import { taskd } from '../../../net/wire/generated/messages.js';
-import { payloadValue } from '../../../text/json.js';
+import { rawPayload } from '../../../text/raw-json.js';
 import { errorTextMax } from '../../../worker/attempts/run-error.js';
 import type { Step } from '../../../worker/steps/journal-link.js';
 import { waitName } from '../../../worker/steps/step-keys.js';
+import { type ErrorFields, errorCopyOf, errorFields, errorFieldsOf } from '../error-fields.js';
 import type { HttpExecution } from '../http-execution.js';
 import type { ToldStep } from '../http-steps.js';
 import { instant } from '../instant-shape.js';
@@ -31,6 +32,10 @@ export interface StoredStepJson {
   readonly state: ListedStep['step']['state'];
   readonly value: unknown;
   readonly error: string | null;
+  readonly errorFields?: ErrorFields | undefined;
+  readonly tries?: number | undefined;
+  readonly isDue?: boolean | undefined;
+  readonly idempotencyKey?: string | undefined;
   readonly child?: string | undefined;
   readonly signal?: string | undefined;
   readonly number?: number | undefined;
@@ -43,16 +48,30 @@ export const storedStep: z.ZodType<StoredStepJson> = namedObject('StoredStep', {
   state: stepState,
   value: payload.describe('The result of the step or the child, or the value of the signal. Otherwise null'),
   error: z.string().nullable(),
+  errorFields,
+  tries: z.int().optional().describe('For a step that was stored with "retryAfterMs": the number of its stored tries'),
+  isDue: z.boolean().optional().describe('With "tries": the next try may begin'),
+  idempotencyKey: z.string().optional().describe('With "tries": the key of the first try, which later tries keep'),
   child: z.string().optional().describe("For a call: the child's id, once it is known"),
   signal: z.string().optional().describe('For a wait: the name of its signal'),
   number: z.int().optional().describe('For a wait: its number among the waits for that signal'),
   isSeen: z.boolean().describe('The code had got the step in this state before the run was suspended'),
 });
 
-export function storedStepJson({ step, outcome, wait, isSeen }: ToldStep): StoredStepJson {
+export function storedStepJson({ step, outcome, wait, failure, retry, isSeen }: ToldStep): StoredStepJson {
   const { name, kind, state, error = null, child } = step;
-  const value = outcome === undefined ? null : payloadValue(outcome.value);
-  return { name, kind, state, value, error, ...given({ child: child?.runId }), ...wait, isSeen };
+  const value = outcome === undefined ? null : rawPayload(outcome.value);
+  return {
+    name,
+    kind,
+    state,
+    value,
+    error,
+    ...given({ child: child?.runId, errorFields: failure && errorFieldsOf(failure) }),
+    ...wait,
+    ...retry,
+    isSeen,
+  };
 }
 
 function withExecution<T>(
@@ -89,29 +108,44 @@ export const workerStepRoutes: readonly Route[] = [
         .boolean()
         .describe('False if the run was paused or stopped: store its executing steps, and then suspend it'),
     }),
-    handle: (call) => withExecution(call, async (execution) => ({ mayBegin: execution.announce(call.body.name) })),
+    handle: (call) =>
+      withExecution(call, async (execution) => ({
+        mayBegin: await execution.announce(call.body.name),
+      })),
   }),
   route({
     method: 'POST',
     path: '/workers/{worker}/steps',
     id: 'storeStep',
-    summary: 'Store the result or the final failure of a step. It is on disk when the answer arrives.',
+    summary: 'Store the result, a failed try or the final failure of a step. It is on disk when the answer arrives.',
     body: namedObject('StepRequest', {
       ...named,
       result: z.unknown().optional().describe('Any JSON value'),
-      error: z.string().nullish().describe('Why the step has failed for good'),
+      error: z.string().nullish().describe('Why the step has failed. Without "retryAfterMs", it has failed for good'),
+      errorFields,
+      retryAfterMs: z
+        .int()
+        .min(0)
+        .optional()
+        .describe('Only with "error". The step is waiting, and its next try is due after this delay'),
     }),
     status: 200,
     answer: storedStep,
     handle: async (call) => {
-      const { result, error } = call.body;
+      const { result, error, errorFields, retryAfterMs } = call.body;
       if (error == null) {
+        if ((errorFields ?? retryAfterMs) !== undefined)
+          throw invalidBody('errorFields and retryAfterMs need an error');
         const value = result === undefined ? new Uint8Array(0) : jsonBytes(result);
         return add(call, 'step', { kind: StepKind.STEP_KIND_RESULT, value });
       }
       if (result != null) throw invalidBody('send either a result or an error');
       const text = error.slice(0, errorTextMax) || 'failed without a message';
-      return add(call, 'step', { kind: StepKind.STEP_KIND_FAILURE, error: text });
+      if (retryAfterMs !== undefined) {
+        const delayMs = Math.min(retryAfterMs, retryDelayMsMax);
+        return add(call, 'step', { kind: StepKind.STEP_KIND_RETRY, error: text, delayMs });
+      }
+      return add(call, 'step', { kind: StepKind.STEP_KIND_FAILURE, error: text, errorCopy: errorCopyOf(errorFields) });
     },
   }),
   route({

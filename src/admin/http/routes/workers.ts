@@ -1,22 +1,30 @@
 import { z } from 'zod';
 import { aheadMsMax } from '../../../model/job-definition.js';
-import { jsonText, payloadValue } from '../../../text/json.js';
+import { rawPayload } from '../../../text/raw-json.js';
 import { isoInstant } from '../../../text/shown-instants.js';
 import { AttemptContext } from '../../../worker/attempts/attempt.js';
 import { placementOf } from '../../../worker/placement.js';
 import { schedulerTooOld } from '../../../worker/steps/execution.js';
 import { idempotencyBase } from '../../../worker/steps/step-keys.js';
-import type { HttpRun } from '../http-worker.js';
+import { type ErrorFields, errorCopyOf, errorFields } from '../error-fields.js';
+import type { HttpFailure, HttpRun } from '../http-worker.js';
 import { silentMsMax } from '../http-workers.js';
 import { namedObject } from '../named-shapes.js';
 import { partCounts, partOf } from '../policy-shapes.js';
 import { HttpProblem } from '../problems.js';
+import { isResumed } from '../resumed-log.js';
 import { given, type Route, route } from '../route.js';
+import { beginWithinMs } from '../runs-ahead.js';
 import { waitMsMax } from '../shapes.js';
+import { jsonBytes } from '../work-body.js';
 import { storedStep, storedStepJson } from './worker-steps.js';
 
 const processorsMax = 1_000;
 const slotsMax = 100;
+const prefetchMax = 256;
+const batchMax = 1_000;
+/** Above what a worker can hold: its runs, and the reports that wait for the disk. */
+const resumedMax = 50_000;
 
 const leaseToken = z.int().min(0);
 const instant = z.iso.datetime().nullable();
@@ -33,6 +41,7 @@ const takenRun = namedObject('TakenRun', {
   due: instant,
   deadline: instant.describe('When the attempt times out; null if it has no time limit'),
   traceparent: z.string().nullable().describe("The submitter's span, if there is one"),
+  beginWithinMs: z.int().optional().describe('The run was sent ahead. Begin it within this time, or else return it'),
   key: z.string().optional(),
   fire: instant.optional().describe("The time in the job's schedule that the run is for"),
   part: partOf.optional(),
@@ -68,7 +77,7 @@ const takenRun = namedObject('TakenRun', {
     .boolean()
     .optional()
     .describe(
-      'The run was suspended before. Send no log lines or progress until the code comes to a step that is not stored, or whose "isSeen" is false',
+      'This attempt was suspended before. Send no log lines or progress until the code comes to a step that is not stored, or whose "isSeen" is false',
     ),
 });
 
@@ -80,18 +89,26 @@ function afterJson(context: HttpRun['context']): z.infer<typeof takenRun>['after
   return Object.fromEntries(
     Object.entries(after).map(([job, { runId, fireMs }]) => [
       job,
-      { runId, value: payloadValue(afterBytes![job]!), ...(fireMs === undefined ? {} : { fire: isoInstant(fireMs) }) },
+      { runId, value: rawPayload(afterBytes![job]!), ...(fireMs === undefined ? {} : { fire: isoInstant(fireMs) }) },
     ]),
   );
 }
 
-function takenJson({ leaseToken, processor, arguments: bytes, context, stored }: HttpRun): z.infer<typeof takenRun> {
+function takenJson({
+  leaseToken,
+  processor,
+  arguments: bytes,
+  context,
+  stored,
+  isAhead,
+}: HttpRun): z.infer<typeof takenRun> {
   const { runId, job, attempt, dueMs, deadline, traceparent, key, fireMs, part, parts, caller } = context;
   return {
-    ...{ id: runId, leaseToken, processor, arguments: payloadValue(bytes), job: job === '' ? null : job, attempt },
+    ...{ id: runId, leaseToken, processor, arguments: rawPayload(bytes), job: job === '' ? null : job, attempt },
     ...{ app: context.app!, created: isoInstant(context.createdMs) },
     ...{ due: isoInstant(dueMs), deadline: isoInstant(deadline), traceparent: traceparent || null },
     ...given({ key, fire: fireMs === undefined ? undefined : isoInstant(fireMs), part, parts, caller }),
+    ...(isAhead && { beginWithinMs }),
     ...given({ after: afterJson(context) }),
     ...(stored && AttemptContext.attemptOf(context).journalStart.originMs === 0 && { stepsError: schedulerTooOld }),
     ...(stored && { steps: stored.map(storedStepJson), ...journalJson(context) }),
@@ -107,7 +124,7 @@ function journalJson(context: HttpRun['context']): {
   return {
     idempotencyBase: idempotencyBase(start),
     isCancelled: start.isCancelled,
-    isResumed: (start.seenEntries ?? 0) > 0,
+    isResumed: isResumed(start),
   };
 }
 
@@ -115,20 +132,34 @@ interface ReportBody {
   readonly leaseToken: number;
   readonly result?: unknown;
   readonly error?: string | null | undefined;
+  readonly errorFields?: ErrorFields | undefined;
   readonly final?: boolean | undefined;
   readonly retryAfterMs?: number | undefined;
 }
 
 const report: z.ZodType<ReportBody> = namedObject('Report', {
   leaseToken,
-  result: z
-    .unknown()
-    .optional()
-    .describe('Any JSON value. The whole request body is limited to 1 MiB. Omit it if there is no result'),
+  result: z.unknown().optional().describe('Any JSON value, limited to 64 MiB. Omit it if there is no result'),
   error: z.string().nullish().describe('Why the attempt failed'),
+  errorFields,
   final: z.boolean().optional().describe('Only with "error". If true, the run is not retried'),
   retryAfterMs: z.int().min(0).max(aheadMsMax).optional().describe('Only with "error". Delay before the next attempt'),
 });
+
+function endOf({ result, error, errorFields, final = false, retryAfterMs }: ReportBody): Uint8Array | HttpFailure {
+  if (error != null && result == null)
+    return {
+      error: error || 'failed without a message',
+      errorCopy: errorCopyOf(errorFields),
+      isFinal: final,
+      retryAfterMs,
+    };
+  if (error == null && !final && retryAfterMs === undefined) {
+    return result === undefined ? new Uint8Array(0) : jsonBytes(result);
+  }
+  const remedy = 'send either a result, or an error (optionally with "final" and "retryAfterMs")';
+  throw new HttpProblem(400, 'INVALID', `the body is invalid: ${remedy}`);
+}
 
 export const workerRoutes: readonly Route[] = [
   route({
@@ -148,6 +179,25 @@ export const workerRoutes: readonly Route[] = [
         .boolean()
         .default(false)
         .describe('The worker asks at /workers/{worker}/starts before it begins a step or a call'),
+      prefetch: z
+        .int()
+        .min(0)
+        .max(prefetchMax)
+        .default(0)
+        .describe('While runs are short, the server keeps up to this many more ready for the worker'),
+      resumable: z
+        .boolean()
+        .default(false)
+        .describe('The worker keeps its runs when its server goes away, and logs in again with "resumes"'),
+      resumes: namedObject('PreviousLogin', {
+        id: z.string(),
+        running: z
+          .array(leaseToken)
+          .max(resumedMax)
+          .describe(
+            'Lease tokens of all runs that the worker has begun, and whose end is not confirmed. Any other run is started again',
+          ),
+      }).optional(),
       silentMsMax: z
         .int()
         .min(3_000)
@@ -158,12 +208,16 @@ export const workerRoutes: readonly Route[] = [
     status: 201,
     answer: namedObject('OpenedWorker', {
       id: z.string(),
+      running: z
+        .array(leaseToken)
+        .optional()
+        .describe('With "resumes": the runs that the worker keeps. The others have ended'),
       silentMsMax: z.int().describe('The worker is considered lost if it sends no request for this long'),
     }),
     handle: async ({ workers, token, path, body: { tags, zone, weight, ...profile } }) => {
       const placement = placementOf(given({ tags: tags ?? undefined, zone, weight }), profile.slots);
-      const id = await workers.open(token, { app: path['app']!, ...profile, placement });
-      return { id, silentMsMax: profile.silentMsMax ?? silentMsMax };
+      const { id, running } = await workers.open(token, { app: path['app']!, ...profile, placement });
+      return { id, silentMsMax: profile.silentMsMax ?? silentMsMax, ...(profile.resumes && { running }) };
     },
   }),
   route({
@@ -185,6 +239,50 @@ export const workerRoutes: readonly Route[] = [
       workers.use(path['worker']!, token, async (worker) => {
         const runs = await worker.take(new Set(body.running), body.waitMs, gone);
         return { runs: runs.map(takenJson) };
+      }),
+  }),
+  route({
+    method: 'POST',
+    path: '/workers/{worker}/exchange',
+    id: 'exchangeRuns',
+    summary: 'Report many runs and take many, without waiting for the disk. Only for resumable workers.',
+    body: namedObject('ExchangeRequest', {
+      reports: z.array(report).max(batchMax).default([]),
+      returned: z
+        .array(leaseToken)
+        .max(batchMax)
+        .default([])
+        .describe('Runs that the worker has not begun, and will not'),
+      givenUp: z.array(leaseToken).max(batchMax).default([]).describe('Unfinished runs, which count as lost'),
+      ahead: z.int().min(0).max(prefetchMax).default(0).describe('How many runs the worker wants beyond its slots'),
+      drain: z.boolean().default(false).describe('The worker wants no more runs'),
+      waitMs: z.int().min(0).max(waitMsMax).default(waitMsMax).describe('How long to wait for a run'),
+    }).prefault({}),
+    status: 200,
+    answer: namedObject('Exchange', {
+      runs: z.array(takenRun),
+      stop: z.array(leaseToken).describe('Runs that were cancelled or timed out'),
+      finishStep: z.array(leaseToken).describe('Those of "stop" whose executing steps should still be finished'),
+      refused: z.array(leaseToken).describe('Those of "reports" whose attempts had ended already'),
+      unstored: z
+        .array(leaseToken)
+        .describe('The ends from this and earlier exchanges that are not on disk yet. Keep them for the next login'),
+    }),
+    handle: ({ workers, token, path, body, gone }) =>
+      workers.use(path['worker']!, token, async (worker) => {
+        if (worker.succession === undefined) {
+          throw new HttpProblem(400, 'INVALID', 'this worker is not resumable: create it with "resumable": true');
+        }
+        const ends = body.reports.map(endOf);
+        const refused = body.reports.map((each) => each.leaseToken).filter((each, i) => !worker.end(each, ends[i]!));
+        if (body.drain) worker.drain();
+        for (const each of body.returned) worker.end(each, 'returned');
+        for (const each of body.givenUp) worker.end(each, 'given-up');
+        worker.lookahead.want(body.ahead);
+        const runs = await worker.poll(body.waitMs, gone, true);
+        const stop = worker.stopping();
+        const finishStep = stop.filter((each) => worker.mayFinishStep(each));
+        return { runs: runs.map(takenJson), stop, finishStep, refused, unstored: worker.unstored() };
       }),
   }),
   route({
@@ -222,15 +320,10 @@ export const workerRoutes: readonly Route[] = [
     status: 204,
     handle: ({ workers, token, path, body }) =>
       workers.use(path['worker']!, token, async (worker) => {
-        const { leaseToken, result, error, final = false, retryAfterMs } = body;
-        if (error != null && result == null) {
-          await worker.failed(leaseToken, { error: error || 'failed without a message', isFinal: final, retryAfterMs });
-        } else if (error == null && !final && retryAfterMs === undefined) {
-          await worker.succeeded(leaseToken, result === undefined ? new Uint8Array(0) : Buffer.from(jsonText(result)));
-        } else {
-          const remedy = 'send either a result, or an error (optionally with "final" and "retryAfterMs")';
-          throw new HttpProblem(400, 'INVALID', `the body is invalid: ${remedy}`);
-        }
+        const end = endOf(body);
+        await (end instanceof Uint8Array
+          ? worker.succeeded(body.leaseToken, end)
+          : worker.failed(body.leaseToken, end));
       }),
   }),
   route({

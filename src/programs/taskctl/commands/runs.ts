@@ -8,7 +8,7 @@ import { debounceMsMax } from '../../../net/wire/policy-rules.js';
 import { InputError } from '../../../text/input-error.js';
 import { parseInstant } from '../../../text/instants.js';
 import { clientOptions, parseKey, settingNames } from '../../../text/job-settings.js';
-import { parseArguments } from '../../../text/json.js';
+import { parseArguments, payloadValue } from '../../../text/json.js';
 import type { Column } from '../../../text/output.js';
 import { duration, parseCount, parseDuration, parseDurationTo, parseRunId } from '../../../text/quantities.js';
 import { distance, isoInstant, pastDistance, shownInstant } from '../../../text/shown-instants.js';
@@ -318,6 +318,8 @@ export function runFields(run: Run, nowMs: number): Record<string, unknown> {
   const past = (ms: number): string => (ms === 0 ? '' : `${isoInstant(ms)} (${pastDistance(ms, nowMs)})`);
   return {
     ...runJson(run),
+    arguments: payloadValue(run.arguments),
+    result: payloadValue(run.result),
     argumentsBase64: '',
     tries: `${run.attempt} of ${run.attemptsMax}`,
     attempt: '',

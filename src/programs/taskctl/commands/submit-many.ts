@@ -1,4 +1,5 @@
 import type { Command } from 'commander';
+import { atOnce } from '../../../text/json-scanner.js';
 import { parsePath } from '../../../text/paths.js';
 import { counted } from '../../../text/quantities.js';
 import { readTextFile } from '../../../text/text-file.js';
@@ -45,7 +46,7 @@ Examples:
         let from = 0;
         for (; from < lines.length && !stop.aborted && !isOutage; from += stepLines) {
           const step = lines.slice(from, from + stepLines);
-          const outcomes = await submitEach(client, name, step, ({ text }) => parseJsonBody(text, 'the line'));
+          const outcomes = await submitEach(client, name, step, ({ text }) => atOnce(parseJsonBody(text, 'the line')));
           for (const [i, outcome] of outcomes.entries()) {
             const { line } = step[i]!;
             if ('id' in outcome) submitted++;

@@ -184,12 +184,13 @@ export function dispatchOf(state: ShardState, row: number, session: Session): Di
 /** Returns the effect that lets a session adopt an attempt. It needs no log read, so no later dispatch overtakes it. */
 export function adoptionOf(
   state: ShardState,
-  { row, note, begunMs, logPosition }: LeaseNote,
+  { row, note, begunMs, logPosition }: Omit<LeaseNote, 'adopter'>,
   session: Session,
 ): Effect {
   const dispatch = dispatchOf(state, row, session);
   const links = dispatch.links && { ...dispatch.links, inputs: [] };
-  const adopted = { note, ranMs: state.ageMs(begunMs), logPosition };
+  const storedSteps = state.journals.of(row)?.stored?.length;
+  const adopted = { note, ranMs: state.ageMs(begunMs), logPosition, ...(storedSteps && { storedSteps }) };
   return { ...dispatch, arguments: noBytes, links, startByMs: null, adopted };
 }
 

@@ -404,7 +404,8 @@ export class Owner implements Observer {
     if (session.isClosed || session.isSuperseded || session.isFenced) return;
     const { runs } = this.#state;
     session.isReady = true;
-    const running = new Set(claim.running);
+    const inherited = new Set(claim.inherited);
+    const running = new Set([...claim.running, ...inherited]);
     const unreported = new Set(claim.unreported);
     const unstarted = new Set(claim.unstarted);
     const { adopter } = session.info;
@@ -424,6 +425,10 @@ export class Owner implements Observer {
         this.#assign(row, session);
         runs.markStarted(row);
         kept.push(token);
+        if (inherited.has(token)) {
+          const begun = { row, note: noBytes, begunMs: runs.started.get(row), logPosition: 0 };
+          this.#effects.add(adoptionOf(this.#state, begun, session));
+        }
         if (running.has(token) && this.recalls.mustHold(row)) held.push(token);
         if (isCancelling && running.has(token)) cancels.push(row);
       } else if (note !== undefined && note.adopter === adopter && unstarted.has(token)) {

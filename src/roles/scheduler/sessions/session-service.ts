@@ -138,6 +138,7 @@ export class SessionService {
       takesSteps: request.takesSteps,
       anyProcessor: request.anyProcessor,
       adopter: request.adopter || undefined,
+      generation: request.generation || undefined,
     };
     if (info.adopter !== undefined && this.#core.isActive && this.#core.rules < adoptionRules) {
       stream.end(notReady(adoptionRulesMissing, 1_000));
@@ -207,6 +208,7 @@ export class SessionService {
       incarnation: request.incarnation,
       running: [...request.running],
       unreported: [...request.unreported],
+      inherited: [...request.inherited],
       unstarted: [...request.unstarted],
       holdsSteps: request.holdsSteps,
       acknowledgedOffset: request.acknowledgedOffset ?? undefined,

@@ -62,8 +62,16 @@ export class SessionTable {
     return this.#current.get(`${appId}/${workerId}`);
   }
 
-  /** True if `info` is of an adopter that must wait, because another one has a live session. See lease-notes.ts. */
-  isLocked({ appId, workerId, adopter }: SessionInfo, monoMs: number): boolean {
+  /**
+   * True if `info` is of a proxy that a later one has replaced, or of an adopter that must wait, because another one has a
+   * live session (see lease-notes.ts).
+   */
+  isLocked({ appId, workerId, adopter, generation }: SessionInfo, monoMs: number): boolean {
+    if (generation !== undefined) {
+      return [...this.all()].some(
+        ({ info }) => info.appId === appId && info.workerId === workerId && (info.generation ?? 0) > generation,
+      );
+    }
     const holder = adopter === undefined ? undefined : this.current(appId, workerId);
     if (holder === undefined || holder.isFenced || holder.info.adopter === adopter) return false;
     return monoMs - Math.max(holder.attachedMs, holder.lastPongMs) < leaseMs;
@@ -92,6 +100,7 @@ export class SessionTable {
     this.version++;
     const key = `${info.appId}/${info.workerId}`;
     const previous = this.#current.get(key);
+    if (previous !== undefined && previous.info.generation !== info.generation) previous.isFenced = true;
     if (previous !== undefined && previous.info.sessionId > info.sessionId) {
       // This request was sent on an older connection of the worker and arrived late.
       session.isSuperseded = true;

@@ -37,6 +37,8 @@ export interface SessionInfo {
   readonly weight: number;
   /** See `AttachRequest.adopter`. Undefined for an ordinary worker. */
   readonly adopter?: number | undefined;
+  /** See `AttachRequest.generation`. */
+  readonly generation?: number | undefined;
   readonly zone?: string;
   readonly tags?: readonly string[];
 }
@@ -52,6 +54,8 @@ export interface Claim {
   readonly acknowledgedOffset: number | undefined;
   /** See `ClaimRequest.unstarted`. */
   readonly unstarted?: readonly number[];
+  /** See `ClaimRequest.inherited`. */
+  readonly inherited?: readonly number[];
   /** See `ClaimRequest.holds_steps`. */
   readonly holdsSteps?: boolean;
 }

@@ -1,0 +1,220 @@
+"""A child of the pool. Plain functions execute in its main thread. Another thread has the event loop."""
+
+from __future__ import annotations
+
+import asyncio
+import atexit
+import contextlib
+import contextvars
+import faulthandler
+import itertools
+import mmap
+import os
+import signal
+import socket
+import sys
+import threading
+import traceback
+from collections.abc import Callable, Iterator
+from typing import Any, NoReturn
+
+from .._errors import InvalidRequest, NotFound, TaskdError
+from .._execution import Ending, failure, is_async, perform, perform_here
+from .._journal import Journal
+from .._lease import Lease
+from .._model import Json, encode
+from .._threads import Threads
+from .channel import Sockets, pack, unpack
+from .launch import flush_output, settle
+from .program import Program, load
+
+
+def spawned() -> NoReturn:
+    program, *sockets = map(int, sys.argv[1:5])
+    with open(program, "rb") as file:
+        data = file.read()
+    main(lambda: load(data), Sockets._make(socket.socket(fileno=each) for each in sockets))
+
+
+def main(get_program: Callable[[], Program], sockets: Sockets) -> NoReturn:
+    try:
+        settle(sockets)
+        faulthandler.enable(2)
+        try:
+            program = get_program()
+        except TaskdError as error:
+            sockets.runs.sendall(pack("broken", str(error)))
+        else:
+            _Child(program, sockets).work()
+            atexit._run_exitfuncs()
+    except BaseException:
+        _crash()
+    flush_output()
+    os._exit(0)
+
+
+def _crash() -> NoReturn:
+    try:
+        traceback.print_exc()
+        flush_output()
+    finally:
+        os._exit(1)
+
+
+def _messages(channel: socket.socket) -> Iterator[Any]:
+    received = bytearray()
+    with contextlib.suppress(OSError):
+        while data := channel.recv(65_536):
+            received += data
+            yield from unpack(received)
+    os.killpg(os.getpid(), signal.SIGKILL)  # The supervisor is gone.
+
+
+class _Child:
+    def __init__(self, program: Program, sockets: Sockets) -> None:
+        self._program, self._channel, self._control = program, sockets.runs, sockets.control
+        self.loop, self._threads = asyncio.new_event_loop(), Threads()
+        self._stop: str | None = None
+        """It can overtake its run. It is never cleared, because a child gets no more runs after a stop."""
+        self._sending = threading.RLock()
+        self._lease: Lease | None = None
+        self._answers: dict[int, asyncio.Future[Any]] = {}
+        self._numbers = itertools.count()
+        self._runs = 0
+
+    def work(self) -> None:
+        for target in (self._run_loop, self._read_control):
+            threading.Thread(target=target, name="taskd child", daemon=True).start()
+        plain = {name: each for name, each in self._program.processors.items() if not is_async(each)}
+        self.send(None, "ready")
+        for kind, *fields in _messages(self._channel):
+            if kind == "exit":
+                return
+            with self._sending:
+                lease = self._lease = _ChildLease(self, *fields)
+            if self._stop is not None:
+                lease.stop(self._stop)
+            if processor := plain.get(lease.run["processor"]):
+                variables, middleware = contextvars.copy_context(), self._program.middleware
+                self._end(lease, variables.run(perform_here, lease, processor, middleware, lease.close_journal))
+            else:
+                self._task = asyncio.run_coroutine_threadsafe(self._execute_async(lease), self.loop)
+
+    def send(self, lease: Lease | None, *message: object) -> None:
+        """Sends from the calling thread, so that a crash or a held GIL right afterwards loses no log line."""
+        if self._channel.fileno() < 0:  # A processor has forked this process.
+            return
+        with self._sending, contextlib.suppress(ConnectionError):
+            if lease is self._lease:  # A thread of an earlier run must not write to the current one.
+                self._channel.sendall(pack(*message))
+
+    async def post(self, lease: Lease, *request: object) -> Any:
+        if lease is not self._lease:
+            raise NotFound("the run has ended")
+        number = next(self._numbers)
+        answer = self._answers[number] = self.loop.create_future()
+        self.send(lease, "post", number, *request)
+        value, error = await answer
+        if error is not None:
+            raise error
+        return value
+
+    def _run_loop(self) -> None:
+        try:
+            self.loop.run_forever()
+        finally:
+            _crash()
+
+    def _read_control(self) -> None:
+        try:
+            for message in _messages(self._control):
+                self.loop.call_soon_threadsafe(self._obey, message)
+        finally:
+            _crash()
+
+    def _obey(self, message: Any) -> None:
+        match message:
+            case ("stop", why, is_abandoned, may_finish_step):
+                self._stop = why
+                if lease := self._lease:
+                    lease.is_abandoned |= is_abandoned
+                    lease.may_finish_step = may_finish_step
+                    lease.stop(why)
+            case ("answer", number, *outcome):
+                if not (answer := self._answers.pop(number)).done():
+                    answer.set_result(outcome)
+
+    async def _execute_async(self, lease: Lease) -> None:
+        try:
+            processor = self._program.processors[lease.run["processor"]]
+            # No time limit after a stop, because the supervisor kills this process.
+            self._end(lease, await perform(lease, processor, self._program.middleware, self._threads.start, None))
+        except BaseException:
+            _crash()
+
+    def _end(self, lease: Lease, ending: Ending) -> None:
+        try:
+            body = encode(ending[1])
+        except InvalidRequest as refusal:
+            body = encode(failure(lease, refusal)[1])
+        self._runs += 1
+        flush_output()
+        with self._sending:
+            self.send(lease, "end", ending[0], body, self._is_worn())
+            self._lease = None
+
+    def _is_worn(self) -> bool:
+        bytes_max = self._program.memory_bytes_max
+        return self._runs == self._program.runs_max or (bytes_max is not None and _resident_bytes() > bytes_max)
+
+
+def _resident_bytes() -> int:
+    try:
+        with open("/proc/self/statm", "rb") as file:
+            return int(file.read().split()[1]) * mmap.PAGESIZE
+    except OSError:
+        import resource
+
+        return resource.getrusage(resource.RUSAGE_SELF).ru_maxrss * (1 if sys.platform == "darwin" else 1_024)
+
+
+class _ChildLease(Lease):
+    """Passes everything on to the supervisor's lease."""
+
+    def __init__(self, child: _Child, run: Json) -> None:
+        self._child, self.run = child, run
+        self.stopping, self._has_used_loop = threading.Event(), False
+        self.why, self.on_stop = "", lambda: None
+        self.is_abandoned, self.is_repeating = False, run.get("isResumed", False)
+
+    @property
+    def loop(self) -> asyncio.AbstractEventLoop:  # type: ignore[override]
+        self._has_used_loop = True
+        return self._child.loop
+
+    def close_journal(self, journal: Journal) -> None:
+        # A run without steps never wakes the loop's thread. That would cost more than the rest of a short run.
+        if self._has_used_loop:
+            asyncio.run_coroutine_threadsafe(journal.close(), self.loop).result()
+
+    async def post(self, operation: str, body: Json, **options: Any) -> Any:
+        return await self._child.post(self, operation, encode(body), options)
+
+    def abandon(self, why: str) -> None:
+        self._relay("abandon", why)
+        super().abandon(why)
+
+    def count_steps(self, change: int) -> None:
+        self._relay("count_steps", change)
+        super().count_steps(change)
+
+    def write(self, text: str) -> None:
+        if not self.is_repeating:
+            self._relay("write", str(text))
+
+    def set_progress(self, done: float, text: str) -> None:
+        if not self.is_repeating:
+            self._relay("set_progress", float(done), str(text))
+
+    def _relay(self, method: str, *args: object) -> None:
+        self._child.send(self, "lease", method, args)

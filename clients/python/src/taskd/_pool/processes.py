@@ -1,0 +1,146 @@
+"""Keeps one child for each slot, and gives each run to an idle one."""
+
+from __future__ import annotations
+
+import asyncio
+import functools
+import os
+import time
+from collections.abc import Callable
+from dataclasses import dataclass
+from typing import Literal
+
+from .._errors import InvalidRequest, TaskdError
+from .._execution import Ending, failure, report
+from .._lease import Lease
+from . import child
+from .launch import Process
+from .program import Program, dump
+from .remote import Remote
+
+_STARTS_MAX = 3
+_START_SECONDS_MAX = 300
+# A child that dies this soon after its start, and without a run, counts as a failed start.
+_SETTLED_SECONDS = 5
+
+
+@dataclass(frozen=True, kw_only=True)
+class ProcessPool:
+    """For `Worker(pool=…)`: a child process for each slot. `pool="process"` means these defaults."""
+
+    start_method: Literal["spawn", "fork"] = "spawn"
+    """A spawned child imports the processors anew. A forked one shares the worker's memory, and its connections."""
+    runs_max: int | None = None
+    """Replace a child after this number of executions."""
+    memory_bytes_max: int | None = None
+    """Replace a child if its resident memory is above this after a run. Outside Linux, its peak counts."""
+
+    def __post_init__(self) -> None:
+        if os.name != "posix":
+            raise ValueError('a process pool needs Linux or another Unix: use pool="thread"')
+        if self.start_method not in ("spawn", "fork"):
+            raise ValueError(f'start_method must be "spawn" or "fork", not {self.start_method!r}')
+        for name in ("runs_max", "memory_bytes_max"):
+            if (limit := getattr(self, name)) is not None and not (isinstance(limit, int) and limit > 0):
+                raise ValueError(f"{name} must be a whole number above 0, or None, not {limit!r}")
+
+
+class InProcesses:
+    """If children can't start, it calls `drain`, and `close` raises the reason."""
+
+    def __init__(self, program: Program, method: str, size: int, drain: Callable[[], None]) -> None:
+        self._program = dump(program) if method == "spawn" else functools.partial(child.main, lambda: program)
+        self._size, self._drain = size, drain
+        self._keepers: list[asyncio.Task[None]] = []
+        self._children: set[Remote] = set()
+        self._idle: list[Remote] = []
+        self._changed = asyncio.Event()
+        self._problem: str | None = None
+        self._is_closed = False
+
+    async def open(self) -> None:
+        for size in (1, self._size):  # One child goes first, so that a broken program fails only once.
+            while len(self._keepers) < size:
+                self._keepers.append(asyncio.create_task(self._keep_child()))
+            while len(self._idle) < size:
+                await self._change()
+
+    async def execute(self, lease: Lease) -> None:
+        await report(lease, await self._perform(lease))
+
+    async def close(self) -> None:
+        self._is_closed = True
+        for each in self._children:
+            each.retire()
+        await asyncio.gather(*self._keepers)
+        if self._problem is not None:
+            raise TaskdError(self._problem)
+
+    async def _perform(self, lease: Lease) -> Ending:
+        while not lease.stopping.is_set():
+            if not self._idle and self._problem is not None:
+                lease.abandon("the worker stops")
+            elif not self._idle:
+                lease.on_stop = self._changed.set
+                await self._change()
+            elif (remote := self._idle.pop()).is_usable:
+                try:
+                    ending = await remote.perform(lease)
+                except RecursionError:
+                    ending = failure(lease, InvalidRequest("the run's values are nested too deeply: flatten them"))
+                self._offer(remote)
+                if not remote.has_missed_run:
+                    return ending
+        return "reports", {"error": lease.why}
+
+    async def _change(self) -> None:
+        self._changed.clear()
+        await self._changed.wait()
+
+    def _offer(self, remote: Remote) -> None:
+        if remote.is_usable:
+            self._idle.append(remote)
+            self._changed.set()
+
+    async def _keep_child(self) -> None:
+        failures = 0
+        while not self._is_closed and self._problem is None:
+            try:
+                how = await self._run_child()
+            except OSError as error:
+                how = f"could not be created ({error})"
+            failures = 0 if how is None or self._is_closed else failures + 1
+            if failures == _STARTS_MAX:
+                self._fail(
+                    f"a child process failed to start {failures} times in a row, and the last one {how}: "
+                    "check what the processors' modules do on import, and the limits on memory and processes"
+                )
+            elif failures:
+                await asyncio.sleep(0.25 * failures)
+
+    async def _run_child(self) -> str | None:
+        """Returns when the child has ended. Says how, if its start has failed."""
+        remote = Remote(Process(self._program))
+        self._children.add(remote)
+        try:
+            await remote.connect()
+            first: list[asyncio.Future[None] | asyncio.Future[str]] = [remote.ready, remote.gone]
+            if not (await asyncio.wait(first, timeout=_START_SECONDS_MAX, return_when=asyncio.FIRST_COMPLETED))[0]:
+                return f"was not ready after {_START_SECONDS_MAX} s"
+            self._offer(remote)
+            settled = time.monotonic() + _SETTLED_SECONDS
+            how = await asyncio.shield(remote.gone)
+            if remote.problem is not None:
+                self._fail(remote.problem)
+            has_worked = remote.runs > (1 if remote.has_missed_run else 0)
+            return None if has_worked or time.monotonic() > settled else how
+        finally:
+            remote.process.kill()
+            self._children.discard(remote)
+            if remote in self._idle:
+                self._idle.remove(remote)
+
+    def _fail(self, problem: str) -> None:
+        self._problem = self._problem or problem
+        self._drain()
+        self._changed.set()

@@ -1,0 +1,121 @@
+"""What a pool executes, and how a spawned child finds the same functions."""
+
+from __future__ import annotations
+
+import importlib
+import logging
+import multiprocessing.spawn
+import os
+import pickle
+import sys
+import traceback
+from collections.abc import Sequence
+from dataclasses import dataclass
+from types import ModuleType
+from typing import Any
+
+from .. import django
+from .._errors import TaskdError
+from .._middleware import Middleware
+from .._processor import Destination, Processor
+
+LOG_FORMAT = "%(asctime)s %(levelname)s %(name)s: %(message)s"
+_is_loading = False
+
+
+@dataclass(frozen=True)
+class Program:
+    worker: object
+    processors: dict[str, Processor[..., Any]]
+    middleware: Sequence[Middleware]
+    runs_max: int | None = None
+    memory_bytes_max: int | None = None
+
+    def __post_init__(self) -> None:
+        object.__setattr__(self, "middleware", django.with_tended_connections(self.middleware))
+
+
+def dump(program: Program) -> bytes:
+    """Names the global variables that hold the worker. For what their import doesn't register, adds pickles."""
+    homes = [
+        (name, variable)
+        for name, module in list(sys.modules.items())
+        if type(module) is ModuleType
+        for variable, value in list(vars(module).items())
+        if value is program.worker
+    ]
+    processors = {name: _dump_processor(each) for name, each in program.processors.items()}
+    limits = (program.runs_max, program.memory_bytes_max)
+    log_level = logging.root.level if logging.root.handlers else None
+    return pickle.dumps((_main_module(), homes, processors, _pickled(program.middleware), limits, log_level))
+
+
+def load(data: bytes) -> Program:
+    global _is_loading
+    main, homes, pickles, middleware, limits, log_level = pickle.loads(data)
+    _is_loading = True
+    try:
+        multiprocessing.spawn.prepare(main)
+        django.set_up()
+        found = [getattr(importlib.import_module(name), variable, None) for name, variable in homes]
+        worker = next(filter(None, found), None)
+        middleware = worker._middleware if worker else _unpickled("the middleware", middleware)
+        known = worker._processors if worker else {}
+        processors = {key: known.get(key) or _load_processor(key, *pickles[key]) for key in pickles}
+    except TaskdError:
+        raise
+    except Exception:
+        raise TaskdError(f"a child process can't import the processors:\n{traceback.format_exc().rstrip()}") from None
+    finally:
+        _is_loading = False
+    if log_level is not None:
+        logging.basicConfig(level=log_level, format=LOG_FORMAT)
+    return Program(worker, processors, middleware, *limits)
+
+
+def refuse_start_on_import() -> None:
+    if _is_loading:
+        raise TaskdError(
+            "the program starts a worker on import, and each child process imports it: "
+            'put the start under if __name__ == "__main__":'
+        )
+
+
+def _main_module() -> dict[str, Any]:
+    main = sys.modules["__main__"]
+    if spec := getattr(main, "__spec__", None):
+        return {"sys_argv": sys.argv, "init_main_from_name": spec.name}
+    if os.path.isfile(path := getattr(main, "__file__", "")):
+        return {"sys_argv": sys.argv, "init_main_from_path": path}
+    return {"sys_argv": sys.argv}
+
+
+def _dump_processor(processor: Processor[..., Any]) -> tuple[bytes | str, str, bool]:
+    # Pickle goes by the function's name. After a decorator, that name holds the processor instead.
+    decorated = _pickled(processor)
+    pickled = decorated if isinstance(decorated, bytes) else _pickled(processor.function)
+    return pickled, processor._destination.app, processor.plain_json
+
+
+def _load_processor(name: str, pickled: bytes | str, app: str, plain_json: bool) -> Processor[..., Any]:
+    return Processor(_unpickled(f"the processor {name!r}", pickled), name, Destination(app), plain_json=plain_json)
+
+
+def _pickled(value: object) -> bytes | str:
+    """Returns the reason if the value can't be pickled."""
+    try:
+        return pickle.dumps(value)
+    except Exception as error:
+        return str(error)
+
+
+def _unpickled(what: str, pickled: bytes | str) -> Any:
+    if isinstance(pickled, bytes):
+        try:
+            return pickle.loads(pickled)
+        except (AttributeError, ImportError) as error:
+            pickled = str(error)
+    raise TaskdError(
+        f"a child process can't import {what} ({pickled}): define it at the top level of a module, "
+        'or use pool=taskd.ProcessPool(start_method="fork")'
+    )

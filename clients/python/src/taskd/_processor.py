@@ -1,0 +1,196 @@
+"""A registered function: it converts the arguments of its runs, and submits runs of itself."""
+
+from __future__ import annotations
+
+import functools
+import inspect
+import sys
+from collections.abc import Callable, Coroutine
+from inspect import Parameter
+from typing import TYPE_CHECKING, Any, Concatenate, Generic, ParamSpec, Protocol, TypeVar, overload
+
+from ._annotations import evaluated, locals_around, result_type, signature_of
+from ._client import AsyncClient, Client
+from ._model import Duration, RunOptions
+from ._retry import Retry
+from ._values import Converter, UnknownClass
+
+if TYPE_CHECKING:
+    from typing_extensions import Self, Unpack
+
+P = ParamSpec("P")
+R = TypeVar("R", covariant=True)
+T = TypeVar("T")
+
+_VARIADIC = (Parameter.VAR_POSITIONAL, Parameter.VAR_KEYWORD)
+
+
+class Destination:
+    """Where the processors of a worker submit their runs. The clients are created at their first use."""
+
+    def __init__(self, app: str, url: Any = None) -> None:
+        self.app, self.url = app, url
+
+    @functools.cached_property
+    def client(self) -> Client:
+        return Client(self.url)
+
+    @functools.cached_property
+    def async_client(self) -> AsyncClient:
+        return AsyncClient(self.url)
+
+
+class Processor(Generic[P, R]):
+    """What `@worker.processor` returns. Calling it calls the function."""
+
+    __name__: str
+    __qualname__: str
+    step_retry: Retry | None = None
+
+    def __init__(
+        self,
+        function: Callable[Concatenate[Any, P], R],
+        name: str,
+        destination: Destination,
+        options: RunOptions | None = None,
+        plain_json: bool = False,
+    ) -> None:
+        self.function: Callable[..., R] = function.function if isinstance(function, Processor) else function
+        functools.update_wrapper(self, self.function, updated=())
+        self.name, self.plain_json, self._destination = name, plain_json, destination
+        self._options = _checked(options or {})
+        self._signature = _Signature(self.function, plain_json)
+
+    def __call__(self, ctx: Any, /, *args: P.args, **kwargs: P.kwargs) -> R:
+        return self.function(ctx, *args, **kwargs)
+
+    if not TYPE_CHECKING:  # It stands in for the function, also for `inspect.iscoroutinefunction` and `pickle`.
+
+        def __call__(self, /, *args, **kwargs):
+            return self.function(*args, **kwargs)
+
+        def __getattr__(self, name):
+            return getattr(self.function, name)
+
+        def __reduce__(self):
+            if getattr(sys.modules.get(self.__module__), getattr(self, "__qualname__", ""), None) is self:
+                return self.__qualname__
+            to = Destination(self._destination.app, self._destination.url)
+            state = {name: each for name, each in vars(self).items() if not name.startswith("_")}
+            return Processor, (self.function, self.name, to, self._options, self.plain_json), state
+
+    def options(self, *, idempotency_key: str | None = None, **options: Unpack[RunOptions]) -> Self:
+        """Returns a copy whose `submit` uses these options, and the defaults for all others."""
+        key = {} if idempotency_key is None else {"idempotency_key": idempotency_key}
+        changed = object.__new__(type(self))
+        vars(changed).update(vars(self), _options={**self._options, **_checked(options), **key})
+        return changed
+
+    def submit(self, /, *args: P.args, **kwargs: P.kwargs) -> str:
+        """Submits a run with the function's arguments after `ctx`, and returns its id."""
+        to, arguments = self._destination, self._signature.arguments_of(args, kwargs)
+        return to.client.submit(to.app, self.name, arguments, **self._options)
+
+    async def asubmit(self, /, *args: P.args, **kwargs: P.kwargs) -> str:
+        to, arguments = self._destination, self._signature.arguments_of(args, kwargs)
+        return await to.async_client.submit(to.app, self.name, arguments, **self._options)
+
+    @overload
+    def result(self: Processor[P, Coroutine[Any, Any, T]], run_id: str, *, timeout: Duration | None = None) -> T: ...
+    @overload
+    def result(self, run_id: str, *, timeout: Duration | None = None) -> R: ...
+    def result(self, run_id: str, *, timeout: Duration | None = None) -> Any:
+        """Like `Client.result`, but converts the result to the function's return type."""
+        return self._signature.result_of(self._destination.client.result(run_id, timeout=timeout))
+
+    @overload
+    async def aresult(
+        self: Processor[P, Coroutine[Any, Any, T]], run_id: str, *, timeout: Duration | None = None
+    ) -> T: ...
+    @overload
+    async def aresult(self, run_id: str, *, timeout: Duration | None = None) -> R: ...
+    async def aresult(self, run_id: str, *, timeout: Duration | None = None) -> Any:
+        return self._signature.result_of(await self._destination.async_client.result(run_id, timeout=timeout))
+
+    def bind(self, arguments: Any) -> tuple[tuple[Any, ...], dict[str, Any]]:
+        """Converts a run's JSON to the function's arguments after `ctx`. Raises `InvalidRequest` if one doesn't fit."""
+        return self._signature.bind(arguments)
+
+
+class Decorator(Protocol):
+    @overload
+    def __call__(self, function: Callable[Concatenate[Any, P], T], /) -> Processor[P, T]: ...
+    @overload  # mypy can't take a named `ctx` off a function with `**kwargs`.
+    def __call__(self, function: Callable[..., T], /) -> Processor[..., T]: ...  # type: ignore[overload-cannot-match]
+
+
+def _checked(options: RunOptions) -> RunOptions:
+    if unknown := options.keys() - RunOptions.__optional_keys__:
+        raise TypeError(f"there is no option {min(unknown)!r}: use {', '.join(sorted(RunOptions.__optional_keys__))}")
+    return options
+
+
+class _Signature:
+    """The parameters after `ctx`. Annotations are evaluated at their first use, when all modules are imported."""
+
+    def __init__(self, function: Callable[..., Any], plain_json: bool) -> None:
+        self._function, self._is_plain = function, plain_json
+        self._names = locals_around(function)
+        self._converter = Converter(self._names)
+        self._types: dict[str, Any] = {}
+        try:
+            found = list(signature_of(function).parameters.values())
+        except (TypeError, ValueError):  # Some built-in functions have no signature.
+            found = [Parameter(kind.name, kind) for kind in _VARIADIC]
+        self._all = found if found and found[0].kind in _VARIADIC else found[1:]
+        self._named = {each.name: each for each in self._all if each.kind not in _VARIADIC}
+        self._others = next((each for each in self._all if each.kind is Parameter.VAR_KEYWORD), None)
+
+    def arguments_of(self, args: tuple[Any, ...], kwargs: dict[str, Any]) -> Any:
+        # A decorator may add arguments of its own.
+        if not hasattr(self._function, "__wrapped__"):
+            inspect.Signature(self._all).bind(*args, **kwargs)
+        names = [each.name for each in self._all if each.kind <= Parameter.POSITIONAL_OR_KEYWORD]
+        if len(args) > len(names):
+            raise TypeError("the arguments of a run need names: pass them as keywords, or pass a list instead of *args")
+        return dict(zip(names, args, strict=False), **kwargs) or None
+
+    def bind(self, given: Any) -> tuple[tuple[Any, ...], dict[str, Any]]:
+        if given is None:
+            return (), {}
+        if not isinstance(given, dict) or self._is_one_value(given):
+            return (self._convert(given, self._all[0], self._all[0].name) if self._all else given,), {}
+        kwargs = {name: self._convert(each, self._named.get(name, self._others), name) for name, each in given.items()}
+        names = [each.name for each in self._all if each.kind is Parameter.POSITIONAL_ONLY and each.name in kwargs]
+        return tuple(map(kwargs.pop, names)), kwargs
+
+    def result_of(self, value: Any) -> Any:
+        if "return" not in self._types:
+            self._types["return"] = Any if self._is_plain else result_type(self._function, self._names)
+        return self._converter.convert(value, self._types["return"], "the result")
+
+    def _is_one_value(self, given: dict[str, Any]) -> bool:
+        """Returns True if the object is the only parameter's value, as after `client.submit(app, name, Order(…))`."""
+        if len(self._all) != 1 or hasattr(self._function, "__wrapped__"):
+            return False
+        only = self._all[0]
+        is_missing = (
+            only.kind <= Parameter.POSITIONAL_OR_KEYWORD and only.default is only.empty and only.name not in given
+        )
+        return is_missing and not self._converter.is_plain(self._type_of(only))
+
+    def _convert(self, value: Any, parameter: Parameter | None, name: str) -> Any:
+        if parameter is None or value is parameter.default is None:
+            return value
+        try:
+            return self._converter.convert(value, self._type_of(parameter), f"the argument {name}")
+        except UnknownClass:
+            if hasattr(self._function, "__wrapped__"):  # A decorator may load the object, for example by its id.
+                return value
+            raise
+
+    def _type_of(self, parameter: Parameter) -> Any:
+        if parameter.name not in self._types:
+            written = Any if self._is_plain else parameter.annotation
+            self._types[parameter.name] = evaluated(written, self._function, self._names)
+        return self._types[parameter.name]

@@ -1,0 +1,282 @@
+"""A worker's session: exchanges reports for runs, and outlasts its servers.
+
+If a request gets no answer, the login ends, and its later answers are ignored. The next login lists each run that has
+begun here and whose end is not on disk. The server keeps these, and knows that no other run has begun.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import itertools
+import json
+from collections.abc import Callable, Coroutine
+from typing import Any
+
+from ._errors import InvalidRequest, NotAllowed, NotFound, OutcomeUnknown, TaskdError, Unavailable
+from ._http import AsyncHttp, Request, path_of
+from ._lease import Lease, logger
+from ._model import Json, encode
+from ._slots import AHEAD_MAX, Slots
+
+_BATCH_MAX = 200
+_BATCHED_BYTES_MAX = 4_096
+# While runs are waiting for a slot, a report waits this long for others.
+_GATHER_SECONDS = 0.01
+# Leases last for 10 s without a server, so a server that hangs must be left sooner.
+_PATIENCE_SECONDS = 5
+_LOGINS_PER_REQUEST_MAX = 10
+
+
+class _Login:
+    def __init__(self, login_id: str) -> None:
+        self.id, self.path = login_id, path_of("workers", login_id)
+        self.ended: asyncio.Future[TaskdError] = asyncio.get_running_loop().create_future()
+        self.exchanges: set[asyncio.Task[None]] = set()
+        self.unsent: dict[int, None] = {}
+        """The lease tokens of the ends to send, in order."""
+        self.received: set[int] = set()
+        """The ends that the server has in memory."""
+        self.returned: list[int] = []
+        self.suspects: set[int] = set()
+        """The ends of a refused exchange. Each is sent alone, to find the bad report."""
+
+    def end(self, error: TaskdError) -> None:
+        if not self.ended.done():
+            self.ended.set_result(error)
+            for each in self.exchanges:
+                each.cancel()
+
+
+class Session:
+    def __init__(
+        self, http: AsyncHttp, app: str, profile: Json, execute: Callable[[Lease], Coroutine[Any, Any, None]]
+    ) -> None:
+        self._http, self._app = http, app
+        # A worker with one slot executes its runs in their exact order.
+        self._profile = {**profile, "resumable": True, "prefetch": AHEAD_MAX if profile["slots"] > 1 else 0}
+        self.slots = Slots(profile["slots"], execute, self._release)
+        self._loop = asyncio.get_running_loop()
+        self._login: _Login | None = None
+        self._leases: dict[int, Lease] = {}
+        self._ends: dict[int, bytes | None] = {}
+        """The reports that are not known to be on disk. None stands for a run that was given up."""
+        self._changed = asyncio.Event()
+        self._gathering: asyncio.TimerHandle | None = None
+        self._patience = _PATIENCE_SECONDS
+        self._is_draining = False
+        self._is_urgent = False
+
+    async def keep(self, logged_in: Callable[[], object]) -> None:
+        """Logs in whenever that is needed. Calls `logged_in` the first time. Raises if the server refuses the login."""
+        last_failure = ""
+        while True:
+            is_first = self._login is None
+            try:
+                login = await self._log_in()
+            except TaskdError as error:
+                # Before the first login, only an outage is worth waiting for. Anything else is a wrong setting.
+                is_outage = isinstance(error, Unavailable | OutcomeUnknown)
+                if isinstance(error, NotAllowed | InvalidRequest) or (is_first and not is_outage):
+                    raise
+                if str(error) != last_failure:
+                    logger.warning("%s; trying again", error)
+                last_failure = str(error)
+                await asyncio.sleep(0.5)
+                continue
+            last_failure = ""
+            if is_first:
+                logged_in()
+            failure = await asyncio.shield(login.ended)
+            self.slots.return_waiting()
+            logger.warning("logging in again, and keeping %d runs: %s", len(self._leases), failure)
+            await asyncio.sleep(0.1)
+
+    def drain(self) -> None:
+        self._is_draining = True
+        self.slots.return_waiting()
+        self._hurry()
+
+    async def drained(self) -> None:
+        """Returns when all runs have ended, their reports are on disk, and no answer with runs can be on its way."""
+        while self.slots.executions or self._ends or (self._login and self._login.exchanges):
+            await self._change()
+
+    async def log_out(self) -> None:
+        """Sends the last reports, and hands back the runs that still execute."""
+        self.drain()
+        self._leases.clear()
+        if executions := self.slots.executions:
+            logger.warning("handing back %d unfinished runs", len(executions))
+            for lease in executions.values():
+                lease.abandon("the worker stops")
+            await asyncio.wait(executions, timeout=1)
+        if (login := self._login) is None:
+            return
+        end = self._loop.time() + 2
+        while login.exchanges and self._loop.time() < end:
+            await asyncio.wait(login.exchanges, timeout=end - self._loop.time())
+        if self._ends:
+            logger.warning("the reports of %d runs are not confirmed, so these may be executed again", len(self._ends))
+        login.end(Unavailable("the worker stops"))
+        try:
+            await self._http.send(Request("DELETE", login.path, timeout=2), 0)
+        except TaskdError as error:
+            logger.warning("could not log out: %s", error)
+
+    async def post(self, lease: Lease, operation: str, body: Json, retry_for: float) -> Any:
+        """Sends a request for a run. Waits through outages, and for `retry_for` seconds while the server is busy."""
+        data = encode({"leaseToken": lease.token, **body})
+        if operation == "reports" and len(data) <= _BATCHED_BYTES_MAX and self._forget(lease):
+            return self._add_end(lease, data)
+        logins, end = 0, self._loop.time() + retry_for
+        while self._leases.get(lease.token) is lease:
+            if (login := self._login) is None or login.ended.done():
+                await self._change()
+                continue
+            try:
+                answer = await self._send(login, Request("POST", f"{login.path}/{operation}", data))
+            except TaskdError as error:
+                if _ends_login(error) and (logins := logins + 1) <= _LOGINS_PER_REQUEST_MAX:
+                    login.end(error)
+                elif isinstance(error, Unavailable) and self._loop.time() < end:
+                    await asyncio.sleep(1)
+                else:
+                    raise
+            else:
+                if operation in ("reports", "suspensions"):
+                    self._forget(lease)
+                return answer
+        raise NotFound("the attempt has ended already")
+
+    async def _send(self, login: _Login, request: Request) -> Any:
+        sending = asyncio.create_task(self._http.send(request, 0))
+        try:
+            await asyncio.wait([sending, login.ended], return_when=asyncio.FIRST_COMPLETED)
+            if not sending.done():
+                raise OutcomeUnknown(str(login.ended.result()))
+            return sending.result()
+        finally:
+            sending.cancel()
+
+    async def _log_in(self) -> _Login:
+        body = self._profile
+        if self._login is not None:
+            body = {**body, "resumes": {"id": self._login.id, "running": [*self._leases, *self._ends]}}
+        try:
+            answer = await self._http.send(Request("POST", path_of("apps", self._app, "workers"), body, timeout=15), 0)
+        except InvalidRequest as error:
+            if "there is no field" in str(error) and "resumable" in str(error):
+                raise Unavailable("the server is of an older release than this worker: update the server") from None
+            raise
+        logger.info("waiting for runs of %s as %s", self._app, answer["id"].rpartition("~")[0])
+        kept = set(answer.get("running", ()))
+        for token in self._leases.keys() - kept:
+            lease = self._leases.pop(token)
+            logger.warning("run %s: its attempt has ended while this worker had no server", lease.run["id"])
+            lease.abandon("the server has lost this worker")
+        self._ends = {token: end for token, end in self._ends.items() if token in kept}
+        login = self._login = _Login(answer["id"])
+        login.unsent = dict.fromkeys(self._ends)
+        self._hurry()
+        return login
+
+    def _forget(self, lease: Lease) -> bool:
+        return self._leases.get(lease.token) is lease and bool(self._leases.pop(lease.token))
+
+    def _add_end(self, lease: Lease, end: bytes | None) -> None:
+        assert self._login
+        self._ends[lease.token] = end
+        self._login.unsent[lease.token] = None
+
+    def _release(self, lease: Lease, has_begun: bool) -> None:
+        assert self._login
+        if self._forget(lease):
+            if has_begun:
+                self._add_end(lease, None)
+            else:
+                self._login.returned.append(lease.token)
+        self._loop.call_soon(self._plan)
+
+    async def _change(self) -> None:
+        self._changed.clear()
+        await self._changed.wait()
+
+    def _hurry(self) -> None:
+        self._is_urgent = True
+        self._plan()
+
+    def _plan(self) -> None:
+        """Keeps one exchange open. A second one carries news, and makes the server answer the first."""
+        self._changed.set()
+        if (login := self._login) is None or login.ended.done() or len(login.exchanges) > 1:
+            return
+        if not (self._is_urgent or login.returned):
+            if len(login.unsent) < len(self.slots.waiting):
+                self._gathering = self._gathering or self._loop.call_later(_GATHER_SECONDS, self._hurry)
+                return
+            if not login.unsent and (login.exchanges or (self._is_draining and not (self._leases or self._ends))):
+                return
+        if self._gathering is not None:
+            self._gathering.cancel()
+        self._gathering, self._is_urgent = None, False
+        tokens = [login.suspects.pop()] if login.suspects else itertools.islice(login.unsent, _BATCH_MAX)
+        ends = {token: self._ends[token] for token in tokens}
+        for token in ends:
+            del login.unsent[token]
+        returned, login.returned = login.returned, []
+        exchange = asyncio.create_task(self._exchange(login, ends, returned))
+        login.exchanges.add(exchange)
+        exchange.add_done_callback(login.exchanges.discard)
+        exchange.add_done_callback(lambda _: self._plan())
+
+    def _refused(self, login: _Login, ends: dict[int, bytes | None], error: InvalidRequest) -> None:
+        login.unsent.update(dict.fromkeys(ends))
+        if len(ends) > 1:
+            login.suspects.update(ends)
+        else:
+            [token], text = ends, f"the server has refused the run's report: {error}"
+            logger.warning("%s", text)
+            failure = encode({"leaseToken": token, "error": text, "final": True})
+            self._ends[token] = None if failure == ends[token] else failure
+
+    async def _exchange(self, login: _Login, ends: dict[int, bytes | None], returned: list[int]) -> None:
+        wait_ms = 10 if self._is_draining and not self._leases else 1_000 if self._leases or self._ends else 10_000
+        given_up = [token for token, end in ends.items() if end is None]
+        fields = {"returned": returned, "givenUp": given_up, "ahead": self.slots.ahead(), "drain": self._is_draining}
+        reports = b",".join(end for end in ends.values() if end)
+        data = b'{"reports":[%b],%b' % (reports, json.dumps({**fields, "waitMs": wait_ms}).encode()[1:])
+        # Exchanges can overtake each other, so the answer says nothing about the ends in the other one.
+        covered = login.received.union(ends)
+        request = Request("POST", f"{login.path}/exchange", data, timeout=wait_ms / 1_000 + self._patience)
+        try:
+            answer = await self._http.send(request, 0)
+        except TaskdError as error:
+            if isinstance(error, InvalidRequest) and reports:
+                login.returned += returned
+                return self._refused(login, ends, error)
+            self._patience = min(2 * self._patience, 120)  # The server may be slow, and not gone.
+            return login.end(error)
+        if login.ended.done():
+            return
+        self._patience = _PATIENCE_SECONDS
+        login.received.update(ends)
+        for token in covered.difference(answer["unstored"]):
+            login.received.discard(token)
+            self._ends.pop(token, None)
+        if answer["refused"]:
+            logger.warning("the server did not take %d reports: their attempts had ended", len(answer["refused"]))
+        for run in answer["runs"]:
+            lease = Lease(self, run)
+            self._leases[lease.token] = lease
+            if self._is_draining:
+                self._release(lease, False)
+            else:
+                self.slots.add(lease)
+        for token in self._leases.keys() & answer["stop"]:
+            self._leases[token].may_finish_step = token in answer["finishStep"]
+            self._leases[token].stop("the run was cancelled or has timed out")
+
+
+def _ends_login(error: TaskdError) -> bool:
+    is_away = isinstance(error, Unavailable) and error.code in (None, "DRAINING")
+    return is_away or isinstance(error, OutcomeUnknown) or error.code == "SUPERSEDED"

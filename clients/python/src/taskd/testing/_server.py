@@ -1,0 +1,106 @@
+"""Starts the test server of the npm package."""
+
+from __future__ import annotations
+
+import contextlib
+import json
+import os
+import shutil
+import socket
+import subprocess
+import threading
+from pathlib import Path
+from typing import TYPE_CHECKING
+
+from .._errors import TaskdError
+from .._model import Duration, milliseconds
+from .._worker import Worker
+
+if TYPE_CHECKING:
+    from typing_extensions import Self
+
+_MODULE = "build/src/embedded/test-server.js"
+# Answers the start and each line of milliseconds with an error's text, or with "". Ends with its input.
+_SCRIPT = """
+import { createInterface } from 'node:readline';
+const answer = (error) => console.log(JSON.stringify(error?.message ?? ''));
+const { startTestServer } = await import(process.argv[1]);
+const server = await startTestServer({ adminPort: Number(process.argv[2]) }).catch(answer);
+if (server) {
+  answer();
+  for await (const line of createInterface({ input: process.stdin })) {
+    if (line === 'close') break;
+    server.advance(Number(line)).then(answer, answer);
+  }
+  await server.close();
+}
+"""
+
+
+class TestServer:
+    """A real server with a temporary folder and a free port. It needs Node.js and the npm package `taskd`."""
+
+    __test__ = False
+
+    def __init__(self) -> None:
+        with socket.create_server(("127.0.0.1", 0)) as probe:
+            port = probe.getsockname()[1]
+        self.url = f"http://127.0.0.1:{port}"
+        if (node := shutil.which("node")) is None:
+            raise TaskdError("the test server needs Node.js: install it, and put `node` on the PATH")
+        command = [node, "--input-type=module", "-e", _SCRIPT, _find_module().as_uri(), str(port)]
+        self._process = subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True)
+        self._asking = threading.Lock()
+        self._workers = contextlib.ExitStack()
+        try:
+            self._ask("")
+        except BaseException:
+            self.close()
+            raise
+
+    def start(self, worker: Worker) -> None:
+        """Executes the worker's processors until this server closes. Each test can pass the same worker."""
+        self._workers.enter_context(worker._copy_for(self.url))
+
+    def advance(self, duration: Duration) -> None:
+        """Moves the server's time through each moment at which something is due, and waits for the workers there.
+
+        So `advance(0)` only waits for them. The time of your own process doesn't move.
+        """
+        self._ask(f"{milliseconds(duration)}\n")
+
+    def close(self) -> None:
+        try:
+            self._workers.close()
+        finally:
+            if self._process.returncode is None:
+                self._process.communicate("close\n")
+
+    def __enter__(self) -> Self:
+        return self
+
+    def __exit__(self, *_: object) -> None:
+        self.close()
+
+    def _ask(self, line: str) -> None:
+        assert self._process.stdin and self._process.stdout
+        answer = ""
+        with self._asking, contextlib.suppress(BrokenPipeError, ValueError):
+            print(line, end="", file=self._process.stdin, flush=True)
+            answer = self._process.stdout.readline()
+        if problem := json.loads(answer) if answer else "the test server was closed, or has failed: see standard error":
+            raise TaskdError(problem)
+
+
+def _find_module() -> Path:
+    if given := os.environ.get("TASKD_PACKAGE"):
+        packages = [Path(given)]
+    else:
+        packages = [each / end for each in (Path.cwd(), *Path.cwd().parents) for end in ("node_modules/taskd", "")]
+        if command := shutil.which("taskd"):
+            packages.append(Path(command).resolve().parent.parent)
+    for each in packages:
+        if (each / _MODULE).is_file():
+            return (each / _MODULE).resolve()
+    where = f"in {given}" if given else "in node_modules or on the PATH"
+    raise TaskdError(f"the npm package taskd is not {where}: install it, or set TASKD_PACKAGE to its folder")

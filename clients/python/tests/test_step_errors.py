@@ -1,0 +1,168 @@
+"""Stored errors, tries, patches, repeated signals, and what a stop does to a step."""
+
+import asyncio
+import contextlib
+from decimal import Decimal
+from typing import Any
+
+import pytest
+from conftest import Taskd, until
+
+import taskd
+
+
+class Declined(Exception):
+    def __init__(self, *, amount: Decimal) -> None:
+        super().__init__(f"{amount} was declined")
+        self.amount, self.api_key = amount, "sk-1"
+
+
+def decline(_: object) -> None:
+    raise Declined(amount=Decimal("4.50")) from KeyError("card")
+
+
+def test_errors_keep_class_and_fields(client: taskd.Client, worker: taskd.Worker, app: str) -> None:
+    tries: list[object] = []
+    child = worker.processor(attempts_max=1)(decline)
+
+    def charge(key: str) -> None:
+        tries.append(key)
+        decline(key)
+
+    @worker.processor
+    def flow(ctx: taskd.Context) -> None:
+        with pytest.raises(Declined) as own:
+            ctx.step("charge", charge)
+        with pytest.raises(taskd.StepFailed) as called:
+            ctx.call("other bank", child)
+        for error in (own.value, called.value.cause):
+            assert type(error) is Declined and repr(error.__cause__) == "KeyError('card')"
+            assert (error.amount, error.api_key) == (Decimal("4.50"), "[redacted]")
+        raise own.value
+
+    with worker, pytest.raises(taskd.RunFailed, match="'charge' is stored") as raised:
+        client.result(client.submit(app, "flow", attempts_max=2, delays=[0.001]))
+    assert (len(tries), raised.value.run.attempt) == (1, 1)
+
+
+@pytest.mark.parametrize("way", ["loop", "step", "processor", "worker"])
+def test_tries_share_a_key_and_an_attempt(server: Taskd, client: taskd.Client, app: str, way: str) -> None:
+    keys, retries = [], {way: taskd.Retry(3, [0, 0.01])}
+    worker = taskd.Worker(app, url=server.url, step_retry=retries.get("worker"))
+
+    def charge(key: str) -> Decimal:
+        keys.append(key)
+        if len(keys) < 3:
+            raise ConnectionError
+        return Decimal("4.50")
+
+    @worker.processor(step_retry=retries.get("processor"))
+    async def flow(ctx: taskd.AsyncContext) -> Any:
+        for turn in range(3 if way == "loop" else 1):
+            with contextlib.suppress(ConnectionError):
+                return 3 * await ctx.step("charge", charge, retry=retries.get("step"))
+            await ctx.sleep(f"rest {turn}", 0.01)
+
+    with worker:
+        assert client.result(client.submit(app, "flow", attempts_max=1)) == "13.50"
+    assert keys == [keys[0]] * 3
+
+
+def test_patches_and_repeated_signals(client: taskd.Client, worker: taskd.Worker, app: str) -> None:
+    is_deployed = False
+
+    @worker.processor
+    def flow(ctx: taskd.Context) -> Any:
+        ctx.step("first", str)
+        early = is_deployed and ctx.patched("early")
+        total = sum(ctx.wait_for("part", returns=Decimal) for _ in range(2))
+        return [early, total, ctx.patched("late")]
+
+    with worker:
+        old = client.submit(app, "flow", attempts_max=1)
+        client.signal(old, "part", "0.1")
+        until(lambda: "part" in (client.get(old).waits_for or ""))
+        is_deployed = True
+        new = client.submit(app, "flow", attempts_max=1)
+        for run_id in (old, new, new):
+            client.signal(run_id, "part", "0.2")
+        assert [client.result(old), client.result(new)] == [[False, "0.3", True], [True, "0.4", True]]
+
+
+@pytest.mark.parametrize("stop", ["cancel", "second cancel", "timeout"])
+def test_an_async_step_outlasts_one_cancel(client: taskd.Client, worker: taskd.Worker, app: str, stop: str) -> None:
+    done: list[str] = []
+
+    @worker.processor
+    async def trip(ctx: taskd.AsyncContext) -> None:
+        async def book(_: str) -> str:
+            done.append("begun")
+            try:
+                await asyncio.to_thread(ctx._lease.stopping.wait, 60)
+                await asyncio.sleep(0.1 if stop == "cancel" else 600)
+            except asyncio.CancelledError:
+                done.append("aborted")
+                raise
+            return "room"
+
+        room = await ctx.step("book", book)
+        try:
+            await ctx.step("pay", done.append)
+        except taskd.Cancelled:
+            await ctx.step("release", lambda _: done.append(room), cancellable=False)
+
+    with worker:
+        run_id = client.submit(app, "trip", attempts_max=1, timeout=3 if stop == "timeout" else 600)
+        until(lambda: done)
+        for _ in range(["timeout", "cancel", "second cancel"].index(stop)):
+            client.cancel(run_id)
+        until(lambda: client.get(run_id).has_ended)
+    assert done == ["begun", "room" if stop == "cancel" else "aborted"]
+
+
+def test_undoing_gets_its_next_try_after_a_cancel(client: taskd.Client, worker: taskd.Worker, app: str) -> None:
+    keys = []
+
+    def refund(key: str) -> None:
+        keys.append(key)
+        if len(keys) == 1:
+            raise taskd.RetryAfter(3_600)
+
+    worker.processor(name="undo")(lambda ctx: ctx.step("refund", refund, retry=taskd.Retry(), cancellable=False))
+    with worker:
+        run_id = client.submit(app, "undo")
+        until(lambda: client.get(run_id).state == "SCHEDULED")
+        client.cancel(run_id)
+        until(lambda: client.get(run_id).has_ended)
+    assert keys == [keys[0]] * 2
+
+
+def test_a_pause_between_steps_holds(server: Taskd, client: taskd.Client, worker: taskd.Worker, app: str) -> None:
+    done: list[str] = []
+
+    @worker.processor
+    async def flow(ctx: taskd.AsyncContext) -> None:
+        if not done:
+            await asyncio.to_thread(server.post, f"/apps/{app}/pause")
+            done.append("paused")
+        await ctx.step("next", done.append)
+
+    with worker:
+        run_id = client.submit(app, "flow", attempts_max=1)
+        until(lambda: done and client.get(run_id).state != "RUNNING")
+        assert done == ["paused"]
+        server.post(f"/apps/{app}/resume")
+        client.result(run_id)
+
+
+def test_a_new_attempt_keeps_its_lines(server: Taskd, client: taskd.Client, worker: taskd.Worker, app: str) -> None:
+    @worker.processor
+    def flow(ctx: taskd.Context) -> None:
+        ctx.log.info("attempt %d", ctx.attempt)
+        ctx.sleep("nap", 0.05)
+        assert ctx.attempt == 2
+
+    with worker:
+        run_id = client.submit(app, "flow", delays=[0.001])
+        client.result(run_id)
+    until(lambda: any(each["text"] == "attempt 2" for each in server.get(f"/runs/{run_id}/logs")["lines"]))

@@ -1,0 +1,127 @@
+import asyncio
+import contextlib
+import json
+import re
+import subprocess
+import sys
+import threading
+from pathlib import Path
+from types import SimpleNamespace
+from typing import Any
+
+import pydantic
+import pytest
+from conftest import ROOT
+
+import taskd
+from taskd.testing import Signal, TestServer, arun_processor, run_processor
+
+
+def test_the_examples_of_the_guide(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    for page, file in (("steps", "shop"), ("testing", "test_shop")):
+        text = (ROOT / "docs" / "guide" / f"python-{page}.md").read_text()
+        (tmp_path / f"{file}.py").write_text("\n".join(re.findall("```python\n(.*?)```", text, re.S)))
+    (tmp_path / "test_again.py").write_text("from test_shop import *")  # The same worker, with another server.
+    monkeypatch.setenv("TASKD_PACKAGE", str(ROOT))
+    subprocess.run([sys.executable, "-m", "pytest", "-q"], cwd=tmp_path, check=True, timeout=600)
+
+
+class StatusError(OSError):
+    def __init__(self) -> None:
+        self.response = SimpleNamespace(status_code=402, text="[1]", json=lambda: [1], lock=threading.Lock())
+
+
+def refuse() -> None:
+    raise StatusError
+
+
+@pytest.mark.parametrize(
+    ("fail", "kind", "read", "tries"),
+    [
+        (lambda: Path("/no/file").read_text(), FileNotFoundError, lambda e: (e.errno, e.filename), 1),
+        (lambda: json.loads("{"), json.JSONDecodeError, lambda e: e.pos, 1),
+        (lambda: b"\xff".decode(), UnicodeDecodeError, lambda e: e.args, 1),
+        (lambda: __import__("absent"), ImportError, lambda e: e.name, 1),
+        (refuse, StatusError, lambda e: (e.response.status_code, e.response.json()), 1),
+        (lambda: pydantic.TypeAdapter(int).validate_python("x"), pydantic.ValidationError, lambda e: e.errors(), 2),
+    ],
+)
+def test_each_execution_catches_the_same(fail: Any, kind: type[Exception], read: Any, tries: int) -> None:
+    seen, keys = [], []
+
+    def work(key: str) -> None:
+        keys.append(key)
+        fail()
+
+    def flow(ctx: taskd.Context) -> None:
+        try:
+            ctx.step("work", work)
+        except kind as error:
+            seen.append((str(error), read(error)))
+        ctx.sleep("day", 86_400)
+
+    run_processor(flow)
+    assert (seen, len(keys)) == ([seen[0]] * 2, tries)
+
+
+def test_a_class_of_the_processor_itself() -> None:
+    def flow(ctx: taskd.Context) -> int:
+        class Local(Exception):
+            pass
+
+        def fail(_: str) -> None:
+            raise Local
+
+        with contextlib.suppress(Local):
+            ctx.step("fail", fail)
+        for turn in range(5):
+            ctx.sleep(f"nap {turn}", 1)
+        return threading.get_ident()
+
+    assert run_processor(flow) == threading.get_ident()
+
+
+def test_parallel_waits_and_the_last_try() -> None:
+    async def flow(ctx: taskd.AsyncContext) -> Any:
+        waits = [ctx.wait_for("late", timeout=5), ctx.call("child", "double", 2)]
+        steps = [ctx.step("a", int), ctx.step("b", int, retry=taskd.Retry(3))]
+        return [type(each).__name__ for each in await asyncio.gather(*waits, *steps, return_exceptions=True)]
+
+    running = arun_processor(flow, signals=[Signal("late", after=6)], children={"double": lambda n: 2 * n})
+    assert asyncio.run(running) == ["WaitTimeout", "int", "ValueError", "StepFailed"]
+
+
+def test_a_cancel() -> None:
+    cancel, undone = threading.Event(), threading.Event()
+
+    def flow(ctx: taskd.Context) -> None:
+        ctx.step("book", lambda _: cancel.set())
+        with pytest.raises(taskd.Cancelled):
+            ctx.step("pay", str)
+        ctx.step("undo", lambda _: undone.set(), cancellable=False)
+
+    with pytest.raises(taskd.Cancelled):
+        run_processor(flow, cancel=cancel)
+    assert undone.is_set()
+
+
+@pytest.mark.parametrize(
+    ("flow", "text"),
+    [
+        (lambda ctx: ctx.wait_for("paid"), "add a Signal"),
+        (lambda ctx: ctx.call("a", "b"), "to `children`"),
+        (lambda ctx: ctx.step("a", str, retry=3), "write taskd.Retry"),
+        (lambda ctx: taskd.Retry(delays=[]), "give a list"),
+        (lambda ctx: ctx.step("a", lambda _: object()), "can't be sent as JSON"),
+        (lambda ctx: ctx.step("a", str, returns=set[int]), "the value of 'a'"),
+    ],
+)
+def test_mistakes(flow: Any, text: str) -> None:
+    with pytest.raises((AssertionError, taskd.InvalidRequest), match=text):
+        run_processor(flow)
+
+
+def test_a_missing_package(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setenv("TASKD_PACKAGE", str(tmp_path))
+    with pytest.raises(taskd.TaskdError, match="set TASKD_PACKAGE"):
+        TestServer()

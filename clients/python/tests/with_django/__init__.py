@@ -1,0 +1,1 @@
+"""Needs requirements-django.txt and a PostgreSQL. test/e2e/python-django.long.test.ts provides both."""

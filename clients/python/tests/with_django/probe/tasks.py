@@ -1,0 +1,50 @@
+import os
+import signal
+from decimal import Decimal
+from typing import Any
+
+from django.db import connection
+from django.tasks import task
+
+
+def query(sql: str, *values: Any) -> Any:
+    with connection.cursor() as cursor:
+        cursor.execute(sql, values)
+        return cursor.fetchone()[0]
+
+
+class Declined(Exception):
+    pass
+
+
+@task
+def connection_id() -> Any:
+    return query("select pg_backend_pid()")
+
+
+@task
+async def add(first: Decimal, *more: Decimal, **named: Decimal) -> Decimal:
+    return first + sum(more) + sum(named.values())
+
+
+@task
+def decline(message: str) -> None:
+    raise Declined(message) from KeyError("card")
+
+
+@task(takes_context=True, attempts_max=2, delays=[0.01])
+def flaky(context: Any) -> list[Any]:
+    first = context.taskd.step("first", lambda _: context.attempt)
+    assert context.attempt == 2
+    return [first, context.task_result.id]
+
+
+@task
+def crash() -> None:
+    os.kill(os.getpid(), signal.SIGKILL)
+
+
+@task(takes_context=True)
+def stepping(context: Any) -> Any:
+    context.taskd.sleep("a day", 86_400)
+    return context.taskd.step("seven", lambda _: 7)

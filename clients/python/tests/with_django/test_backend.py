@@ -1,0 +1,121 @@
+# The stubs of Django lack the options of taskd, and some calls are wrong on purpose.
+# mypy: disable-error-code="call-arg, arg-type, operator"
+import asyncio
+import pickle
+import re
+from datetime import datetime, timedelta, timezone
+from decimal import Decimal
+from typing import Any
+
+import pytest
+from conftest import ROOT, until
+from django.core.exceptions import ImproperlyConfigured
+from django.core.management import CommandError, call_command
+from django.db import transaction
+from django.tasks.exceptions import InvalidTask, TaskResultDoesNotExist, TaskResultMismatch
+from django.tasks.signals import task_enqueued, task_finished, task_started
+from django.test import override_settings
+
+import taskd
+from taskd.django.backends import TaskdBackend
+
+from .conftest import EXAMPLE, Start
+from .probe.tasks import Declined, add, connection_id, crash, decline, flaky, stepping
+
+
+def finished(result: Any) -> Any:
+    until(lambda: result.refresh() or result.is_finished)
+    return result
+
+
+@pytest.mark.parametrize("pool", ["thread", "process", "process --start-method fork --runs-max 2"])
+def test_results_and_errors(start: Start, pool: str, client: taskd.Client, app: str) -> None:
+    result = asyncio.run(add.aenqueue(Decimal("0.10"), Decimal("0.20"), tip=Decimal(1)))
+    result.refresh()
+    assert (result.status, result.attempts, result.started_at) == ("READY", 0, None)
+    start(f"manage.py taskd_worker --slots 1 --pool {pool}")
+    assert finished(result).return_value == Decimal("1.30")
+    assert result.attempts == 1 and result.finished_at
+
+    retried = finished(flaky.enqueue())
+    assert (retried.return_value, retried.attempts) == ([1, retried.id], 2)
+    for message in ("", "no\n  funds\nleft: 0", "long" * 2_000):
+        failed = finished(decline.enqueue(message))
+        assert (failed.status, failed.errors[0].exception_class) == ("FAILED", Declined)
+    wrong = finished(add.using(attempts_max=5).enqueue("many"))
+    assert wrong.attempts == 1 and "first" in wrong.errors[0].traceback.splitlines()[-1]
+    if pool != "thread":
+        [error] = finished(crash.enqueue()).errors
+        assert error.exception_class is taskd.RunFailed and "SIGKILL" in error.traceback
+
+    client.put_job(app, "nightly", connection_id.module_path, cron="0 3 * * *")
+    assert finished(connection_id.get_result(client.run_job(app, "nightly"))).return_value
+
+
+def test_queues_and_priorities(start: Start) -> None:
+    other = connection_id.using(priority=100).enqueue()
+    results = [connection_id.using(queue_name="mail", priority=each).enqueue() for each in (-100, -1, 0, 1, 100)]
+    start("manage.py taskd_worker --queue mail --slots 1")
+    starts = [finished(each).started_at for each in results]
+    assert starts == sorted(starts, reverse=True)
+    assert connection_id.get_result(results[1].id).task == results[1].task
+    assert connection_id.get_result(other.id).status == "READY"
+
+
+@pytest.mark.parametrize("use_tz", [True, False])
+def test_run_after_and_cancel(client: taskd.Client, use_tz: bool) -> None:
+    later = datetime.now(timezone.utc if use_tz else None).replace(microsecond=0) + timedelta(hours=1)
+    with override_settings(USE_TZ=use_tz):
+        result = connection_id.using(run_after=later).enqueue()
+        assert datetime.fromisoformat(client.cancel(result.id).raw["due"]) == later.astimezone()
+        assert finished(result).status == "FAILED" and result.enqueued_at < later
+
+
+def test_using_keeps_run_options(client: taskd.Client) -> None:
+    once = pickle.loads(pickle.dumps(flaky.using(idempotency_key="a").using(priority=1)))
+    assert once.enqueue().id == once.enqueue().id != flaky.enqueue().id
+    assert client.get(once.enqueue().id).raw["attemptsMax"] == 2
+
+
+def test_immediate_backend_and_signals() -> None:
+    seen = []
+
+    def receive(task_result: Any, **_: Any) -> None:
+        seen.append(task_result.status)
+
+    for signal in (task_enqueued, task_started, task_finished):
+        signal.connect(receive)
+    with (
+        override_settings(TASKS={"default": {"BACKEND": "taskd.django.backends.ImmediateBackend"}}),
+        transaction.atomic(),
+    ):
+        assert add.enqueue(Decimal("0.1"), Decimal(1)).return_value == Decimal("1.1")
+        assert decline.enqueue("no").errors[0].exception_class is Declined
+        assert seen == ["READY", "RUNNING", "SUCCESSFUL", "READY", "RUNNING", "FAILED"]
+        assert connection_id.enqueue().return_value == connection_id.call(), "it shares the test's transaction"
+        assert stepping.enqueue().return_value == 7
+
+
+def test_bad_input(client: taskd.Client, app: str) -> None:
+    for run_id in ("", "nonsense", client.submit(app, "greet"), client.submit("other", add.module_path)):
+        with pytest.raises(TaskResultDoesNotExist):
+            add.get_result(run_id)
+    with pytest.raises(TaskResultMismatch):
+        add.get_result(flaky.enqueue().id)
+    with pytest.raises(TypeError, match="message"):
+        decline.enqueue()
+    with pytest.raises(taskd.InvalidRequest):
+        decline.enqueue(object())
+    with pytest.raises(InvalidTask, match=r"max_retries.*attempts_max"):
+        add.using(max_retries=1)
+    with pytest.raises(ImproperlyConfigured, match=r"'URL'.*url"):
+        TaskdBackend("default", {"OPTIONS": {"URL": ""}})
+    for flag, remedy in (("--queue=post", "QUEUES"), ("--backend=none", "TaskdBackend"), ("--runs-max=1", "--pool")):
+        with pytest.raises(CommandError, match=remedy):
+            call_command("taskd_worker", flag)
+
+
+def test_the_guide_quotes_the_example() -> None:
+    source = "".join(each.read_text() for each in EXAMPLE.glob("shop/*.py"))
+    blocks = re.findall(r"```python\n(.*?)```", (ROOT / "docs/guide/django.md").read_text(), re.S)
+    assert blocks and all(each in source for each in blocks)

@@ -1,0 +1,35 @@
+/** The fields of an error, as HTTP workers send and get them. They are stored like those of the library's errors. */
+import { z } from 'zod';
+import { type ErrorCopy, namedCopy } from '../../worker/attempts/error-copy.js';
+import type { Step } from '../../worker/steps/journal-link.js';
+import { storedError } from '../../worker/steps/step-errors.js';
+
+export type ErrorFields = Record<string, unknown>;
+
+const causesMax = 16;
+
+export const errorFields: z.ZodType<ErrorFields | undefined> = z
+  .record(z.string(), z.unknown())
+  .optional()
+  .describe(
+    'Only with "error": its "name", its "message", other fields, and its "cause" in the same form. Credentials are removed, and above 8,192 characters the largest fields are shortened',
+  );
+
+/** Returns the `errorCopy` of a step or a report. */
+export function errorCopyOf(fields: ErrorFields | undefined): string {
+  return fields === undefined ? '' : JSON.stringify(namedCopy(errorWith(fields, causesMax)));
+}
+
+export function errorFieldsOf(failure: Step): ErrorFields {
+  return flattened(namedCopy(storedError(failure)));
+}
+
+function errorWith({ cause, ...fields }: ErrorFields, causesLeft: number): Error {
+  const isError = typeof cause === 'object' && cause !== null && 'message' in cause && causesLeft > 0;
+  const error = new Error('failed without a message', { cause: isError ? errorWith(cause, causesLeft - 1) : cause });
+  return Object.defineProperties(error, Object.getOwnPropertyDescriptors(fields));
+}
+
+function flattened({ fields, cause }: ErrorCopy): ErrorFields {
+  return cause === undefined ? fields : { ...fields, cause: flattened(cause) };
+}

@@ -1,0 +1,15 @@
+/** Tests taskd.django and examples/django with the real Django, gunicorn and PostgreSQL. */
+import { startPostgres } from '../support/postgres.js';
+import { pytest } from '../support/python.js';
+import t from '../support/tap.js';
+
+t.test('pytest with Django', async (t) => {
+  const postgres = await startPostgres();
+  t.teardown(() => postgres.stop());
+  await pytest(t, {
+    interpreter: 'python',
+    requirements: 'requirements-django.txt',
+    argv: ['tests/with_django'],
+    environment: { PROBE_POSTGRES_PORT: String(postgres.port) },
+  });
+});
