@@ -30,6 +30,9 @@ for (const json of [exact, large]) {
     has(run, 'arguments');
     has(run, 'result');
     t.equal('resultBytes' in (await ask('GET', `/runs/${id}?truncate=true`)).body, json === large);
+    const keyed = '/apps/shop/idempotency-keys/k';
+    await post(`${keyed}/signals`, `{"name":"go","submit":{"processor":"p","arguments":${json}}}`);
+    has(await ask('GET', keyed), 'arguments');
     await ask('PUT', '/apps/shop/jobs/j', { body: `{"processor":"p","arguments":${json}}` });
     if (json === exact) has(await ask('GET', '/apps/shop/jobs/j'), 'arguments');
   });
