@@ -253,3 +253,22 @@ def test_middleware(server: Taskd, client: taskd.Client, app: str) -> None:
             with pytest.raises(taskd.RunFailed, match=error):
                 client.result(client.submit(app, name, attempts_max=1))
     assert seen == ["outer", "inner", "outer"]
+
+
+def test_a_worker_that_a_function_builds_keeps_its_step_retry(
+    client: taskd.Client, app: str, start: Start, tmp_path: Path
+) -> None:
+    (tmp_path / "built.py").write_text(f"""
+import taskd
+divisors = [1, 0]
+def flow(ctx):
+    return ctx.step("divide", lambda key: 6 // divisors.pop())
+def main():
+    worker = taskd.Worker({app!r}, pool="process", slots=1, step_retry=taskd.Retry(2, [0]))
+    worker.processor(flow)
+    worker.run()
+if __name__ == "__main__":
+    main()
+""")
+    start("built.py")
+    assert client.result(client.submit(app, "flow", attempts_max=1), timeout=60) == 6

@@ -45,7 +45,6 @@ class Processor(Generic[P, R]):
 
     __name__: str
     __qualname__: str
-    step_retry: Retry | None = None
 
     def __init__(
         self,
@@ -54,11 +53,12 @@ class Processor(Generic[P, R]):
         destination: Destination,
         options: RunOptions | None = None,
         plain_json: bool = False,
+        step_retry: Retry | None = None,
     ) -> None:
         self.function: Callable[..., R] = function.function if isinstance(function, Processor) else function
         functools.update_wrapper(self, self.function, updated=())
         self.name, self.plain_json, self._destination = name, plain_json, destination
-        self._options = _checked(options or {})
+        self._options, self.step_retry = _checked(options or {}), step_retry
         self._signature = _Signature(self.function, plain_json)
 
     def __call__(self, ctx: Any, /, *args: P.args, **kwargs: P.kwargs) -> R:

@@ -126,8 +126,8 @@ class Worker:
                 raise ValueError(f"there are two processors named {key!r}: give one of them another name")
             if self._loop is not None:
                 raise RuntimeError(f"the worker has started: register {key!r} before that")
-            self._processors[key] = Processor(function, key, self._destination, options, self._plain_json)
-            self._processors[key].step_retry = checked_retry(step_retry) or self._step_retry
+            retry = checked_retry(step_retry) or self._step_retry
+            self._processors[key] = Processor(function, key, self._destination, options, self._plain_json, retry)
             return self._processors[key]
 
         return register if function is None else register(function)

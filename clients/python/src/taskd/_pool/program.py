@@ -18,6 +18,7 @@ from .. import django
 from .._errors import TaskdError
 from .._middleware import Middleware
 from .._processor import Destination, Processor
+from .._retry import Retry
 
 LOG_FORMAT = "%(asctime)s %(levelname)s %(name)s: %(message)s"
 _is_loading = False
@@ -90,15 +91,18 @@ def _main_module() -> dict[str, Any]:
     return {"sys_argv": sys.argv}
 
 
-def _dump_processor(processor: Processor[..., Any]) -> tuple[bytes | str, str, bool]:
+def _dump_processor(processor: Processor[..., Any]) -> tuple[bytes | str, str, bool, Retry | None]:
     # Pickle goes by the function's name. After a decorator, that name holds the processor instead.
     decorated = _pickled(processor)
     pickled = decorated if isinstance(decorated, bytes) else _pickled(processor.function)
-    return pickled, processor._destination.app, processor.plain_json
+    return pickled, processor._destination.app, processor.plain_json, processor.step_retry
 
 
-def _load_processor(name: str, pickled: bytes | str, app: str, plain_json: bool) -> Processor[..., Any]:
-    return Processor(_unpickled(f"the processor {name!r}", pickled), name, Destination(app), plain_json=plain_json)
+def _load_processor(
+    name: str, pickled: bytes | str, app: str, plain_json: bool, step_retry: Retry | None
+) -> Processor[..., Any]:
+    function = _unpickled(f"the processor {name!r}", pickled)
+    return Processor(function, name, Destination(app), None, plain_json, step_retry)
 
 
 def _pickled(value: object) -> bytes | str:
