@@ -57,7 +57,10 @@ async function start(t: Test, command: string, file: string, options: string[] =
 
 async function result(processor: string, given: unknown): Promise<object> {
   const { id } = await ask('POST', '/apps/hello/runs', { processor, arguments: given, attemptsMax: 1 });
-  return ask('GET', `/runs/${id}?waitMs=30000`);
+  for (;;) {
+    const run = await ask('GET', `/runs/${id}?waitMs=30000&truncate=true`);
+    if (run['ended'] !== null) return run;
+  }
 }
 
 t.test('the worker in Java', async (t) => {
