@@ -11,6 +11,7 @@ import { settings } from './settings.js';
 const foreign: ReadonlySet<string> = new Set([
   'TASKD_SERVER',
   'TASKD_HTTP',
+  'TASKD_PACKAGE', // for the test server of the Python package
   'TASKD_KAFKA_PASSWORD',
   passphraseVariable,
   passphraseFileVariable,
