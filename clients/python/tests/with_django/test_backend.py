@@ -17,10 +17,10 @@ from django.tasks.signals import task_enqueued, task_finished, task_started
 from django.test import override_settings
 
 import taskd
-from taskd.django.backends import TaskdBackend
+from taskd.django.backends import TaskdBackend, submission
 
 from .conftest import EXAMPLE, Start
-from .probe.tasks import Declined, add, connection_id, crash, decline, flaky, stepping
+from .probe.tasks import Declined, add, async_connection_id, chain, connection_id, crash, decline, flaky, hang, stepping
 
 
 def finished(result: Any) -> Any:
@@ -48,8 +48,20 @@ def test_results_and_errors(start: Start, pool: str, client: taskd.Client, app: 
         [error] = finished(crash.enqueue()).errors
         assert error.exception_class is taskd.RunFailed and "SIGKILL" in error.traceback
 
+    assert finished(hang.enqueue()).status == "FAILED"
+    assert finished(async_connection_id.enqueue()).return_value
+    assert finished(chain.enqueue()).return_value == "3"
+
     client.put_job(app, "nightly", connection_id.module_path, cron="0 3 * * *")
     assert finished(connection_id.get_result(client.run_job(app, "nightly"))).return_value
+
+
+def test_a_job_keeps_the_queue_and_options_of_its_task(client: taskd.Client, app: str) -> None:
+    mail = decline.using(queue_name="mail")
+    assert client.put_job(app, "nightly", cron="0 3 * * *", **submission(mail, "no")).raw["tags"] == ["mail"]
+    fired, enqueued = client.get(client.run_job(app, "nightly")).raw, client.get(mail.enqueue("no").id).raw
+    for field in ("arguments", "attemptsMax", "priority"):
+        assert fired[field] == enqueued[field]
 
 
 def test_queues_and_priorities(start: Start) -> None:
@@ -93,6 +105,7 @@ def test_immediate_backend_and_signals() -> None:
         assert decline.enqueue("no").errors[0].exception_class is Declined
         assert seen == ["READY", "RUNNING", "SUCCESSFUL", "READY", "RUNNING", "FAILED"]
         assert connection_id.enqueue().return_value == connection_id.call(), "it shares the test's transaction"
+        assert async_connection_id.enqueue().return_value == connection_id.call()
         assert stepping.enqueue().return_value == 7
 
 

@@ -10,6 +10,7 @@ from datetime import datetime
 from inspect import Parameter
 from typing import TYPE_CHECKING, Any
 
+from asgiref.sync import sync_to_async
 from django import tasks
 from django.conf import settings
 from django.tasks.base import TaskError
@@ -19,7 +20,7 @@ from django.utils import timezone
 from django.utils.module_loading import import_string
 
 from .._annotations import evaluated, result_type, signature_of
-from .._context import Context
+from .._context import AsyncContext, Context
 from .._errors import InvalidRequest
 from .._model import Json, RunOptions, time_of
 from .._values import from_json, to_json
@@ -58,8 +59,8 @@ class TaskdTask(Task):
 class TaskContext(BaseContext):  # type: ignore[misc]  # The stubs omit that the base is frozen.
     """What a task with `takes_context=True` gets."""
 
-    taskd: Context
-    """Has the run's log, progress and steps."""
+    taskd: Any
+    """A `taskd.Context`, or a `taskd.AsyncContext` in an `async` task. It has the run's log, progress and steps."""
 
 
 def new_result(task: Task, result_id: str, given: Json, **fields: Any) -> TaskResult:
@@ -96,26 +97,46 @@ def update(result: TaskResult, **fields: Any) -> None:
 
 def attempt(ctx: Context, result: TaskResult) -> Any:
     """Calls the task between Django's signals, and records the outcome in `result`."""
-    task, now = result.task, timezone.now()
-    sender = type(task.get_backend())
-    update(result, status=tasks.TaskResultStatus.RUNNING, started_at=now, last_attempted_at=now)
-    task_started.send(sender, task_result=result)
+    _started(result)
     try:
-        args, kwargs = _bind(result)
-        if task.takes_context:
-            args = (TaskContext(task_result=result, taskd=ctx), *args)
-        value = task.call(*args, **kwargs)
-        plain = to_json(value)
+        args, kwargs = _bind(ctx, result)
+        plain = to_json(value := result.task.func(*args, **kwargs))
     except Exception as error:
-        path = f"{type(error).__module__}.{type(error).__qualname__}"
-        result.errors.append(TaskError(exception_class_path=path, traceback=traceback.format_exc()))
-        update(result, status=tasks.TaskResultStatus.FAILED, finished_at=timezone.now())
-        task_finished.send_robust(sender, task_result=result)
+        _failed(result, error)
         raise
-    update(result, status=tasks.TaskResultStatus.SUCCESSFUL, finished_at=timezone.now(), _return_value=value)
-    # A receiver that raises must not cause finished work to be repeated.
-    task_finished.send_robust(sender, task_result=result)
+    _finished(result, status=tasks.TaskResultStatus.SUCCESSFUL, _return_value=value)
     return plain
+
+
+async def attempt_async(ctx: AsyncContext, result: TaskResult) -> Any:
+    """Like `attempt`. The signals are sent from a thread, because their receivers may use the ORM."""
+    await sync_to_async(_started)(result)
+    try:
+        args, kwargs = _bind(ctx, result)
+        plain = to_json(value := await result.task.func(*args, **kwargs))
+    except Exception as error:
+        await sync_to_async(_failed)(result, error)
+        raise
+    await sync_to_async(_finished)(result, status=tasks.TaskResultStatus.SUCCESSFUL, _return_value=value)
+    return plain
+
+
+def _started(result: TaskResult) -> None:
+    now = timezone.now()
+    update(result, status=tasks.TaskResultStatus.RUNNING, started_at=now, last_attempted_at=now)
+    task_started.send(type(result.task.get_backend()), task_result=result)
+
+
+def _failed(result: TaskResult, error: Exception) -> None:
+    path = f"{type(error).__module__}.{type(error).__qualname__}"
+    result.errors.append(TaskError(exception_class_path=path, traceback="".join(traceback.format_exception(error))))
+    _finished(result, status=tasks.TaskResultStatus.FAILED)
+
+
+def _finished(result: TaskResult, **fields: Any) -> None:
+    update(result, finished_at=timezone.now(), **fields)
+    # A receiver that raises must not cause finished work to be repeated.
+    task_finished.send_robust(type(result.task.get_backend()), task_result=result)
 
 
 class TaskProcessor:
@@ -127,12 +148,18 @@ class TaskProcessor:
     def __reduce__(self) -> tuple[Any, ...]:
         return TaskProcessor, (self._alias, self._path)
 
-    def __call__(self, ctx: Context, /, *other: Any, **given: Any) -> Any:
+    def run(self, ctx: Context, /, *other: Any, **given: Any) -> Any:
+        return attempt(ctx, self._result_of(ctx, other, given))
+
+    async def run_async(self, ctx: AsyncContext, /, *other: Any, **given: Any) -> Any:
+        return await attempt_async(ctx, self._result_of(ctx, other, given))
+
+    def _result_of(self, ctx: Context | AsyncContext, other: Sequence[Any], given: Json) -> TaskResult:
         if other or given.keys() - {"args", "kwargs", "queue_name", "priority"}:
             raise InvalidRequest('the arguments of a Django task must have the form {"args": […], "kwargs": {…}}')
         task, workers = as_enqueued(self._task, self._alias, given), worker_ids(socket.gethostname(), ctx.attempt)
         created = django_time(ctx.raw["created"])
-        return attempt(ctx, new_result(task, ctx.run_id, given, enqueued_at=created, worker_ids=workers))
+        return new_result(task, ctx.run_id, given, enqueued_at=created, worker_ids=workers)
 
 
 def arguments_of(task: Task, args: Sequence[Any], kwargs: Mapping[str, Any]) -> Any:
@@ -146,8 +173,8 @@ def return_value(task: Task, value: Any) -> Any:
     return from_json(value, result_type(task.func, {}), "the result")
 
 
-def _bind(result: TaskResult) -> tuple[tuple[Any, ...], dict[str, Any]]:
-    """Converts the arguments to their annotated types."""
+def _bind(ctx: Context | AsyncContext, result: TaskResult) -> tuple[tuple[Any, ...], dict[str, Any]]:
+    """Converts the arguments to their annotated types, and adds the context if the task takes it."""
     function = result.task.func
     parameters = list(signature_of(function).parameters.values())[1 if result.task.takes_context else 0 :]
     by_position = dict(enumerate(each for each in parameters if each.kind <= Parameter.POSITIONAL_OR_KEYWORD))
@@ -160,4 +187,6 @@ def _bind(result: TaskResult) -> tuple[tuple[Any, ...], dict[str, Any]]:
 
     more, others = by_kind.get(Parameter.VAR_POSITIONAL), by_kind.get(Parameter.VAR_KEYWORD)
     args = tuple(convert(each, by_position.get(i, more)) for i, each in enumerate(result.args))
+    if result.task.takes_context:
+        args = (TaskContext(task_result=result, taskd=ctx), *args)
     return args, {name: convert(each, by_name.get(name, others)) for name, each in result.kwargs.items()}

@@ -8,8 +8,10 @@ import os
 import re
 import uuid
 from collections.abc import Mapping, Sequence
+from inspect import iscoroutinefunction
 from typing import Any
 
+from asgiref.sync import async_to_sync
 from django import tasks
 from django.core.exceptions import ImproperlyConfigured
 from django.tasks import TaskResultStatus
@@ -31,6 +33,7 @@ from ._tasks import (
     arguments_of,
     as_enqueued,
     attempt,
+    attempt_async,
     django_time,
     new_result,
     return_value,
@@ -38,7 +41,7 @@ from ._tasks import (
     worker_ids,
 )
 
-__all__ = ["ImmediateBackend", "TaskdBackend"]
+__all__ = ["ImmediateBackend", "TaskdBackend", "submission"]
 
 # The lowest of Django's priorities for each of taskd's from 1 to 9. Small numbers are the common ones.
 _PRIORITY_STEPS = (-49, -9, -4, 0, 1, 5, 10, 50, 100)
@@ -46,6 +49,21 @@ _OPTIONS = {"app", "url", "retry_for", "imports", *RUN_OPTIONS} - {"idempotency_
 
 # Django makes a backend for each thread and each async request. They share their connections.
 _shared_client = functools.cache(Client)
+
+
+def submission(task: Task, /, *args: Any, **kwargs: Any) -> Any:
+    """Returns a dict with what `enqueue` would submit: the processor, the arguments, the queue and all options.
+
+    Pass it with `**` to `Client.put_job` or `Context.call`, or in a list to `Client.submit_many`.
+    """
+    options = {name: value for name, value in task.get_backend().options.items() if name in RUN_OPTIONS}
+    options.update(getattr(task, "run_options", {}))
+    options["priority"] = bisect.bisect(_PRIORITY_STEPS, task.priority)
+    options["tags"] = [task.queue_name, *options.get("tags", ())]
+    if (start := task.run_after) is not None:
+        options.pop("delay", None)
+        options["run_at"] = start if timezone.is_aware(start) else timezone.make_aware(start)
+    return {"processor": task.module_path, "arguments": arguments_of(task, args, kwargs), **options}
 
 
 class TaskdBackend(BaseTaskBackend):
@@ -69,16 +87,8 @@ class TaskdBackend(BaseTaskBackend):
 
     def enqueue(self, task: Task, args: Sequence[Any], kwargs: Mapping[str, Any]) -> tasks.TaskResult[Any, Any]:
         self.validate_task(task)
-        options = {name: value for name, value in self.options.items() if name in RUN_OPTIONS}
-        options.update(getattr(task, "run_options", {}))
-        options["priority"] = bisect.bisect(_PRIORITY_STEPS, task.priority)
-        options["tags"] = [task.queue_name, *options.get("tags", ())]
-        if (start := task.run_after) is not None:
-            options.pop("delay", None)
-            options["run_at"] = start if timezone.is_aware(start) else timezone.make_aware(start)
-        given = arguments_of(task, args, kwargs)
-        run_id = self.client.submit(self.app, task.module_path, given, **options)
-        result = new_result(task, run_id, given, enqueued_at=timezone.now())
+        run = submission(task, *args, **kwargs)
+        result = new_result(task, self.client.submit(self.app, **run), run["arguments"], enqueued_at=timezone.now())
         task_enqueued.send(type(self), task_result=result)
         return result
 
@@ -119,14 +129,17 @@ class ImmediateBackend(BaseTaskBackend):
     supports_defer = supports_async_task = supports_priority = True
 
     def enqueue(self, task: Task, args: Sequence[Any], kwargs: Mapping[str, Any]) -> tasks.TaskResult[Any, Any]:
-        from ..testing import run_processor
+        from ..testing import arun_processor, run_processor
 
         self.validate_task(task)
         result = new_result(task, str(uuid.uuid4()), arguments_of(task, args, kwargs), enqueued_at=timezone.now())
         task_enqueued.send(type(self), task_result=result)
         result.worker_ids.append("immediate")
         try:
-            run_processor(lambda ctx: attempt(ctx, result))
+            if iscoroutinefunction(task.func):
+                async_to_sync(arun_processor)(functools.partial(attempt_async, result=result))
+            else:
+                run_processor(functools.partial(attempt, result=result))
         except Exception:
             if not result.errors:
                 raise

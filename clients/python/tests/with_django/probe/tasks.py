@@ -1,10 +1,14 @@
+import asyncio
 import os
 import signal
 from decimal import Decimal
 from typing import Any
 
+from asgiref.sync import sync_to_async
 from django.db import connection
 from django.tasks import task
+
+from taskd.django.backends import submission
 
 
 def query(sql: str, *values: Any) -> Any:
@@ -48,3 +52,19 @@ def crash() -> None:
 def stepping(context: Any) -> Any:
     context.taskd.sleep("a day", 86_400)
     return context.taskd.step("seven", lambda _: 7)
+
+
+@task(timeout=0.2)
+async def hang() -> None:
+    await asyncio.sleep(4)
+
+
+@task(takes_context=True)
+async def async_connection_id(context: Any) -> Any:
+    await context.taskd.sleep("a moment", 0.01)
+    return await context.taskd.step("query", lambda _: sync_to_async(connection_id.call)())
+
+
+@task(takes_context=True)
+def chain(context: Any) -> Any:
+    return context.taskd.call("add", **submission(add, Decimal(1), tip=Decimal(2)))

@@ -3,6 +3,7 @@ from __future__ import annotations
 import importlib
 import sys
 from argparse import ArgumentParser
+from inspect import iscoroutinefunction
 from types import ModuleType
 from typing import Any
 
@@ -60,7 +61,10 @@ def _create_worker(flags: dict[str, Any]) -> Worker:
         pool=_process_pool(flags) or "thread",
     )
     for each in tasks:
-        worker.processor(name=each.module_path)(TaskProcessor(alias, each.module_path))
+        processor = TaskProcessor(alias, each.module_path)
+        worker.processor(
+            processor.run_async if iscoroutinefunction(each.func) else processor.run, name=each.module_path
+        )
     return worker
 
 
