@@ -101,21 +101,19 @@ export class HttpWorkers {
     });
     const silentMs = profile.silentMsMax ?? this.#silentMs;
     this.#entries.set(id, { worker, token, slots, silentMs, calls: new Set(), timer: undefined });
-    return this.use(id, token, async () => {
-      let timer: NodeJS.Timeout | undefined;
-      const late = new Promise<never>((_, reject) => {
-        const problem = new HttpProblem(503, 'NOT_READY', `no scheduler for the app ${app} answers: try again`);
-        timer = setTimeout(reject, startMsMax, problem);
-      });
-      try {
-        return { id, running: await Promise.race([worker.start(), late]) };
-      } catch (error) {
-        if (this.#entries.get(id)?.worker === worker) void this.#leave(id, 'the worker did not start', 0);
-        throw error;
-      } finally {
-        clearTimeout(timer);
-      }
+    let timer: NodeJS.Timeout | undefined;
+    const late = new Promise<never>((_, reject) => {
+      const problem = new HttpProblem(503, 'NOT_READY', `no scheduler for the app ${app} answers: try again`);
+      timer = setTimeout(reject, startMsMax, problem);
     });
+    try {
+      return { id, running: await this.use(id, token, () => Promise.race([worker.start(), late])) };
+    } catch (error) {
+      if (this.#entries.get(id)?.worker === worker) void this.#leave(id, 'the worker did not start', 0);
+      throw error;
+    } finally {
+      clearTimeout(timer);
+    }
   }
 
   /**

@@ -1,5 +1,6 @@
 import { AdminServer } from '../../../src/admin/admin-server.js';
 import { clusterApi } from '../../../src/admin/http/cluster-api.js';
+import { HttpWorkers } from '../../../src/admin/http/http-workers.js';
 import { MetricSet } from '../../../src/base/counters.js';
 import { silentLogger } from '../../../src/base/logger.js';
 import { nodeRuntime } from '../../../src/runtime/node/node-runtime.js';
@@ -85,3 +86,9 @@ t.test(
     t.match(await ask('POST', '/apps/bad/workers', { body }), { status: 400 });
   },
 );
+
+t.test('a resumable login that fails gives its own reason', async (t) => {
+  const driver = { start: () => Promise.reject(new Error('no right to work')), passOn: async () => {} };
+  const profile = { app: 'a', name: 'w', processors: ['p'], slots: 1, placement: {} as never, resumable: true };
+  await t.rejects(new HttpWorkers(() => driver as never).open(undefined, profile), /no right to work/);
+});
