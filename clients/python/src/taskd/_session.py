@@ -22,8 +22,10 @@ _BATCH_MAX = 200
 _BATCHED_BYTES_MAX = 4_096
 # While runs are waiting for a slot, a report waits this long for others.
 _GATHER_SECONDS = 0.01
-# Leases last for 10 s without a server, so a server that hangs must be left sooner.
+# How long an answer may be late, before the worker logs in again.
 _PATIENCE_SECONDS = 5
+# The same, if there is another server. Leases last for 10 s, and a login can take 5 s while a server hangs.
+_CLUSTER_PATIENCE_SECONDS = 2
 _LOGINS_PER_REQUEST_MAX = 10
 
 
@@ -62,7 +64,8 @@ class Session:
         """The reports that are not known to be on disk. None stands for a run that was given up."""
         self._changed = asyncio.Event()
         self._gathering: asyncio.TimerHandle | None = None
-        self._patience = _PATIENCE_SECONDS
+        self._patience_min = _CLUSTER_PATIENCE_SECONDS if len(http.server.endpoints) > 1 else _PATIENCE_SECONDS
+        self._patience = self._patience_min
         self._is_draining = False
         self._is_urgent = False
 
@@ -258,7 +261,7 @@ class Session:
             return login.end(error)
         if login.ended.done():
             return
-        self._patience = _PATIENCE_SECONDS
+        self._patience = self._patience_min
         login.received.update(ends)
         for token in covered.difference(answer["unstored"]):
             login.received.discard(token)
