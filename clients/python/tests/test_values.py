@@ -195,3 +195,15 @@ def test_a_processor_submits_its_runs(worker: taskd.Worker, client: taskd.Client
 def test_the_example_of_the_guide(server: Taskd) -> None:
     example = (ROOT / "docs" / "guide" / "python-values.md").read_text().split("```")[1].removeprefix("python")
     subprocess.run([sys.executable, "-c", example], env={**os.environ, "TASKD_HTTP": server.url}, check=True)
+
+
+def test_a_subclass_of_dict_is_built_only_by_the_constructor_of_dict() -> None:
+    class Simple(dict[str, Any]):
+        pass
+
+    class Charge(dict[str, Any]):
+        def __init__(self, charge_id: str) -> None:
+            super().__init__(id=charge_id)
+
+    assert isinstance(from_json({"id": "a"}, Simple), Simple)
+    assert from_json({"id": "a"}, Charge) == {"id": "a"}

@@ -281,7 +281,9 @@ def _validated(value: Any, annotation: Any, field: str) -> Any:
         adapter = _adapter.__wrapped__(annotation)
     if adapter is None:
         if isinstance(annotation, type) and issubclass(annotation, type(value)):
-            return _built(lambda: annotation(value), field, value, annotation)
+            # A constructor of its own may take other parameters, so such a class gets the plain value.
+            is_inherited = all(getattr(annotation, it) is getattr(type(value), it) for it in ("__new__", "__init__"))
+            return annotation(value) if is_inherited else value
         raise UnknownClass(f"{field} can't become a {annotation}: use a dataclass or a pydantic model, or pass an id")
     while True:
         try:
