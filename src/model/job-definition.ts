@@ -8,11 +8,9 @@ import { invalid } from '../base/errors.js';
 import { nameLengthMax } from '../base/limits.js';
 import { checkBoolean, checkInteger, type DateLike, dueInstantMs } from '../base/option-values.js';
 import { checkOptions, type OptionNames, shown } from '../base/options.js';
-import { isTraceparent } from '../base/traceparent.js';
 import { taskd } from '../net/wire/generated/messages.js';
 import { idempotencyMsMax, lengthProblem, runKeyBytesMax } from '../net/wire/policy-rules.js';
 import type { Clock } from '../runtime/clock.js';
-import { activeTraceparent } from '../runtime/node/tracing.js';
 import { addDebounce, type Debounce } from './debounce.js';
 import { checkedLabels, type JobLabels } from './job-labels.js';
 import { newNameProblem } from './name-rules.js';
@@ -27,6 +25,7 @@ import {
   runPolicyOf,
 } from './policy.js';
 import type { ArgumentsOption, ProcessorName, TaskMap } from './tasks.js';
+import { checkedTraceparent } from './trace-option.js';
 
 // The limits below are copies of the scheduler's limits. A test checks that they are equal.
 export const priorityMax = 9;
@@ -346,10 +345,7 @@ export function runSubmit(
     const days = Math.ceil(aheadMs / dayMs);
     throw invalid(`runAtMs is ${days} days ahead: at most ${aheadMsMax / dayMs} days are allowed`);
   }
-  const { traceparent = activeTraceparent() } = submission;
-  if (traceparent !== '' && !isTraceparent(traceparent)) {
-    throw invalid(`traceparent is ${shown(traceparent)}: give a W3C traceparent (00-TRACEID-SPANID-FLAGS), or omit it`);
-  }
+  const traceparent = checkedTraceparent(submission.traceparent);
   // Copy the fields explicitly, because object spread is much slower.
   const { processor, arguments: given, argumentsArtifact, retry, timeoutMs, priority } = workFields(submission, codec);
   const record: taskd.RunSubmit.$Properties = {

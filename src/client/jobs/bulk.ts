@@ -58,6 +58,8 @@ export interface ApplyOptions {
   readonly perSecond?: number;
   /** If this signal is aborted, `apply` finishes the changes in progress, starts no more, and resolves. */
   readonly signal?: { readonly aborted: boolean };
+  /** For replays: as in `runs.submit`. */
+  readonly traceparent?: string | undefined;
 }
 
 /** The jobs or runs that matched a filter. Nothing is changed until `apply` is called. */
@@ -68,6 +70,8 @@ export interface Selection {
   readonly lastDiedMs?: number;
   apply(options?: ApplyOptions): Promise<BulkProgress>;
 }
+
+type Change = (id: string, options: ApplyOptions) => Promise<unknown>;
 
 const jobSelectorNames: OptionNames<JobSelector> = { name: true, processor: true };
 const runSelectorNames: OptionNames<RunSelector> = {
@@ -80,7 +84,7 @@ const runSelectorNames: OptionNames<RunSelector> = {
   untilMs: true,
   diedUntilMs: true,
 };
-const applyNames: OptionNames<ApplyOptions> = { onProgress: true, perSecond: true, signal: true };
+const applyNames: OptionNames<ApplyOptions> = { onProgress: true, perSecond: true, signal: true, traceparent: true };
 const cancellable: readonly RunState[] = ['SCHEDULED', 'READY', 'RUNNING', 'RETRY_WAIT'];
 
 /** Applies one action to all jobs or runs of an app that match a filter. */
@@ -165,21 +169,18 @@ export class Bulk {
     const ids = [...found.keys()].filter((id) => action === 'purge' || !found.has(found.get(id)!));
     // A run whose time has come since the selection still waits, so it still qualifies.
     const qualifying = states.some((state) => state !== 'RUNNING') ? [...states, 'READY' as const] : states;
-    const selection = this.#selection(ids.reverse(), (id) =>
-      action === 'cancel' ? this.#runs.cancelIn(id, qualifying) : this.#dead[action](id),
-    );
+    const selection = this.#selection(ids.reverse(), (id, { traceparent }) => {
+      if (action === 'replay') return this.#dead.replay(id, { traceparent });
+      return action === 'cancel' ? this.#runs.cancelIn(id, qualifying) : this.#dead.purge(id);
+    });
     return { ...selection, lastDiedMs };
   }
 
-  #selection(ids: readonly string[], change: (id: string) => Promise<unknown>): Selection {
+  #selection(ids: readonly string[], change: Change): Selection {
     return { ids, apply: (options = {}) => this.#apply(ids, change, options) };
   }
 
-  async #apply(
-    ids: readonly string[],
-    change: (id: string) => Promise<unknown>,
-    options: ApplyOptions,
-  ): Promise<BulkProgress> {
+  async #apply(ids: readonly string[], change: Change, options: ApplyOptions): Promise<BulkProgress> {
     checkOptions(options, 'apply', applyNames);
     checkFunction(options.onProgress, 'onProgress');
     checkInteger(options.perSecond, 'perSecond', 1, Number.MAX_SAFE_INTEGER);
@@ -192,7 +193,7 @@ export class Bulk {
       if (waitMs > 0) await elapse(this.#clock, waitMs);
       if (signal?.aborted) break;
       nextMs = this.#clock.monotonicMs() + (1_000 * step) / perSecond;
-      const outcomes = await Promise.allSettled(ids.slice(from, from + step).map(change));
+      const outcomes = await Promise.allSettled(ids.slice(from, from + step).map((id) => change(id, options)));
       const errors: unknown[] = outcomes.flatMap((outcome) => (outcome.status === 'rejected' ? [outcome.reason] : []));
       const failures = errors.filter((error) => !isTaskdError(error, ErrorCode.CONFLICT, ErrorCode.NOT_FOUND));
       progress.done += outcomes.length - errors.length;

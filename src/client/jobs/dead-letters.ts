@@ -3,6 +3,7 @@ import { checkOptions, type OptionNames } from '../../base/options.js';
 import { appFields, type Schedulers } from '../../link/schedulers.js';
 import { deadStates, type Run } from '../../model/run.js';
 import { formatRunId, parseRunId } from '../../model/run-id.js';
+import { checkedTraceparent } from '../../model/trace-option.js';
 import { needing } from '../../net/rpc/access.js';
 import { taskd } from '../../net/wire/generated/messages.js';
 import { appSettings, getRun } from '../../net/wire/methods.js';
@@ -16,9 +17,11 @@ export interface DeadReplayOptions {
    * the replay keeps all finished steps.
    */
   readonly fromStep?: string | undefined;
+  /** As in `runs.submit`. */
+  readonly traceparent?: string | undefined;
 }
 
-const replayNames: OptionNames<DeadReplayOptions> = { fromStep: true };
+const replayNames: OptionNames<DeadReplayOptions> = { fromStep: true, traceparent: true };
 
 type RunReader = Pick<Runs, 'get' | 'find' | 'list' | 'stepId'>;
 
@@ -82,10 +85,11 @@ export class DeadLetters {
     // As a callback of `map` or `forEach`, this method gets an index instead of options.
     if (typeof options !== 'number') checkOptions(options, 'dead.replay', replayNames);
     const { fromStep: name } = options;
+    const traceparent = checkedTraceparent(options.traceparent) || null;
     const storing = this.#schedulers.current(async () => {
       const app = await this.#schedulers.app(dead(await needing('submit', this.#runs.find(id))).app, false);
       const fromStep = name === undefined ? null : await this.#runs.stepId(id, name);
-      const value = taskd.RunReplay.encode({ run, fromStep }).finish();
+      const value = taskd.RunReplay.encode({ run, fromStep, traceparent }).finish();
       const stored = await this.#log.append({ ...app, shard }, taskd.RecordType.RUN_REPLAY, value);
       return { stored, app };
     });

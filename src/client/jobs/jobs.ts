@@ -10,6 +10,7 @@ import { encodePayload, type PayloadCodec } from '../../model/payload.js';
 import { gatewayRules, policyRules, rulesFor } from '../../model/policy.js';
 import { formatRunId } from '../../model/run-id.js';
 import type { AnyTasks, ProcessorName, TaskMap } from '../../model/tasks.js';
+import { checkedTraceparent } from '../../model/trace-option.js';
 import { needing } from '../../net/rpc/access.js';
 import { taskd } from '../../net/wire/generated/messages.js';
 import { findRun, getJob, getRun, jobFires, listJobs } from '../../net/wire/methods.js';
@@ -40,6 +41,8 @@ interface ListOptions extends AbortOptions {
 interface RunOptions<A> {
   /** Arguments for this run, instead of the job's own. */
   readonly arguments?: A;
+  /** As in `runs.submit`. */
+  readonly traceparent?: string | undefined;
 }
 
 /** A change that was stored in the log of the app's shard. */
@@ -58,7 +61,7 @@ const backfillMax = 10_000;
 
 const periodNames: OptionNames<Period> = { fromMs: true, toMs: true };
 const listNames: OptionNames<ListOptions> = { after: true, limit: true, signal: true };
-const runNames: OptionNames<RunOptions<unknown>> = { arguments: true };
+const runNames: OptionNames<RunOptions<unknown>> = { arguments: true, traceparent: true };
 
 /** Manages the jobs of an app. Each change resolves once the scheduler has applied it, so a later `get` shows it. */
 export class Jobs<T extends TaskMap<T> = AnyTasks> {
@@ -177,11 +180,12 @@ export class Jobs<T extends TaskMap<T> = AnyTasks> {
   ): Promise<{ readonly id: string }> {
     checkName(name, 'the job');
     checkOptions(options, 'jobs.run', runNames, { args: 'did you mean arguments?' });
+    const traceparent = checkedTraceparent(options.traceparent) || null;
     const given =
       options.arguments === undefined ? null : encodePayload(options.arguments, 'the arguments', this.#codec);
     const { shard, stored, jobsTopicId } = await this.#schedulers.using(appName, false, 'submit', async (app) => {
       await this.#schedulers.requireRules(app, jobRunRules, 'jobs.run');
-      const record = { appId: app.appId, name, arguments: given };
+      const record = { appId: app.appId, name, arguments: given, traceparent };
       const value = taskd.JobRun.encode(
         needsArtifact(record) ? await this.#payloads.stored(app, record) : record,
       ).finish();
@@ -259,7 +263,10 @@ export class Jobs<T extends TaskMap<T> = AnyTasks> {
     appName: string,
     name: string,
     period: Period,
+    options: { readonly traceparent?: string | undefined } = {},
   ): Promise<{ readonly id: string; readonly fireMs: number }[]> {
+    checkOptions(options, 'jobs.backfill', { traceparent: true });
+    const traceparent = checkedTraceparent(options.traceparent) || null;
     const fires = await needing('submit', this.backfillFires(appName, name, period));
     return this.#schedulers.using(appName, false, 'submit', async (app) => {
       await this.#schedulers.awaitRules(app, policyRules, 'jobs.backfill');
@@ -268,7 +275,7 @@ export class Jobs<T extends TaskMap<T> = AnyTasks> {
           this.#log.append(
             app,
             taskd.RecordType.JOB_RUN,
-            taskd.JobRun.encode({ appId: app.appId, name, fireMs }).finish(),
+            taskd.JobRun.encode({ appId: app.appId, name, fireMs, traceparent }).finish(),
           ),
         ),
       );

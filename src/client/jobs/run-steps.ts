@@ -8,6 +8,7 @@ import { checkedText } from '../../model/policy.js';
 import type { Submitted } from '../../model/run.js';
 import { formatRunId, parseRunId } from '../../model/run-id.js';
 import { type PastAttempt, type RunStep, type RunTimeline, stepNameLengthMax } from '../../model/steps.js';
+import { checkedTraceparent } from '../../model/trace-option.js';
 import { needing } from '../../net/rpc/access.js';
 import { taskd } from '../../net/wire/generated/messages.js';
 import { appSettings, findRun, readSteps } from '../../net/wire/methods.js';
@@ -37,6 +38,8 @@ export interface SignalOptions<S = any> {
    * signal: repeat the call.
    */
   readonly submit?: S | undefined;
+  /** As in `runs.submit`. The span of the wait that takes the signal links to this span. */
+  readonly traceparent?: string | undefined;
 }
 
 type Submit = (app: string, submission: Submission) => Promise<Submitted>;
@@ -45,6 +48,7 @@ interface Signal {
   readonly name: string;
   readonly value: Uint8Array;
   readonly idempotencyKey: string;
+  readonly traceparent: string | null;
 }
 
 /** A step whose value is not decoded. @internal */
@@ -63,7 +67,7 @@ export interface StoredTimeline extends Omit<RunTimeline, 'steps'> {
 
 const noBytes = new Uint8Array(0);
 const keyedRunNames: OptionNames<KeyedRun> = { app: true, idempotencyKey: true };
-const signalNames: OptionNames<SignalOptions> = { idempotencyKey: true, submit: true };
+const signalNames: OptionNames<SignalOptions> = { idempotencyKey: true, submit: true, traceparent: true };
 const { debounce: _debounce, ...submitNames } = submissionNames;
 /** The first version of the replay rules that has signals. */
 const signalRules = 15;
@@ -110,12 +114,13 @@ export class RunSteps {
     const { idempotencyKey = '' } = options;
     if (options.idempotencyKey !== undefined) checkedText(idempotencyKey, "the signal's idempotency key");
     const value = encodePayload(given, `the contents of signal ${shown(name)}`, this.#codec);
-    const signal = { name, value, idempotencyKey };
+    const traceparent = checkedTraceparent(options.traceparent);
+    const signal = { name, value, idempotencyKey, traceparent: traceparent || null };
     if (options.submit === undefined) return this.#send(target, signal);
     if (typeof target !== 'object' || target === null) {
       throw invalid('submit needs the key of the run: give { app, idempotencyKey } instead of its id');
     }
-    const submission = keyedSubmission(target, options.submit);
+    const submission = { traceparent, ...keyedSubmission(target, options.submit) };
     return this.#schedulers.command(this.#submitAndSend(() => submit(target.app, submission), signal));
   }
 
@@ -133,7 +138,7 @@ export class RunSteps {
     }
   }
 
-  async #send(target: string | KeyedRun, { name, value: bytes, idempotencyKey }: Signal): Promise<void> {
+  async #send(target: string | KeyedRun, { value: bytes, ...fields }: Signal): Promise<void> {
     const payload: { arguments: Uint8Array; argumentsArtifact?: string } = { arguments: bytes };
     const storing = this.#schedulers.current(async () => {
       const id =
@@ -153,7 +158,7 @@ export class RunSteps {
       const { arguments: value, argumentsArtifact: valueArtifact = '' } = needsArtifact(payload)
         ? await this.#payloads.stored(home, payload)
         : payload;
-      const record = taskd.RunSignal.encode({ run, name, value, valueArtifact, idempotencyKey }).finish();
+      const record = taskd.RunSignal.encode({ ...fields, run, value, valueArtifact }).finish();
       const app = { ...home, shard };
       return { id, app, stored: await this.#log.append(app, taskd.RecordType.RUN_SIGNAL, record) };
     });

@@ -7,7 +7,7 @@ import { jobActions, runActions, type Selection, verbFor } from '../../../client
 import { needing } from '../../../net/rpc/access.js';
 import { instant } from '../instant-shape.js';
 import { namedEnum, namedObject } from '../named-shapes.js';
-import { given, type Route, route } from '../route.js';
+import { type ApiCall, given, type Route, route } from '../route.js';
 import { runState, waitMsMax } from '../shapes.js';
 
 const sampleMax = 20;
@@ -60,7 +60,7 @@ const answerFor = (name: string, body: z.ZodType): z.ZodType =>
 /** Runs one step: finds the matching items, then changes them until the time is up or the caller disconnects. */
 async function step(
   { dryRun, ...next }: Step,
-  gone: AbortSignal,
+  { gone, traceparent }: Pick<ApiCall, 'gone' | 'traceparent'>,
   select: () => Promise<Selection & { readonly pins?: object }>,
 ): Promise<object> {
   const beganMs = performance.now();
@@ -78,7 +78,12 @@ async function step(
   const onProgress = (): void => {
     hasChanged = true;
   };
-  const { total, done, skipped } = await apply({ signal, onProgress, ...given({ perSecond: next.perSecond }) });
+  const { total, done, skipped } = await apply({
+    signal,
+    onProgress,
+    traceparent,
+    ...given({ perSecond: next.perSecond }),
+  });
   const remaining = total - done - skipped;
   const sample = ids.slice(0, sampleMax);
   return { matched: total, sample, done, skipped, remaining, next: remaining === 0 ? null : { ...next, ...pins } };
@@ -93,9 +98,9 @@ export const bulkRoutes: readonly Route[] = [
     body: jobsBody,
     status: 200,
     answer: answerFor('BulkJobsResult', jobsBody),
-    handle: ({ client, path, body, gone }) => {
+    handle: ({ client, path, body, ...call }) => {
       const { action, name, processor } = body;
-      return step(body, gone, () => client.bulk.jobs(path['app']!, action, given({ name, processor })));
+      return step(body, call, () => client.bulk.jobs(path['app']!, action, given({ name, processor })));
     },
   }),
   route({
@@ -106,7 +111,7 @@ export const bulkRoutes: readonly Route[] = [
     body: runsBody,
     status: 200,
     answer: answerFor('BulkRunsResult', runsBody),
-    handle: async ({ client, path, body, gone }) => {
+    handle: async ({ client, path, body, ...call }) => {
       const app = path['app']!;
       const { action, states, job, processor, key, failure, since } = body;
       // Pin `until` to a fixed time, so that later steps exclude runs created from now on. Otherwise a bulk replay
@@ -130,7 +135,7 @@ export const bulkRoutes: readonly Route[] = [
         untilMs,
         diedUntilMs,
       });
-      return step(pinned, gone, async () => {
+      return step(pinned, call, async () => {
         const selection = await client.bulk.runs(app, action, filter);
         if (failure === undefined) return selection;
         // Older runs can still die and join the group, so also pin the time of death. Take it from the runs, because

@@ -144,12 +144,11 @@ export const jobRoutes: readonly Route[] = [
     }).optional(),
     status: 201,
     answer: newRun,
-    handle: ({ client, path, body }) =>
-      client.jobs.run(
-        path['app']!,
-        path['job']!,
-        body?.arguments === null ? { arguments: new Uint8Array(0) } : workOf({ arguments: body?.arguments }),
-      ),
+    handle: ({ client, path, body, traceparent }) =>
+      client.jobs.run(path['app']!, path['job']!, {
+        ...(body?.arguments === null ? { arguments: new Uint8Array(0) } : workOf({ arguments: body?.arguments })),
+        traceparent,
+      }),
   }),
   route({
     method: 'GET',
@@ -179,9 +178,9 @@ export const jobRoutes: readonly Route[] = [
     answer: namedObject('BackfillResult', {
       runs: z.array(namedObject('BackfilledRun', { id: z.string(), fire: z.iso.datetime() })),
     }),
-    handle: async ({ client, path, body }) => {
+    handle: async ({ client, path, body, traceparent }) => {
       const period = { fromMs: Date.parse(body.from), toMs: Date.parse(body.to) };
-      const runs = await client.jobs.backfill(path['app']!, path['job']!, period);
+      const runs = await client.jobs.backfill(path['app']!, path['job']!, period, { traceparent });
       return { runs: runs.map(({ id, fireMs }) => ({ id, fire: isoOf(fireMs) })) };
     },
   }),

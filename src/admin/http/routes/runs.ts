@@ -57,9 +57,13 @@ async function ended(client: ControlClient, id: string, waitMs: number, signal: 
 }
 
 /** Replays a dead run. Returns an empty list if another client has already replayed it. */
-async function replay(client: ControlClient, id: string): Promise<{ run: string; replayOf: string }[]> {
+async function replay(
+  client: ControlClient,
+  id: string,
+  traceparent: string | undefined,
+): Promise<{ run: string; replayOf: string }[]> {
   try {
-    return [{ run: (await client.dead.replay(id)).id, replayOf: id }];
+    return [{ run: (await client.dead.replay(id, { traceparent })).id, replayOf: id }];
   } catch (error) {
     if (isTaskdError(error, ErrorCode.CONFLICT)) return [];
     throw error;
@@ -165,7 +169,8 @@ export const runRoutes: readonly Route[] = [
     body: replayBody,
     status: 201,
     answer: newRun,
-    handle: async ({ client, path, body }) => client.dead.replay(path['id']!, given({ fromStep: body?.fromStep })),
+    handle: async ({ client, path, body, traceparent }) =>
+      client.dead.replay(path['id']!, { fromStep: body?.fromStep, traceparent }),
   }),
   route({
     method: 'POST',
@@ -184,12 +189,14 @@ export const runRoutes: readonly Route[] = [
     answer: namedObject('ReplayedRunList', {
       replayed: z.array(namedObject('ReplayedRun', { run: z.string(), replayOf: z.string() })),
     }),
-    handle: async ({ client, path, gone }) => {
+    handle: async ({ client, path, gone, traceparent }) => {
       const replayed: { run: string; replayOf: string }[] = [];
       const dead = await needing('submit', client.dead.list(path['app']!, Number.POSITIVE_INFINITY));
       for (let from = 0; from < dead.length; from += parallelMax) {
         gone.throwIfAborted();
-        const made = await Promise.all(dead.slice(from, from + parallelMax).map(({ id }) => replay(client, id)));
+        const made = await Promise.all(
+          dead.slice(from, from + parallelMax).map(({ id }) => replay(client, id, traceparent)),
+        );
         replayed.push(...made.flat());
       }
       return { replayed };

@@ -55,7 +55,7 @@ async function send(
     run,
     name,
     value === undefined ? undefined : jsonBytes(value),
-    given({ idempotencyKey, submit }),
+    given({ idempotencyKey, submit, traceparent }),
   );
 }
 

@@ -6,9 +6,8 @@
 import { formatDigest, parseDigest } from '../../../base/digest.js';
 import { ErrorCode, invalid, TaskdError } from '../../../base/errors.js';
 import { runArgumentsBytesMax } from '../../../base/limits.js';
-import { shown } from '../../../base/options.js';
-import { isTraceparent } from '../../../base/traceparent.js';
 import { checkName, checkNewProcessor } from '../../../model/job-definition.js';
+import { checkedTraceparent } from '../../../model/trace-option.js';
 import { taskd } from '../../../net/wire/generated/messages.js';
 import { checkedPolicy, debounceProblem } from '../../../net/wire/policy-rules.js';
 import { newSubmitFields, noBytes, readSubmit } from '../core/hot-records.js';
@@ -27,9 +26,7 @@ export function checkedSubmit(given: taskd.RunSubmit.$Properties): taskd.RunSubm
   checkNewProcessor(processor);
   if (given.outboxRow != null)
     throw invalid('outbox_row is set, but a command has no outcome for it: use scheduler.append');
-  if (traceparent && !isTraceparent(traceparent)) {
-    throw invalid(`traceparent is ${shown(traceparent)}: give a W3C traceparent (00-TRACEID-SPANID-FLAGS), or omit it`);
-  }
+  checkedTraceparent(traceparent ?? '');
   if (idempotencyMs && !idempotencyKey) throw invalid('idempotency_ms applies only to a key: set idempotency_key too');
   const submit = {
     ...given,
@@ -77,6 +74,7 @@ export function dialectFor(put: taskd.JobPut.$Properties, job: JobSnapshot | und
 /** Throws INVALID or TOO_LARGE. */
 export function checkedJobRun(given: taskd.JobRun.$Properties): taskd.JobRun.$Properties {
   checkName(given.name, 'the job');
+  checkedTraceparent(given.traceparent ?? '');
   const argumentsArtifact = checkedArtifact(given);
   // Replay ignores the artifact unless `arguments` is present.
   return argumentsArtifact === '' ? given : { ...given, argumentsArtifact, arguments: noBytes };
@@ -84,6 +82,7 @@ export function checkedJobRun(given: taskd.JobRun.$Properties): taskd.JobRun.$Pr
 
 /** Throws INVALID or TOO_LARGE. */
 export function checkedSignal(given: taskd.RunSignal.$Properties): taskd.RunSignal.$Properties {
+  checkedTraceparent(given.traceparent ?? '');
   const refusal = signalRefusal(given as taskd.RunSignal);
   if (refusal !== undefined) throw new TaskdError(refusal.code, refusal.message);
   if (!given.valueArtifact) return given;

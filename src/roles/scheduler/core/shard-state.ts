@@ -247,6 +247,11 @@ export class ShardState {
     return this.rules >= replayRulesTiming;
   }
 
+  /** Gives a trace context to an unfinished run that has none. Under earlier rules, only a RunSubmit does that. */
+  continueTrace(run: number, traceparent: string): void {
+    if (this.hasResumptions) this.traces.offer(run, traceparent);
+  }
+
   /** True if the replay rules in force include `replayRulesResumptions`. */
   get hasResumptions(): boolean {
     return this.rules >= replayRulesResumptions;

@@ -1,6 +1,7 @@
 /** Reads the contents of a journal's entries, and the errors of past attempts, from the shard's log. */
 
 import { ErrorCode, TaskdError } from '../../../base/errors.js';
+import { isTraceparent, traceparentLength } from '../../../base/traceparent.js';
 import { formatRunId } from '../../../model/run-id.js';
 import { taskd } from '../../../net/wire/generated/messages.js';
 import type { StoredRecord } from '../../../storage/batch/record.js';
@@ -74,8 +75,9 @@ export function stepEntryOf(shard: number, entry: Entry, record: StoredRecord): 
     case RecordType.STEP_DUE:
       return { appendMs, step: { kind: StepKind.STEP_KIND_DUE, closes } };
     case RecordType.RUN_SIGNAL: {
-      const { value: sent, valueArtifact } = taskd.RunSignal.decode(value);
-      return { appendMs, step: { kind: StepKind.STEP_KIND_SIGNAL, closes, value: sent, valueArtifact } };
+      const { value: sent, valueArtifact, traceparent } = taskd.RunSignal.decode(value);
+      const sender = isTraceparent(traceparent) && { traceparent: traceparent.slice(0, traceparentLength) };
+      return { appendMs, step: { kind: StepKind.STEP_KIND_SIGNAL, closes, value: sent, valueArtifact, ...sender } };
     }
     default:
       // Any other record has ended a child without success, as a RunRefused or a LeaseLost does.

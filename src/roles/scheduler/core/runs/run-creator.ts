@@ -181,6 +181,7 @@ export class RunCreator {
     const isArtifact = hasArtifacts && (hasArguments ? message : job.put!).argumentsArtifact !== '';
     const row = this.#createOf(job, queues.internName(job.appId, job.put!.processor, isArtifact), id, appendMs);
     queues.at(job.queue).app.submittedTotal++;
+    this.#state.continueTrace(id, message.traceparent);
     if (hasArguments) runs.arguments.set(row, -id - 1);
     runs.due.set(row, appendMs);
     if (problem !== '') {
@@ -194,7 +195,7 @@ export class RunCreator {
   }
 
   /** RunReplay: creates the new run `id` from the dead letter `run`. Each dead letter can be replayed only once. */
-  replayed(id: number, { run, fromStep }: taskd.RunReplay, appendMs: number): boolean {
+  replayed(id: number, { run, fromStep, traceparent }: taskd.RunReplay, appendMs: number): boolean {
     const { runs, verdicts, journals, hasSteps } = this.#state;
     const dead = runs.find(run);
     if (dead === 0 || !runs.isDeadLetter(dead)) return false;
@@ -213,6 +214,7 @@ export class RunCreator {
     }
     const key = this.#takenKey(dead);
     if (key === undefined && !isFireTaken(this.#state, dead)) {
+      this.#state.continueTrace(id, traceparent);
       this.#replay(dead, id, appendMs, step);
       return true;
     }
@@ -518,6 +520,7 @@ export class RunCreator {
       appendMs,
     );
     runs.setTrait(row, Trait.PART);
+    this.#state.continueTrace(id, this.#state.traces.of(runs.id.get(parent)));
     this.#state.deadlines.inherit(row, parent);
     relations.start(part, row, id);
     app.submittedTotal++;

@@ -13,6 +13,12 @@ export class Traces {
     this.byRun.set(run, fromUtf8.decode(bytes.subarray(start, end)));
   }
 
+  /** Like `add`, but a run that has a context keeps it. */
+  offer(run: number, traceparent: string): void {
+    if (traceparent === '' || traceparent.length > lengthMax || this.byRun.size >= runsMax) return;
+    if (!this.byRun.has(run)) this.byRun.set(run, traceparent);
+  }
+
   /** The run's trace context, or an empty string. */
   of(run: number): string {
     return this.byRun.size === 0 ? '' : (this.byRun.get(run) ?? '');
