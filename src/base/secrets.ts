@@ -1,3 +1,20 @@
+import { invalid } from './errors.js';
+
+/** Removes the line end that `echo`, an editor or a YAML block has added to a secret. Spaces may belong to a password. */
+export function withoutLineEnd(secret: string): string {
+  return secret.replace(/(?<![\r\n])[\r\n]+$/, '');
+}
+
+/** Returns a variable without its line end, or undefined if it is empty. Throws INVALID if it has several lines. */
+export function secretVariable(
+  environment: Readonly<Record<string, string | undefined>>,
+  name: string,
+): string | undefined {
+  const secret = withoutLineEnd(environment[name] ?? '');
+  if (/[\r\n]/.test(secret)) throw invalid(`${name} has a line break before its end: put the value on one line`);
+  return secret || undefined;
+}
+
 /**
  * Matches text that could be an access token:
  * - the text after `taskd://`, up to the next `@`, whitespace or delimiter;

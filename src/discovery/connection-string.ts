@@ -11,7 +11,7 @@
  * A file path or `system` is for operators who supply their own server certificates. With these two forms, a server's
  * certificate must match the server's host name.
  */
-import { withoutTokens } from '../base/secrets.js';
+import { withoutLineEnd, withoutTokens } from '../base/secrets.js';
 import { type Address, type Credentials, formatAddress, parseAddress } from '../runtime/net.js';
 
 /**
@@ -53,7 +53,7 @@ export function parseConnectionString(text: string): ClusterEntry | string {
   // An @ after the ? belongs to the path in `ca`.
   const at = rest.split('?', 1)[0]!.lastIndexOf('@');
   if (at < 1) return 'there is no token before the @';
-  const token = rest.slice(0, at);
+  const token = withoutLineEnd(rest.slice(0, at));
   if (!/^[\w.-]+$/.test(token))
     return 'the token contains characters that are not allowed in tokens: was it copied correctly?';
   const [hosts = '', query, ...more] = rest.slice(at + 1).split('?');

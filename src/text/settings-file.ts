@@ -2,6 +2,7 @@
 import { dirname, resolve } from 'node:path';
 import { type Document, isNode, isScalar, Scalar, visit } from 'yaml';
 import { z } from 'zod';
+import { withoutLineEnd } from '../base/secrets.js';
 import type { Environment } from '../runtime/process.js';
 import { InputError } from './input-error.js';
 import { readTextFile } from './text-file.js';
@@ -104,7 +105,9 @@ export function secretSetting<T>(path: string, environment: Environment, parse: 
       error: unlessMissing('must be text in quotes, { env: NAME } or { file: PATH }'),
     })
     .transform((value, context) =>
-      attempt(context, () => parse(typeof value === 'string' ? value : lookUp(value, dirname(path), environment))),
+      attempt(context, () =>
+        parse(typeof value === 'string' ? withoutLineEnd(value) : lookUp(value, dirname(path), environment)),
+      ),
     );
 }
 

@@ -3,6 +3,7 @@
 import { readFileSync } from 'node:fs';
 import { setDefaultAutoSelectFamilyAttemptTimeout } from 'node:net';
 import { ErrorCode, TaskdError } from '../../base/errors.js';
+import { secretVariable } from '../../base/secrets.js';
 import type { Address } from '../../runtime/net.js';
 import { addressAttempts } from '../../runtime/node/address-attempts.js';
 import type { Environment } from '../../runtime/process.js';
@@ -55,7 +56,7 @@ export function kafkaSettings({ hasTls, login, files, ...url }: KafkaUrl, enviro
   const { 'password-file': typed, ...tls } = Object.fromEntries(
     Object.entries(files).map(([name, path]) => [name, read(name, path)]),
   );
-  const password = typed?.split('\n')[0] ?? environment[passwordVariable] ?? '';
+  const password = typed?.split('\n')[0] ?? (login && secretVariable(environment, passwordVariable)) ?? '';
   if (login !== undefined && password === '') {
     throw new TaskdError(ErrorCode.INVALID, `the Kafka user "${login.username}" has no password: ${passwordRemedy}`);
   }
