@@ -1,6 +1,7 @@
-/** Sends one HTTP request, directly or through a proxy. Alarms, HTTP jobs and sign-in use it. */
+/** Sends one HTTP request, directly or through a proxy. Alarms, HTTP jobs, sign-in and the bucket use it. */
 import { type Agent, type IncomingMessage, request as requestHttp, STATUS_CODES } from 'node:http';
 import { request as requestHttps } from 'node:https';
+import { Readable } from 'node:stream';
 import { addressAttempts } from './address-attempts.js';
 import type { Proxies, ProxyServer } from './proxies.js';
 
@@ -8,9 +9,12 @@ export interface HttpRequest {
   readonly url: URL;
   readonly method: string;
   readonly headers: Readonly<Record<string, string>>;
-  readonly body: Buffer | string | undefined;
+  readonly body: Uint8Array | string | Readable | undefined;
   readonly signal: AbortSignal;
 }
+
+/** The proxy can't be reached, or has refused the request. The message has no password. */
+export class ProxyError extends Error {}
 
 /** Node's default of 16 KiB is too little for services that set many cookies. */
 const answerHeaderBytesMax = 256 * 1024;
@@ -31,7 +35,7 @@ export async function sendRequest(
   return new Promise((resolve, reject) => {
     let hasReachedProxy = false;
     let isRefused = false;
-    (isSecure ? requestHttps : requestHttp)(url, options)
+    const request = (isSecure ? requestHttps : requestHttp)(url, options)
       .on('proxyConnect', ({ statusCode = 200 }: { statusCode?: number }) => {
         hasReachedProxy = true;
         isRefused = statusCode !== 200;
@@ -43,8 +47,9 @@ export async function sendRequest(
         reject(refusal(proxy!, response.statusCode!));
       })
       .on('error', (error) => reject(proxy === undefined || hasReachedProxy ? error : unreachable(proxy, error)))
-      .on('close', () => reject(new Error('the connection was closed without an answer')))
-      .end(body);
+      .on('close', () => reject(new Error('the connection was closed without an answer')));
+    if (body instanceof Readable) body.pipe(request);
+    else request.end(body);
   });
 }
 
@@ -61,11 +66,11 @@ function refusal({ url, variable }: ProxyServer, status: number): Error {
     status === 407
       ? `check the user and password in ${variable}`
       : 'check that it allows and can reach this host, or add the host to NO_PROXY';
-  return new Error(`the proxy ${url.origin} answered ${answer}: ${remedy}`);
+  return new ProxyError(`the proxy ${url.origin} answered ${answer}: ${remedy}`);
 }
 
 function unreachable({ url, variable }: ProxyServer, cause: NodeJS.ErrnoException): Error {
   // If all addresses of a host fail, the error has a code but no message.
   const reason = cause.message || cause.code;
-  return new Error(`the proxy ${url.origin} can't be reached (${reason}): check ${variable}`, { cause });
+  return new ProxyError(`the proxy ${url.origin} can't be reached (${reason}): check ${variable}`, { cause });
 }

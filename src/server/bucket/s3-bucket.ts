@@ -1,4 +1,5 @@
 /** A `Bucket` in S3 or a compatible store. Only open-bucket.ts imports this file, because the library is optional. */
+import { randomInt } from 'node:crypto';
 import { Readable } from 'node:stream';
 import {
   DeleteObjectCommand,
@@ -8,16 +9,26 @@ import {
   S3Client,
   type S3ClientConfig,
 } from '@aws-sdk/client-s3';
+import { onAbort } from '../../base/abortable.js';
+import { secretVariable } from '../../base/secrets.js';
 import { type Bucket, type ByteRange, bucketProblem, type Streamed } from '../../roles/broker/bucket/bucket.js';
 import { labelKey } from '../../roles/broker/bucket/bucket-label.js';
 import type { Clock } from '../../runtime/clock.js';
+import { ProxyError } from '../../runtime/node/http-request.js';
+import { Proxies } from '../../runtime/node/proxies.js';
 import type { Environment } from '../../runtime/process.js';
+import { elapse } from '../../runtime/waiting.js';
 import { type BucketUrl, bucketName } from './bucket-url.js';
+import { withProxies } from './s3-proxy.js';
 
 /** A request fails after this long without progress. */
 const stallMs = 15_000;
 /** A store may need this long for each byte of an upload, after it has got the last one. */
 const commitMsPerByte = 1 / 20_000;
+/** A write is not repeated after this many tries, including those that the library makes itself. */
+const triesMax = 6;
+/** The longest pause after the first try. It doubles with each try. */
+const firstPauseMs = 200;
 
 interface Progress {
   readonly options: { readonly abortSignal: AbortSignal };
@@ -29,7 +40,7 @@ interface Progress {
 
 interface LibraryError extends Error {
   readonly code?: string;
-  readonly $metadata?: { readonly httpStatusCode?: number };
+  readonly $metadata?: { readonly httpStatusCode?: number; readonly attempts?: number };
 }
 
 export class S3Bucket implements Bucket {
@@ -41,10 +52,11 @@ export class S3Bucket implements Bucket {
   readonly #client: S3Client;
   /** Has its own sockets. If the label's check had to wait behind transfers, load would look like an outage. */
   readonly #labelClient: S3Client;
+  readonly #closed = new AbortController();
 
   /** If `environment` has no keys, the library searches for credentials: in profiles, and in the roles of the host. */
   constructor(clock: Clock, url: BucketUrl, environment: Environment) {
-    const variable = (name: string): string | undefined => environment[`AWS_${name}`] || undefined;
+    const variable = (name: string): string | undefined => secretVariable(environment, `AWS_${name}`);
     const [accessKeyId, secretAccessKey] = [variable('ACCESS_KEY_ID'), variable('SECRET_ACCESS_KEY')];
     const sessionToken = variable('SESSION_TOKEN');
     const endpoint = url.endpoint ?? variable('ENDPOINT_URL_S3') ?? variable('ENDPOINT_URL');
@@ -65,17 +77,36 @@ export class S3Bucket implements Bucket {
       responseChecksumValidation: 'WHEN_REQUIRED',
       logger: { debug: silent, info: silent, warn: silent, error: silent },
     };
-    this.#client = new S3Client(config);
-    this.#labelClient = new S3Client(config);
+    const proxies = new Proxies(environment);
+    this.#client = withProxies(new S3Client(config), proxies);
+    this.#labelClient = withProxies(new S3Client(config), proxies);
   }
 
-  put(key: string, content: Uint8Array | Streamed): Promise<void> {
-    return this.#request('write to', async (progress) => {
-      const isWhole = content instanceof Uint8Array;
-      const Body = isWhole ? content : Readable.from(paced(content, progress), { objectMode: false });
-      const ContentLength = isWhole ? content.length : content.size;
-      await this.#client.send(new PutObjectCommand({ ...this.#place(key), Body, ContentLength }), progress.options);
-    });
+  /** The library repeats other requests, but never one with a stream. */
+  async put(key: string, content: Uint8Array | Streamed): Promise<void> {
+    for (let tries = 0; ; ) {
+      let failure = undefined as LibraryError | undefined;
+      try {
+        return await this.#request('write to', (progress) =>
+          this.#putOnce(key, content, progress).catch((error: LibraryError) => {
+            if (!progress.options.abortSignal.aborted) failure = error;
+            throw error;
+          }),
+        );
+      } catch (problem) {
+        tries += failure?.$metadata?.attempts ?? 1;
+        if (failure === undefined || !isTemporary(failure) || tries >= triesMax) throw problem;
+      }
+      const pauseMs = firstPauseMs * 2 ** (tries - 1);
+      await elapse(this.#clock, randomInt(pauseMs / 2, pauseMs), this.#closed.signal);
+    }
+  }
+
+  async #putOnce(key: string, content: Uint8Array | Streamed, progress: Progress): Promise<void> {
+    const isWhole = content instanceof Uint8Array;
+    const Body = isWhole ? content : Readable.from(paced(content, progress), { objectMode: false });
+    const ContentLength = isWhole ? content.length : content.size;
+    await this.#client.send(new PutObjectCommand({ ...this.#place(key), Body, ContentLength }), progress.options);
   }
 
   get(key: string, take: (chunk: Uint8Array) => void, range?: ByteRange): Promise<boolean> {
@@ -119,6 +150,7 @@ export class S3Bucket implements Bucket {
   }
 
   close(): void {
+    this.#closed.abort(bucketProblem(`the connection to ${this.name} was closed, because the server stops`));
     this.#client.destroy();
     this.#labelClient.destroy();
   }
@@ -129,9 +161,13 @@ export class S3Bucket implements Bucket {
 
   #request<T>(verb: string, send: (progress: Progress) => Promise<T>): Promise<T> {
     return new Promise((resolve, reject) => {
+      const closed = this.#closed.signal;
+      closed.throwIfAborted();
+      const forget = onAbort(closed, () => fail(closed.reason));
       const abort = new AbortController();
       const fail = (error: unknown): void => {
         timer.cancel();
+        forget();
         reject(error);
         abort.abort();
       };
@@ -144,6 +180,7 @@ export class S3Bucket implements Bucket {
       send({ options: { abortSignal: abort.signal }, made, fail }).then(
         (result) => {
           timer.cancel();
+          forget();
           resolve(result);
         },
         (error: LibraryError) => fail(bucketProblem(this.#explain(verb, error))),
@@ -152,7 +189,9 @@ export class S3Bucket implements Bucket {
   }
 
   /** Uses only the error's name, because some stores repeat the access key in their messages. */
-  #explain(verb: string, { name, code, $metadata }: LibraryError): string {
+  #explain(verb: string, error: LibraryError): string {
+    const { name, code, $metadata } = error;
+    if (error instanceof ProxyError) return `taskd can't ${verb} ${this.name}${this.#at}, because ${error.message}`;
     const status = $metadata?.httpStatusCode;
     const keys = 'AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY';
     if (name === 'CredentialsProviderError') return `there are no credentials for ${this.name}: set ${keys}`;
@@ -169,6 +208,9 @@ export class S3Bucket implements Bucket {
     if (status === 401 || status === 403) {
       const rights = 's3:GetObject, s3:PutObject, s3:DeleteObject and s3:ListBucket';
       return `these credentials may not ${verb} ${this.name} (${name}): allow them ${rights}`;
+    }
+    if (name === 'SlowDown' || status === 429) {
+      return `taskd can't ${verb} ${this.name}${this.#at} (HTTP ${status}, ${name}): raise the store's limit on the request rate, or lower its load`;
     }
     if (status !== undefined && status >= 300) {
       return `taskd can't ${verb} ${this.name}${this.#at} (HTTP ${status}, ${name}): check the store and its free space`;
@@ -187,6 +229,15 @@ export class S3Bucket implements Bucket {
     const host = this.#endpoint && URL.canParse(this.#endpoint) && new URL(this.#endpoint).origin;
     return host ? ` at ${host}` : '';
   }
+}
+
+/** True if the store is overloaded, has had an internal error, or has dropped the connection. */
+function isTemporary({ name, code = '', $metadata }: LibraryError): boolean {
+  return (
+    [408, 429, 500, 502, 503, 504].includes($metadata?.httpStatusCode ?? 0) ||
+    ['SlowDown', 'RequestTimeout', 'OperationAborted', 'ConditionalRequestConflict'].includes(name) ||
+    ['ECONNRESET', 'EPIPE', 'ETIMEDOUT', 'EAI_AGAIN'].includes(code)
+  );
 }
 
 async function* paced({ size, chunks }: Streamed, { made, fail }: Progress): AsyncGenerator<Uint8Array> {

@@ -101,7 +101,8 @@ export class BucketFiles implements ArtifactContents {
       this.#adopted.delete(file.number);
       if (this.#sending++ >= sendingMax) await new Promise<void>((resolve) => this.#waiting.push(resolve));
       try {
-        await this.#bucket.put(keyOf(file), { size: file.size, chunks: chunksOf(handle, file) });
+        const chunks = { [Symbol.asyncIterator]: () => chunksOf(handle, file) };
+        await this.#bucket.put(keyOf(file), { size: file.size, chunks });
         this.lost.clear(file);
       } finally {
         this.#sending--;

@@ -3,7 +3,7 @@ import { ErrorCode, Retry, TaskdError } from '../../../base/errors.js';
 /** The content of an object that is too large for memory. */
 export interface Streamed {
   readonly size: number;
-  /** If the iteration throws, the object is not stored. */
+  /** Each try iterates again, and must get all chunks. If the iteration throws, the object is not stored. */
   readonly chunks: AsyncIterable<Uint8Array>;
 }
 
