@@ -3,9 +3,10 @@ import { mergedMax } from '../model/job.js';
 import { labelsOf } from '../model/job-labels.js';
 import { policyOf } from '../model/policy.js';
 import { shownSettings } from './job-settings.js';
-import { losslessValue, payloadValue, utf8Text } from './json.js';
+import { losslessValue, parsedBytesMax, payloadValue, utf8Text } from './json.js';
 import type { Column, Output } from './output.js';
 import { counted, duration } from './quantities.js';
+import { RawJson, rawPayload } from './raw-json.js';
 import { distance, isoInstant, shownInstant, wallTime } from './shown-instants.js';
 
 export function jobColumns(nowMs: number, jobs: readonly Job[] = []): Column<Job>[] {
@@ -140,6 +141,7 @@ function policyJson(job: Job): Record<string, unknown> {
  */
 export function isClear(bytes: Uint8Array): boolean {
   if (bytes.length === 0) return true;
+  if (bytes.length > parsedBytesMax) return rawPayload(bytes) instanceof RawJson;
   try {
     return losslessValue(utf8Text(bytes) ?? '') !== null;
   } catch {

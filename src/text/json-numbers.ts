@@ -1,10 +1,9 @@
 /**
- * Lets `JSON.parse` and `JSON.stringify` keep the spelling of numbers. The parser of `lossless-json` builds each string
+ * Lets `JSON.parse` keep the spelling of numbers. The parser of `lossless-json` builds each string
  * one character at a time, which takes many seconds and gigabytes for a large payload.
  */
-import { randomBytes } from 'node:crypto';
 import { isDeepStrictEqual } from 'node:util';
-import { LosslessNumber, parse, stringify } from 'lossless-json';
+import { LosslessNumber, parse } from 'lossless-json';
 
 type Fields = Record<string | number, unknown>;
 
@@ -212,44 +211,4 @@ function isFields(value: unknown): value is Fields {
 
 function isSameJson(a: string, b: string): boolean {
   return a === b || isDeepStrictEqual(withSpelling(a, JSON.parse(a)), withSpelling(b, JSON.parse(b)));
-}
-
-/** Begins a string that stands for a number. It is random and never printed, so other strings don't begin with it. */
-const mark = randomBytes(9).toString('base64url');
-const markedNumber = new RegExp(`"${mark}([^"]+)"`, 'g');
-
-/** Like `JSON.stringify`, but also writes each `LosslessNumber` and `bigint` as a number. */
-export function spelledText(value: unknown, indent?: number): string | undefined {
-  try {
-    const copy = marked(value);
-    const text: string | undefined = JSON.stringify(copy, null, indent);
-    return copy === value ? text : text?.replace(markedNumber, '$1');
-  } catch (error) {
-    // `lossless-json` may be able to write deeper nesting.
-    if (!(error instanceof RangeError)) throw error;
-    return stringify(value, null, indent);
-  }
-}
-
-/** Replaces each `LosslessNumber` and `bigint` by a marked string. Copies only the arrays and objects that change. */
-function marked(value: unknown): unknown {
-  if (typeof value === 'bigint') return mark + value;
-  if (typeof value !== 'object' || value === null) return value;
-  if (value instanceof LosslessNumber) return mark + value.value;
-  if (Array.isArray(value)) {
-    let copy: unknown[] | undefined;
-    for (let index = 0; index < value.length; index++) {
-      const item = marked(value[index]);
-      if (item !== value[index]) (copy ??= value.slice())[index] = item;
-    }
-    return copy ?? value;
-  }
-  const fields = value as Fields;
-  if (typeof fields['toJSON'] === 'function') return marked(fields['toJSON']());
-  let copy: Fields | undefined;
-  for (const key of Object.keys(fields)) {
-    const field = marked(fields[key]);
-    if (field !== fields[key]) (copy ??= { ...fields })[key] = field;
-  }
-  return copy ?? value;
 }

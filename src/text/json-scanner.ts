@@ -17,8 +17,19 @@ export async function inSlices<T>(scan: Scan<T>): Promise<T> {
   return step.value;
 }
 
+/** Finds out whether `bytes` are one JSON value. Doesn't check UTF-8, or anything after a value that is too deep. */
+export function* scanJson(bytes: Buffer, depthMax?: number): Scan<'valid' | 'invalid' | 'too deep'> {
+  try {
+    const scanner = new JsonScanner(bytes, depthMax);
+    yield* scanner.skipValue();
+    scanner.end();
+    return 'valid';
+  } catch (error) {
+    return error instanceof RangeError ? 'too deep' : 'invalid';
+  }
+}
+
 const sliceBytes = 256 * 1024;
-const depthMax = 10_000;
 const codeOf = (character: string): number => character.charCodeAt(0);
 const quote = 0x22;
 const comma = 0x2c;
@@ -38,8 +49,10 @@ export class JsonScanner {
   at = 0;
   #pauseAt = sliceBytes;
   readonly #bytes: Buffer;
+  readonly #depthMax: number;
 
-  constructor(bytes: Buffer) {
+  constructor(bytes: Buffer, depthMax = 10_000) {
+    this.#depthMax = depthMax;
     this.#bytes = bytes;
   }
 
@@ -68,7 +81,7 @@ export class JsonScanner {
       let hasMember = false;
       if (code === openBrace || code === openBracket) {
         hasMember = this.#enter(code);
-        if (hasMember && open.push(code) > depthMax) throw new RangeError('the JSON is nested too deeply');
+        if (hasMember && open.push(code) > this.#depthMax) throw new RangeError('the JSON is nested too deeply');
       } else if (code === quote) {
         isInString = !this.#skipString(this.#pauseAt);
         if (isInString) {

@@ -4,11 +4,14 @@
  * as they are stored.
  */
 
+import { isUtf8 } from 'node:buffer';
 import { parse } from 'lossless-json';
 import { payloadBytesMax } from '../model/artifact-limits.js';
 import { refuseTextFormat } from './file-formats.js';
 import { InputError } from './input-error.js';
-import { spelledText, tooDeep, withSpelling, withSpellingAndUniqueKeys } from './json-numbers.js';
+import { tooDeep, withSpelling, withSpellingAndUniqueKeys } from './json-numbers.js';
+import { atOnce, scanJson } from './json-scanner.js';
+import { spelledPieces, UnparsedJson } from './json-writer.js';
 import { parsePath } from './paths.js';
 import { readTextFile } from './text-file.js';
 import { undamaged } from './typed-text.js';
@@ -19,9 +22,25 @@ import { undamaged } from './typed-text.js';
  */
 const unsafe: RegExp = /[\u007f-\u009f\u061c\u200e\u200f\u2028-\u202e\u2066-\u2069]/g;
 
+/** Larger or deeper payloads are printed without being parsed. A file of jobs has the same limits. */
+export const parsedBytesMax: number = 4 * 1024 * 1024;
+const parsedDepthMax = 100;
+/** The limit for a payload's size times its depth, which is about what indentation can add. */
+const indentationMax = 16 * parsedBytesMax;
+
 /** Writes `value` as JSON. `value` may contain numbers from `losslessValue`. */
 export function jsonText(value: unknown, indent?: number): string {
-  const text = spelledText(value, indent) ?? 'null';
+  let text = '';
+  for (const piece of spelledPieces(value, indent)) text += escaped(piece);
+  return text;
+}
+
+/** Like `jsonText`, for a value whose text may be too long for one string. */
+export function* jsonPieces(value: unknown, indent?: number): Generator<string> {
+  for (const piece of spelledPieces(value, indent)) yield escaped(piece);
+}
+
+function escaped(text: string): string {
   return text.replace(unsafe, (character) => `\\u${character.charCodeAt(0).toString(16).padStart(4, '0')}`);
 }
 
@@ -60,16 +79,17 @@ export function utf8Text(bytes: Uint8Array): string | undefined {
  * Decodes a run's arguments or result for JSON output. Tries JSON first, then UTF-8 text, and falls back to base64.
  * Returns null for empty input.
  */
-export function payloadValue(bytes: Uint8Array): unknown {
-  if (bytes.length === 0) return null;
-  const text = utf8Text(bytes);
-  if (text === undefined) return { base64: Buffer.from(bytes).toString('base64') };
-  try {
-    // A Node.js processor gets the last value of a repeated key, so an HTTP worker does too.
+export function payloadValue(payload: Uint8Array): unknown {
+  if (payload.length === 0) return null;
+  const bytes = Buffer.from(payload.buffer, payload.byteOffset, payload.length);
+  if (!isUtf8(bytes)) return { base64: bytes.toString('base64') };
+  const isJson = (depthMax: number): boolean => atOnce(scanJson(bytes, depthMax)) === 'valid';
+  if (bytes.length <= parsedBytesMax && isJson(Math.min(parsedDepthMax, indentationMax / bytes.length))) {
+    const text = bytes.toString();
+    // A Node.js processor gets the last value of a repeated key, so the output has that too.
     return withSpelling(text, JSON.parse(text));
-  } catch {
-    return text;
   }
+  return isJson(bytes.length / 2) ? new UnparsedJson(bytes) : bytes.toString();
 }
 
 /**

@@ -2,7 +2,8 @@
 import { createRequire } from 'node:module';
 import type * as StringWidth from 'string-width';
 import { withoutTokens } from '../base/secrets.js';
-import { jsonText } from './json.js';
+import { jsonPieces, jsonText } from './json.js';
+import { pieceLength, textPieces } from './json-writer.js';
 
 export interface Sink {
   /** Writes to standard output. Pass bytes instead of a string to print stored data unchanged. */
@@ -38,7 +39,7 @@ export class Output {
    * `empty` to standard error.
    */
   list<T>(items: readonly T[], columns: readonly Column<T>[], json: (item: T) => unknown, empty: string): void {
-    if (this.isJson) this.#document(items.map(json));
+    if (this.isJson) this.#line(listPieces(items.map(json)));
     else if (items.length === 0) this.#sink.err(`${empty}\n`);
     else this.#sink.out(renderTable(items, columns, this.#width));
   }
@@ -57,7 +58,7 @@ export class Output {
 
   /** Prints `value` as one line of JSON, for commands whose output never ends. */
   jsonLine(value: unknown): void {
-    this.#sink.out(`${jsonText(value)}\n`);
+    this.#line(jsonPieces(value));
   }
 
   /**
@@ -77,8 +78,7 @@ export class Output {
     const shown = Object.entries(fields).filter(([, value]) => value !== null && value !== undefined && value !== '');
     const width = Math.max(...shown.map(([name]) => name.length));
     for (const [name, value] of shown) {
-      const text = typeof value === 'string' ? value : jsonText(value);
-      this.#sink.out(`${name.padEnd(width)}  ${printable(text, '\n'.padEnd(width + 3))}\n`);
+      this.#line(fieldPieces(name.padEnd(width + 2), value));
     }
   }
 
@@ -123,8 +123,35 @@ export class Output {
   }
 
   #document(value: unknown): void {
-    this.#sink.out(`${jsonText(value, 2)}\n`);
+    this.#line(jsonPieces(value, 2));
   }
+
+  /** Prints the pieces and a line break. Short output takes one write. */
+  #line(pieces: Iterable<string>): void {
+    let text = '';
+    for (const piece of pieces) {
+      text += piece;
+      if (text.length < pieceLength) continue;
+      this.#sink.out(text);
+      text = '';
+    }
+    this.#sink.out(`${text}\n`);
+  }
+}
+
+/** Writes an indented JSON array, and parses the payloads of only one item at a time. */
+function* listPieces(items: readonly unknown[]): Generator<string> {
+  for (const [index, item] of items.entries()) {
+    yield index === 0 ? '[\n  ' : ',\n  ';
+    for (const piece of jsonPieces(item, 2)) yield piece.replaceAll('\n', '\n  ');
+  }
+  yield items.length === 0 ? '[]' : '\n]';
+}
+
+function* fieldPieces(label: string, value: unknown): Generator<string> {
+  yield label;
+  if (typeof value !== 'string') yield* jsonPieces(value);
+  else for (const piece of textPieces(value)) yield printable(piece, '\n'.padEnd(label.length + 1));
 }
 
 /**

@@ -2,7 +2,7 @@
 import { isUtf8 } from 'node:buffer';
 import { randomBytes } from 'node:crypto';
 import { jsonText, payloadValue } from './json.js';
-import { atOnce, JsonScanner, type Scan } from './json-scanner.js';
+import { atOnce, type Scan, scanJson } from './json-scanner.js';
 
 /** Up to this size, JSON is tidied. */
 const tidiedBytesMax = 1024 * 1024;
@@ -48,14 +48,10 @@ export function rawPayload(payload: Uint8Array): unknown {
 export function* scanPayload(payload: Uint8Array): Scan<unknown> {
   if (payload.length === 0 || !isUtf8(payload)) return payloadValue(payload);
   const bytes = Buffer.from(payload.buffer, payload.byteOffset, payload.length);
-  try {
-    const scanner = new JsonScanner(bytes);
-    yield* scanner.skipValue();
-    scanner.end();
-  } catch {
-    return bytes.toString();
-  }
-  return new RawJson(bytes);
+  const verdict = yield* scanJson(bytes);
+  if (verdict !== 'too deep') return verdict === 'valid' ? new RawJson(bytes) : bytes.toString();
+  // The HTTP API sends it as text, because a client's parser would fail on the whole answer.
+  return { toJSON: () => (met === undefined ? payloadValue(bytes) : bytes.toString()) };
 }
 
 /** Like `jsonText`, but in pieces. Large payloads are not copied, and together they may exceed the size of a string. */

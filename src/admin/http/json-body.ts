@@ -23,7 +23,7 @@ export function* parseJsonBody(json: Buffer | string, what: string): Scan<unknow
   const bytes = typeof json === 'string' ? Buffer.from(json) : json;
   try {
     const { settings, payloads } = yield* split(bytes, what);
-    // Where it is cheap, refuse repeated keys in payloads too, and nesting that taskctl couldn't show.
+    // Where it is cheap, refuse repeated keys in payloads too, and nesting that overflows a recursive parser.
     if (bytes.length <= settingsBytesMax) jsonText(losslessValue(json.toString()));
     const body = parse(settings, null, parseNumber) as Fields;
     for (const { path, payload } of payloads) {

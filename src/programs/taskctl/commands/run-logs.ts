@@ -85,7 +85,7 @@ function stateText({ state, attempt, workerId, waitsFor, error, endedMs, result 
   if (endedMs === 0) return waitsFor === '' ? state : `${state}: waits for ${waitsFor}`;
   const outcome =
     state !== 'SUCCEEDED' ? error.split('\n', 1)[0]! : result.length === 0 ? '' : jsonText(payloadValue(result));
-  return outcome === '' ? state : `${state}: ${cut(outcome, 200)}`;
+  return outcome === '' ? state : `${state}: ${cut(outcome.slice(0, 1_000), 200)}`;
 }
 
 function logLineText({ timeMs, attempt, source, text, progress }: RunLogLine): string {

@@ -88,12 +88,8 @@ If the command fails or is stopped, repeat it with the same --idempotency-key: i
     );
 }
 
-function resultOf({ value }: Part): unknown {
-  return value instanceof Uint8Array ? payloadValue(value) : (value ?? null);
-}
-
-function outcomeText(part: Part): string {
-  const text = part.value === undefined ? part.error.split('\n', 1)[0]! : jsonText(resultOf(part));
+function outcomeText({ result, error }: Part): string {
+  const text = result.length === 0 ? error.split('\n', 1)[0]! : jsonText(payloadValue(result));
   return cut(text.slice(0, 200), 80);
 }
 
