@@ -1,9 +1,10 @@
-import { createServer as createHttpServer, type Server as HttpServer, type RequestListener } from 'node:http';
+import type { Server as HttpServer, RequestListener } from 'node:http';
 import { type AddressInfo, createServer, type Server, type Socket } from 'node:net';
 import { helloDeadlineMs } from '../base/limits.js';
 import type { Logger } from '../base/logger.js';
 import { ByHost } from '../runtime/by-host.js';
 import type { Address, ServerIdentity } from '../runtime/net.js';
+import { createHttpServer } from '../runtime/node/http-server.js';
 import { TlsAcceptor } from '../runtime/node/tls-acceptor.js';
 import { startBodyDeadline } from './body-deadline.js';
 

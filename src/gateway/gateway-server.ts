@@ -1,9 +1,10 @@
 /** The HTTP server that executors take for XXL-JOB's admin. It checks the token and the limits before any call counts. */
 import { createHash, timingSafeEqual } from 'node:crypto';
-import { createServer, type IncomingMessage, type Server } from 'node:http';
+import type { IncomingMessage, Server } from 'node:http';
 import type { AddressInfo, Socket } from 'node:net';
 import type { Clock } from '../runtime/clock.js';
 import type { Address } from '../runtime/net.js';
+import { admitBody, createHttpServer } from '../runtime/node/http-server.js';
 import type { Warnings } from './warnings.js';
 import {
   type Callback,
@@ -21,6 +22,7 @@ const connectionsMax = 4_096;
 /** One host can't take all connections. Many executors may share its address, but each call is short. */
 const hostConnectionsMax = 512;
 const bodyBytesMax = 16 * MIB;
+const tooLarge = `the body has more than ${bodyBytesMax} bytes: let the handlers return shorter messages`;
 /** Limit for the bodies of all requests in progress. Small ones are exempt, so that large ones can't lock them out. */
 const allBodiesBytesMax = 128 * MIB;
 const smallBodyBytes = 16 * 1024;
@@ -54,7 +56,7 @@ export class GatewayServer {
     this.#token = token;
     this.#tokenDigest = token === '' ? undefined : digestOf(token);
     const limits = { headersTimeout: 5_000, requestTimeout: 10_000, connectionsCheckingInterval: 1_000 };
-    this.#server = createServer(limits, async (request, response) => {
+    this.#server = createHttpServer(limits, async (request, response) => {
       const problem = await this.#answer(request);
       if (request.socket.destroyed) return;
       // Executors expect the status 200 for errors too, and pyxxl accepts no other fields.
@@ -125,13 +127,12 @@ export class GatewayServer {
   }
 
   async #read(request: IncomingMessage, held: { bytes: number }): Promise<string> {
+    if (!admitBody(request, bodyBytesMax)) throw new Error(tooLarge);
     const chunks: Buffer[] = [];
     for await (const chunk of request.iterator({ destroyOnReturn: false }) as AsyncIterable<Buffer>) {
       held.bytes += chunk.length;
       this.#bodiesBytes += chunk.length;
-      if (held.bytes > bodyBytesMax) {
-        throw new Error(`the body has more than ${bodyBytesMax} bytes: let the handlers return shorter messages`);
-      }
+      if (held.bytes > bodyBytesMax) throw new Error(tooLarge);
       if (held.bytes > smallBodyBytes && this.#bodiesBytes > allBodiesBytesMax) {
         throw new Error('the gateway is reading too many large bodies: repeat the call');
       }

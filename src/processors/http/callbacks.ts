@@ -9,7 +9,7 @@
 import { isUtf8 } from 'node:buffer';
 import { createHmac, randomBytes, timingSafeEqual } from 'node:crypto';
 import { closeSync, existsSync, fsyncSync, linkSync, openSync, rmSync, writeFileSync } from 'node:fs';
-import { createServer, type IncomingMessage, type Server, type ServerResponse } from 'node:http';
+import type { IncomingMessage, Server, ServerResponse } from 'node:http';
 import { dirname } from 'node:path';
 import { z } from 'zod';
 import { runArgumentsBytesMax } from '../../base/limits.js';
@@ -18,6 +18,7 @@ import { retryDelayMsMax } from '../../model/job-definition.js';
 import { formatRunId, parseRunId } from '../../model/run-id.js';
 import { taskd } from '../../net/wire/generated/messages.js';
 import type { Address } from '../../runtime/net.js';
+import { admitBody, createHttpServer } from '../../runtime/node/http-server.js';
 import { InputError } from '../../text/input-error.js';
 import { jsonText, losslessValue } from '../../text/json.js';
 import { readTextFile } from '../../text/text-file.js';
@@ -92,7 +93,7 @@ export class Callbacks {
     this.#reports = reports;
     this.#logger = logger;
     const limits = { headersTimeout: 5_000, requestTimeout: 10_000, connectionsCheckingInterval: 1_000 };
-    this.#server = createServer(limits, (request, response) => {
+    this.#server = createHttpServer(limits, (request, response) => {
       this.#handle(request).then(
         (answer) => reply(response, answer),
         ({ message }: Error) => {
@@ -140,13 +141,14 @@ export class Callbacks {
     const lease = this.#leaseOf(request.url ?? '');
     if (lease === undefined) return [404, 'this URL is unknown: use the exact URL from the Taskd-Callback header'];
     if (request.method !== 'POST') return [405, 'use the method POST'];
+    if (!admitBody(request, runArgumentsBytesMax)) return tooLarge;
     const chunks: Buffer[] = [];
     let bytes = 0;
-    for await (const chunk of request as AsyncIterable<Buffer>) {
+    for await (const chunk of request.iterator({ destroyOnReturn: false }) as AsyncIterable<Buffer>) {
       bytes += chunk.length;
-      if (bytes <= runArgumentsBytesMax) chunks.push(chunk);
+      if (bytes > runArgumentsBytesMax) return tooLarge;
+      chunks.push(chunk);
     }
-    if (bytes > runArgumentsBytesMax) return tooLarge;
     const text = bodyText(Buffer.concat(chunks), request);
     if (typeof text !== 'string') return text;
     const report = reportOf(text.trim() || '{}');
