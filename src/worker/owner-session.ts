@@ -75,6 +75,8 @@ export interface WorkerProfile {
   readonly takesSteps?: boolean;
   /** See `AttachRequest.any_processor`. */
   readonly takesAny?: boolean;
+  /** Called for each ping. See `SessionPingRequest.is_serial`. */
+  readonly isSerial?: () => boolean;
   /** See `AttachRequest.adopter`. */
   readonly adopter?: number;
   readonly succession?: Succession | undefined;
@@ -524,7 +526,13 @@ export class OwnerSession {
     session.pingDueMs = now + pingMs;
     session.ownerCheckDueMs ??= now + answerLateMs;
     const { location, isFull } = session;
-    const ping = { shard: location.shard, sentMonotonicMs: now, isFull, ...(session.hasHeld && { hasHeld: true }) };
+    const ping = {
+      shard: location.shard,
+      sentMonotonicMs: now,
+      isFull,
+      ...(session.hasHeld && { hasHeld: true }),
+      ...(this.#profile.isSerial?.() && { isSerial: true }),
+    };
     session.connection.call(sessionPing, this.isDeadlocked ? { ...ping, isDeadlocked: true } : ping).then(
       ({ message }) => {
         if (this.#session !== session) return;

@@ -339,11 +339,19 @@ export class ShardCore {
   }
 
   /** Queues a ping. The effect `pong` follows: owner.ts says when. The flags are those of `SessionPingRequest`. */
-  ping(sessionId: number, sentMs: number, arrivedMonoMs: number, isFull = false, isDeadlocked = false): void {
+  ping(
+    sessionId: number,
+    sentMs: number,
+    arrivedMonoMs: number,
+    isFull = false,
+    isDeadlocked = false,
+    isSerial = false,
+  ): void {
     const session = this.#owner.sessions.find(sessionId);
     if (session === undefined) return;
     this.#owner.ping(session, sentMs, this.#time(arrivedMonoMs));
     session.isDeadlocked = isDeadlocked;
+    session.isSerial = isSerial;
     this.#owner.sessions.setFull(session, isFull);
   }
 

@@ -190,7 +190,7 @@ export class SessionService {
       if (request.hasHeld) this.#core.held(session.id);
       if (!session.awaitPong(sentMonotonicMs, call)) return;
       if (call.peer === session.peer) session.compareClocks(sentMonotonicMs, nowMs);
-      this.#core.ping(session.id, sentMonotonicMs, nowMs, request.isFull, request.isDeadlocked);
+      this.#core.ping(session.id, sentMonotonicMs, nowMs, request.isFull, request.isDeadlocked, request.isSerial);
       this.#deps.checkLog();
     } else if (workerId !== '' && this.#core.workerAlive(request, nowMs)) {
       call.reply({ epoch: this.#core.epoch, sentMonotonicMs });

@@ -98,7 +98,7 @@ export class Avoidance {
     const queue = this.#state.queues.of(row);
     if (session.lacks !== undefined && !session.names(queue)) {
       // Like any run whose processor no worker has, this one waits for a worker that has it.
-      return session.lacks.note(queue.processor, report.error ?? '', monoMs) && !queue.route?.worker;
+      return session.lacks.note(queue.processor, report.error ?? '', monoMs) && !this.#router.isTied(queue, row);
     }
     const unfit = queue.route?.worker ? undefined : this.#failures.unfit(row, session.info.workerId);
     if (unfit === undefined) return false;

@@ -53,6 +53,10 @@ export class Lacks {
     if (lack !== undefined) lack.probedMs ??= monoMs;
   }
 
+  has(processor: string): boolean {
+    return this.#byName.has(processor);
+  }
+
   mayGet(processor: string, monoMs: number): boolean {
     const lack = this.#byName.get(processor);
     return lack === undefined || (lack.probedMs === undefined ? monoMs >= lack.dueMs : isAccepted(lack, monoMs));

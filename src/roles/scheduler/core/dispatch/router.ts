@@ -70,6 +70,11 @@ export class Router {
     return queue.route !== undefined || this.#sessions.takesAny(queue.app);
   }
 
+  /** True if a run can't leave a stand-in that lacks its processor. The part of a broadcast can: see orphans.ts. */
+  isTied({ route }: ReadyQueue, row: number): boolean {
+    return Boolean(route?.worker) && !(this.#state.hasResumptions && this.#state.relations.pinned.has(row));
+  }
+
   /** The connected stand-ins for a queue, including those that lack its processor. */
   standIns(queue: ReadyQueue): Session[] {
     return this.#choice(queue).standIns.filter(isServing);
@@ -170,10 +175,11 @@ export class Router {
     const { sessions, standIns } = this.#choice(queue);
     if (standIns.length === 0 || sessions.some(isServing)) return sessions;
     // No other worker can take these runs, so they fail at once with this worker's error.
-    if (queue.route?.worker) return standIns;
+    if (this.isTied(queue, queue.first() || queue.suspects.head)) return standIns;
     const { monoMs } = this.#state.logClock;
     // The worker that names the processor may not have reconnected yet.
-    if (this.mayReconnect(monoMs) || this.#sessions.blocked.isAwaitedFor(queue, monoMs)) return sessions;
+    const mayCome = this.mayReconnect(monoMs) || this.#sessions.blocked.isAwaitedFor(queue, monoMs);
+    if (mayCome && !queue.route?.worker) return sessions;
     return standIns.filter(({ lacks }) => lacks!.mayGet(queue.processor, monoMs));
   }
 

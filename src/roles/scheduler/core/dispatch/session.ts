@@ -156,6 +156,10 @@ export class Session {
   #isFull = false;
   /** See `SessionPingRequest.is_deadlocked`. */
   isDeadlocked = false;
+  /** See `SessionPingRequest.is_serial`. */
+  isSerial = false;
+  /** `inUse` by processor. Only for a worker that takes any processor. */
+  readonly #inUseBy: Map<string, number> | undefined;
   /** Handle of the timer that checks for expired leases, or 0. */
   timer = 0;
 
@@ -165,6 +169,7 @@ export class Session {
     this.worker = worker;
     this.queues = queues;
     this.lacks = info.anyProcessor === true ? new Lacks() : undefined;
+    this.#inUseBy = info.anyProcessor === true ? new Map() : undefined;
     this.inHeap = new Uint8Array(queues.length);
     const { capacity, slots, processorSlots, announces } = info;
     this.#credit = new Credit(Math.min(slots || capacity, capacity), capacity);
@@ -211,6 +216,7 @@ export class Session {
 
   hasRoom(queue: ReadyQueue | undefined, monoMs: number): boolean {
     if (!this.#credit.hasRoom(monoMs)) return false;
+    if (this.isSerial && queue !== undefined && this.#inUseBy?.has(queue.processor)) return false;
     return queue === undefined || (this.#ownCredit(queue)?.hasRoom(monoMs) ?? true);
   }
 
@@ -221,6 +227,7 @@ export class Session {
   useCredit(queue: ReadyQueue): void {
     this.wasAlone = false;
     this.#credit.inUse++;
+    this.#count(queue, 1);
     const own = this.#ownCredit(queue);
     if (own !== undefined) own.inUse++;
   }
@@ -228,6 +235,7 @@ export class Session {
   /** Frees the credit of a lease. If the worker reported the end of the attempt, call `attemptEnded` instead. */
   freeCredit(queue: ReadyQueue): void {
     this.#credit.inUse--;
+    this.#count(queue, -1);
     const own = this.#ownCredit(queue);
     if (own !== undefined) own.inUse--;
   }
@@ -235,11 +243,14 @@ export class Session {
   /** Frees the credit of an attempt that has ended. */
   attemptEnded(queue: ReadyQueue, monoMs: number): void {
     this.#credit.attemptEnded(monoMs);
+    this.#count(queue, -1);
     this.#ownCredit(queue)?.attemptEnded(monoMs);
   }
 
   /** See `Credit.leaseReturned`. */
   leaseReturned(queue: ReadyQueue): void {
+    // Such a worker returns a run whose job or processor is busy. It still has room for other runs.
+    if (this.info.anyProcessor === true && !this.#isFull) return;
     this.#credit.leaseReturned();
     this.#ownCredit(queue)?.leaseReturned();
   }
@@ -283,6 +294,13 @@ export class Session {
   /** False if the queue's processor runs in its own threads or processes. */
   isInline(queue: ReadyQueue): boolean {
     return this.#ownCredit(queue) === undefined;
+  }
+
+  #count(queue: ReadyQueue, change: number): void {
+    if (this.#inUseBy === undefined) return;
+    const count = (this.#inUseBy.get(queue.processor) ?? 0) + change;
+    if (count > 0) this.#inUseBy.set(queue.processor, count);
+    else this.#inUseBy.delete(queue.processor);
   }
 
   #ownCredit(queue: ReadyQueue): Credit | undefined {

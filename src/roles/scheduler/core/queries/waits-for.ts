@@ -124,7 +124,7 @@ function workerText({ runs, queues, logClock }: ShardState, owner: Owner, row: n
   if (avoided !== '') return `a free slot at a worker other than ${avoided}`;
   const chosen = router.sticky(queue, monoMs)?.info.workerId;
   const where = chosen === undefined ? `one of ${serving.length} workers` : `worker ${chosen}`;
-  return `a free slot at ${where}; ${queue.size} runs are ready for ${queue.processor}${deadlockText(serving)}`;
+  return `a free slot at ${where}; ${queue.size} runs are ready for ${queue.processor}${serialText(serving)}${deadlockText(serving)}`;
 }
 
 /** For a queue that none of the workers that take any processor may get now. */
@@ -137,6 +137,11 @@ function standInText({ router, monoMs }: Owner, queue: ReadyQueue): string {
       ? `${info.workerId} lacks it, and is`
       : `all ${standIns.length} workers that take any processor lack it, and are`;
   return `a worker with ${needsText(queue)}; ${who} asked again within ${pauseMsMax / 1_000} s: ${lacks!.errorOf(queue.processor)}`;
+}
+
+function serialText(sessions: readonly Session[]): string {
+  const worker = sessions.find(({ isSerial }) => isSerial)?.info.workerId;
+  return worker === undefined ? '' : `; worker ${worker} takes one run of a processor at a time`;
 }
 
 function deadlockText(sessions: readonly Session[]): string {

@@ -1,6 +1,7 @@
 import { ErrorCode } from '../../../../base/errors.js';
 import { taskd } from '../../../../net/wire/generated/messages.js';
 import { routeOf, withSteps } from '../dispatch/route.js';
+import type { Session } from '../dispatch/session.js';
 import type { Owner } from '../owner.js';
 import type { ShardState } from '../shard-state.js';
 import type { PartGroup } from './part-group.js';
@@ -23,6 +24,8 @@ export function orphanError(worker: string): string {
  * Decides what becomes of an *orphan*: a part of a broadcast whose worker is gone. It goes to a *replacement*, a worker
  * that has no part of this broadcast. If there is none, the part becomes a dead letter, or its parent would never end.
  * A replayed part can go to any worker, so that it can also finish after the number of workers was reduced.
+ *
+ * A part whose worker lacks the processor (see lacks.ts) goes to any worker too, and waits as long as there is none.
  */
 export class Orphans {
   readonly #state: ShardState;
@@ -49,6 +52,10 @@ export class Orphans {
       if (runs.state.get(row) !== RunState.READY || runs.hasMark(row, Mark.PENDING)) continue;
       const queue = queues.of(row);
       if (router.serving(queue).length > 0 || sessions.blocked.isAwaitedFor(queue, monoMs)) continue;
+      if (this.#state.hasResumptions && router.standIns(queue).length > 0) {
+        if (!isCutOff) this.#passOn(row);
+        continue;
+      }
       const run = runs.id.get(row);
       const sinceMs = Math.max(before.get(run) ?? monoMs, activeSinceMs);
       this.#goneSinceMs.set(run, sinceMs);
@@ -64,7 +71,7 @@ export class Orphans {
         continue;
       }
       const busy = taken.get(group) ?? new Set(group.workers);
-      const able = this.#workersFor(row);
+      const able = this.#workersFor(row).map(({ info }) => info.workerId);
       const replacement = able.find((id) => !busy.has(id)) ?? (isReplayed ? able[index % able.length] : '') ?? '';
       if (replacement === '' && !isOverdue) continue;
       taken.set(group, busy.add(replacement));
@@ -78,14 +85,33 @@ export class Orphans {
     this.#goneSinceMs.clear();
   }
 
-  /** The ids of the connected workers that have the processor and the tags of the part in `row`. */
-  #workersFor(row: number): string[] {
+  /** Moves a part whose worker lacks the processor. If all others have lacked it too, the part is the next probe. */
+  #passOn(row: number): void {
+    const { runs, queues, relations, ownership } = this.#state;
+    const { group, index } = relations.parts.get(row)!;
+    const { processor } = queues.of(row);
+    const able = this.#workersFor(row);
+    const likely = able.filter(({ lacks }) => !lacks?.has(processor));
+    const ids = (likely.length > 0 ? likely : able).map(({ info }) => info.workerId);
+    if (ids.length === 0) return;
+    const value = taskd.PartOrphaned.encode({
+      epoch: ownership.epoch,
+      run: runs.id.get(row),
+      worker: group.workers[index]!,
+      replacement: ids[index % ids.length]!,
+      lacksProcessor: true,
+    }).finish();
+    this.#owner.decisions.addOnRun(row, RecordType.PART_ORPHANED, value);
+  }
+
+  /** The connected workers that have the processor and the tags of the part in `row`. */
+  #workersFor(row: number): Session[] {
     const { runs, queues } = this.#state;
     const { app, processor, needsArtifacts, route } = queues.of(row);
     const unpinned = withSteps(routeOf(runs.policyOf(row), ''), route?.steps);
     const queue = queues.internName(app.id, processor, needsArtifacts, unpinned);
-    const ids = this.#owner.router.serving(queues.at(queue)).map(({ info }) => info.workerId);
+    const sessions = this.#owner.router.serving(queues.at(queue));
     queues.release(queue);
-    return ids;
+    return sessions;
   }
 }

@@ -337,12 +337,13 @@ export class RunCreator {
   }
 
   /** PartOrphaned: gives a waiting part of a broadcast to another worker, or makes it a dead letter. */
-  orphaned({ run, replacement }: taskd.PartOrphaned, offset: number, appendMs: number): boolean {
+  orphaned({ run, replacement, lacksProcessor }: taskd.PartOrphaned, offset: number, appendMs: number): boolean {
     const { runs, queues, relations } = this.#state;
     const row = runs.find(run);
     if (!relations.pinned.has(row) || !runs.isWaiting(row)) return false;
     const { group, index } = relations.parts.get(row)!;
-    if (group.workers.includes(replacement) && !relations.isPartReplayed(runs, row)) return false;
+    const mayShare = (lacksProcessor && this.#state.hasResumptions) || relations.isPartReplayed(runs, row);
+    if (group.workers.includes(replacement) && !mayShare) return false;
     this.#waiting.stopWaiting(row);
     if (replacement === '') this.#machine.end(row, RunState.DEAD, offset, appendMs);
     else {

@@ -99,3 +99,39 @@ t.test("a job's runs and parts carry its external id, and are spread over the wo
   t.same([fleet.startsOn('a'), fleet.startsOn('b')], [4, 4]);
   t.equal(ids.join(''), '77778888');
 });
+
+t.test('the part of a worker that lacks the processor moves, also to a worker that has a part', async (t) => {
+  const fleet = new Fleet();
+  for (const id of ['a', 'b']) fleet.add(id, lacks, 4, any);
+  for (const id of ['c', 'd']) fleet.add(id, works(1), 4, any);
+  const [run] = fleet.submit(1, () => ({ policy: { broadcast: true }, ...once }));
+  fleet.pass(3_000);
+  t.equal(fleet.h.core.views.run(run!)!.state, RunState.SUCCEEDED);
+  t.same([fleet.startsOn('c'), fleet.startsOn('d')], [2, 2]);
+});
+
+t.test('parts wait while all workers lack the processor, also across a takeover', async (t) => {
+  const fleet = new Fleet();
+  for (const id of ['a', 'b']) fleet.add(id, lacks, 4, any);
+  const [run] = fleet.submit(1, () => ({ policy: { broadcast: true }, ...once }));
+  fleet.pass(100_000);
+  t.ok(fleet.starts.length <= 20, 'the workers get only probes');
+  fleet.takeOver();
+  fleet.pass(100_000);
+  fleet.members.get('b')!.conduct = works(1);
+  fleet.pass(35_000);
+  t.equal(fleet.h.core.views.run(run!)!.state, RunState.SUCCEEDED);
+});
+
+t.test('a serial worker gets one run of each processor at a time', async (t) => {
+  const fleet = new Fleet();
+  fleet.add('go', works(500), 4, any);
+  fleet.isSerial = true;
+  fleet.pass(1_000);
+  const runs = fleet.submit(10, (i) => ({ processor: i < 9 ? 'many' : 'other' }));
+  fleet.pass(100);
+  t.same(new Set(fleet.starts.map(({ run }) => run)), new Set([runs[0], runs[9]]));
+  t.match(fleet.h.core.views.run(runs[1]!)!.waitsFor, /go takes one run of a processor at a time/);
+  fleet.pass(500);
+  t.equal(fleet.starts.length, 3);
+});

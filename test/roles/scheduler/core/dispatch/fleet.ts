@@ -32,6 +32,8 @@ export class Fleet {
   readonly members: Map<string, Member> = new Map();
   /** Each attempt that has started. */
   readonly starts: { readonly worker: string; readonly run: number; readonly atMs: number }[] = [];
+  /** Sent with the pings of all workers. */
+  isSerial = false;
   #pingedMs = 0;
 
   constructor() {
@@ -85,7 +87,8 @@ export class Fleet {
       h.nowMs = Math.max(h.nowMs + 1, nextMs);
       if (h.nowMs - this.#pingedMs >= 1_000) {
         this.#pingedMs = h.nowMs;
-        for (const { sessionId } of this.members.values()) h.core.ping(sessionId, h.nowMs, h.nowMs);
+        for (const { sessionId } of this.members.values())
+          h.core.ping(sessionId, h.nowMs, h.nowMs, false, false, this.isSerial);
       }
       h.look();
       for (const member of this.members.values()) {
