@@ -41,7 +41,7 @@ const layers = {
   programs: { layers: ['text', 'follow', 'runtime/node', 'base'], packages: ['commander', 'picomatch', node] },
   admin: {
     layers: ['text', ...library, 'storage/log'],
-    packages: ['zod', 'lossless-json', 'prom-client', 'nodemailer', 'openid-client', node],
+    packages: ['zod', 'lossless-json', 'prom-client', 'nodemailer', 'openid-client', 'jose', node],
   },
   'admin/console': { layers: ['timer', 'base'], packages: ['preact', 'cronstrue', 'lossless-json', 'uplot'] },
   gateway: { layers: ['processors', 'text', ...library], packages: [node] },

@@ -1,4 +1,4 @@
-/** Reads the `--sign-in` file: an OpenID Connect provider, and the rights of its groups. */
+/** Reads the `--sign-in` file: an OpenID Connect provider, and the rights of its people. */
 import { z } from 'zod';
 import { invalid } from '../../base/errors.js';
 import { isRight, uselessRight } from '../../net/rpc/access.js';
@@ -9,16 +9,29 @@ import { InputError } from '../../text/input-error.js';
 import { attempt, parseSettingsFile, secretSetting, unlessMissing } from '../../text/settings-file.js';
 import { readTextFile } from '../../text/text-file.js';
 import { splitList } from '../../text/typed-text.js';
+import { foldCase } from './claims.js';
+
+export type ClientAuthMethod = 'client_secret_basic' | 'client_secret_post';
 
 export interface ProviderSettings {
   readonly issuer: URL;
   readonly clientId: string;
   /** Undefined for a public client, which PKCE alone protects. */
   readonly clientSecret?: string | undefined;
+  /** How the secret is sent. If undefined, both methods are tried. */
+  readonly clientAuthMethod?: ClientAuthMethod | undefined;
+  /** Includes `openid`. If undefined, taskd chooses the scopes. */
+  readonly scopes?: readonly string[] | undefined;
   /** The claim that lists a person's groups. If no claim has this name, dots in it lead into nested claims. */
   readonly groupsClaim: string;
   /** The rights of each group. A person gets the rights of all their groups. */
   readonly groups: ReadonlyMap<string, readonly string[]>;
+  /** The rights of verified addresses. The keys are in lower case. */
+  readonly addresses: ReadonlyMap<string, readonly string[]>;
+  /** The rights of all verified addresses in a domain, without its subdomains. The keys are in lower case. */
+  readonly domains: ReadonlyMap<string, readonly string[]>;
+  /** Whether an address counts as verified if the provider doesn't say. */
+  readonly trustAddresses: boolean;
   /** From the environment, not from the file. */
   readonly proxies: Proxies;
 }
@@ -42,17 +55,70 @@ function schemaOf(path: string, environment: Environment): z.ZodType<Omit<Provid
     .pipe(z.string().trim().min(1, 'it is empty'));
   const rights = z
     .union([z.string(), z.array(z.string())], { error: 'must be a list of rights, such as [view, manage:mail]' })
-    .transform((given, context) => attempt(context, () => parseRights([given].flat().flatMap(splitList))));
-  return z.strictObject({
-    issuer: word.transform((text, context) => attempt(context, () => parseIssuer(text))),
-    clientId: word,
-    clientSecret: secretSetting(path, environment, (text) => text).optional(),
-    groupsClaim: word.default('groups'),
-    groups: z
-      .record(z.string(), rights, { error: unlessMissing('must give the rights of each group, such as "ops: admin"') })
-      .transform((groups) => new Map(Object.entries(groups).map(([name, each]) => [name.normalize('NFC'), each])))
-      .refine(({ size }) => size > 0, 'it is empty, so nobody could sign in: add a group, such as "ops: admin"'),
-  });
+    .transform((given, context) => attempt(context, () => parseRights(wordsOf(given))));
+  const rightsByName = (example: string, parseName: (text: string) => string) =>
+    z
+      .record(z.string(), rights, { error: `must give the rights of each, such as "${example}"` })
+      .nullish()
+      .transform((given, context) => attempt(context, () => mergeRights(given ?? {}, parseName)));
+  return z
+    .strictObject({
+      issuer: word.transform((text, context) => attempt(context, () => parseIssuer(text))),
+      clientId: word,
+      // A YAML block ends in a line end.
+      clientSecret: secretSetting(path, environment, (text) => text.replace(/[\r\n]+$/, '') || undefined).optional(),
+      clientAuthMethod: z
+        .enum(['client_secret_basic', 'client_secret_post'], 'must be client_secret_basic or client_secret_post')
+        .optional(),
+      scopes: z
+        .union([z.string(), z.array(z.string())], { error: 'must be a list, such as [openid, email, groups]' })
+        .transform((given) => [...new Set(['openid', ...wordsOf(given)])])
+        .optional(),
+      groupsClaim: word.default('groups'),
+      groups: rightsByName('ops: admin', (name) => name.normalize('NFC')),
+      addresses: rightsByName('ann@example.org: admin', parseAddress),
+      domains: rightsByName('example.org: view', parseDomain),
+      trustAddresses: z.boolean('must be true or false').default(false),
+    })
+    .refine(({ groups, addresses, domains }) => [groups, addresses, domains].some(({ size }) => size > 0), {
+      path: ['groups'],
+      error: 'nobody could sign in: add a group, such as "ops: admin", or addresses or domains',
+    })
+    .refine(({ clientAuthMethod, clientSecret }) => clientAuthMethod === undefined || clientSecret !== undefined, {
+      path: ['clientAuthMethod'],
+      error: 'it needs clientSecret: add that, or leave both out for a public client',
+    });
+}
+
+function wordsOf(given: string | string[]): string[] {
+  return [given]
+    .flat()
+    .flatMap(splitList)
+    .flatMap((each) => each.split(/\s+/))
+    .filter(Boolean);
+}
+
+/** Two spellings of a name get the rights of both. */
+function mergeRights(given: Record<string, string[]>, parseName: (text: string) => string): Map<string, string[]> {
+  const merged = new Map<string, string[]>();
+  for (const [text, rights] of Object.entries(given)) {
+    const name = parseName(text);
+    merged.set(name, [...(merged.get(name) ?? []), ...rights]);
+  }
+  return merged;
+}
+
+function parseAddress(text: string): string {
+  if (/^[^\s@*<:,\p{C}]+@[\p{L}\p{M}\d.-]+$/u.test(text.trim())) return foldCase(text.trim().normalize('NFC'));
+  throw new InputError(`"${text}" is not one address, such as ann@example.org: for a whole domain, use domains`);
+}
+
+function parseDomain(text: string): string {
+  const domain = text.trim().replace(/^@/, '').normalize('NFC');
+  if (/^[\p{L}\p{M}\d-]+(\.[\p{L}\p{M}\d-]+)*$/u.test(domain)) return foldCase(domain);
+  throw new InputError(
+    `"${text}" is not one domain, such as example.org: list each subdomain, and put people in addresses`,
+  );
 }
 
 function parseIssuer(text: string): URL {
@@ -66,9 +132,8 @@ function parseIssuer(text: string): URL {
   return url;
 }
 
-function parseRights(list: readonly string[]): string[] {
-  const rights = list.flatMap((each) => each.split(/\s+/)).filter(Boolean);
-  if (rights.length === 0) throw new InputError('it has no right: give one, such as view, or remove the group');
+function parseRights(rights: string[]): string[] {
+  if (rights.length === 0) throw new InputError('it has no right: give one, such as view, or remove the entry');
   for (const right of rights) {
     if (!isRight(right) || right === 'node') {
       throw new InputError(`"${right}" is not a right for people: use admin, view, or VERB:NAME, such as manage:mail`);

@@ -24,7 +24,13 @@ const attemptMs = 15 * 60_000;
 /** The life of a cookie that holds a token in place of a session. */
 const standInMs = 3_600_000;
 
-const attemptShape = z.object({ returnTo: z.url(), state: z.string(), nonce: z.string(), verifier: z.string() });
+const attemptShape = z.object({
+  returnTo: z.url(),
+  state: z.string(),
+  nonce: z.string(),
+  verifier: z.string(),
+  scopes: z.array(z.string()).optional(),
+});
 
 export interface SignInOptions {
   readonly access: AccessControl;

@@ -1,5 +1,4 @@
-import { writeFileSync } from 'node:fs';
-import { personOf, withUserInfo } from '../../../src/admin/sign-in/person.js';
+import { readFileSync, writeFileSync } from 'node:fs';
 import { readProviderFile } from '../../../src/admin/sign-in/provider-file.js';
 import t from '../../support/tap.js';
 
@@ -7,7 +6,7 @@ const path = `${t.testdir()}/sign-in.yaml`;
 const good = 'issuer: https://id.example.org\nclientId: 123\ngroups:\n  ops: admin\n  mail: [view, manage:mail-*]\n';
 function read(text: string) {
   writeFileSync(path, text);
-  return readProviderFile(path, {});
+  return readProviderFile(path, { OIDC_SECRET: 'a secret\n' });
 }
 
 t.test('mistakes in the file are refused with their line', async (t) => {
@@ -16,14 +15,23 @@ t.test('mistakes in the file are refused with their line', async (t) => {
   t.throws(() => read(good.replace('admin', 'node')), /:4, groups.ops: "node" is not a right for people/);
   t.throws(() => read(good.replace('clientId: 123\n', '')), /clientId: it is missing/);
   t.throws(() => read(`${good}clientSecret: { env: SECRET }\n`), /variable SECRET is not set/);
+  t.throws(() => read(good.split('groups')[0]!), /nobody could sign in/);
+  t.throws(() => read(`${good}addresses: { example.org: view }\n`), /:6, addresses: .*use domains/);
+  t.throws(() => read(`${good}domains: { "*.example.org": view }\n`), /:6, domains: .*list each subdomain/);
+  t.throws(() => read(`${good}domains: [example.org]\n`), /:6, domains: .*"example.org: view"/);
+  t.throws(() => read(`${good}clientAuthMethod: header\n`), /:6, clientAuthMethod: must be client_secret_basic or/);
+  t.throws(() => read(`${good}clientAuthMethod: client_secret_post\n`), /:6, clientAuthMethod: it needs clientSecret/);
 });
 
-t.test('claims give a name and rights', async (t) => {
-  const settings = read(`${good}groupsClaim: realm_access.roles\n`);
-  const claims = { sub: '7', email: 'boss@example.org', realm_access: { roles: ['mail', 'constructor'] } };
-  t.strictSame(personOf(claims, settings), { name: 'boss@example.org', rights: ['view', 'manage:mail-*'] });
-  t.match(personOf({ ...claims, email_verified: false, preferred_username: claims.email }, settings), { name: '7' });
-  const own = { sub: '7', email_verified: true, realm_access: { roles: [] } };
-  const merged = withUserInfo(own, { ...claims, email_verified: false }, settings.groupsClaim);
-  t.strictSame(personOf(merged, settings), { name: '7', rights: ['view', 'manage:mail-*'] });
+t.test('a line end is no part of the secret', async (t) => {
+  writeFileSync(`${path}.secret`, 'a secret\r\n');
+  for (const form of ['{ env: OIDC_SECRET }', '{ file: sign-in.yaml.secret }', '|\n  a secret']) {
+    t.equal(read(`${good}clientSecret: ${form}\n`).clientSecret, 'a secret', form);
+  }
+});
+
+t.test("the manual's recipes are valid", async (t) => {
+  const page = readFileSync(new URL('../../../../docs/operate/sign-in.md', import.meta.url), 'utf8');
+  const files = [...page.matchAll(/```yaml\n([^`]+)```/g)].map((match) => read(match[1]!));
+  t.equal(files.length, 5);
 });
