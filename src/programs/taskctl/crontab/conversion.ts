@@ -5,6 +5,7 @@ import { shellWord } from '../../../text/shell-word.js';
 import { planCron } from '../../../timer/cron-plan.js';
 import { readZone } from '../../../timer/zone-names.js';
 import { type Conversion, Draft } from '../import/draft.js';
+import { crontabDifferences } from '../import/general-differences.js';
 import { Refusal } from '../import/row.js';
 import { type Entry, type Line, linesOf, readEntry, variablesLengthMax, variablesMax, WrongLine } from './entries.js';
 import type { Machine } from './machine.js';
@@ -88,6 +89,7 @@ export function convertCrontabs(crontabs: readonly Crontab[], options: CrontabOp
     attempt(item, () => {
       setSchedule(item, options);
       scripts.set(item.draft, setCommand(item, options));
+      item.draft.generalDifferences = crontabDifferences(item.draft);
     });
   }
   const warnings = crontabs.flatMap((crontab) => warningsFor(crontab, wrong.has(crontab)));

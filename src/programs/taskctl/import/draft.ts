@@ -59,6 +59,8 @@ export class Draft {
   /** A past fire time that the other scheduler would still make up for. Set it before the schedule. */
   owedFireMs: number | undefined;
   readonly differences: Finding[] = [];
+  /** The differences that all jobs with such settings have: see general-differences.ts. */
+  generalDifferences: readonly Finding[] = [];
   /** The reason why the job is not imported, and the remedy. Undefined if the job can be imported. */
   refusal: Finding | undefined;
 
@@ -66,6 +68,17 @@ export class Draft {
     this.source = source;
     this.app = app;
     this.name = plainName(name) || plainName(source);
+  }
+
+  get hasFireTimes(): boolean {
+    return (this.job.cron ?? this.job.everyMs) !== undefined;
+  }
+
+  /** True if the job can fire several times in a minute. Expects the dialect of Quartz, which begins with the second. */
+  get isFrequent(): boolean {
+    const { cron = '', everyMs = dayMs } = this.job;
+    const [, step = 0] = /^[\d*]*\/(\d+)\s/.exec(cron) ?? [];
+    return everyMs < 60_000 || (/^\S*[*,/-]/.test(cron) && Number(step) < 60);
   }
 
   /**

@@ -7,6 +7,7 @@ import { decodeText, encodingOf } from '../../../text/text-file.js';
 import { isObject, Row } from './row.js';
 import type { SqlDialect, Tables } from './sql-dialect.js';
 import { readDump, rowsMax } from './sql-dump.js';
+import { refuseWrapped, unwrapped } from './wrapping.js';
 import { readXml, type XmlElement } from './xml.js';
 
 export const dumpBytesMax: number = 256 * 1024 * 1024;
@@ -65,12 +66,15 @@ function readOneFile({ name: file, bytes }: InputFile, sqlDialect: SqlDialect | 
   // An SQL dump can have binary columns, so don't decode it as UTF-8. Read it as Latin-1, which keeps every byte. A
   // file in another encoding is first converted to UTF-8 bytes.
   const utf8 = encodingOf(bytes) === 'utf-8' ? bytes : Buffer.from(decodeText(bytes, file));
-  const text = utf8.toString('latin1').replace(/^\xef\xbb\xbf/, '');
+  const text = unwrapped(utf8.toString('latin1').replace(/^\xef\xbb\xbf/, ''), file);
   const first = /\S/.exec(text)?.[0];
   if (first === undefined) throw new InputError(`${file} is empty: export the jobs again`);
-  const refuseFormat = (): void => refuseTextFormat(text, file, formats, ['XML', 'a JSON object']);
+  const refuseFormat = (): void => {
+    refuseWrapped(text, file);
+    refuseTextFormat(text, file, formats, ['XML', 'a JSON object']);
+  };
   try {
-    if ('<[{'.includes(first)) return readDocument(utf8, file, first);
+    if ('<[{'.includes(first)) return readDocument(Buffer.from(text, 'latin1'), file, first);
     const tables = readDump(withOriginalLineBreaks(text), file, wanted, sqlDialect);
     if (tables.size > 0) return { format: 'SQL', tables };
   } catch (error) {

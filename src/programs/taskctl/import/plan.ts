@@ -5,6 +5,7 @@ import { checkNewProcessor, jobPut } from '../../../model/job-definition.js';
 import { isoInstant } from '../../../text/shown-instants.js';
 import type { Conversion, Draft, ImportOptions } from './draft.js';
 import type { InputFile } from './export-file.js';
+import { powerJobDifferences, quartzDifferences, xxlJobDifferences } from './general-differences.js';
 import { convertPowerJob } from './powerjob.js';
 import { convertQuartz } from './quartz.js';
 import { convertXxlJob } from './xxl-job.js';
@@ -12,6 +13,7 @@ import { convertXxlJob } from './xxl-job.js';
 export type System = 'xxl-job' | 'powerjob' | 'quartz';
 
 const converters = { 'xxl-job': convertXxlJob, powerjob: convertPowerJob, quartz: convertQuartz };
+const generalDifferences = { 'xxl-job': xxlJobDifferences, powerjob: powerJobDifferences, quartz: quartzDifferences };
 
 /**
  * Converts the exported files to drafts, the jobs that are being imported (see draft.ts). A job comes after the jobs
@@ -19,7 +21,11 @@ const converters = { 'xxl-job': convertXxlJob, powerjob: convertPowerJob, quartz
  * as a whole can't be read.
  */
 export function planImport(system: System, files: readonly InputFile[], options: ImportOptions): Conversion {
-  return planConversion(converters[system](files, options), options.active);
+  const plan = planConversion(converters[system](files, options), options.active);
+  for (const draft of plan.drafts) {
+    if (draft.refusal === undefined) draft.generalDifferences = generalDifferences[system](draft, options.nowMs);
+  }
+  return plan;
 }
 
 /** Orders and checks the drafts. Unless `active` is true, all jobs are paused. */

@@ -10,6 +10,9 @@ import { quoted, type Row } from './row.js';
 
 const defaultPriority = 5;
 
+/** The default of Quartz. Exports don't contain this setting. */
+const misfireThresholdMs = 60_000;
+
 export function convertQuartz(files: readonly InputFile[], options: ImportOptions): Conversion {
   const store = readStore(files, options);
   const triggersOf = new Map<string, Trigger[]>(store.jobs.map(({ row }) => [keyOf(row, 'job'), []]));
@@ -93,6 +96,10 @@ function setWork(draft: Draft, { row, data }: Stored, trigger: Trigger | undefin
       'it gets 2 attempts so that it can recover from a lost worker; failures are then retried too',
       'throw NonRetryable for failures that must not be retried',
     );
+  } else if (job.missed === 'skip' && job.overlap === 'allow' && draft.hasFireTimes) {
+    // Quartz also skips a fire if the application is down or has no free thread. This limit would prevent a recovery,
+    // and a slow non-concurrent job would leave a dead letter after each run, so those jobs don't get it.
+    job.startWithinMs = misfireThresholdMs;
   }
 }
 

@@ -30,6 +30,10 @@ const strategies = new Map<string, Strategy>([
 ]);
 /** A run that waits at an executor takes one of its 64 slots. This limit leaves slots for the other jobs. */
 const spreadRunsMax = 16;
+/** The same limit for a broadcast. It is higher, because each fire has a shard for every executor. */
+const shardsMax = 32;
+/** XXL-JOB applies the misfire strategy to a fire that is later than this. */
+const misfireMs = 5_000;
 
 export function convertXxlJob(files: readonly InputFile[], options: ImportOptions): Conversion {
   const { rows, groups, total } = readJobs(files, options);
@@ -141,6 +145,18 @@ function setRoute(draft: Draft, route: string): void {
       'if that is not enough, write a strategy: see docs/guide/extending.md',
     );
   }
+  if (route === 'BUSYOVER') {
+    draft.differs(
+      'BUSYOVER took the first idle executor, and failed a fire if all executors were busy; ' +
+        'taskd takes them in turn, and a run waits at a busy one',
+      'set --queue-max to the number of executors',
+    );
+  }
+  // Each executor has its own queue, so a slow shard must not delay the next fire on the others.
+  if (job.broadcast && job.overlap === 'queue-all') {
+    job.overlap = 'allow';
+    job.concurrency = shardsMax;
+  }
   if (strategy !== 'round-robin' && strategy !== 'random') return;
   // A block strategy applies to each executor, so these routes let runs overlap on different executors. An executor
   // still takes the runs of a job one by one. BUSYOVER picks only idle executors, so its block strategy never applies.
@@ -163,6 +179,9 @@ function setSchedule(draft: Draft, row: Row, options: ImportOptions): void {
     draft.job.everyMs = row.integer(column) * 1_000;
     draft.setPeriod(row.integer('trigger_next_time'), 0, options.nowMs);
   } else throw new Refusal(`the schedule type ${quoted(type)} is unknown`, 'create the job yourself');
+  // With taskd's limit of a minute, a frequent job would have a burst of runs after an outage. Other jobs keep that
+  // limit: a change of scheduler can take more than 5 s, and would lose a fire that a second admin would have made.
+  if (draft.job.missed === 'skip' && draft.isFrequent) draft.job.missedWithinMs = misfireMs;
 }
 
 /** Returns the ids of the parents of each job, by the job's id. */
@@ -171,9 +190,12 @@ function parentsOf(rows: ReadonlyMap<string, Row>, drafts: ReadonlyMap<string, D
   for (const [id, row] of rows) {
     const parent = drafts.get(id)!;
     for (const child of new Set(row.word('child_jobid').match(/\d+/g))) {
-      // XXL-JOB ignores a job that is its own child.
-      if (child === id) continue;
-      if (parents.has(child)) parents.get(child)!.push(id);
+      if (child === id) {
+        parent.differs(
+          "it is its own child; older versions of XXL-JOB repeat it after each success, but taskd doesn't",
+          'to repeat it, use --after-end',
+        );
+      } else if (parents.has(child)) parents.get(child)!.push(id);
       else parent.differs(`its child, job ${child}, is not in the file`, 'create that job with --after');
     }
   }

@@ -141,3 +141,78 @@ t.test('several JSON files are imported as one list', async (t) => {
   t.equal(new Set(separate).size, 3, 'each script has its own processor');
   t.same(await processors('a', 'b', 'c'), separate);
 });
+
+/** A list of XXL-JOB's jobs, with the default settings where `jobs` has none. */
+function xxlList(...jobs: object[]): string {
+  const work = { glueType: 'BEAN', executorHandler: 'p', executorRouteStrategy: 'FIRST' };
+  const schedule = { scheduleType: 'CRON', scheduleConf: '0 0 2 * * ?', triggerStatus: 1 };
+  return JSON.stringify(jobs.map((job, id) => ({ id, name: `j${id}`, ...work, ...schedule, ...job })));
+}
+const inApp = ['--app', 'a', '--zone', 'UTC', '--active'];
+const sharded = { executorRouteStrategy: 'SHARDING_BROADCAST' };
+const eachSecond = { scheduleConf: '* * * * * ?' };
+
+t.test('the report names what each setting of XXL-JOB does differently', async (t) => {
+  const file = join(t.testdir(), 'jobs.json');
+  const report = async (jobs: object[], ...flags: string[]): Promise<string> => {
+    writeFileSync(file, xxlList(...jobs));
+    return (await taskctl(undefined, 'xxl-job', file, ...inApp, '--dry-run', ...flags)).err;
+  };
+  const discard = { executorBlockStrategy: 'DISCARD_LATER' };
+  const plain = await report([{}]);
+  t.match(plain, /DIFFERS: a\/j0 .*no executor.*up to 1,000 runs.*--start-within/);
+  t.match(plain, 'more than 5 s late');
+  t.notMatch(await report([eachSecond]), 'more than 5 s late');
+  const cases: [RegExp, ...object[]][] = [
+    [/one run waits/, discard],
+    [/retried a fire that/, { ...discard, executorFailRetryCount: 1 }],
+    [/all executors were busy/, { executorRouteStrategy: 'BUSYOVER' }],
+    [/another one than before/, { executorRouteStrategy: 'CONSISTENT_HASH' }],
+    [/32 shards/, sharded],
+    [/skipped on all executors/, { ...sharded, ...discard }],
+    [/one fire for all/, { ...eachSecond, misfireStrategy: 'FIRE_ONCE_NOW' }],
+    [/its own child/, { childJobId: '0' }],
+    [/parent succeeds while/, { childJobId: '1' }, { ...discard, scheduleType: 'NONE' }],
+    [/one run or shard at a time/, { childJobId: '1' }, sharded],
+  ];
+  for (const [line, ...jobs] of cases)
+    t.same([line.test(await report(jobs)), line.test(plain)], [true, false], `${line}`);
+  t.notMatch(plain, 'clocks change');
+  t.match((await taskctl(undefined, 'xxl-job', file, '--app', 'a', '--zone', 'America/New_York', '--dry-run')).err, 'clocks change');
+
+  const many = Array.from({ length: 500 }, (_, at) => ({ alarmEmail: at % 20 === 0 ? 'ops@example.com' : '' }));
+  const long = await report(many);
+  t.match(long, /DIFFERS: 25 jobs: failures are not mailed.*\n.*a\/j0 /);
+  t.match(long, 'a/j480 ');
+  t.ok(long.length < 4_000, 'equal findings are printed once');
+  t.match(await report(many, '--json'), /a\/j499 .*no executor/);
+});
+
+t.test('the reports for PowerJob and Quartz say what happens without a worker', async (t) => {
+  for (const system of ['powerjob', 'quartz']) {
+    const { err } = await taskctl(undefined, system, samplePath(`${system}.sql`), ...inApp, '--dry-run');
+    t.match(err, /DIFFERS.*runs wait for a worker/, system);
+  }
+});
+
+t.test("a stuck shard doesn't hold up the next fires on other executors, nor take all slots of its own", async (t) => {
+  const file = join(t.testdir({ jobs: xxlList({ ...sharded, ...eachSecond }) }), 'jobs');
+  await onStage(async (stage) => {
+    const calls = { stuck: 0, healthy: 0 };
+    let release = (): void => {};
+    const released = new Promise<void>((resolve) => (release = resolve));
+    const hang = (): Promise<void> => {
+      calls.stuck++;
+      return released;
+    };
+    await stage.worker({ p: hang }, { slots: 64 });
+    await stage.worker({ p: async () => void calls.healthy++ });
+    await taskctl(stage, 'xxl-job', file, ...inApp);
+    await stage.elapse(60_000);
+    t.ok(calls.healthy >= 31, `${calls.healthy} shards`);
+    t.equal(calls.stuck, 32);
+    release();
+    await stage.elapse(2_000);
+    t.ok(calls.healthy >= 60, 'no fire is lost');
+  });
+});

@@ -60,7 +60,7 @@ t.test('a dump of XXL-JOB', async (t) => {
   t.notMatch(report, /^(?:report|receipts): (?!its own schedule)/m);
 });
 
-t.test('the routes of XXL-JOB need no report, and serial runs may overlap on different executors', async (t) => {
+t.test('serial runs of XXL-JOB may overlap on different executors', async (t) => {
   const routes = {
     LAST: { strategy: 'failover-last', overlap: 'queue-all' },
     RANDOM: { strategy: 'random', overlap: 'allow', concurrency: 16 },
@@ -73,7 +73,7 @@ t.test('the routes of XXL-JOB need no report, and serial runs may overlap on dif
   }));
   const { jobs, report } = convert('xxl-job', JSON.stringify(list), { app: 'x' });
   for (const [name, settings] of Object.entries(routes)) t.has(jobs[`x/${name}`], settings);
-  t.equal(report, '');
+  t.match(report, /^BUSYOVER: .*$/);
 });
 
 t.test('the JSON list of XXL-JOB 2.2 needs an app and a zone, and may be one page of several', async (t) => {
@@ -101,7 +101,7 @@ t.test('children of XXL-JOB: circles, refused parents, own schedules; and values
   ].map((job, at) => ({ id: at + 1, ...base, ...job }));
   const { jobs, report } = convert('xxl-job', JSON.stringify({ data: { data: list, total: 7 } }), { app: 'x' });
   t.same(Object.keys(jobs).sort(), ['x/d', 'x/e', 'x/e (as child)', `x/f ${'长'.repeat(32)}`]);
-  t.has(jobs['x/e'], { everyMs: 5_000, key: 'e', concurrency: 1 });
+  t.has(jobs['x/e'], { everyMs: 5_000, missedWithinMs: 5_000, key: 'e', concurrency: 1 });
   t.has(jobs['x/e (as child)'], { after: ['c'], key: 'e', concurrency: 1 });
   const lines = [
     /^a REFUSED.*dependency cycle/m,
@@ -234,4 +234,15 @@ t.test('a group of XXL-JOB whose addresses were entered by hand is reported', as
   const { report } = convert('xxl-job', dump);
   t.match(report, /addresses of .mail. were entered by hand.*xxl\.job\.executor\.address/);
   t.notMatch(report, /addresses of .orders/);
+});
+
+t.test('the late runs of a Quartz trigger that skips misfires expire', async (t) => {
+  const limitOf = (misfire: number, recovers: number): unknown => {
+    const dump = `INSERT INTO qrtz_job_details (job_name, job_class_name, is_nonconcurrent, requests_recovery)
+        VALUES ('j', 'p', '0', '${recovers}');
+      INSERT INTO qrtz_triggers (trigger_name, job_name, trigger_type, misfire_instr) VALUES ('t', 'j', 'CRON', ${misfire});
+      INSERT INTO qrtz_cron_triggers (trigger_name, cron_expression, time_zone_id) VALUES ('t', '0 * * * * ?', 'UTC');`;
+    return convert('quartz', dump, { app: 'a' }).jobs['a/j']!['startWithinMs'];
+  };
+  t.strictSame([limitOf(2, 0), limitOf(2, 1), limitOf(1, 0)], [60_000, undefined, undefined]);
 });

@@ -203,3 +203,21 @@ t.test('serialized job data can repeat a string, and can have any character', as
   const cuts = Array.from({ length: bytes.length - 3 }, (_, at) => readJobData(bytes.subarray(0, at + 1)));
   t.same([...new Set(cuts)], [undefined]);
 });
+
+t.test('an export is read inside a code fence, and after comments', async (t) => {
+  const fence = '```';
+  for (const [system, name] of samples) {
+    const text = sample(name).toString();
+    const read = (data: string): unknown => convert(system, data, { app: 'a' });
+    const forms = [`${fence}json\n${text}\n${fence}\n`, `\ufeff# 任务\r\n\r\n~~~\r\n${text}\n~~~`];
+    if (name.endsWith('.json')) {
+      const comments = ["// Ann's [jobs]\n", '# a\r-- b\r\n', '/* {\n} */ '];
+      forms.push(...comments.map((comment) => comment + text), `${fence}\n// a\n${text}\n${fence}`);
+    }
+    for (const form of forms) t.same(read(form), read(text), `${name}: ${JSON.stringify(form.slice(0, 8))}`);
+    for (const form of [`Here it is:\n${forms[0]}`, `${forms[0]}${forms[0]}`, `${fence}\n${text}`]) {
+      t.throws(() => read(form), /code fence/, name);
+    }
+  }
+  t.throws(() => convert('xxl-job', `Our jobs:\n${sample('xxl-job-2.2.json')}`), /text before its JSON.*line 2/);
+});
