@@ -88,7 +88,7 @@ function textOf(error: Error, key: 'name' | 'message' | 'stack'): string {
 }
 
 /** Returns a property, or undefined if its getter throws. */
-function fieldOf(value: object, key: string): unknown {
+export function fieldOf(value: object, key: string): unknown {
   try {
     return (value as Record<string, unknown>)[key];
   } catch {

@@ -1,4 +1,5 @@
 import { invalid } from '../base/errors.js';
+import { loggedError } from '../base/logged-error.js';
 import type { Logger } from '../base/logger.js';
 import { shown } from '../base/options.js';
 import { CheckedJson, type PayloadCodec } from '../model/payload.js';
@@ -80,8 +81,9 @@ class AdaptedLogger implements Logger {
   }
 
   #write(level: (typeof levels)[number], fields: object, message: string): void {
-    const all = { ...this.#bindings, ...fields };
+    const all: { error?: unknown } = { ...this.#bindings, ...fields };
     try {
+      if ('error' in all) all.error = loggedError(all.error);
       if (this.#isFieldsFirst) this.#logger[level](all, message);
       else this.#logger[level](`taskd: ${message}`, all);
     } catch {

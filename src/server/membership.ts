@@ -11,7 +11,9 @@
  * If no name server answers, a role checks the cached list of servers for rivals. If it finds no rival, the role starts
  * anyway, and registers as soon as a name server answers.
  */
+
 import { ErrorCode, isTaskdError, type TaskdError } from '../base/errors.js';
+import { loggedText } from '../base/logged-error.js';
 import type { Instance, NewInstance } from '../discovery/instance.js';
 import type { Registry } from '../discovery/registry.js';
 import type { Runtime } from '../runtime/runtime.js';
@@ -103,7 +105,7 @@ export class Membership {
     if (this.#isStopped) return;
     this.stop();
     const { clock, logger, process } = this.#runtime;
-    logger.error({ reason: error.message }, 'this server must stop');
+    logger.error({ reason: loggedText(error) }, 'this server must stop');
     clock.defer(() => process.halt('failed'));
   }
 

@@ -1,3 +1,4 @@
+import { loggedText } from '../../base/logged-error.js';
 import type { Logger } from '../../base/logger.js';
 import type { AlarmMessage, AlarmOutlet, AlarmSettings } from '../../model/alarm-rules.js';
 import { Proxies } from '../../runtime/node/proxies.js';
@@ -39,7 +40,7 @@ export class FileOutlet implements AlarmOutlet {
       const { receivers } = this.settings;
       this.#logger.info({ receivers }, 'the --alarms file was reloaded');
     } catch (error) {
-      this.#logger.error({ error: String(error) }, 'the --alarms file is invalid: keeping the previous settings');
+      this.#logger.error({ error: loggedText(error) }, 'the --alarms file is invalid: keeping the previous settings');
     }
   }
 

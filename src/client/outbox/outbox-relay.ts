@@ -12,6 +12,7 @@
  * A statement that has timed out ends its batch. If it takes effect later, that is the same as a relay that was paused.
  */
 
+import { causeChain, loggedText } from '../../base/logged-error.js';
 import type { Timer } from '../../runtime/clock.js';
 import type { Runtime } from '../../runtime/runtime.js';
 import { elapse, within } from '../../runtime/waiting.js';
@@ -136,14 +137,18 @@ export class OutboxRelay {
     const nowMs = this.#runtime.clock.monotonicMs();
     if (this.#isClosed || nowMs - this.#warnedMs < warningPauseMs) return;
     this.#warnedMs = nowMs;
-    const isMissing = Object(error).code === '42P01';
+    const isMissing = causeChain(error).some(isMissingTable);
     this.#runtime.logger.warn(
-      { app, error: error instanceof Error ? error.message : String(error) },
+      { app, error: loggedText(error) },
       isMissing
-        ? "the outbox's table doesn't exist: create it with the statements in outbox.sql"
+        ? "the outbox's table doesn't exist: create it with the statements in outbox.sql; " +
+            'if a migration has dropped it, see docs/guide/outbox-migrations.md'
         : "the outbox's relay has failed, and tries again; no row is lost",
     );
   }
 }
 
 const isNew = (row: Row): boolean => row.submission !== undefined;
+
+/** Prisma has its own codes, and quotes that of PostgreSQL in its message. */
+const isMissingTable = (error: unknown): boolean => /\b42P01\b/.test(`${Object(error).code} ${Object(error).message}`);

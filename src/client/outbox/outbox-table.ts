@@ -54,6 +54,9 @@ export class OutboxTable {
     this.#name = name.replace(/\w+/g, '"$&"');
     this.#isAmongNoWait = `id = ANY (ARRAY(SELECT id FROM ${this.#name} WHERE ${isAmong} FOR UPDATE NOWAIT))`;
     const [table, schema] = name.split('.').reverse();
+    // CREATE SCHEMA IF NOT EXISTS needs the right to create schemas even if the schema exists.
+    const createSchema =
+      schema === undefined ? '' : `IF to_regnamespace('"${schema}"') IS NULL THEN CREATE SCHEMA "${schema}"; END IF;\n`;
     // CREATE INDEX locks the table before it looks for the index, and IF NOT EXISTS doesn't see a concurrent creation.
     this.definition = `DO $$ BEGIN
 PERFORM pg_advisory_xact_lock(hashtext('taskd outbox'));
@@ -61,7 +64,7 @@ IF EXISTS (
   SELECT FROM pg_indexes
   WHERE schemaname = ${schema === undefined ? 'current_schema()' : `'${schema}'`} AND indexname = '${table}_pending'
 ) THEN RETURN; END IF;
-CREATE TABLE IF NOT EXISTS ${this.#name} (
+${createSchema}CREATE TABLE IF NOT EXISTS ${this.#name} (
   id bigint GENERATED ALWAYS AS IDENTITY PRIMARY KEY,
   key uuid NOT NULL DEFAULT gen_random_uuid(),
   app text NOT NULL,

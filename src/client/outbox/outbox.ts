@@ -16,7 +16,10 @@ import { OutboxTable, type RefusedRow } from './outbox-table.js';
 export type { Database, OutboxRelay, RefusedRow };
 
 export interface OutboxOptions {
-  /** The table's name in lower case, optionally with a schema: `jobs.outbox`. Default: `taskd_outbox`. */
+  /**
+   * The table's name in lower case, optionally with a schema. Default: `taskd_outbox`. Drizzle and Prisma drop unknown
+   * tables in the schemas that they manage, so with them give `taskd_outbox.submissions`.
+   */
   readonly table?: string;
   /** Encodes arguments, like the option of `TaskdClient`. Default: JSON. */
   readonly codec?: PayloadCodec;
@@ -33,8 +36,8 @@ const submitRemedy = 'put all settings into the third argument, such as { proces
  */
 export class Outbox<T extends TaskMap<T> = AnyTasks> {
   /**
-   * SQL that creates the table and its index, unless they exist. Put it into a migration, or run it at each start: it
-   * doesn't lock an existing table, and several processes may run it at once.
+   * SQL that creates the schema, the table and its index, unless they exist. Put it into a migration, or run it at each
+   * start: it doesn't lock an existing table, and several processes may run it at once.
    */
   readonly sql: string;
   readonly #table: OutboxTable;

@@ -1,6 +1,7 @@
 import { createRequire } from 'node:module';
 import pino from 'pino';
 import type * as Pretty from 'pino-pretty';
+import { loggedError } from '../../base/logged-error.js';
 import { LogOutput } from '../../runtime/node/log-output.js';
 
 /**
@@ -19,7 +20,7 @@ export function openLog(
     base: null,
     timestamp: pino.stdTimeFunctions.isoTime,
     formatters: { level: (label) => ({ level: label }) },
-    serializers: { error: pino.stdSerializers.err },
+    serializers: { error: loggedError },
   };
   const isPretty = format === 'pretty' || (format === 'auto' && isTerminal);
   const shown = isPretty ? prettyLines(colorize) : (line: string) => line;

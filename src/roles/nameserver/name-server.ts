@@ -14,8 +14,10 @@
  *
  * In STARTING and LEAVING, every call except `registry.nodes` fails with NOT_READY and `Retry.OTHER`.
  */
+
 import type { MetricSet } from '../../base/counters.js';
 import { ErrorCode, isTaskdError, Retry, TaskdError } from '../../base/errors.js';
+import { loggedText } from '../../base/logged-error.js';
 import type { Logger } from '../../base/logger.js';
 import { isClusterName } from '../../base/rights.js';
 import type { Principal } from '../../net/rpc/access.js';
@@ -447,7 +449,7 @@ export class NameServer {
       if (!this.#isStopped) await this.#folder.storeIncarnation(incarnation);
       use();
     } catch (error) {
-      this.#logger.warn({ error: (error as Error).message }, 'the incarnation could not be stored; trying again');
+      this.#logger.warn({ error: loggedText(error) }, 'the incarnation could not be stored; trying again');
       if (isTaskdError(error, ErrorCode.STORAGE_FULL)) use();
       // Retry, unless the core has moved on to a later incarnation.
       if (this.#core.incarnation <= incarnation) {

@@ -12,6 +12,7 @@
  * Name servers periodically exchange checksums of their overrides. If two name servers have different checksums, each
  * asks the other for all of its overrides.
  */
+import { loggedText } from '../../base/logged-error.js';
 import type { Logger } from '../../base/logger.js';
 import type { taskd } from '../../net/wire/generated/messages.js';
 import { allPeers } from './core/registry-effect.js';
@@ -142,7 +143,7 @@ export class OverrideStore {
       await this.#folder.storeOverrides([...draft.all()]);
     } catch (error) {
       this.#isUnstored = true;
-      this.#logger.warn({ error: (error as Error).message }, 'the overrides could not be stored; trying again');
+      this.#logger.warn({ error: loggedText(error) }, 'the overrides could not be stored; trying again');
       for (const reject of rejects) reject(error);
       return false;
     }

@@ -17,6 +17,7 @@
  * closed. In both cases the peer catches up later. Name servers regularly exchange digests (summaries of their logs),
  * so the peer notices that it has missed changes, and asks for them.
  */
+import { loggedText } from '../../base/logged-error.js';
 import type { Logger } from '../../base/logger.js';
 import { Backoff } from '../../net/rpc/backoff.js';
 import { type ClientIdentity, type DialShare, dial, type RpcConnection } from '../../net/rpc/connection.js';
@@ -330,7 +331,7 @@ export class PeerLinks {
   #failed(link: Link, error: Error): void {
     if (this.#isClosed) return;
     if (!link.isFailureLogged) {
-      this.#logger.info({ address: formatAddress(link.address), reason: error.message }, 'name server unreachable');
+      this.#logger.info({ address: formatAddress(link.address), reason: loggedText(error) }, 'name server unreachable');
     }
     link.isFailureLogged = true;
     this.#dialLater(link);

@@ -2,6 +2,7 @@ import dns from 'node:dns';
 import * as net from 'node:net';
 import { promisify } from 'node:util';
 import { hostConnectionsMax } from '../../base/limits.js';
+import { loggedText } from '../../base/logged-error.js';
 import type { Logger } from '../../base/logger.js';
 import type { RegionStats } from '../file-region.js';
 import {
@@ -97,7 +98,9 @@ export class NodeNet implements Net {
       server.once('error', failed);
       server.listen({ host: address.host, port: address.port, backlog: acceptBacklog }, () => {
         server.off('error', failed);
-        server.on('error', (error) => this.#logger.warn({ error: error.message }, `${what}: a connection was lost`));
+        server.on('error', (error) =>
+          this.#logger.warn({ error: loggedText(error) }, `${what}: a connection was lost`),
+        );
         const bound = server.address() as net.AddressInfo;
         resolve(new NodeListener(server, { host: bound.address, port: bound.port }, tls));
       });

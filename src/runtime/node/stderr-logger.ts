@@ -1,3 +1,4 @@
+import { loggedText } from '../../base/logged-error.js';
 import type { Logger } from '../../base/logger.js';
 import { performanceNow } from './real-timers.js';
 
@@ -82,8 +83,8 @@ function afterWrite(error: Error | null | undefined): void {
 
 function ignore(): void {}
 
-/** Formats fields as JSON. Replaces each error with its message, which `JSON.stringify` would omit. */
+/** Formats fields as JSON. Replaces each error with its message and causes, which `JSON.stringify` would omit. */
 function textOf(fields: object): string {
-  const text = JSON.stringify(fields, (_name, value: unknown) => (value instanceof Error ? value.message : value));
+  const text = JSON.stringify(fields, (_name, value: unknown) => (value instanceof Error ? loggedText(value) : value));
   return text === '{}' ? '' : ` ${text}`;
 }

@@ -2,6 +2,7 @@
 
 import { type Connection, metadataV12 } from '@platformatic/kafka';
 import { ErrorCode, isTaskdError, type TaskdError } from '../../base/errors.js';
+import { loggedText } from '../../base/logged-error.js';
 import { LoggedReasons } from '../../base/logged-reasons.js';
 import type { Timer } from '../../runtime/clock.js';
 import { type Address, formatAddress } from '../../runtime/net.js';
@@ -145,7 +146,7 @@ export class KafkaBrokers {
     // A refused login is an error, because retries don't cure it.
     const level = error.code === ErrorCode.UNAUTHENTICATED ? 'error' : 'warn';
     if (!this.#isRoutine(error.hint, nowMs) && this.#logged.add(`${level} ${error.message}`)) {
-      logger[level]({ reason: error.message }, 'a request to Kafka has failed; trying again');
+      logger[level]({ reason: loggedText(error) }, 'a request to Kafka has failed; trying again');
     }
     if (nowMs - this.#askedMs >= retryMs / 2) this.#refresh();
   }

@@ -5,8 +5,10 @@
  * Opening a topic creates it if necessary, checks its settings, and registers it in the cluster's log. Several servers
  * may open a topic at the same time.
  */
+
 import { apiVersionsV3, createTopicsV7, describeConfigsV4, type metadataV12 } from '@platformatic/kafka';
 import { ErrorCode, isTaskdError, TaskdError } from '../../base/errors.js';
+import { loggedText } from '../../base/logged-error.js';
 import type { Problem } from '../../model/problem.js';
 import { logPartitions, logRetentionBytes, logRetentionMs } from '../../model/run-log-limits.js';
 import {
@@ -418,7 +420,7 @@ export class KafkaCluster {
   async #compactOrWarn(): Promise<void> {
     this.#mayCompact = false;
     await this.compact().catch((error: Error) => {
-      const fields = { topic: this.#ownLog!.partition.topic, reason: error.message };
+      const fields = { topic: this.#ownLog!.partition.topic, reason: loggedText(error) };
       this.client.runtime.logger.warn(fields, 'old records of a Kafka topic could not be trimmed');
     });
     this.#mayCompact = true;
@@ -437,7 +439,7 @@ export class KafkaCluster {
       if (!isTaskdError(error, ErrorCode.INVALID)) return;
       if (isAfterRefusal && this.#unsafe.get(topic) === error.message) return;
       this.#unsafe.set(topic, error.message);
-      this.client.runtime.logger.error({ reason: error.message }, 'a Kafka topic is no longer safe');
+      this.client.runtime.logger.error({ reason: loggedText(error) }, 'a Kafka topic is no longer safe');
     }
   }
 }

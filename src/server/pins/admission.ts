@@ -10,7 +10,9 @@
  * put back, whose holder doesn't answer: it claims above that one. After a pause of the process, it asks before it
  * serves again.
  */
+
 import { ErrorCode, TaskdError } from '../../base/errors.js';
+import { loggedText } from '../../base/logged-error.js';
 import { LoggedReasons } from '../../base/logged-reasons.js';
 import { thrownMessage } from '../../base/thrown.js';
 import { type Address, formatAddress } from '../../runtime/net.js';
@@ -193,7 +195,7 @@ export class Admission implements Holder {
       const error = await this.#refuse(fault, folder, pin, round);
       if (!this.#options.isNameServer) throw error;
       const text = `the ${roleText(this.service)} does not start: its data folder is not the cluster's`;
-      if (this.#logged.add(error.message)) this.#runtime.logger.error({ reason: error.message }, text);
+      if (this.#logged.add(error.message)) this.#runtime.logger.error({ reason: loggedText(error) }, text);
       return false;
     }
     return true;

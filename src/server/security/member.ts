@@ -6,7 +6,9 @@
  * If no keeper can be reached, or none passes the TLS verification, the member keeps using its last certificate and
  * revocation list. If the member has a data folder, both survive a restart.
  */
+
 import { ErrorCode, isTaskdError, TaskdError } from '../../base/errors.js';
+import { loggedText } from '../../base/logged-error.js';
 import { LoggedReasons } from '../../base/logged-reasons.js';
 import { isStaleSignIn } from '../../base/sign-in-ids.js';
 import { isTokenRefused, isUnverifiedServer } from '../../base/unverified.js';
@@ -116,7 +118,7 @@ export class ClusterMember {
         if (!isTaskdError(error, NOT_SENT, CONNECTION_LOST, DEADLINE, DRAINING)) throw error;
         if (kept !== undefined) {
           runtime.logger.warn(
-            { reason: error.message },
+            { reason: loggedText(error) },
             "no server with the cluster's keys answers: using the certificate from the last start",
           );
           return create(kept);
@@ -124,7 +126,7 @@ export class ClusterMember {
         const servers = entry.servers.map(formatAddress).join(', ');
         if (logged.add(error.message))
           runtime.logger.warn(
-            { servers, error: error.message },
+            { servers, error: loggedText(error) },
             "waiting for a server with the cluster's keys, to get a certificate: is it running? If the keys are lost, start one server without TASKD_JOIN and --join",
           );
         await elapse(runtime.clock, retryMs);

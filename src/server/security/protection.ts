@@ -1,6 +1,8 @@
 /** Manages a server's certificates and token checks while it runs. Used for servers that other hosts can reach. */
+
 import type { MetricSet } from '../../base/counters.js';
 import { ErrorCode, isTaskdError } from '../../base/errors.js';
+import { loggedText } from '../../base/logged-error.js';
 import { LoggedReasons } from '../../base/logged-reasons.js';
 import { isUnverifiedServer } from '../../base/unverified.js';
 import type { Problem } from '../../model/problem.js';
@@ -192,7 +194,7 @@ export class Protection {
         },
         (error: unknown) => {
           if (logged.add(String(error)))
-            this.#runtime.logger.warn({ what, error: String(error) }, failures[what] + causeOf(error));
+            this.#runtime.logger.warn({ what, error: loggedText(error) }, failures[what] + causeOf(error));
           next();
         },
       );

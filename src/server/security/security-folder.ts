@@ -18,11 +18,13 @@
  * Beside each file that taskd has written, `NAME.crc` has its CRC-32. It only serves to correct a single flipped bit. A
  * checksum that doesn't fit in another way is ignored, so a file can be replaced or removed by hand.
  */
+
 import { chmod, mkdir, open, readFile, rename, rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { type Bit, flippedBit } from '../../base/bit-flip.js';
 import { crc32 } from '../../base/crc32.js';
 import { ErrorCode, isTaskdError, TaskdError } from '../../base/errors.js';
+import { loggedText } from '../../base/logged-error.js';
 import type { Logger } from '../../base/logger.js';
 import type { TlsIdentity } from '../../runtime/net.js';
 import { syncFolder } from '../../runtime/node/shared-folders.js';
@@ -137,7 +139,10 @@ export async function optionalWrite(logger: Logger, write: Promise<void>): Promi
     await write;
   } catch (error) {
     if (!isTaskdError(error, ErrorCode.STORAGE_FULL, ErrorCode.STORAGE_FAILED)) throw error;
-    logger.warn({ reason: error.message }, 'a file in the "security" folder is not up to date: the server continues');
+    logger.warn(
+      { reason: loggedText(error) },
+      'a file in the "security" folder is not up to date: the server continues',
+    );
   }
 }
 

@@ -1,6 +1,7 @@
 import { toHex } from '../../base/bytes.js';
 import { ErrorCode, isTaskdError, TaskdError } from '../../base/errors.js';
 import { segmentBytesMax } from '../../base/limits.js';
+import { loggedText } from '../../base/logged-error.js';
 import { partitionKey } from '../../base/partition-key.js';
 import { AgeClock, heldAfterJumpMs } from '../../runtime/age-clock.js';
 import type { Timer } from '../../runtime/clock.js';
@@ -319,7 +320,7 @@ export class LogStore {
       await this.#journal.flush();
     } catch (error) {
       if (!isTaskdError(error) || shortageOf(error.cause) === undefined) throw error;
-      const fields = { folder: this.#folder, error: error.message };
+      const fields = { folder: this.#folder, error: loggedText(error) };
       this.#runtime.logger.warn(fields, 'the disk is full: crash recovery will run at the next start');
     } finally {
       this.hangWatch.stop();

@@ -9,8 +9,10 @@
  * read-only: recovery found damage; intact records can still be read (final until repaired)
  * ```
  */
+
 import { readU32 } from '../../base/bytes.js';
 import { assert, ErrorCode, isTaskdError, Retry, TaskdError } from '../../base/errors.js';
+import { loggedText } from '../../base/logged-error.js';
 import type { Runtime } from '../../runtime/runtime.js';
 import { appendTime } from '../batch/append-time.js';
 import {
@@ -485,7 +487,7 @@ export class PartitionLog {
 
   /** Like `fail`, for a cause that concerns only this log. */
   #failAlone(error: TaskdError): void {
-    const fields = { topicId: this.topicId, partition: this.partition, error: error.message };
+    const fields = { topicId: this.topicId, partition: this.partition, error: loggedText(error) };
     if (this.#problem === undefined) this.runtime.logger.error(fields, 'log failed');
     this.fail(error);
   }

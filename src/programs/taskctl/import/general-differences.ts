@@ -115,7 +115,10 @@ export function quartzDifferences(draft: Draft, nowMs: number): Finding[] {
   // With `missed: 'once'` and no overlap, one run waits, as in Quartz.
   const runsMore = missed === 'skip' ? startWithinMs === undefined : missed !== 'all' && overlap === 'allow';
   return findings(
-    [draft.hasFireTimes && runsMore, ...outage(draft, 'Quartz applied the misfire policy if the application was down or busy')],
+    [
+      draft.hasFireTimes && runsMore,
+      ...outage(draft, 'Quartz applied the misfire policy if the application was down or busy'),
+    ],
     [
       startWithinMs !== undefined,
       "a run that can't start within a minute is dropped, as in Quartz, but leaves a dead letter",

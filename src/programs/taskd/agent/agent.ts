@@ -13,8 +13,10 @@
  * While a step waits for the broker or the disk, the agent keeps scanning for new files, so that it opens them before
  * log rotation deletes them.
  */
+
 import type { MetricSet } from '../../../base/counters.js';
 import { ErrorCode, isTaskdError, mayRepeat } from '../../../base/errors.js';
+import { loggedText } from '../../../base/logged-error.js';
 import { Follower } from '../../../follow/follower.js';
 import type { Selection } from '../../../follow/listing.js';
 import type { Beginning } from '../../../follow/scanner.js';
@@ -225,7 +227,7 @@ export class Agent {
       } catch (error) {
         if (error instanceof Stopped || !isRepeated(error)) throw error;
         if (this.#warnedMs === undefined || clock.monotonicMs() - this.#warnedMs > warnMs) {
-          logger.warn({ error: (error as Error).message }, "lines can't be stored now: they wait in their files");
+          logger.warn({ error: loggedText(error) }, "lines can't be stored now: they wait in their files");
           this.#warnedMs = clock.monotonicMs();
         }
         await this.#scanningUntil(this.#pause(retryMs));

@@ -9,6 +9,7 @@
 import type { MetricSet } from '../../../base/counters.js';
 import { digestBytes } from '../../../base/digest.js';
 import { ErrorCode, invalid, Retry, TaskdError } from '../../../base/errors.js';
+import { loggedText } from '../../../base/logged-error.js';
 import {
   artifactBytesMax,
   artifactPageMax,
@@ -139,7 +140,8 @@ export class ArtifactService {
     this.#host = host;
     if (!host.hasLog()) return;
     this.#open(host).catch((error: unknown) => {
-      if (!this.#isStopped) this.#runtime.logger.error({ error: String(error) }, 'the artifacts could not be opened');
+      if (!this.#isStopped)
+        this.#runtime.logger.error({ error: loggedText(error) }, 'the artifacts could not be opened');
     });
   }
 
@@ -246,7 +248,7 @@ export class ArtifactService {
       .removeOrphans(isNamed, () => this.#isStopped)
       .then(
         (count) => count > 0 && logger.info({ count }, 'removed artifact files left behind by a crash'),
-        (error: unknown) => logger.warn({ error: String(error) }, 'unused artifact files could not be removed'),
+        (error: unknown) => logger.warn({ error: loggedText(error) }, 'unused artifact files could not be removed'),
       );
     return parts;
   }
@@ -271,7 +273,7 @@ export class ArtifactService {
     await store.uploads.removeAbandoned().catch(note);
     await store.log.compact(logSlack).catch(note);
     if (problem === undefined || this.#isStopped) return;
-    logger.warn({ error: String(problem) }, 'some unused artifacts could not be deleted: trying again later');
+    logger.warn({ error: loggedText(problem) }, 'some unused artifacts could not be deleted: trying again later');
   }
 }
 

@@ -1,4 +1,5 @@
 import { ErrorCode, isTaskdError, TaskdError } from '../../../base/errors.js';
+import { loggedText } from '../../../base/logged-error.js';
 import type { Timer } from '../../../runtime/clock.js';
 import type { Runtime } from '../../../runtime/runtime.js';
 import { type BatchHeader, readHeader } from '../../../storage/batch/header.js';
@@ -134,7 +135,7 @@ export class BatchCursor {
       const isFinal = this.#partition.problem === undefined;
       if (isFinal && lost !== undefined && lost.to > this.#offset) this.#offset = lost.to;
       else pauseMs = damagedRetryMs;
-      this.#runtime.logger.error({ ...fields, reason: error.message }, 'the disk has lost delayed records');
+      this.#runtime.logger.error({ ...fields, reason: loggedText(error) }, 'the disk has lost delayed records');
     } else {
       this.#runtime.logger.warn({ ...fields, error }, 'a read of delayed records failed; trying again');
     }

@@ -21,6 +21,7 @@
 
 import { ErrorCode, TaskdError } from '../../../base/errors.js';
 import { groupBeatMs } from '../../../base/limits.js';
+import { loggedText } from '../../../base/logged-error.js';
 import type { Logger } from '../../../base/logger.js';
 import { partitionOf, topicIdOf } from '../../../base/partition-key.js';
 import { schedulerSessionMs, schedulersGroup } from '../../../model/group-partition.js';
@@ -481,7 +482,7 @@ export class GroupCoordinator {
       (error: unknown) => {
         done(false);
         if (this.#state !== 'active') return;
-        this.#runtime.logger.warn({ error: String(error) }, 'a consumer group record could not be written');
+        this.#runtime.logger.warn({ error: loggedText(error) }, 'a consumer group record could not be written');
       },
     );
   }

@@ -10,6 +10,7 @@
  * Replay restores the groups from the pieces only if the log begins with them. Otherwise replay skips the pieces,
  * because the earlier records have already produced the same state.
  */
+import { loggedText } from '../../../base/logged-error.js';
 import type { Logger } from '../../../base/logger.js';
 import { BatchClass } from '../../../storage/batch/header.js';
 import type { NewRecord } from '../../../storage/batch/record.js';
@@ -107,7 +108,7 @@ export class GroupLog {
       const isWhole = verdicts.every(({ refusal }) => refusal === undefined);
       if (isWhole && base !== undefined) await this.#partition.trimBefore(base);
     } catch (error) {
-      this.#logger.warn({ error: String(error) }, 'a consumer group log could not be trimmed; trying again');
+      this.#logger.warn({ error: loggedText(error) }, 'a consumer group log could not be trimmed; trying again');
     }
     this.#isRewriting = false;
   }

@@ -12,7 +12,9 @@
  * With replicas, files also come from other brokers: see mirror/history-mirror.ts. These files may overlap, because
  * each leader chooses its own block boundaries. If a run is in two blocks, only the copy in the later block is used.
  */
+
 import { ErrorCode, Retry, TaskdError } from '../../../base/errors.js';
+import { loggedText } from '../../../base/logged-error.js';
 import { taskd } from '../../../net/wire/generated/messages.js';
 import { AgeClock } from '../../../runtime/age-clock.js';
 import type { Timer } from '../../../runtime/clock.js';
@@ -238,7 +240,7 @@ export class HistoryStore {
     const file = this.#files.find((each) => each.head.base === base);
     const isGone = error instanceof FileError && error.code === 'ENOENT';
     if (isGone && error.path !== file?.path) return true;
-    this.#runtime.logger.error({ file: file?.path, error: String(error) }, damage);
+    this.#runtime.logger.error({ file: file?.path, error: loggedText(error) }, damage);
     if (isGone) this.#files = this.#files.filter((each) => each !== file);
     return false;
   }
@@ -304,7 +306,7 @@ export class HistoryStore {
     try {
       return [await BlockFile.open(files, path)];
     } catch (error) {
-      logger.error({ file: path, error: String(error) }, damage);
+      logger.error({ file: path, error: loggedText(error) }, damage);
       // Delete the damaged file, so that the mirror downloads it again.
       if (this.#mirror !== undefined && !(error instanceof FileError)) await files.remove(path);
       return [];
@@ -368,7 +370,7 @@ export class HistoryStore {
     // Log that runs are missing. The exception is a new store whose topic was trimmed before the first read: that store
     // simply starts at the topic's first offset.
     if (!isTrimmed || this.#open.end > 0) {
-      this.#runtime.logger.error({ reason: error.message }, 'some ended runs are missing from the history');
+      this.#runtime.logger.error({ reason: loggedText(error) }, 'some ended runs are missing from the history');
     }
     if (this.#isStopped) return;
     if (!isTrimmed) return void this.#caughtUp();
@@ -394,7 +396,10 @@ export class HistoryStore {
         await this.#adopt();
       });
     } catch (error) {
-      this.#runtime.logger.warn({ error: String(error) }, 'the files of the history could not be read: trying again');
+      this.#runtime.logger.warn(
+        { error: loggedText(error) },
+        'the files of the history could not be read: trying again',
+      );
       await new Promise<void>((resolve) => this.#runtime.clock.timer(retryMs, resolve));
     }
     if (!this.#isStopped) this.#read();
@@ -454,7 +459,7 @@ export class HistoryStore {
       } catch (error) {
         // It is safe to give up when stopping, because the runs are read from the topic again at the next start.
         if (this.#isStopped) break;
-        this.#runtime.logger.warn({ path, error: String(error) }, 'ended runs could not be written: trying again');
+        this.#runtime.logger.warn({ path, error: loggedText(error) }, 'ended runs could not be written: trying again');
         await new Promise<void>((resolve) => this.#runtime.clock.timer(retryMs, resolve));
       }
     }
@@ -513,7 +518,7 @@ export class HistoryStore {
       });
     } catch (error) {
       this.#runtime.logger.warn(
-        { error: String(error) },
+        { error: loggedText(error) },
         'old runs could not be removed from the history: trying again',
       );
     }

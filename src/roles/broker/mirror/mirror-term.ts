@@ -5,6 +5,7 @@
  * brokers.
  */
 
+import { loggedText } from '../../../base/logged-error.js';
 import { copyMirrorFiles, mirrorStatus } from '../../../net/wire/methods.js';
 import type { Runtime } from '../../../runtime/runtime.js';
 import type { Downloads, MirrorPeer } from './downloads.js';
@@ -82,7 +83,7 @@ export class Repair {
     this.#isRequested = false;
     const isDone = await this.#work.pass(this).catch((error: unknown) => {
       if (this.#failures === 0 && !lifetime.isEnded) {
-        const fields = { broker: this.peer?.id ?? this.#mirrorTerm.selfId, error: String(error) };
+        const fields = { broker: this.peer?.id ?? this.#mirrorTerm.selfId, error: loggedText(error) };
         runtime.logger.warn(fields, 'artifacts or history files could not be copied to a broker: trying again');
       }
       return false;

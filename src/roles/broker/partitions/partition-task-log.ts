@@ -6,6 +6,7 @@
 import type { DiskPressure } from '../../../base/disk-pressure.js';
 import { ErrorCode, isTaskdError, Retry, TaskdError } from '../../../base/errors.js';
 import { deliveryTimeoutMs, recordBatchBytesMax } from '../../../base/limits.js';
+import { loggedText } from '../../../base/logged-error.js';
 import { type Timer, untilMultiple } from '../../../runtime/clock.js';
 import type { Runtime } from '../../../runtime/runtime.js';
 import { BatchBuilder } from '../../../storage/batch/builder.js';
@@ -342,7 +343,7 @@ class TaskLogReader implements LogSubscription {
     // If the next offset was trimmed away, log only at debug level. That case is expected, and the reader's `lost`
     // callback handles it.
     this.#runtime.logger[this.#offset < logStart ? 'debug' : 'error'](
-      { topicId, partition, logStart, reason: error.message },
+      { topicId, partition, logStart, reason: loggedText(error) },
       'a log cannot be read any further',
     );
     this.#reader.lost(logStart, error);

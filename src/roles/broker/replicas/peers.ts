@@ -6,7 +6,9 @@
  * process exits. Other refusals are logged. They end the process only during startup, and only in two cases: this
  * broker is still joining the cluster, or no member of the cluster has accepted this broker (see replicated-broker.ts).
  */
+
 import { ErrorCode, Retry, TaskdError } from '../../../base/errors.js';
+import { loggedText } from '../../../base/logged-error.js';
 import { LoggedReasons } from '../../../base/logged-reasons.js';
 import { isOutsideValidity } from '../../../base/unverified.js';
 import type { ClientIdentity } from '../../../net/rpc/connection.js';
@@ -133,13 +135,13 @@ export class Peers implements LinkHost {
     else if (isOutsideValidity(refusal)) {
       // This must not end the start: a host's clock is often corrected soon after it has booted.
       if (this.#logged.add(refusal.message))
-        this.#runtime.logger.error({ reason: refusal.message }, 'cannot connect to another broker; trying again');
+        this.#runtime.logger.error({ reason: loggedText(refusal) }, 'cannot connect to another broker; trying again');
     } else {
       const error = refusedBy(link, refusal);
       this.#refusals.set(link, error);
       if (refusal.code === ErrorCode.DATA_REPLACED) this.onOutdated(error);
       else if (this.#logged.add(error.message))
-        this.#runtime.logger.error({ reason: error.message }, 'another broker refused the connection');
+        this.#runtime.logger.error({ reason: loggedText(error) }, 'another broker refused the connection');
     }
     if (link.answer !== undefined && this.#refusals.size === 0) this.#logged.clear();
     if (link.answer !== undefined) this.#member?.set.connected();

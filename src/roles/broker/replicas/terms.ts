@@ -10,8 +10,10 @@
  * Each period as the leader gets a new `Broker`. So after a leader change, groups, delayed records, the history and
  * artifacts recover from their logs, just as they do after a restart of a single broker.
  */
+
 import { MetricSet } from '../../../base/counters.js';
 import { ErrorCode, isTaskdError, Retry, TaskdError } from '../../../base/errors.js';
+import { loggedText } from '../../../base/logged-error.js';
 import type { RpcServer } from '../../../net/rpc/server.js';
 import type { Peer, ServiceRegistry } from '../../../net/rpc/service.js';
 import type { Timer } from '../../../runtime/clock.js';
@@ -259,7 +261,7 @@ export class Terms {
       if (broker !== this.#broker || this.#state !== 'starting') return;
       const level = isTaskdError(error, ErrorCode.NOT_LEADER) ? 'debug' : 'error';
       logger[level](
-        { reason: String(error) },
+        { reason: loggedText(error) },
         'this broker is the leader, but could not start its services; trying again',
       );
       return this.end(restartMs);

@@ -7,6 +7,7 @@
  * last record that it covers, and must directly follow that record. If another record was appended in between, the
  * snapshot lacks that change. Replay then refuses the snapshot, and nothing is deleted.
  */
+import { loggedText } from '../../../base/logged-error.js';
 import type { Logger } from '../../../base/logger.js';
 import { BatchClass } from '../../../storage/batch/header.js';
 import type { NewRecord } from '../../../storage/batch/record.js';
@@ -103,7 +104,7 @@ export class ClusterLog {
   #warn(error: unknown): void {
     if (this.#isClosed) return;
     this.#options.logger.warn(
-      { error: String(error) },
+      { error: loggedText(error) },
       'the log of __cluster could not be trimmed; trying again later',
     );
   }

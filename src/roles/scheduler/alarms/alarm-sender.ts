@@ -1,3 +1,4 @@
+import { loggedText } from '../../../base/logged-error.js';
 import { thrownMessage } from '../../../base/thrown.js';
 import type { AlarmMessage, AlarmOutlet } from '../../../model/alarm-rules.js';
 import type { taskd } from '../../../net/wire/generated/messages.js';
@@ -156,7 +157,7 @@ export class AlarmSender {
       await this.#write({ sent: { ...sent, next: old.at(-1)!.offset + 1, givenUp: true } });
       receiver.attempt = undefined;
     } catch (error) {
-      logger.warn({ receiver: name, error: String(error) }, 'the state of an alarm receiver could not be recorded');
+      logger.warn({ receiver: name, error: loggedText(error) }, 'the state of an alarm receiver could not be recorded');
       receiver.retryMs = clock.monotonicMs() + retryMsMin;
     } finally {
       receiver.isBusy = false;

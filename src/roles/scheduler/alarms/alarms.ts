@@ -5,6 +5,7 @@
  */
 
 import { ErrorCode, notReady, TaskdError } from '../../../base/errors.js';
+import { loggedText } from '../../../base/logged-error.js';
 import { thrownMessage } from '../../../base/thrown.js';
 import { type AlarmOutlet, AlarmRules } from '../../../model/alarm-rules.js';
 import { alarmsTopicName } from '../../../model/system-topics.js';
@@ -173,7 +174,7 @@ export class Alarms {
       this.#log.start(start);
       this.#planCheck();
     } catch (error) {
-      this.#runtime.logger.warn({ error: String(error) }, 'the alarms could not be read; trying again');
+      this.#runtime.logger.warn({ error: loggedText(error) }, 'the alarms could not be read; trying again');
       if (!this.#isStopped) this.#timer = this.#runtime.clock.timer(checkMs, () => void this.#open());
     }
   }
@@ -185,7 +186,7 @@ export class Alarms {
       this.#check()
         .catch((error: unknown) => {
           if (this.#isStopped) return;
-          this.#runtime.logger.warn({ error: String(error) }, 'alarms could not be recorded; trying again');
+          this.#runtime.logger.warn({ error: loggedText(error) }, 'alarms could not be recorded; trying again');
         })
         .finally(() => {
           // If the log was reopened in the meantime, `#open` schedules the next check instead.
@@ -247,7 +248,10 @@ export class Alarms {
         return [{ value: taskd.AlarmRecord.encode(change).finish() }];
       } catch (error) {
         // The next check would find the same change again, so it would block all other alarms forever.
-        this.#runtime.logger.error({ error: String(error), change }, 'an invalid alarm was dropped: report this bug');
+        this.#runtime.logger.error(
+          { error: loggedText(error), change },
+          'an invalid alarm was dropped: report this bug',
+        );
         return [];
       }
     });

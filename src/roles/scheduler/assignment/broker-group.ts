@@ -1,4 +1,5 @@
 import { ErrorCode, isTaskdError } from '../../../base/errors.js';
+import { loggedText } from '../../../base/logged-error.js';
 import { GroupSession } from '../../../link/group/group-session.js';
 import { LeaderCaller } from '../../../link/group/leader-caller.js';
 import { type Holding, MemberCore } from '../../../link/group/member-core.js';
@@ -61,8 +62,9 @@ export class BrokerGroupMember implements GroupMember {
         );
       },
       mayStart: () => this.#changed(),
-      trouble: (error: Error) => runtime.logger.debug({ reason: error.message }, 'cannot reach the scheduler group'),
-      fatal: (error: Error) => runtime.logger.error({ reason: error.message }, 'this scheduler cannot get shards'),
+      trouble: (error: Error) =>
+        runtime.logger.debug({ reason: loggedText(error) }, 'cannot reach the scheduler group'),
+      fatal: (error: Error) => runtime.logger.error({ reason: loggedText(error) }, 'this scheduler cannot get shards'),
     };
     this.#session = new GroupSession(runtime, this.#leaders, this.#core, events, {
       group: schedulersGroup,

@@ -9,7 +9,9 @@
  * A shard keeps only a limited number of ended runs in memory (see `UnwrittenRuns.keepAfter`). If it forgets runs
  * before they are written, the writer gets them from the shard's log (see history-backlog.ts).
  */
+
 import { ErrorCode, TaskdError } from '../../../base/errors.js';
+import { loggedText } from '../../../base/logged-error.js';
 import { historyTopicBytes } from '../../../model/history-limits.js';
 import { historyTopicName } from '../../../model/system-topics.js';
 import { taskd } from '../../../net/wire/generated/messages.js';
@@ -161,7 +163,7 @@ export class HistoryWriter {
   #failed(error: unknown): void {
     this.#queues.clear();
     if (!this.#isStopped && !this.#hasFailed) {
-      this.#runtime.logger.warn({ error: String(error) }, 'could not add ended runs to the history; retrying');
+      this.#runtime.logger.warn({ error: loggedText(error) }, 'could not add ended runs to the history; retrying');
     }
     this.#hasFailed = true;
     this.#plan(retryMs);

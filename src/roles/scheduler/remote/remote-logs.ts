@@ -1,4 +1,5 @@
 import { ErrorCode, isTaskdError, notReady, Retry, TaskdError } from '../../../base/errors.js';
+import { loggedText } from '../../../base/logged-error.js';
 import type { TopicConfig } from '../../../base/topic-config.js';
 import { isTokenRefused } from '../../../base/unverified.js';
 import { runFromHistory } from '../../../link/history-search.js';
@@ -38,7 +39,7 @@ export class RemoteLogs implements SchedulerDeps {
         return await this.#createOrFind(name, partitions, config);
       } catch (error) {
         if (!isTaskdError(error) || this.#isClosed || isCallerError(error)) throw error;
-        this.#runtime.logger.warn({ topic: name, reason: error.message }, 'waiting for a broker');
+        this.#runtime.logger.warn({ topic: name, reason: loggedText(error) }, 'waiting for a broker');
       }
       await new Promise<void>((resolve) => this.#runtime.clock.timer(pauseMs, resolve));
     }

@@ -1,5 +1,6 @@
 import type { DiskPressure } from '../../../base/disk-pressure.js';
 import { ErrorCode, isTaskdError, mayRepeat, notReady, Retry, TaskdError } from '../../../base/errors.js';
+import { loggedText } from '../../../base/logged-error.js';
 import { type FetchEvents, Fetcher } from '../../../link/fetcher/fetcher.js';
 import type { LogMark } from '../../../link/log-mark.js';
 import type { Producer } from '../../../link/producer/producer.js';
@@ -92,7 +93,7 @@ export class RemoteTaskLog implements TaskLog {
         // Falling behind a trim is expected, and the reader's `lost` callback handles it. So log it at debug level.
         const isTrimmed = isTaskdError(error, ErrorCode.OFFSET_OUT_OF_RANGE) && offset < logStart;
         logger[isTrimmed ? 'debug' : 'error'](
-          { ...position, logStart, reason: error.message },
+          { ...position, logStart, reason: loggedText(error) },
           'a log cannot be read any further',
         );
         reader.lost(logStart, error);

@@ -24,6 +24,7 @@
  * While the broker's disk is short of space, the passes of reclaimer.ts replace the rounds.
  */
 
+import { loggedText } from '../../../base/logged-error.js';
 import { aligned, type Timer } from '../../../runtime/clock.js';
 import type { Runtime } from '../../../runtime/runtime.js';
 import { lastAtMost } from '../core/checkpoints/log-space.js';
@@ -164,7 +165,7 @@ export class Cleaner {
     } catch (error) {
       if (error === interrupted) return;
       if (progress.rewrite.isOwner && progress.failures === 0) {
-        const fields = { shard: driver.shard, error: String(error) };
+        const fields = { shard: driver.shard, error: loggedText(error) };
         this.#runtime.logger.warn(fields, 'the log of a shard could not be cleaned; trying again');
       }
       // Back off, because each failed round may add another checkpoint to the log.

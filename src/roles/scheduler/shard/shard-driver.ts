@@ -19,6 +19,7 @@
 
 import { smallReportBytes } from '../../../base/disk-pressure.js';
 import { ErrorCode, isTaskdError, notReady, Retry, TaskdError } from '../../../base/errors.js';
+import { loggedText } from '../../../base/logged-error.js';
 import { pickerNamed, pickerNames } from '../../../discovery/pickers/picker-names.js';
 import type { Timer } from '../../../runtime/clock.js';
 import { type Address, formatAddress } from '../../../runtime/net.js';
@@ -240,7 +241,10 @@ export class ShardDriver {
     try {
       if (last.length > 0) await this.log.append(last, BatchClass.OWNER);
     } catch (error) {
-      this.#runtime.logger.warn({ shard: this.shard, error: String(error) }, 'the release of a shard was not written');
+      this.#runtime.logger.warn(
+        { shard: this.shard, error: loggedText(error) },
+        'the release of a shard was not written',
+      );
     }
     this.#subscription?.close();
     this.records.close();
@@ -421,7 +425,10 @@ export class ShardDriver {
     if (this.#state !== 'active' && this.#state !== 'acquiring') return;
     const isKnown = needsRepair(error) || this.#damage !== undefined || isTaskdError(error, ErrorCode.DATA_REPLACED);
     const level = isKnown ? 'debug' : 'error';
-    this.#runtime.logger[level]({ shard: this.shard, error: String(error) }, 'append failed: taking the shard again');
+    this.#runtime.logger[level](
+      { shard: this.shard, error: loggedText(error) },
+      'append failed: taking the shard again',
+    );
     if (needsRepair(error)) {
       this.#warnings.outOfService(error);
       this.#damage = error;

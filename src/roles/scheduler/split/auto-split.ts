@@ -1,4 +1,5 @@
 import { appShardsMax } from '../../../base/limits.js';
+import { loggedText } from '../../../base/logged-error.js';
 import type { taskd } from '../../../net/wire/generated/messages.js';
 import type { Timer } from '../../../runtime/clock.js';
 import type { Runtime } from '../../../runtime/runtime.js';
@@ -132,7 +133,7 @@ export class AutoSplit {
     try {
       if (await this.#apps.split(change)) logger.info(fields, message);
     } catch (error) {
-      logger.warn({ ...fields, error: String(error) }, "an app's shards could not be changed; trying again later");
+      logger.warn({ ...fields, error: loggedText(error) }, "an app's shards could not be changed; trying again later");
     }
   }
 }

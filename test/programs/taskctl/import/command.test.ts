@@ -178,7 +178,10 @@ t.test('the report names what each setting of XXL-JOB does differently', async (
   for (const [line, ...jobs] of cases)
     t.same([line.test(await report(jobs)), line.test(plain)], [true, false], `${line}`);
   t.notMatch(plain, 'clocks change');
-  t.match((await taskctl(undefined, 'xxl-job', file, '--app', 'a', '--zone', 'America/New_York', '--dry-run')).err, 'clocks change');
+  t.match(
+    (await taskctl(undefined, 'xxl-job', file, '--app', 'a', '--zone', 'America/New_York', '--dry-run')).err,
+    'clocks change',
+  );
 
   const many = Array.from({ length: 500 }, (_, at) => ({ alarmEmail: at % 20 === 0 ? 'ops@example.com' : '' }));
   const long = await report(many);
