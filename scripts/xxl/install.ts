@@ -44,6 +44,17 @@ async function installPyxxl(version: string): Promise<ExecutorKind> {
   return { name, command: [join(folder, 'bin', 'python'), join(sources, 'executor.py')] };
 }
 
+/** Resolves with the path of the program. */
+export async function installGoExecutor(): Promise<string> {
+  const cwd = join(sources, 'go');
+  const hash = createHash('sha256');
+  for (const name of ['go.mod', 'main.go']) hash.update(readFileSync(join(cwd, name)));
+  const folder = await cached(`xxl-go-${hash.digest('hex').slice(0, 8)}`, (part) =>
+    run('golang-go', ['env', 'CGO_ENABLED=0', 'go', 'build', '-buildvcs=false', '-o', join(part, 'executor')], cwd),
+  );
+  return join(folder, 'executor');
+}
+
 /** Several tests may install at the same time, so each fills its own folder first. */
 async function cached(name: string, fill: (part: string) => Promise<void>): Promise<string> {
   const folder = join(cache, name);
@@ -59,9 +70,9 @@ async function cached(name: string, fill: (part: string) => Promise<void>): Prom
   return folder;
 }
 
-async function run(debianPackage: string, [command, ...argv]: readonly string[]): Promise<void> {
-  await promisify(execFile)(command!, argv).catch((error: Error & { stdout?: string }) => {
-    const remedy = `it needs the Debian package ${debianPackage}, and access to Maven Central and PyPI`;
+async function run(debianPackage: string, [command, ...argv]: readonly string[], cwd?: string): Promise<void> {
+  await promisify(execFile)(command!, argv, { cwd }).catch((error: Error & { stdout?: string }) => {
+    const remedy = `it needs the Debian package ${debianPackage}, and access to Maven Central, PyPI and Go's module proxy`;
     throw new Error(`an executor could not be installed; ${remedy}: ${error.message}${error.stdout ?? ''}`);
   });
 }

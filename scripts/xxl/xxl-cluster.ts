@@ -39,6 +39,8 @@ export interface XxlCluster {
   /** The app of each is the name of its kind. */
   readonly executors: readonly Executor[];
   readonly folder: string;
+  /** The executors' access token. */
+  readonly token: string;
 }
 
 /** Starts an executor for each entry of `kinds`, and calls `use` when all are workers. Then it kills everything. */
@@ -69,7 +71,7 @@ export async function withXxlCluster(
         return stats?.workers.some(({ workerId }) => workerId.includes(`127.0.0.1:${options.port}`)) === true;
       });
     }
-    await use({ servers, client, gateways, executors, folder });
+    await use({ servers, client, gateways, executors, folder, token });
   } finally {
     await Promise.all([...executors, ...gateways].map((each) => each.kill()));
     await client.close();

@@ -13,7 +13,13 @@
  * - `/run` is never repeated. After an unclear outcome, the attempt is probed like any other.
  * - Only the gateway that holds the executor's session kills and probes. Another one may have given the id away.
  * - Only a gateway that the executor calls starts attempts. Any other gives up the session, so that such a one gets it.
+ * - An adopted attempt is never sent or handed back, because a paused gateway may still send it.
+ * - A new process at the address may belong to another app, so it gets attempts only after it has called.
  * - Waits for the executor count calls, not time. A pause of the gateway therefore loses nothing.
+ *
+ * The Go executor is *serial*: it keeps one record per handler, so an execution reports under the `logId` of the
+ * handler's latest `/run`. There, an attempt holds its handler too, and *lingers* in FORGOTTEN until the handler has
+ * returned. A kill makes `/idleBeat` say idle at once, so a timeout is left to the executor, which signals it anyway.
  */
 import { crc32 } from '../base/crc32.js';
 
@@ -45,6 +51,8 @@ const poolRanges = 10_000;
 const poolRangeIds = 10_000;
 /** The executor counts a timeout itself, in whole seconds. It is killed only if it hasn't reported this much later. */
 const timeoutGraceMs = 2_000;
+/** How long a killed attempt lingers at most. Its callback may be lost, or go to another gateway. */
+export const lingerMsMax = 600_000;
 /** An executor without attempts has left once it has refused this many beats. */
 const refusalsMax = 3;
 /** Limits the attempts that have a note but may not have been sent, because the death of a gateway can lose them. */
@@ -60,6 +68,12 @@ export type Effect<K> =
 
 interface Entry {
   readonly jobId: number;
+  readonly handler: string;
+  readonly isAdopted: boolean;
+  /** True from `/run` until the handler is known not to execute. */
+  mayExecute: boolean;
+  /** When a kill may have hit the execution. */
+  killedMs?: number;
   phase: 'reserved' | 'running' | 'over' | 'forgotten';
   /** True while `/run` or `/kill` is in flight. */
   isCalling: boolean;
@@ -76,6 +90,7 @@ interface Entry {
 }
 
 export class ExecutorCore<K> {
+  isSerial = false;
   readonly #waits: Waits;
   readonly #entries = new Map<K, Entry>();
   #beatAtMs = Number.NEGATIVE_INFINITY;
@@ -83,6 +98,8 @@ export class ExecutorCore<K> {
   #failedBeats = 0;
   #refusedBeats = 0;
   #isReachable = false;
+  /** False while a process that has registered may not listen yet. */
+  #hasListened = false;
   #isRemoved = false;
   /** Undefined unless the executor has called this gateway within `silentMs`. */
   #heardMs: number | undefined;
@@ -113,8 +130,9 @@ export class ExecutorCore<K> {
   }
 
   get hasLeft(): boolean {
-    if (this.#heardMs === undefined) return [...this.#entries.values()].every((entry) => this.#mayHandOver(entry));
-    return this.#entries.size === 0 && (this.#isRemoved || this.#isSilent || this.#refusedBeats >= refusalsMax);
+    const entries = [...this.#entries.values()].filter((entry) => entry.isCalling || !this.#lingers(entry));
+    if (this.#heardMs === undefined) return entries.every((entry) => this.#mayHandOver(entry));
+    return entries.length === 0 && (this.#isRemoved || this.#isSilent || this.#refusedBeats >= refusalsMax);
   }
 
   /**
@@ -125,6 +143,15 @@ export class ExecutorCore<K> {
     const { probeMs, callbackMs } = this.#waits;
     const isSteady = this.#isReachable && (busyProbes - 2) * probeMs > callbackMs;
     return isSteady && phase === 'running' && !isCalling && killAtMs === undefined;
+  }
+
+  #lingers({ phase, mayExecute }: Entry): boolean {
+    return this.isSerial && phase === 'forgotten' && mayExecute;
+  }
+
+  /** The attempt that has ended, but keeps others from this handler. */
+  lingering(handler: string): K | undefined {
+    return [...this.#entries].find(([, entry]) => entry.handler === handler && this.#lingers(entry))?.[0];
   }
 
   get #isSilent(): boolean {
@@ -144,7 +171,15 @@ export class ExecutorCore<K> {
     this.heard(nowMs);
     this.#isRemoved = false;
     this.#refusedBeats = 0;
+    this.#hasListened = this.#isReachable;
     if (!this.#isReachable) this.#beatAtMs = Number.NEGATIVE_INFINITY;
+  }
+
+  /** The executor's process may have ended. */
+  disconnected(): void {
+    if (this.#hasListened) this.#heardMs = undefined;
+    this.#hasListened = this.#isReachable = false;
+    this.#beatAtMs = Number.NEGATIVE_INFINITY;
   }
 
   /** The executor gets no new attempts. It leaves when its last one has ended. */
@@ -152,32 +187,45 @@ export class ExecutorCore<K> {
     this.#isRemoved = true;
   }
 
-  /** Returns the attempt's `jobId`, or undefined while another attempt holds it. */
+  /** Returns the attempt's `jobId`, or undefined while another attempt holds it or the handler. */
   reserve(key: K, handler: string, externalId: string): number | undefined {
+    if (this.isSerial && [...this.#entries.values()].some((entry) => entry.handler === handler)) return undefined;
     const taken = new Set([...this.#entries.values()].map(({ jobId }) => jobId));
     let jobId = /^[1-9]\d*$/.test(externalId) ? Number(externalId) : poolStart;
     if (jobId >= poolStart) {
       jobId = poolStart + ((crc32(Buffer.from(handler)) >>> 0) % poolRanges) * poolRangeIds;
       while (taken.has(jobId)) jobId++;
     } else if (taken.has(jobId)) return undefined;
-    this.#add(key, jobId, 'reserved');
+    this.#add(key, jobId, handler, 'reserved');
     return jobId;
   }
 
   /** Takes over an attempt that another gateway has begun. Its `/run` may or may not have been sent. */
-  adopt(key: K, jobId: number): void {
-    this.#add(key, jobId, 'running');
+  adopt(key: K, jobId: number, handler: string): void {
+    this.#add(key, jobId, handler, 'running');
   }
 
-  #add(key: K, jobId: number, phase: Entry['phase']): void {
+  #add(key: K, jobId: number, handler: string, phase: Entry['phase']): void {
     const times = { killAtMs: undefined, heldUntilMs: Number.NEGATIVE_INFINITY, probeAtMs: Number.NEGATIVE_INFINITY };
-    this.#entries.set(key, { jobId, phase, isCalling: false, idleProbes: 0, failedProbes: 0, busyProbes: 0, ...times });
+    const probes = { idleProbes: 0, failedProbes: 0, busyProbes: 0 };
+    const isAdopted = phase === 'running';
+    this.#entries.set(key, {
+      jobId,
+      handler,
+      phase,
+      isAdopted,
+      mayExecute: isAdopted,
+      isCalling: false,
+      ...probes,
+      ...times,
+    });
   }
 
   /** Call this before sending `/run`. */
   sending(key: K): void {
     const entry = this.#entries.get(key)!;
     entry.phase = 'running';
+    entry.mayExecute = true;
     entry.isCalling = true;
   }
 
@@ -187,18 +235,24 @@ export class ExecutorCore<K> {
     entry.isCalling = false;
     entry.probeAtMs = nowMs + this.#waits.probeMs;
     if (outcome === 'busy') entry.heldUntilMs = nowMs + this.#waits.probeMs;
+    else if (outcome === 'refused') this.disconnected();
     else if (outcome !== 'yes' && outcome !== 'no') this.#isReachable = false;
-    if (outcome !== 'yes' && outcome !== 'unclear') this.finished(key);
+    if (outcome === 'yes' || outcome === 'unclear') return;
+    this.returned(key);
+    this.finished(key);
   }
 
   stop(key: K, cause: 'cancelled' | 'timed-out', nowMs: number): void {
     const entry = this.#entries.get(key);
+    if (this.isSerial && cause === 'timed-out') return;
     if (entry?.phase === 'running') entry.killAtMs = nowMs + (cause === 'timed-out' ? timeoutGraceMs : 0);
   }
 
   killed(key: K, outcome: Outcome, nowMs: number): void {
     const entry = this.#entries.get(key)!;
     entry.isCalling = false;
+    // The Go executor refuses a kill if the previous gateway has sent one.
+    if (outcome === 'yes' || outcome === 'unclear' || entry.isAdopted) entry.killedMs = nowMs;
     if (outcome === 'unclear') entry.heldUntilMs = nowMs + this.#waits.callbackMs;
     entry.killAtMs = outcome === 'unclear' || outcome === 'unsent' ? nowMs + this.#waits.probeMs : undefined;
   }
@@ -208,6 +262,7 @@ export class ExecutorCore<K> {
     const entry = this.#entries.get(key);
     if (entry === undefined) return;
     entry.probeAtMs = nowMs + this.#waits.probeMs;
+    if (this.#lingers(entry) && outcome === 'yes' && entry.killedMs === undefined) entry.mayExecute = false;
     entry.busyProbes = outcome === 'no' ? entry.busyProbes + 1 : 0;
     entry.failedProbes = outcome === 'unclear' || outcome === 'unsent' ? entry.failedProbes + 1 : 0;
     if (outcome === 'yes' || outcome === 'refused') entry.idleProbes++;
@@ -217,11 +272,18 @@ export class ExecutorCore<K> {
   beaten(outcome: Outcome): void {
     this.#beatAtMs = this.#beatSentMs! + this.#waits.probeMs;
     this.#beatSentMs = undefined;
-    // The next process at this address may belong to another app. One that is starting may register before it listens.
-    if (this.#isReachable && (outcome === 'refused' || outcome === 'unsent')) this.#heardMs = undefined;
+    if (outcome === 'yes') this.#hasListened = true;
+    else if (this.#hasListened && (outcome === 'refused' || outcome === 'unsent')) this.disconnected();
+    if (outcome === 'refused') for (const entry of this.#entries.values()) entry.mayExecute = false;
     this.#isReachable = outcome === 'yes';
     this.#failedBeats = this.#isReachable ? 0 : this.#failedBeats + 1;
     this.#refusedBeats = outcome === 'refused' ? this.#refusedBeats + 1 : 0;
+  }
+
+  /** The attempt's handler doesn't execute, for example because its callback has arrived. */
+  returned(key: K): void {
+    const entry = this.#entries.get(key);
+    if (entry !== undefined) entry.mayExecute = false;
   }
 
   /** The attempt needs no more probes or kills, for example because its callback has arrived. */
@@ -245,7 +307,11 @@ export class ExecutorCore<K> {
     }
     for (const [key, entry] of this.#entries) {
       if (entry.isCalling) continue;
-      if (entry.phase === 'forgotten' && nowMs >= entry.heldUntilMs) this.#entries.delete(key);
+      if (nowMs - (entry.killedMs ?? nowMs) >= lingerMsMax) entry.mayExecute = false;
+      if (this.#lingers(entry)) {
+        const probe = entry.killedMs === undefined ? this.#probe(key, entry, nowMs) : undefined;
+        if (probe !== undefined) effects.push(probe);
+      } else if (entry.phase === 'forgotten' && nowMs >= entry.heldUntilMs) this.#entries.delete(key);
       if (entry.phase !== 'running') continue;
       // Without a scheduler, no gateway can store a callback, so the executor's repetitions fail too.
       if (!isHeld(key)) entry.idleProbes = entry.failedProbes = 0;
@@ -271,6 +337,10 @@ export class ExecutorCore<K> {
         : `the executor doesn't have the attempt, and has sent no callback for ${callbackMs} ms: it may have been restarted`;
       return { kind: 'lost', key, why };
     }
+    return this.#probe(key, entry, nowMs);
+  }
+
+  #probe(key: K, entry: Entry, nowMs: number): Effect<K> | undefined {
     if (nowMs < entry.probeAtMs) return undefined;
     entry.probeAtMs = Number.POSITIVE_INFINITY;
     return { kind: 'idleBeat', key, jobId: entry.jobId };

@@ -18,14 +18,12 @@ import type { WorkerDriver, WorkerDriverOptions } from '../worker/worker-driver.
 import { type Answer, callMsMax, type ExecutorClient } from './executor-client.js';
 import { type Effect, ExecutorCore, type Outcome, type Waits } from './executor-core.js';
 import { LogCopy } from './log-copy.js';
-import { hasNeverBegun } from './never-begun.js';
 import type { Warnings } from './warnings.js';
 import {
   decodeNote,
   encodeNote,
   failure,
   isBusy,
-  type LogName,
   lacksHandler,
   logIdOf,
   logRequest,
@@ -37,8 +35,8 @@ import {
 const { OUTCOME_SUCCEEDED, OUTCOME_FAILED, OUTCOME_ABANDONED } = taskd.Outcome;
 
 const tickMsMax = 250;
-/** How long a report waits for the last log lines. An executor waits 3 s for the answer to its callback. */
-const lastLinesMs = 1_500;
+/** How long a report waits for the last log lines. A Java executor repeats a callback that takes 3 s, which is harmless. */
+const lastLinesMs = 6_000;
 const storeMsMax = 10_000;
 /** Maximum number of concurrent polls of logs. */
 const logPollsMax = 4;
@@ -49,7 +47,9 @@ export interface ExecutorDeps {
   readonly warnings: Warnings;
   readonly waits: Waits;
   readonly client: ExecutorClient;
-  createDriver(options: Pick<WorkerDriverOptions, 'mayStart' | 'anyProcessor' | 'adoption'>): WorkerDriver;
+  /** The operator says that this is the Go executor. */
+  readonly isNamedGo: boolean;
+  createDriver(options: Pick<WorkerDriverOptions, 'mayStart' | 'isSerial' | 'anyProcessor' | 'adoption'>): WorkerDriver;
   /** Called before `left` if the cluster refuses the executor. */
   refused(why: string): void;
   /** Called once, when the executor has left. The caller must then `close` it. */
@@ -77,8 +77,6 @@ export class Executor {
   /** Undefined until the executor has answered, so that a wrong address gets no runs. */
   #driver: WorkerDriver | undefined;
   #staysUntilMs = Number.NEGATIVE_INFINITY;
-  /** The latest attempt that has ended with a log, or else the first that the executor has accepted. */
-  #witness: LogName | undefined;
   #logPolls = 0;
   #timer: Timer | undefined;
   #isStopping = false;
@@ -88,6 +86,7 @@ export class Executor {
     this.address = address;
     this.#deps = deps;
     this.#core = new ExecutorCore(deps.waits);
+    this.#core.isSerial = deps.isNamedGo;
   }
 
   get runningCount(): number {
@@ -98,13 +97,22 @@ export class Executor {
     return this.#core.isRemoved;
   }
 
-  registered(): void {
+  registered(isGo: boolean): void {
+    this.#core.isSerial ||= isGo;
     this.#core.registered(this.#deps.clock.monotonicMs());
     this.#step();
   }
 
-  calledBack(): void {
+  calledBack(logId: number, isGo: boolean): void {
+    this.#core.isSerial ||= isGo;
+    for (const attempt of this.#core.keys()) if (logIdOf(attempt) === logId) this.#core.returned(attempt);
     this.#core.heard(this.#deps.clock.monotonicMs());
+  }
+
+  disconnected(): void {
+    this.#deps.logger.info({}, 'an executor has closed its connection, and gets runs when it calls again');
+    this.#core.disconnected();
+    this.#step();
   }
 
   removed(): void {
@@ -127,7 +135,7 @@ export class Executor {
   async report(logId: number, report: Report): Promise<boolean> {
     const watched = this.#watched.get(logId);
     if (watched === undefined) return false;
-    await this.#end(watched, report);
+    await this.#end(watched, report, report.unfit !== true);
     const isStored = await this.#driver!.reportStored(watched.attempt, storeMsMax);
     if (!isStored) throw new Error(`the report is not on disk after ${storeMsMax} ms: repeat the call`);
     // The driver forgets an attempt without a report when another gateway takes over.
@@ -135,7 +143,10 @@ export class Executor {
   }
 
   has(logId: number): boolean {
-    return this.#watched.has(logId);
+    return (
+      this.#watched.has(logId) ||
+      (this.#core.isSerial && this.#core.keys().some((attempt) => logIdOf(attempt) === logId))
+    );
   }
 
   /** Starts no more attempts. Resolves when none is half started, because the next gateway would count it as lost. */
@@ -165,12 +176,17 @@ export class Executor {
     const noteOf = (attempt: Attempt): Uint8Array | undefined => {
       if (!mayStart() || !this.#core.mayReserve) return undefined;
       const jobId = this.#core.reserve(attempt, attempt.processorName, attempt.externalId);
-      return jobId === undefined
-        ? undefined
-        : encodeNote({ jobId, logDateTime: clock.wallMs(), witness: this.#witness });
+      if (jobId !== undefined) return encodeNote({ jobId, logDateTime: clock.wallMs(), isSerial: this.#core.isSerial });
+      const ended = this.#core.lingering(attempt.processorName);
+      if (ended !== undefined) {
+        const remedy = `${ended.processorName} must return when its context is done`;
+        this.#warn('runs wait for a Go handler that still executes an ended attempt', remedy, ended);
+      }
+      return undefined;
     };
     const driver = this.#deps.createDriver({
       mayStart,
+      isSerial: () => this.#core.isSerial,
       anyProcessor: () => processor,
       adoption: { noteOf, reportDelayMs: waits.callbackMs },
     });
@@ -203,7 +219,8 @@ export class Executor {
       };
       this.#watched.set(logId, watched);
       attempt.signal.addEventListener('abort', () => this.#stopped(watched));
-      if (attempt.isAdopted) this.#core.adopt(attempt, note.jobId);
+      this.#core.isSerial ||= note.isSerial;
+      if (attempt.isAdopted) this.#core.adopt(attempt, note.jobId, attempt.processorName);
       else {
         const { processorName: handler, timeoutMs, related } = attempt;
         void this.#run(watched, runRequest({ ...note, logId, handler, parameter, timeoutMs, part: related.part }));
@@ -214,17 +231,17 @@ export class Executor {
   async #run(watched: Watched, request: object): Promise<void> {
     const { attempt } = watched;
     this.#core.sending(attempt);
-    const answer = await this.#deps.client.call('run', request, () => this.#driver!.holds(attempt));
+    const maySend = (): boolean => this.#core.mayStart && this.#driver!.holds(attempt);
+    const answer = await this.#deps.client.call('run', request, maySend);
     const outcome = answer.kind === 'reply' && isBusy(answer) ? 'busy' : outcomeOf(answer);
     this.#core.ran(attempt, outcome, this.#deps.clock.monotonicMs());
-    if (outcome === 'yes') this.#witness ??= logNameOf(attempt);
-    else if (outcome === 'no') {
+    if (outcome === 'no') {
       const error = `the executor refuses the run: ${answer.message}`.slice(0, errorTextMax);
       this.#warn('an executor refuses a run', answer.message, attempt);
       void this.#end(watched, { outcome: OUTCOME_FAILED, error, unfit: lacksHandler(answer) }, false);
     } else if (outcome === 'unclear') {
       this.#warn('an executor may not have received a run; waiting for its callback', answer.message, attempt);
-    } else {
+    } else if (outcome !== 'yes') {
       this.#warn('an executor did not take a run, which uses no attempt', answer.message, attempt);
       this.#giveBack(watched, answer.message);
     }
@@ -251,28 +268,36 @@ export class Executor {
 
   /** Passes the attempt's outcome to the driver. Only the first one counts. */
   #end(watched: Watched, report: Report, hasLog = true): Promise<void> {
-    const { clock } = this.#deps;
     this.#core.finished(watched.attempt);
     watched.ending ??= (async () => {
-      if (hasLog) await within(clock, clock.monotonicMs() + lastLinesMs, watched.log.copy());
-      if (watched.log.hasLines) this.#witness = logNameOf(watched.attempt);
+      if (hasLog) await this.#copyLastLines(watched.log);
       watched.settle(report);
       void this.#driver!.reportStored(watched.attempt, storeMsMax).then(() => this.#step());
     })();
     return watched.ending;
   }
 
+  async #copyLastLines(log: LogCopy): Promise<void> {
+    const { clock } = this.#deps;
+    let isCopied = false;
+    const copied = log.copy().then(() => {
+      isCopied = true;
+    });
+    await within(clock, clock.monotonicMs() + lastLinesMs, copied);
+    log.end(isCopied ? undefined : 'the executor did not send it in time');
+  }
+
   #logCopyOf(attempt: Attempt, logId: number, logDateTime: number): LogCopy {
-    const write = (text: string): void => attempt.write({ source: taskd.LogSource.LOG_SOURCE_LOG, text, timeMs: 0 });
     return new LogCopy(attempt.logPosition ?? 0, {
       read: (fromLine) => this.#deps.client.call('log', logRequest(logId, logDateTime, fromLine)),
-      write: (text, lastLine) => {
-        write(text);
+      write: (line, lastLine) => {
+        attempt.write(line);
         attempt.loggedUpTo(lastLine);
       },
       gaveUp: (why) => {
-        this.#warn("an executor's log is too large, so the rest is not copied", why, attempt);
-        write(`the rest of this log is only on the executor, under the id ${logId}: ${why}`);
+        this.#warn("an executor's log can't be read, so the rest is not copied", why, attempt);
+        const text = `the rest of this log is only on the executor, under the id ${logId}: ${why}`;
+        attempt.write({ source: taskd.LogSource.LOG_SOURCE_LOG, text });
       },
     });
   }
@@ -287,6 +312,7 @@ export class Executor {
       else if (watched.whyUnsent !== undefined && !watched.ending) this.#giveBack(watched, watched.whyUnsent);
     }
     for (const attempt of this.#core.keys()) {
+      if (attempt.hasEndedElsewhere) this.#core.returned(attempt);
       if (attempt.phase !== LeasePhase.FORGOTTEN) continue;
       this.#core.forget(attempt);
       // The lease may have come back as a new attempt.
@@ -324,18 +350,10 @@ export class Executor {
     this.#step();
   }
 
-  async #lose(watched: Watched, why: string): Promise<void> {
+  #lose(watched: Watched, why: string): Promise<void> {
     const { attempt } = watched;
     const mayBeUnsent = attempt.isAdopted === true && !watched.log.hasLines;
-    const isUnsent =
-      mayBeUnsent && (await hasNeverBegun(this.#deps.client, logIdOf(attempt), decodeNote(attempt.note!)));
-    if (this.#isClosed || watched.ending !== undefined) return;
-    const unsent = 'a gateway stopped before it sent the run';
-    if (isUnsent) {
-      this.#warn('an attempt has never begun, and does not count', unsent, attempt);
-      return this.#giveBack(watched, unsent);
-    }
-    const error = mayBeUnsent ? `${why}, or ${unsent}` : why;
+    const error = mayBeUnsent ? `${why}, or a gateway stopped before it sent the run` : why;
     this.#warn('an attempt is lost', error, attempt);
     return this.#end(watched, { outcome: OUTCOME_ABANDONED, error });
   }
@@ -348,7 +366,7 @@ export class Executor {
     for (const watched of due.sort((a, b) => a.logAtMs - b.logAtMs).slice(0, logPollsMax - this.#logPolls)) {
       this.#logPolls++;
       watched.logAtMs = Number.POSITIVE_INFINITY;
-      void watched.log.copy().then(() => {
+      void watched.log.poll().then(() => {
         this.#logPolls--;
         watched.logAtMs = clock.monotonicMs() + waits.pollMs;
         this.#step();
@@ -359,10 +377,6 @@ export class Executor {
   #warn(message: string, error: string, attempt?: Attempt): void {
     this.#deps.warnings.warn(message, this.address, { ...(attempt && { run: attempt.runId }), error });
   }
-}
-
-function logNameOf(attempt: Attempt): LogName {
-  return { logId: logIdOf(attempt), logDateTime: decodeNote(attempt.note!).logDateTime };
 }
 
 function outcomeOf(answer: Answer): Outcome {

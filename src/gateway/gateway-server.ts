@@ -1,7 +1,7 @@
 /** The HTTP server that executors take for XXL-JOB's admin. It checks the token and the limits before any call counts. */
 import { createHash, timingSafeEqual } from 'node:crypto';
 import type { IncomingMessage, Server } from 'node:http';
-import type { AddressInfo, Socket } from 'node:net';
+import type { AddressInfo } from 'node:net';
 import type { Clock } from '../runtime/clock.js';
 import type { Address } from '../runtime/net.js';
 import { admitBody, createHttpServer } from '../runtime/node/http-server.js';
@@ -10,6 +10,7 @@ import {
   type Callback,
   callbackIn,
   failure,
+  isGoAgent,
   parseJson,
   type Registration,
   registrationIn,
@@ -32,10 +33,10 @@ const closeMsMax = 3_000;
 
 /** The executor gets the message of a rejection, and repeats its call later or at another gateway. */
 export interface AdminCalls {
-  register(registration: Registration): Promise<void>;
+  register(registration: Registration, isGo: boolean): Promise<void>;
   remove(registration: Registration): void;
   /** Resolves when all reports are on disk. If it rejects, the connection is closed without an answer. */
-  callbacks(callbacks: readonly Callback[], peer: string): Promise<void>;
+  callbacks(callbacks: readonly Callback[], peer: string, isGo: boolean): Promise<void>;
 }
 
 export class GatewayServer {
@@ -109,7 +110,7 @@ export class GatewayServer {
       }
       // The token may be a part of an appname or address, which must stay as it is.
       const body = parseJson(await this.#read(request, held), call === 'callback' ? this.#token : '');
-      await this.#perform(call, body, peer, request.socket);
+      await this.#perform(call, body, peer, request);
       return undefined;
     } catch (error) {
       const { message } = error as Error;
@@ -141,7 +142,8 @@ export class GatewayServer {
     return Buffer.concat(chunks).toString();
   }
 
-  async #perform(call: string, body: unknown, peer: string, socket: Socket): Promise<void> {
+  async #perform(call: string, body: unknown, peer: string, { socket, headers }: IncomingMessage): Promise<void> {
+    const isGo = isGoAgent(headers['user-agent']);
     if (call === 'callback') {
       if (!Array.isArray(body) || body.length > callbacksMax) {
         throw new Error(`the body must be a JSON array of at most ${callbacksMax} callbacks`);
@@ -150,7 +152,7 @@ export class GatewayServer {
       // Accept the rest: the executor would repeat a refused batch for ever.
       if (callbacks.length < body.length)
         this.#warnings.warn('a callback lacks its logId or code, and is ignored', peer);
-      return this.#calls.callbacks(callbacks, peer).catch((error: unknown) => {
+      return this.#calls.callbacks(callbacks, peer, isGo).catch((error: unknown) => {
         // pyxxl repeats a callback only after a broken connection. After a refusal, it reports a success as a failure.
         socket.destroy();
         throw error;
@@ -160,7 +162,7 @@ export class GatewayServer {
     if (registration === undefined) {
       throw new Error('the body must be JSON with registryGroup "EXECUTOR", registryKey and registryValue');
     }
-    return call === 'registry' ? this.#calls.register(registration) : this.#calls.remove(registration);
+    return call === 'registry' ? this.#calls.register(registration, isGo) : this.#calls.remove(registration);
   }
 }
 

@@ -27,6 +27,8 @@ const executorsMax = 1_000;
 const argumentsBytesMax = 2 * 1024 * 1024;
 const parallelCallbacks = 64;
 const parallelApps = 8;
+/** A connection that has carried this many beats was not closed for being idle. */
+const steadyBeats = 10;
 
 export interface GatewayOptions {
   readonly cluster: ClusterEntry;
@@ -35,6 +37,8 @@ export interface GatewayOptions {
   readonly hosts: ExecutorHosts;
   /** For each executor. */
   readonly slots: number;
+  /** The appnames and addresses of executors that count as Go's, even if they aren't recognised. */
+  readonly goExecutors?: readonly string[];
   /** Tests shorten them. */
   readonly waits?: Waits;
 }
@@ -56,6 +60,8 @@ export class Gateway {
   readonly #executors = new Map<string, Entry>();
   /** Why the cluster has refused an executor. The executor's next registration gets this as its answer. */
   readonly #refusals = new Map<string, string>();
+  /** The addresses whose last connection broke before `steadyBeats`. */
+  readonly #unsteady = new Set<string>();
   readonly #leaving = new Set<Promise<void>>();
   /** By app: the workers that the last search has listed. */
   #listed = new Map<string, ReadonlySet<string>>();
@@ -77,9 +83,10 @@ export class Gateway {
     this.#server = new GatewayServer(
       runtime.clock,
       {
-        register: (registration) => this.#register(registration),
+        register: (registration, isGo) => this.#register(registration, isGo),
         remove: (registration) => this.#executors.get(keyOf(registration))?.executor.removed(),
-        callbacks: (all, peer) => inParallel(all, parallelCallbacks, (each) => this.#calledBack(each, peer)),
+        callbacks: (all, peer, isGo) =>
+          inParallel(all, parallelCallbacks, (each) => this.#calledBack(each, peer, isGo)),
       },
       options.token,
       this.#warnings,
@@ -175,11 +182,11 @@ export class Gateway {
     this.#warnings.warn('no scheduler lists the executors; trying again', where, { error: (error as Error).message });
   }
 
-  async #register(registration: Registration): Promise<void> {
+  async #register(registration: Registration, isGo: boolean): Promise<void> {
     const entry = await this.#admit(registration);
     // In a fleet, an address passes from one app to another. The old app's runs must not go there.
     for (const { executor } of this.#othersAt(entry)) executor.removed();
-    entry.executor.registered();
+    entry.executor.registered(isGo);
     // Each registration asks the cluster again, and gets the answer to the previous one.
     const refusal = this.#refusals.get(keyOf(registration));
     if (this.#refusals.delete(keyOf(registration))) throw new Error(refusal);
@@ -214,7 +221,7 @@ export class Gateway {
 
   #create(registration: Registration, base: URL): Executor {
     const { app, address: workerId } = registration;
-    const { cluster, token, hosts, slots } = this.#options;
+    const { cluster, token, hosts, slots, goExecutors = [] } = this.#options;
     const logger = this.#runtime.logger.child({ app, executor: workerId });
     const runtime = { ...this.#runtime, logger };
     const executor: Executor = new Executor(workerId, {
@@ -222,7 +229,10 @@ export class Gateway {
       logger,
       warnings: this.#warnings,
       waits: this.#waits,
-      client: new ExecutorClient(runtime.clock, base, token, hosts.lookupFor(base)),
+      client: new ExecutorClient(runtime.clock, base, token, hosts.lookupFor(base), (beats) => {
+        if (this.#mayHaveEnded(base.href, beats)) executor.disconnected();
+      }),
+      isNamedGo: goExecutors.some((name) => name === app || baseOf(name)?.href === base.href),
       createDriver: (options) => {
         const link = new ClusterLink(runtime, cluster, app, workerId);
         link.argumentsBytesMax = argumentsBytesMax;
@@ -244,22 +254,36 @@ export class Gateway {
     return executor;
   }
 
-  /** Resolves when the report is on disk, or is of no use. */
-  #calledBack(callback: Callback, peer: string): Promise<void> {
-    const { logId } = callback;
-    return this.#reports.store(logId, reportOf(callback), (report) => this.#store(logId, report, peer));
+  /** Judges a broken connection. A server that closes idle ones early must not lose its runs each time. */
+  #mayHaveEnded(href: string, beats: number): boolean {
+    const wasUnsteady = this.#unsteady.delete(href);
+    if (beats >= steadyBeats) return true;
+    if (this.#unsteady.size >= executorsMax) this.#unsteady.clear();
+    this.#unsteady.add(href);
+    return !wasUnsteady;
   }
 
-  async #store(logId: number, report: Report, peer: string): Promise<void> {
+  /** Resolves when the report is on disk, is of no use, or is left to another gateway. */
+  async #calledBack(callback: Callback, peer: string, isGo: boolean): Promise<void> {
+    const { logId } = callback;
+    const report = reportOf(callback);
+    const write = (kept: Report): Promise<void> => this.#store(logId, kept, peer, isGo);
+    // Only the session can pass a run on without using an attempt. DotXxlJob calls all gateways, so let that one go first.
+    const isForSession = report.unfit === true && !this.executors.some((executor) => executor.has(logId));
+    if (isForSession && this.#reports.storeAfter(this.#waits.searchMs, logId, report, write)) return;
+    await this.#reports.store(logId, report, write);
+  }
+
+  async #store(logId: number, report: Report, peer: string, isGo: boolean): Promise<void> {
     const watcher = this.executors.find((executor) => executor.has(logId));
-    watcher?.calledBack();
+    watcher?.calledBack(logId, isGo);
     if (await watcher?.report(logId, report)) return;
     const lease = leaseOf(logId);
     const found = lease && (await this.#leases.find(lease.shard, lease.token));
     if (found === undefined) {
       return this.#warnings.warn('a callback is ignored, because its attempt is unknown or has ended', peer, { logId });
     }
-    this.#executors.get(keyOf({ app: found.app, address: found.workerId }))?.executor.calledBack();
+    this.#executors.get(keyOf({ app: found.app, address: found.workerId }))?.executor.calledBack(logId, isGo);
     await this.#leases.report(found, report);
   }
 }

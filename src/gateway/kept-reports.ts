@@ -29,12 +29,19 @@ export class KeptReports {
       kept.timer?.cancel();
       this.#kept.delete(logId);
     } catch (error) {
-      kept.timer?.cancel();
-      if (this.#kept.get(logId) === kept && !this.#isClosed) {
-        kept.timer = this.#clock.timer(this.#retryMs, () => void this.store(logId, report, write).catch(() => {}));
-      }
+      if (this.#kept.get(logId) === kept) this.storeAfter(this.#retryMs, logId, report, write);
       throw error;
     }
+  }
+
+  /** Calls `store` after `delayMs`. Returns false if the report can't be kept. */
+  storeAfter(delayMs: number, logId: number, report: Report, write: (report: Report) => Promise<void>): boolean {
+    if (this.#isClosed || (!this.#kept.has(logId) && this.#kept.size >= reportsMax)) return false;
+    const kept = this.#kept.get(logId) ?? { report };
+    this.#kept.set(logId, kept);
+    kept.timer?.cancel();
+    kept.timer = this.#clock.timer(delayMs, () => void this.store(logId, report, write).catch(() => {}));
+    return true;
   }
 
   close(): void {

@@ -1,4 +1,4 @@
-/** The messages of XXL-JOB 2.2 to 3.4, with the variants of pyxxl and the Go executor. No other file knows their forms. */
+/** The messages of XXL-JOB 2.2 to 3.4, with the variants of pyxxl, DotXxlJob and the Go executor. No other file knows their forms. */
 import { runArgumentsBytesMax } from '../base/limits.js';
 import { taskd } from '../net/wire/generated/messages.js';
 import { utf8Text } from '../text/json.js';
@@ -16,32 +16,24 @@ export interface Note {
   readonly jobId: number;
   /** Its date names the folder of the attempt's log on the executor. */
   readonly logDateTime: number;
-  /** The log of an earlier attempt on this executor: see `hasNeverBegun`. */
-  readonly witness?: LogName | undefined;
+  /** See `ExecutorCore.isSerial`. */
+  readonly isSerial: boolean;
 }
 
-/** Names the log of an attempt. */
-export interface LogName {
-  readonly logId: number;
-  readonly logDateTime: number;
-}
+/** The bytes from 12 up to here stay 0, because gateways of release 0.2 read them. */
+const serialAt = 28;
 
-const noteBytes = 28;
-
-export function encodeNote({ jobId, logDateTime, witness }: Note): Uint8Array {
-  const bytes = Buffer.alloc(noteBytes);
+export function encodeNote({ jobId, logDateTime, isSerial }: Note): Uint8Array {
+  const bytes = Buffer.alloc(serialAt + 1);
   bytes.writeInt32BE(jobId);
   bytes.writeDoubleBE(logDateTime, 4);
-  bytes.writeDoubleBE(witness?.logId ?? 0, 12);
-  bytes.writeDoubleBE(witness?.logDateTime ?? 0, 20);
+  bytes[serialAt] = Number(isSerial);
   return bytes;
 }
 
 export function decodeNote(note: Uint8Array): Note {
   const bytes = Buffer.from(note);
-  const logId = bytes.readDoubleBE(12);
-  const witness = logId === 0 ? undefined : { logId, logDateTime: bytes.readDoubleBE(20) };
-  return { jobId: bytes.readInt32BE(), logDateTime: bytes.readDoubleBE(4), witness };
+  return { jobId: bytes.readInt32BE(), logDateTime: bytes.readDoubleBE(4), isSerial: bytes[serialAt] === 1 };
 }
 
 export interface Lease {
@@ -85,6 +77,11 @@ function fieldsOf(value: unknown): Readonly<Record<string, unknown>> {
 
 // ---- from executors
 
+/** The Go executor sends the default `User-Agent` of Go's HTTP client. */
+export function isGoAgent(userAgent = ''): boolean {
+  return userAgent.startsWith('Go-http-client/');
+}
+
 export interface Registration {
   readonly app: string;
   readonly address: string;
@@ -116,6 +113,9 @@ export function callbackIn(entry: unknown): Callback | undefined {
 /** If pyxxl can't deliver the callback of a success, it reports that as the handler's failure. The result is gone. */
 const undeliveredSuccess = /^Connection error after retry times \d+$/;
 
+/** DotXxlJob accepts a run for any handler, and then sends this callback. Its text really lacks the second bracket. */
+const missingHandler = /^job handler \[[^\]]* not found\.$/;
+
 export function reportOf({ code, message }: Callback): Report {
   const { OUTCOME_SUCCEEDED, OUTCOME_TIMED_OUT, OUTCOME_FAILED } = taskd.Outcome;
   if (code === success) return { outcome: OUTCOME_SUCCEEDED, result: resultOf(message) };
@@ -125,6 +125,7 @@ export function reportOf({ code, message }: Callback): Report {
   // pyxxl has no code for a timeout.
   const outcome = code === timedOut || message === 'TimeoutError' ? OUTCOME_TIMED_OUT : OUTCOME_FAILED;
   const error = unwrapped(textOf(message)).trim().slice(0, errorTextMax);
+  if (missingHandler.test(error)) return { outcome, error, unfit: true };
   return { outcome, error: error || `the handler failed with the code ${code}, and gave no message` };
 }
 
@@ -199,6 +200,8 @@ export interface Reply {
   readonly code: number;
   readonly message: string;
   readonly payload?: unknown;
+  /** See `LongAnswer`. */
+  readonly isShortened?: boolean;
 }
 
 /** Returns undefined if the body is not a reply. */
@@ -230,23 +233,25 @@ export interface LogPage {
 }
 
 const pyxxlLacksLog = 'No such logid logs.';
+/** The Go executor's answer if its program has set no `LogHandler`. */
+const goLacksLog = '这是日志默认返回，说明没有设置LogHandler';
 
-/** True if the reply to `/log` says that there is no such log. The Go executor never says so. */
-export function lacksLog({ payload }: Reply): boolean {
-  const { logContent } = fieldsOf(payload);
-  return logContent === 'readLog fail, logFile not exists' || logContent === pyxxlLacksLog;
+/** DotXxlJob reads the `logId` of `/log` as a 32-bit number, and answers "internal error" to a larger one. */
+export function refusesLogId({ message }: Reply): boolean {
+  return message === '执行器内部错误';
 }
 
 /** The most lines that pyxxl sends in one reply. */
 const pageLines = 1_000;
 
 /** Returns undefined if the reply has no new lines, or the log doesn't exist yet. */
-export function logPageIn({ payload }: Reply, fromLine: number): LogPage | undefined {
+export function logPageIn({ payload, isShortened }: Reply, fromLine: number): LogPage | undefined {
   const { toLineNum: toLine, logContent: text } = fieldsOf(payload);
   if (typeof text !== 'string' || typeof toLine !== 'number' || !Number.isSafeInteger(toLine)) return undefined;
+  if (text === goLacksLog) return undefined;
   // In these two cases, pyxxl's `toLineNum` names a line that it hasn't sent.
   if (toLine < fromLine || text === '' || text === pyxxlLacksLog) return undefined;
-  const lastLine = fromLine - 1 + sentLines(text, toLine - fromLine + 1);
+  const lastLine = isShortened ? toLine : fromLine - 1 + sentLines(text, toLine - fromLine + 1);
   return { text: text.replaceAll('<br>', ' '), lastLine, isFull: lastLine - fromLine + 1 === pageLines };
 }
 

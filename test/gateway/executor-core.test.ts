@@ -1,4 +1,4 @@
-import { defaultWaits, ExecutorCore, type Outcome, poolStart } from '../../src/gateway/executor-core.js';
+import { defaultWaits, ExecutorCore, lingerMsMax, type Outcome, poolStart } from '../../src/gateway/executor-core.js';
 import t from '../support/tap.js';
 
 const { probeMs, callbackMs, silentMs } = defaultWaits;
@@ -137,4 +137,46 @@ t.test('after its process has gone, an address gets attempts only if it register
     return core.mayStart;
   });
   t.same(mayStart, [false, true, false, true, false, false]);
+});
+
+t.test('a refused run also shows that the process has gone', async (t) => {
+  const core = sending();
+  core.registered(0);
+  kinds(core, 0);
+  core.beaten('yes');
+  core.ran('a', 'refused', 0);
+  kinds(core, probeMs);
+  core.beaten('yes');
+  t.notOk(core.mayStart);
+});
+
+t.test('a handler of a serial executor stays taken while it outlives its attempt', async (t) => {
+  const stopped = (cause: 'cancelled' | 'timed-out'): ExecutorCore<string> => {
+    const core = sending();
+    core.isSerial = true;
+    core.ran('a', 'yes', 0);
+    core.stop('a', cause, 0);
+    t.same(kinds(core, 2_000), cause === 'cancelled' ? ['kill'] : []);
+    if (cause === 'cancelled') core.killed('a', 'yes', 2_000);
+    core.forget('a');
+    return core;
+  };
+  const isFree = (core: ExecutorCore<string>, nowMs: number): boolean => {
+    kinds(core, nowMs);
+    return core.reserve('b', 'mail', '8') !== undefined;
+  };
+  const late = stopped('timed-out');
+  t.same(kinds(late, probeMs, false), ['idleBeat']);
+  late.probed('a', 'no', probeMs);
+  t.notOk(isFree(late, 2 * lingerMsMax));
+  t.ok(late.reserve('c', 'other', ''));
+  late.probed('a', 'yes', 2 * lingerMsMax);
+  t.ok(isFree(late, 2 * lingerMsMax));
+
+  const killed = stopped('cancelled');
+  killed.probed('a', 'yes', probeMs);
+  t.notOk(isFree(killed, lingerMsMax), 'after a kill, idle proves nothing');
+  killed.returned('a');
+  t.ok(isFree(killed, lingerMsMax));
+  t.ok(isFree(stopped('cancelled'), 2_000 + lingerMsMax), 'the callback may be lost');
 });

@@ -29,7 +29,14 @@ t.test('gateways', async (t) => {
     };
     const logger: Logger = { ...silentLogger, info: write, warn: write, child: () => logger };
     const hosts = new ExecutorHosts([parseHostRule(allowed)]);
-    const options = { cluster, token: accessToken, hosts, slots: 8, waits: { ...waits, ...changed } };
+    const options = {
+      cluster,
+      token: accessToken,
+      hosts,
+      slots: 8,
+      goExecutors: ['xxl-named'],
+      waits: { ...waits, ...changed },
+    };
     const gateway = new Gateway(nodeRuntime(logger), options);
     t.teardown(() => gateway.close());
     const { port } = await gateway.listen({ host: '127.0.0.1', port: 0 });
@@ -40,8 +47,9 @@ t.test('gateways', async (t) => {
     return { gateway, url: `http://127.0.0.1:${port}/xxl-job-admin`, lines, logged };
   }
 
-  async function executorAt(t: Test, url: string, app: string): Promise<MockExecutor> {
+  async function executorAt(t: Test, url: string, app: string, userAgent?: string): Promise<MockExecutor> {
     const executor = await new MockExecutor().listen();
+    executor.userAgent = userAgent;
     t.teardown(() => executor.close());
     t.strictSame(await executor.register(url, app), { code: 200, msg: null });
     return executor;
@@ -136,31 +144,110 @@ t.test('gateways', async (t) => {
     t.equal(executor.calls.run!.length, 1);
   });
 
-  for (const isWiped of [false, true]) {
-    await t.test(`an adopted attempt has no log, and older logs are ${isWiped ? 'gone' : 'there'}`, async (t) => {
-      const app = `xxl-unsent-${isWiped}`;
-      const first = await open(t, { pollMs: 60_000 });
-      const executor = await executorAt(t, first.url, app);
-      executor.lines.push('start');
-      await client.runs.submit(app, { processor: 'mail' });
-      const witness = await executor.next('run');
-      await executor.finish(first.url, witness, 200);
-      const { id } = await client.runs.submit(app, { processor: 'mail', retry: { attemptsMax: 1 } });
-      executor.missingLogs.add((await executor.next('run')).logId);
-      if (isWiped) executor.missingLogs.add(witness.logId);
+  await t.test('an adopted attempt without a log is not sent again, because it may still arrive', async (t) => {
+    const app = 'xxl-unsent';
+    const first = await open(t, { pollMs: 60_000 });
+    const executor = await executorAt(t, first.url, app);
+    executor.lines.push('start');
+    await client.runs.submit(app, { processor: 'mail' });
+    await executor.finish(first.url, await executor.next('run'), 200);
+    const { id } = await client.runs.submit(app, { processor: 'mail', retry: { attemptsMax: 1 } });
+    executor.missingLogs.add((await executor.next('run')).logId);
+    await first.gateway.close();
+    executor.busy.clear();
+    const second = await open(t, { callbackMs: 60 });
+    await executor.register(second.url, app);
+    t.match(await Promise.race([client.runs.result(id), executor.next('run')]), { state: 'DEAD' });
+  });
+
+  for (const [app, userAgent] of [
+    ['xxl-go', 'Go-http-client/1.1'],
+    ['xxl-named', undefined],
+  ] as const) {
+    await t.test(`${app}: two jobs of one handler don't overlap, also after a change of gateway`, async (t) => {
+      const [first, second] = [await open(t), await open(t)];
+      const executor = await executorAt(t, first.url, app, userAgent);
+      for (const externalId of ['1', '2']) {
+        await client.jobs.put(app, externalId, { processor: 'mail', externalId });
+        await client.jobs.run(app, externalId);
+      }
+      const one = await executor.next('run');
+      await client.runs.submit(app, { processor: 'other' });
+      t.match(await executor.next('run'), { executorHandler: 'other' });
       await first.gateway.close();
-      executor.busy.clear();
-      const second = await open(t, { callbackMs: 60 });
-      await executor.register(second.url, app);
-      if (isWiped) await second.logged(/is lost.*restarted, or a gateway stopped before it sent the run/);
-      else await executor.finish(second.url, await executor.next('run'), 200);
-      t.match(await client.runs.result(id), { state: isWiped ? 'DEAD' : 'SUCCEEDED' });
+      const third = await open(t);
+      await third.logged(/serves an executor/);
+      await executor.register(third.url, app);
+      await client.runs.submit(app, { processor: 'later' });
+      t.match(await executor.next('run'), { executorHandler: 'later' });
+      await executor.finish(second.url, one, 200);
+      t.match(await executor.next('run'), { jobId: 3 - one.jobId });
     });
   }
 
+  await t.test('DotXxlJob reports a missing handler to each gateway, and serves no log', async (t) => {
+    const [first, second] = [await open(t), await open(t)];
+    const lacking = await executorAt(t, first.url, 'xxl-net');
+    const { id } = await client.runs.submit('xxl-net', { processor: 'mail', retry: { attemptsMax: 1 } });
+    const run = await lacking.next('run');
+    await lacking.register(first.url, 'xxl-net', 'registryRemove');
+    for (const { url } of [second, first]) await lacking.finish(url, run, 500, 'job handler [mail not found.');
+    if (!t.not((await client.runs.get(id)).state, 'DEAD')) return;
+    const other = await executorAt(t, first.url, 'xxl-net');
+    other.answers.log = (response) => response.end('{"code":500,"msg":"执行器内部错误","content":null}');
+    const again = await other.next('run');
+    for (const { url } of [first, second]) await other.finish(url, again, 200, 'sent');
+    t.match(await client.runs.result(id), { value: 'sent' });
+    t.match((await logOf(id)).join('\n'), /only on the executor.*32-bit/);
+    t.equal(other.calls.log!.length, 1);
+  });
+
+  await t.test('a burst of log keeps its beginning and its end', async (t) => {
+    const { url } = await open(t, { pollMs: 60_000 });
+    const executor = await executorAt(t, url, 'xxl-burst');
+    for (let i = 1; i <= 20_000; i++) executor.lines.push(`${i} ${'"好\\'.repeat(30)}`);
+    const { id } = await client.runs.submit('xxl-burst', { processor: 'mail' });
+    await executor.finish(url, await executor.next('run'), 200);
+    const log = await logOf(id);
+    t.same([log[0], log.at(-1)], [executor.lines[0], executor.lines.at(-1)]);
+    const counts = log.map((line) => Number(/^(\d+) lines? \w+ missing/.exec(line)?.[1] ?? 1));
+    t.equal(
+      counts.reduce((sum, count) => sum + count),
+      20_000,
+    );
+  });
+
+  await t.test("the next process at an address gets none of the old app's runs", async (t) => {
+    const [first, second] = [await open(t, { probeMs: 60_000 }), await open(t)];
+    const executor = await executorAt(t, first.url, 'xxl-old');
+    await first.logged(/serves an executor/);
+    executor.close();
+    await executor.listen();
+    await client.runs.submit('xxl-old', { processor: 'old' });
+    await executor.register(second.url, 'xxl-next');
+    await client.runs.submit('xxl-next', { processor: 'new' });
+    t.match(await executor.next('run'), { executorHandler: 'new' });
+  });
+
+  await t.test('an executor whose server closes each idle connection still gets runs', async (t) => {
+    const { url, logged } = await open(t);
+    const executor = await new MockExecutor().listen();
+    t.teardown(() => executor.close());
+    executor.answers.beat = (response) => response.end('{"code":200}', () => response.req.socket.end());
+    await executor.register(url, 'xxl-hasty');
+    await logged(/has left/);
+    await executor.register(url, 'xxl-hasty');
+    await client.runs.submit('xxl-hasty', { processor: 'mail' });
+    t.match(await executor.next('run'), { executorHandler: 'mail' });
+  });
+
   await t.test('a refused connection and a missing handler use no attempt; the last callback counts', async (t) => {
     const { url, logged } = await open(t, { probeMs: 60_000, silentMs: 600_000 });
-    const executor = await executorAt(t, url, 'xxl-d');
+    const executor = await new MockExecutor().listen();
+    t.teardown(() => executor.close());
+    // Without an open connection, only the run finds out that the executor is gone.
+    executor.answers.beat = (response) => response.setHeader('connection', 'close').end('{"code":200}');
+    await executor.register(url, 'xxl-d');
     await logged(/serves an executor/);
     executor.close();
     const { id } = await client.runs.submit('xxl-d', { processor: 'mail', retry: { attemptsMax: 1 } });
@@ -254,7 +341,7 @@ t.test('gateways', async (t) => {
     executor.answers.log = (response) => response.end(Buffer.alloc(3 * 1024 * 1024));
     const { id } = await client.runs.submit('xxl-e', { processor: 'mail' });
     const run = await executor.next('run');
-    await logged(/log is too large/);
+    await logged(/log can't be read/);
     t.same([await executor.finish(url, run, 200), await executor.finish(url, run, 500)], [200, 200]);
     t.match(await client.runs.get(id), { state: 'SUCCEEDED' });
     t.match(await logOf(id), [/the rest of this log is only on the executor/]);

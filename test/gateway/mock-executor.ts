@@ -16,8 +16,9 @@ export async function post(
   url: string,
   body: unknown,
   token: string = accessToken,
+  userAgent = 'Java/17',
 ): Promise<{ code: number; msg: string }> {
-  const headers = { 'XXL-JOB-ACCESS-TOKEN': token };
+  const headers = { 'XXL-JOB-ACCESS-TOKEN': token, 'user-agent': userAgent };
   const answer = await fetch(url, {
     method: 'POST',
     headers,
@@ -28,6 +29,7 @@ export async function post(
 
 export class MockExecutor {
   address = '';
+  userAgent: string | undefined;
   /** The requests so far, by the name of the call. */
   readonly calls: Record<string, Request[]> = { beat: [], idleBeat: [], run: [], kill: [], log: [] };
   readonly answers: Record<string, ((response: ServerResponse) => void) | undefined> = {};
@@ -82,11 +84,21 @@ export class MockExecutor {
   }
 
   register(admin: string, app: string, call = 'registry'): ReturnType<typeof post> {
-    return post(`${admin}/api/${call}`, { registryGroup: 'EXECUTOR', registryKey: app, registryValue: this.address });
+    return post(
+      `${admin}/api/${call}`,
+      { registryGroup: 'EXECUTOR', registryKey: app, registryValue: this.address },
+      accessToken,
+      this.userAgent,
+    );
   }
 
   async finish(admin: string, { jobId, logId }: Request, handleCode: number, handleMsg?: string): Promise<number> {
-    const { code } = await post(`${admin}/api/callback`, [{ logId, logDateTim: 0, handleCode, handleMsg }]);
+    const { code } = await post(
+      `${admin}/api/callback`,
+      [{ logId, logDateTim: 0, handleCode, handleMsg }],
+      accessToken,
+      this.userAgent,
+    );
     this.busy.delete(jobId);
     return code;
   }

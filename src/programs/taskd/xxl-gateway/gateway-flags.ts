@@ -15,6 +15,7 @@ export interface GatewayFlags {
   readonly server?: string;
   readonly listen: Address;
   readonly allowHost: HostRule[];
+  readonly goExecutor?: string[];
   readonly slots: number;
   readonly adminPort: number;
   readonly logLevel: LogLevel;
@@ -44,6 +45,11 @@ export function parseGatewayFlags(argv: readonly string[]): GatewayFlags {
       gathering((text: string, before: HostRule[] = []) => [...before, parseHostRule(text)]),
     )
     .option('--slots <n>', 'maximum number of concurrent runs on each executor', parseCount(1, capacityMax), 64)
+    .option(
+      '--go-executor <app|url>',
+      "send these executors one run of a handler at a time, even if they aren't recognised as Go's; may be repeated",
+      gathering((text: string, before: string[] = []) => [...before, text]),
+    )
     .option(
       '--admin-port <port>',
       'serve /metrics, /livez and /readyz on this port of 127.0.0.1; 0: none',

@@ -28,6 +28,7 @@ async function serve(flags: GatewayFlags): Promise<void> {
     cluster,
     token,
     slots,
+    goExecutors: flags.goExecutor ?? [],
     hosts: new ExecutorHosts(flags.allowHost),
   });
   const admin = new AdminServer(metricsOf(gateway), () => {
