@@ -82,8 +82,9 @@ function addBackgroundReadMetrics(metrics: MetricSet, reads: BackgroundReadStats
   );
   metrics.gauge('disk_background_reads_waiting', 'Background reads that have not begun', () => reads.waiting);
   metrics.gauge(
-    'disk_background_read_bytes_per_second_max',
+    'disk_background_read_max_bytes_per_second',
     'Current limit for background reads, so that they do not delay syncs; 0: no limit',
     () => reads.bytesPerSecondMax,
   );
+  metrics.alias('disk_background_read_bytes_per_second_max', 'disk_background_read_max_bytes_per_second');
 }

@@ -11,11 +11,11 @@ const { TaskdClient } = require('./build/src/client/client.js');
 const { Worker } = require('./build/src/worker/worker.js');
 const servers = process.argv[2];
 (async () => {
-  globalThis[Symbol.for('opentelemetry.js.api.1')] = {};
+  const spans = require('./build/test/support/tracer.js').registerTracer();
   const worker = new Worker({ servers, app: 'a', processors: { p: () => 'done' } });
   await worker.start();
   const client = new TaskdClient({ servers });
-  console.log((await client.runs.result((await client.runs.submit('a', { processor: 'p' })).id)).value);
+  console.log((await client.runs.result((await client.runs.submit('a', { processor: 'p' })).id)).value, spans[0].name);
   try {
     new Worker({ servers, app: 'a', processors: { p: { file: __filename, runIn: 'process' } } });
   } catch (error) {
@@ -32,7 +32,6 @@ t.test('a worker that is bundled as CommonJS works, and says what it lacks', asy
   const server = await startTaskd(['standalone', '--data', join(folder, 'data'), '--port', '0', '--admin-port', '0']);
   t.teardown(() => server.program.stop());
   const { stdout, stderr } = await promisify(execFile)(process.execPath, [outfile, server.listen], { timeout: 60_000 });
-  t.match(stdout, /^done\nrunIn needs .* mark taskd as external\n$/);
+  t.match(stdout, /^done process p\nrunIn needs .* mark taskd as external\n$/);
   t.match(stderr, /the watchdog thread is not running/);
-  t.match(stderr, /taskd traces no runs/);
 });

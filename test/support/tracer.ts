@@ -40,6 +40,7 @@ export function registerTracer(): SeenSpan[] {
         };
         const span = {
           spanContext: () => id,
+          setAttribute: (key: string, value: string) => (options.attributes![key] = value),
           recordException: () => undefined,
           setStatus: ({ message }: { message?: string }) => (seen.failure = message!),
           end: () => (seen.isOver = true),

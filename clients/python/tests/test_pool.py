@@ -272,3 +272,25 @@ if __name__ == "__main__":
 """)
     start("built.py")
     assert client.result(client.submit(app, "flow", attempts_max=1), timeout=60) == 6
+
+
+@pytest.mark.parametrize("method", [None, "fork", pytest.param("spawn", marks=pytest.mark.heavy)])
+def test_each_flow_is_one_trace(start: Start, tmp_path: Path, method: str | None) -> None:
+    worker = start("-m taskd worker traced", **({"start_method": method} if method else {}))
+    submitter = start("-m traced")
+    assert submitter.communicate(timeout=180)[1] == ""
+    worker.terminate()
+    worker.communicate(timeout=60)
+    spans = [json.loads(line) for line in (tmp_path / "spans.jsonl").read_text().splitlines()]
+    names = {each["context"]["span_id"]: each["name"] for each in spans}
+    assert sorted(each["name"] for each in spans if not each["parent_id"]) == ["process flow", "request"]
+    once = ["step charge", "step charge", "sleep nap", "waitFor go", "call shipping", "process ship", "step label"]
+    assert sorted(each for each in names.values() if each != "process flow") == sorted(
+        2 * [*once, "printer"] + ["request"]
+    )
+    edges = {(names[each["parent_id"]], each["name"]) for each in spans if each["parent_id"]}
+    assert edges >= {("request", "process flow"), ("call shipping", "process ship"), ("step label", "printer")}
+    assert {names[each["links"][0]["context"]["span_id"]] for each in spans if each["name"] == "waitFor go"} == {
+        "request"
+    }
+    assert [each["attributes"].get("error.type") for each in spans].count("ZeroDivisionError") == 4

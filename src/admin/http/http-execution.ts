@@ -67,7 +67,7 @@ export class HttpExecution {
     if (this.steps.wasReached(name) && stored!.step.state !== 'waiting') this.log.drop();
     if (!stored?.isSeen) this.log.release();
     if (kind === 'call' && stored === undefined && !this.#mayGoOn()) return this.#dismiss();
-    await this.steps.add(kind, step, number);
+    await this.steps.add(kind, this.#traced(step), number);
     this.permits.stored(name);
     return this.steps.find(name)!.step.state === 'waiting' || this.#mayGoOn() ? this.steps.tell(name) : this.#dismiss();
   }
@@ -98,6 +98,13 @@ export class HttpExecution {
   /** True if the run may have work left. Only an earlier server knew what the worker of an adopted attempt has seen. */
   get #isReady(): boolean {
     return this.permits.hasDenied || this.#attempt.isAdopted === true;
+  }
+
+  /** Keeps a child in the run's trace, and stores the worker's span only if the run has no trace context. */
+  #traced({ traceparent: span, ...step }: NamedStep): NamedStep {
+    const { traceparent } = this.#attempt;
+    if (step.child != null) step.child.traceparent ||= traceparent;
+    return span && traceparent === '' ? { ...step, traceparent: span } : step;
   }
 
   #mayGoOn(): boolean {

@@ -220,7 +220,7 @@ export class HttpSteps {
     }
   }
 
-  #note({ id, step, childRun = '' }: JournalEntry): void {
+  #note({ id, step, childRun = '', appendMs = 0 }: JournalEntry): void {
     const last = this.#length++;
     const name = step.closes == null ? step.name! : this.#names.get(step.closes)!;
     if (step.closes == null) this.#names.set(id, name);
@@ -228,7 +228,7 @@ export class HttpSteps {
     this.#places.set(name, { first: this.#places.get(name)?.first ?? last, last });
     this.#untold.add(name);
     const entries = this.#byName.get(name) ?? [];
-    entries.push(taskd.StepEntry.create({ id, step: taskd.Step.create(step), childRun }));
+    entries.push(taskd.StepEntry.create({ id, step: taskd.Step.create(step), childRun, appendMs }));
     this.#byName.delete(name);
     this.#byName.set(name, entries);
   }

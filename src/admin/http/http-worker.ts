@@ -62,6 +62,7 @@ export type HttpEnd = Uint8Array | HttpFailure | 'given-up' | 'returned';
 export interface HttpFailure {
   readonly error: string;
   readonly errorCopy?: string;
+  readonly traceparent?: string | undefined;
   readonly isFinal: boolean;
   readonly retryAfterMs: number | undefined;
 }
@@ -287,10 +288,11 @@ export class HttpWorker {
     return this.#stored(this.#fail(token, failure));
   }
 
-  #fail(token: number, { error, errorCopy, isFinal, retryAfterMs }: HttpFailure): HeldRun {
+  #fail(token: number, { error, errorCopy, isFinal, retryAfterMs, traceparent }: HttpFailure): HeldRun {
     const run = this.#removeForReport(token);
     const report: Report = { outcome: taskd.Outcome.OUTCOME_FAILED, error: error.slice(0, errorTextMax) };
     if (errorCopy) report.errorCopy = errorCopy;
+    if (traceparent) report.traceparent = traceparent;
     if (isFinal) report.nonRetryable = true;
     else if (retryAfterMs !== undefined) report.retryAfterMs = retryAfterMs;
     const redoStep = run.execution?.steps.redoStep;

@@ -20,10 +20,11 @@ export function addBrokerMetrics(metrics: MetricSet, parts: BrokerParts): void {
     partitions.counter((p) => p.recordsAppended),
   );
   metrics.counter(
-    'broker_bytes_appended_total',
+    'broker_appended_bytes_total',
     'Bytes of batches appended',
     partitions.counter((p) => p.bytesAppended),
   );
+  metrics.alias('broker_bytes_appended_total', 'broker_appended_bytes_total');
   metrics.counter(
     'broker_duplicates_total',
     'Duplicate batches, which were not appended again',
@@ -101,10 +102,11 @@ function addLogMetrics(metrics: MetricSet, store: LogStore, partitions: Partitio
     partitions.counter(({ log }) => log.keeper.stats.segmentsRemoved),
   );
   metrics.counter(
-    'log_bytes_removed_total',
+    'log_removed_bytes_total',
     'Bytes of the deleted segments',
     partitions.counter(({ log }) => log.keeper.stats.bytesRemoved),
   );
+  metrics.alias('log_bytes_removed_total', 'log_removed_bytes_total');
   metrics.counter(
     'log_snapshots_total',
     'Snapshots of partition state that were saved',

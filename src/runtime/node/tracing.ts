@@ -1,101 +1,149 @@
 /**
- * Traces runs with OpenTelemetry, if the program has registered a tracer. Each attempt gets a span, whose parent is the
- * span that submitted the run.
+ * Makes OpenTelemetry spans with the tracer that the program has registered.
+ *
+ * This file never loads @opentelemetry/api. A second copy would ignore what an older one has registered, and a bundle has
+ * no package to load. All 1.x versions share two symbols, so that their copies can work together, and these suffice.
  */
 
-import { createRequire } from 'node:module';
 import type * as OpenTelemetry from '@opentelemetry/api';
 import { thrownMessage } from '../../base/thrown.js';
 import { traceparentFormat } from '../../base/traceparent.js';
 
-/**
- * @opentelemetry/api adds this key to `globalThis` when the program registers a component such as a tracer provider. We
- * don't load the package until the key exists.
- */
-const registered = Symbol.for('opentelemetry.js.api.1');
-/** The @opentelemetry/api module. Undefined until the first attempt to load it, and null if that attempt failed. */
-let loaded: typeof OpenTelemetry | null | undefined;
+const registryKey = Symbol.for('opentelemetry.js.api.1');
+const spanKey = Symbol.for('OpenTelemetry Context Key SPAN');
+const spanKinds = { internal: 0, producer: 3, consumer: 4 } as const;
+const errorStatus = 2;
 
-function openTelemetry(): typeof OpenTelemetry | undefined {
-  if (!(registered in globalThis)) return undefined;
-  try {
-    if (loaded === undefined) loaded = createRequire(import.meta.url)('@opentelemetry/api') as typeof OpenTelemetry;
-  } catch (error) {
-    loaded = null;
-    process.emitWarning(
-      `taskd traces no runs, because it can't load @opentelemetry/api; if the program is bundled, mark taskd as external (${String(error)})`,
-    );
-  }
-  return loaded ?? undefined;
+interface Registry {
+  readonly trace?: OpenTelemetry.TracerProvider;
+  readonly context?: OpenTelemetry.ContextManager;
 }
 
-/** True if the program has registered a tracer. */
-export const isTracing = (): boolean => openTelemetry() !== undefined;
+export type Attributes = Record<string, string | number>;
+
+interface SpanOptions {
+  readonly kind?: keyof typeof spanKinds;
+  readonly attributes: Attributes;
+  /** Wall-clock time. Default: now. */
+  readonly startMs?: number;
+  /** The traceparent of a related span. */
+  readonly link?: string;
+}
+
+const registry = (): Registry | undefined => (globalThis as { [registryKey]?: Registry })[registryKey];
+
+/** True if the program has registered any part of OpenTelemetry. */
+export const isTracing = (): boolean => registryKey in globalThis;
 
 /** The active span as a W3C traceparent, or an empty string. */
-export function activeTraceparent(): string {
-  const api = openTelemetry();
-  const span = api?.trace.getSpanContext(api.context.active());
-  if (span === undefined || !api!.isSpanContextValid(span)) return '';
-  return `00-${span.traceId}-${span.spanId}-${span.traceFlags.toString(16).padStart(2, '0')}`;
-}
+export const activeTraceparent = (): string => (isTracing() && Span.active()?.traceparent) || '';
 
-/** Returns a context whose active span is `traceparent`, or the root context if `traceparent` is empty. */
-function contextOf({ trace, ROOT_CONTEXT }: typeof OpenTelemetry, traceparent: string): OpenTelemetry.Context {
-  const [, traceId, spanId, flags] = traceparentFormat.exec(traceparent) ?? [];
-  if (traceId === undefined) return ROOT_CONTEXT;
-  const traceFlags = Number.parseInt(flags!, 16);
-  return trace.setSpanContext(ROOT_CONTEXT, { traceId, spanId: spanId!, traceFlags, isRemote: true });
-}
+/** A place in a trace. Without a tracer, it only passes its traceparent on. */
+export class Span {
+  readonly #context: OpenTelemetry.Context;
+  /** Set while a span that `child` has started is open. */
+  #open: OpenTelemetry.Span | undefined;
 
-/** Runs `call` in the context of a span that another thread or process started. */
-export function inRemoteSpan(traceparent: string, call: () => unknown): unknown {
-  const api = openTelemetry();
-  return api === undefined ? call() : api.context.with(contextOf(api, traceparent), call);
-}
+  private constructor(context: OpenTelemetry.Context, open?: OpenTelemetry.Span) {
+    this.#context = context;
+    this.#open = open;
+  }
 
-/**
- * Runs `call` in a new span, which ends when `call` returns or its promise settles. `traceparent` identifies the parent
- * span; an empty string starts a new trace. If no tracer is registered, `call` runs without a span. `call` gets a
- * function that ends the span earlier, for a promise that will never settle.
- */
-export function inSpan(
-  name: string,
-  traceparent: string,
-  attributes: () => OpenTelemetry.Attributes,
-  call: (endSpan: () => void) => unknown,
-): unknown {
-  const api = openTelemetry();
-  if (api === undefined) return call(() => {});
-  const { trace, context, SpanKind, SpanStatusCode } = api;
-  const parent = contextOf(api, traceparent);
-  const options = { kind: SpanKind.CONSUMER, attributes: attributes() };
-  const span = trace.getTracer('taskd').startSpan(name, options, parent);
-  let isOpen = true;
-  const end = (): void => {
-    if (isOpen) span.end();
-    isOpen = false;
-  };
-  const ended = (value: unknown): unknown => {
-    end();
-    return value;
-  };
-  const failed = (error: unknown): never => {
-    if (!isOpen) throw error;
-    const message = thrownMessage(error);
-    span.recordException(error instanceof Error ? error : message);
-    span.setStatus({ code: SpanStatusCode.ERROR, message });
-    end();
-    throw error;
-  };
-  return context.with(trace.setSpan(parent, span), () => {
+  static active(): Span | undefined {
+    const context = registry()?.context?.active();
+    return context?.getValue(spanKey) ? new Span(context) : undefined;
+  }
+
+  /** A span of another thread or process. If `traceparent` is empty, each child starts a new trace. */
+  static remote(traceparent: string): Span {
+    const ids = idsOf(traceparent);
+    return new Span(contextOf(new Map(ids && [[spanKey, unrecorded(ids)]])));
+  }
+
+  /** Empty if there is no span. */
+  get traceparent(): string {
+    const ids = (this.#context.getValue(spanKey) as OpenTelemetry.Span | undefined)?.spanContext();
+    if (ids === undefined) return '';
+    const text =
+      `00-${ids.traceId}-${ids.spanId}-${(ids.traceFlags & 0xff).toString(16).padStart(2, '0')}`.toLowerCase();
+    return idsOf(text) === undefined ? '' : text;
+  }
+
+  child(name: string, { kind = 'internal', attributes, startMs, link = '' }: SpanOptions): Span {
+    const tracer = registry()?.trace?.getTracer('taskd');
+    if (tracer === undefined) return new Span(this.#context);
+    const options: OpenTelemetry.SpanOptions = { kind: spanKinds[kind], attributes };
+    const linked = idsOf(link);
+    if (linked !== undefined) options.links = [{ context: linked }];
+    // SDKs read a number from before the start of the process as a monotonic time.
+    if (startMs !== undefined) options.startTime = new Date(startMs);
+    const span = tracer.startSpan(name, options, this.#context);
+    return new Span(this.#context.setValue(spanKey, span), span);
+  }
+
+  /** Makes this span active during `call`, and ends it when `call` returns or its promise settles. */
+  around(call: () => unknown): unknown {
+    const ended = (value: unknown): unknown => {
+      this.end();
+      return value;
+    };
+    const failed = (error: unknown): never => {
+      this.fail(error);
+      throw error;
+    };
+    const contexts = registry()?.context;
     try {
-      const result = call(end);
-      if (!(result instanceof Promise)) return ended(result);
+      const result = contexts === undefined ? call() : contexts.with(this.#context, call);
       // Return the derived promise. A second listener on `result` would hide the caller from base/handler-calls.ts.
-      return result.then(ended, failed);
+      return result instanceof Promise ? result.then(ended, failed) : ended(result);
     } catch (error) {
       return failed(error);
     }
-  });
+  }
+
+  /** Only the first `end` or `fail` counts. */
+  end(endMs?: number): void {
+    this.#open?.end(endMs === undefined ? undefined : new Date(endMs));
+    this.#open = undefined;
+  }
+
+  fail(error: unknown): void {
+    if (this.#open === undefined) return;
+    const message = thrownMessage(error);
+    this.#open.recordException(error instanceof Error ? error : message);
+    this.#open.setStatus({ code: errorStatus, message });
+    this.#open.setAttribute('error.type', error instanceof Error ? error.name : '_OTHER');
+    this.end();
+  }
+}
+
+/** Undefined if `traceparent` is invalid, which includes an id of only zeros. */
+function idsOf(traceparent: string): OpenTelemetry.SpanContext | undefined {
+  const [, traceId, spanId, flags] = traceparentFormat.exec(traceparent) ?? [];
+  if (traceId === undefined || /-0{16,}-/.test(traceparent)) return undefined;
+  return { traceId, spanId: spanId!, traceFlags: Number.parseInt(flags!, 16), isRemote: true };
+}
+
+function contextOf(values: ReadonlyMap<symbol, unknown>): OpenTelemetry.Context {
+  const setValue = (key: symbol, value?: unknown): OpenTelemetry.Context => contextOf(new Map(values).set(key, value));
+  return { getValue: (key) => values.get(key), setValue, deleteValue: (key) => setValue(key) };
+}
+
+/** A processor can get this as its active span, so it has the methods of later versions of the API too. */
+function unrecorded(ids: OpenTelemetry.SpanContext): OpenTelemetry.Span {
+  const ignore = (): OpenTelemetry.Span => span;
+  const span = {
+    spanContext: () => ids,
+    isRecording: () => false,
+    setAttribute: ignore,
+    setAttributes: ignore,
+    addEvent: ignore,
+    addLink: ignore,
+    addLinks: ignore,
+    setStatus: ignore,
+    updateName: ignore,
+    recordException: ignore,
+    end: ignore,
+  };
+  return span;
 }

@@ -288,6 +288,7 @@ export class AttemptRunner {
     if (rule !== undefined && hasFailed && !isDecided && attempt.phase === LeasePhase.RUNNING) {
       this.#applyRule(rule, attempt, report, originalOf(isTimedOut ? attempt.signal.reason : thrown));
     }
+    if (hasFailed && attempt.rootSpan) report.traceparent ||= attempt.rootSpan;
     return this.finish(attempt, report);
   }
 

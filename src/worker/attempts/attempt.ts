@@ -7,7 +7,7 @@ import { type PayloadCodec, payloadText, resultValue } from '../../model/payload
 import { byInput, linksOf } from '../../model/run-links.js';
 import { logLineBytesMax } from '../../model/run-log-limits.js';
 import { taskd } from '../../net/wire/generated/messages.js';
-import { inRemoteSpan, inSpan, isTracing } from '../../runtime/node/tracing.js';
+import { isTracing, Span } from '../../runtime/node/tracing.js';
 import { HeldLease } from '../lease-core.js';
 import { parseJsonArguments } from '../processors/json-arguments.js';
 import type { Processor, ProcessorContext, Related, RunContext } from '../processors/processor.js';
@@ -19,6 +19,7 @@ import type { AttemptLog, LogLine } from './attempt-log.js';
 import { Deferred, isInDeferredFunction } from './deferred.js';
 import type { Report } from './report.js';
 import { AttemptStopped, type StopCause } from './run-error.js';
+import { messagingAttributes } from './span-attributes.js';
 
 /** Receives the log lines of attempts. */
 export interface LogSink {
@@ -122,6 +123,8 @@ export class Attempt extends HeldLease {
   declare stepRetry: Retry | undefined;
   /** A processor whose steps execute elsewhere sets this. */
   declare remoteSteps?: RemoteSteps | undefined;
+  /** The span of the processor's call. Absent without OpenTelemetry. */
+  declare span?: Span;
   /** True after `holdSteps`. */
   declare isHeld?: true;
   #isCancelFinal = false;
@@ -184,6 +187,11 @@ export class Attempt extends HeldLease {
 
   get runId(): string {
     return `${this.shard}:${this.run}`;
+  }
+
+  /** The span to which later attempts of the run must be attached. Empty if the run has a trace context, or no span. */
+  get rootSpan(): string {
+    return this.traceparent === '' ? (this.span?.traceparent ?? '') : '';
   }
 
   get signal(): AbortSignal {
@@ -295,6 +303,7 @@ export class Attempt extends HeldLease {
     // A pool keeps its suspended attempts.
     this.#bytes = noBytes;
     void this.cleanUp();
+    this.span?.end();
     for (const listener of this.#onSuspended?.splice(0) ?? []) listener();
   }
 
@@ -419,12 +428,24 @@ export class Attempt extends HeldLease {
    * Warnings about the arguments go to the run's log, and to `logger`.
    */
   call(span = '', logger?: Logger): unknown {
-    if (!isTracing()) return this.#call(logger);
-    if (span !== '') return inRemoteSpan(span, () => this.#call(logger));
-    const attributes = () => ({ 'taskd.run': this.runId, 'taskd.attempt': this.attempt, 'taskd.job': this.job });
-    return inSpan(`process ${this.processorName}`, this.traceparent, attributes, (endSpan) => {
-      this.whenSuspended(endSpan);
-      return this.#call(logger);
+    if (span === '' && !isTracing()) return this.#call(logger);
+    this.span = span === '' ? this.#startSpan() : Span.remote(span);
+    return this.span.around(() => this.#call(logger));
+  }
+
+  #startSpan(): Span {
+    const { runId, processorName, traceparent } = this;
+    const attributes = {
+      ...messagingAttributes('process', this.app, processorName),
+      'messaging.message.id': runId,
+      'taskd.run': runId,
+      'taskd.attempt': this.attempt,
+      'taskd.job': this.job,
+    };
+    return Span.remote(traceparent).child(`process ${processorName}`, {
+      kind: 'consumer',
+      attributes,
+      link: traceparent,
     });
   }
 

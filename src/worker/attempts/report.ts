@@ -145,7 +145,7 @@ function failedReport(thrown: unknown): Report {
 
 /** Estimated size of a report in a frame. Each character of the error may take three bytes in UTF-8. */
 function reportBytes(report: Report): number {
-  const texts = (report.error?.length ?? 0) + (report.errorCopy?.length ?? 0);
+  const texts = (report.error?.length ?? 0) + (report.errorCopy?.length ?? 0) + (report.traceparent?.length ?? 0);
   return 64 + (report.result?.length ?? 0) + 3 * texts + 9 * (report.redoSteps?.length ?? 0);
 }
 

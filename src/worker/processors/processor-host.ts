@@ -136,6 +136,7 @@ async function run({
   } catch (error) {
     const report = failureReport(error, attempt?.stopCause);
     if (folder === undefined) report.unfit = true;
+    if (attempt?.rootSpan) report.traceparent = attempt.rootSpan;
     return { report, thrown: copyOfError(originalOf(error)) };
   } finally {
     present = undefined;

@@ -185,9 +185,9 @@ export class ProcessorPool implements BytesProcessor<Uint8Array> {
     const { createdMs = 0, app = '' } = context;
     // If OpenTelemetry has no tracer, no span was created for this attempt, and the active span belongs to the client
     // that submitted the run. Send no span in that case.
-    const active = activeTraceparent();
-    const span = active === traceparent ? '' : active;
     const source = AttemptContext.attemptOf(context);
+    const active = activeTraceparent() || (source.span?.traceparent ?? '');
+    const span = active === traceparent ? '' : active;
     const steps = new HostSteps(source, (message) => host.script.post(message));
     source.remoteSteps = steps;
     let kill: Timer | undefined;

@@ -46,8 +46,8 @@ export interface RunContext extends RunLinks {
       >
     | undefined;
   /**
-   * The tracing span that submitted the run, in the format of the W3C Trace Context header `traceparent`. Empty if
-   * there is none.
+   * The tracing span that submitted the run, in the format of the W3C Trace Context header `traceparent`. A run that
+   * has none gets the span of its first traced execution. Until then, this is empty.
    */
   readonly traceparent?: string;
   /**

@@ -123,6 +123,8 @@ export class ExecutionCore<A> {
   readonly executing: Set<Slot<A>> = new Set();
   /** What these functions are known to await. The driver finds that out. */
   readonly awaitedInSteps: Set<Slot<A>> = new Set();
+  /** Gets each entry once, in the order of the journal. */
+  observer: { applied(entry: JournalEntry, index: number): void } | undefined;
   readonly #start: JournalStart;
   readonly #mayBegin: () => boolean;
   readonly #trail: Trail;
@@ -422,6 +424,7 @@ export class ExecutionCore<A> {
       this.#early.delete(this.known);
       if (next.id !== 0) this.#earlyOwn--;
       this.#apply(next);
+      this.observer?.applied(next, this.known);
       this.known++;
     }
   }

@@ -6,6 +6,7 @@
  * States: `RUNNING ── returns ──► ENDED`, `RUNNING ── throws ──► FAILING ── steps are stored ──► ENDED`, and
  * `RUNNING ──► SUSPENDED`. In the end the remaining promises never settle.
  */
+
 import { ErrorCode, invalid, isTaskdError, TaskdError } from '../../base/errors.js';
 import { isBytes, shown } from '../../base/options.js';
 import { retryErrorKey } from '../../base/thrown.js';
@@ -14,6 +15,7 @@ import { decodePayload, encodePayload, type PayloadCodec, resultValue } from '..
 import { stepsMax } from '../../model/steps.js';
 import { taskd } from '../../net/wire/generated/messages.js';
 import type { Clock, Timer } from '../../runtime/clock.js';
+import { Span } from '../../runtime/node/tracing.js';
 import { neverUnhandled } from '../../runtime/node/unhandled.js';
 import { failureReport } from '../attempts/report.js';
 import { AttemptStopped, NonRetryable } from '../attempts/run-error.js';
@@ -25,6 +27,7 @@ import { callStepFunction, isInStepFunction, LazyStepInfo } from './step-functio
 import { patchName, stepKey } from './step-keys.js';
 import { StepPromise } from './step-promise.js';
 import { callStep, checkStepName, type StepWork, sleepStep, stepWork, waitStep } from './step-requests.js';
+import { StepSpans, type TracedRun } from './step-spans.js';
 import { cancelled, Verdict } from './verdict.js';
 
 const { StepKind } = taskd;
@@ -65,10 +68,13 @@ interface Ask {
   thrown: unknown;
   /** How many outcomes had been handed out before it. */
   readonly handsBefore: number;
+  /** For a traced call: begins its span. */
+  beginSpan: (() => void) | undefined;
 }
 
 /** The attempt of an execution. */
-interface Owner {
+interface Owner extends TracedRun {
+  readonly span?: Span;
   readonly stepRetry: Retry | undefined;
   readonly deadline: number | undefined;
   warn(text: string): void;
@@ -89,6 +95,8 @@ export class Execution {
   readonly #core: ExecutionCore<Ask>;
   #state: 'running' | 'failing' | 'ended' | 'suspended' = 'running';
   readonly #verdict: Verdict<Ask>;
+  /** Undefined if the run isn't traced. */
+  readonly #spans: StepSpans | undefined;
   readonly #names = new Set<string>();
   /** The latest wait for each signal, and its number. */
   #signalWaits: Map<string, { readonly ask: Ask; readonly number: number }> | undefined;
@@ -130,6 +138,8 @@ export class Execution {
     this.#codec = codec;
     this.#core = new ExecutionCore(start, () => this.#mayBegin());
     this.#verdict = new Verdict(this.#core);
+    const span = attempt.span ?? (attempt.traceparent ? Span.remote(attempt.traceparent) : undefined);
+    this.#core.observer = this.#spans = span && new StepSpans(attempt, span, start, clock);
     this.#activeMs = clock.monotonicMs();
     if (start.originMs === 0) this.#broken = new TaskdError(ErrorCode.NOT_READY, schedulerTooOld);
   }
@@ -172,7 +182,17 @@ export class Execution {
   }
 
   call(name: string, run: ChildRun): Promise<unknown> {
-    return this.#ask('call', name, () => callStep(name, run, this.#clock, this.#codec));
+    return this.#ask('call', name, (ask) => {
+      const step = callStep(name, run, this.#clock, this.#codec);
+      const parent = this.#spans?.active;
+      if (parent === undefined) return step;
+      const { traceparent: given } = run;
+      ask.beginSpan = () => {
+        const own = this.#spans!.beginCall(step, parent);
+        step.child!.traceparent = given ?? own;
+      };
+      return step;
+    });
   }
 
   patched(name: string): Promise<unknown> {
@@ -217,6 +237,7 @@ export class Execution {
 
   /** The processor has returned. Returns an error if the attempt has not succeeded all the same. */
   returned(): unknown {
+    this.#spans?.returned();
     this.#state = 'ended';
     this.#stopLooking();
     this.#stopLingering();
@@ -277,6 +298,7 @@ export class Execution {
       slot: undefined,
       isAwaited: false,
       begin: undefined,
+      beginSpan: undefined,
       controller: undefined,
       thrown: undefined,
       handsBefore: this.#hands,
@@ -508,7 +530,7 @@ export class Execution {
     } catch (error) {
       ask.reject(error);
     }
-    ask.request = ask.begin = undefined;
+    ask.request = ask.begin = ask.beginSpan = undefined;
     ask.resolve = ask.reject = ignore;
   }
 
@@ -530,7 +552,10 @@ export class Execution {
       const message = `this run has stored ${stepsMax} steps, which is the limit: submit a new run for the rest of the work`;
       this.#failUnstored(slot, this.#errorOf({ code: ErrorCode.QUOTA, message }));
     } else if (slot.kind === 'step') ask.begin!();
-    else core.store(slot, ask.request as Step);
+    else {
+      ask.beginSpan?.();
+      core.store(slot, ask.request as Step);
+    }
   }
 
   /**
@@ -539,6 +564,7 @@ export class Execution {
    */
   async #makeTries(ask: Ask): Promise<void> {
     const { fn } = ask.request as StepWork;
+    const call = (): Promise<unknown> => callStepFunction(this.#attempt, fn, this.#infoOf(ask));
     for (;;) {
       await new Promise<void>((resolve) => {
         ask.begin = resolve;
@@ -546,7 +572,7 @@ export class Execution {
       const beganMs = this.#clock.monotonicMs();
       const ranMs = (): number => Math.round(this.#clock.monotonicMs() - beganMs);
       try {
-        const value: unknown = await callStepFunction(this.#attempt, fn, this.#infoOf(ask));
+        const value: unknown = await (this.#spans?.aroundTry(ask.name, ask.slot!.failedTries + 1, call) ?? call());
         // The function may have caught the rejection of its call, so its value may not be the real one.
         if (this.#broken !== undefined) throw this.#broken;
         this.#core.store(ask.slot!, this.#resultStep(ask.name, value, ranMs()));
@@ -635,7 +661,8 @@ export class Execution {
 
   #store(): void {
     this.#isStoring = true;
-    void this.#link.store(this.#core.outbox.slice(0, storeCountMax)).then((answer) => this.#stored(answer));
+    const steps = this.#core.outbox.slice(0, storeCountMax);
+    void this.#link.store(this.#spans?.marked(steps) ?? steps).then((answer) => this.#stored(answer));
   }
 
   #stored({ indexes, ids, length, refusal, isDraining }: StoreAnswer): void {
@@ -646,6 +673,7 @@ export class Execution {
     if (refusal === undefined) return;
     const error = this.#errorOf(refusal);
     const slot = this.#core.refused();
+    if (slot !== undefined) this.#spans?.refused(slot.name, error);
     if (slot !== undefined && stepCodes.includes(refusal.code)) this.#failUnstored(slot, error);
     else this.#unlink(error);
   }

@@ -16,6 +16,8 @@ export interface JournalEntry {
   readonly id: number;
   readonly step: Step;
   readonly childRun?: string;
+  /** Absent if this execution has just stored the entry. */
+  readonly appendMs?: number;
 }
 
 /** What a dispatch says about the journal. As `JournalHead`, but also for a run that has no journal yet. */

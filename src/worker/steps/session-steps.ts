@@ -429,14 +429,14 @@ function refusalOf(error: unknown, what: string): Refusal {
 }
 
 /** An upper estimate of a step's size in a request. */
-function bytesOf({ name, value, error, errorCopy, child }: Step): number {
-  const texts = name!.length + (error?.length ?? 0) + (errorCopy?.length ?? 0);
+function bytesOf({ name, value, error, errorCopy, child, traceparent }: Step): number {
+  const texts = name!.length + (error?.length ?? 0) + (errorCopy?.length ?? 0) + (traceparent?.length ?? 0);
   const childBytes = child ? 1_024 + (child.policy ? 8_192 : 0) + (child.arguments?.length ?? 0) : 0;
   return 232 + 3 * texts + (value?.length ?? 0) + childBytes;
 }
 
 /** Copies the value, which points into a reused receive buffer. */
-function plainEntry({ id, step, childRun }: taskd.StepEntry): JournalEntry {
+function plainEntry({ id, step, childRun, appendMs }: taskd.StepEntry): JournalEntry {
   const { value } = step!;
-  return { id, childRun, step: { ...step, child: null, value: value?.length ? Buffer.from(value) : null } };
+  return { id, childRun, appendMs, step: { ...step, child: null, value: value?.length ? Buffer.from(value) : null } };
 }

@@ -13,7 +13,7 @@ t.test("a run's attempts are spans below the span of its submitter", async (t) =
   const seen: unknown[] = [];
   const worker = rig.worker('shop', {
     pack: async (_, { traceparent, attempt }) => {
-      seen.push([traceparent, trace.getActiveSpan()?.spanContext().spanId]);
+      seen.push([traceparent, trace.getSpan(context.active())?.spanContext().spanId]);
       if (attempt === 1) throw new Error('no paper');
     },
     sell: () => {
@@ -56,7 +56,11 @@ t.test("a run's attempts are spans below the span of its submitter", async (t) =
     message: /traceparent is 'x'|traceparent is "x"/,
   });
   await runProcessor((_, { sleep }) => sleep('nap', 60_000));
-  t.match(spans.slice(4), [{ failure: undefined, isOver: true }, { isOver: true }], 'a suspension ends its span');
+  t.match(
+    spans.slice(4),
+    [{ failure: undefined, isOver: true }, { isOver: true }, { name: 'sleep nap' }],
+    'a suspension ends its span',
+  );
   await worker.drain();
   await rig.close();
 });

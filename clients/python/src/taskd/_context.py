@@ -95,7 +95,8 @@ class Context(_BaseContext):
         while isinstance(step, Try):
             with journal.in_step():
                 try:
-                    result = work(step.key)
+                    with journal.spans.step(name, step.number):
+                        result = work(step.key)
                 except Exception as error:
                     if (fields := journal.failed(step, error, retry)) is None:
                         raise
@@ -159,8 +160,9 @@ class AsyncContext(_BaseContext):
         while isinstance(step, Try):
             with journal.working(), journal.in_step():
                 try:
-                    result = work(step.key)
-                    result = await result if inspect.isawaitable(result) else result
+                    with journal.spans.step(name, step.number):
+                        result = work(step.key)
+                        result = await result if inspect.isawaitable(result) else result
                 except Exception as error:
                     if (fields := journal.failed(step, error, retry)) is None:
                         raise

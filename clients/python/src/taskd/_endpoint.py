@@ -37,10 +37,11 @@ class Endpoint:
                 raise InvalidRequest("the token has characters that no token has: copy it again")
             self._headers += f"Authorization: Bearer {token}\r\n"
 
-    def message(self, method: str, path: str, body: bytes) -> bytes:
+    def message(self, method: str, path: str, body: bytes, traceparent: str = "") -> bytes:
         """Returns the bytes of a request. `path` must be escaped."""
         length = "" if method == "GET" and not body else f"Content-Length: {len(body)}\r\n"
-        return f"{method} {self._prefix}{path} HTTP/1.1\r\n{self._headers}{length}\r\n".encode() + body
+        trace = traceparent and f"traceparent: {traceparent}\r\n"
+        return f"{method} {self._prefix}{path} HTTP/1.1\r\n{self._headers}{trace}{length}\r\n".encode() + body
 
 
 def endpoints_of(url: str | Sequence[str] | None) -> list[Endpoint]:

@@ -13,7 +13,17 @@ from typing import Any
 
 from ._context import AsyncContext, Context
 from ._error_fields import error_fields
-from ._errors import Cancelled, InvalidRequest, NotFound, RetryAfter, TaskdError, cause_of, is_final, stored_step_of
+from ._errors import (
+    Cancelled,
+    Interrupted,
+    InvalidRequest,
+    NotFound,
+    RetryAfter,
+    TaskdError,
+    cause_of,
+    is_final,
+    stored_step_of,
+)
 from ._journal import Journal
 from ._lease import Lease, logger
 from ._middleware import Middleware, around, around_async
@@ -62,11 +72,12 @@ async def perform(
         lease.check()
         return await result
 
-    if isinstance(context, AsyncContext):
-        inner = call if inspect.iscoroutinefunction(processor.function) else call_wrapper
-        ended = _in_task(lease, lambda: around_async(middleware, context, inner))
-    else:
-        ended = _in_thread(lease, lambda: around(middleware, context, call), start)
+    with journal.spans.active():
+        if isinstance(context, AsyncContext):
+            inner = call if inspect.iscoroutinefunction(processor.function) else call_wrapper
+            ended = _in_task(lease, lambda: around_async(middleware, context, inner))
+        else:
+            ended = _in_thread(lease, lambda: around(middleware, context, call), start)
     if await ends_in_time(lease, ended, grace):
         await journal.close()
         return _ending(lease, journal, ended.result())
@@ -80,7 +91,8 @@ def perform_here(
 ) -> Ending:
     """Calls a plain function in this thread, which is not that of the lease's loop."""
     journal, context = _begin(lease, processor)
-    outcome = _outcome(lease, lambda: around(middleware, context, lambda: _call(processor, context)))
+    with journal.spans.active():
+        outcome = _outcome(lease, lambda: around(middleware, context, lambda: _call(processor, context)))
     close(journal)
     return _ending(lease, journal, outcome)
 
@@ -151,8 +163,11 @@ def _outcome(lease: Lease, call: Callable[[], Any]) -> Outcome:
 
 def _ending(lease: Lease, journal: Journal, outcome: Outcome | None) -> Ending:
     if journal.is_suspended:
+        journal.spans.end(None)
         return "suspensions", {}
-    return "reports", {"error": lease.why} if outcome is None or lease.is_abandoned else _report(lease, *outcome)
+    journal.spans.end(Interrupted(lease.why) if outcome is None else outcome[1])
+    body = {"error": lease.why} if outcome is None or lease.is_abandoned else _report(lease, *outcome)
+    return "reports", (body | journal.spans.fields("reports") if "error" in body else body)
 
 
 def _report(lease: Lease, result: Any, error: BaseException | None) -> Json:

@@ -26,6 +26,7 @@ from ._errors import (
     Unavailable,
 )
 from ._model import Json, encode
+from ._tracing import active_traceparent
 from ._transport import AsyncTransport, Transport
 
 _ERRORS: dict[int, type[TaskdError]] = {
@@ -94,7 +95,8 @@ class _Tries:
         self._endpoint = self._server.current
         self._response: Response | None = None
         timeout = min(request.timeout, max(0, request.end - time.monotonic()) + 2)
-        return self._endpoint, self._endpoint.message(request.method, request.path, self._body), timeout
+        message = self._endpoint.message(request.method, request.path, self._body, active_traceparent())
+        return self._endpoint, message, timeout
 
     def value_of(self, response: Response) -> Any:
         self._response = response

@@ -32,6 +32,7 @@ from ._errors import (
 from ._lease import Lease, logger
 from ._model import Json
 from ._retry import Retry, next_delay_ms
+from ._tracing import spans_of
 
 _OPERATIONS = {"sleep": "sleeps", "waitFor": "waits", "call": "calls"}
 _NAME_LENGTH_MAX = 256
@@ -53,6 +54,7 @@ class Try:
 class Journal:
     def __init__(self, lease: Lease) -> None:
         self.is_suspended = False
+        self.spans = spans_of(lease.run)
         self._lease = lease
         steps = lease.run["steps"]
         self._stored: dict[str, Json] = {each["name"]: each for each in steps}
@@ -119,7 +121,9 @@ class Journal:
         if not stored:
             await (self._announce(name, parks) if kind == "call" else self._commit())
             number = {"number": self._numbers.get((kind, name), 1)} if kind == "waitFor" else {}
-            stored = await self._post(_OPERATIONS[kind], {"name": name, **fields, **number})
+            with self.spans.call(name, fields["run"]) if kind == "call" else contextlib.nullcontext():
+                stored = await self._post(_OPERATIONS[kind], {"name": name, **fields, **number})
+            self.spans.waited(stored)
         if stored["state"] == "waiting":
             await self._park(parks)
         if kind == "waitFor":
@@ -219,7 +223,7 @@ class Journal:
 
     async def _post(self, operation: str, body: Json) -> Json:
         # Finished work is stored even if the run is being stopped, so that it is not repeated and can be undone.
-        request = asyncio.create_task(self._lease.post(operation, body))
+        request = asyncio.create_task(self._lease.post(operation, body | self.spans.fields(operation)))
         self._add_busy(1)
         request.add_done_callback(lambda _: self._add_busy(-1))
         try:

@@ -15,12 +15,25 @@ from django.db import transaction
 from django.tasks.exceptions import InvalidTask, TaskResultDoesNotExist, TaskResultMismatch
 from django.tasks.signals import task_enqueued, task_finished, task_started
 from django.test import override_settings
+from opentelemetry import trace
 
 import taskd
 from taskd.django.backends import TaskdBackend, submission
 
 from .conftest import EXAMPLE, Start
-from .probe.tasks import Declined, add, async_connection_id, chain, connection_id, crash, decline, flaky, hang, stepping
+from .probe.tasks import (
+    Declined,
+    add,
+    async_connection_id,
+    chain,
+    connection_id,
+    crash,
+    decline,
+    flaky,
+    hang,
+    stepping,
+    traceparent,
+)
 
 
 def finished(result: Any) -> Any:
@@ -132,3 +145,10 @@ def test_the_guide_quotes_the_example() -> None:
     source = "".join(each.read_text() for each in EXAMPLE.glob("shop/*.py"))
     blocks = re.findall(r"```python\n(.*?)```", (ROOT / "docs/guide/django.md").read_text(), re.S)
     assert blocks and all(each in source for each in blocks)
+
+
+def test_enqueue_continues_the_active_trace(start: Start) -> None:
+    with trace.use_span(trace.NonRecordingSpan(trace.SpanContext(1, 2, False))):
+        results = [traceparent.enqueue(), asyncio.run(traceparent.aenqueue())]
+    start("manage.py taskd_worker --slots 1 --pool thread")
+    assert {finished(each).return_value for each in results} == {f"00-{1:032}-{2:016}-00"}

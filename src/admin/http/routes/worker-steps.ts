@@ -1,5 +1,7 @@
 /** The operations with which an HTTP worker stores the steps of its runs. */
+
 import { z } from 'zod';
+import { traceparentFormat, traceparentLength } from '../../../base/traceparent.js';
 import type { ListedStep } from '../../../client/jobs/step-list.js';
 import { checkName, retryDelayMsMax, runSubmit } from '../../../model/job-definition.js';
 import { stepNameLengthMax, stepsMax } from '../../../model/steps.js';
@@ -24,6 +26,15 @@ const waitMsMax = 3_650 * 86_400_000;
 const leaseToken = z.int().min(0);
 const name = z.string().min(1).max(stepNameLengthMax);
 const named = { leaseToken, name: name.describe('Identifies the step. A run may use each name once') };
+export const workerSpan: z.ZodOptional<z.ZodString> = z
+  .string()
+  .max(traceparentLength)
+  .regex(traceparentFormat)
+  .optional()
+  .describe(
+    'The span of this execution, or for a call the parent of its child. A run without a "traceparent" gets this one',
+  );
+const traced = { ...named, traceparent: workerSpan };
 const duration = z.int().min(0).max(waitMsMax);
 
 export interface StoredStepJson {
@@ -39,6 +50,9 @@ export interface StoredStepJson {
   readonly child?: string | undefined;
   readonly signal?: string | undefined;
   readonly number?: number | undefined;
+  readonly started?: string | undefined;
+  readonly ended?: string | undefined;
+  readonly traceparent?: string | undefined;
   readonly isSeen: boolean;
 }
 
@@ -55,6 +69,12 @@ export const storedStep: z.ZodType<StoredStepJson> = namedObject('StoredStep', {
   child: z.string().optional().describe("For a call: the child's id, once it is known"),
   signal: z.string().optional().describe('For a wait: the name of its signal'),
   number: z.int().optional().describe('For a wait: its number among the waits for that signal'),
+  started: z.iso
+    .datetime()
+    .optional()
+    .describe('For a sleep or a wait that has ended: when it began, if that is known'),
+  ended: z.iso.datetime().optional().describe('When it ended, if that is known'),
+  traceparent: z.string().optional().describe('For a wait: the span that sent its signal'),
   isSeen: z.boolean().describe('The code had got the step in this state before the run was suspended'),
 });
 
@@ -70,8 +90,15 @@ export function storedStepJson({ step, outcome, wait, failure, retry, isSeen }: 
     ...given({ child: child?.runId, errorFields: failure && errorFieldsOf(failure) }),
     ...wait,
     ...retry,
+    ...((kind === 'sleep' || kind === 'waitFor') && state !== 'waiting' && spanJson({ step, outcome })),
     isSeen,
   };
+}
+
+/** What a worker needs for the span of a wait. An entry that this server has just stored has the time 0. */
+function spanJson({ step, outcome }: ListedStep): Pick<StoredStepJson, 'started' | 'ended' | 'traceparent'> {
+  const [started, ended] = [step.startedMs, step.endedMs].map((ms) => (ms ? new Date(ms).toISOString() : undefined));
+  return given({ started, ended, traceparent: outcome?.traceparent || undefined });
 }
 
 function withExecution<T>(
@@ -82,13 +109,16 @@ function withExecution<T>(
 }
 
 async function add(
-  call: ApiCall<unknown, { leaseToken: number; name: string }>,
+  call: ApiCall<unknown, { leaseToken: number; name: string; traceparent?: string | undefined }>,
   kind: StoredStepJson['kind'],
   step: Step,
   number = 1,
 ): Promise<StoredStepJson> {
   const name = step.name ?? call.body.name;
-  return storedStepJson(await withExecution(call, (execution) => execution.add(kind, { ...step, name }, number)));
+  const traceparent = call.body.traceparent ?? null;
+  return storedStepJson(
+    await withExecution(call, (execution) => execution.add(kind, { ...step, name, traceparent }, number)),
+  );
 }
 
 function invalidBody(remedy: string): HttpProblem {
@@ -119,7 +149,7 @@ export const workerStepRoutes: readonly Route[] = [
     id: 'storeStep',
     summary: 'Store the result, a failed try or the final failure of a step. It is on disk when the answer arrives.',
     body: namedObject('StepRequest', {
-      ...named,
+      ...traced,
       result: z.unknown().optional().describe('Any JSON value'),
       error: z.string().nullish().describe('Why the step has failed. Without "retryAfterMs", it has failed for good'),
       errorFields,
@@ -154,7 +184,7 @@ export const workerStepRoutes: readonly Route[] = [
     id: 'openSleep',
     summary: 'Begin a sleep of a run, or get its state.',
     body: namedObject('SleepRequest', {
-      ...named,
+      ...traced,
       delayMs: duration.optional().describe('How long to sleep, counted from when the sleep is first stored'),
       until: instant.optional().describe('When the sleep ends, instead of delayMs'),
     }),
@@ -176,6 +206,7 @@ export const workerStepRoutes: readonly Route[] = [
     body: namedObject('WaitRequest', {
       leaseToken,
       name: name.describe('The name of the signal'),
+      traceparent: workerSpan,
       number: z
         .int()
         .min(1)
@@ -199,14 +230,15 @@ export const workerStepRoutes: readonly Route[] = [
     path: '/workers/{worker}/calls',
     id: 'openCall',
     summary: 'Submit a child of a run, once, or get the state of the call.',
-    body: namedObject('CallRequest', { ...named, run: childSubmission }),
+    body: namedObject('CallRequest', { ...traced, run: childSubmission }),
     status: 200,
     answer: storedStep,
     handle: async (call) => {
       const { app, processor, runAt, ...settings } = call.body.run;
       if (app !== undefined) checkName(app, "the child's app");
       const runAtMs = runAt === undefined ? undefined : Date.parse(runAt);
-      const child = runSubmit(0, { ...workOf({ ...settings, runAtMs, traceparent: call.traceparent }), processor });
+      const traceparent = call.body.traceparent ?? call.traceparent;
+      const child = runSubmit(0, { ...workOf({ ...settings, runAtMs, traceparent }), processor });
       return add(call, 'call', { kind: StepKind.STEP_KIND_CALL, child, ...given({ app }) });
     },
   }),

@@ -17,7 +17,7 @@ import { given, type Route, route } from '../route.js';
 import { beginWithinMs } from '../runs-ahead.js';
 import { waitMsMax } from '../shapes.js';
 import { jsonBytes } from '../work-body.js';
-import { storedStep, storedStepJson } from './worker-steps.js';
+import { storedStep, storedStepJson, workerSpan } from './worker-steps.js';
 
 const processorsMax = 1_000;
 const slotsMax = 100;
@@ -69,6 +69,10 @@ const takenRun = namedObject('TakenRun', {
       "A UUID that is the same for each attempt and plain replay of the run. A step's idempotency key is the UUID of version 5 for its name in this namespace",
     ),
   isCancelled: z.boolean().optional().describe('The run was cancelled, and is executed so that it can compensate'),
+  takesSpans: z
+    .boolean()
+    .optional()
+    .describe('Steps, waits, calls and reports may have a "traceparent". Older servers refuse it'),
   stepsError: z
     .string()
     .optional()
@@ -111,7 +115,7 @@ function takenJson({
     ...(isAhead && { beginWithinMs }),
     ...given({ after: afterJson(context) }),
     ...(stored && AttemptContext.attemptOf(context).journalStart.originMs === 0 && { stepsError: schedulerTooOld }),
-    ...(stored && { steps: stored.map(storedStepJson), ...journalJson(context) }),
+    ...(stored && { steps: stored.map(storedStepJson), takesSpans: true, ...journalJson(context) }),
   };
 }
 
@@ -133,6 +137,7 @@ interface ReportBody {
   readonly result?: unknown;
   readonly error?: string | null | undefined;
   readonly errorFields?: ErrorFields | undefined;
+  readonly traceparent?: string | undefined;
   readonly final?: boolean | undefined;
   readonly retryAfterMs?: number | undefined;
 }
@@ -142,16 +147,25 @@ const report: z.ZodType<ReportBody> = namedObject('Report', {
   result: z.unknown().optional().describe('Any JSON value, limited to 64 MiB. Omit it if there is no result'),
   error: z.string().nullish().describe('Why the attempt failed'),
   errorFields,
+  traceparent: workerSpan,
   final: z.boolean().optional().describe('Only with "error". If true, the run is not retried'),
   retryAfterMs: z.int().min(0).max(aheadMsMax).optional().describe('Only with "error". Delay before the next attempt'),
 });
 
-function endOf({ result, error, errorFields, final = false, retryAfterMs }: ReportBody): Uint8Array | HttpFailure {
+function endOf({
+  result,
+  error,
+  errorFields,
+  final = false,
+  retryAfterMs,
+  traceparent,
+}: ReportBody): Uint8Array | HttpFailure {
   if (error != null && result == null)
     return {
       error: error || 'failed without a message',
       errorCopy: errorCopyOf(errorFields),
       isFinal: final,
+      traceparent,
       retryAfterMs,
     };
   if (error == null && !final && retryAfterMs === undefined) {

@@ -1,4 +1,4 @@
-import type { MetricSet } from '../../../base/counters.js';
+import type { MetricRow, MetricSet } from '../../../base/counters.js';
 
 const boundsMs = [1, 2, 5, 10, 20, 50, 100, 1_000, 10_000] as const;
 
@@ -28,20 +28,23 @@ export class Lateness {
   }
 
   register(metrics: MetricSet): void {
-    const name = 'delay_late_ms';
-    boundsMs.forEach((bound, index) => {
-      const labels = { le: String(bound) };
-      metrics.counter(
-        `${name}_bucket`,
-        'Delayed records delivered at most `le` ms late',
-        () => this.#within(index),
-        labels,
-      );
-    });
-    metrics.counter(`${name}_bucket`, 'Delayed records delivered at most `le` ms late', () => this.#count, {
-      le: '+Inf',
-    });
-    metrics.counter(`${name}_sum`, 'Milliseconds by which delayed records were late', () => this.#sumMs);
-    metrics.counter(`${name}_count`, 'Delayed records delivered', () => this.#count);
+    const help = 'Time by which delayed records were delivered late';
+    metrics.family({ name: 'delay_late_seconds', help, kind: 'histogram', read: () => this.#rows() });
+    const older = 'Older form of `taskd_delay_late_seconds`, in milliseconds';
+    for (const [index, bound] of [...boundsMs, '+Inf'].entries()) {
+      metrics.counter('delay_late_ms_bucket', older, () => this.#within(index), { le: String(bound) });
+    }
+    metrics.counter('delay_late_ms_sum', older, () => this.#sumMs);
+    metrics.counter('delay_late_ms_count', older, () => this.#count);
+  }
+
+  #rows(): MetricRow[] {
+    const labels = {};
+    const bounds = [...boundsMs.map((ms) => String(ms / 1_000)), '+Inf'];
+    return [
+      ...bounds.map((le, index) => ({ labels, suffix: '_bucket', le, value: this.#within(index) })),
+      { labels, suffix: '_sum', value: this.#sumMs / 1_000 },
+      { labels, suffix: '_count', value: this.#count },
+    ];
   }
 }

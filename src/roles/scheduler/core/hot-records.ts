@@ -6,6 +6,7 @@
 
 import { digestTextLength } from '../../../base/digest.js';
 import { errorCopyLengthMax, runArgumentsBytesMax } from '../../../base/limits.js';
+import { traceparentLength } from '../../../base/traceparent.js';
 import { stepsMax } from '../../../model/steps.js';
 import {
   clear,
@@ -66,6 +67,7 @@ export interface ReportFields {
   readonly result: Range;
   readonly error: Range;
   readonly artifact: Range;
+  readonly traceparent: Range;
   nonRetryable: boolean;
   workerStops: boolean;
   /** -1: absent. */
@@ -114,6 +116,7 @@ export const newReportFields = (): ReportFields => ({
   result: range(),
   error: range(),
   artifact: range(),
+  traceparent: range(),
   nonRetryable: false,
   workerStops: false,
   retryAfterMs: -1,
@@ -192,6 +195,7 @@ export function readReport(bytes: Uint8Array, into: ReportFields): boolean {
   into.redoSteps = undefined;
   clear(into.result);
   clear(into.error);
+  clear(into.traceparent);
   clear(into.artifact);
   reader.begin(bytes, 0, bytes.length);
   while (reader.hasMore) {
@@ -209,6 +213,7 @@ export function readReport(bytes: Uint8Array, into: ReportFields): boolean {
     else if (tag === 0x68) into.knownEntries = reader.number();
     else if (tag === 0x70) (into.redoSteps ??= []).push(reader.number());
     else if (tag === 0x80) into.isReady = reader.number() !== 0;
+    else if (tag === 0x92) reader.range(into.traceparent);
     else reader.skip(tag);
   }
   return reader.isWhole;
@@ -262,12 +267,13 @@ export class HotWriter {
     redoSteps?: readonly number[],
     isReady = false,
     errorCopy = '',
+    traceparent = '',
   ): Uint8Array {
     const fields = this.#fields;
-    const count = 13 + (redoSteps?.length ?? 0);
-    fields.begin(
-      count * fieldBytesMax + result.length + textBytesMax(error) + textBytesMax(errorCopy) + textBytesMax(artifact),
-    );
+    const count = 14 + (redoSteps?.length ?? 0);
+    const textBytes =
+      textBytesMax(error) + textBytesMax(errorCopy) + textBytesMax(artifact) + textBytesMax(traceparent);
+    fields.begin(count * fieldBytesMax + result.length + textBytes);
     fields.number(0x08, run);
     fields.number(0x10, token);
     fields.number(0x18, outcome);
@@ -282,6 +288,7 @@ export class HotWriter {
     if (redoSteps !== undefined) for (const id of redoSteps) fields.optional(0x70, id);
     fields.number(0x80, isReady ? 1 : 0);
     fields.text(0x8a, errorCopy);
+    fields.text(0x92, traceparent);
     return fields.finish();
   }
 
@@ -309,6 +316,7 @@ export class HotWriter {
       report.redoSteps?.length ? report.redoSteps.slice(0, stepsMax) : undefined,
       report.isReady ?? false,
       report.errorCopy && report.errorCopy.length <= errorCopyLengthMax ? report.errorCopy : '',
+      report.traceparent ? report.traceparent.slice(0, traceparentLength) : '',
     );
   }
 }

@@ -18,6 +18,7 @@ import traceback
 from collections.abc import Callable, Iterator
 from typing import Any, NoReturn
 
+from .. import _tracing
 from .._errors import InvalidRequest, NotFound, TaskdError
 from .._execution import Ending, failure, is_async, perform, perform_here
 from .._journal import Journal
@@ -46,6 +47,7 @@ def main(get_program: Callable[[], Program], sockets: Sockets) -> NoReturn:
             sockets.runs.sendall(pack("broken", str(error)))
         else:
             _Child(program, sockets).work()
+            _tracing.flush()
             atexit._run_exitfuncs()
     except BaseException:
         _crash()

@@ -68,3 +68,8 @@ async def async_connection_id(context: Any) -> Any:
 @task(takes_context=True)
 def chain(context: Any) -> Any:
     return context.taskd.call("add", **submission(add, Decimal(1), tip=Decimal(2)))
+
+
+@task(takes_context=True)
+def traceparent(context: Any) -> Any:
+    return context.taskd.raw["traceparent"]

@@ -256,6 +256,7 @@ export class RunMachine {
       if (fields.outcome === Outcome.OUTCOME_TIMED_OUT) runs.setFlag(row, Flag.TIMED_OUT);
       if (runs.policy.get(row) !== 0)
         this.#state.deadlines.failed(row, record.value!.subarray(fields.error.start, fields.error.end));
+      if (this.#state.hasResumptions) this.#state.traces.add(fields.run, record.value!, fields.traceparent);
       this.#fail(row, fields.nonRetryable, fields.retryAfterMs, record.offset, appendMs);
       const journal = this.#state.journals.of(row);
       if (journal !== undefined && runs.isDeadLetter(row)) journal.redoSteps = fields.redoSteps;

@@ -7,13 +7,13 @@ const fromUtf8 = new TextDecoder();
 export class Traces {
   readonly byRun: Map<number, string> = new Map<number, string>();
 
-  /** Stores the run's context, which is in `bytes` from `start` to `end`. Ignores an empty or overlong context. */
+  /** Like `offer`, for the context in `bytes` from `start` to `end`. */
   add(run: number, bytes: Uint8Array, { start, end }: { readonly start: number; readonly end: number }): void {
     if (start === end || end - start > lengthMax || this.byRun.size >= runsMax) return;
-    this.byRun.set(run, fromUtf8.decode(bytes.subarray(start, end)));
+    this.offer(run, fromUtf8.decode(bytes.subarray(start, end)));
   }
 
-  /** Like `add`, but a run that has a context keeps it. */
+  /** Stores the run's context, unless it has one. Ignores an empty or overlong context. */
   offer(run: number, traceparent: string): void {
     if (traceparent === '' || traceparent.length > lengthMax || this.byRun.size >= runsMax) return;
     if (!this.byRun.has(run)) this.byRun.set(run, traceparent);

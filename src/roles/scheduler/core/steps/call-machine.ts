@@ -85,6 +85,7 @@ export class CallMachine {
     calls.addGuest(guest);
     if (runs.isDeadLetter(row) && this.#creator.childReplayed(id, row, appendMs)) {
       relations.setCaller(runs, runs.find(id), caller);
+      this.#state.continueTrace(id, child.traceparent ?? '');
     } else {
       const refusal = 'the earlier child of this call is held up by another run: replay again when that has ended';
       this.#create(id, { ...child, appId: guest.appId }, caller, refusal, appendMs);

@@ -31,6 +31,7 @@ export class StepMachine {
     (journal.stored ??= []).push(journal.length);
     journal.steps++;
     journal.bytes += step.value.length;
+    this.#state.continueTrace(message.run, step.traceparent);
     // The run makes progress, so its earlier losses and stops say nothing about it.
     runs.lost.set(row, 0);
     runs.abandoned.set(row, 0);

@@ -1,5 +1,7 @@
 /** The two halves of StoreSteps: before its records are written, and after they were replayed. */
+
 import { ErrorCode } from '../../../../base/errors.js';
+import { traceparentLength } from '../../../../base/traceparent.js';
 import { stepNameLengthMax } from '../../../../model/steps.js';
 import { taskd } from '../../../../net/wire/generated/messages.js';
 import type { NewRecord } from '../../../../storage/batch/record.js';
@@ -44,6 +46,7 @@ export function checkSteps(state: ShardState, appId: number, lease: taskd.LeaseS
     if (opensWait(step.kind)) usage.waits++;
     if (step.error.length > errorLengthMax) step.error = step.error.slice(0, errorLengthMax);
     if (step.errorName.length > stepNameLengthMax) step.errorName = step.errorName.slice(0, stepNameLengthMax);
+    if (step.traceparent.length > traceparentLength) step.traceparent = '';
     const value = taskd.RunStep.encode({ run, token, sequence, step }).finish();
     records.push({ type: taskd.RecordType.RUN_STEP, value });
   }
