@@ -19,7 +19,9 @@ export function createHttpServer(options: ServerOptions, serve: RequestListener)
     serve(request, response);
   };
   return createServer(options, listener).on('checkContinue', (request, response) => {
-    awaitingContinue.set(request, response);
+    // The HttpClient of Java 17 hangs if it gets a final answer in place of the status 100.
+    if (request.headers['user-agent']?.startsWith('Java-http-client/')) response.writeContinue();
+    else awaitingContinue.set(request, response);
     listener(request, response);
   });
 }

@@ -29,3 +29,8 @@ t.test('a refused client that sends no body sees the end of the connection', asy
   socket.write('POST /metrics HTTP/1.0\r\nContent-Length: 9\r\n\r\n');
   await once(socket, 'end');
 });
+
+t.test("Java's client is asked even for a body that is refused", async (t) => {
+  const headers = ['Content-Length: 99999', 'Expect: 100-Continue', 'User-Agent: Java-http-client/17.0.15'];
+  t.match(await rawPost(`${origin}/api/v1/session`, headers), /^HTTP\/1.1 100/);
+});

@@ -8,6 +8,7 @@ import type { Bucket, ByteRange } from '../../../src/roles/broker/bucket/bucket.
 import { OfferedBucket } from '../../../src/server/bucket/artifact-place.js';
 import { openBucket } from '../../../src/server/bucket/open-bucket.js';
 import { ManualClock } from '../../support/manual-clock.js';
+import { openProxy } from '../../support/mock-proxy.js';
 import t from '../../support/tap.js';
 
 const store = await LocalStore.start();
@@ -54,6 +55,18 @@ await t.test('objects', async (t) => {
   for await (const page of bucket.list('files/')) pages.push(page);
   t.ok(pages.length > 1);
   t.equal(pages.flat().join(), keys.join());
+});
+
+await t.test('signatures stay valid through a proxy, and with keys that end in a line end', async (t) => {
+  const proxy = await openProxy(t);
+  const keys = Object.fromEntries(Object.entries(store.environment()).map(([name, value]) => [name, `${value}\r\n`]));
+  const bucket = await open(store.url('proxied'), { ...keys, NODE_USE_ENV_PROXY: '1', HTTP_PROXY: proxy.url });
+  const [key, bytes] = ["a b+(ä)'", randomBytes(3 * 1024 * 1024)];
+  await bucket.put(key, bytes);
+  t.ok((await read(bucket, key))?.equals(bytes));
+  for await (const page of bucket.list(key)) t.strictSame(page, [key]);
+  await bucket.remove(key);
+  t.equal(proxy.seen.length, 4);
 });
 
 await t.test('each refusal has its cause and remedy, and no credentials', async (t) => {
