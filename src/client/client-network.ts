@@ -37,8 +37,9 @@ export interface ClientOptions {
   /** Identifies this client in broker logs, in the audit trail and for quotas. Default: a random name. */
   readonly clientId?: string;
   /**
-   * Time limit for storing a submitted run, or a change to a job or run, in milliseconds. The client retries within
-   * this limit, for example while the broker's disk is full. Default 2 minutes.
+   * Time limit for a call that submits a run, or changes a job, a run or an app, in milliseconds. It covers finding the
+   * servers, connecting, storing, and the scheduler's confirmation. The client retries within this limit, for example
+   * while the server restarts or its disk is full. Progress in uploading large arguments renews it. Default 2 minutes.
    */
   readonly deliveryTimeoutMs?: number;
   /**

@@ -173,7 +173,7 @@ export class TaskdClient<T extends TaskMap<T> = AnyTasks> {
   constructor(options: ClientOptions, network: ClientNetwork);
   constructor(options: ClientOptions = {}, network: ClientNetwork = connect(options)) {
     this.#network = network;
-    const schedulers = new Schedulers(network);
+    const schedulers = new Schedulers(network, options.deliveryTimeoutMs);
     this.#schedulers = schedulers;
     const log = new ShardLog(network.sender, schedulers, options.clientId ?? 'library');
     this.shardLog = log;

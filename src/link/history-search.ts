@@ -4,6 +4,7 @@ import { ErrorCode, isTaskdError, mayRepeat, TaskdError } from '../base/errors.j
 import { type Run, runOf } from '../model/run.js';
 import type { taskd } from '../net/wire/generated/messages.js';
 import { searchHistory } from '../net/wire/methods.js';
+import type { Deadline } from './deadline.js';
 import type { TopicDirectory } from './topic-directory.js';
 
 export type Ask = Pick<TopicDirectory, 'ask'>;
@@ -12,9 +13,10 @@ export type Ask = Pick<TopicDirectory, 'ask'>;
 export async function askHistory(
   brokers: Ask,
   request: taskd.ISearchHistoryRequest,
+  deadline?: Deadline,
 ): Promise<taskd.SearchHistoryResponse> {
   try {
-    return await brokers.ask(searchHistory, request);
+    return await brokers.ask(searchHistory, request, deadline);
   } catch (error) {
     if (!isTaskdError(error, ErrorCode.UNKNOWN_METHOD)) throw error;
     const message = 'the broker runs an older release, which has no run history: update it';
@@ -28,12 +30,12 @@ export async function askHistory(
  * CANCELLED are thrown.
  * @internal
  */
-export async function runFromHistory(brokers: Ask, id: string): Promise<Run | undefined> {
+export async function runFromHistory(brokers: Ask, id: string, deadline?: Deadline): Promise<Run | undefined> {
   let before: number | null = null;
   do {
     let answer: taskd.SearchHistoryResponse;
     try {
-      answer = await askHistory(brokers, { id, countMax: 1, before });
+      answer = await askHistory(brokers, { id, countMax: 1, before }, deadline);
     } catch (error) {
       if (mayRepeat(error) || isTaskdError(error, ErrorCode.DATA_LOSS, ErrorCode.CANCELLED)) throw error;
       return undefined;
@@ -44,6 +46,7 @@ export async function runFromHistory(brokers: Ask, id: string): Promise<Run | un
       const cut = { ...(argumentsBytes > 0 ? { argumentsBytes } : {}), ...(resultBytes > 0 ? { resultBytes } : {}) };
       return { ...runOf(run as taskd.RunView), ...cut };
     }
+    deadline?.renew();
     before = answer.next ?? null;
   } while (before !== null);
   return undefined;

@@ -1,4 +1,5 @@
-import { ErrorCode, isTaskdError, mayRepeat, Retry, TaskdError, withEarlierCause } from '../base/errors.js';
+import { ErrorCode, isTaskdError, mayRepeat, Retry, TaskdError } from '../base/errors.js';
+import { deliveryTimeoutMs } from '../base/limits.js';
 import { isUnverifiedServer } from '../base/unverified.js';
 import { checkName } from '../model/job-definition.js';
 import type { Verb } from '../net/rpc/access.js';
@@ -9,6 +10,7 @@ import { checkShardMarks, type Method, resolveApp } from '../net/wire/methods.js
 import type { Clock, Timer } from '../runtime/clock.js';
 import { type Address, formatAddress, parseAddress } from '../runtime/net.js';
 import { elapse } from '../runtime/waiting.js';
+import { Deadline, type Limit } from './deadline.js';
 import { dataReplaced, type LogMark } from './log-mark.js';
 
 /** Where an app is stored. The app's id and its home shard never change. */
@@ -80,12 +82,24 @@ export class Schedulers {
   readonly #network: SchedulerNetwork;
   readonly #owners: Map<number, Address> = new Map<number, Address>();
   readonly #apps: Map<string, App> = new Map<string, App>();
+  readonly #changeMs: number;
   #isClosed = false;
   #commands = 0;
   readonly #stepEnded: (() => void)[] = [];
 
-  constructor(network: SchedulerNetwork) {
+  constructor(network: SchedulerNetwork, changeMs: number = deliveryTimeoutMs) {
     this.#network = network;
+    this.#changeMs = changeMs;
+  }
+
+  /** The deadline for a call that only reads. */
+  queryDeadline(): Deadline {
+    return new Deadline(this.#network.clock, callDeadlineMs);
+  }
+
+  /** The deadline for a call that submits or changes something, and began at `sinceMs` (default: now). */
+  changeDeadline(sinceMs?: number): Deadline {
+    return new Deadline(this.#network.clock, this.#changeMs, sinceMs);
   }
 
   /**
@@ -135,11 +149,19 @@ export class Schedulers {
    * The parameters `create` and `verb` are passed to `app()`. If `verb` is given, the call counts as a command, so
    * `commandsEnded` waits for it.
    */
-  using<T>(name: string, create: boolean, verb: Verb | undefined, use: (app: App) => Promise<T>): Promise<T> {
+  using<T>(
+    name: string,
+    create: boolean,
+    verb: Verb | undefined,
+    use: (app: App, deadline: Deadline) => Promise<T>,
+    deadline: Deadline = verb === undefined ? this.queryDeadline() : this.changeDeadline(),
+  ): Promise<T> {
     const using = this.current(() => {
       const known = this.#apps.get(name);
-      return known === undefined ? this.app(name, create, verb).then(use) : use(known);
-    });
+      return known === undefined
+        ? this.app(name, create, verb, deadline).then((app) => use(app, deadline))
+        : use(known, deadline);
+    }, deadline);
     return verb === undefined ? using : this.command(using);
   }
 
@@ -147,17 +169,18 @@ export class Schedulers {
    * Calls `use()`, and calls it again if the cached app locations turn out to be stale.
    *
    * The locations become stale when the broker's data folder is replaced. `use()` then rejects with DATA_REPLACED, and
-   * must be safe to call again. This method clears the cache and retries for up to `callDeadlineMs`.
+   * must be safe to call again. This method clears the cache and retries for up to `callDeadlineMs`,
+   * within `deadline`.
    */
-  async current<T>(use: () => Promise<T>): Promise<T> {
+  async current<T>(use: () => Promise<T>, deadline?: Deadline): Promise<T> {
     let endMs: number | undefined;
     for (;;) {
       try {
         return await use();
       } catch (error) {
-        if (!isTaskdError(error, ErrorCode.DATA_REPLACED)) throw error;
+        if (!isTaskdError(error, ErrorCode.DATA_REPLACED)) throw deadline?.outcomeOf(error) ?? error;
         const { clock } = this.#network;
-        endMs ??= clock.monotonicMs() + callDeadlineMs;
+        endMs ??= this.#lastTryMs(callDeadlineMs, replacedPauseMs, deadline);
         if (clock.monotonicMs() >= endMs) throw error;
         this.#apps.clear();
         // Give the schedulers time to notice that the folder was replaced.
@@ -171,9 +194,9 @@ export class Schedulers {
    * call rejects with NOT_FOUND. `verb` is the permission that the caller needs for its next request. If `verb` is
    * omitted, permission to view the app is enough.
    */
-  async app(name: string, create: boolean, verb?: Verb): Promise<App> {
+  async app(name: string, create: boolean, verb?: Verb, deadline?: Deadline): Promise<App> {
     checkName(name, 'the app');
-    return this.#apps.get(name) ?? (await this.locate(name, create, verb)).app;
+    return this.#apps.get(name) ?? (await this.locate(name, create, verb, deadline)).app;
   }
 
   /**
@@ -181,8 +204,8 @@ export class Schedulers {
    * otherwise. Call this before writing a record that older rules would misinterpret. The parameter `what` names the
    * feature in the error message.
    */
-  async requireRules(app: App, rules: number, what: string): Promise<void> {
-    if (app.rules >= rules || (await this.locate(app.name, false)).app.rules >= rules) return;
+  async requireRules(app: App, rules: number, what: string, deadline?: Deadline): Promise<void> {
+    if (app.rules >= rules || (await this.locate(app.name, false, undefined, deadline)).app.rules >= rules) return;
     throw new TaskdError(
       ErrorCode.NOT_READY,
       `${what} needs newer schedulers, but a scheduler from an older release is still running: update it first`,
@@ -190,29 +213,34 @@ export class Schedulers {
   }
 
   /** Like `requireRules`, but first waits up to `rulesMsMax`, in case the shard is new or is upgrading its rules. */
-  async awaitRules(app: App, rules: number, what: string): Promise<void> {
+  async awaitRules(app: App, rules: number, what: string, deadline?: Deadline): Promise<void> {
     const { clock } = this.#network;
     for (
-      const endMs = clock.monotonicMs() + rulesMsMax;
+      const endMs = this.#lastTryMs(rulesMsMax, pauseMaxMs, deadline);
       app.rules < rules && app.rules > 0 && clock.monotonicMs() < endMs;
     ) {
-      app = (await this.locate(app.name, false)).app;
+      app = (await this.locate(app.name, false, undefined, deadline)).app;
       if (app.rules < rules) await elapse(clock, pauseMaxMs);
     }
-    await this.requireRules(app, rules, what);
+    await this.requireRules(app, rules, what, deadline);
+  }
+
+  /** When to stop polling: after `waitMs`, or earlier so that a pause and one more answer fit into `deadline`. */
+  #lastTryMs(waitMs: number, pauseMs: number, deadline: Deadline | undefined): number {
+    return this.#network.clock.monotonicMs() + Math.min(waitMs, deadline ? deadline.leftMs - 2 * pauseMs : waitMs);
   }
 
   /** Like `app()`, but bypasses the cache. Also returns the address of the shard's current owner, if any. */
-  async locate(name: string, create: boolean, verb?: Verb): Promise<Location> {
+  async locate(name: string, create: boolean, verb?: Verb, deadline?: Deadline): Promise<Location> {
     checkName(name, 'the app');
-    const location = await this.#resolve({ app: name, create, verb: verb ?? '' });
+    const location = await this.#resolve({ app: name, create, verb: verb ?? '' }, deadline);
     if (this.#apps.size >= appsMax) this.#apps.clear();
     this.#apps.set(name, location.app);
     return location;
   }
 
-  async #resolve(request: taskd.IResolveAppRequest & { app: string }): Promise<Location> {
-    const answer = await this.ask(undefined, resolveApp, request);
+  async #resolve(request: taskd.IResolveAppRequest & { app: string }, deadline?: Deadline): Promise<Location> {
+    const answer = await this.ask(undefined, resolveApp, request, deadline);
     const { appsTopicId: topicId, appId: offset, appCreatedMs: appendMs } = answer;
     const app = {
       name: request.app,
@@ -251,24 +279,22 @@ export class Schedulers {
     shard: number | undefined,
     method: Method<Q, A, QIn, AIn>,
     request: QIn,
-    deadlineMs: number = callDeadlineMs,
+    limit: Limit = callDeadlineMs,
     tryMs: number = answerMsMax,
     payload?: readonly Uint8Array[],
     signal?: AbortSignal,
   ): Promise<A> {
-    const { clock } = this.#network;
-    const endMs = clock.monotonicMs() + deadlineMs;
-    let problem: TaskdError | undefined;
+    const deadline = Deadline.of(this.#network.clock, limit);
     for (let failures = 0; ; failures++) {
       if (this.#isClosed) throw new TaskdError(ErrorCode.CANCELLED, 'the client was closed: create a new one');
       let candidates: readonly Address[] = [];
       const isCached = this.#owners.has(shard ?? anyShard);
       let unverified = 0;
       try {
-        candidates = await this.#candidates(shard);
+        candidates = await this.#candidates(shard, deadline);
       } catch (error) {
         if (!isTaskdError(error) || !isRetriable(error)) throw error;
-        problem = error;
+        deadline.failed(error);
       }
       // Schedulers that could not be reached in this pass over the candidates. Skip them if a hint names them again,
       // because each call would wait for another connection attempt.
@@ -277,8 +303,8 @@ export class Schedulers {
         let next: Address | undefined = address;
         // Follow NOT_OWNER hints, with a hop limit in case they form a cycle.
         for (let hops = 0; next !== undefined && hops < 3; hops++) {
-          const leftMs = endMs - clock.monotonicMs();
-          if (leftMs <= 0) throw problem ?? noneAnswered(deadlineMs);
+          const { leftMs } = deadline;
+          if (leftMs <= 0) throw deadline.cause ?? noneAnswered(deadline.limitMs);
           if (this.#isClosed || unreachable.has(formatAddress(next))) break;
           if (signal?.aborted) throw signal.reason;
           try {
@@ -293,11 +319,13 @@ export class Schedulers {
           } catch (error) {
             if (signal?.aborted) throw signal.reason;
             this.#network.report?.(next, error);
-            const isUnanswered = isTaskdError(error, ErrorCode.DEADLINE) && leftMs > tryMs;
             if (isUnverifiedServer(error) && !mayRepeat(error)) unverified++;
             else if (!isTaskdError(error)) throw error;
-            else if (!isRetriable(error) && !isUnanswered) throw withEarlierCause(error, problem);
-            problem = error as TaskdError;
+            else if (!isRetriable(error) && error.code !== ErrorCode.DEADLINE) throw error;
+            const problem = error as TaskdError;
+            deadline.failed(problem);
+            deadline.noteEffect(method, problem);
+            if (problem.code === ErrorCode.DEADLINE && leftMs <= tryMs) throw deadline.cause;
             if (problem.code === ErrorCode.NOT_SENT) unreachable.add(formatAddress(next));
             this.#owners.delete(shard ?? anyShard);
             next = problem.code === ErrorCode.NOT_OWNER ? parseAddress(problem.hint) : undefined;
@@ -307,10 +335,9 @@ export class Schedulers {
       if (this.#isClosed) continue;
       // Give up before the deadline only if every scheduler failed the certificate check. If just some failed it, one
       // of the others may yet become the shard's owner.
-      if (!isCached && unverified > 0 && unverified === candidates.length) throw problem;
-      const waitMs = Math.min(pauseLimitMs(pauseMinMs, pauseMaxMs, failures), endMs - clock.monotonicMs());
-      if (waitMs <= 0) throw problem ?? noneAnswered(deadlineMs);
-      await elapse(clock, waitMs, signal);
+      if (!isCached && unverified > 0 && unverified === candidates.length) throw deadline.cause;
+      await deadline.pause(pauseLimitMs(pauseMinMs, pauseMaxMs, failures), signal);
+      if (deadline.hasPassed) throw deadline.cause ?? noneAnswered(deadline.limitMs);
     }
   }
 
@@ -328,6 +355,7 @@ export class Schedulers {
     stored: Stored,
     method: Method<Q, A, QIn, AIn>,
     request: QIn,
+    deadline: Deadline,
   ): Promise<A> {
     const { clock } = this.#network;
     const { shard, jobsTopicId: topicId } = log;
@@ -339,7 +367,10 @@ export class Schedulers {
       if (answer?.replaced) throw dataReplaced();
     };
     try {
-      return await this.command(this.ask(shard, method, request).finally(checkRecord));
+      const answer = this.ask(shard, method, request, deadline);
+      // Only an answer or a refusal can describe the wrong record.
+      const checked = answer.then(checkRecord, (error: unknown) => (mayRepeat(error) ? undefined : checkRecord()));
+      return await this.command(checked.then(() => answer));
     } catch (cause) {
       if (!isTaskdError(cause)) throw cause;
       if (!isRetriable(cause) && !isTaskdError(cause, ErrorCode.DEADLINE, ErrorCode.CANCELLED)) throw cause;
@@ -353,11 +384,11 @@ export class Schedulers {
    * Returns the scheduler that last answered for this shard. If there is none, returns all schedulers that discovery
    * knows.
    */
-  async #candidates(shard: number | undefined): Promise<readonly Address[]> {
+  async #candidates(shard: number | undefined, deadline: Deadline): Promise<readonly Address[]> {
     const owner = this.#owners.get(shard ?? anyShard);
     // If this scheduler fails, it is removed from the cache, and the next round asks discovery.
     if (owner !== undefined) return [owner];
-    const all = await this.#network.schedulers();
+    const all = await deadline.discover(this.#network.schedulers());
     const seen = new Set<string>();
     return all.filter((address) => !seen.has(formatAddress(address)) && seen.add(formatAddress(address)));
   }

@@ -4,15 +4,7 @@
  * With replicated brokers, all requests go to the leading broker (see `leading-broker.ts`).
  */
 
-import {
-  ErrorCode,
-  isTaskdError,
-  mayRepeat,
-  Retry,
-  standbyHint,
-  TaskdError,
-  withEarlierCause,
-} from '../base/errors.js';
+import { ErrorCode, isTaskdError, mayRepeat, Retry, standbyHint, TaskdError } from '../base/errors.js';
 import { describedTopicsMax } from '../base/limits.js';
 import type { TopicConfig } from '../base/topic-config.js';
 import { pauseLimitMs } from '../net/rpc/backoff.js';
@@ -25,6 +17,7 @@ import type { Address, Credentials } from '../runtime/net.js';
 import type { Runtime } from '../runtime/runtime.js';
 import { elapse } from '../runtime/waiting.js';
 import { BrokerClock } from './broker-clock.js';
+import { Deadline, type Limit } from './deadline.js';
 import type { LeadingBroker } from './leading-broker.js';
 import { mayBeStored } from './send-outcome.js';
 
@@ -67,7 +60,7 @@ export interface TopicMetadata {
 
 const pauseFirstMs = 20;
 const pauseMaxMs = 1_000;
-const lookupDeadlineMs = 15_000;
+export const lookupDeadlineMs = 15_000;
 /** How long a "topic not found" result is cached. */
 const freshMs = 1_000;
 /** A topic is looked up again after this time, because it may have gained partitions or been created again. */
@@ -111,18 +104,18 @@ export class TopicDirectory {
    */
   async named(
     name: string,
-    deadlineMs: number = lookupDeadlineMs,
+    limit: Limit = lookupDeadlineMs,
     verb: 'produce' | 'consume' | '' = '',
   ): Promise<TopicMetadata> {
-    return this.knowsName(name) ? this.#byName.get(name)! : this.lookUp(name, deadlineMs, verb);
+    return this.knowsName(name) ? this.#byName.get(name)! : this.lookUp(name, limit, verb);
   }
 
   /**
    * Like `named`, but always asks a broker. For new producers and consumers: since the last lookup, the topic may have
    * gained partitions or been created again.
    */
-  async lookUp(name: string, deadlineMs: number, verb: 'produce' | 'consume' | ''): Promise<TopicMetadata> {
-    const { topics } = await this.ask(describeTopics, { names: [name], mayCreate: true, verb }, deadlineMs);
+  async lookUp(name: string, limit: Limit, verb: 'produce' | 'consume' | ''): Promise<TopicMetadata> {
+    const { topics } = await this.ask(describeTopics, { names: [name], mayCreate: true, verb }, limit);
     const [metadata] = this.#learn(topics);
     if (metadata === undefined) throw notFound(name);
     return metadata;
@@ -139,6 +132,11 @@ export class TopicDirectory {
     const request = { name, partitions, replicas: 1, ifAbsent, config: writeTopicConfig(config) };
     const { topic } = await this.ask(createTopic, request);
     return this.#learn([topic ?? {}])[0]!;
+  }
+
+  /** The clock for the deadlines of calls. */
+  get localClock(): Runtime['clock'] {
+    return this.#runtime.clock;
   }
 
   known(topicId: number): TopicMetadata | undefined {
@@ -238,12 +236,14 @@ export class TopicDirectory {
   }
 
   /** Calls `method` on the first broker that answers. See `anyBroker`. */
-  ask<Q, A, QIn, AIn>(method: Method<Q, A, QIn, AIn>, request: QIn, deadlineMs: number = lookupDeadlineMs): Promise<A> {
+  ask<Q, A, QIn, AIn>(method: Method<Q, A, QIn, AIn>, request: QIn, limit: Limit = lookupDeadlineMs): Promise<A> {
     let mayBeDone = false;
-    return this.anyBroker('calls', deadlineMs, async (caller, leftMs) => {
+    const deadline = Deadline.of(this.#runtime.clock, limit);
+    return this.anyBroker('calls', deadline, async (caller, leftMs) => {
       if (mayBeDone) return repeatCall(caller, method, request, leftMs);
       const askedMs = this.#runtime.clock.monotonicMs();
       const { message } = await caller.call(method, request, { deadlineMs: leftMs }).catch((error: unknown) => {
+        deadline.noteEffect(method, error);
         mayBeDone = !method.idempotent && isTaskdError(error) && mayBeStored(error);
         throw error;
       });
@@ -260,24 +260,22 @@ export class TopicDirectory {
    */
   async anyBroker<T>(
     kind: ConnectionKind,
-    deadlineMs: number,
+    limit: Limit,
     call: (caller: Caller, leftMs: number) => Promise<T>,
   ): Promise<T> {
-    const { clock } = this.#runtime;
-    const endMs = clock.monotonicMs() + deadlineMs;
-    let problem: TaskdError | undefined;
-    for (let failures = 0; !this.#isClosed; failures++) {
+    const deadline = Deadline.of(this.#runtime.clock, limit);
+    for (let failures = 0; !this.#isClosed && !deadline.hasPassed; failures++) {
       let brokers: readonly Address[] = [];
       try {
-        brokers = await this.#brokers(endMs);
+        brokers = await this.#brokers(deadline);
       } catch (error) {
         // No name server answers, or the brokers have no leader. Try again, because a server may still be starting.
         if (!mayRepeat(error)) throw error;
-        problem = error;
+        deadline.failed(error);
       }
       for (const address of brokers) {
-        const leftMs = endMs - clock.monotonicMs();
-        if (leftMs <= 0) throw problem ?? noBroker();
+        const { leftMs } = deadline;
+        if (leftMs <= 0) break;
         try {
           const result = await call(this.#callers.to(address, kind), leftMs);
           this.#source.report?.(address);
@@ -285,31 +283,29 @@ export class TopicDirectory {
         } catch (error) {
           this.#source.report?.(address, error);
           if (!mayRepeat(error)) throw error;
-          if (problem === undefined || error.hint !== standbyHint) problem = withEarlierCause(error, problem);
+          if (deadline.cause === undefined || error.hint !== standbyHint) deadline.failed(error);
           this.#leading?.check();
         }
       }
       // `Retry.OTHER` means that the request must go to another broker. Reset the backoff to keep the pause below
       // short, because `LeadingBroker` has its own backoff while it searches for the leader.
-      if (this.#leading?.isReplicated && problem?.retry === Retry.OTHER) failures = 0;
-      const pauseMs = pauseLimitMs(pauseFirstMs, pauseMaxMs, failures);
-      if (clock.monotonicMs() + pauseMs > endMs) throw problem ?? noBroker();
-      await elapse(clock, pauseMs);
+      if (this.#leading?.isReplicated && deadline.cause?.retry === Retry.OTHER) failures = 0;
+      await deadline.pause(pauseLimitMs(pauseFirstMs, pauseMaxMs, failures));
     }
-    throw problem ?? noBroker();
+    throw deadline.outcomeOf(deadline.cause ?? noBroker());
   }
 
   /** Returns the brokers to ask. With replicated brokers, returns only the leader. */
-  async #brokers(endMs: number): Promise<readonly Address[]> {
+  async #brokers(deadline: Deadline): Promise<readonly Address[]> {
     const listing = this.#source.brokers();
     // The addresses of replicated brokers are already known, so don't wait for a name server. The name server may have
     // failed together with the leader.
-    const brokers = this.#leading?.isReplicated ? [] : await listing;
+    const brokers = this.#leading?.isReplicated ? [] : await deadline.discover(listing);
     if (!this.#leading?.isReplicated) return brokers;
     listing.catch(() => {});
     // Limit the wait for a leader, because the list of brokers may change meanwhile. `anyBroker` then calls this method
     // again, and each call asks `#source` for the current list.
-    return [await this.#leading.find(Math.min(pauseMaxMs, endMs - this.#runtime.clock.monotonicMs()))];
+    return [await this.#leading.find(Math.min(pauseMaxMs, deadline.leftMs))];
   }
 
   #changed(): void {

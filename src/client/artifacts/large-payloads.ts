@@ -6,6 +6,7 @@
 import { parseDigest } from '../../base/digest.js';
 import { ErrorCode, invalid, isTaskdError, TaskdError } from '../../base/errors.js';
 import { runArgumentsBytesMax } from '../../base/limits.js';
+import type { Deadline } from '../../link/deadline.js';
 import type { App, Schedulers } from '../../link/schedulers.js';
 import { payloadBytesMax } from '../../model/artifact-limits.js';
 import { historyPayloadBytesMax } from '../../model/history-limits.js';
@@ -55,16 +56,17 @@ export class LargePayloads {
    * If the record already references an artifact, uploads nothing and returns the record itself. In that case, renews
    * the artifact's lease, which postpones its expiry. Rejects with INVALID if the artifact is a folder or too large.
    */
-  async stored<R extends WithArguments>(app: App, record: R): Promise<R> {
-    await this.#schedulers.requireRules(app, artifactRules, 'storing arguments as an artifact');
+  async stored<R extends WithArguments>(app: App, record: R, deadline?: Deadline): Promise<R> {
+    await this.#schedulers.requireRules(app, artifactRules, 'storing arguments as an artifact', deadline);
     const given = record.argumentsArtifact;
     if (!given) {
-      const argumentsArtifact = await this.#transfers.store(app.name, record.arguments!);
+      const argumentsArtifact = await this.#transfers.store(app.name, record.arguments!, deadline);
       return { ...record, arguments: new Uint8Array(0), argumentsArtifact };
     }
     const digest = parseDigest(given);
-    const { size, isFolder } = await this.#transfers.stat(app.name, digest, true);
-    if (!isFolder && size <= payloadBytesMax) return this.#transfers.markText(app.name, digest).then(() => record);
+    const { size, isFolder } = await this.#transfers.stat(app.name, digest, true, deadline);
+    if (!isFolder && size <= payloadBytesMax)
+      return this.#transfers.markText(app.name, digest, deadline).then(() => record);
     const what = isFolder ? 'is a folder' : `has ${size} bytes, but arguments are limited to ${payloadBytesMax}`;
     throw invalid(`argumentsArtifact ${what}: put its digest into the arguments instead`);
   }
@@ -73,10 +75,10 @@ export class LargePayloads {
    * Returns a copy of `run` with its result loaded from the result's artifact. If `withArguments` is true, loads the
    * arguments too. If an artifact has expired or is damaged, the copy has a `warning`.
    */
-  async run(run: Run, withArguments: boolean): Promise<Run> {
+  async run(run: Run, withArguments: boolean, limitMs?: number): Promise<Run> {
     const [given, result] = await Promise.all([
-      withArguments ? this.load(run.app, run.argumentsArtifact) : undefined,
-      this.load(run.app, run.resultArtifact),
+      withArguments ? this.load(run.app, run.argumentsArtifact, limitMs) : undefined,
+      this.load(run.app, run.resultArtifact, limitMs),
     ]);
     const warning = [
       withArguments && given === undefined ? notStored('the arguments are', run.argumentsArtifact) : [],
@@ -113,12 +115,17 @@ export class LargePayloads {
    * is missing or damaged. If the artifact exceeds `loadedBytesMax`, `bytes` is only its beginning and `fullBytes` is
    * its size.
    */
-  async load(app: string, text: string | undefined): Promise<{ bytes: Uint8Array; fullBytes?: number } | undefined> {
+  async load(
+    app: string,
+    text: string | undefined,
+    limitMs: number = Number.POSITIVE_INFINITY,
+  ): Promise<{ bytes: Uint8Array; fullBytes?: number } | undefined> {
     if (text === undefined) return undefined;
     try {
-      const info = await this.#transfers.stat(app, parseDigest(text));
-      if (info.size <= this.loadedBytesMax) return { bytes: await this.#transfers.load(app, text, info.size) };
-      const first = await this.#transfers.read(app, info, 0, historyPayloadBytesMax).next();
+      const transfers = this.#transfers.within(limitMs);
+      const info = await transfers.stat(app, parseDigest(text));
+      if (info.size <= this.loadedBytesMax) return { bytes: await transfers.load(app, text, info.size) };
+      const first = await transfers.read(app, info, 0, historyPayloadBytesMax).next();
       return { bytes: first.value as Uint8Array, fullBytes: info.size };
     } catch (error) {
       if (isTaskdError(error, ErrorCode.NOT_FOUND, ErrorCode.DATA_LOSS, ErrorCode.INVALID)) return undefined;

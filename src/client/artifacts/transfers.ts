@@ -7,6 +7,7 @@ import { digestBytes, digestOf, digestsIn, formatDigest, hexOf, newHasher, parse
 import { ErrorCode, isTaskdError, Retry, TaskdError } from '../../base/errors.js';
 import { inParallel } from '../../base/in-parallel.js';
 import { deliveryTimeoutMs } from '../../base/limits.js';
+import { Deadline, type Limit } from '../../link/deadline.js';
 import type { TopicDirectory } from '../../link/topic-directory.js';
 import { findMissingMax, transferBytesMax, transferRangesMax } from '../../model/artifact-limits.js';
 import type { taskd } from '../../net/wire/generated/messages.js';
@@ -18,13 +19,14 @@ import {
   putArtifacts,
   verifyArtifacts,
 } from '../../net/wire/methods.js';
+import { UploadProgress } from './upload-progress.js';
 
 /** Large artifacts are transferred in parts of this size. After a lost connection, only parts in flight are resent. */
 const partBytes = 1024 * 1024;
 /** Maximum number of concurrent requests per transfer. */
 export const inFlightMax = 4;
 
-export type ArtifactBrokers = Pick<TopicDirectory, 'anyBroker'>;
+export type ArtifactBrokers = Pick<TopicDirectory, 'anyBroker' | 'localClock'>;
 
 export interface Sized {
   readonly digest: Uint8Array;
@@ -64,10 +66,19 @@ export class Transfers {
   readonly #brokers: ArtifactBrokers;
   readonly #withinMs: number;
 
-  /** Each request is retried for up to `withinMs`. After that, the transfer fails. */
+  /** A transfer fails after `withinMs` without progress, unless its caller passes a deadline. */
   constructor(brokers: ArtifactBrokers, withinMs: number = deliveryTimeoutMs) {
     this.#withinMs = withinMs;
     this.#brokers = brokers;
+  }
+
+  /** Returns transfers whose limit is at most `limitMs`. */
+  within(limitMs: number): Transfers {
+    return new Transfers(this.#brokers, Math.min(limitMs, this.#withinMs));
+  }
+
+  #deadline(): Deadline {
+    return new Deadline(this.#brokers.localClock, this.#withinMs);
   }
 
   /** Calls a broker method that carries no artifact bytes. Retries until the method's own deadline. */
@@ -80,27 +91,36 @@ export class Transfers {
    * For the artifacts that exist, renews their leases for at least `keepMs`. An artifact's *lease* is the time during
    * which the broker won't delete it.
    */
-  async findMissing(app: string, digests: Uint8Array, keepMs: number): Promise<number[]> {
+  async findMissing(app: string, digests: Uint8Array, keepMs: number, deadline?: Deadline): Promise<number[]> {
     const missing: number[] = [];
     for (let first = 0; first * digestBytes < digests.length; first += findMissingMax) {
+      if (first > 0) deadline?.renew();
       const part = digests.subarray(first * digestBytes, (first + findMissingMax) * digestBytes);
       const request = { app, digests: part, keepMs };
-      const answer = await this.#call(findMissingArtifacts, request, undefined, (message) => message);
+      const answer = await this.#call(findMissingArtifacts, request, undefined, (message) => message, deadline);
       for (const index of answer.missing) missing.push(first + index);
     }
     return missing;
   }
 
   /** Uploads each source for which the app has no artifact yet. Returns the number of bytes that the broker lacked. */
-  async upload(app: string, sources: readonly Source[], keepMs: number): Promise<number> {
-    const missing = await this.findMissing(app, Buffer.concat(sources.map(({ digest }) => digest)), keepMs);
+  async upload(
+    app: string,
+    sources: readonly Source[],
+    keepMs: number,
+    deadline: Deadline = this.#deadline(),
+  ): Promise<number> {
+    const missing = await this.findMissing(app, Buffer.concat(sources.map(({ digest }) => digest)), keepMs, deadline);
     const distinct = new Map(missing.map((index) => [hexOf(sources[index]!.digest), sources[index]!]));
     let sentBytes = 0;
     await inParallel(groupsOf([...distinct.values()]), inFlightMax, async (group) => {
       try {
         const isLarge = group[0]!.size > partBytes;
-        const bytes = await (isLarge ? this.#putParts(app, group[0]!, keepMs) : this.#putWhole(app, group, keepMs));
+        const bytes = await (isLarge
+          ? this.#putParts(app, group[0]!, keepMs, deadline)
+          : this.#putWhole(app, group, keepMs, deadline));
         sentBytes += bytes;
+        deadline.renew();
       } catch (error) {
         const hint = isTaskdError(error, ErrorCode.CONFLICT) ? error.hint : '';
         const source = group.find(({ digest }) => formatDigest(digest) === hint);
@@ -111,10 +131,10 @@ export class Transfers {
   }
 
   /** Uploads a run's large arguments or large result as an artifact, and returns the artifact's digest as text. */
-  async store(app: string, bytes: Uint8Array): Promise<string> {
+  async store(app: string, bytes: Uint8Array, deadline: Deadline = this.#deadline()): Promise<string> {
     const source = bytesSource(bytes);
-    await this.upload(app, [source], 0);
-    if (!digestsIn(bytes).next().done) await this.markText(app, source.digest);
+    await this.upload(app, [source], 0, deadline);
+    if (!digestsIn(bytes).next().done) await this.markText(app, source.digest, deadline);
     return formatDigest(source.digest);
   }
 
@@ -122,8 +142,8 @@ export class Transfers {
    * Tells the broker to scan this artifact's text for the digests of other artifacts. The broker won't delete the
    * referenced artifacts while the scanned artifact exists.
    */
-  async markText(app: string, digest: Uint8Array): Promise<void> {
-    await this.#call(addArtifactFolder, { app, digest, isText: true }, undefined, () => {});
+  async markText(app: string, digest: Uint8Array, deadline?: Deadline): Promise<void> {
+    await this.#call(addArtifactFolder, { app, digest, isText: true }, undefined, () => {}, deadline);
   }
 
   /** Returns the content of the artifact whose digest is `text`. Rejects with TOO_LARGE if it exceeds `bytesMax`. */
@@ -155,12 +175,13 @@ export class Transfers {
   }
 
   /** Returns the artifact's metadata. If `renews` is true, also renews its lease by reading one byte. */
-  async stat(app: string, digest: Uint8Array, renews = false): Promise<taskd.ArtifactInfo> {
+  async stat(app: string, digest: Uint8Array, renews = false, deadline?: Deadline): Promise<taskd.ArtifactInfo> {
     const { artifacts } = await this.#call(
       getArtifacts,
       { app, ranges: [{ digest, length: Number(renews) }] },
       undefined,
       (answer) => answer,
+      deadline,
     );
     return Object.assign(artifacts[0] as taskd.ArtifactInfo, { digest });
   }
@@ -225,11 +246,11 @@ export class Transfers {
     );
   }
 
-  async #putWhole(app: string, group: readonly Source[], keepMs: number): Promise<number> {
+  async #putWhole(app: string, group: readonly Source[], keepMs: number, deadline: Deadline): Promise<number> {
     const payload: Uint8Array[] = [];
     for (const source of group) payload.push(await readExactly(source, 0, source.size));
     const ranges = group.map(({ digest, size }) => ({ digest, size, length: size }));
-    await this.#call(putArtifacts, { app, ranges, keepMs }, payload, () => {});
+    await this.#call(putArtifacts, { app, ranges, keepMs }, payload, () => {}, deadline);
     return group.reduce((sum, { size }) => sum + size, 0);
   }
 
@@ -238,31 +259,37 @@ export class Transfers {
    * the assembled parts don't match the digest. The cause may be wrong parts that an earlier upload left behind, so the
    * upload is retried once.
    */
-  #putParts(app: string, source: Source, keepMs: number): Promise<number> {
-    return this.#resume(app, source, keepMs).catch((error: unknown) => {
+  #putParts(app: string, source: Source, keepMs: number, deadline: Deadline): Promise<number> {
+    return this.#resume(app, source, keepMs, deadline).catch((error: unknown) => {
       if (!isTaskdError(error, ErrorCode.CONFLICT)) throw error;
-      return this.#resume(app, source, keepMs);
+      return this.#resume(app, source, keepMs, deadline);
     });
   }
 
-  async #resume(app: string, source: Source, keepMs: number): Promise<number> {
+  async #resume(app: string, source: Source, keepMs: number, deadline: Deadline): Promise<number> {
     const { digest, size } = source;
     /** Sends one part. Resolves with the number of bytes stored so far, or Infinity if the artifact is complete. */
     const put = (offset: number, bytes: Uint8Array): Promise<number> => {
       const request = { app, keepMs, ranges: [{ digest, size, offset, length: bytes.length }] };
-      return this.#call(putArtifacts, request, [bytes], ({ stored }) => stored ?? Number.POSITIVE_INFINITY);
+      return this.#call(putArtifacts, request, [bytes], ({ stored }) => stored ?? Number.POSITIVE_INFINITY, deadline);
     };
     // Send an empty part to learn how many bytes the broker already has.
     let stored = await put(0, new Uint8Array(0));
     const missingBytes = Math.max(0, size - stored);
+    const progress = new UploadProgress(this.#brokers.localClock, deadline, stored);
+    const noted = (bytes: number): number => {
+      progress.stored(bytes);
+      return bytes;
+    };
     while (stored !== Number.POSITIVE_INFINITY) {
       const from = stored;
       const bytes = await readExactly(source, from, Math.min(transferBytesMax, size - from));
       const parts: Promise<number>[] = [];
       for (let at = 0; at === 0 || at < bytes.length; at += partBytes) {
-        parts.push(put(from + at, bytes.subarray(at, at + partBytes)));
+        parts.push(put(from + at, bytes.subarray(at, at + partBytes)).then(noted));
       }
       stored = Math.max(...(await Promise.all(parts)));
+      if (stored <= from) await progress.restartAt(stored);
     }
     return missingBytes;
   }
@@ -276,11 +303,11 @@ export class Transfers {
     request: QIn,
     payload: readonly Uint8Array[] | undefined,
     use: (message: A, payload: Uint8Array) => T,
-    withinMs: number = this.#withinMs,
+    limit: Limit = this.#withinMs,
   ): Promise<T> {
     const kind = method.size === 'data' ? 'bulk' : 'calls';
     try {
-      return await this.#brokers.anyBroker(kind, withinMs, (caller, deadlineMs) =>
+      return await this.#brokers.anyBroker(kind, limit, (caller, deadlineMs) =>
         caller
           .call(method, request, payload === undefined ? { deadlineMs } : { deadlineMs, payload })
           .then((answer) => use(answer.message, answer.payload)),

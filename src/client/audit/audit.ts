@@ -1,6 +1,7 @@
 import { ErrorCode, invalid, isTaskdError, TaskdError } from '../../base/errors.js';
 import { checkInteger, type DateLike, instantMs } from '../../base/option-values.js';
 import { checkOptions, type OptionNames, shown } from '../../base/options.js';
+import type { Deadline } from '../../link/deadline.js';
 import type { Schedulers } from '../../link/schedulers.js';
 import { type AuditPosition, auditPageMax, entryId, newestFirst } from '../../model/audit.js';
 import { type AuditKind, auditKinds } from '../../model/audit-actions.js';
@@ -130,9 +131,10 @@ function matches(placed: PlacedEntry, { name, who, sinceMs, before }: Request): 
 export async function askAudit(
   schedulers: Schedulers,
   request: taskd.IReadAuditRequest,
+  deadline: Deadline = schedulers.queryDeadline(),
 ): Promise<taskd.ReadAuditResponse> {
   try {
-    return await schedulers.ask(await homeOf(schedulers, request.app), readAudit, request);
+    return await schedulers.ask(await homeOf(schedulers, request.app, deadline), readAudit, request, deadline);
   } catch (cause) {
     if (!isTaskdError(cause, ErrorCode.UNKNOWN_METHOD)) throw cause;
     const message = 'the audit trail begins when no scheduler of an older release is running: update them first';
@@ -140,9 +142,13 @@ export async function askAudit(
   }
 }
 
-async function homeOf(schedulers: Schedulers, app: string | null | undefined): Promise<number | undefined> {
+async function homeOf(
+  schedulers: Schedulers,
+  app: string | null | undefined,
+  deadline: Deadline,
+): Promise<number | undefined> {
   try {
-    return app ? (await schedulers.app(app, false)).shard : undefined;
+    return app ? (await schedulers.app(app, false, undefined, deadline)).shard : undefined;
   } catch (error) {
     if (isTaskdError(error, ErrorCode.NOT_FOUND)) return undefined;
     throw error;

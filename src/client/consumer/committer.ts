@@ -3,7 +3,9 @@
  * advanced. Only one round runs at a time. Calls to `commit` during a round wait for it to end, and are then served
  * together by one further round.
  */
-import { ErrorCode, isTaskdError, type TaskdError } from '../../base/errors.js';
+import { ErrorCode, isTaskdError, mayRepeat, TaskdError } from '../../base/errors.js';
+import { Deadline, type Limit } from '../../link/deadline.js';
+import type { Clock } from '../../runtime/clock.js';
 import { commitPartitionsMax } from '../../base/limits.js';
 import type { LeaderCaller } from '../../link/group/leader-caller.js';
 import { fromErrorInfo } from '../../net/rpc/error-info.js';
@@ -37,10 +39,11 @@ export class Committer {
   readonly #group: string;
   readonly #memberId: string;
   readonly #events: CommitterEvents;
-  #current: Promise<void> | undefined;
-  #following: Promise<void> | undefined;
+readonly #clock: Clock;
+#current: { readonly ended: Promise<void>; readonly deadline: Deadline } | undefined;
 
-  constructor(leaders: LeaderCaller, group: string, memberId: string, events: CommitterEvents) {
+constructor(clock: Clock, leaders: LeaderCaller, group: string, memberId: string, events: CommitterEvents) {
+this.#clock = clock;
     this.#leaders = leaders;
     this.#group = group;
     this.#memberId = memberId;
@@ -51,21 +54,23 @@ export class Committer {
    * Commits the progress made before this call. Resolves once the coordinator has either stored each offset on disk or
    * refused it permanently. Rejects if that takes longer than `deadlineMs`.
    */
-  commit(deadlineMs: number): Promise<void> {
-    if (this.#current === undefined) {
-      this.#current = this.#round(deadlineMs).finally(() => {
-        this.#current = undefined;
-      });
-      return this.#current;
-    }
-    this.#following ??= this.#current
-      .catch(() => {})
-      .then(() => {
-        this.#following = undefined;
-        return this.commit(deadlineMs);
-      });
-    return this.#following;
-  }
+async commit(deadlineMs: number): Promise<void> {
+const deadline = new Deadline(this.#clock, deadlineMs);
+// A round that began before this call may lack the latest progress.
+const earlier = this.#current;
+while (this.#current !== undefined) {
+const round = this.#current;
+try {
+await deadline.join(round.ended, () => unconfirmed(deadlineMs, round.deadline.cause));
+if (round !== earlier) return;
+} catch (error) {
+if (deadline.hasPassed || (round !== earlier && !mayRepeat(error))) throw error;
+}
+}
+const ended = this.#round(deadline).finally(() => { this.#current = undefined; });
+this.#current = { ended, deadline };
+await ended;
+}
 
   /**
    * Commits the given offsets at once, even if a round is running. Rejects if the coordinator refuses any of them,
@@ -76,7 +81,7 @@ export class Committer {
     if (refused !== undefined) throw refused;
   }
 
-  async #round(deadlineMs: number): Promise<void> {
+  async #round(deadline: Deadline): Promise<void> {
     let moved: Progress[] = [];
     for (const partition of this.#events.partitions()) {
       const { work } = partition;
@@ -90,14 +95,14 @@ export class Committer {
       if (offset === partition.committedEnd && !mustClearNote) continue;
       moved.push({ partition, offset });
       if (moved.length < commitPartitionsMax) continue;
-      await this.#send(moved, deadlineMs);
+      await this.#send(moved, deadline);
       moved = [];
     }
-    if (moved.length > 0) await this.#send(moved, deadlineMs);
+    if (moved.length > 0) await this.#send(moved, deadline);
   }
 
   /** Sends one commit request. Resolves with an error for each refused offset. */
-  async #send(moved: readonly Progress[], deadlineMs: number): Promise<TaskdError[]> {
+  async #send(moved: readonly Progress[], limit: Limit): Promise<TaskdError[]> {
     const offsets = moved.map(({ partition: { topicId, partition }, offset, note = '' }) => {
       return { topicId, partition, offset, metadata: note };
     });
@@ -106,7 +111,7 @@ export class Committer {
     const request = { group: this.#group, memberId: this.#memberId, memberEpoch, offsets };
     let answer: taskd.CommitOffsetsResponse;
     try {
-      answer = await this.#leaders.askCoordinator(this.#group, commitOffsets, request, deadlineMs);
+      answer = await this.#leaders.askCoordinator(this.#group, commitOffsets, request, limit);
     } catch (error) {
       // The event `unknown` makes the member rejoin its group. Skip it if the member's epoch changed while the request
       // was in flight, because UNKNOWN_MEMBER then refers to the old epoch.
@@ -133,4 +138,9 @@ export class Committer {
     }
     return problems;
   }
+}
+
+function unconfirmed(limitMs: number, cause: TaskdError | undefined): TaskdError {
+const why = cause?.message ?? 'the broker does not answer';
+return new TaskdError(ErrorCode.DEADLINE, `the commit was not confirmed within ${Math.round(limitMs)} ms: ${why}`, { cause });
 }

@@ -79,7 +79,7 @@ export class GroupSource implements PartitionSource {
       nameServers: network.nameServers,
       beatsWhileBlocked: true,
     });
-    this.#committer = new Committer(leaders, group, memberId, {
+    this.#committer = new Committer(parts.network.runtime.clock, leaders, group, memberId, {
       partitions: () => parts.consumption.partitions,
       epoch: () => this.#core.epoch,
       unknown: () => this.#session.unknown(),

@@ -49,11 +49,11 @@ export class AppPauses {
     if (processor !== undefined) checkName(processor, 'the processor');
     const resume = verb === 'resume';
     const what = `the ${verb} of the app`;
-    const answers = await this.#schedulers.using(appName, !resume, 'manage', async (app) => {
-      await this.#schedulers.awaitRules(app, timingRules, what);
+    const answers = await this.#schedulers.using(appName, !resume, 'manage', async (app, deadline) => {
+      await this.#schedulers.awaitRules(app, timingRules, what, deadline);
       const value = taskd.AppPause.encode({ appId: app.appId, processor: processor ?? '', pause: !resume }).finish();
-      const stored = await this.#log.append(app, taskd.RecordType.APP_PAUSE, value);
-      return this.#controls.confirm(verb, what, app, stored);
+      const stored = await this.#log.append(app, taskd.RecordType.APP_PAUSE, value, deadline);
+      return this.#controls.confirm(verb, what, app, stored, deadline);
     });
     const shown = pausedIn(answers[0]!);
     const known = [...new Set(answers.flatMap(({ processors }) => processors))];

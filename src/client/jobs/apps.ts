@@ -1,6 +1,7 @@
 import { ErrorCode, isTaskdError, TaskdError } from '../../base/errors.js';
 import { appShardsMax } from '../../base/limits.js';
 import { checkInteger } from '../../base/option-values.js';
+import type { Deadline } from '../../link/deadline.js';
 import { type App, appFields, type Schedulers } from '../../link/schedulers.js';
 import { type AppLimits, limitFields, limitsIn, policyRules } from '../../model/policy.js';
 import type { AnyTasks, TaskMap } from '../../model/tasks.js';
@@ -151,8 +152,8 @@ export class Apps<T extends TaskMap<T> = AnyTasks> {
   }
 
   async limits(appName: string): Promise<AppLimits> {
-    const { limits } = await this.#schedulers.using(appName, false, undefined, (app) =>
-      this.#schedulers.ask(app.shard, appSettings, appFields(app)),
+    const { limits } = await this.#schedulers.using(appName, false, undefined, (app, deadline) =>
+      this.#schedulers.ask(app.shard, appSettings, appFields(app), deadline),
     );
     return limitsIn(limits);
   }
@@ -165,11 +166,11 @@ export class Apps<T extends TaskMap<T> = AnyTasks> {
    */
   async setLimits(appName: string, limits: AppLimits): Promise<void> {
     const fields = limitFields(limits);
-    await this.#schedulers.using(appName, true, 'manage', async (app) => {
+    await this.#schedulers.using(appName, true, 'manage', async (app, deadline) => {
       const what = 'the change of the limits';
       const value = taskd.AppLimits.encode({ ...fields, appId: app.appId }).finish();
-      const { stored, settings } = await this.#log.command(app, what, taskd.RecordType.APP_LIMITS, value);
-      if (settings.mayRecall) await this.#controls.confirm('limits', what, app, stored);
+      const { stored, settings } = await this.#log.command(app, what, taskd.RecordType.APP_LIMITS, value, deadline);
+      if (settings.mayRecall) await this.#controls.confirm('limits', what, app, stored, deadline);
     });
   }
 
@@ -179,21 +180,23 @@ export class Apps<T extends TaskMap<T> = AnyTasks> {
    */
   async remove(appName: string): Promise<void> {
     const what = 'the deletion of the app';
-    await this.#schedulers.using(appName, false, 'manage', async (app) => {
+    await this.#schedulers.using(appName, false, 'manage', async (app, deadline) => {
       const value = taskd.AppDelete.encode({ appId: app.appId }).finish();
-      await this.#schedulers.awaitRules(app, policyRules, what);
-      const { extraShards } = await this.#schedulers.ask(app.shard, appSettings, appFields(app));
-      await this.merge(appName);
+      await this.#schedulers.awaitRules(app, policyRules, what, deadline);
+      const { extraShards } = await this.#schedulers.ask(app.shard, appSettings, appFields(app), deadline);
+      await this.#setGroups(appName, 0, deadline);
       // Delete in the home shard last, so that the app keeps its jobs and limits if an earlier step fails.
       for (const shard of [...extraShards, app.shard]) {
-        await this.#log.command({ ...app, shard }, what, taskd.RecordType.APP_DELETE, value);
+        await this.#log.command({ ...app, shard }, what, taskd.RecordType.APP_DELETE, value, deadline);
       }
     });
   }
 
   /** Returns the app's run counts and connected workers. Rejects with NOT_FOUND if the app has never been used. */
   async stats(appName: string): Promise<AppStats> {
-    return this.#schedulers.using(appName, false, undefined, (app) => statsOf(this.#schedulers, app));
+    return this.#schedulers.using(appName, false, undefined, (app, deadline) =>
+      statsOf(this.#schedulers, app, deadline),
+    );
   }
 
   /**
@@ -230,24 +233,35 @@ export class Apps<T extends TaskMap<T> = AnyTasks> {
     await this.#setGroups(appName, 0);
   }
 
-  async #setGroups(appName: string, groups: number): Promise<readonly number[]> {
-    return this.#schedulers.using(appName, false, 'manage', async (app) => {
-      try {
-        return (await this.#schedulers.ask(app.shard, splitApp, { ...appFields(app), groups, via: this.#log.via }))
-          .shards;
-      } catch (cause) {
-        if (!isTaskdError(cause, ErrorCode.UNKNOWN_METHOD)) throw cause;
-        const message = "the app's scheduler is of an older release, which cannot split apps: update it first";
-        throw new TaskdError(ErrorCode.NOT_READY, message, { cause });
-      }
-    });
+  async #setGroups(
+    appName: string,
+    groups: number,
+    deadline: Deadline = this.#schedulers.changeDeadline(),
+  ): Promise<readonly number[]> {
+    return this.#schedulers.using(
+      appName,
+      false,
+      'manage',
+      async (app) => {
+        try {
+          return (
+            await this.#schedulers.ask(app.shard, splitApp, { ...appFields(app), groups, via: this.#log.via }, deadline)
+          ).shards;
+        } catch (cause) {
+          if (!isTaskdError(cause, ErrorCode.UNKNOWN_METHOD)) throw cause;
+          const message = "the app's scheduler is of an older release, which cannot split apps: update it first";
+          throw new TaskdError(ErrorCode.NOT_READY, message, { cause });
+        }
+      },
+      deadline,
+    );
   }
 }
 
 /** Asks each shard of an app for its statistics, and adds them up. */
-async function statsOf(schedulers: Schedulers, app: App): Promise<AppStats> {
+async function statsOf(schedulers: Schedulers, app: App, deadline: Deadline): Promise<AppStats> {
   const ask = (shard: number): Promise<taskd.AppStatsResponse> =>
-    schedulers.ask(shard, appStats, { ...appFields(app), shard });
+    schedulers.ask(shard, appStats, { ...appFields(app), shard }, deadline);
   const home = await ask(app.shard);
   const answers = [home, ...(await Promise.all(home.extraShards.map(ask)))];
   const sum = (name: Exclude<keyof AppStats, 'workers' | 'paused'>): number =>

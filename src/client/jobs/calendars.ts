@@ -52,15 +52,15 @@ export class Calendars {
   }
 
   #ask(appName: string, calendar: string): Promise<taskd.AppSettingsResponse> {
-    return this.#schedulers.using(appName, false, undefined, (app) =>
-      this.#schedulers.ask(app.shard, appSettings, { ...appFields(app), calendar }),
+    return this.#schedulers.using(appName, false, undefined, (app, deadline) =>
+      this.#schedulers.ask(app.shard, appSettings, { ...appFields(app), calendar }, deadline),
     );
   }
 
   #change(appName: string, put: taskd.CalendarPut.$Properties): Promise<void> {
-    return this.#schedulers.using(appName, !put.remove, 'manage', async (app) => {
+    return this.#schedulers.using(appName, !put.remove, 'manage', async (app, deadline) => {
       const value = taskd.CalendarPut.encode({ ...put, appId: app.appId }).finish();
-      await this.#log.command(app, 'the change of the calendar', taskd.RecordType.CALENDAR_PUT, value);
+      await this.#log.command(app, 'the change of the calendar', taskd.RecordType.CALENDAR_PUT, value, deadline);
     });
   }
 }

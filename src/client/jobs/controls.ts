@@ -1,6 +1,7 @@
 /** Waits until a *control* holds in every shard and at every worker: a pause, or the limits of an app or a job. */
 
 import { ErrorCode, TaskdError } from '../../base/errors.js';
+import type { Deadline } from '../../link/deadline.js';
 import { type App, appFields, type Schedulers, type Stored } from '../../link/schedulers.js';
 import type { taskd } from '../../net/wire/generated/messages.js';
 import { checkPause } from '../../net/wire/methods.js';
@@ -31,15 +32,23 @@ export class Controls {
   }
 
   /** Resolves with the last answer of each shard, home shard first. `what` names the record `stored` in errors. */
-  async confirm(control: Control, what: string, app: App, stored: Stored): Promise<taskd.CheckPauseResponse[]> {
+  async confirm(
+    control: Control,
+    what: string,
+    app: App,
+    stored: Stored,
+    deadline: Deadline,
+  ): Promise<taskd.CheckPauseResponse[]> {
     const job = typeof control === 'string' ? '' : control.job;
     const beganMs = this.#clock.monotonicMs();
     const fields = { ...appFields(app), offset: stored.offset, limits: control === 'limits' || job !== '', job };
     const confirmed = async (shard: number): Promise<taskd.CheckPauseResponse> => {
       for (let pollMs = pollMsMin; ; pollMs = Math.min(2 * pollMs, pollMsMax)) {
         const answer = await (shard === app.shard
-          ? this.#schedulers.confirm(what, app, stored, checkPause, fields)
-          : this.#askExtra(what, { ...fields, shard }));
+          ? this.#schedulers.confirm(what, app, stored, checkPause, fields, deadline)
+          : this.#askExtra(what, { ...fields, shard }, deadline));
+        // The wait for workers has its own limit, which depends on their leases.
+        deadline.renew(this.#clock.monotonicMs() + pollMs);
         const waitedMs = this.#clock.monotonicMs() - beganMs;
         const holds = answer.unconfirmed.length === 0 && (answer.unheld.length === 0 || waitedMs >= holdMsMax);
         if (answer.isApplied && (control === 'resume' || holds)) return answer;
@@ -54,9 +63,10 @@ export class Controls {
   async #askExtra(
     what: string,
     request: taskd.ICheckPauseRequest & { shard: number },
+    deadline: Deadline,
   ): Promise<taskd.CheckPauseResponse> {
     try {
-      return await this.#schedulers.ask(request.shard, checkPause, request);
+      return await this.#schedulers.ask(request.shard, checkPause, request, deadline);
     } catch (cause) {
       if (!(cause instanceof TaskdError) || cause.code === ErrorCode.DATA_REPLACED) throw cause;
       throw unconfirmed(what, `shard ${request.shard} has not confirmed it (${cause.message})`);

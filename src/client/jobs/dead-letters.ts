@@ -85,28 +85,37 @@ export class DeadLetters {
     // As a callback of `map` or `forEach`, this method gets an index instead of options.
     if (typeof options !== 'number') checkOptions(options, 'dead.replay', replayNames);
     const { fromStep: name } = options;
-    const traceparent = checkedTraceparent(options.traceparent) || null;
+const traceparent = checkedTraceparent(options.traceparent) || null;
+    const deadline = this.#schedulers.changeDeadline();
     const storing = this.#schedulers.current(async () => {
-      const app = await this.#schedulers.app(dead(await needing('submit', this.#runs.find(id))).app, false);
-      const fromStep = name === undefined ? null : await this.#runs.stepId(id, name);
+const letter = dead(await needing('submit', this.#runs.find(id, deadline)));
+const app = await this.#schedulers.app(letter.app, false, undefined, deadline);
+      const fromStep = name === undefined ? null : await this.#runs.stepId(id, name, deadline);
       const value = taskd.RunReplay.encode({ run, fromStep, traceparent }).finish();
-      const stored = await this.#log.append({ ...app, shard }, taskd.RecordType.RUN_REPLAY, value);
+      const stored = await this.#log.append({ ...app, shard }, taskd.RecordType.RUN_REPLAY, value, deadline);
       return { stored, app };
-    });
+    }, deadline);
     const { stored, app } = await this.#schedulers.command(storing);
     const { offset } = stored;
     const what = `the replay of run ${id}`;
     const request = { shard, run: offset, atLeast: offset, jobsTopicId: app.jobsTopicId };
     try {
-      await this.#schedulers.confirm(what, request, stored, getRun, request);
+      await this.#schedulers.confirm(what, request, stored, getRun, request, deadline);
     } catch (error) {
       if (error instanceof TaskdError && error.code === ErrorCode.NOT_FOUND) {
         // This call rejects with the scheduler's reason, if it has stored one.
-        await this.#schedulers.confirm(what, request, stored, appSettings, {
-          ...appFields(app),
-          shard,
-          atLeast: offset,
-        });
+        await this.#schedulers.confirm(
+          what,
+          request,
+          stored,
+          appSettings,
+          {
+            ...appFields(app),
+            shard,
+            atLeast: offset,
+          },
+          deadline,
+        );
         throw new TaskdError(ErrorCode.CONFLICT, `run ${id} has already been replayed: list the dead letters again`);
       }
       throw error;
@@ -118,8 +127,14 @@ export class DeadLetters {
   async purge(id: string): Promise<void> {
     const { shard, run } = parseRunId(id);
     const value = taskd.RunDiscard.encode({ run }).finish();
-    await this.#schedulers.using(dead(await needing('manage', this.#runs.find(id))).app, false, 'manage', (app) =>
-      this.#log.command({ ...app, shard }, `the purge of run ${id}`, taskd.RecordType.RUN_DISCARD, value),
+    const deadline = this.#schedulers.changeDeadline();
+    await this.#schedulers.using(
+      dead(await needing('manage', this.#runs.find(id, deadline))).app,
+      false,
+      'manage',
+      (app) =>
+        this.#log.command({ ...app, shard }, `the purge of run ${id}`, taskd.RecordType.RUN_DISCARD, value, deadline),
+      deadline,
     );
   }
 }

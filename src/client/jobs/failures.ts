@@ -55,10 +55,11 @@ export async function failuresOf(schedulers: Schedulers, filter: FailureFilter):
   checkOptions(filter, 'the filter', filterNames);
   const { app, job } = filter;
   if (job !== undefined) checkName(job, 'the job');
+const deadline = schedulers.queryDeadline();
   const apps =
     app === undefined
-      ? (await schedulers.ask(undefined, listApps, {})).apps
-      : [(await schedulers.locate(app, false)).app];
+      ? (await schedulers.ask(undefined, listApps, {}, deadline)).apps
+      : [(await schedulers.locate(app, false, undefined, deadline)).app];
   const asked = new Set<number>();
   const answers = new Map<number, taskd.ListFailuresResponse>();
   const errors = new Map<number, unknown>();
@@ -67,7 +68,8 @@ export async function failuresOf(schedulers: Schedulers, filter: FailureFilter):
     asked.add(shard);
     try {
       const request = { shard, app: app ?? '', job: job ?? '' };
-      const answer = await schedulers.ask(shard, listFailures, request, shardDeadlineMs).catch(explainOldScheduler);
+      const limitMs = Math.min(shardDeadlineMs, deadline.leftMs);
+const answer = await schedulers.ask(shard, listFailures, request, limitMs).catch(explainOldScheduler);
       answers.set(shard, answer);
       await Promise.all(answer.extraShards.map(ask));
     } catch (error) {

@@ -2,6 +2,7 @@ import { type AbortOptions, abortable } from '../../base/abortable.js';
 import { ErrorCode, invalid, isTaskdError, TaskdError } from '../../base/errors.js';
 import { checkInteger, countLimit, type DateLike, instantMs } from '../../base/option-values.js';
 import { checkNotMisplaced, checkOptions, type OptionNames } from '../../base/options.js';
+import type { Deadline } from '../../link/deadline.js';
 import { type App, appFields, type Schedulers, type Stored } from '../../link/schedulers.js';
 import { type Job, jobOf } from '../../model/job.js';
 import { checkName, type JobDefinition, jobPut, type WorkFor } from '../../model/job-definition.js';
@@ -48,6 +49,7 @@ interface RunOptions<A> {
 /** A change that was stored in the log of the app's shard. */
 interface StoredChange extends Stored {
   readonly app: App;
+  readonly deadline: Deadline;
 }
 
 /** A period, including both ends. Times are milliseconds since 1970, or a Date. */
@@ -106,7 +108,7 @@ export class Jobs<T extends TaskMap<T> = AnyTasks> {
   ): Promise<Job> {
     checkNotMisplaced(misplaced, 'jobs.put', 'three', 'put all settings into the third argument, beside processor');
     const record = jobPut(0, name, definition, this.#codec);
-    return this.#schedulers.using(appName, true, 'manage', (app) => this.#put(app, name, record));
+    return this.#schedulers.using(appName, true, 'manage', (app, deadline) => this.#put(app, name, record, deadline));
   }
 
   /**
@@ -123,24 +125,31 @@ export class Jobs<T extends TaskMap<T> = AnyTasks> {
     checkNotMisplaced(misplaced, 'jobs.update', 'three', 'put all settings into the third argument');
     const { definition, paused, expectedVersion } = jobChange(change as JobChange, this.#codec);
     checkName(name, 'the job');
-    const updated = await this.#schedulers.using(appName, false, 'manage', async (app) => {
-      for (let tries = 1; ; tries++) {
-        const job = await this.#find(appName, name);
-        if (expectedVersion !== undefined && expectedVersion !== job.version) {
-          const message = `job ${name} is at version ${job.version}, not ${expectedVersion}: read it again`;
-          throw new TaskdError(ErrorCode.CONFLICT, message);
+    const deadline = this.#schedulers.changeDeadline();
+    const updated = await this.#schedulers.using(
+      appName,
+      false,
+      'manage',
+      async (app) => {
+        for (let tries = 1; ; tries++) {
+          const job = await this.#find(appName, name, deadline);
+          if (expectedVersion !== undefined && expectedVersion !== job.version) {
+            const message = `job ${name} is at version ${job.version}, not ${expectedVersion}: read it again`;
+            throw new TaskdError(ErrorCode.CONFLICT, message);
+          }
+          if (definition === undefined) return job;
+          try {
+            const record = jobPut(0, name, changedJob(job, definition), this.#codec);
+            return await this.#put(app, name, { ...record, isPausedCopied: true }, deadline);
+          } catch (error) {
+            if (!isTaskdError(error, ErrorCode.CONFLICT) || tries === updateTriesMax) throw error;
+          }
         }
-        if (definition === undefined) return job;
-        try {
-          const record = jobPut(0, name, changedJob(job, definition), this.#codec);
-          return await this.#put(app, name, { ...record, isPausedCopied: true });
-        } catch (error) {
-          if (!isTaskdError(error, ErrorCode.CONFLICT) || tries === updateTriesMax) throw error;
-        }
-      }
-    });
+      },
+      deadline,
+    );
     if (paused === undefined) return updated;
-    return paused ? this.pause(appName, name) : this.resume(appName, name);
+    return this.#setPaused(appName, name, paused, deadline);
   }
 
   /**
@@ -154,18 +163,21 @@ export class Jobs<T extends TaskMap<T> = AnyTasks> {
   async restore(appName: string, name: string, version: number): Promise<Job> {
     checkName(name, 'the job');
     checkInteger(version ?? null, 'version', 1, Number.MAX_SAFE_INTEGER);
-    return this.#schedulers.using(appName, false, 'manage', async (app) => {
-      const current = await this.#find(appName, name).catch((error: unknown) => {
+    return this.#schedulers.using(appName, false, 'manage', async (app, deadline) => {
+      const current = await this.#find(appName, name, deadline).catch((error: unknown) => {
         if (!isTaskdError(error, ErrorCode.NOT_FOUND)) throw error;
         return undefined;
       });
-      const record = await restoringPut(this.#schedulers, { app: appName, name, version }, current);
+      const record = await restoringPut(this.#schedulers, { app: appName, name, version }, current, deadline);
       // An artifact that nothing refers to is deleted after a while.
-      if (record.argumentsArtifact && (await this.#payloads.load(appName, record.argumentsArtifact)) === undefined) {
+      if (
+        record.argumentsArtifact &&
+        (await this.#payloads.load(appName, record.argumentsArtifact, deadline.leftMs)) === undefined
+      ) {
         const cause = `the arguments of version ${version} were in the artifact ${record.argumentsArtifact}, which is gone`;
         throw new TaskdError(ErrorCode.NOT_FOUND, `${cause}: put the job with its arguments again`);
       }
-      return this.#put(app, name, record);
+      return this.#put(app, name, record, deadline);
     });
   }
 
@@ -183,20 +195,28 @@ export class Jobs<T extends TaskMap<T> = AnyTasks> {
     const traceparent = checkedTraceparent(options.traceparent) || null;
     const given =
       options.arguments === undefined ? null : encodePayload(options.arguments, 'the arguments', this.#codec);
-    const { shard, stored, jobsTopicId } = await this.#schedulers.using(appName, false, 'submit', async (app) => {
-      await this.#schedulers.requireRules(app, jobRunRules, 'jobs.run');
-      const record = { appId: app.appId, name, arguments: given, traceparent };
-      const value = taskd.JobRun.encode(
-        needsArtifact(record) ? await this.#payloads.stored(app, record) : record,
-      ).finish();
-      return { ...app, stored: await this.#log.append(app, taskd.RecordType.JOB_RUN, value) };
-    });
+    const deadline = this.#schedulers.changeDeadline();
+    const { shard, stored, jobsTopicId } = await this.#schedulers.using(
+      appName,
+      false,
+      'submit',
+      async (app) => {
+        await this.#schedulers.requireRules(app, jobRunRules, 'jobs.run', deadline);
+        const record = { appId: app.appId, name, arguments: given, traceparent };
+        const value = taskd.JobRun.encode(
+          needsArtifact(record) ? await this.#payloads.stored(app, record, deadline) : record,
+        ).finish();
+        return { ...app, stored: await this.#log.append(app, taskd.RecordType.JOB_RUN, value, deadline) };
+      },
+      deadline,
+    );
     const run = stored.offset;
     let view: taskd.RunView;
     try {
       const request = { shard, run, atLeast: run, jobsTopicId };
-      view = (await this.#schedulers.confirm(`run ${formatRunId(shard, run)}`, request, stored, getRun, request))
-        .run as taskd.RunView;
+      view = (
+        await this.#schedulers.confirm(`run ${formatRunId(shard, run)}`, request, stored, getRun, request, deadline)
+      ).run as taskd.RunView;
     } catch (error) {
       if (!isTaskdError(error, ErrorCode.NOT_FOUND)) throw error;
       throw new TaskdError(ErrorCode.NOT_FOUND, `there is no job ${name} in app ${appName}`);
@@ -218,37 +238,51 @@ export class Jobs<T extends TaskMap<T> = AnyTasks> {
    * Returns the times for which `backfill` would create or find runs.
    * @internal
    */
-  async backfillFires(appName: string, name: string, period: Period): Promise<number[]> {
+  async backfillFires(appName: string, name: string, period: Period, deadline?: Deadline): Promise<number[]> {
     checkOptions(period, 'the period', periodNames);
-    const fires = await this.#fires(appName, name, period, backfillMax + 1, true);
+    const fires = await this.#fires(appName, name, period, backfillMax + 1, true, deadline);
     if (fires.length <= backfillMax) return fires;
     const message = `the period has more than ${backfillMax} fires, which is the limit: give a shorter one`;
     throw new TaskdError(ErrorCode.TOO_LARGE, message);
   }
 
-  async #fires(appName: string, name: string, period: Period, limit: number, forBackfill: boolean): Promise<number[]> {
+  async #fires(
+    appName: string,
+    name: string,
+    period: Period,
+    limit: number,
+    forBackfill: boolean,
+    deadline: Deadline = this.#schedulers.queryDeadline(),
+  ): Promise<number[]> {
     checkName(name, 'the job');
     const toMs = Math.floor(instantMs(period.toMs, 'toMs'));
     const firstMs = Math.ceil(instantMs(period.fromMs, 'fromMs'));
     if (toMs < firstMs) throw invalid('the period ends before it begins: swap the two times');
-    return this.#schedulers.using(appName, false, undefined, async (app) => {
-      const fires: number[] = [];
-      while (fires.length < limit) {
-        const countMax = Math.min(limit - fires.length, pageMax);
-        const request = {
-          ...appFields(app),
-          name,
-          fromMs: (fires.at(-1) ?? firstMs - 1) + 1,
-          toMs,
-          countMax,
-          forBackfill,
-        };
-        const { firesMs } = await this.#schedulers.ask(app.shard, jobFires, request);
-        fires.push(...firesMs);
-        if (firesMs.length < countMax) break;
-      }
-      return fires;
-    });
+    return this.#schedulers.using(
+      appName,
+      false,
+      undefined,
+      async (app) => {
+        const fires: number[] = [];
+        while (fires.length < limit) {
+          const countMax = Math.min(limit - fires.length, pageMax);
+          const request = {
+            ...appFields(app),
+            name,
+            fromMs: (fires.at(-1) ?? firstMs - 1) + 1,
+            toMs,
+            countMax,
+            forBackfill,
+          };
+          const { firesMs } = await this.#schedulers.ask(app.shard, jobFires, request, deadline);
+          fires.push(...firesMs);
+          if (firesMs.length < countMax) break;
+          deadline.renew();
+        }
+        return fires;
+      },
+      deadline,
+    );
   }
 
   /**
@@ -265,43 +299,56 @@ export class Jobs<T extends TaskMap<T> = AnyTasks> {
     period: Period,
     options: { readonly traceparent?: string | undefined } = {},
   ): Promise<{ readonly id: string; readonly fireMs: number }[]> {
-    checkOptions(options, 'jobs.backfill', { traceparent: true });
-    const traceparent = checkedTraceparent(options.traceparent) || null;
-    const fires = await needing('submit', this.backfillFires(appName, name, period));
-    return this.#schedulers.using(appName, false, 'submit', async (app) => {
-      await this.#schedulers.awaitRules(app, policyRules, 'jobs.backfill');
-      const stored = await Promise.all(
-        fires.map((fireMs) =>
-          this.#log.append(
-            app,
-            taskd.RecordType.JOB_RUN,
-            taskd.JobRun.encode({ appId: app.appId, name, fireMs, traceparent }).finish(),
+checkOptions(options, 'jobs.backfill', { traceparent: true });
+const traceparent = checkedTraceparent(options.traceparent) || null;
+    const deadline = this.#schedulers.changeDeadline();
+    const fires = await needing('submit', this.backfillFires(appName, name, period, deadline));
+    return this.#schedulers.using(
+      appName,
+      false,
+      'submit',
+      async (app) => {
+        await this.#schedulers.awaitRules(app, policyRules, 'jobs.backfill', deadline);
+        const stored = await Promise.all(
+          fires.map((fireMs) =>
+            this.#log.append(
+              app,
+              taskd.RecordType.JOB_RUN,
+              taskd.JobRun.encode({ appId: app.appId, name, fireMs, traceparent }).finish(),
+              deadline,
+            ),
           ),
-        ),
-      );
-      const runs = [];
-      for (const [i, { offset: atLeast }] of stored.entries()) {
-        const { run } = await this.#schedulers.confirm('the backfill', app, stored.at(-1)!, findRun, {
-          ...appFields(app),
-          atLeast,
-        });
-        runs.push({ id: formatRunId(app.shard, run), fireMs: fires[i]! });
-      }
-      return runs;
-    });
+        );
+        const runs = [];
+        for (const [i, { offset: atLeast }] of stored.entries()) {
+const request = { ...appFields(app), atLeast };
+const found = await this.#schedulers.confirm('the backfill', app, stored.at(-1)!, findRun, request, deadline);
+          runs.push({ id: formatRunId(app.shard, found.run), fireMs: fires[i]! });
+          deadline.renew();
+        }
+        return runs;
+      },
+      deadline,
+    );
   }
 
   /** Returns a job. Rejects with NOT_FOUND if there is no such job. */
   async get(appName: string, name: string): Promise<Job> {
-    return this.#payloads.job(await this.#find(appName, name));
+    return this.#payloads.job(await this.#find(appName, name, this.#schedulers.queryDeadline()));
   }
 
-  async #find(appName: string, name: string): Promise<Job> {
+  async #find(appName: string, name: string, deadline: Deadline): Promise<Job> {
     checkName(name, 'the job');
-    return this.#schedulers.using(appName, false, undefined, async (app) => {
-      const { job } = await this.#schedulers.ask(app.shard, getJob, { ...appFields(app), name });
-      return jobOf(job as taskd.JobView);
-    });
+    return this.#schedulers.using(
+      appName,
+      false,
+      undefined,
+      async (app) => {
+        const { job } = await this.#schedulers.ask(app.shard, getJob, { ...appFields(app), name }, deadline);
+        return jobOf(job as taskd.JobView);
+      },
+      deadline,
+    );
   }
 
   /** The jobs of an app, sorted by name. */
@@ -318,7 +365,7 @@ export class Jobs<T extends TaskMap<T> = AnyTasks> {
     const limit = countLimit(options.limit ?? Number.POSITIVE_INFINITY, 'limit');
     const first = options.after ?? '';
     const { signal } = options;
-    return this.#schedulers.using(appName, false, undefined, async (app) => {
+    return this.#schedulers.using(appName, false, undefined, async (app, deadline) => {
       const jobs: Job[] = [];
       let after = first;
       let bytes = 0;
@@ -326,13 +373,14 @@ export class Jobs<T extends TaskMap<T> = AnyTasks> {
         if (signal?.aborted) throw signal.reason;
         const countMax = Math.min(limit - jobs.length, pageMax);
         const request = { ...appFields(app), countMax, after, withArguments: true };
-        const answer = await this.#schedulers.ask(app.shard, listJobs, request);
+        const answer = await this.#schedulers.ask(app.shard, listJobs, request, deadline);
         for (const view of answer.jobs as taskd.JobView[]) {
           jobs.push(jobOf(view));
           bytes += view.arguments.length;
         }
         if (!answer.more || answer.jobs.length === 0) return { jobs, hasMore: false };
         after = jobs.at(-1)!.name;
+        deadline.renew();
       }
       return { jobs, hasMore: true };
     });
@@ -356,11 +404,17 @@ export class Jobs<T extends TaskMap<T> = AnyTasks> {
    * Existing runs continue.
    */
   async pause(appName: string, name: string): Promise<Job> {
-    return this.#decided(name, await this.#change(appName, name, taskd.RecordType.JOB_PAUSE, taskd.JobPause));
+    return this.#setPaused(appName, name, true);
   }
 
   async resume(appName: string, name: string): Promise<Job> {
-    return this.#decided(name, await this.#change(appName, name, taskd.RecordType.JOB_RESUME, taskd.JobResume));
+    return this.#setPaused(appName, name, false);
+  }
+
+  async #setPaused(appName: string, name: string, paused: boolean, deadline?: Deadline): Promise<Job> {
+    const type = paused ? taskd.RecordType.JOB_PAUSE : taskd.RecordType.JOB_RESUME;
+    const codec = paused ? taskd.JobPause : taskd.JobResume;
+    return this.#decided(name, await this.#change(appName, name, type, codec, deadline));
   }
 
   /**
@@ -382,31 +436,42 @@ export class Jobs<T extends TaskMap<T> = AnyTasks> {
     name: string,
     type: taskd.RecordType,
     codec: typeof taskd.JobPause | typeof taskd.JobResume | typeof taskd.JobDelete,
+    deadline: Deadline = this.#schedulers.changeDeadline(),
   ): Promise<StoredChange> {
     checkName(name, 'the job');
-    return this.#schedulers.using(appName, false, 'manage', async (app) => {
-      await this.#find(appName, name);
-      const value = codec.encode({ appId: app.appId, name }).finish();
-      return { app, ...(await this.#log.append(app, type, value)) };
-    });
+    return this.#schedulers.using(
+      appName,
+      false,
+      'manage',
+      async (app) => {
+        await this.#find(appName, name, deadline);
+        const value = codec.encode({ appId: app.appId, name }).finish();
+        return { app, deadline, ...(await this.#log.append(app, type, value, deadline)) };
+      },
+      deadline,
+    );
   }
 
-  async #put(app: App, name: string, record: taskd.JobPut.$Properties): Promise<Job> {
+  async #put(app: App, name: string, record: taskd.JobPut.$Properties, deadline: Deadline): Promise<Job> {
     if (record.dialect === taskd.CronDialect.CRON_DIALECT_QUARTZ) {
-      await this.#schedulers.requireRules(app, jobRunRules, "dialect 'quartz'");
+      await this.#schedulers.requireRules(app, jobRunRules, "dialect 'quartz'", deadline);
     }
     if (record.policy != null || record.jobPolicy != null)
-      await this.#schedulers.awaitRules(app, rulesFor(record.policy), 'this job');
+      await this.#schedulers.awaitRules(app, rulesFor(record.policy), 'this job', deadline);
     const setting = gatewaySettingOf(record);
-    if (setting !== '') await this.#schedulers.awaitRules(app, gatewayRules, setting);
+    if (setting !== '') await this.#schedulers.awaitRules(app, gatewayRules, setting, deadline);
     if (record.description || record.owner)
-      await this.#schedulers.awaitRules(app, labelRules, 'a description or an owner');
-    if (record.externalId) await this.#schedulers.awaitRules(app, externalIdRules, 'an externalId');
+      await this.#schedulers.awaitRules(app, labelRules, 'a description or an owner', deadline);
+    if (record.externalId) await this.#schedulers.awaitRules(app, externalIdRules, 'an externalId', deadline);
     record.appId = app.appId;
     const value = taskd.JobPut.encode(
-      needsArtifact(record) ? await needing('manage', this.#payloads.stored(app, record)) : record,
+      needsArtifact(record) ? await needing('manage', this.#payloads.stored(app, record, deadline)) : record,
     ).finish();
-    return this.#decided(name, { app, ...(await this.#log.append(app, taskd.RecordType.JOB_PUT, value)) });
+    return this.#decided(name, {
+      app,
+      deadline,
+      ...(await this.#log.append(app, taskd.RecordType.JOB_PUT, value, deadline)),
+    });
   }
 
   /**
@@ -414,12 +479,12 @@ export class Jobs<T extends TaskMap<T> = AnyTasks> {
    * change was refused.
    */
   async #decided(name: string, stored: StoredChange): Promise<Job> {
-    const { app, offset } = stored;
+    const { app, offset, deadline } = stored;
     const { shard, appId, jobsTopicId } = app;
     const request = { shard, appId, jobsTopicId, name, atLeast: offset, decided: offset };
     const what = `the change of job ${name}`;
-    const { job, mayRecall } = await this.#schedulers.confirm(what, app, stored, getJob, request);
-    if (mayRecall) await this.#controls.confirm({ job: name }, what, app, stored);
+    const { job, mayRecall } = await this.#schedulers.confirm(what, app, stored, getJob, request, deadline);
+    if (mayRecall) await this.#controls.confirm({ job: name }, what, app, stored, deadline);
     return jobOf(job as taskd.JobView);
   }
 }

@@ -1,3 +1,5 @@
+import type { Deadline } from '../../link/deadline.js';
+
 /** A call's place among the calls with the same key. */
 export interface Turn {
   /** Resolves when all earlier turns have ended. Undefined if there are none. */
@@ -8,15 +10,17 @@ export interface Turn {
 
 /** Keeps calls with the same key in the order in which they were made. Holds only keys with a turn that hasn't ended. */
 export class KeyTurns {
-  /** For each key: resolves when all its turns have ended. */
-  readonly #last = new Map<string, Promise<void>>();
+  /** For each key: resolves when all its turns have ended, with the time of their last progress. */
+  readonly #last = new Map<string, Promise<number>>();
 
-  take(key: string): Turn {
-    const begun = this.#last.get(key);
+  /** The progress of earlier turns renews `deadline`, so that a call can wait behind a long upload. */
+  take(key: string, deadline: Deadline): Turn {
+    const begun = this.#last.get(key)?.then((progressMs) => deadline.renew(progressMs));
     let end!: () => void;
     const ended = new Promise<void>((resolve) => (end = resolve));
-    const last: Promise<void> = Promise.all([begun, ended]).then(() => {
+    const last: Promise<number> = Promise.all([begun, ended]).then(() => {
       if (this.#last.get(key) === last) this.#last.delete(key);
+      return deadline.sinceMs;
     });
     this.#last.set(key, last);
     return { begun, end };

@@ -1,4 +1,5 @@
 import { ErrorCode, isTaskdError, notReady, TaskdError } from '../../base/errors.js';
+import type { Deadline } from '../../link/deadline.js';
 import { appFields, type Schedulers } from '../../link/schedulers.js';
 import { timingRules } from '../../model/policy.js';
 import { deadStates, finalStates, type Run } from '../../model/run.js';
@@ -13,26 +14,27 @@ export async function retryNow(
   schedulers: Schedulers,
   log: ShardLog,
   id: string,
-  find: () => Promise<Run>,
+  find: (deadline: Deadline) => Promise<Run>,
 ): Promise<Run> {
   const { shard, run } = parseRunId(id);
+  const deadline = schedulers.changeDeadline();
   const storing = schedulers.current(async () => {
-    const before = await needing('submit', find());
+    const before = await needing('submit', find(deadline));
     if (finalStates.has(before.state)) throw refusal(before, 'it has ended');
-    const home = await schedulers.app(before.app, false);
-    await schedulers.awaitRules(home, timingRules, 'runs.retryNow');
+    const home = await schedulers.app(before.app, false, undefined, deadline);
+    await schedulers.awaitRules(home, timingRules, 'runs.retryNow', deadline);
     const app = { ...home, shard };
     const value = taskd.RunHurry.encode({ run }).finish();
-    return { before, app, stored: await log.append(app, taskd.RecordType.RUN_HURRY, value) };
-  });
+    return { before, app, stored: await log.append(app, taskd.RecordType.RUN_HURRY, value, deadline) };
+  }, deadline);
   const { before, app, stored } = await schedulers.command(storing);
   try {
     const request = { ...appFields(app), atLeast: stored.offset };
-    await schedulers.confirm(`the retry of run ${id}`, app, stored, appSettings, request);
+    await schedulers.confirm(`the retry of run ${id}`, app, stored, appSettings, request, deadline);
   } catch (error) {
-    throw isTaskdError(error, ErrorCode.CONFLICT) ? refusal(await find(), error.message) : error;
+    throw isTaskdError(error, ErrorCode.CONFLICT) ? refusal(await find(deadline), error.message) : error;
   }
-  const after = await find();
+  const after = await find(deadline).catch((error: unknown) => Promise.reject(deadline.outcomeOf(error)));
   // An extra shard of a split app can get the new rules later than the home shard.
   if (after.dueMs === before.dueMs && after.state === before.state && after.waitsFor === before.waitsFor) {
     throw notReady('runs.retryNow is unavailable while a scheduler of an older release is running: update it', 1_000);

@@ -1,4 +1,5 @@
 import { ErrorCode, isTaskdError, TaskdError } from '../../base/errors.js';
+import type { Deadline } from '../../link/deadline.js';
 import { type App, appFields, type Schedulers, type Stored } from '../../link/schedulers.js';
 import type { taskd } from '../../net/wire/generated/messages.js';
 import { findRun } from '../../net/wire/methods.js';
@@ -9,6 +10,7 @@ type Found = taskd.FindRunResponse.$Properties;
 
 interface Question {
   readonly stored: Stored;
+  readonly deadline: Deadline;
   resolve(found: Found): void;
   reject(error: unknown): void;
 }
@@ -26,9 +28,9 @@ export class RunFinder {
     this.#schedulers = schedulers;
   }
 
-  find(app: App, stored: Stored): Promise<Found> {
+  find(app: App, stored: Stored, deadline: Deadline): Promise<Found> {
     return new Promise((resolve, reject) => {
-      const question = { stored, resolve, reject };
+      const question = { stored, deadline, resolve, reject };
       if (this.#open?.app === app && mayJoin(this.#open.questions, stored)) {
         this.#open.questions.push(question);
         return;
@@ -48,7 +50,7 @@ export class RunFinder {
     const earlier = others.map(({ stored }) => stored.offset);
     const request = { ...appFields(app), atLeast: last.stored.offset, earlier };
     try {
-      const found = await this.#schedulers.confirm('the submission', app, last.stored, findRun, request);
+      const found = await this.#schedulers.confirm('the submission', app, last.stored, findRun, request, last.deadline);
       if (found.earlier.length === others.length) others.forEach(({ resolve }, i) => void resolve(found.earlier[i]!));
       else for (const question of others) void this.#ask(app, [question]);
       last.resolve(found);

@@ -1,5 +1,6 @@
 import { ErrorCode, invalid, isTaskdError, notReady, TaskdError } from '../../base/errors.js';
 import { checkOptions, type OptionNames, shown } from '../../base/options.js';
+import type { Deadline } from '../../link/deadline.js';
 import { runFromHistory } from '../../link/history-search.js';
 import { appFields, type Schedulers } from '../../link/schedulers.js';
 import { type Submission, submissionNames } from '../../model/job-definition.js';
@@ -42,7 +43,7 @@ export interface SignalOptions<S = any> {
   readonly traceparent?: string | undefined;
 }
 
-type Submit = (app: string, submission: Submission) => Promise<Submitted>;
+type Submit = (app: string, submission: Submission, deadline: Deadline) => Promise<Submitted>;
 
 interface Signal {
   readonly name: string;
@@ -115,19 +116,23 @@ export class RunSteps {
     if (options.idempotencyKey !== undefined) checkedText(idempotencyKey, "the signal's idempotency key");
     const value = encodePayload(given, `the contents of signal ${shown(name)}`, this.#codec);
     const traceparent = checkedTraceparent(options.traceparent);
-    const signal = { name, value, idempotencyKey, traceparent: traceparent || null };
-    if (options.submit === undefined) return this.#send(target, signal);
+const signal = { name, value, idempotencyKey, traceparent: traceparent || null };
+    const deadline = this.#schedulers.changeDeadline();
+    if (options.submit === undefined) return this.#send(target, signal, deadline);
     if (typeof target !== 'object' || target === null) {
       throw invalid('submit needs the key of the run: give { app, idempotencyKey } instead of its id');
     }
     const submission = { traceparent, ...keyedSubmission(target, options.submit) };
-    return this.#schedulers.command(this.#submitAndSend(() => submit(target.app, submission), signal));
+    return this.#schedulers.command(
+      this.#submitAndSend(() => submit(target.app, submission, deadline), signal, deadline),
+    );
   }
 
-  async #submitAndSend(submit: () => Promise<Submitted>, signal: Signal): Promise<void> {
+  async #submitAndSend(submit: () => Promise<Submitted>, signal: Signal, deadline: Deadline): Promise<void> {
     for (let run = await submit(); ; ) {
+      if (!run.isDuplicate) deadline.mayHaveChanged = true;
       try {
-        return await this.#send(run.id, signal);
+        return await this.#send(run.id, signal, deadline);
       } catch (error) {
         if (!run.isDuplicate || !isTaskdError(error, ErrorCode.CONFLICT, ErrorCode.NOT_FOUND)) throw error;
         // The run that had the key has ended. If that has freed the key, the signal goes to a new run.
@@ -138,34 +143,45 @@ export class RunSteps {
     }
   }
 
-  async #send(target: string | KeyedRun, { value: bytes, ...fields }: Signal): Promise<void> {
+  async #send(
+    target: string | KeyedRun,
+    { value: bytes, ...fields }: Signal,
+    deadline: Deadline,
+  ): Promise<void> {
     const payload: { arguments: Uint8Array; argumentsArtifact?: string } = { arguments: bytes };
     const storing = this.#schedulers.current(async () => {
       const id =
-        typeof target === 'object' && target !== null ? await needing('submit', this.#withKey(target)) : target;
+        typeof target === 'object' && target !== null
+          ? await needing('submit', this.#withKey(target, deadline))
+          : target;
       const { shard, run } = parseRunId(id);
-      const reading = this.#page(id, noEntry, (state) => {
-        return new TaskdError(
-          ErrorCode.CONFLICT,
-          `run ${id} is already ${state}: only an unfinished run takes signals`,
-        );
-      });
+      const reading = this.#page(
+        id,
+        noEntry,
+        (state) => {
+          return new TaskdError(
+            ErrorCode.CONFLICT,
+            `run ${id} is already ${state}: only an unfinished run takes signals`,
+          );
+        },
+        deadline,
+      );
       const head = await needing('submit', reading);
       if (head.rules < signalRules) {
         throw notReady('signals are unavailable while a scheduler of an older release is running: update it', 1_000);
       }
-      const home = await this.#schedulers.app(head.app, false);
+      const home = await this.#schedulers.app(head.app, false, undefined, deadline);
       const { arguments: value, argumentsArtifact: valueArtifact = '' } = needsArtifact(payload)
-        ? await this.#payloads.stored(home, payload)
+        ? await this.#payloads.stored(home, payload, deadline)
         : payload;
       const record = taskd.RunSignal.encode({ ...fields, run, value, valueArtifact }).finish();
       const app = { ...home, shard };
-      return { id, app, stored: await this.#log.append(app, taskd.RecordType.RUN_SIGNAL, record) };
-    });
+      return { id, app, stored: await this.#log.append(app, taskd.RecordType.RUN_SIGNAL, record, deadline) };
+    }, deadline);
     const { id, app, stored } = await this.#schedulers.command(storing);
     // This call rejects with the scheduler's reason, if it has refused the signal.
     const request = { ...appFields(app), atLeast: stored.offset };
-    await this.#schedulers.confirm(`the signal to run ${id}`, app, stored, appSettings, request);
+    await this.#schedulers.confirm(`the signal to run ${id}`, app, stored, appSettings, request, deadline);
   }
 
   async timeline(id: string): Promise<RunTimeline> {
@@ -190,9 +206,9 @@ export class RunSteps {
   }
 
   /** Returns the `StepEntry.id` of the first entry of a step. */
-  async idOf(id: string, name: string): Promise<number> {
+  async idOf(id: string, name: string, deadline?: Deadline): Promise<number> {
     if (typeof name !== 'string' || name === '') throw invalid(`fromStep is ${shown(name)}: give the name of a step`);
-    const own = (await this.#journal(id)).entries.filter(({ step }) => step!.closes == null);
+    const own = (await this.#journal(id, deadline)).entries.filter(({ step }) => step!.closes == null);
     const entry = own.find(({ step }) => step!.name === name);
     if (entry !== undefined) return entry.id;
     const names = [...new Set(own.map(({ step }) => shown(step!.name)))];
@@ -201,12 +217,12 @@ export class RunSteps {
     throw new TaskdError(ErrorCode.NOT_FOUND, `run ${id} has no step ${shown(name)}: ${remedy}`);
   }
 
-  async #withKey(target: KeyedRun): Promise<string> {
+  async #withKey(target: KeyedRun, deadline: Deadline): Promise<string> {
     checkKeyedRun(target);
     const { app: appName, idempotencyKey } = target;
-    const app = await this.#schedulers.app(appName, false);
+    const app = await this.#schedulers.app(appName, false, undefined, deadline);
     try {
-      const { run } = await this.#schedulers.ask(app.shard, findRun, { ...appFields(app), idempotencyKey });
+      const { run } = await this.#schedulers.ask(app.shard, findRun, { ...appFields(app), idempotencyKey }, deadline);
       return formatRunId(app.shard, run);
     } catch (cause) {
       if (!isTaskdError(cause, ErrorCode.NOT_FOUND)) throw cause;
@@ -215,36 +231,47 @@ export class RunSteps {
     }
   }
 
-  async #journal(id: string): Promise<{ first: taskd.ReadStepsResponse; entries: taskd.StepEntry[]; isOver: boolean }> {
+  async #journal(
+    id: string,
+    deadline: Deadline = this.#schedulers.queryDeadline(),
+  ): Promise<{ first: taskd.ReadStepsResponse; entries: taskd.StepEntry[]; isOver: boolean }> {
     const inHistory = (state: string): TaskdError => {
       const message = `run ${id} is ${state}, and is only in the history, which keeps no steps: runs.get has its result`;
       return new TaskdError(ErrorCode.NOT_FOUND, message);
     };
-    const first = await this.#page(id, 0, inHistory);
+    const first = await this.#page(id, 0, inHistory, deadline);
     const entries: taskd.StepEntry[] = [];
-    for (let page = first; ; page = await this.#page(id, entries.length, inHistory)) {
+    for (let page = first; ; page = await this.#page(id, entries.length, inHistory, deadline)) {
       if (page.isForgotten) {
         const message = `run ${id} has ended, and its steps have made room for those of later runs: runs.get has its result`;
         throw new TaskdError(ErrorCode.NOT_FOUND, message);
       }
       for (const entry of page.entries) entries.push(entry as taskd.StepEntry);
       if (entries.length >= page.length) return { first, entries, isOver: page.isOver };
+      deadline.renew();
     }
   }
 
   /** `inHistory` returns the error for a run that the scheduler has forgotten, but the history has. */
-  async #page(id: string, from: number, inHistory: (state: string) => TaskdError): Promise<taskd.ReadStepsResponse> {
+  async #page(
+    id: string,
+    from: number,
+    inHistory: (state: string) => TaskdError,
+    deadline: Deadline,
+  ): Promise<taskd.ReadStepsResponse> {
     const { shard, run } = parseRunId(id);
     const jobsTopicId = this.#folders.of(shard, run)?.jobsTopicId ?? 0;
     const request = { shard, run, from, withTimeline: from === 0, atLeast: run, jobsTopicId };
     try {
-      return await this.#schedulers.ask(shard, readSteps, request);
+      return await this.#schedulers.ask(shard, readSteps, request, deadline);
     } catch (cause) {
       if (isTaskdError(cause, ErrorCode.UNKNOWN_METHOD)) {
         const message = 'the scheduler runs an older release, which has no steps or signals: update it';
         throw new TaskdError(ErrorCode.UNKNOWN_METHOD, message, { cause });
       }
-      const past = isTaskdError(cause, ErrorCode.NOT_FOUND) ? await runFromHistory(this.#brokers, id) : undefined;
+      const past = isTaskdError(cause, ErrorCode.NOT_FOUND)
+        ? await runFromHistory(this.#brokers, id, deadline)
+        : undefined;
       throw past === undefined ? cause : inHistory(past.state);
     }
   }

@@ -2,6 +2,7 @@ import { type AbortOptions, abortable, abortableIterator, checkSignal } from '..
 import { ErrorCode, invalid, isTaskdError, mayRepeat, Retry, TaskdError } from '../../base/errors.js';
 import { checkBoolean, checkInteger, countLimit } from '../../base/option-values.js';
 import { checkNotMisplaced, checkOptions, type OptionNames, shown } from '../../base/options.js';
+import { Deadline } from '../../link/deadline.js';
 import { runFromHistory } from '../../link/history-search.js';
 import { dataReplaced } from '../../link/log-mark.js';
 import { type App, appFields, callDeadlineMs, type Schedulers } from '../../link/schedulers.js';
@@ -30,7 +31,6 @@ import { taskd } from '../../net/wire/generated/messages.js';
 import { checkShardMarks, failedRuns, findRun, getRun, listParts, listRuns } from '../../net/wire/methods.js';
 import { mapItemsMax } from '../../net/wire/policy-rules.js';
 import type { Clock } from '../../runtime/clock.js';
-import { elapse } from '../../runtime/waiting.js';
 import type { LargePayloads } from '../artifacts/large-payloads.js';
 import type { TopicSource } from '../client-network.js';
 import { explainOldScheduler, parseFailureId } from './failures.js';
@@ -68,6 +68,8 @@ interface ByHand {
 }
 
 const longPollMs = 30_000;
+/** Minimum limit for fetching the result of an ended run. A caller that polls with a short timeout must get it too. */
+const fetchMsMin = 2_000;
 /** After this long, `result` finds out whether a processor awaits it. That is too slow to do for each call. */
 const longWaitMs = 1_000;
 const runsPageMax = 1_000;
@@ -315,9 +317,9 @@ export class Runs<T extends TaskMap<T> = AnyTasks> {
   async withKey(appName: string, idempotencyKey: string): Promise<Run | undefined> {
     checkedText(idempotencyKey, 'the idempotency key');
     try {
-      return await this.#schedulers.using(appName, false, undefined, async (app) => {
-        const { run } = await this.#schedulers.ask(app.shard, findRun, { ...appFields(app), idempotencyKey });
-        return this.get(formatRunId(app.shard, run));
+      return await this.#schedulers.using(appName, false, undefined, async (app, deadline) => {
+        const { run } = await this.#schedulers.ask(app.shard, findRun, { ...appFields(app), idempotencyKey }, deadline);
+        return this.#get(formatRunId(app.shard, run), deadline);
       });
     } catch (error) {
       if (isTaskdError(error, ErrorCode.NOT_FOUND)) return undefined;
@@ -333,35 +335,41 @@ export class Runs<T extends TaskMap<T> = AnyTasks> {
    * - The broker now uses a different data folder.
    * - A plain copy of the broker's folder was put back, and the id now belongs to a different run.
    */
-  async get(id: string): Promise<Run> {
-    const run = await this.find(id);
+  get(id: string): Promise<Run> {
+    return this.#get(id);
+  }
+
+  async #get(id: string, deadline?: Deadline): Promise<Run> {
+    const run = await this.find(id, deadline);
     if (waitsForSlot(run)) callersAwaitedRuns()?.asked(id, () => this.find(id));
     return (run.argumentsArtifact ?? run.resultArtifact) === undefined ? run : this.#payloads.run(run, true);
   }
 
   /** Like `get`, but doesn't load artifacts. @internal */
-  async find(id: string): Promise<Run> {
+  async find(id: string, deadline: Deadline = this.#schedulers.queryDeadline()): Promise<Run> {
     const { shard, run } = parseRunId(id);
     const range = this.#folders.of(shard, run);
     const request = { shard, run, atLeast: run, jobsTopicId: range?.jobsTopicId ?? 0 };
     let found: Run;
     try {
-      found = await this.#orFromHistory(id, this.#schedulers.ask(shard, getRun, request));
+      found = await this.#orFromHistory(id, this.#schedulers.ask(shard, getRun, request, deadline), deadline);
     } catch (error) {
-      if (await this.#hasOtherRange(id, range, error)) return this.find(id);
+      if (await this.#hasOtherRange(id, range, error)) return this.find(id, deadline);
       throw error;
     }
     if (isFromLostLog(run, found.createdMs, range)) throw outdatedScheduler(id);
-    if (isNewer(found, range) && (await this.#isReplaced(shard, range))) throw dataReplaced();
+    if (isNewer(found, range) && (await this.#isReplaced(shard, range, deadline))) throw dataReplaced();
     return found;
   }
 
   /** Returns the run in the scheduler's answer. If the scheduler no longer has the run, searches the history. */
-  async #orFromHistory(id: string, answer: Promise<{ readonly run?: unknown }>): Promise<Run> {
+  async #orFromHistory(id: string, answer: Promise<{ readonly run?: unknown }>, deadline: Deadline): Promise<Run> {
     try {
       return runOf((await answer).run as taskd.RunView);
     } catch (error) {
-      const past = isTaskdError(error, ErrorCode.NOT_FOUND) ? await runFromHistory(this.#brokers, id) : undefined;
+      const past = isTaskdError(error, ErrorCode.NOT_FOUND)
+        ? await runFromHistory(this.#brokers, id, deadline)
+        : undefined;
       if (past === undefined) throw error;
       return past;
     }
@@ -371,13 +379,17 @@ export class Runs<T extends TaskMap<T> = AnyTasks> {
    * Resolves with true if the log no longer contains the last run of the `RunRange`. This happens when the broker is
    * restored from an older copy.
    */
-  async #isReplaced(shard: number, range: RunRange): Promise<boolean> {
-    return (await this.#checkMark(shard, range)).replaced;
+  async #isReplaced(shard: number, range: RunRange, deadline?: Deadline): Promise<boolean> {
+    return (await this.#checkMark(shard, range, deadline)).replaced;
   }
 
-  #checkMark(shard: number, { jobsTopicId, to, toMs }: RunRange): Promise<taskd.CheckMarksResponse> {
+  #checkMark(
+    shard: number,
+    { jobsTopicId, to, toMs }: RunRange,
+    deadline?: Deadline,
+  ): Promise<taskd.CheckMarksResponse> {
     const marks = [{ topicId: jobsTopicId, partition: shard, offset: to, appendMs: toMs }];
-    return this.#schedulers.ask(shard, checkShardMarks, { marks });
+    return this.#schedulers.ask(shard, checkShardMarks, { marks }, deadline);
   }
 
   /**
@@ -437,8 +449,8 @@ export class Runs<T extends TaskMap<T> = AnyTasks> {
     }
     const query = { states, job: filter.job ?? '', failure, limit, before, signal: filter.signal };
     return abortable(query.signal, () =>
-      this.#schedulers.using(appName, false, undefined, (app) =>
-        runList(this.#schedulers, app, query, (id) => this.find(id)),
+      this.#schedulers.using(appName, false, undefined, (app, deadline) =>
+        runList(this.#schedulers, app, query, (id) => this.find(id, deadline), deadline),
       ),
     );
   }
@@ -461,21 +473,29 @@ export class Runs<T extends TaskMap<T> = AnyTasks> {
    */
   async cancelIn(id: string, states: readonly RunState[] | undefined): Promise<Run> {
     const { shard, run } = parseRunId(id);
+    const deadline = this.#schedulers.changeDeadline();
     const storing = this.#schedulers.current(async () => {
-      const { app: appName, state } = await needing('submit', this.find(id));
+      const { app: appName, state } = await needing('submit', this.find(id, deadline));
       if (finalStates.has(state)) {
         const message = `run ${id} is already ${state}: only an unfinished run can be cancelled`;
         throw new TaskdError(ErrorCode.CONFLICT, message);
       }
       if (states?.includes(state) === false) throw new TaskdError(ErrorCode.CONFLICT, `run ${id} is ${state} now`);
-      const app = await this.#schedulers.app(appName, false);
+      const app = await this.#schedulers.app(appName, false, undefined, deadline);
       const value = taskd.RunCancel.encode({ run, isSecond: state === 'CANCELLING' }).finish();
-      const stored = await this.#log.append({ ...app, shard }, taskd.RecordType.RUN_CANCEL, value);
+      const stored = await this.#log.append({ ...app, shard }, taskd.RecordType.RUN_CANCEL, value, deadline);
       return { stored, jobsTopicId: app.jobsTopicId };
-    });
+    }, deadline);
     const { stored, jobsTopicId } = await this.#schedulers.command(storing);
     const request = { shard, run, atLeast: stored.offset, jobsTopicId };
-    const answer = await this.#schedulers.confirm(`the cancellation of run ${id}`, request, stored, getRun, request);
+    const answer = await this.#schedulers.confirm(
+      `the cancellation of run ${id}`,
+      request,
+      stored,
+      getRun,
+      request,
+      deadline,
+    );
     return runOf(answer.run as taskd.RunView);
   }
 
@@ -487,7 +507,7 @@ export class Runs<T extends TaskMap<T> = AnyTasks> {
    * The message says which.
    */
   retryNow(id: string): Promise<Run> {
-    return retryNow(this.#schedulers, this.#log, id, () => this.find(id));
+    return retryNow(this.#schedulers, this.#log, id, (deadline) => this.find(id, deadline));
   }
 
   /**
@@ -541,6 +561,7 @@ export class Runs<T extends TaskMap<T> = AnyTasks> {
     if (ended?.resultArtifact === '') return this.#withValue(runOf(ended));
     let range = this.#folders.of(shard, run);
     let misses = 0;
+    let cause: TaskdError | undefined;
     let isConfirmed = false;
     const look: Look = () => this.find(id);
     const isLate = this.#clock.monotonicMs() - beganMs >= longWaitMs;
@@ -548,21 +569,29 @@ export class Runs<T extends TaskMap<T> = AnyTasks> {
       const leftMs = endMs - this.#clock.monotonicMs();
       if (leftMs <= 0) {
         callersAwaitedRuns()?.asked(id, look);
-        throw new TaskdError(ErrorCode.DEADLINE, `run ${id} had not ended after ${timeoutMs} ms: ask again`);
+        const why = cause === undefined ? '' : `. The last failed try: ${cause.message}`;
+        throw new TaskdError(ErrorCode.DEADLINE, `run ${id} had not ended after ${timeoutMs} ms: ask again${why}`, {
+          cause,
+        });
       }
       const deadlineMs = Math.min(longPollMs, leftMs);
+      const poll = new Deadline(this.#clock, deadlineMs);
+      // For the requests that follow the poll's answer.
+      const deadline = new Deadline(this.#clock, Math.max(fetchMsMin, Math.min(leftMs, longPollMs + callDeadlineMs)));
       try {
         const request = { shard, run, atLeast: run, untilFinal: true, jobsTopicId: range?.jobsTopicId ?? 0 };
         const answer = this.#orFromHistory(
           id,
-          this.#schedulers.ask(shard, getRun, request, deadlineMs, deadlineMs, undefined, signal),
+          this.#schedulers.ask(shard, getRun, request, poll, deadlineMs, undefined, signal),
+          deadline,
         );
         if (awaited === undefined && (await isSlow(this.#clock, answer))) awaited = callersAwaitedRuns();
         awaited?.pending.add(look);
         let view = await answer;
         if (isFromLostLog(run, view.createdMs, range)) throw outdatedScheduler(id);
-        if (isNewer(view, range) && (await this.#isReplaced(shard, range))) break;
-        if (view.resultArtifact !== undefined) view = await this.#payloads.run(view, false);
+        if (isNewer(view, range) && (await this.#isReplaced(shard, range, deadline))) break;
+        if (view.resultArtifact !== undefined)
+          view = await this.#payloads.run(view, false, Math.max(fetchMsMin, endMs - this.#clock.monotonicMs()));
         if (view.resultArtifact !== undefined && view.result.length === 0) {
           throw new TaskdError(
             ErrorCode.NOT_FOUND,
@@ -579,20 +608,20 @@ export class Runs<T extends TaskMap<T> = AnyTasks> {
         // After a restore, the scheduler may still have the state of the lost log. So if our own run is missing, ask
         // again each second, until one answer has followed a check that the scheduler's broker has our submission.
         if (isTaskdError(error, ErrorCode.NOT_FOUND) && range !== undefined && !isConfirmed && misses++ < missesMax) {
-          const check = await this.#checkMark(shard, range).catch(() => undefined);
+          const check = await this.#checkMark(shard, range, deadline).catch(() => undefined);
           // The run was submitted before a backup was restored, so it can't appear any more.
           if (check?.skipped) throw error;
           isConfirmed = !check?.replaced;
           // Without time for another answer, keep this one. A caller with a short timeout would otherwise never get it.
           if (isConfirmed && endMs - this.#clock.monotonicMs() < 2 * missPauseMs) throw error;
-          await elapse(this.#clock, Math.min(leftMs, missPauseMs), signal);
+          await poll.pause(missPauseMs, signal);
           continue;
         }
         // Retry if the long poll timed out, or if the scheduler or the run's data folder is temporarily unavailable.
         if (!mayRepeat(error) && !isTaskdError(error, ErrorCode.DATA_REPLACED)) throw error;
+        cause = error.code === ErrorCode.DEADLINE && error.cause === undefined ? undefined : error;
         if (await this.#hasOtherRange(id, range, error)) range = this.#folders.of(shard, run);
-        else if (error.code !== ErrorCode.DEADLINE)
-          await elapse(this.#clock, Math.min(leftMs, callDeadlineMs / 30), signal);
+        else if (error.code !== ErrorCode.DEADLINE) await poll.pause(callDeadlineMs / 30, signal);
       } finally {
         awaited?.pending.delete(look);
       }
@@ -638,7 +667,9 @@ export class Runs<T extends TaskMap<T> = AnyTasks> {
     value?: Payload,
     options: SignalOptions<SubmissionFor<T, ProcessorName<T>>> = {},
   ): Promise<void> {
-    return this.#steps.signal(run, name, value, options, (app, submission) => this.submit(app, submission as never));
+    return this.#steps.signal(run, name, value, options, (app, submission, deadline) =>
+      this.#submitter.submitWithin(app, runSubmit(0, submission, this.#clock, this.#codec), deadline),
+    );
   }
 
   /**
@@ -661,8 +692,8 @@ export class Runs<T extends TaskMap<T> = AnyTasks> {
   }
 
   /** Returns the `StepEntry.id` of a step's first entry. @internal */
-  stepId(id: string, name: string): Promise<number> {
-    return this.#steps.idOf(id, name);
+  stepId(id: string, name: string, deadline?: Deadline): Promise<number> {
+    return this.#steps.idOf(id, name, deadline);
   }
 
   /**
@@ -726,6 +757,7 @@ async function runList(
   app: App,
   { states, job, failure, limit, before, signal }: RunQuery,
   find: (id: string) => Promise<Run>,
+  deadline: Deadline,
 ): Promise<Run[]> {
   let last: Promise<Run> | undefined;
   let extraShards: readonly number[] = [];
@@ -742,10 +774,11 @@ async function runList(
       const countMax = Math.min(limit - runs.length, runsPageMax);
       const request = { ...appFields(app), shard, states, job, countMax, ...bound };
       const answer = await (failure === 0
-        ? schedulers.ask(shard, listRuns, request)
-        : schedulers.ask(shard, failedRuns, { ...request, failure }).catch(explainOldScheduler));
+        ? schedulers.ask(shard, listRuns, request, deadline)
+        : schedulers.ask(shard, failedRuns, { ...request, failure }, deadline).catch(explainOldScheduler));
       if (shard === app.shard) extraShards = answer.extraShards;
       for (const view of answer.runs) runs.push(runOf(view as taskd.RunView));
+      deadline.renew();
       if (answer.nextBefore == null) break;
       bound = { before: answer.nextBefore };
     }

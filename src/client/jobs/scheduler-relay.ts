@@ -7,6 +7,7 @@
  */
 
 import { ErrorCode, isTaskdError, Retry } from '../../base/errors.js';
+import type { Limit } from '../../link/deadline.js';
 import { callDeadlineMs, type SchedulerNetwork } from '../../link/schedulers.js';
 import type { CallerSource, LeaderDirectory, TopicDirectory, TopicMetadata } from '../../link/topic-directory.js';
 import type { Answer, Caller, CallOptions, ClientStream, StreamEvents } from '../../net/rpc/caller.js';
@@ -74,8 +75,8 @@ export class SchedulerRelay implements LeaderDirectory, CallerSource {
     return () => this.#listeners.delete(listener);
   }
 
-  ask<Q, A, QIn, AIn>(method: Method<Q, A, QIn, AIn>, request: QIn, deadlineMs?: number): Promise<A> {
-    return this.#topics.ask(method, request, deadlineMs);
+  ask<Q, A, QIn, AIn>(method: Method<Q, A, QIn, AIn>, request: QIn, limit?: Limit): Promise<A> {
+    return this.#topics.ask(method, request, limit);
   }
 
   to(address: Address): Caller {

@@ -1,4 +1,5 @@
 import { ErrorCode, isTaskdError, type TaskdError } from '../../base/errors.js';
+import type { Deadline } from '../../link/deadline.js';
 import { dataReplaced, type LogMark } from '../../link/log-mark.js';
 import { type App, appFields, type Schedulers, type Stored } from '../../link/schedulers.js';
 import { authorHeaders } from '../../model/audit.js';
@@ -26,6 +27,7 @@ export interface RecordSender {
     records: readonly NewRecord[],
     batchClass: BatchClass,
     mark?: LogMark,
+    sinceMs?: number,
   ): Promise<readonly (Stored | TaskdError)[]>;
 }
 
@@ -50,25 +52,31 @@ export class ShardLog {
   }
 
   /** Like `append`, but doesn't convert NOT_FOUND to DATA_REPLACED. Faster, because it avoids an extra promise. */
-  send({ jobsTopicId, shard, mark }: App, type: number, value: Uint8Array): Promise<Stored> {
+  send({ jobsTopicId, shard, mark }: App, type: number, value: Uint8Array, sinceMs?: number): Promise<Stored> {
     const isRoutine = type === RecordType.RUN_SUBMIT ? !this.#isByHand : type === RecordType.OUTBOX_RELEASE;
     const record = isRoutine ? { type, value } : { type, value, headers: authorHeaders({ via: this.via }) };
-    return this.#sender.send(jobsTopicId, shard, record, BatchClass.CLIENT, undefined, mark);
+    return this.#sender.send(jobsTopicId, shard, record, BatchClass.CLIENT, sinceMs, mark);
   }
 
   /** Like `send` for each of these encoded submissions. They are not listed in the audit trail. */
-  sendSubmissions({ jobsTopicId, shard, mark }: App, values: Uint8Array[]): Promise<readonly (Stored | TaskdError)[]> {
+  sendSubmissions(
+    { jobsTopicId, shard, mark }: App,
+    values: Uint8Array[],
+    sinceMs?: number,
+  ): Promise<readonly (Stored | TaskdError)[]> {
     const records = values.map((value) => ({ type: RecordType.RUN_SUBMIT, value }));
-    return this.#sender.sendEach(jobsTopicId, shard, records, BatchClass.CLIENT, mark);
+    return this.#sender.sendEach(jobsTopicId, shard, records, BatchClass.CLIENT, mark, sinceMs);
   }
 
   /**
    * Resolves once the record is on disk. Rejects with DATA_REPLACED if `app` is stale: the broker's data folder was
    * replaced, and the new one lacks the app or its topic.
    */
-  async append(app: App, type: number, value: Uint8Array): Promise<Stored> {
+  async append(app: App, type: number, value: Uint8Array, deadline?: Deadline): Promise<Stored> {
     try {
-      return await this.send(app, type, value);
+      const stored = await this.send(app, type, value, deadline?.sinceMs);
+      if (deadline !== undefined) deadline.mayHaveChanged = true;
+      return stored;
     } catch (error) {
       throw isTaskdError(error, ErrorCode.NOT_FOUND) ? dataReplaced(error) : error;
     }
@@ -83,10 +91,11 @@ export class ShardLog {
     what: string,
     type: number,
     value: Uint8Array,
+    deadline: Deadline,
   ): Promise<{ readonly stored: Stored; readonly settings: taskd.AppSettingsResponse }> {
-    await this.#schedulers.awaitRules(app, policyRules, what);
-    const stored = await this.append(app, type, value);
+    await this.#schedulers.awaitRules(app, policyRules, what, deadline);
+    const stored = await this.append(app, type, value, deadline);
     const request = { ...appFields(app), atLeast: stored.offset };
-    return { stored, settings: await this.#schedulers.confirm(what, app, stored, appSettings, request) };
+    return { stored, settings: await this.#schedulers.confirm(what, app, stored, appSettings, request, deadline) };
   }
 }

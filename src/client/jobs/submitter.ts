@@ -1,4 +1,5 @@
 import { ErrorCode, isTaskdError, TaskdError } from '../../base/errors.js';
+import type { Deadline } from '../../link/deadline.js';
 import type { App, Schedulers, Stored } from '../../link/schedulers.js';
 import { rulesFor, timingRules } from '../../model/policy.js';
 import type { Submitted } from '../../model/run.js';
@@ -49,13 +50,18 @@ export class Submitter {
     this.#spreader = new Spreader(clock, schedulers);
   }
 
-  async submit(appName: string, record: taskd.RunSubmit.$Properties): Promise<Submitted> {
+  /** The time limit counts from `sinceMs`. A plain run of a known app needs no `Deadline`: it has only one step. */
+  async submit(
+    appName: string,
+    record: taskd.RunSubmit.$Properties,
+    sinceMs: number = this.#clock.monotonicMs(),
+  ): Promise<Submitted> {
     const known = this.#schedulers.known(appName);
     const isPlain = !mayJoinRun(record) && !needsArtifact(record);
     if (known !== undefined && isPlain && (record.policy == null || known.rules >= rulesFor(record.policy))) {
       try {
         const target = this.#spreader.target(known, record);
-        const stored = await this.#log.send(target, taskd.RecordType.RUN_SUBMIT, encodeSubmit(record, known));
+        const stored = await this.#log.send(target, taskd.RecordType.RUN_SUBMIT, encodeSubmit(record, known), sinceMs);
         return this.#created(target, record, stored);
       } catch (error) {
         // Forget the app, so that the `using` call below looks it up again and repeats the submission.
@@ -63,8 +69,18 @@ export class Submitter {
         this.#schedulers.forget(appName);
       }
     }
-    const turn = this.#turnOf(appName, record);
-    const submitting = this.#schedulers.using(appName, true, 'submit', (app) => this.#submit(app, record, turn));
+    return this.submitWithin(appName, record, this.#schedulers.changeDeadline(sinceMs));
+  }
+
+  submitWithin(appName: string, record: taskd.RunSubmit.$Properties, deadline: Deadline): Promise<Submitted> {
+    const turn = this.#turnOf(appName, record, deadline);
+    const submitting = this.#schedulers.using(
+      appName,
+      true,
+      'submit',
+      (app) => this.#submit(app, record, deadline, turn),
+      deadline,
+    );
     return turn === undefined ? submitting : submitting.finally(turn.end);
   }
 
@@ -76,23 +92,31 @@ export class Submitter {
   }
 
   /** The last update of a debounce key wins, so an update must not overtake one that still uploads its arguments. */
-  #turnOf(appName: string, { processor, debounce }: taskd.RunSubmit.$Properties): Turn | undefined {
-    return debounce == null ? undefined : this.#turns.take(JSON.stringify([appName, processor, debounce.key]));
+  #turnOf(appName: string, { processor, debounce }: taskd.RunSubmit.$Properties, deadline: Deadline): Turn | undefined {
+    return debounce == null
+      ? undefined
+      : this.#turns.take(JSON.stringify([appName, processor, debounce.key]), deadline);
   }
 
   /** Returns the queue for one call of `runs.submitMany`. */
   queueOf(appName: string): RunQueue {
     // Ask each question once. Otherwise each run would wait for the same refusal.
     let located: Promise<App> | undefined;
+    // The first runs share their limit with the lookup of the app. After any progress, each run has its own.
+    let sinceMs: number | undefined = this.#clock.monotonicMs();
+    const progressed = (): void => {
+      sinceMs = undefined;
+    };
     const ruleChecks = new Map<number, Promise<void>>();
-    const queue = async (record: taskd.RunSubmit.$Properties, turn?: Turn): Promise<Queued> => {
+    const queue = async (record: taskd.RunSubmit.$Properties, deadline: Deadline, turn?: Turn): Promise<Queued> => {
       const app =
-        this.#schedulers.known(appName) ?? (await (located ??= this.#schedulers.app(appName, true, 'submit')));
+        this.#schedulers.known(appName) ??
+        (await (located ??= this.#schedulers.app(appName, true, 'submit', deadline)));
       const rules = rulesNeeded(record);
-      if (rules === 0 && !needsArtifact(record)) return { submitted: this.submit(appName, record) };
-      if (!ruleChecks.has(rules)) ruleChecks.set(rules, this.#awaitRules(app, record));
+      if (rules === 0 && !needsArtifact(record)) return { submitted: this.submit(appName, record, sinceMs) };
+      if (!ruleChecks.has(rules)) ruleChecks.set(rules, this.#awaitRules(app, record, deadline));
       await ruleChecks.get(rules);
-      return this.#queue(app, record, turn);
+      return this.#queue(app, record, deadline, turn);
     };
     return {
       targetOf: (record) => {
@@ -100,37 +124,52 @@ export class Submitter {
         const isPlain = record.policy == null && !mayJoinRun(record) && !needsArtifact(record);
         return app !== undefined && isPlain ? this.#spreader.target(app, record) : undefined;
       },
-      addSeries: (target, records) => this.#submitSeries(appName, target, records),
-      add: (record) => {
-        const turn = this.#turnOf(appName, record);
-        return turn === undefined ? queue(record) : queue(record, turn).finally(turn.end);
+      addSeries: (target, records) => this.#submitSeries(appName, target, records, sinceMs).finally(progressed),
+      add: async (record) => {
+        const deadline = this.#schedulers.changeDeadline(sinceMs);
+        const turn = this.#turnOf(appName, record, deadline);
+        try {
+          const queued = await queue(record, deadline, turn);
+          if (deadline.sinceMs !== sinceMs) progressed();
+          else queued.submitted.then(progressed, progressed);
+          return queued;
+        } finally {
+          turn?.end();
+        }
       },
       // The producer hands its batches to the connection in one turn, and the connection writes them in the next.
       letSend: () => new Promise((resolve) => this.#clock.defer(() => this.#clock.defer(resolve))),
     };
   }
 
-  async #submitSeries(appName: string, target: App, records: taskd.RunSubmit.$Properties[]): Promise<Outcome[]> {
+  async #submitSeries(
+    appName: string,
+    target: App,
+    records: taskd.RunSubmit.$Properties[],
+    sinceMs?: number,
+  ): Promise<Outcome[]> {
     const values = records.map((record) => encodeSubmit(record, target));
-    const sent = await this.#log.sendSubmissions(target, values).catch((error: TaskdError) => values.map(() => error));
+    const sent = await this.#log
+      .sendSubmissions(target, values, sinceMs)
+      .catch((error: TaskdError) => values.map(() => error));
     if (sent.some(isAppStale)) this.#schedulers.forget(appName);
     const submitted = sent.map((each, i) => {
       if (!(each instanceof Error)) return this.#created(target, records[i]!, each);
-      return isAppStale(each) ? this.submit(appName, records[i]!) : Promise.reject(each);
+      return isAppStale(each) ? this.submit(appName, records[i]!, sinceMs) : Promise.reject(each);
     });
     if (sent.some((each) => each instanceof Error)) return Promise.allSettled(submitted);
     return submitted.map((value) => ({ status: 'fulfilled', value: value as Submitted }));
   }
 
-  async #queue(app: App, record: taskd.RunSubmit.$Properties, turn?: Turn): Promise<Queued> {
-    const ready = needsArtifact(record) ? await this.#payloads.stored(app, record) : record;
+  async #queue(app: App, record: taskd.RunSubmit.$Properties, deadline: Deadline, turn?: Turn): Promise<Queued> {
+    const ready = needsArtifact(record) ? await this.#payloads.stored(app, record, deadline) : record;
     if (turn?.begun !== undefined) await turn.begun;
-    const storing = this.#log.append(app, taskd.RecordType.RUN_SUBMIT, encodeSubmit(ready, app));
+    const storing = this.#log.append(app, taskd.RecordType.RUN_SUBMIT, encodeSubmit(ready, app), deadline);
     const submitted = storing
-      .then((stored) => this.#submitted(app, record, stored))
+      .then((stored) => this.#submitted(app, record, stored, deadline))
       .catch((error: unknown) => {
         if (!isTaskdError(error, ErrorCode.DATA_REPLACED)) throw error;
-        return this.submit(app.name, record);
+        return this.submit(app.name, record, deadline.sinceMs);
       });
     return { submitted };
   }
@@ -140,14 +179,16 @@ export class Submitter {
    * has not ended, all items are submitted again. The scheduler ignores the items that it already has.
    */
   map(appName: string, record: taskd.RunSubmit.$Properties, items: readonly Uint8Array[]): Promise<Submitted> {
-    return this.#schedulers.using(appName, true, 'submit', async (app) => {
-      const submitted = await this.#submit(app, record);
+    return this.#schedulers.using(appName, true, 'submit', async (app, deadline) => {
+      const submitted = await this.#submit(app, record, deadline);
       const { run: parent } = parseRunId(submitted.id);
-      if (submitted.isDuplicate && !(await this.#lacksItems(app, parent, record, items.length))) return submitted;
+      if (submitted.isDuplicate && !(await this.#lacksItems(app, parent, record, items.length, deadline)))
+        return submitted;
       const store = (given: Uint8Array, part: number): Promise<Stored> =>
-        this.#store(app, { arguments: given, parent, part, traceparent: record.traceparent ?? '' });
+        this.#store(app, { arguments: given, parent, part, traceparent: record.traceparent ?? '' }, deadline);
       for (let from = 0; from < items.length; from += itemsInFlightMax) {
         await Promise.all(items.slice(from, from + itemsInFlightMax).map((given, i) => store(given, from + i)));
+        deadline.renew();
       }
       return submitted;
     });
@@ -163,10 +204,13 @@ export class Submitter {
     run: number,
     record: taskd.RunSubmit.$Properties,
     count: number,
+    deadline: Deadline,
   ): Promise<boolean> {
-    const answer = await this.#schedulers.ask(shard, getRun, { shard, run, jobsTopicId }).catch((error: unknown) => {
-      if (!isTaskdError(error, ErrorCode.NOT_FOUND)) throw error;
-    });
+    const answer = await this.#schedulers
+      .ask(shard, getRun, { shard, run, jobsTopicId }, deadline)
+      .catch((error: unknown) => {
+        if (!isTaskdError(error, ErrorCode.NOT_FOUND)) throw error;
+      });
     if (!answer) return false;
     const total = answer.run?.links?.parts?.total;
     const digest = answer.run?.itemsDigest;
@@ -181,22 +225,28 @@ export class Submitter {
     throw new TaskdError(ErrorCode.CONFLICT, message);
   }
 
-  async #submit(app: App, record: taskd.RunSubmit.$Properties, turn?: Turn): Promise<Submitted> {
-    if (app.rules < rulesNeeded(record)) await this.#awaitRules(app, record);
-    return await this.#submitted(app, record, await this.#store(app, record, turn));
+  async #submit(app: App, record: taskd.RunSubmit.$Properties, deadline: Deadline, turn?: Turn): Promise<Submitted> {
+    if (app.rules < rulesNeeded(record)) await this.#awaitRules(app, record, deadline);
+    return await this.#submitted(app, record, await this.#store(app, record, deadline, turn), deadline);
   }
 
-  #awaitRules(app: App, record: taskd.RunSubmit.$Properties): Promise<void> {
+  #awaitRules(app: App, record: taskd.RunSubmit.$Properties, deadline: Deadline): Promise<void> {
     return this.#schedulers.awaitRules(
       app,
       rulesNeeded(record),
       record.debounce == null ? 'this submission' : 'debounce',
+      deadline,
     );
   }
 
-  async #submitted(app: App, record: taskd.RunSubmit.$Properties, stored: Stored): Promise<Submitted> {
+  async #submitted(
+    app: App,
+    record: taskd.RunSubmit.$Properties,
+    stored: Stored,
+    deadline: Deadline,
+  ): Promise<Submitted> {
     const id = formatRunId(app.shard, stored.offset);
-    const found = mayJoinRun(record) ? await this.#finder.find(app, stored) : undefined;
+    const found = mayJoinRun(record) ? await this.#finder.find(app, stored, deadline) : undefined;
     if (found !== undefined && found.run !== stored.offset) {
       return { id: formatRunId(app.shard, found.run!), ...(!found.isUpdate && { isDuplicate: true }) };
     }
@@ -205,10 +255,13 @@ export class Submitter {
     return { id };
   }
 
-  async #store(app: App, record: taskd.RunSubmit.$Properties, turn?: Turn): Promise<Stored> {
-    const value = encodeSubmit(needsArtifact(record) ? await this.#payloads.stored(app, record) : record, app);
+  async #store(app: App, record: taskd.RunSubmit.$Properties, deadline: Deadline, turn?: Turn): Promise<Stored> {
+    const value = encodeSubmit(
+      needsArtifact(record) ? await this.#payloads.stored(app, record, deadline) : record,
+      app,
+    );
     if (turn?.begun !== undefined) await turn.begun;
-    const storing = this.#log.append(app, taskd.RecordType.RUN_SUBMIT, value);
+    const storing = this.#log.append(app, taskd.RecordType.RUN_SUBMIT, value, deadline);
     turn?.end();
     return storing;
   }

@@ -45,10 +45,16 @@ export class OutboxLink {
   }
 
   position(appName: string): Promise<Position> {
-    return this.#schedulers.using(appName, true, 'submit', async (app) => {
-      await this.#schedulers.awaitRules(app, timingRules, 'an outbox');
-      return { app, readAt: (await this.#schedulers.ask(app.shard, outboxRows, appFields(app))).readAt };
-    });
+    return this.#schedulers.using(
+      appName,
+      true,
+      'submit',
+      async (app) => {
+        await this.#schedulers.awaitRules(app, timingRules, 'an outbox');
+        return { app, readAt: (await this.#schedulers.ask(app.shard, outboxRows, appFields(app))).readAt };
+      },
+      this.#schedulers.queryDeadline(),
+    );
   }
 
   /** Submits rows that were read after `position` was called, in their order. Returns an outcome for each. */

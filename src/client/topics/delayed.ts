@@ -1,6 +1,7 @@
 import { invalid } from '../../base/errors.js';
 import { dueInstantMs } from '../../base/option-values.js';
 import { shown } from '../../base/options.js';
+import type { Limit } from '../../link/deadline.js';
 import type { Delivered, Producer } from '../../link/producer/producer.js';
 import type { TopicDirectory, TopicMetadata } from '../../link/topic-directory.js';
 import {
@@ -96,9 +97,9 @@ export async function sendDelayed(
 }
 
 /** Returns the topic of an internal delay level. Asks a broker to create the topic if it is missing. @internal */
-export async function openLevel(topics: TopicDirectory, level: number, deadlineMs: number): Promise<TopicMetadata> {
-  await topics.ask(openDelayLevel, { level }, deadlineMs);
-  return topics.named(delayTopicName(level), deadlineMs);
+export async function openLevel(topics: TopicDirectory, level: number, limit: Limit): Promise<TopicMetadata> {
+  await topics.ask(openDelayLevel, { level }, limit);
+  return topics.named(delayTopicName(level), limit);
 }
 
 /**

@@ -1,6 +1,7 @@
 import { ErrorCode, invalid, isTaskdError } from '../../base/errors.js';
 import { checkBoolean, isCount } from '../../base/option-values.js';
 import { checkNotMisplaced, checkOptions, type OptionNames, shown } from '../../base/options.js';
+import { Deadline } from '../../link/deadline.js';
 import { LeaderCaller } from '../../link/group/leader-caller.js';
 import type { BrokerNetwork } from '../../link/topic-directory.js';
 import { checkName } from '../../model/job-definition.js';
@@ -95,7 +96,8 @@ export class Groups {
 
   /** All groups whose names begin with `prefix`, sorted by name. */
   async list(prefix = ''): Promise<readonly GroupSummary[]> {
-    const { topicId, partitions } = await this.#leaders.groups();
+    const deadline = new Deadline(this.#network.runtime.clock, deadlineMs);
+    const { topicId, partitions } = await this.#leaders.groups(deadline);
     // By name, because a broker is asked twice if it becomes the leader of another partition during this call.
     const found = new Map<string, GroupSummary>();
     const asked = new Set<string>();
@@ -107,7 +109,8 @@ export class Groups {
       if (address !== undefined) asked.add(formatAddress(address));
       for (let after = ''; ; ) {
         const request = { prefix, after, limit: pageGroups };
-        const { groups } = await this.#leaders.askLeader({ topicId, partition }, listGroups, request, deadlineMs);
+        const { groups } = await this.#leaders.askLeader({ topicId, partition }, listGroups, request, deadline);
+        deadline.renew();
         for (const summary of groups.map(summaryOf)) found.set(summary.name, summary);
         if (groups.length < pageGroups) break;
         after = groups.at(-1)!.group ?? '';

@@ -1,7 +1,8 @@
 import { type AbortOptions, abortable } from '../../base/abortable.js';
-import { ErrorCode, invalid, isTaskdError, Retry, TaskdError } from '../../base/errors.js';
+import { ErrorCode, invalid, isTaskdError, mayRepeat, Retry, TaskdError } from '../../base/errors.js';
 import { checkNotMisplaced } from '../../base/options.js';
 import type { Moment } from '../../link/broker-clock.js';
+import { Deadline } from '../../link/deadline.js';
 import { type Delivered, Producer } from '../../link/producer/producer.js';
 import { type ProducerOptions, type ProducerSettings, producerSettings } from '../../link/producer/producer-options.js';
 import { type BrokerNetwork, recheckMs, type TopicMetadata } from '../../link/topic-directory.js';
@@ -16,7 +17,7 @@ import { PartitionChooser } from './partition-chooser.js';
 /** Lookup state for a destination topic or a *delay level* (an internal topic where delayed records wait). */
 interface Target {
   readonly name: string;
-  readonly find: (deadlineMs: number) => Promise<TopicMetadata>;
+  readonly find: (deadline: Deadline) => Promise<TopicMetadata>;
   /** Undefined until the topic has been looked up, and after it was deleted. */
   metadata: TopicMetadata | undefined;
   /** When the brokers were last asked about this topic. */
@@ -207,7 +208,7 @@ export class TopicProducer {
     if (target === undefined) {
       if (typeof name !== 'string' || name === '') throw invalid('give the name of a topic');
       if (this.#targets.size >= targetsMax) this.#forgetOne();
-      target = newTarget(name, (deadlineMs) => this.#network.topics.lookUp(name, deadlineMs, 'produce'));
+      target = newTarget(name, (deadline) => this.#network.topics.lookUp(name, deadline, 'produce'));
       this.#targets.set(name, target);
     }
     return target;
@@ -216,7 +217,7 @@ export class TopicProducer {
   #level(level: number): Target {
     let target = this.#levels.get(level);
     if (target === undefined) {
-      target = newTarget(delayTopicName(level), (deadlineMs) => openLevel(this.#network.topics, level, deadlineMs));
+      target = newTarget(delayTopicName(level), (deadline) => openLevel(this.#network.topics, level, deadline));
       this.#levels.set(level, target);
     }
     return target;
@@ -350,15 +351,24 @@ export class TopicProducer {
       return;
     }
     target.pending = [pending];
-    void this.#lookUp(target, pending.sinceMs + this.#settings.deliveryTimeoutMs);
+    void this.#lookUp(target, pending.sinceMs);
   }
 
-  async #lookUp(target: Target, untilMs: number): Promise<void> {
-    try {
-      const leftMs = Math.max(1, untilMs - this.#network.runtime.clock.monotonicMs());
-      this.#settle(target, await target.find(leftMs), undefined);
-    } catch (error) {
-      this.#settle(target, undefined, error);
+  /** Looks the topic up until it is found, or the delivery timeout of each waiting send has passed. */
+  async #lookUp(target: Target, sinceMs: number): Promise<void> {
+    const deadline = new Deadline(this.#network.runtime.clock, this.#settings.deliveryTimeoutMs, sinceMs);
+    for (;;) {
+      try {
+        return this.#settle(target, await target.find(deadline), undefined);
+      } catch (error) {
+        const waiting = target.pending ?? [];
+        const later = waiting.findIndex((each) => each.sinceMs > deadline.sinceMs + deadline.limitMs / 20);
+        if (later < 0 || !mayRepeat(error)) return this.#settle(target, undefined, error);
+        const remaining = waiting.splice(later);
+        this.#settle(target, undefined, error);
+        target.pending = remaining;
+        deadline.renew(remaining[0]!.sinceMs);
+      }
     }
   }
 
@@ -382,7 +392,7 @@ export class TopicProducer {
   }
 }
 
-function newTarget(name: string, find: (deadlineMs: number) => Promise<TopicMetadata>): Target {
+function newTarget(name: string, find: (deadline: Deadline) => Promise<TopicMetadata>): Target {
   return { name, find, metadata: undefined, checkedMs: 0, chooser: undefined, pending: undefined };
 }
 

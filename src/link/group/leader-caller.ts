@@ -5,7 +5,7 @@ import type { Caller } from '../../net/rpc/caller.js';
 import type { Method } from '../../net/wire/methods.js';
 import type { Clock } from '../../runtime/clock.js';
 import type { Address } from '../../runtime/net.js';
-import { elapse } from '../../runtime/waiting.js';
+import { Deadline, type Limit } from '../deadline.js';
 import type { BrokerNetwork, TopicMetadata } from '../topic-directory.js';
 
 const lookMs = 1_000;
@@ -67,13 +67,13 @@ export class LeaderCaller {
         const message = `partition ${partition} of topic ${topics.known(topicId)?.name ?? topicId} has no leader now`;
         throw new TaskdError(ErrorCode.NOT_READY, message, { retry: Retry.AFTER, retryAfterMs: retryMaxMs });
       }
-      await change(topics, runtime.clock);
+      await change(topics, runtime.clock, Math.min(lookMs, untilMs - runtime.clock.monotonicMs()));
     }
   }
 
   /** The broker that coordinates a group. */
   async coordinator(group: string, untilMs: number): Promise<Caller> {
-    const metadata = await this.groups();
+    const metadata = await this.groups(Math.max(1, untilMs - this.#network.runtime.clock.monotonicMs()));
     return this.leader(metadata.topicId, groupPartition(group, metadata.partitions), untilMs);
   }
 
@@ -101,10 +101,10 @@ export class LeaderCaller {
     group: string,
     method: Method<Q, A, QIn, AIn>,
     request: QIn,
-    deadlineMs: number,
+    limit: Limit,
   ): Promise<A> {
     const find = (untilMs: number): Promise<Caller> => this.coordinator(group, untilMs);
-    return this.#ask(find, () => this.coordinatorIsStale(), method, request, deadlineMs);
+    return this.#ask(find, () => this.coordinatorIsStale(), method, request, limit);
   }
 
   /** Like `askCoordinator`, but sends the request to the leader of a partition. */
@@ -112,12 +112,12 @@ export class LeaderCaller {
     partitionId: { readonly topicId: number; readonly partition: number },
     method: Method<Q, A, QIn, AIn>,
     request: QIn,
-    deadlineMs: number,
+    limit: Limit,
   ): Promise<A> {
     const find = (untilMs: number): Promise<Caller> => this.leader(partitionId.topicId, partitionId.partition, untilMs);
     const { topics } = this.#network;
     try {
-      return await this.#ask(find, () => topics.stale(partitionId.topicId), method, request, deadlineMs);
+      return await this.#ask(find, () => topics.stale(partitionId.topicId), method, request, limit);
     } catch (error) {
       if (isTaskdError(error, ErrorCode.NOT_FOUND)) topics.forget(partitionId.topicId);
       throw error;
@@ -128,8 +128,8 @@ export class LeaderCaller {
    * Returns the metadata of `__groups`, the internal topic that stores the state of groups. Each group maps to one
    * partition, whose leader is the group's coordinator.
    */
-  groups(): Promise<TopicMetadata> {
-    return this.#network.topics.named(groupsTopic);
+  groups(limit?: Limit): Promise<TopicMetadata> {
+    return this.#network.topics.named(groupsTopic, limit);
   }
 
   async #ask<Q, A, QIn, AIn>(
@@ -137,23 +137,24 @@ export class LeaderCaller {
     stale: () => void,
     method: Method<Q, A, QIn, AIn>,
     request: QIn,
-    deadlineMs: number,
+    limit: Limit,
   ): Promise<A> {
     const { clock, random } = this.#network.runtime;
-    const untilMs = clock.monotonicMs() + deadlineMs;
+    const deadline = Deadline.of(clock, limit);
     const backoff = new Backoff(random, retryFirstMs, retryMaxMs);
     for (;;) {
       this.#throwIfClosed();
       try {
-        const caller = await find(untilMs);
-        const leftMs = Math.max(1, untilMs - clock.monotonicMs());
+        const caller = await find(deadline.sinceMs + deadline.limitMs);
+        const leftMs = Math.max(1, deadline.leftMs);
         return (await caller.call(method, request, { deadlineMs: Math.min(leftMs, method.deadlineMs) })).message;
       } catch (error) {
         if (!mayRepeat(error)) throw error;
         stale();
-        const waitMs = Math.max(error.retryAfterMs, backoff.failed());
-        if (clock.monotonicMs() + waitMs >= untilMs) throw error;
-        await elapse(clock, waitMs);
+        deadline.failed(error);
+        deadline.noteEffect(method, error);
+        await deadline.pause(Math.max(error.retryAfterMs, backoff.failed()));
+        if (deadline.hasPassed) throw deadline.outcomeOf(deadline.cause);
       }
     }
   }
@@ -163,11 +164,11 @@ export class LeaderCaller {
   }
 }
 
-/** Resolves when the topic directory has changed, or after a second. */
-function change(topics: BrokerNetwork['topics'], clock: Clock): Promise<void> {
+/** Resolves when the topic directory has changed, or after `waitMs`. */
+function change(topics: BrokerNetwork['topics'], clock: Clock, waitMs: number = lookMs): Promise<void> {
   return new Promise((resolve) => {
     const stop = topics.onChange(done);
-    const timer = clock.timer(lookMs, done);
+    const timer = clock.timer(waitMs, done);
     function done(): void {
       stop();
       timer.cancel();

@@ -9,8 +9,9 @@ import { Compression } from '../../storage/batch/body.js';
 import type { BatchClass } from '../../storage/batch/header.js';
 import { type NewRecord, recordLength, recordProblem } from '../../storage/batch/record.js';
 import { Timers } from '../../timer/timers.js';
+import { Deadline } from '../deadline.js';
 import type { LogMark, Marks } from '../log-mark.js';
-import type { CallerSource, LeaderDirectory } from '../topic-directory.js';
+import { type CallerSource, type LeaderDirectory, lookupDeadlineMs } from '../topic-directory.js';
 import { MarkGuard } from './mark-guard.js';
 import { type ProducerOptions, type ProducerSettings, producerSettings } from './producer-options.js';
 import { BufferedCall, type RecordOutcome, SendBuffer } from './send-buffer.js';
@@ -82,7 +83,8 @@ export class Producer {
   #producerId = 0;
   /** If true, a queue sends the first batch of each producer epoch alone, and waits for its acknowledgement. */
   #isFirstAlone = false;
-  #isAskingId = false;
+  /** Set while a producer id is being requested. */
+  #idDeadline: Deadline | undefined;
   /** Error of the last failed request for a producer id. */
   #idProblem: TaskdError | undefined;
   #isClosed = false;
@@ -163,11 +165,12 @@ export class Producer {
     records: readonly NewRecord[],
     batchClass: BatchClass,
     mark?: LogMark,
+    sinceMs?: number,
   ): Promise<readonly RecordOutcome[]> {
     return new Promise((resolve, reject) => {
       const outcomes: RecordOutcome[] = [];
       const done = ({ error }: BufferedCall): void => (outcomes.length > 0 ? resolve(outcomes) : reject(error));
-      this.#deliver(topicId, partition, records, batchClass, undefined, mark, done, outcomes);
+      this.#deliver(topicId, partition, records, batchClass, sinceMs, mark, done, outcomes);
     });
   }
 
@@ -310,7 +313,7 @@ export class Producer {
     if (this.#isClosed) return;
     const { queue, topicId, partition } = state;
     const nowMs = this.#runtime.clock.monotonicMs();
-    this.#fail(queue.expire(nowMs, this.#idProblem));
+    this.#fail(queue.expire(nowMs, this.#idDeadline?.cause ?? this.#idProblem));
     this.#buffer.expire(nowMs - this.#settings.deliveryTimeoutMs, () => noRoom(this.#settings.deliveryTimeoutMs));
     if (queue.isEmpty) return;
     // Sending requires a producer id and the partition's leader. While either is unknown, the queue's timer is set only
@@ -393,20 +396,20 @@ export class Producer {
   }
 
   async #askId(): Promise<void> {
-    if (this.#isAskingId) return;
-    this.#isAskingId = true;
+    if (this.#idDeadline !== undefined) return;
+    this.#idDeadline = new Deadline(this.#runtime.clock, lookupDeadlineMs);
     try {
-      const { producerId, firstBatchAlone } = await this.#topics.ask(initProducer, {});
+      const { producerId, firstBatchAlone } = await this.#topics.ask(initProducer, {}, this.#idDeadline);
       this.#isFirstAlone = firstBatchAlone;
       this.#producerId = producerId;
       this.#idProblem = undefined;
-      this.#isAskingId = false;
+      this.#idDeadline = undefined;
       this.#touchAll();
     } catch (error) {
       this.#idProblem = isTaskdError(error) ? error : unexpected(error);
       this.#runtime.logger.warn({ error }, 'could not get a producer id from any broker; retrying');
       this.#timers.after(idRetryMs, () => {
-        this.#isAskingId = false;
+        this.#idDeadline = undefined;
         this.#touchAll();
       });
     }

@@ -125,6 +125,11 @@ export class SendQueue<T> {
   #ready: QueuedBatch<T>[] = [];
   /** Batches that have sequence numbers but no outcome yet, in order. */
   #sent: QueuedBatch<T>[] = [];
+  /** Batches that time out well before one that is ahead of them, because their calls spent time on lookups. */
+  #urgent: QueuedBatch<T>[] = [];
+  #newestMs = Number.NEGATIVE_INFINITY;
+  /** The records of a batch time out together, so their calls must have begun within this time of the first. */
+  readonly #slackMs: number;
   #producerId = 0;
   #epoch = 0;
   #nextSequence = 0;
@@ -151,6 +156,7 @@ export class SendQueue<T> {
   constructor(random: Random, options: SendQueueOptions, memory: BatchMemory = new BatchMemory()) {
     this.#random = random;
     this.#options = options;
+    this.#slackMs = options.deliveryTimeoutMs / 20;
     this.#memory = memory;
   }
 
@@ -191,7 +197,16 @@ export class SendQueue<T> {
 
   /** When the oldest record without an outcome was added; undefined if there is none. */
   get oldestMs(): number | undefined {
-    return this.#sent[0]?.createdMs ?? this.#ready[0]?.createdMs ?? this.#open?.createdMs;
+    const sealedMs = this.#oldest()?.createdMs;
+    const openMs = this.#open?.createdMs;
+    return sealedMs === undefined ? openMs : Math.min(sealedMs, openMs ?? sealedMs);
+  }
+
+  /** The sealed batch that times out next. */
+  #oldest(): QueuedBatch<T> | undefined {
+    let oldest = this.#sent[0] ?? this.#ready[0];
+    for (const batch of this.#urgent) if (batch.createdMs < oldest!.createdMs) oldest = batch;
+    return oldest;
   }
 
   /**
@@ -199,7 +214,9 @@ export class SendQueue<T> {
    * record's index in that call, and `sinceMs` is the time of the call.
    */
   add(record: NewRecord, batchClass: BatchClass, owner: T, sinceMs: number, wallMs: number, from = 0): void {
-    if (this.#open !== undefined && this.#open.batchClass !== batchClass) this.#seal();
+    const open = this.#open;
+    if (open !== undefined && (open.batchClass !== batchClass || Math.abs(sinceMs - open.createdMs) > this.#slackMs))
+      this.#seal();
     if (sinceMs < this.#lowDiskMs + lowDiskMsMax && createsRun(record.type) !== createsRun(this.#lastType))
       this.#seal();
     this.#lastType = record.type;
@@ -287,10 +304,13 @@ export class SendQueue<T> {
     if (this.#canReset()) this.#reset(nowMs, failures);
     const first = this.#sent[0];
     const why = first === undefined ? heldUpBy : first.problem;
-    if (first !== undefined && first.createdMs <= before) this.#reset(nowMs, failures, before);
     if (this.#open !== undefined && this.#open.createdMs <= before) this.#seal();
-    while (this.#ready.length > 0 && this.#ready[0]!.createdMs <= before) {
-      const batch = this.#ready.shift()!;
+    for (let batch = this.#oldest(); batch !== undefined && batch.createdMs <= before; batch = this.#oldest()) {
+      if (this.#sent.includes(batch)) {
+        this.#reset(nowMs, failures, before);
+        continue;
+      }
+      this.#ready.splice(this.#ready.indexOf(batch), 1);
       failures.push({ batch, error: timedOut(this.#options.deliveryTimeoutMs, batch.problem ?? why) });
       this.#finish(batch);
     }
@@ -380,6 +400,8 @@ export class SendQueue<T> {
       maybeAppended: false,
       problem: undefined,
     });
+    if (open.createdMs < this.#newestMs - this.#slackMs) this.#urgent.push(this.#ready.at(-1)!);
+    this.#newestMs = Math.max(this.#newestMs, open.createdMs);
   }
 
   #largestBytes(): number {
@@ -396,6 +418,7 @@ export class SendQueue<T> {
   #finish(batch: QueuedBatch<T>): void {
     batch.state = 'done';
     this.#sealedBytes -= batch.bytes.length;
+    if (this.#urgent.length > 0) this.#urgent = this.#urgent.filter((each) => each !== batch);
   }
 
   /**

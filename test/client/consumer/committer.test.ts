@@ -3,6 +3,7 @@ import { Committer } from '../../../src/client/consumer/committer.js';
 import { OpenPartition } from '../../../src/client/consumer/open-partition.js';
 import { PartitionWork } from '../../../src/client/consumer/work-queue.js';
 import type { LeaderCaller } from '../../../src/link/group/leader-caller.js';
+import { ManualClock } from '../../support/manual-clock.js';
 import t from '../../support/tap.js';
 
 function setUp() {
@@ -12,7 +13,7 @@ function setUp() {
       new Promise((_resolve, reject) => asked.push({ epoch: memberEpoch, reject })),
   } as unknown as LeaderCaller;
   const state = { epoch: 5, unknown: 0 };
-  const committer = new Committer(leaders, 'g', 'm', {
+  const committer = new Committer(new ManualClock(), leaders, 'g', 'm', {
     partitions: () => [],
     epoch: () => state.epoch,
     unknown: () => {
@@ -54,7 +55,7 @@ t.test('an empty partition keeps its note of a crash until its reader has reache
   const opened = { work: new PartitionWork(7, 0, 1), committedEnd: 1, note: 'began 1', reader };
   const partition = Object.assign(new OpenPartition('orders', 7, 0), opened);
   const events = { partitions: () => [partition], epoch: () => 1, unknown: () => {}, refused: () => {} };
-  const committer = new Committer({ askCoordinator } as unknown as LeaderCaller, 'g', 'm', events);
+  const committer = new Committer(new ManualClock(), { askCoordinator } as unknown as LeaderCaller, 'g', 'm', events);
   await committer.commit(1_000);
   t.strictSame(notes, []);
   reader.hasCaughtUp = true;

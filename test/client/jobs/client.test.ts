@@ -292,7 +292,7 @@ t.test('if no scheduler confirms a stored command, its outcome is unknown', asyn
       code: ErrorCode.OUTCOME_UNKNOWN,
       message: /is stored, but/,
     });
-    await network.clock.advance(11_000);
+    await network.clock.advance(121_000);
     await failed;
   }
 });

@@ -22,7 +22,14 @@ t.test('a late confirmation counts only if the record is still in the log', asyn
       callerTo: () => ({ call }) as unknown as Caller,
     });
     const stored = { offset: 7, appendTimestampMs: 1_000 };
-    return schedulers.confirm('the submission', { shard: 2, jobsTopicId: 3 }, stored, findRun, {});
+    return schedulers.confirm(
+      'the submission',
+      { shard: 2, jobsTopicId: 3 },
+      stored,
+      findRun,
+      {},
+      schedulers.changeDeadline(),
+    );
   };
   t.match(await confirm(5, false), { run: 7 });
   t.same(checks, [], 'a quick answer needs no check');

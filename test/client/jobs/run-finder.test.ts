@@ -20,7 +20,7 @@ async function find(answer: Answer, records: (readonly [offset: number, appendMs
   };
   const finder = new RunFinder({ confirm } as Pick<Schedulers, 'confirm'>);
   const outcomes = records.map(([offset, appendTimestampMs = 0, its = app]) =>
-    finder.find(its, { offset, appendTimestampMs }).then(
+    finder.find(its, { offset, appendTimestampMs }, undefined as never).then(
       ({ run }) => run,
       ({ code }: TaskdError) => `error ${code}`,
     ),

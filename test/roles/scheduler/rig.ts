@@ -167,7 +167,7 @@ export class Rig {
         ask: () => Promise.reject(new Error('not used')),
         forgetNamed: () => {},
       },
-      artifacts: { anyBroker: () => Promise.reject(new Error('not used')) },
+      artifacts: { localClock: undefined as never, anyBroker: () => Promise.reject(new Error('not used')) },
       brokerNetwork: () => {
         throw new Error('not used');
       },
