@@ -23,7 +23,8 @@ class Client:
     """Submits and controls runs and jobs. Threads and forked processes can share one client.
 
     `url` is an HTTP string; the default is the variable TASKD_HTTP, or else the local server. While the server is away,
-    a call is repeated for `retry_for`, unless that could make its change twice.
+    a call is repeated for `retry_for`, unless that could make its change twice. That time counts from the start of the
+    call, and also limits the wait for a silent server. With 0, a call isn't repeated, and waits 40 s for its answer.
 
     For several servers, pass a list, or separate the strings or their hosts by commas. The client uses one server until
     it fails. A call that can be repeated tries each server at least once.
@@ -242,7 +243,7 @@ class _ResultWait:
 
     def request(self) -> Request:
         wait_ms = math.ceil(1000 * max(0, min(30, self._end - time.monotonic())))
-        return Request("GET", f"{self._path}?waitMs={wait_ms}", repeatable=True, end=self._end)
+        return Request("GET", f"{self._path}?waitMs={wait_ms}", repeatable=True, end=self._end, held=wait_ms / 1000)
 
     def is_over(self, run: Run) -> bool:
         if not run.has_ended:

@@ -54,6 +54,8 @@ class Request:
     """Seconds to wait for the answer. The server holds a request for up to 30."""
     end: float = math.inf
     """When `ResultTimeout` ends the tries, by `time.monotonic`. An open request gets 2 s more."""
+    held: float = 0
+    """Seconds for which the request asks the server to wait. They don't count towards `retry_for`."""
 
 
 @lru_cache(256)
@@ -84,7 +86,8 @@ class _Tries:
         body = b"" if request.body is None else request.body
         self._body = body if isinstance(body, bytes) else encode(body)
         self._retry_for = retry_for
-        self._end: float | None = None
+        self._end = min(time.monotonic() + request.held + retry_for, request.end)
+        self._cause: TaskdError | None = None
         self._pause = 0.1
         self._unknown: OutcomeUnknown | None = None
         self._failed: set[Endpoint] = set()
@@ -94,7 +97,12 @@ class _Tries:
         request = self._request
         self._endpoint = self._server.current
         self._response: Response | None = None
-        timeout = min(request.timeout, max(0, request.end - time.monotonic()) + 2)
+        now = time.monotonic()
+        timeout = min(request.timeout, max(0, request.end - now) + 2)
+        if self._retry_for > 0 and self._end < request.end:
+            # The last try, and the first one at each server, need some time to be of any use.
+            least = self._retry_for / 10 if self._endpoint in self._failed else 1
+            timeout = min(timeout, max(self._end - now, request.held + least))
         message = self._endpoint.message(request.method, request.path, self._body, active_traceparent())
         return self._endpoint, message, timeout
 
@@ -120,20 +128,22 @@ class _Tries:
         if response is None or response.status in (502, 503, 504):
             self._server.leave(self._endpoint)
         if not (isinstance(error, Unavailable) or (self._request.repeatable and isinstance(error, OutcomeUnknown))):
-            raise error
+            raise error from self._cause
+        self._cause = error
         if isinstance(error, OutcomeUnknown):
             self._unknown = error
         now = time.monotonic()
         if now >= self._request.end:
             raise ResultTimeout(f"the timeout has passed, and the run's state is unknown: {error}")
-        if self._end is None:
-            self._end = min(now + self._retry_for, self._request.end)
+        self._end = min(self._end, now + self._retry_for)
         self._failed.add(self._endpoint)
         if self._server.current not in self._failed:
             return 0
         if now >= self._end:
             # `Unavailable` promises that nothing was changed, which is not known once an answer was lost.
-            raise self._unknown or error
+            if self._unknown and self._unknown is not error:
+                raise self._unknown from error
+            raise error
         asked = b"" if response is None else response.headers.get(b"retry-after", b"")
         self._pause = min(2 * self._pause, 2)
         return min(max(self._pause * random.uniform(0.5, 1), int(asked) if asked.isdigit() else 0), self._end - now)
