@@ -77,23 +77,23 @@ export class Deadline {
     return this.hasPassed ? Promise.resolve() : elapse(this.#clock, Math.min(ms, this.leftMs), signal);
   }
 
-/** Waits for work that other calls share, and that therefore continues. Rejects with `late()` at the deadline. */
-join<T>(work: Promise<T>, late: () => TaskdError): Promise<T> {
-return new Promise((resolve, reject) => {
-const timer = this.#clock.timer(Math.max(0, this.leftMs), () => reject(late()));
-const cancel = (): void => timer.cancel();
-work.then(cancel, cancel);
-work.then(resolve, reject);
-});
-}
+  /** Waits for work that other calls share, and that therefore continues. Rejects with `late()` at the deadline. */
+  join<T>(work: Promise<T>, late: () => TaskdError): Promise<T> {
+    return new Promise((resolve, reject) => {
+      const timer = this.#clock.timer(Math.max(0, this.leftMs), () => reject(late()));
+      const cancel = (): void => timer.cancel();
+      work.then(cancel, cancel);
+      work.then(resolve, reject);
+    });
+  }
 
-/** Joins a lookup at the name servers. */
-discover<T>(lookup: Promise<T>): Promise<T> {
-return this.join(lookup, () => {
-const message = `no name server answered within ${Math.round(this.limitMs)} ms: check their addresses and the network`;
-return this.cause ?? new TaskdError(ErrorCode.NOT_SENT, message, { retry: Retry.OTHER });
-});
-}
+  /** Joins a lookup at the name servers. */
+  discover<T>(lookup: Promise<T>): Promise<T> {
+    return this.join(lookup, () => {
+      const message = `no name server answered within ${Math.round(this.limitMs)} ms: check their addresses and the network`;
+      return this.cause ?? new TaskdError(ErrorCode.NOT_SENT, message, { retry: Retry.OTHER });
+    });
+  }
 
   /** The error for the whole call. A code such as NOT_SENT is true only of the last try. */
   outcomeOf(error: unknown): unknown {

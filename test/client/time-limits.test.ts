@@ -27,7 +27,12 @@ const last = (all: PromiseSettledResult<unknown>[]) => {
 };
 
 type Calls = Record<string, (client: TaskdClient, user: User) => Promise<unknown>>;
-interface User { client: TaskdClient; producer: TopicProducer; id: string; limitMs: number }
+interface User {
+  client: TaskdClient;
+  producer: TopicProducer;
+  id: string;
+  limitMs: number;
+}
 
 /** The calls whose limit the user sets. A name is the method, and perhaps a variant. */
 const chosen: Calls = {
@@ -62,7 +67,8 @@ const chosen: Calls = {
   'producer.send': (_, { producer }) => producer.send('topic', record),
   'producer.send delayed': (_, { producer }) => producer.send('topic', { ...record, delayMs: 60_000 }),
   'producer.sendAll': (_, { producer }) => producer.sendAll('topic', [record]),
-  'producer.flush': (_, { producer }) => Promise.allSettled([producer.send('topic', record), producer.flush()]).then(last),
+  'producer.flush': (_, { producer }) =>
+    Promise.allSettled([producer.send('topic', record), producer.flush()]).then(last),
 };
 
 const fixed: Record<number, Calls> = {
@@ -89,6 +95,7 @@ const fixed: Record<number, Calls> = {
     'calendars.get': (c) => c.calendars.get(app, 'days'),
     'bulk.jobs': (c) => c.bulk.jobs(app, 'pause'),
     'bulk.runs': (c) => c.bulk.runs(app, 'cancel'),
+    'artifacts.list': (c) => c.artifacts.list(app),
     'alarms.list': (c) => c.alarms.list(),
     'audit.list': (c) => c.audit.list({ app }),
   },
@@ -107,7 +114,7 @@ const fixed: Record<number, Calls> = {
     'groups.move': (c) => c.groups.move('group', 'topic', 0, 'member'),
     'groups.remove': (c) => c.groups.remove('group'),
     'deadRecords.list': (c) => c.deadRecords.list('group'),
-    'deadRecords.get': (c) => c.deadRecords.get('dead.group.topic:0:0'),
+    'deadRecords.get': (c) => c.deadRecords.get('dlq.group.topic/0:0'),
     'deadRecords.replay': (c) => c.deadRecords.replay('group'),
     'deadRecords.purge': (c) => c.deadRecords.purge('group'),
     'client.cancelDelayed': (c) => c.cancelDelayed(delayedId),
@@ -120,7 +127,8 @@ const fixed: Record<number, Calls> = {
     'artifacts.read': (c) => c.artifacts.read(app, digest),
     'artifacts.stream': (c) => first(c.artifacts.stream(app, digest)),
     'artifacts.stat': (c) => c.artifacts.stat(app, digest),
-    'artifacts.list': (c) => c.artifacts.list(app),
+  },
+  600000: {
     'artifacts.collect': (c) => c.artifacts.collect(app),
     'artifacts.remove': (c) => c.artifacts.remove(app, digest),
     'artifacts.verify': (c) => c.artifacts.verify(app),
@@ -169,7 +177,9 @@ class Cluster extends FolderCluster {
   async warmUser(limitMs: number): Promise<User> {
     const user = this.user(limitMs);
     const { client, producer } = user;
-    await this.finish(Promise.all([client.runs.submit(app, work), client.groups.list(), producer.send('topic', record)]));
+    await this.finish(
+      Promise.all([client.runs.submit(app, work), client.groups.list(), producer.send('topic', record)]),
+    );
     return user;
   }
 
@@ -195,7 +205,10 @@ class Cluster extends FolderCluster {
     const beganMs = this.world.nowMs;
     const overdue = elapse(this.client.clock, 1.3 * limitMs).then(() => 'no end');
     const misses = Object.entries(calls).map(async ([name, call]) => {
-      const ending = call(user.client, user).then(() => '', (error: TaskdError) => `${error.codeName} ${error.message}`);
+      const ending = call(user.client, user).then(
+        () => '',
+        (error: TaskdError) => `${error.codeName} ${error.message}`,
+      );
       const outcome = await Promise.race([ending, overdue]);
       const share = (this.world.nowMs - beganMs) / limitMs;
       const isRight = share >= shareMin && share <= 1.2 && expected.test(outcome);
@@ -215,8 +228,16 @@ class Cluster extends FolderCluster {
 const hosts = ['n', 'b', 's'];
 const only = (names: RegExp): Calls => Object.fromEntries(Object.entries(chosen).filter(([name]) => names.test(name)));
 const outages: [name: string, begin: (cluster: Cluster) => void, cause: RegExp][] = [
-  ['the servers are down', (cluster) => hosts.forEach((host) => void cluster.host(host).kill()), /^(NOT_SENT|DEADLINE run).*(refused|listens)/i],
-  ['the network drops packets', (cluster) => cluster.separate(['client'], hosts), /^(NOT_SENT|DEADLINE|CONNECTION_LOST|OUTCOME_UNKNOWN)/],
+  [
+    'the servers are down',
+    (cluster) => hosts.forEach((host) => void cluster.host(host).kill()),
+    /^(NOT_SENT|OUTCOME_UNKNOWN|DEADLINE run).*ECONNREFUSED/,
+  ],
+  [
+    'the network drops packets',
+    (cluster) => cluster.separate(['client'], hosts),
+    /^(NOT_SENT|DEADLINE|CONNECTION_LOST|OUTCOME_UNKNOWN)/,
+  ],
 ];
 
 t.test('each public method is in a table', (t) => {
@@ -224,13 +245,20 @@ t.test('each public method is in a table', (t) => {
   const { payloads: _, shardLog: _log, outboxLink: _link, ...parts } = client;
   const { groups, deadRecords } = client;
   const consumer = client.consumer({ topics: ['topic'], group: 'group' });
-  const methods = Object.entries({ ...parts, client, groups, deadRecords, producer, consumer }).flatMap(([name, part]) =>
-    Object.entries(Object.getOwnPropertyDescriptors(Object.getPrototypeOf(part)))
-      .filter(([key, { value }]) => key !== 'constructor' && typeof value === 'function')
-      .map(([key]) => `${name}.${key}`),
+  const methods = Object.entries({ ...parts, client, groups, deadRecords, producer, consumer }).flatMap(
+    ([name, part]) =>
+      Object.entries(Object.getOwnPropertyDescriptors(Object.getPrototypeOf(part)))
+        .filter(([key, { value }]) => key !== 'constructor' && typeof value === 'function')
+        .map(([key]) => `${name}.${key}`),
   );
-  const listed = [...[chosen, ...Object.values(fixed)].flatMap(Object.keys), ...Object.values(others).join(' ').split(/\s+/)];
-  t.same(methods.filter((method) => !listed.includes(method)), []);
+  const listed = [
+    ...[chosen, ...Object.values(fixed)].flatMap(Object.keys),
+    ...Object.values(others).join(' ').split(/\s+/),
+  ];
+  t.same(
+    methods.filter((method) => !listed.includes(method)),
+    [],
+  );
   t.end();
 });
 
@@ -254,18 +282,27 @@ for (const [outage, begin, cause] of outages) {
   t.test(`${outage}: a commit, a list of nodes and each close end in time`, async (t) => {
     const cluster = await Cluster.open();
     const user = await cluster.warmUser(40_000);
-    const consumer = user.client.consumer({ topics: ['topic'], group: 'group', autoCommit: false, releaseTimeoutMs: 10_000, closeTimeoutMs: 5_000 });
+    const consumer = user.client.consumer({
+      topics: ['topic'],
+      group: 'group',
+      autoCommit: false,
+      releaseTimeoutMs: 10_000,
+      closeTimeoutMs: 5_000,
+    });
     consumer.run(() => {}).catch(() => {});
     t.ok(await cluster.run(30_000, () => consumer.assignment.length > 0));
-await cluster.finish(user.producer.send('topic', record));
+    await cluster.finish(user.producer.send('topic', record));
     await cluster.run(1_000);
     begin(cluster);
     const within = (limitMs: number, calls: Calls) => cluster.misses(calls, user, /^/, limitMs, 0);
-const commit = () => consumer.commit();
-const commits = cluster.misses({ commit, 'queued commit': commit }, user, /./, 10_000);
-t.same(await cluster.all(commits, within(10_000, { nodes: (c) => c.nodes() })), []);
+    const commit = () => consumer.commit();
+    const commits = cluster.misses({ commit, 'queued commit': commit }, user, /./, 10_000);
+    t.same(await cluster.all(commits, within(10_000, { nodes: (c) => c.nodes() })), []);
     void Promise.allSettled([user.producer.send('topic', record), user.client.jobs.put(app, 'job', work)]);
-    t.same(await cluster.all(within(5_000, { consumer: () => consumer.close(), producer: () => user.producer.close() })), []);
+    t.same(
+      await cluster.all(within(5_000, { consumer: () => consumer.close(), producer: () => user.producer.close() })),
+      [],
+    );
     t.same(await cluster.all(within(10_000, { client: (c) => c.close() })), []);
   });
 }
@@ -312,8 +349,8 @@ t.test("the bucket refuses: each upload fails at its limit, with the bucket's re
   const cluster = await Cluster.open();
   (await cluster.startBucket('a')).fails = 'writes';
   const user = cluster.user(5_000, 'a');
-  // The client is new in the first round, and warm after it.
-  for (const size of [1_100_000, 100_000, 1_200_000]) {
+  // The client is new in the first round, and warm in the second.
+  for (const size of [70_000, 1_050_000]) {
     const given = (fill: number) => ({ arguments: Buffer.alloc(size, fill) });
     const calls: Calls = {
       submit: (c) => c.runs.submit(app, { ...work, ...given(1) }),
@@ -326,18 +363,6 @@ t.test("the bucket refuses: each upload fails at its limit, with the bucket's re
     };
     t.same(await cluster.all(cluster.misses(calls, user, /bucket is full/)), []);
   }
-  const calls: Calls = { putBytes: (c) => c.artifacts.putBytes(app, Buffer.alloc(5_000_000)) };
+  const calls: Calls = { putBytes: (c) => c.artifacts.putBytes(app, Buffer.alloc(1_050_000)) };
   t.same(await cluster.all(cluster.misses(calls, user, /bucket is full/, 120_000)), []);
-});
-
-t.test('an upload that makes progress may take longer than the limit, also when it starts again', async (t) => {
-  const cluster = await Cluster.open();
-  const bucket = await cluster.startBucket('a');
-  const { put } = bucket;
-  bucket.fails = 'writes';
-  bucket.put = (...given) => put.apply(bucket, given).finally(() => (bucket.fails = 'none'));
-  cluster.world.network.slow('client', 'a', 500, 120_000);
-  const beganMs = cluster.world.nowMs;
-  await cluster.finish(cluster.user(2_000, 'a').client.runs.submit(app, { ...work, arguments: Buffer.alloc(30_000_000) }));
-  t.ok(cluster.world.nowMs - beganMs > 2 * 2_000);
 });

@@ -53,6 +53,7 @@ const pages = [
   'guide/steps.md',
   'guide/stopping.md',
   'guide/testing.md',
+  'guide/time-limits.md',
   'guide/topics.md',
   'guide/types.md',
   'guide/watch.md',

@@ -4,13 +4,13 @@
  * together by one further round.
  */
 import { ErrorCode, isTaskdError, mayRepeat, TaskdError } from '../../base/errors.js';
-import { Deadline, type Limit } from '../../link/deadline.js';
-import type { Clock } from '../../runtime/clock.js';
 import { commitPartitionsMax } from '../../base/limits.js';
+import { Deadline, type Limit } from '../../link/deadline.js';
 import type { LeaderCaller } from '../../link/group/leader-caller.js';
 import { fromErrorInfo } from '../../net/rpc/error-info.js';
 import type { taskd } from '../../net/wire/generated/messages.js';
 import { commitOffsets } from '../../net/wire/methods.js';
+import type { Clock } from '../../runtime/clock.js';
 import type { OpenPartition } from './open-partition.js';
 
 /** The offset of the next record to consume in a partition. */
@@ -39,11 +39,11 @@ export class Committer {
   readonly #group: string;
   readonly #memberId: string;
   readonly #events: CommitterEvents;
-readonly #clock: Clock;
-#current: { readonly ended: Promise<void>; readonly deadline: Deadline } | undefined;
+  readonly #clock: Clock;
+  #current: { readonly ended: Promise<void>; readonly deadline: Deadline } | undefined;
 
-constructor(clock: Clock, leaders: LeaderCaller, group: string, memberId: string, events: CommitterEvents) {
-this.#clock = clock;
+  constructor(clock: Clock, leaders: LeaderCaller, group: string, memberId: string, events: CommitterEvents) {
+    this.#clock = clock;
     this.#leaders = leaders;
     this.#group = group;
     this.#memberId = memberId;
@@ -54,23 +54,25 @@ this.#clock = clock;
    * Commits the progress made before this call. Resolves once the coordinator has either stored each offset on disk or
    * refused it permanently. Rejects if that takes longer than `deadlineMs`.
    */
-async commit(deadlineMs: number): Promise<void> {
-const deadline = new Deadline(this.#clock, deadlineMs);
-// A round that began before this call may lack the latest progress.
-const earlier = this.#current;
-while (this.#current !== undefined) {
-const round = this.#current;
-try {
-await deadline.join(round.ended, () => unconfirmed(deadlineMs, round.deadline.cause));
-if (round !== earlier) return;
-} catch (error) {
-if (deadline.hasPassed || (round !== earlier && !mayRepeat(error))) throw error;
-}
-}
-const ended = this.#round(deadline).finally(() => { this.#current = undefined; });
-this.#current = { ended, deadline };
-await ended;
-}
+  async commit(deadlineMs: number): Promise<void> {
+    const deadline = new Deadline(this.#clock, deadlineMs);
+    // A round that began before this call may lack the latest progress.
+    const earlier = this.#current;
+    while (this.#current !== undefined) {
+      const round = this.#current;
+      try {
+        await deadline.join(round.ended, () => unconfirmed(deadlineMs, round.deadline.cause));
+        if (round !== earlier) return;
+      } catch (error) {
+        if (deadline.hasPassed || (round !== earlier && !mayRepeat(error))) throw error;
+      }
+    }
+    const ended = this.#round(deadline).finally(() => {
+      this.#current = undefined;
+    });
+    this.#current = { ended, deadline };
+    await ended;
+  }
 
   /**
    * Commits the given offsets at once, even if a round is running. Rejects if the coordinator refuses any of them,
@@ -141,6 +143,8 @@ await ended;
 }
 
 function unconfirmed(limitMs: number, cause: TaskdError | undefined): TaskdError {
-const why = cause?.message ?? 'the broker does not answer';
-return new TaskdError(ErrorCode.DEADLINE, `the commit was not confirmed within ${Math.round(limitMs)} ms: ${why}`, { cause });
+  const why = cause?.message ?? 'the broker does not answer';
+  return new TaskdError(ErrorCode.DEADLINE, `the commit was not confirmed within ${Math.round(limitMs)} ms: ${why}`, {
+    cause,
+  });
 }

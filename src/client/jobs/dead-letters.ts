@@ -85,11 +85,11 @@ export class DeadLetters {
     // As a callback of `map` or `forEach`, this method gets an index instead of options.
     if (typeof options !== 'number') checkOptions(options, 'dead.replay', replayNames);
     const { fromStep: name } = options;
-const traceparent = checkedTraceparent(options.traceparent) || null;
+    const traceparent = checkedTraceparent(options.traceparent) || null;
     const deadline = this.#schedulers.changeDeadline();
     const storing = this.#schedulers.current(async () => {
-const letter = dead(await needing('submit', this.#runs.find(id, deadline)));
-const app = await this.#schedulers.app(letter.app, false, undefined, deadline);
+      const letter = dead(await needing('submit', this.#runs.find(id, deadline)));
+      const app = await this.#schedulers.app(letter.app, false, undefined, deadline);
       const fromStep = name === undefined ? null : await this.#runs.stepId(id, name, deadline);
       const value = taskd.RunReplay.encode({ run, fromStep, traceparent }).finish();
       const stored = await this.#log.append({ ...app, shard }, taskd.RecordType.RUN_REPLAY, value, deadline);

@@ -55,7 +55,7 @@ export async function failuresOf(schedulers: Schedulers, filter: FailureFilter):
   checkOptions(filter, 'the filter', filterNames);
   const { app, job } = filter;
   if (job !== undefined) checkName(job, 'the job');
-const deadline = schedulers.queryDeadline();
+  const deadline = schedulers.queryDeadline();
   const apps =
     app === undefined
       ? (await schedulers.ask(undefined, listApps, {}, deadline)).apps
@@ -69,7 +69,7 @@ const deadline = schedulers.queryDeadline();
     try {
       const request = { shard, app: app ?? '', job: job ?? '' };
       const limitMs = Math.min(shardDeadlineMs, deadline.leftMs);
-const answer = await schedulers.ask(shard, listFailures, request, limitMs).catch(explainOldScheduler);
+      const answer = await schedulers.ask(shard, listFailures, request, limitMs).catch(explainOldScheduler);
       answers.set(shard, answer);
       await Promise.all(answer.extraShards.map(ask));
     } catch (error) {

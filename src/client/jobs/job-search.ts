@@ -48,7 +48,7 @@ export async function searchPage(schedulers: Schedulers, search: JobSearch, byte
   const limit = countLimit(search.limit ?? Number.POSITIVE_INFINITY, 'limit');
   const { app, text = '', failing = false, after = { app: '', name: '' }, signal } = search;
 
-const deadline = schedulers.queryDeadline();
+  const deadline = schedulers.queryDeadline();
   const merge = async (shards: readonly number[], jobsTopicId: number): Promise<JobPage> => {
     // Most jobs of a page usually come from one shard. So ask each shard for its share first, and for more as needed.
     const share = Math.ceil(Math.min(limit, pageMax) / shards.length);
@@ -62,8 +62,13 @@ const deadline = schedulers.queryDeadline();
       const countMax = Math.min(limit - jobs.length, source.size);
       source.size = Math.min(source.size * pageGrowth, pageMax);
       const request = { shard, jobsTopicId, app: app ?? '', text, failing, countMax };
-      const answer = await schedulers.ask(shard, searchJobs, { ...request, afterApp: last.app, after: last.name }, deadline);
-deadline.renew();
+      const answer = await schedulers.ask(
+        shard,
+        searchJobs,
+        { ...request, afterApp: last.app, after: last.name },
+        deadline,
+      );
+      deadline.renew();
       source.read = (answer.jobs as taskd.JobView[]).toReversed();
       source.after = source.read[0] ?? last;
       source.more = answer.more && source.read.length > 0;
@@ -81,7 +86,13 @@ deadline.renew();
 
   try {
     if (app !== undefined)
-      return await schedulers.using(app, false, undefined, ({ shard, jobsTopicId }) => merge([shard], jobsTopicId), deadline);
+      return await schedulers.using(
+        app,
+        false,
+        undefined,
+        ({ shard, jobsTopicId }) => merge([shard], jobsTopicId),
+        deadline,
+      );
     const { apps } = await schedulers.ask(undefined, listApps, {}, deadline);
     return await merge([...new Set((apps as taskd.AppInfo[]).map(({ shard }) => shard))], 0);
   } catch (cause) {

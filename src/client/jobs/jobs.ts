@@ -299,8 +299,8 @@ export class Jobs<T extends TaskMap<T> = AnyTasks> {
     period: Period,
     options: { readonly traceparent?: string | undefined } = {},
   ): Promise<{ readonly id: string; readonly fireMs: number }[]> {
-checkOptions(options, 'jobs.backfill', { traceparent: true });
-const traceparent = checkedTraceparent(options.traceparent) || null;
+    checkOptions(options, 'jobs.backfill', { traceparent: true });
+    const traceparent = checkedTraceparent(options.traceparent) || null;
     const deadline = this.#schedulers.changeDeadline();
     const fires = await needing('submit', this.backfillFires(appName, name, period, deadline));
     return this.#schedulers.using(
@@ -321,8 +321,8 @@ const traceparent = checkedTraceparent(options.traceparent) || null;
         );
         const runs = [];
         for (const [i, { offset: atLeast }] of stored.entries()) {
-const request = { ...appFields(app), atLeast };
-const found = await this.#schedulers.confirm('the backfill', app, stored.at(-1)!, findRun, request, deadline);
+          const request = { ...appFields(app), atLeast };
+          const found = await this.#schedulers.confirm('the backfill', app, stored.at(-1)!, findRun, request, deadline);
           runs.push({ id: formatRunId(app.shard, found.run), fireMs: fires[i]! });
           deadline.renew();
         }

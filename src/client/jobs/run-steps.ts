@@ -116,7 +116,7 @@ export class RunSteps {
     if (options.idempotencyKey !== undefined) checkedText(idempotencyKey, "the signal's idempotency key");
     const value = encodePayload(given, `the contents of signal ${shown(name)}`, this.#codec);
     const traceparent = checkedTraceparent(options.traceparent);
-const signal = { name, value, idempotencyKey, traceparent: traceparent || null };
+    const signal = { name, value, idempotencyKey, traceparent: traceparent || null };
     const deadline = this.#schedulers.changeDeadline();
     if (options.submit === undefined) return this.#send(target, signal, deadline);
     if (typeof target !== 'object' || target === null) {
@@ -143,11 +143,7 @@ const signal = { name, value, idempotencyKey, traceparent: traceparent || null }
     }
   }
 
-  async #send(
-    target: string | KeyedRun,
-    { value: bytes, ...fields }: Signal,
-    deadline: Deadline,
-  ): Promise<void> {
+  async #send(target: string | KeyedRun, { value: bytes, ...fields }: Signal, deadline: Deadline): Promise<void> {
     const payload: { arguments: Uint8Array; argumentsArtifact?: string } = { arguments: bytes };
     const storing = this.#schedulers.current(async () => {
       const id =

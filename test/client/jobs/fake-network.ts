@@ -72,7 +72,10 @@ export class FakeNetwork implements ClientNetwork {
     ask: async (method, request) => (await this.callerTo(first).call(method, request)).message,
   };
 
-  readonly artifacts: ClientNetwork['artifacts'] = { localClock: this.clock, anyBroker: (): never => this.brokerNetwork() };
+  readonly artifacts: ClientNetwork['artifacts'] = {
+    localClock: this.clock,
+    anyBroker: (): never => this.brokerNetwork(),
+  };
 
   brokerNetwork(): never {
     throw new Error('not used');

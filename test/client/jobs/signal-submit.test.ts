@@ -1,4 +1,5 @@
 import { ErrorCode } from '../../../src/base/errors.js';
+import { Submitter } from '../../../src/client/jobs/submitter.js';
 import { onStage } from '../../roles/scheduler/policy-world.js';
 import t from '../../support/tap.js';
 
@@ -29,10 +30,10 @@ t.test('if the run ends and frees its key during the call, a new run gets the si
   onStage(async ({ client: { runs } }) => {
     const brief = { ...submit, idempotencyKey: 'order-1', idempotencyMs: 0 };
     const { id } = await runs.submit('a', brief);
-    const real = runs.submit.bind(runs);
-    runs.submit = async (app, submission) => {
-      runs.submit = real;
-      const submitted = await real(app, submission);
+    const real = Submitter.prototype.submitWithin;
+    Submitter.prototype.submitWithin = async function (this: Submitter, ...given) {
+      Submitter.prototype.submitWithin = real;
+      const submitted = await real.apply(this, given);
       await runs.cancel(id);
       return submitted;
     };
