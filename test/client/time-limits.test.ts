@@ -88,6 +88,7 @@ const fixed: Record<number, Calls> = {
     'dead.list': (c) => c.dead.list(app),
     'dead.get': (c, { id }) => c.dead.get(id),
     'dead.failures': (c) => c.dead.failures(),
+    'apps.events': (c) => first(c.apps.events(app)),
     'apps.list': (c) => c.apps.list(),
     'apps.limits': (c) => c.apps.limits(app),
     'apps.stats': (c) => c.apps.stats(app),
@@ -137,7 +138,7 @@ const fixed: Record<number, Calls> = {
 
 /** The other methods, by the reason why they have no row. */
 const others = {
-  'wait through outages': 'runs.watch apps.events consumer.run consumer.runBatch consumer.records producer.room',
+  'wait through outages': 'runs.watch consumer.run consumer.runBatch consumer.records producer.room',
   'send nothing': 'client.decode client.producer client.consumer consumer.pause consumer.resume',
   'have their own test below': 'client.nodes client.close producer.close consumer.close consumer.commit',
   'reads real files, and then uploads like putBytes': 'artifacts.put',

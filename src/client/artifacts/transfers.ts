@@ -276,7 +276,7 @@ export class Transfers {
     // Send an empty part to learn how many bytes the broker already has.
     let stored = await put(0, new Uint8Array(0));
     const missingBytes = Math.max(0, size - stored);
-    const progress = new UploadProgress(this.#brokers.localClock, deadline, stored);
+    const progress = new UploadProgress(this.#brokers.localClock, deadline, stored, size);
     const noted = (bytes: number): number => {
       progress.stored(bytes);
       return bytes;
@@ -289,7 +289,7 @@ export class Transfers {
         parts.push(put(from + at, bytes.subarray(at, at + partBytes)).then(noted));
       }
       stored = Math.max(...(await Promise.all(parts)));
-      if (stored <= from) await progress.restartAt(stored);
+      if (stored <= from && stored < size) await progress.restartAt(stored);
     }
     return missingBytes;
   }

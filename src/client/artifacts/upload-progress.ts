@@ -13,17 +13,21 @@ const pauseMaxMs = 10_000;
  * when its bucket refuses the object, or if another server takes over.
  *
  * Only bytes beyond the furthest point so far renew the deadline. While the upload catches up with that point, the
- * deadline stands still, because a large upload may need longer for that than the limit.
+ * deadline stands still, because a large upload may need longer for that than the limit. It also stands still while the
+ * server answers that it has all bytes: it is then copying them to its bucket or to other brokers.
  */
 export class UploadProgress {
   readonly #clock: Clock;
   readonly #deadline: Deadline;
+  readonly #size: number;
   #furthest: number;
   #reached: number;
-  #reachedMs = 0;
+  #reachedMs: number;
   #restarts = 0;
 
-  constructor(clock: Clock, deadline: Deadline, storedBytes: number) {
+  constructor(clock: Clock, deadline: Deadline, storedBytes: number, size: number) {
+    this.#size = size;
+    this.#reachedMs = clock.monotonicMs();
     this.#clock = clock;
     this.#deadline = deadline;
     this.#furthest = this.#reached = storedBytes;
@@ -31,7 +35,7 @@ export class UploadProgress {
 
   /** The server has answered that it has this many bytes. */
   stored(bytes: number): void {
-    if (bytes <= this.#reached) return;
+    if (bytes <= this.#reached && bytes !== this.#size) return;
     const nowMs = this.#clock.monotonicMs();
     if (bytes > this.#furthest) {
       this.#furthest = bytes;
