@@ -65,8 +65,7 @@ function schemaOf(path: string, environment: Environment): z.ZodType<Omit<Provid
     .strictObject({
       issuer: word.transform((text, context) => attempt(context, () => parseIssuer(text))),
       clientId: word,
-      // A YAML block ends in a line end.
-      clientSecret: secretSetting(path, environment, (text) => text.replace(/[\r\n]+$/, '') || undefined).optional(),
+      clientSecret: secretSetting(path, environment, (text) => text || undefined).optional(),
       clientAuthMethod: z
         .enum(['client_secret_basic', 'client_secret_post'], 'must be client_secret_basic or client_secret_post')
         .optional(),

@@ -69,10 +69,6 @@ const takenRun = namedObject('TakenRun', {
       "A UUID that is the same for each attempt and plain replay of the run. A step's idempotency key is the UUID of version 5 for its name in this namespace",
     ),
   isCancelled: z.boolean().optional().describe('The run was cancelled, and is executed so that it can compensate'),
-  takesSpans: z
-    .boolean()
-    .optional()
-    .describe('Steps, waits, calls and reports may have a "traceparent". Older servers refuse it'),
   stepsError: z
     .string()
     .optional()
@@ -115,7 +111,7 @@ function takenJson({
     ...(isAhead && { beginWithinMs }),
     ...given({ after: afterJson(context) }),
     ...(stored && AttemptContext.attemptOf(context).journalStart.originMs === 0 && { stepsError: schedulerTooOld }),
-    ...(stored && { steps: stored.map(storedStepJson), takesSpans: true, ...journalJson(context) }),
+    ...(stored && { steps: stored.map(storedStepJson), ...journalJson(context) }),
   };
 }
 
