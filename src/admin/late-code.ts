@@ -2,8 +2,9 @@
  * Code that would delay the start, so it is loaded at its first use or by `loadLateCode`, whichever comes first. It
  * can't wait for its first use alone: installing another version replaces the files of a server that still runs.
  */
+
+import { loggedText } from '../base/logged-error.js';
 import type { Logger } from '../base/logger.js';
-import { thrownMessage } from '../base/thrown.js';
 
 type Loader<T> = (logger: Logger) => Promise<T>;
 
@@ -19,7 +20,7 @@ export function lateCode<T>(name: string, load: () => Promise<T>): Loader<T> {
   const loader: Loader<T> = (logger) => {
     loading ??= load().catch((cause: unknown) => {
       const message = `${name} can't be loaded: ${remedy}`;
-      logger.error({ error: thrownMessage(cause) }, message);
+      logger.error({ error: loggedText(cause) }, message);
       throw new Error(message, { cause });
     });
     return loading;

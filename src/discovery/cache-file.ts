@@ -1,6 +1,7 @@
 import { readU32, writeU32 } from '../base/bytes.js';
 import { crc32 } from '../base/crc32.js';
 import { invalid } from '../base/errors.js';
+import { loggedText } from '../base/logged-error.js';
 import { taskd } from '../net/wire/generated/messages.js';
 import type { Timer } from '../runtime/clock.js';
 import type { Runtime } from '../runtime/runtime.js';
@@ -92,7 +93,7 @@ export class CacheFile {
       if (lists === undefined) logger.warn({ path }, 'the discovery cache is damaged: ignoring it');
       else this.#lists.addOlder(lists);
     } catch (error) {
-      logger.warn({ path, reason: (error as Error).message }, 'the discovery cache cannot be read: ignoring it');
+      logger.warn({ path, reason: loggedText(error) }, 'the discovery cache cannot be read: ignoring it');
     }
   }
 
@@ -119,7 +120,7 @@ export class CacheFile {
       this.#isFailing = false;
     } catch (error) {
       if (!this.#isFailing)
-        logger.warn({ path, reason: (error as Error).message }, 'the discovery cache could not be written');
+        logger.warn({ path, reason: loggedText(error) }, 'the discovery cache could not be written');
       this.#isFailing = true;
       if (!isTooLarge) this.#scheduleWrite();
     }

@@ -12,6 +12,7 @@
  */
 
 import { ErrorCode, isTaskdError, Retry, TaskdError } from '../base/errors.js';
+import { loggedText } from '../base/logged-error.js';
 import { checkOptions, type OptionNames } from '../base/options.js';
 import { callListener } from '../base/user-code.js';
 import { weightFields } from '../model/instance-rules.js';
@@ -302,7 +303,7 @@ export class Registrations {
     if (!entry.isFailureLogged) {
       const { instanceId } = entry.content.current;
       const what = entry.isConfirmed ? 'an update is not registered yet' : 'not registered yet';
-      this.#runtime.logger.warn({ instance: instanceId, reason: error.message }, what);
+      this.#runtime.logger.warn({ instance: instanceId, reason: loggedText(error) }, what);
     }
     entry.isFailureLogged = true;
     if (isTaskdError(error, ErrorCode.NOT_READY)) {

@@ -15,6 +15,7 @@
  */
 
 import { ErrorCode, isTaskdError, type TaskdError } from '../base/errors.js';
+import { loggedText } from '../base/logged-error.js';
 import { describeThrown } from '../base/thrown.js';
 import { callListener } from '../base/user-code.js';
 import type { ClientStream, OwnConnection } from '../net/rpc/caller.js';
@@ -235,7 +236,7 @@ export class Watches {
   #refuseAll(watched: WatchEntry, error: TaskdError): void {
     const { target, listeners } = watched;
     watched.refusal = error;
-    this.#runtime.logger.error({ service: target.service, reason: error.message }, 'a watch was refused');
+    this.#runtime.logger.error({ service: target.service, reason: loggedText(error) }, 'a watch was refused');
     for (const entry of [...listeners]) this.#refuse(entry, target, error);
   }
 

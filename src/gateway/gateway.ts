@@ -1,6 +1,7 @@
 /** The executors of one gateway: admits and finds them, and routes their callbacks. */
 import { ErrorCode, isTaskdError } from '../base/errors.js';
 import { inParallel } from '../base/in-parallel.js';
+import { loggedText } from '../base/logged-error.js';
 import { isTokenRefused, isUnverifiedServer } from '../base/unverified.js';
 import { TaskdClient } from '../client/client.js';
 import { ClusterNetwork } from '../client/client-network.js';
@@ -159,7 +160,7 @@ export class Gateway {
         entry.executor.orphaned();
         if (this.#othersAt(entry).some(({ executor }) => !executor.isRemoved)) entry.executor.removed();
       } catch (error) {
-        this.#warnings.warn("an orphaned executor can't be adopted", address, { error: (error as Error).message });
+        this.#warnings.warn("an orphaned executor can't be adopted", address, { error: loggedText(error) });
       }
     }
   }
@@ -179,7 +180,7 @@ export class Gateway {
 
   #cannotSearch(where: string, error: unknown): undefined {
     if (this.#isClosed || isTaskdError(error, ErrorCode.NOT_FOUND)) return;
-    this.#warnings.warn('no scheduler lists the executors; trying again', where, { error: (error as Error).message });
+    this.#warnings.warn('no scheduler lists the executors; trying again', where, { error: loggedText(error) });
   }
 
   async #register(registration: Registration, isGo: boolean): Promise<void> {

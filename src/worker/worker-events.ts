@@ -1,4 +1,5 @@
 import { invalid, isTaskdError } from '../base/errors.js';
+import { loggedText } from '../base/logged-error.js';
 import type { Logger } from '../base/logger.js';
 import { nearestName, shown } from '../base/options.js';
 import { describeThrown } from '../base/thrown.js';
@@ -109,7 +110,7 @@ export class WorkerEmitter {
 
   /** Logs a problem of the worker itself, and emits the `error` event. */
   trouble(thrown: unknown, message: string, fields: object = {}): void {
-    const error = isTaskdError(thrown) ? thrown.message : describeThrown(thrown, errorTextMax, 0);
+    const error = isTaskdError(thrown) ? loggedText(thrown) : describeThrown(thrown, errorTextMax, 0);
     this.#logger.warn({ ...fields, error }, message);
     this.#emit('error', errorOf(thrown));
   }

@@ -1,5 +1,6 @@
 import { ErrorCode, TaskdError } from '../../base/errors.js';
 import { callHandler } from '../../base/handler-calls.js';
+import { loggedText } from '../../base/logged-error.js';
 import { callListener } from '../../base/user-code.js';
 import type { Runtime } from '../../runtime/runtime.js';
 import { within } from '../../runtime/waiting.js';
@@ -98,7 +99,7 @@ export class Callbacks {
       partition === undefined ? undefined : { topic: partition.topic, partition: partition.partition };
     const { onTrouble } = this.#settings.callbacks;
     const { logger } = this.#runtime;
-    const fields = { group: this.#settings.group, ...topicPartition, error: error.message };
+    const fields = { group: this.#settings.group, ...topicPartition, error: loggedText(error) };
     if (onTrouble === undefined) logger.warn(fields, 'a consumer encountered a problem');
     else {
       logger.debug(fields, 'a consumer encountered a problem');

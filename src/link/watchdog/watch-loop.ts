@@ -1,3 +1,4 @@
+import { loggedText } from '../../base/logged-error.js';
 import { NodeClock } from '../../runtime/node/node-clock.js';
 import { SideScript } from '../../runtime/node/side-script.js';
 import type { Runtime } from '../../runtime/runtime.js';
@@ -22,7 +23,7 @@ export function watchLoop({ clock, logger }: Runtime, loop: Omit<WatchedLoop, 'i
     thread = undefined;
     const message =
       "the watchdog thread is not running: if this event loop is blocked for many seconds, other processes may repeat this process's work";
-    logger.warn({ how, error: String(cause) }, message);
+    logger.warn({ how, error: loggedText(cause) }, message);
   };
   try {
     const script = new URL('./watch-thread.js', import.meta.url);

@@ -14,7 +14,6 @@
 import { ErrorCode, TaskdError } from '../../base/errors.js';
 import { loggedText } from '../../base/logged-error.js';
 import { LoggedReasons } from '../../base/logged-reasons.js';
-import { thrownMessage } from '../../base/thrown.js';
 import { type Address, formatAddress } from '../../runtime/net.js';
 import type { Runtime } from '../../runtime/runtime.js';
 import { elapse } from '../../runtime/waiting.js';
@@ -224,7 +223,7 @@ export class Admission implements Holder {
       )
       .catch((error: unknown) => {
         const text = "cannot store the folder's generation: the next start tries again";
-        this.#runtime.logger.warn({ path: this.#path, reason: thrownMessage(error) }, text);
+        this.#runtime.logger.warn({ path: this.#path, reason: loggedText(error) }, text);
       });
     return this.#written;
   }
@@ -244,7 +243,7 @@ export class Admission implements Holder {
       if (this.#pins.isStopped) return;
       const { clock, logger, process } = this.#runtime;
       [this.#isHalted, this.#isServing] = [true, false];
-      logger.error({ reason: thrownMessage(error) }, 'this server must stop');
+      logger.error({ reason: loggedText(error) }, 'this server must stop');
       clock.defer(() => process.halt('outdated'));
     }
   }

@@ -1,4 +1,4 @@
-import { thrownMessage } from '../../base/thrown.js';
+import { loggedText } from '../../base/logged-error.js';
 import type { Runtime } from '../../runtime/runtime.js';
 import { parentOf, syncParents } from '../../runtime/whole-file.js';
 import { type Pin, type Refusal, supersedes } from './pin.js';
@@ -93,7 +93,7 @@ export class PinStore implements PinList {
       this.#hasFailed = false;
     } catch (error) {
       const text = "cannot store which data folder is the cluster's: a restart of this server would forget it";
-      if (!this.#hasFailed) logger.warn({ path, reason: thrownMessage(error) }, text);
+      if (!this.#hasFailed) logger.warn({ path, reason: loggedText(error) }, text);
       this.#hasChanged = true;
       this.#hasFailed = true;
     }

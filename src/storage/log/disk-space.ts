@@ -21,7 +21,7 @@
  * uses the path of the file `meta`, so it also notices if the folder was moved, deleted, emptied or unmounted.
  */
 import type { DiskPressure } from '../../base/disk-pressure.js';
-import { thrownMessage } from '../../base/thrown.js';
+import { loggedText } from '../../base/logged-error.js';
 import { type Timer, untilMultiple } from '../../runtime/clock.js';
 import { FileError } from '../../runtime/files.js';
 import type { Runtime } from '../../runtime/runtime.js';
@@ -297,7 +297,7 @@ export class DiskSpace {
   #grow(reserve: ReserveFile, bytes: number): void {
     if (!this.#isWatching || this.#isStopped) return;
     reserve.grow(Math.floor(bytes)).catch((error) => {
-      this.#runtime.logger.warn({ error: thrownMessage(error) }, 'a reserve file could not be created');
+      this.#runtime.logger.warn({ error: loggedText(error) }, 'a reserve file could not be created');
     });
   }
 
@@ -305,7 +305,7 @@ export class DiskSpace {
     try {
       return await reserve.release();
     } catch (error) {
-      this.#runtime.logger.error({ error: thrownMessage(error) }, 'a reserve file could not be deleted');
+      this.#runtime.logger.error({ error: loggedText(error) }, 'a reserve file could not be deleted');
       return false;
     }
   }
@@ -348,7 +348,7 @@ export class DiskSpace {
         return;
       }
       this.#runtime.logger.warn(
-        { folder: this.#folder, error: thrownMessage(error) },
+        { folder: this.#folder, error: loggedText(error) },
         'free disk space could not be read',
       );
     }

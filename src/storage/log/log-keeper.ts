@@ -1,4 +1,4 @@
-import { thrownMessage } from '../../base/thrown.js';
+import { loggedText } from '../../base/logged-error.js';
 import type { Runtime } from '../../runtime/runtime.js';
 import { setBackMsMax } from '../batch/append-time.js';
 import type { Gap } from './gaps.js';
@@ -340,7 +340,7 @@ export class LogKeeper {
   }
 
   #leave(file: string, error: unknown): void {
-    const fields = { file, error: thrownMessage(error) };
+    const fields = { file, error: loggedText(error) };
     this.#runtime.logger.warn(fields, 'an obsolete file could not be removed; taskd will try again when it restarts');
   }
 

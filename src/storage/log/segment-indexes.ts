@@ -1,5 +1,5 @@
+import { loggedText } from '../../base/logged-error.js';
 import type { Logger } from '../../base/logger.js';
-import { thrownMessage } from '../../base/thrown.js';
 import type { FileHandle, Files } from '../../runtime/files.js';
 import type { Runtime } from '../../runtime/runtime.js';
 import { type BatchHeader, headerBytes, matchesLocalCheck, readHeader, startOf } from '../batch/header.js';
@@ -104,7 +104,7 @@ export class SegmentIndexes {
       segment.isIndexStored = true;
     } catch (error) {
       this.#logger.info(
-        { file: segment.path, error: thrownMessage(error) },
+        { file: segment.path, error: loggedText(error) },
         'the index of a segment could not be written',
       );
     }

@@ -1,5 +1,5 @@
 import { ErrorCode, Retry, TaskdError } from '../../base/errors.js';
-import { thrownMessage } from '../../base/thrown.js';
+import { loggedText } from '../../base/logged-error.js';
 import { FileRegion } from '../../runtime/file-region.js';
 import type { FileHandle, OpenMode } from '../../runtime/files.js';
 import type { Runtime } from '../../runtime/runtime.js';
@@ -226,7 +226,7 @@ export class SegmentReader {
       if (segment.indexedFrom === 0) await this.#indexes.store(segment);
       else await this.#withFile(segment, (handle) => this.#indexes.ensure(segment, handle));
     } catch (error) {
-      const fields = { file: segment.path, error: thrownMessage(error) };
+      const fields = { file: segment.path, error: loggedText(error) };
       this.#runtime.logger.info(fields, 'a full segment could not be indexed');
     } finally {
       segment.release();

@@ -3,7 +3,7 @@
  * for a day, in case the wrong topic was deleted. It is removed earlier if disk space is short. Anything in `trash/`
  * whose name doesn't have this form is left alone.
  */
-import { thrownMessage } from '../../base/thrown.js';
+import { loggedText } from '../../base/logged-error.js';
 import type { AgeClock } from '../../runtime/age-clock.js';
 import type { Runtime } from '../../runtime/runtime.js';
 import { parentOf } from '../../runtime/whole-file.js';
@@ -86,7 +86,7 @@ export class Trash {
         this.removed++;
         logger.info({ folder: `${folder}/${name}` }, 'removed the files of a deleted topic');
       } catch (error) {
-        logger.warn({ folder: `${folder}/${name}`, error: thrownMessage(error) }, 'the trash could not be emptied');
+        logger.warn({ folder: `${folder}/${name}`, error: loggedText(error) }, 'the trash could not be emptied');
       }
     }
   }

@@ -6,6 +6,7 @@
  */
 import { crc32 } from '../../../base/crc32.js';
 import { ErrorCode, TaskdError } from '../../../base/errors.js';
+import { loggedText } from '../../../base/logged-error.js';
 import { thrownMessage } from '../../../base/thrown.js';
 import type { ServerStream } from '../../../net/rpc/service.js';
 import type { taskd } from '../../../net/wire/generated/messages.js';
@@ -81,7 +82,7 @@ export class Backups {
       stream.end();
       logger.info({ ...who, ...totals }, 'a backup was sent');
     } catch (error) {
-      logger.warn({ ...who, reason: thrownMessage(error) }, 'a backup has failed');
+      logger.warn({ ...who, reason: loggedText(error) }, 'a backup has failed');
       const text = `the broker could not read its data folder (${thrownMessage(error)}): check its disk, and try again`;
       stream.end(error instanceof FileError ? new TaskdError(ErrorCode.STORAGE_FAILED, text) : error);
     } finally {
@@ -92,7 +93,7 @@ export class Backups {
 
   #release(hold: Hold): void {
     this.#released = hold.release().catch((error: unknown) => {
-      this.#own.logger.warn({ error: thrownMessage(error) }, 'the files that a backup has kept could not be removed');
+      this.#own.logger.warn({ error: loggedText(error) }, 'the files that a backup has kept could not be removed');
     });
   }
 }

@@ -6,7 +6,7 @@
  * direction only, to the other broker. That broker opens its own connection for the frames that it sends.
  */
 import { ErrorCode, isTaskdError, type TaskdError } from '../../../base/errors.js';
-import { thrownMessage } from '../../../base/thrown.js';
+import { loggedText } from '../../../base/logged-error.js';
 import { type ClientIdentity, dial, type RpcConnection } from '../../../net/rpc/connection.js';
 import type { taskd } from '../../../net/wire/generated/messages.js';
 import { meetBroker, replicaFrame } from '../../../net/wire/methods.js';
@@ -227,7 +227,7 @@ export class Link {
     this.#failedMs ??= clock.monotonicMs();
     if (this.#isReported || this.#isClosed || clock.monotonicMs() - this.#failedMs < reportMs) return;
     this.#isReported = true;
-    logger.warn({ broker: this.id, reason: thrownMessage(error) }, 'cannot connect to another broker; trying again');
+    logger.warn({ broker: this.id, reason: loggedText(error) }, 'cannot connect to another broker; trying again');
   }
 
   #opened(connection: RpcConnection, answer: taskd.MeetResponse): void {

@@ -10,6 +10,8 @@
  * - A new owner first reads the other shard to its end. So it never sees a call open that an earlier owner saw closed.
  * - The records have the epoch in which they were decided, so a deposed owner's late appends are void.
  */
+
+import { loggedText } from '../../../base/logged-error.js';
 import { taskd } from '../../../net/wire/generated/messages.js';
 import type { Runtime } from '../../../runtime/runtime.js';
 import { BatchClass } from '../../../storage/batch/header.js';
@@ -158,7 +160,7 @@ export class CallRelay {
       done = await this.#write(lane, links);
       lane.isFailing = false;
     } catch (error) {
-      const fields = { shard: own.shard, other: lane.other.shard, error: String(error) };
+      const fields = { shard: own.shard, other: lane.other.shard, error: loggedText(error) };
       const level = lane.isFailing || !isCurrent(lane.term) ? 'debug' : 'warn';
       this.#runtime.logger[level](fields, 'calls between two shards are held up: trying again');
       lane.isFailing = true;
