@@ -34,8 +34,8 @@ export function profileOf(token: Claims, info: Claims, settings: ProviderSetting
   const email = emails.map((text) => addressOf(text))[0];
 
   const value = sources.map((each) => valueIn(each, groupsClaim)).find((each) => textsIn(each).length > 0);
-  // Groups can have addresses as names too. They come as a list, or in a claim whose name says so.
-  const isPersonal = isPersonalClaim(groupsClaim) || !(Array.isArray(value) || groupWords.test(groupsClaim));
+  // Groups can have addresses as names too. Only the claim's name tells them from the person's own.
+  const isPersonal = !groupWords.test(groupsClaim);
   const isAddress = (text: string): boolean =>
     (isPersonal && text.includes('@')) || emails.some((each) => foldCase(each) === foldCase(text));
   // A person can't choose these. Entra ID, which sends `tid`, allows only the tenant's verified domains in `upn`.
@@ -66,7 +66,7 @@ export function isComplete(token: Claims, settings: ProviderSettings): boolean {
   return used.every(({ isVerified }) => isVerified !== undefined);
 }
 
-const groupWords = /(group|role|team|member|entitlement|affiliation)[^/.]*$/i;
+const groupWords = /((group|role|team|membership|entitlement|affiliation)s?([_-]?(id|name)s?)?|member_?of)$/i;
 
 /** True if the claim's name shows that it identifies the person, and lists no groups. */
 export function isPersonalClaim(claim: string): boolean {

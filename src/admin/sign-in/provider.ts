@@ -32,6 +32,7 @@ export class Provider {
   readonly #clock: Clock;
   readonly #scopes: Scopes;
   readonly #secret: ClientSecret;
+  #hasHadUserInfo = false;
   #discovery: { readonly atMs: number; readonly config: Promise<oidc.Configuration> } | undefined;
 
   constructor(settings: ProviderSettings, clock: Clock) {
@@ -96,11 +97,13 @@ export class Provider {
     const profile = profileOf(own, {}, settings);
     if (isComplete(own, settings) || userinfo_endpoint === undefined) return { profile };
     try {
-      return { profile: profileOf(own, await oidc.fetchUserInfo(config, tokens.access_token, own.sub), settings) };
+      const info = await oidc.fetchUserInfo(config, tokens.access_token, own.sub);
+      this.#hasHadUserInfo = true;
+      return { profile: profileOf(own, info, settings) };
     } catch (error) {
       // Some providers never give a client user info. An outage is different: it must not change a name or rights.
       const status = statusOf(error);
-      if (![400, 401, 403, 404].includes(status)) throw error;
+      if (this.#hasHadUserInfo || ![400, 401, 403, 404].includes(status)) throw error;
       return {
         profile,
         infoRefusal: `The provider refuses UserInfo (${status}), so the claims must be in the ID token`,

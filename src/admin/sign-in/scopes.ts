@@ -13,8 +13,8 @@ export type ScopeOutcome = 'refused' | 'missing' | 'present';
 export class Scopes {
   readonly #basic: readonly string[];
   #asksForGroups: boolean;
-  /** Limited, because a refusal arrives through the browser, and so anybody can report one. */
-  #changesLeft: number;
+  /** Only groups settle the choice. A refusal arrives through the browser, so anybody can report one. */
+  #isSettled: boolean;
 
   constructor({ scopes, groups, groupsClaim }: ProviderSettings) {
     // Some providers send groups as a part of the profile.
@@ -22,7 +22,7 @@ export class Scopes {
     const mayNeedGroups = scopes === undefined && groups.size > 0 && !isPersonalClaim(groupsClaim);
     this.#basic = scopes ?? (needsProfile ? ['openid', 'profile', 'email'] : ['openid', 'email']);
     this.#asksForGroups = mayNeedGroups && !/roles?$/i.test(groupsClaim);
-    this.#changesLeft = mayNeedGroups ? 2 : 0;
+    this.#isSettled = !mayNeedGroups;
   }
 
   /** `offered` are the scopes that the provider's discovery document lists. */
@@ -32,14 +32,13 @@ export class Scopes {
 
   /** Returns true if the next sign-in asks for other scopes than this one. */
   learn(offered: readonly string[], asked: readonly string[], outcome: ScopeOutcome): boolean {
-    if (this.#changesLeft === 0 || !offered.includes('groups')) return false;
+    if (this.#isSettled || !offered.includes('groups')) return false;
     const hadGroups = asked.includes('groups');
     if (outcome === 'present') {
       this.#asksForGroups = hadGroups;
-      this.#changesLeft = 0;
+      this.#isSettled = true;
     } else if (hadGroups === this.#asksForGroups && outcome === (hadGroups ? 'refused' : 'missing')) {
       this.#asksForGroups = !hadGroups;
-      this.#changesLeft--;
     }
     return this.#asksForGroups !== hadGroups;
   }
