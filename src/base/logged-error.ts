@@ -10,7 +10,7 @@ const wrapperLengthMax = 600;
 /** Where the messages of other libraries can have secrets. The first group of each pattern is kept. */
 const secrets = [
   /(https?:\/\/[^\s?]{1,2000}\?)[^\s"')]+/g,
-  /((?:password|pwd|secret|token|key)=)(?:'[^']*'|"[^"]*"|[^\s;&]+)/gi,
+  /((?:password|pwd|secret|token|(?:api|access|secret|private|account)[_-]?key)=)(?:'[^']*'|"[^"]*"|[^\s;&]+)/gi,
   /(\bBearer |authorization: Basic )[\w.~+/=-]+/gi,
   // Drizzle lists the values of a failed statement.
   /(\nparams: ).*/s,

@@ -1,5 +1,5 @@
 import { invalid } from '../base/errors.js';
-import { loggedError } from '../base/logged-error.js';
+import { loggedText } from '../base/logged-error.js';
 import type { Logger } from '../base/logger.js';
 import { shown } from '../base/options.js';
 import { CheckedJson, type PayloadCodec } from '../model/payload.js';
@@ -81,9 +81,10 @@ class AdaptedLogger implements Logger {
   }
 
   #write(level: (typeof levels)[number], fields: object, message: string): void {
-    const all: { error?: unknown } = { ...this.#bindings, ...fields };
+    const all: { error?: unknown; reason?: unknown } = { ...this.#bindings, ...fields };
     try {
-      if ('error' in all) all.error = loggedError(all.error);
+      // Many loggers print neither the message nor the causes of an error in this field.
+      if (all.error instanceof Error) all.reason ??= loggedText(all.error);
       if (this.#isFieldsFirst) this.#logger[level](all, message);
       else this.#logger[level](`taskd: ${message}`, all);
     } catch {

@@ -1,5 +1,6 @@
 import { inspect } from 'node:util';
 import { pino } from 'pino';
+import { loggedError } from '../../src/base/logged-error.js';
 import { runtimeOf } from '../../src/client/logger-option.js';
 import { StderrLogger } from '../../src/runtime/node/stderr-logger.js';
 import t from '../support/tap.js';
@@ -34,7 +35,7 @@ t.test('each logger shows the causes of an error', async (t) => {
   t.match(linesFor(new Error('outer (inner)', { cause: new Error('inner') }))[0], '"outer (inner)"');
 });
 
-t.test('no logger shows the secrets in a cause', async (t) => {
+t.test('the text of a cause has no secrets', async (t) => {
   const causes = [
     new Error('postgres://ann:hunter2@db:5432/shop is down'),
     new Error('taskd://hunter2@server:1'),
@@ -48,5 +49,16 @@ t.test('no logger shows the secrets in a cause', async (t) => {
       .then(JSON.parse)
       .catch((error: unknown) => error),
   ];
-  for (const cause of causes) t.notMatch(linesFor(wrapped(cause)).join(), 'hunter2');
+  for (const cause of causes) {
+    const error = wrapped(cause);
+    t.notMatch([...linesFor(error).slice(0, 2), inspect(loggedError(error))].join(), 'hunter2');
+  }
+  t.match(linesFor(wrapped('key=order-7'))[0], 'order-7');
+});
+
+t.test("an application's logger gets the error itself", async (t) => {
+  const error = new TypeError('outer', { cause: 'inner' });
+  const warn = (...line: unknown[]) => t.ok(line.some((each) => Object(each).error === error));
+  t.plan(1);
+  runtimeOf({ logger: { debug: warn, info: warn, warn, error: warn } }).logger.warn({ error }, 'failed');
 });
