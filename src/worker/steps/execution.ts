@@ -504,6 +504,7 @@ export class Execution {
 
   #suspend(isReady: boolean): void {
     this.#state = 'suspended';
+    this.#core.observer = undefined;
     this.#busyTimer?.cancel();
     const { known } = this.#core;
     const report = (): void => this.#link.suspend(known, isReady);
