@@ -32,7 +32,7 @@ function withoutFence(text: string, file: string): string {
 }
 
 function endOfComments(text: string): number {
-  const comment = /\s+|(?:\/\/|#|--).*|\/\*[\s\S]*?\*\//y;
+  const comment = /\s+|(?:\/\/|#|--).*|\/\*[\s\S]*?\*\/|<!--[^>]*-->/y;
   let end = 0;
   while (comment.test(text)) end = comment.lastIndex;
   return end;
