@@ -111,6 +111,8 @@ export class ExecutorClient {
       const ended = (): void => {
         if (this.#open !== open) return;
         this.#open = undefined;
+        // The agent would give the half-closed socket to the next beat.
+        socket.destroy();
         this.#broke?.(open.beats);
       };
       socket.once('end', ended).once('error', ended);

@@ -101,6 +101,8 @@ export class ExecutorCore<K> {
   /** False while a process that has registered may not listen yet. */
   #hasListened = false;
   #isRemoved = false;
+  /** See `doubt`. Counts the beats since then. */
+  #doubtedBeats: number | undefined;
   /** Undefined unless the executor has called this gateway within `silentMs`. */
   #heardMs: number | undefined;
 
@@ -109,7 +111,7 @@ export class ExecutorCore<K> {
   }
 
   get mayStart(): boolean {
-    return this.#isReachable && this.#heardMs !== undefined && !this.#isRemoved;
+    return this.#isReachable && this.#heardMs !== undefined && !this.#isRemoved && this.#doubtedBeats === undefined;
   }
 
   /** True while an attempt is between `reserve` and the answer of `/run`, or a kill is in flight. */
@@ -165,6 +167,7 @@ export class ExecutorCore<K> {
   /** The executor has sent this gateway a callback. */
   heard(nowMs: number): void {
     this.#heardMs = nowMs;
+    this.#doubtedBeats = undefined;
   }
 
   registered(nowMs: number): void {
@@ -173,6 +176,19 @@ export class ExecutorCore<K> {
     this.#refusedBeats = 0;
     this.#hasListened = this.#isReachable;
     if (!this.#isReachable) this.#beatAtMs = Number.NEGATIVE_INFINITY;
+  }
+
+  /**
+   * A connection has ended before its second beat. Either the process has ended, or its server closes idle connections.
+   * No attempt starts until the next connection shows which: it carries two beats, or `closesEarly` is called.
+   */
+  doubt(): void {
+    this.#doubtedBeats = 0;
+    this.#beatAtMs = Number.NEGATIVE_INFINITY;
+  }
+
+  closesEarly(): void {
+    this.#doubtedBeats = undefined;
   }
 
   /** The executor's process may have ended. */
@@ -272,6 +288,7 @@ export class ExecutorCore<K> {
   beaten(outcome: Outcome): void {
     this.#beatAtMs = this.#beatSentMs! + this.#waits.probeMs;
     this.#beatSentMs = undefined;
+    if (this.#doubtedBeats !== undefined && ++this.#doubtedBeats > 1) this.#heardMs = undefined;
     if (outcome === 'yes') this.#hasListened = true;
     else if (this.#hasListened && (outcome === 'refused' || outcome === 'unsent')) this.disconnected();
     if (outcome === 'refused') for (const entry of this.#entries.values()) entry.mayExecute = false;

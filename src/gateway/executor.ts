@@ -109,9 +109,14 @@ export class Executor {
     this.#core.heard(this.#deps.clock.monotonicMs());
   }
 
-  disconnected(): void {
-    this.#deps.logger.info({}, 'an executor has closed its connection, and gets runs when it calls again');
-    this.#core.disconnected();
+  /** The connection of the beats has ended after `beats` of them. `isHabit`: the one before it has ended early too. */
+  broke(beats: number, isHabit: boolean): void {
+    if (isHabit) this.#core.closesEarly();
+    else if (beats === 1) this.#core.doubt();
+    else {
+      this.#deps.logger.info({}, 'an executor has closed its connection, and gets runs when it calls again');
+      this.#core.disconnected();
+    }
     this.#step();
   }
 
@@ -179,7 +184,7 @@ export class Executor {
       if (jobId !== undefined) return encodeNote({ jobId, logDateTime: clock.wallMs(), isSerial: this.#core.isSerial });
       const ended = this.#core.lingering(attempt.processorName);
       if (ended !== undefined) {
-        const remedy = `${ended.processorName} must return when its context is done`;
+        const remedy = `${ended.processorName} must return when its context is done; if it hangs, restart the executor`;
         this.#warn('runs wait for a Go handler that still executes an ended attempt', remedy, ended);
       }
       return undefined;

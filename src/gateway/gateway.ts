@@ -231,7 +231,7 @@ export class Gateway {
       warnings: this.#warnings,
       waits: this.#waits,
       client: new ExecutorClient(runtime.clock, base, token, hosts.lookupFor(base), (beats) => {
-        if (this.#mayHaveEnded(base.href, beats)) executor.disconnected();
+        executor.broke(beats, !this.#mayHaveEnded(base.href, beats));
       }),
       isNamedGo: goExecutors.some((name) => name === app || baseOf(name)?.href === base.href),
       createDriver: (options) => {

@@ -180,3 +180,21 @@ t.test('a handler of a serial executor stays taken while it outlives its attempt
   t.ok(isFree(killed, lingerMsMax));
   t.ok(isFree(stopped('cancelled'), 2_000 + lingerMsMax), 'the callback may be lost');
 });
+
+t.test('after an early end of a connection, the next one shows whether the process has changed', async (t) => {
+  for (const isHabit of [true, false]) {
+    const core = new ExecutorCore<string>(defaultWaits);
+    const beat = (nowMs: number): void => {
+      kinds(core, nowMs);
+      core.beaten('yes');
+    };
+    core.registered(0);
+    beat(0);
+    core.doubt();
+    beat(1);
+    t.notOk(core.mayStart);
+    if (isHabit) core.closesEarly();
+    beat(1 + probeMs);
+    t.same([core.mayStart, core.hasLeft], [isHabit, !isHabit]);
+  }
+});

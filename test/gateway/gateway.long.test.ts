@@ -235,8 +235,7 @@ t.test('gateways', async (t) => {
     t.teardown(() => executor.close());
     executor.answers.beat = (response) => response.end('{"code":200}', () => response.req.socket.end());
     await executor.register(url, 'xxl-hasty');
-    await logged(/has left/);
-    await executor.register(url, 'xxl-hasty');
+    await logged(/serves an executor/);
     await client.runs.submit('xxl-hasty', { processor: 'mail' });
     t.match(await executor.next('run'), { executorHandler: 'mail' });
   });
