@@ -102,7 +102,8 @@ class _Tries:
         if self._retry_for > 0 and self._end < request.end:
             # The last try, and the first one at each server, need some time to be of any use.
             least = self._retry_for / 10 if self._endpoint in self._failed else 1
-            timeout = min(timeout, max(self._end - now, request.held + least))
+            untried = max(1, len(self._server.endpoints) - len(self._failed)) if request.repeatable else 1
+            timeout = min(timeout, request.held + max((self._end - now - request.held) / untried, least))
         message = self._endpoint.message(request.method, request.path, self._body, active_traceparent())
         return self._endpoint, message, timeout
 
