@@ -53,10 +53,16 @@ export function xxlJobDifferences(draft: Draft, nowMs: number): Finding[] {
       'name the executor with --worker if that matters',
     ],
     [
-      job.overlap === 'allow' && !isSplit,
-      `at most ${job.concurrency} ${job.broadcast ? 'shards' : 'runs'} execute or wait at the executors; ` +
+      job.overlap === 'allow' && !isSplit && !job.broadcast,
+      `at most ${job.concurrency} runs execute or wait at the executors; ` +
         'once that many are held up at one executor, the job waits on all',
       "set a --timeout that ends a stuck run, or raise --concurrency and the gateway's --slots",
+    ],
+    [
+      job.broadcast === true && job.overlap === 'allow',
+      `a stuck shard stops the job on all executors after ${queueMaxText} fires; ` +
+        'runs that waited during an outage are shared only by the executors that return first',
+      'set a --timeout that ends a stuck shard, and pause the job while you stop all executors',
     ],
     [
       job.broadcast === true && job.overlap === 'skip',

@@ -30,8 +30,6 @@ const strategies = new Map<string, Strategy>([
 ]);
 /** A run that waits at an executor takes one of its 64 slots. This limit leaves slots for the other jobs. */
 const spreadRunsMax = 16;
-/** The same limit for a broadcast. It is higher, because each fire has a shard for every executor. */
-const shardsMax = 32;
 /** XXL-JOB applies the misfire strategy to a fire that is later than this. */
 const misfireMs = 5_000;
 
@@ -153,10 +151,7 @@ function setRoute(draft: Draft, route: string): void {
     );
   }
   // Each executor has its own queue, so a slow shard must not delay the next fire on the others.
-  if (job.broadcast && job.overlap === 'queue-all') {
-    job.overlap = 'allow';
-    job.concurrency = shardsMax;
-  }
+  if (job.broadcast && job.overlap === 'queue-all') job.overlap = 'allow';
   if (strategy !== 'round-robin' && strategy !== 'random') return;
   // A block strategy applies to each executor, so these routes let runs overlap on different executors. An executor
   // still takes the runs of a job one by one. BUSYOVER picks only idle executors, so its block strategy never applies.

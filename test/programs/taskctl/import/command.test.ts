@@ -168,7 +168,7 @@ t.test('the report names what each setting of XXL-JOB does differently', async (
     [/retried a fire that/, { ...discard, executorFailRetryCount: 1 }],
     [/all executors were busy/, { executorRouteStrategy: 'BUSYOVER' }],
     [/another one than before/, { executorRouteStrategy: 'CONSISTENT_HASH' }],
-    [/32 shards/, sharded],
+    [/stuck shard stops/, sharded],
     [/skipped on all executors/, { ...sharded, ...discard }],
     [/one fire for all/, { ...eachSecond, misfireStrategy: 'FIRE_ONCE_NOW' }],
     [/its own child/, { childJobId: '0' }],
@@ -198,7 +198,7 @@ t.test('the reports for PowerJob and Quartz say what happens without a worker', 
   }
 });
 
-t.test("a stuck shard doesn't hold up the next fires on other executors, nor take all slots of its own", async (t) => {
+t.test("a stuck shard doesn't hold up the next fires on other executors", async (t) => {
   const file = join(t.testdir({ jobs: xxlList({ ...sharded, ...eachSecond }) }), 'jobs');
   await onStage(async (stage) => {
     const calls = { stuck: 0, healthy: 0 };
@@ -212,8 +212,7 @@ t.test("a stuck shard doesn't hold up the next fires on other executors, nor tak
     await stage.worker({ p: async () => void calls.healthy++ });
     await taskctl(stage, 'xxl-job', file, ...inApp);
     await stage.elapse(60_000);
-    t.ok(calls.healthy >= 31, `${calls.healthy} shards`);
-    t.equal(calls.stuck, 32);
+    t.ok(calls.healthy >= 55, `${calls.healthy} shards`);
     release();
     await stage.elapse(2_000);
     t.ok(calls.healthy >= 60, 'no fire is lost');

@@ -5,6 +5,9 @@ import type { ReadyQueue } from './ready-queue.js';
 import { isSticky, type Router } from './router.js';
 import type { Session } from './session.js';
 
+/** Of the runs that only one worker can take, it holds this many per id. A stuck job must leave it slots for others. */
+const pinnedMax = 16;
+
 /** The external id of a run's job. Empty if there is none. */
 export function externalIdOf({ runs, jobs }: ShardState, row: number): string {
   const job = runs.job.get(row);
@@ -32,6 +35,7 @@ export class JobSpread {
     const free = router.responsive(queue, monoMs).filter((session) => router.hasRoomAt(session, queue, monoMs));
     const counts = free.map((session) => this.#count(session, id));
     const least = Math.min(...counts);
+    if (queue.route?.worker && least >= pinnedMax) return undefined;
     const session = router.pick(
       queue,
       key,

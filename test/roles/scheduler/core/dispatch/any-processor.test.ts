@@ -135,3 +135,13 @@ t.test('a serial worker gets one run of each processor at a time', async (t) => 
   fleet.pass(500);
   t.equal(fleet.starts.length, 3);
 });
+
+t.test('the shards behind a stuck one neither stop the other workers nor fill their own', async (t) => {
+  const fleet = new Fleet();
+  fleet.add('stuck', works(1e9), 64, any);
+  fleet.add('healthy', works(1), 64, any);
+  fleet.h.client(encode.put({ cron: '', externalId: '7', jobPolicy: allow, policy: { broadcast: true } }));
+  for (let i = 0; i < 100; i++) fleet.h.client(encode.run({ name: 'j' }));
+  fleet.pass(5_000);
+  t.same([fleet.startsOn('stuck'), fleet.startsOn('healthy')], [16, 100]);
+});
