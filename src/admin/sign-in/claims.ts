@@ -1,5 +1,5 @@
 /** Reads what an OpenID Connect provider says about a person, and decides which addresses are verified. Pure. */
-import type { ProviderSettings } from './provider-file.js';
+import { foldCase, type ProviderSettings } from './provider-file.js';
 
 export type Claims = Readonly<Record<string, unknown>>;
 
@@ -71,11 +71,6 @@ const groupWords = /((group|role|team|membership|entitlement|affiliation)s?([_-]
 /** True if the claim's name shows that it identifies the person, and lists no groups. */
 export function isPersonalClaim(claim: string): boolean {
   return /^(sub|oid|hd)$|(mails?|address(es)?|upn|name)$/i.test(claim) && !groupWords.test(claim);
-}
-
-/** Changes only ASCII letters. Unicode's rules would make different addresses equal: the Kelvin sign becomes "k". */
-export function foldCase(address: string): string {
-  return address.replace(/[A-Z]/g, (letter) => letter.toLowerCase());
 }
 
 /** A confirmation counts only beside the address that it is about. A denial counts also without one, and wins. */

@@ -1,6 +1,6 @@
 /** Gives a person a name and rights, from what the provider says about them. Pure. */
-import { type Address, foldCase, type Profile } from './claims.js';
-import type { ProviderSettings } from './provider-file.js';
+import type { Address, Profile } from './claims.js';
+import { foldCase, type ProviderSettings } from './provider-file.js';
 
 export interface Person {
   readonly name: string;

@@ -9,7 +9,6 @@ import { InputError } from '../../text/input-error.js';
 import { attempt, parseSettingsFile, secretSetting, unlessMissing } from '../../text/settings-file.js';
 import { readTextFile } from '../../text/text-file.js';
 import { splitList } from '../../text/typed-text.js';
-import { foldCase } from './claims.js';
 
 export type ClientAuthMethod = 'client_secret_basic' | 'client_secret_post';
 
@@ -105,6 +104,11 @@ function mergeRights(given: Record<string, string[]>, parseName: (text: string) 
     merged.set(name, [...(merged.get(name) ?? []), ...rights]);
   }
   return merged;
+}
+
+/** Changes only ASCII letters. Unicode's rules would make different addresses equal: the Kelvin sign becomes "k". */
+export function foldCase(address: string): string {
+  return address.replace(/[A-Z]/g, (letter) => letter.toLowerCase());
 }
 
 function parseAddress(text: string): string {
