@@ -138,12 +138,14 @@ t.test("records that can't be stored are refused immediately", async (t) => {
   await t.rejects(producer.send(topicId, 0, value('x'), BatchClass.CLIENT), { code: ErrorCode.CANCELLED });
 });
 
-t.test('without a broker, a record fails with DEADLINE, which means that it was not stored', async (t) => {
+t.test('without a broker, a record fails with a code which means that it was not stored', async (t) => {
   const runtime = nodeRuntime(new MemoryLogger());
   const client = new ClientKit(runtime, { host: '127.0.0.1', port: 1 });
   t.teardown(() => client.close());
   const producer = client.producer({ deliveryTimeoutMs: 50 });
-  await t.rejects(producer.send(5, 0, value('x'), BatchClass.CLIENT), { code: ErrorCode.DEADLINE });
+  const error = await producer.send(5, 0, value('x'), BatchClass.CLIENT).catch((thrown) => thrown);
+  // The limit can pass before the first connection is refused.
+  t.equal(error.code, /ECONNREFUSED/.test(error.message) ? ErrorCode.NOT_SENT : ErrorCode.DEADLINE);
 });
 
 t.test('records wait for a leader without polling every millisecond', async (t) => {
