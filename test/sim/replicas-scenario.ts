@@ -17,9 +17,12 @@ export const growingSeeds = 5;
 
 /**
  * Runs 3 or 5 brokers with clients under one seed: first with faults. Then the cluster must heal, pass the audit, fall
- * asleep, and stop without leaks.
+ * asleep, and stop without leaks. With `damagesFounder`, the cluster grows from one broker, whose logs get the first fault.
  */
-export async function runReplicasSeed(seed: number, options: ScenarioOptions = {}): Promise<WorldResult> {
+export async function runReplicasSeed(
+  seed: number,
+  { damagesFounder = false, ...options }: ScenarioOptions & { damagesFounder?: boolean } = {},
+): Promise<WorldResult> {
   const random = new SeededRandom(seed).fork();
   const up = (from: number, doublings: number): number => from * 2 ** (random.unit() * doublings);
   const speeds = {
@@ -62,22 +65,23 @@ export async function runReplicasSeed(seed: number, options: ScenarioOptions = {
   let problem: Error | undefined;
   try {
     clients.start();
-    if (random.below(4) === 0) {
-      const single = brokers[random.below(brokers.length)]!;
+    const single = random.below(4) === 0 || damagesFounder ? brokers[random.below(brokers.length)] : undefined;
+    if (single !== undefined) {
       single.list = undefined;
       single.start();
       await reach(lackOfTopics);
       await pass(random.unit() * 2_000);
-      if (random.below(2) === 0) await stop([single]);
+      if (random.below(2) === 0 || damagesFounder) await stop([single]);
       single.process.kill();
       single.list = addressesOf(brokers.length);
     }
     for (const broker of brokers) broker.start();
-    if (random.below(5) > 0) {
+    if (random.below(5) > 0 || damagesFounder) {
       await reach(() => lackOf(brokers) ?? lackOfTopics());
       watch.needsMajority = true;
     }
     faults.start();
+    if (damagesFounder) faults.damage(single!);
     growth?.start();
     await pass(random.unit() * faultsMsMax);
     growth?.finish();

@@ -23,7 +23,8 @@ await t.test("the founder's log is damaged before it has stored that the others 
     // `voters` has a bit for each voter.
     hasOccurred ||= problem === 'is damaged' && Number.isInteger(Math.log2(log.keeper.state.raft!.voters));
   });
-  await passesInSituation(t, runReplicasSeed, () => hasOccurred, { first: 33, seeds: 100 });
+  const run = (seed: number) => runReplicasSeed(seed, { damagesFounder: true });
+  await passesInSituation(t, run, () => hasOccurred, { seeds: 40 });
 });
 
 await t.test('a leader finds its damage before it has committed anything', async (t) => {

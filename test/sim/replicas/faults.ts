@@ -106,6 +106,12 @@ export class Faults {
     this.#plan.start((kind) => this.#strike(kind, this.#victim()));
   }
 
+  /** Damages all logs of a broker, and kills it. */
+  damage(broker: SimBroker): void {
+    this.#rot(broker, 1);
+    broker.process.kill();
+  }
+
   /** Ends all faults. Brokers that are down start soon. */
   stop(): void {
     this.#plan.stop();
@@ -301,10 +307,11 @@ export class Faults {
     });
   }
 
-  #rot(broker: SimBroker): void {
+  /** Damages one in `logs` logs. */
+  #rot(broker: SimBroker, logs = 4): void {
     if (!this.#mayLoseData(broker)) return;
     for (const { log } of broker.set?.all() ?? []) {
-      if (this.#random.below(4) > 0) continue;
+      if (this.#random.below(logs) > 0) continue;
       const folder = `${dataFolder}/${replicaFolder(log)}`;
       if (flipBit(broker.process.disk, folder, log.keeper.state, this.#random)) this.rotten.add(broker);
     }
