@@ -202,6 +202,9 @@ export class RpcConnection implements OwnConnection {
   }
 }
 
+/** The server has accepted the connection, but has not answered in time. It may only be busy. */
+export class HelloTimeout extends Error {}
+
 function serverInfo(answer: taskd.HelloOk): ServerInfo {
   return {
     nodeId: answer.nodeId,
@@ -268,7 +271,7 @@ export async function dial(
     codec.openPayload = (frame, payloadBytes) => correlator.openPayload(frame, payloadBytes);
     const channel = new Channel(clock, socket, [new PrefaceHandler(false), codec, heartbeat, hello, correlator]);
     const timeout = clock.timer(Math.max(0, timeoutMs - (clock.monotonicMs() - beganMs)), () => {
-      refused(new Error(`the server did not answer the hello within ${timeoutMs} ms`));
+      refused(new HelloTimeout(`the server did not answer the hello within ${timeoutMs} ms`));
       channel.close('reset', 'no answer to the hello');
     });
     signal?.addEventListener('abort', () => {

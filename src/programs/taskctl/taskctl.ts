@@ -2,11 +2,13 @@ import { hostname } from 'node:os';
 import { NameServerClient } from '../../admin/operations/name-servers.js';
 import { newPatience, type Patience } from '../../admin/operations/patience.js';
 import { ErrorCode, isTaskdError, TaskdError } from '../../base/errors.js';
+import { causeChain } from '../../base/logged-error.js';
 import { silentLogger } from '../../base/logger.js';
 import { withoutTokens } from '../../base/secrets.js';
 import { thrownMessage } from '../../base/thrown.js';
 import { TaskdClient } from '../../client/client.js';
 import { type ClusterEntry, formatConnectionString } from '../../discovery/connection-string.js';
+import { HelloTimeout } from '../../net/rpc/connection.js';
 import { formatAddress } from '../../runtime/net.js';
 import { nodeRuntime } from '../../runtime/node/node-runtime.js';
 import { Output, type Sink } from '../../text/output.js';
@@ -75,9 +77,11 @@ export async function main(argv: readonly string[]): Promise<void> {
 
 /** Kept short, so that the user sees the error quickly if the broker doesn't accept a record. */
 const deliveryTimeoutMs = 10_000;
+/** Discovery gives a name server only a second to answer, which a busy one can miss. */
+const helloTriesMax = 5;
 
 /** Creates a client, and waits until a server has answered. */
-async function reach(cluster: ClusterEntry): Promise<TaskdClient> {
+async function reach(cluster: ClusterEntry, tries = 1): Promise<TaskdClient> {
   const servers = cluster.credentials === undefined ? cluster.servers : formatConnectionString(cluster);
   const client = new TaskdClient({
     servers,
@@ -92,6 +96,8 @@ async function reach(cluster: ClusterEntry): Promise<TaskdClient> {
     return client;
   } catch (cause) {
     await client.close();
+    const isBusy = causeChain(cause).some((each) => each instanceof HelloTimeout);
+    if (isBusy && tries < helloTriesMax) return reach(cluster, tries + 1);
     if (isTaskdError(cause, ErrorCode.UNKNOWN_METHOD))
       throw new TaskdError(ErrorCode.NOT_FOUND, cause.message, { cause });
     // These three codes mean that no server answered. Rethrow any other `TaskdError`.
