@@ -198,11 +198,11 @@ export class Server {
   }
 
   async #useZeroCopy(): Promise<void> {
-    const { zeroCopy, roles } = this.#config;
+    const { zeroCopy, roles, dataFolder } = this.#config;
     const { logger, net, files } = this.#runtime;
     if (zeroCopy === 'off' || !roles.some((role) => role === 'broker' || role === 'artifacts')) return;
     try {
-      const kernel = await tryZeroCopy(logger);
+      const kernel = await tryZeroCopy(logger, dataFolder);
       net.useKernel(kernel);
       files.useKernel(kernel);
       logger.info({}, 'zero-copy is on: files are sent with sendfile');
