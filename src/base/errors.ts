@@ -1,3 +1,5 @@
+import { shareClass } from './package-copies.js';
+
 /**
  * All error codes. Their numbers are part of the wire format: only add new ones, and never reuse a number. Clients must
  * act on `code` and `retry`, never on the text of a message.
@@ -138,6 +140,7 @@ export class TaskdError extends Error {
     return errorCodeName(this.code);
   }
 }
+shareClass('TaskdError', TaskdError);
 
 /** Returns an INVALID error. @internal */
 export function invalid(message: string): TaskdError {

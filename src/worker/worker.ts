@@ -2,6 +2,7 @@ import { invalid } from '../base/errors.js';
 import type { Logger } from '../base/logger.js';
 import { checkInteger } from '../base/option-values.js';
 import { checkOptions, type OptionNames, shown } from '../base/options.js';
+import { shareClass } from '../base/package-copies.js';
 import { type AnyLogger, runtimeOf } from '../client/logger-option.js';
 import { checkCachePath } from '../discovery/cache-file.js';
 import { parseServers, type Servers } from '../discovery/name-servers.js';
@@ -291,6 +292,7 @@ export class Worker<T extends TaskMap<T> = AnyTasks, O = never> {
     return this.#driver.runningCount;
   }
 }
+shareClass('Worker', Worker);
 
 /** The worker's options that apply to each of its processors. */
 interface SharedOptions {
