@@ -44,6 +44,8 @@ export interface ServerConfig
   extends Omit<RolesOptions, 'protection' | 'kafka' | 'bucket' | 'alarms' | 'cutOff'>,
     Omit<HttpSettings, 'advertise'> {
   readonly needsTokens: boolean;
+  /** Whether a new cluster issues its first tokens, and passes them to `ServerOwner.invite`. Default: true. */
+  readonly invites?: boolean;
   /** Absolute paths of the operator's certificate and its key. */
   readonly certificateFiles?: CertificateFiles;
   /** The cluster to join. Needed if the other servers run on other machines. */
@@ -332,9 +334,15 @@ export class Server {
 
   /** If the cluster is new, gives the owner connection strings for other machines. */
   async #invite(keeper: ClusterKeeper | undefined, own: Address, nameServers: readonly Address[]): Promise<void> {
-    if (!keeper?.isNew) return;
-    const { roles, brokers, kafka } = this.#config;
+    const { roles, brokers, kafka, invites = true } = this.#config;
     const servers = [own, ...otherNameServers(nameServers, own)];
+    // `taskctl tokens add` needs a majority of the brokers, so it can't issue the token with which they join.
+    if (!invites && brokers !== undefined) await keeper?.inviteBrokers(servers);
+    if (!keeper?.isNew) return;
+    if (!invites) {
+      const join = brokers === undefined ? '' : '; the other brokers need the file security/join as TASKD_JOIN';
+      return this.#runtime.logger.info({}, `the cluster has no tokens: issue them with "taskctl tokens add"${join}`);
+    }
     const clients = await keeper.invite(servers, 'clients and workers', ['submit:*', 'work:*']);
     const hasNodes = (roles.length < roleNames.length || brokers !== undefined) && kafka === undefined;
     const http = keeper.httpString((parseConnectionString(clients) as ClusterEntry).credentials!.token);

@@ -140,6 +140,7 @@ const schema = {
   advertise: advertisedAddress,
   join: joinString,
   security: by(parseChoice(['auto', 'on', 'off'])),
+  printTokens: by(parseSwitch),
   tlsCert: by(parsePath),
   tlsKey: by(parsePath),
   port: by(parseCount(0, 65_535), '0 lets the system choose'),
@@ -368,6 +369,7 @@ export function readConfig(
     listen,
     needsTokens,
     ...(values.advertise === undefined ? {} : { advertise: values.advertise }),
+    ...(values.printTokens === undefined ? {} : { invites: values.printTokens }),
     ...(values.join === undefined ? {} : { join: values.join }),
     ...(values.tlsCert === undefined || values.tlsKey === undefined
       ? {}

@@ -21,6 +21,7 @@ export type SettingName =
   | 'advertise'
   | 'join'
   | 'security'
+  | 'printTokens'
   | 'tlsCert'
   | 'tlsKey'
   | 'port'
@@ -87,6 +88,12 @@ export const settings: Readonly<Record<SettingName, Setting>> = {
     help:
       'require TLS and tokens: auto (if other machines can reach this server), on, or off (anyone who can connect ' +
       'then controls the cluster) (default: auto)',
+    commands: both,
+  },
+  printTokens: {
+    flag: '--print-tokens <on|off>',
+    env: 'TASKD_PRINT_TOKENS',
+    help: 'whether a new cluster issues its first tokens and prints them; with off, use "taskctl tokens add", and with --brokers take TASKD_JOIN from the file security/join in the data folder (default: on)',
     commands: both,
   },
   tlsCert: {
