@@ -13,7 +13,7 @@ import { RpcServer } from '../net/rpc/server.js';
 import type { taskd } from '../net/wire/generated/messages.js';
 import { listConnections, serverHealth } from '../net/wire/methods.js';
 import type { ShardSet } from '../roles/scheduler/shard-set.js';
-import type { Address } from '../runtime/net.js';
+import { type Address, plainAddress } from '../runtime/net.js';
 import type { Runtime } from '../runtime/runtime.js';
 import { pinsName } from '../storage/log/data-folder.js';
 import { refuseAbsentRoles } from './absent-roles.js';
@@ -291,7 +291,8 @@ function newHost(
   const address = { host: advertise.host, port: advertise.port || listen.port };
   const nodeId = options.nodeId ?? defaultNodeId(runtime, listen);
   const incarnation = runtime.clock.wallMs();
-  const identity = { nodeId, incarnation, roles, clusterId: '', authority: protection?.authority };
+  const advertised = options.advertise && plainAddress(address);
+  const identity = { nodeId, incarnation, roles, clusterId: '', authority: protection?.authority, advertised };
   const isNameServerOnly = roles.length === 1 && roles[0] === 'nameserver';
   const clientsMax = isNameServerOnly ? nameServerConnectionsMax : connectionsMax;
   const rpc = new RpcServer(runtime, identity, clientsMax, protection?.access);
