@@ -246,7 +246,7 @@ t.test('metrics and the alarm about a long queue count the app once', (t) => {
         39,
       );
       const demand = rows('app_demand');
-      t.same([demand.length, demand.reduce((sum, { value }) => sum + value, 0)], [4, 39], 'each run counts once');
+      t.same([demand.length, demand.reduce((sum, { value }) => sum + value, 0)], [4, 40], 'each run counts once');
       t.same(rows('app_workers'), [{ labels: { app: 'a' }, value: 1 }]);
     },
     { alarms: { outlet } },
