@@ -99,8 +99,9 @@ t.test('SIGHUP ends no role at any moment of its start', async (t) => {
     return taskd;
   };
   const { listen } = await start('standalone', '--port', '0', '--data', join(folder, 'early-hangup'));
-  await start('--role=worker', '--server', listen, '--app', 'a', '--allow-host', '127.0.0.1');
-  await start('--role=xxl-gateway', '--server', listen, '--listen', `127.0.0.1:${await freePort()}`);
+  const flags = ['--server', listen, '--allow-host', '127.0.0.1'];
+  await start('--role=worker', ...flags, '--app', 'a');
+  await start('--role=xxl-gateway', ...flags, '--listen', `127.0.0.1:${await freePort()}`);
 });
 
 t.test('taskd starts, prints its address, answers and stops with exit code 0', async (t) => {
