@@ -1,5 +1,5 @@
 /** `Worker.run`: connects a worker to the signals of its process, and to a readiness probe. */
-import { invalid, notReady } from '../base/errors.js';
+import { ErrorCode, invalid, TaskdError } from '../base/errors.js';
 import type { Logger } from '../base/logger.js';
 import { checkInteger } from '../base/option-values.js';
 import { checkOptions, type OptionNames, shown } from '../base/options.js';
@@ -65,6 +65,7 @@ function check(options: WorkerRunOptions): void {
 function openPort(driver: WorkerDriver, port: number, host: string | undefined): Promise<() => void> {
   return serveReadiness(port, host, () => driver.isConnected).catch(async ({ message }: Error) => {
     await driver.stop();
-    throw notReady(`readinessPort ${port} can't be opened (${message}): give each worker a free port`);
+    const text = `readinessPort ${port} can't be opened (${message}): give each worker a free port`;
+    throw new TaskdError(ErrorCode.NOT_READY, text);
   });
 }
