@@ -49,7 +49,7 @@ export const ErrorCode = {
   NOT_LEADER: 30,
   /** The write may or may not take effect. If you repeat it, it may take effect twice. */
   OUTCOME_UNKNOWN: 31,
-  /** The broker's disk is full. */
+  /** The broker's disk or a scheduler's memory is full. */
   STORAGE_FULL: 32,
   /** A write has failed, or a log is damaged. `taskctl topics describe` shows the reason. */
   STORAGE_FAILED: 33,

@@ -2,6 +2,7 @@
  * One taskd server inside the calling process: its security, its logs in Kafka if it has any, and its roles. It reads no
  * command line, handles no signal and never exits the process. programs/taskd/daemon.ts does these things.
  */
+
 import { dirname } from 'node:path';
 import type { MetricSet } from '../base/counters.js';
 import { ErrorCode, TaskdError } from '../base/errors.js';
@@ -11,6 +12,7 @@ import type { AlarmOutlet } from '../model/alarm-rules.js';
 import type { AlarmOptions } from '../roles/scheduler/alarms/alarms.js';
 import { StallAlarm } from '../roles/scheduler/alarms/stall-alarm.js';
 import { type Address, formatAddress, isLoopback } from '../runtime/net.js';
+import { NodeMemory } from '../runtime/node/node-memory.js';
 import type { NodeRuntime } from '../runtime/node/node-runtime.js';
 import { tryZeroCopy } from '../runtime/node/zero-copy.js';
 import type { Environment, HaltCause } from '../runtime/process.js';
@@ -41,7 +43,7 @@ import { SecurityFolder } from './security/security-folder.js';
 import { noteOtherBrokers, refuseBesideNotedBrokers } from './stray-broker.js';
 
 export interface ServerConfig
-  extends Omit<RolesOptions, 'protection' | 'kafka' | 'bucket' | 'alarms' | 'cutOff'>,
+  extends Omit<RolesOptions, 'protection' | 'kafka' | 'bucket' | 'alarms' | 'cutOff' | 'memoryGauge'>,
     Omit<HttpSettings, 'advertise'> {
   readonly needsTokens: boolean;
   /** Whether a new cluster issues its first tokens, and passes them to `ServerOwner.invite`. Default: true. */
@@ -66,6 +68,8 @@ export interface ServerConfig
   readonly space: SpaceOptions;
   /** The share of the disk to leave free, 0 to 1. Replaces `space.minFreeBytes`. */
   readonly minFreeShare?: number;
+  /** Applies if it is below the limits of the cgroup and the machine. */
+  readonly memoryBytesMax?: number;
 }
 
 /** The strings with which other machines use a new cluster. */
@@ -178,7 +182,8 @@ export class Server {
     // A replicated broker's start waits for the other brokers, and they need the invitation to join.
     if (list !== undefined) await this.#invite(keeper, list.addresses[list.id - 1]!, nameServers);
     const parts = { protection: this.#protection, kafka: this.#kafka, bucket, cutOff: this.#cutOff.signal };
-    const options = { ...config, ...parts, advertise, nameServers, space, alarms };
+    const memoryGauge = new NodeMemory(config.memoryBytesMax);
+    const options = { ...config, ...parts, memoryGauge, advertise, nameServers, space, alarms };
     const roles = await startRoles(runtime, options, this.#owner.metrics);
     this.#roles = roles;
     // Otherwise these keys would come back when the operator replaces all keys.

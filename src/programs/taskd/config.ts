@@ -166,6 +166,7 @@ const schema = {
   produceQuota: by(parseQuota),
   fetchQuota: by(parseQuota),
   minFree: by(parseShareOrBytes),
+  memoryMax: only(by(parseBytes), (bytes) => bytes >= 128 * 1024 ** 2, 'must be at least 128MiB'),
   scrubRate: by(parseRate),
   history: by(parseSwitch),
   historyTime: by(parsePeriod),
@@ -404,6 +405,7 @@ export function readConfig(
     zeroCopy: values.zeroCopy ?? 'auto',
     space: { reserveBytesMax, ...(typeof values.minFree === 'number' ? { minFreeBytes: values.minFree } : {}) },
     ...(typeof values.minFree === 'object' ? { minFreeShare: values.minFree.share } : {}),
+    ...(values.memoryMax === undefined ? {} : { memoryBytesMax: values.memoryMax }),
     scrubBytesPerSecond: values.scrubRate ?? scrubBytesPerSecond,
     writesHistory: values.history ?? true,
     history: {

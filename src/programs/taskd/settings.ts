@@ -44,6 +44,7 @@ export type SettingName =
   | 'fetchQuota'
   | 'zeroCopy'
   | 'minFree'
+  | 'memoryMax'
   | 'scrubRate'
   | 'history'
   | 'historyTime'
@@ -227,6 +228,12 @@ export const settings: Readonly<Record<SettingName, Setting>> = {
     flag: '--min-free <size>',
     env: 'TASKD_MIN_FREE',
     help: 'refuse new runs and records while free disk space is below this, such as 2GiB or 5% (default: 5%, at most 10GiB)',
+    commands: both,
+  },
+  memoryMax: {
+    flag: '--memory-max <size>',
+    env: 'TASKD_MEMORY_MAX',
+    help: "refuse new runs before the server needs more memory than this, such as 1GiB (default: the cgroup's limit, or the machine's memory)",
     commands: both,
   },
   scrubRate: {

@@ -115,8 +115,11 @@ export class Checkpoints {
     return Array.from(this.#parts(), (part) => taskd.SavedStates.encode({ parts: [part] }).finish());
   }
 
-  /** Loads the concatenated output of `save` into an empty state. If this throws, the state is unusable. */
-  load(bytes: Uint8Array, monoMs: number): void {
+  /**
+   * Loads the concatenated output of `save` into an empty state. If this throws, the state is unusable. `onPart` gets
+   * the share that has been loaded.
+   */
+  load(bytes: Uint8Array, monoMs: number, onPart?: (share: number) => void): void {
     const maps: IndexMaps = { queue: [0], spec: [0], policy: [0], worker: [0], job: [0] };
     const jobs: Job[] = [];
     const reader = new FieldReader();
@@ -125,6 +128,7 @@ export class Checkpoints {
       reader.number();
       reader.range(part);
       this.#restore(taskd.SavedState.decode(bytes.subarray(part.start, part.end)) as Decoded, maps, jobs, monoMs);
+      onPart?.(part.end / bytes.length);
     }
     if (!reader.isWhole) throw new RangeError('the checkpoint is cut off');
     for (const [field, column] of tables) {

@@ -55,6 +55,16 @@ export class KeyTable {
     return this.#size;
   }
 
+  /** The number of slots, including free ones. */
+  get slots(): number {
+    return this.#slots;
+  }
+
+  /** About how much memory the table and the caller's columns take. */
+  get bytes(): number {
+    return 4 * (this.#cellsEnd + this.#buckets.length + this.#slots * this.#slotColumns.length);
+  }
+
   /** Returns the key's slot, or 0. */
   find(scope: number, text: string): number {
     if (text.length > this.#longest) return 0;
