@@ -24,7 +24,7 @@ export class AuditedLoad {
   #submits = 0;
   #timer: NodeJS.Timeout | undefined;
 
-  constructor(nameServers: readonly Server[]) {
+  constructor(nameServers: readonly Pick<Server, 'listen'>[]) {
     const servers = nameServers.map(({ listen }) => listen);
     const work = (number: number, { runId }: RunContext): void => {
       this.#starts.push({ runId, number, wallMs: Date.now() });
@@ -61,7 +61,7 @@ export class AuditedLoad {
   }
 
   /** Ends the load, and checks all runs. If `mayRepeat` is true, a run may start again until it has succeeded. */
-  async audit(part: Part, mayRepeat: boolean): Promise<void> {
+  async audit(part: Pick<Part, 'check'>, mayRepeat: boolean): Promise<void> {
     clearInterval(this.#timer);
     await Promise.all(this.#pending);
     // A second copy of a submit is noticed only when it starts.
