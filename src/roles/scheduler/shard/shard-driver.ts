@@ -34,7 +34,6 @@ import type { JobDirectory } from '../core/jobs/dependencies.js';
 import { planJob } from '../core/jobs/job-planner.js';
 import { replayRulesArtifacts, replayRulesNewest } from '../core/replay-rules.js';
 import { ShardCore } from '../core/shard-core.js';
-import type { MemoryWatch } from '../memory/memory-watch.js';
 import { StaleGuard } from '../queries/stale-guard.js';
 import { Waiters } from '../queries/waiters.js';
 import { DispatchSender, type InputReader } from '../sessions/dispatch-sender.js';
@@ -75,7 +74,8 @@ export interface SchedulerProcess {
   readonly relay: { turn(driver: ShardDriver): void };
   /** Returns how many leases the owner of `shard` is allowed to grant for the app now. See `SharedLimits.allowance`. */
   readonly allowance: (shard: number, appId: number) => number;
-  readonly memory?: MemoryWatch | undefined;
+  /** See `MemoryWatch`. */
+  readonly memory?: { readonly isCritical: boolean; check(): void; admit(newRuns: () => number): void } | undefined;
   /** See `ShardCoreOptions.argumentsBytesMax`. */
   readonly argumentsBytesMax?: number | undefined;
   /** See `DiskLimits.of` and `MemoryWatch.limit`. */
