@@ -34,7 +34,7 @@ async function boot(name: string, host: number): Promise<Machine> {
 
 async function shutDown(...machines: Machine[]): Promise<void> {
   const journals = await Promise.all(machines.map((each) => sh("journalctl --all --unit 'taskd*'", each)));
-  check(journals.join().includes('zero-copy is on'), 'zero-copy is on');
+  // Zero-copy is not checked: these machines have their data on overlayfs, where taskd turns it off.
   check(!tokenPattern.test(journals.join()), 'no journal has a token');
   for (const each of machines) await sh("systemctl stop 'taskd*'", each);
   const failed = await Promise.all(
