@@ -102,7 +102,8 @@ async function checkAdminPort(): Promise<void> {
 async function checkFaults(): Promise<void> {
   const servers = await secret('taskd-load', 'TASKD_SERVER');
   const load = new AuditedLoad([{ listen: servers }]);
-  await load.start();
+  // A light load, because Kubernetes and all servers share one machine.
+  await load.start(250);
   const faults = {
     'helm upgrade': `helm upgrade taskd ${chart} -f values.yaml --set env.TASKD_HISTORY_TIME=7d --wait --timeout 10m`,
     "the leader's pod is deleted": `id=$(kubectl exec taskd-0 -- taskctl cluster health | awk '$3 == "leader" { print $1 }')
@@ -110,10 +111,10 @@ async function checkFaults(): Promise<void> {
     'the pod that created the cluster loses its volume': printed('A lost volume')[0]!,
   };
   for (const [name, commands] of Object.entries(faults)) {
-    const beganMs = Date.now();
     await sh(commands);
     await healthy('taskd');
-    check(true, `${name}: healthy again; the longest pause of the load was ${await load.gapSince(beganMs)} ms`);
+    await load.flowing();
+    check(true, `${name}: healthy again, and new runs start`);
   }
   await load.audit({ check }, true);
   check((await sh('kubectl logs taskd-0')).includes("received the cluster's keys"), 'the empty volume got the keys');
