@@ -9,9 +9,11 @@ const worker = new Worker({
   app: 'hello',
   processors: { greet: async ({ name }, context) => `hello ${name}, at try ${context.attempt}` },
 });
+await worker.start();
+
 const client = new TaskdClient({ servers });
-// Works until SIGTERM or Ctrl-C.
-void worker.run({ drainTimeoutMs: 5_000 }).finally(() => client.close().then(close));
+const stop = () => worker.drain({ timeoutMs: 5_000 }).then(() => client.close().then(close));
+for (const signal of ['SIGINT', 'SIGTERM']) process.on(signal, stop);
 
 await client.jobs.put('hello', 'each-minute', { processor: 'greet', arguments: { name: 'cron' }, cron: '* * * * *' });
 const { id } = await client.runs.submit('hello', { processor: 'greet', arguments: { name: 'you' } });

@@ -1,5 +1,4 @@
 import { checkOptions, type OptionNames } from '../base/options.js';
-import { shareClass } from '../base/package-copies.js';
 import { Connections } from '../net/rpc/connections.js';
 import { nodeRuntime } from '../runtime/node/node-runtime.js';
 import { StderrLogger } from '../runtime/node/stderr-logger.js';
@@ -149,7 +148,6 @@ export class Discovery {
     return counts;
   }
 }
-shareClass('Discovery', Discovery);
 
 function scopeOf({ namespace, group, selector }: ServiceOptions): WatchScope {
   return {

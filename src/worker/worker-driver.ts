@@ -132,7 +132,6 @@ export class WorkerDriver {
   /** The conditions that `drain` and `reportStored` wait for. */
   readonly #waits: Waits;
   #drained: Promise<void> | undefined;
-  #closed: Promise<unknown> | undefined;
   #offlineTicks = 0;
   /** Undefined without the option `adoption`. */
   readonly #noted: NotedAttempts | undefined;
@@ -203,11 +202,9 @@ export class WorkerDriver {
         this.#hasAdopted = true;
         this.#noted?.claimed();
         for (const attempt of gone) this.#runner.stop(attempt, 'lease-lost');
-        const starts = this.#attached.splice(0);
-        for (const { resolve } of starts) resolve();
+        for (const { resolve } of this.#attached.splice(0)) resolve();
         (home ?? this).#waits.check();
         this.#planPump();
-        if (this.#isHome && starts.length > 0 && this.#state === 'working') this.events.ready();
       },
       replaced: (attempts) => {
         const text =
@@ -492,14 +489,7 @@ export class WorkerDriver {
     this.#session.close();
     this.#waits.check();
     for (const { resolve } of this.#attached.splice(0)) resolve();
-    this.#closed = Promise.all([this.#link.close(), this.#managed?.close()]);
-    await this.#closed;
-  }
-
-  /** Resolves when the worker has stopped for any reason, and has closed its connections and processors. */
-  async stopped(): Promise<void> {
-    await this.#waits.until(() => false);
-    await this.#closed;
+    await Promise.all([this.#link.close(), this.#managed?.close()]);
   }
 
   #planTick(): void {

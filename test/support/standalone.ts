@@ -12,7 +12,6 @@ export interface StandaloneOptions {
   readonly segmentBytes?: number;
   /** Default: the disk isn't watched. */
   readonly space?: NonNullable<RolesOptions['space']>;
-  readonly memoryGauge?: RolesOptions['memoryGauge'];
   readonly writesHistory?: boolean;
   readonly cleanerPace?: RolesOptions['cleanerPace'];
 }

@@ -1,5 +1,4 @@
 import { ErrorCode, invalid, TaskdError } from '../../base/errors.js';
-import { sharedValue } from '../../base/package-copies.js';
 import type { Clock } from '../../runtime/clock.js';
 import type { Random } from '../../runtime/random.js';
 import type { Picker } from '../picker.js';
@@ -46,8 +45,6 @@ const builtIn: Readonly<Record<string, PickerFactory>> = {
   broadcast: () => new BroadcastPicker(),
 };
 const factories = new Map<string, PickerFactory>(Object.entries(builtIn));
-/** The pickers that any copy of this library has registered. A copy that a reload creates may register a name again. */
-const registered = sharedValue('pickers', new Map<string, PickerFactory>());
 
 /**
  * Registers your own picker under a name, in this process. The name must have 1 to 64 lower-case letters, digits and
@@ -67,17 +64,16 @@ export function registerPicker(name: string, factory: PickerFactory): void {
     throw new TaskdError(ErrorCode.QUOTA, `${registeredMax} pickers are registered: register each name once, at start`);
   }
   factories.set(name, factory);
-  registered.set(name, factory);
 }
 
 /** All names that `pickerNamed` knows, sorted. */
 export function pickerNames(): string[] {
-  return [...new Set([...factories.keys(), ...registered.keys()])].sort();
+  return [...factories.keys()].sort();
 }
 
 /** Creates a picker by its name. Throws INVALID if the name is unknown; the message lists the known ones. */
 export function pickerNamed(name: string, deps: PickerDeps): Picker {
-  const factory = factories.get(name) ?? registered.get(name);
+  const factory = factories.get(name);
   if (factory !== undefined) return factory(deps);
   throw invalid(
     `there is no picker "${name}"; available: ${pickerNames().join(', ')}. Add your own with registerPicker`,

@@ -35,7 +35,6 @@ export interface ServerInfo {
   readonly heartbeatMs: number;
   readonly inFlightMax: number;
   readonly software: string;
-  readonly advertised?: string;
 }
 
 /** Creates a call without sending it. `nowMs` is monotonic. */
@@ -215,7 +214,6 @@ function serverInfo(answer: taskd.HelloOk): ServerInfo {
     heartbeatMs: answer.heartbeatMs,
     inFlightMax: answer.inFlightMax,
     software: answer.software,
-    ...(answer.advertised === '' ? {} : { advertised: answer.advertised }),
   };
 }
 

@@ -1,5 +1,4 @@
 import type { Schedulers } from '../../link/schedulers.js';
-import type { RunAdmission } from '../../model/new-work.js';
 import type { Runtime } from '../../runtime/runtime.js';
 import type { SpaceOptions } from '../../storage/log/disk-space.js';
 import { LogStore } from '../../storage/log/log-store.js';
@@ -22,10 +21,6 @@ export interface BrokerOptions {
   readonly segmentBytes?: number;
   /** See `LogStoreOptions`. */
   readonly space?: SpaceOptions;
-  /** See `LogStoreOptions`. */
-  readonly tailCacheBytesMax?: number | undefined;
-  /** Default: only the disk limits new runs. */
-  readonly runAdmission?: RunAdmission;
   /** Read rate of the scrub, a background task that checks old segments for bit rot. Absent or 0: no scrub. */
   readonly scrubBytesPerSecond?: number;
   readonly delay?: DelayLevelsOptions;
@@ -47,12 +42,11 @@ export async function openStore(
   options: BrokerOptions,
   clusterId: string | undefined,
 ): Promise<LogStore> {
-  const { dataFolder, segmentBytes, space, tailCacheBytesMax } = options;
+  const { dataFolder, segmentBytes, space } = options;
   const store = await LogStore.open(runtime, dataFolder, {
     ...(clusterId === undefined ? {} : { clusterId }),
     ...(segmentBytes === undefined ? {} : { segmentBytes }),
     ...(space === undefined ? {} : { space }),
-    ...(tailCacheBytesMax === undefined ? {} : { tailCacheBytesMax }),
   });
   options.backups?.removeLeftovers();
   store.onFailed = (error) => {

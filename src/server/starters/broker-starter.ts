@@ -202,10 +202,9 @@ function admissionFor(host: Host, service: string, brokers: readonly Address[] |
 type HostedOptions = BrokerOptions & { readonly backups: Backups; readonly schedulers: Schedulers };
 
 function hostedOptions(host: Host, settings: BrokerSettings): HostedOptions {
-  const { runtime, dataFolder, memory } = host;
+  const { runtime, dataFolder } = host;
   const backups = new Backups(runtime, dataFolder);
-  const limits = { runAdmission: memory, tailCacheBytesMax: memory.cacheBytes };
-  return { autoCreateTopics: false, ...limits, ...settings, dataFolder, backups, schedulers: clusterSchedulers(host) };
+  return { autoCreateTopics: false, ...settings, dataFolder, backups, schedulers: clusterSchedulers(host) };
 }
 
 /** The schedulers that the broker asks whether an artifact is in use, before it deletes the artifact. */

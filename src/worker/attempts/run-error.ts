@@ -1,4 +1,3 @@
-import { shareClass } from '../../base/package-copies.js';
 import { retryErrorKey } from '../../base/thrown.js';
 
 /**
@@ -7,7 +6,6 @@ import { retryErrorKey } from '../../base/thrown.js';
 export class NonRetryable extends Error {
   override readonly name = 'NonRetryable';
 }
-shareClass('NonRetryable', NonRetryable);
 
 /**
  * Throw this in a processor to set the delay until the next attempt; a delay above 7 days becomes 7 days. The attempt
@@ -22,7 +20,6 @@ export class RetryAfter extends Error {
     this.delayMs = delayMs;
   }
 }
-shareClass('RetryAfter', RetryAfter);
 
 Object.defineProperty(NonRetryable.prototype, retryErrorKey, { value: 'NonRetryable' });
 Object.defineProperty(RetryAfter.prototype, retryErrorKey, { value: 'RetryAfter' });
@@ -38,7 +35,6 @@ export class Suspended extends Error {
     super('the run has left the worker between two steps, and resumes later');
   }
 }
-shareClass('Suspended', Suspended);
 
 /** The `reason` of an aborted `context.signal`. */
 export class AttemptStopped extends Error {
@@ -50,7 +46,6 @@ export class AttemptStopped extends Error {
     this.stopCause = cause;
   }
 }
-shareClass('AttemptStopped', AttemptStopped);
 
 /**
  * Why an attempt was stopped: a client cancelled the run, the attempt timed out, the worker lost its lease, or the

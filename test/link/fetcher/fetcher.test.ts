@@ -1,5 +1,4 @@
 import { readdirSync, readFileSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { ErrorCode, type TaskdError } from '../../../src/base/errors.js';
 import { Fetcher } from '../../../src/link/fetcher/fetcher.js';
@@ -43,7 +42,7 @@ for (const isZeroCopy of [true, false]) {
     const log = new MemoryLogger();
     const runtime = nodeRuntime(log);
     if (isZeroCopy) {
-      await tryZeroCopy(log, tmpdir()).then(
+      await tryZeroCopy(log).then(
         (kernel) => runtime.net.useKernel(kernel),
         () => {},
       );

@@ -1,5 +1,4 @@
 import { existsSync } from 'node:fs';
-import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { ErrorCode, Retry } from '../../../src/base/errors.js';
 import { correlationOf, Kind } from '../../../src/net/wire/frame.js';
@@ -26,7 +25,7 @@ async function coldBroker(t: Test, isZeroCopy: boolean) {
   const log = new MemoryLogger();
   const runtime = nodeRuntime(log);
   if (isZeroCopy)
-    await tryZeroCopy(log, tmpdir()).then(
+    await tryZeroCopy(log).then(
       (kernel) => runtime.net.useKernel(kernel),
       () => {},
     );

@@ -48,7 +48,6 @@ export function readLog(
 /**
  * Loads the latest complete checkpoint into `core`, which must be empty. The caller must then replay the log from
  * `core.nextOffset`. Does nothing if the log has never been trimmed. `onBatch` is called for each batch that is read.
- * For `onPart`, see `Checkpoints.load`.
  *
  * Rejects with DATA_LOSS if there is no usable checkpoint. After any other error, the core is still empty, and the call
  * can be repeated.
@@ -58,7 +57,6 @@ export async function loadCheckpoint(
   core: ShardCore,
   clock: Clock,
   onBatch: () => void = () => {},
-  onPart?: (share: number) => void,
 ): Promise<void> {
   const start = await log.offsetAt(0);
   if (start === 0) return;
@@ -78,7 +76,7 @@ export async function loadCheckpoint(
         // the checkpoint if some of those records have been trimmed. This can happen if a previous owner's checkpoint
         // reached the log late.
         const bytes = checkpoint.asOf < start ? undefined : await joinedPieces(read, checkpoint);
-        if (bytes !== undefined) return load(core, bytes, clock, onPart);
+        if (bytes !== undefined) return load(core, bytes, clock);
       }
     }
   } catch (error) {
@@ -88,9 +86,9 @@ export async function loadCheckpoint(
   throw unusable(`its log begins at offset ${start}, and has no complete checkpoint`);
 }
 
-function load(core: ShardCore, bytes: Uint8Array, clock: Clock, onPart?: (share: number) => void): void {
+function load(core: ShardCore, bytes: Uint8Array, clock: Clock): void {
   try {
-    core.checkpoints.load(bytes, clock.monotonicMs(), onPart);
+    core.checkpoints.load(bytes, clock.monotonicMs());
   } catch (error) {
     throw unusable(`its checkpoint is malformed (${String(error)})`);
   }
