@@ -2,9 +2,30 @@
 'use strict';
 // libuv reads this once, when the first file operation starts its threads: syncs of many partitions run side by side.
 process.env.UV_THREADPOOL_SIZE ??= '32';
-const { existsSync } = require('node:fs');
+const { closeSync, existsSync, openSync } = require('node:fs');
 const { join } = require('node:path');
+const { isatty } = require('node:tty');
 const { pathToFileURL } = require('node:url');
+
+function usesTerminal() {
+  try {
+    closeSync(openSync('/dev/tty', 'r'));
+    return [0, 1, 2].some((descriptor) => isatty(descriptor));
+  } catch {
+    return false;
+  }
+}
+
+// A request to reload must not end a service that is still loading, but a closed terminal does. The listener's name is
+// known to src/programs/taskd/hangup.ts, which takes over.
+if (!['doctor', 'move', 'keys'].includes(process.argv[2])) {
+  const usedTerminal = usesTerminal();
+  process.on('SIGHUP', function earlyHangup() {
+    if (!usedTerminal || usesTerminal()) return;
+    process.removeAllListeners('SIGHUP');
+    process.kill(process.pid, 'SIGHUP');
+  });
+}
 
 // The bundle starts faster. But a plugin that imports taskd must get the server's own modules, and coverage counts them.
 const { TASKD_PLUGIN, NODE_V8_COVERAGE } = process.env;

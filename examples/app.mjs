@@ -9,11 +9,9 @@ const worker = new Worker({
   app: 'hello',
   processors: { greet: async ({ name }, context) => `hello ${name}, at try ${context.attempt}` },
 });
-await worker.start();
-
 const client = new TaskdClient({ servers });
-const stop = () => worker.drain({ timeoutMs: 5_000 }).then(() => client.close().then(close));
-for (const signal of ['SIGINT', 'SIGTERM']) process.on(signal, stop);
+// Works until SIGTERM or Ctrl-C.
+void worker.run({ drainTimeoutMs: 5_000 }).finally(() => client.close().then(close));
 
 await client.jobs.put('hello', 'each-minute', { processor: 'greet', arguments: { name: 'cron' }, cron: '* * * * *' });
 const { id } = await client.runs.submit('hello', { processor: 'greet', arguments: { name: 'you' } });

@@ -7,6 +7,8 @@ const worker = new Worker({
     greet: async ({ name }, context) => `hello ${name}, at try ${context.attempt}`,
   },
 });
-await worker.start();
-console.log('working');
-for (const signal of ['SIGINT', 'SIGTERM']) process.on(signal, () => worker.drain({ timeoutMs: 5_000 }));
+worker.on('ready', () => console.log('working'));
+
+// Works until SIGTERM or Ctrl-C. With READINESS_PORT, it answers GET /readyz there.
+const { READINESS_PORT } = process.env;
+await worker.run({ drainTimeoutMs: 5_000, readinessPort: READINESS_PORT ? Number(READINESS_PORT) : undefined });

@@ -42,8 +42,10 @@ function publishTypes() {
     .map((entry) => relative(modules, entry.import.types));
   for (const path of withImports(entries.map((name) => join(declarations, name)))) {
     const name = relative(declarations, path);
+    // With this line, the compiler would refuse a `TaskdClient` of taskd where one of taskd-client is expected.
+    const declared = readFileSync(path, 'utf8').replace(/^ *#private;\r?\n/gm, '');
     // Buffer and AbortSignal are global types of @types/node, which recent compilers load only if it is referenced.
-    const text = (entries.includes(name) ? '/// <reference types="node" />\n' : '') + readFileSync(path, 'utf8');
+    const text = (entries.includes(name) ? '/// <reference types="node" />\n' : '') + declared;
     for (const folder of [modules, commonjs]) write(join(folder, name), text);
   }
   for (const name of entries) {

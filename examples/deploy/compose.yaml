@@ -2,10 +2,11 @@
 services:
   server:
     image: taskd
-    build: .
+    container_name: taskd
     restart: unless-stopped
     environment:
       TASKD_ADVERTISE: server:7400
+      TASKD_PRINT_TOKENS: "off"
     volumes:
       - data:/data
     ports:
@@ -13,11 +14,9 @@ services:
     read_only: true
     cap_drop: [ALL]
     security_opt: ["no-new-privileges:true"]
-    ulimits:
-      nofile: 65536
     stop_grace_period: 20s
     healthcheck:
-      test: [CMD, node, -e, "fetch('http://127.0.0.1:7401/readyz').then(({ ok }) => process.exit(ok ? 0 : 1))"]
+      test: node -e "fetch('http://127.0.0.1:7401/readyz').then(({ ok }) => process.exit(Number(!ok)))"
       interval: 5s
       start_period: 60s
 
@@ -26,8 +25,8 @@ services:
     image: taskd
     command: [node, /opt/taskd/lib/node_modules/taskd/examples/worker.mjs]
     restart: unless-stopped
-    environment:
-      TASKD_SERVER: ${TASKD_SERVER:-}
+    # The file has TASKD_SERVER. Under "environment", podman-compose would print the token.
+    env_file: .env
     read_only: true
     cap_drop: [ALL]
     security_opt: ["no-new-privileges:true"]

@@ -6,7 +6,9 @@
  * - `readyBytes`: runs that wait for a worker.
  * - `delayedBytes`: runs that wait for their time.
  * - `sharedKeysBytes`: ready runs with 1,000 keys and a concurrency of 1.
- * - `ownKeyBytes`: the same, but each run has its own key.
+ * - `ownKeyBytes`: the same, but each run has its own key, a UUID.
+ * - `idempotentBytes`: ready runs, each with a UUID as its idempotency key.
+ * - `debouncedBytes`: runs that wait for their delay, each with a UUID as its debounce key.
  * - `sleepingBytes`: runs that have stored one step, and sleep for a month. Measured with a tenth of the runs.
  */
 import { taskd } from '../../src/net/wire/generated/messages.js';
@@ -17,6 +19,8 @@ import { appId, Log, owner, submits } from './core-log.js';
 import { usedBytes } from './used-bytes.js';
 
 const { Outcome, RecordType, StepKind } = taskd;
+
+const uuid = (n: number): string => `00000000-0000-4000-8000-${String(n).padStart(12, '0')}`;
 
 /** Replays a run's first execution, which stores a step and begins a sleep. */
 function suspend(log: Log, core: ShardCore, run: number): void {
@@ -54,7 +58,7 @@ export async function run(args: BenchArguments): Promise<BenchResult> {
     if (pending !== count) throw new Error(`${pending} of ${count} runs are pending`);
     return (after - before) / count;
   };
-  const keyed = (key: number): taskd.IRunSubmit => ({ policy: { key: `customer-${key}`, concurrency: 1 } });
+  const keyed = (key: number): taskd.IRunSubmit => ({ policy: { key: uuid(key), concurrency: 1 } });
   return {
     name: 'memory',
     metrics: {
@@ -62,6 +66,8 @@ export async function run(args: BenchArguments): Promise<BenchResult> {
       delayedBytes: await measure((index) => ({ delayMs: 3_600_000 + index })),
       sharedKeysBytes: await measure((index) => keyed(index % 1_000)),
       ownKeyBytes: await measure(keyed),
+      idempotentBytes: await measure((index) => ({ idempotencyKey: uuid(index), idempotencyMs: 86_400_000 })),
+      debouncedBytes: await measure((index) => ({ debounce: { key: uuid(index), delayMs: 3_600_000 } })),
       sleepingBytes: await measure(() => ({}), true),
     },
     config: { runs, bytes },

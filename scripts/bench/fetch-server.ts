@@ -3,6 +3,7 @@
  * three ports: one uses sendfile, one reads files into memory and writes them, and one demands TLS and a token. A message from the parent selects
  * the port for consumers. The answer contains the CPU time used and the delay of the event loop.
  */
+import { tmpdir } from 'node:os';
 import { monitorEventLoopDelay } from 'node:perf_hooks';
 import { silentLogger } from '../../src/base/logger.js';
 import { RpcServer } from '../../src/net/rpc/server.js';
@@ -20,7 +21,7 @@ const identity = { nodeId: 'bench', incarnation: 1, roles: ['broker'], clusterId
 const servers = [new RpcServer(copying, identity)];
 let zeroCopy = '';
 const sending = nodeRuntime(silentLogger);
-await tryZeroCopy(silentLogger).then(
+await tryZeroCopy(silentLogger, tmpdir()).then(
   (kernel) => {
     sending.net.useKernel(kernel);
     copying.files.useKernel(kernel);

@@ -8,10 +8,9 @@ import { type Part, say } from './part.js';
 import type { Server } from './servers.js';
 
 export const app = 'load';
-const submitMs = 10;
 const resultMs = 120_000;
 
-/** Submits 100 runs per second, executes them, and records every acknowledgement, start and result. */
+/** Submits runs, by default 100 per second, executes them, and records every acknowledgement, start and result. */
 export class AuditedLoad {
   readonly client: TaskdClient;
   readonly #worker: Worker;
@@ -24,7 +23,7 @@ export class AuditedLoad {
   #submits = 0;
   #timer: NodeJS.Timeout | undefined;
 
-  constructor(nameServers: readonly Server[]) {
+  constructor(nameServers: readonly Pick<Server, 'listen'>[]) {
     const servers = nameServers.map(({ listen }) => listen);
     const work = (number: number, { runId }: RunContext): void => {
       this.#starts.push({ runId, number, wallMs: Date.now() });
@@ -33,7 +32,7 @@ export class AuditedLoad {
     this.#worker = new Worker({ servers, app, slots: 64, processors: { work }, logger: silentLogger });
   }
 
-  async start(): Promise<void> {
+  async start(submitMs = 10): Promise<void> {
     await this.#worker.start();
     this.#timer = setInterval(() => {
       const submit: Promise<void> = this.#submit(this.#submits++).finally(() => this.#pending.delete(submit));
@@ -61,7 +60,7 @@ export class AuditedLoad {
   }
 
   /** Ends the load, and checks all runs. If `mayRepeat` is true, a run may start again until it has succeeded. */
-  async audit(part: Part, mayRepeat: boolean): Promise<void> {
+  async audit(part: Pick<Part, 'check'>, mayRepeat: boolean): Promise<void> {
     clearInterval(this.#timer);
     await Promise.all(this.#pending);
     // A second copy of a submit is noticed only when it starts.

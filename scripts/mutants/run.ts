@@ -26,6 +26,7 @@ import { delayMutants } from './delay.js';
 import { detachedMutants } from './detached.js';
 import { foldersMutants } from './folders.js';
 import { fullDiskMutants } from './full-disk.js';
+import { fullMemoryMutants } from './full-memory.js';
 import { groupsMutants } from './groups.js';
 import { jobsMutants } from './jobs.js';
 import { keepMutants } from './keep.js';
@@ -80,6 +81,7 @@ const lists: readonly MutantList[] = [
   checkpointMutants,
   cleanerMutants,
   fullDiskMutants,
+  fullMemoryMutants,
   repairMutants,
   clockMutants,
   suspensionMutants,

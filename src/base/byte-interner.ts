@@ -1,6 +1,7 @@
 /** A key (bytes and a number) and the value that was created for it. */
 interface Entry<T> {
-  readonly bytes: Uint8Array;
+  /** The bytes, one in each character. A Uint8Array would take about 200 bytes more. */
+  readonly latin1: string;
   readonly extra: number;
   readonly hash: number;
   readonly value: T;
@@ -54,7 +55,8 @@ export class ByteInterner<T> {
     if (this.#size >= this.#buckets.length) this.#rehash(this.#buckets.length * 2);
     const bucket = hash & (this.#buckets.length - 1);
     const value = this.#create(bytes, extra, index);
-    this.#entries[index] = { bytes, extra, hash, value, references: 1, next: this.#buckets[bucket]! };
+    const latin1 = Buffer.from(bytes).toString('latin1');
+    this.#entries[index] = { latin1, extra, hash, value, references: 1, next: this.#buckets[bucket]! };
     this.#buckets[bucket] = index;
     this.#size++;
     this.#last = index;
@@ -105,7 +107,7 @@ export class ByteInterner<T> {
 
   *keys(): IterableIterator<{ readonly index: number; readonly bytes: Uint8Array; readonly extra: number }> {
     for (const [index, entry] of this.#entries.entries()) {
-      if (entry !== undefined) yield { index, bytes: entry.bytes, extra: entry.extra };
+      if (entry !== undefined) yield { index, bytes: Buffer.from(entry.latin1, 'latin1'), extra: entry.extra };
     }
   }
 
@@ -121,15 +123,15 @@ export class ByteInterner<T> {
 }
 
 function isSame<T>(entry: Entry<T>, source: Uint8Array, start: number, end: number, extra: number): boolean {
-  const { bytes } = entry;
-  if (entry.extra !== extra || bytes.length !== end - start) return false;
-  for (let i = 0; i < bytes.length; i++) if (bytes[i] !== source[start + i]) return false;
+  const { latin1 } = entry;
+  if (entry.extra !== extra || latin1.length !== end - start) return false;
+  for (let i = 0; i < latin1.length; i++) if (latin1.charCodeAt(i) !== source[start + i]) return false;
   return true;
 }
 
-/** FNV-1a hash of the bytes, seeded with `extra`. */
+/** FNV-1a hash of the bytes, seeded with `extra`. It has 30 bits, so that V8 stores it without allocating. */
 function hashOf(source: Uint8Array, start: number, end: number, extra: number): number {
   let hash = 0x811c_9dc5 ^ (extra >>> 0) ^ Math.imul(Math.floor(extra / 2 ** 32), 0x9e37_79b1);
   for (let i = start; i < end; i++) hash = Math.imul(hash ^ source[i]!, 0x0100_0193);
-  return (hash ^ (hash >>> 15)) >>> 0;
+  return (hash ^ (hash >>> 15)) & 0x3fff_ffff;
 }

@@ -1,3 +1,5 @@
+import { shareClass } from './package-copies.js';
+
 /**
  * All error codes. Their numbers are part of the wire format: only add new ones, and never reuse a number. Clients must
  * act on `code` and `retry`, never on the text of a message.
@@ -47,7 +49,7 @@ export const ErrorCode = {
   NOT_LEADER: 30,
   /** The write may or may not take effect. If you repeat it, it may take effect twice. */
   OUTCOME_UNKNOWN: 31,
-  /** The broker's disk is full. */
+  /** The broker's disk or a scheduler's memory is full. */
   STORAGE_FULL: 32,
   /** A write has failed, or a log is damaged. `taskctl topics describe` shows the reason. */
   STORAGE_FAILED: 33,
@@ -138,6 +140,7 @@ export class TaskdError extends Error {
     return errorCodeName(this.code);
   }
 }
+shareClass('TaskdError', TaskdError);
 
 /** Returns an INVALID error. @internal */
 export function invalid(message: string): TaskdError {

@@ -10,6 +10,7 @@
  *
  * `AsyncLocalStorage` would be simpler, but would more than double a worker's overhead per run.
  */
+import { sharedValue } from './package-copies.js';
 
 /**
  * How to call one kind of handler, and how to report its result. A *handler* here is the object that represents one
@@ -80,10 +81,21 @@ let calling: object | undefined;
 const functionName = 'taskd handler';
 const numberInStack: RegExp = new RegExp(`${functionName} (\\d+)`);
 
+/** A handler may use a client of another copy of this library, so all copies use the functions of the first. */
+const shared = sharedValue('handlerCalls', { call, findCaller });
+
 /**
  * Calls a handler and reports its result to `kind`. In code that the handler calls, `callingHandler` returns `handler`.
  */
-export function callHandler<H extends object>(handler: H, kind: HandlerKind<H>): void {
+export const callHandler: <H extends object>(handler: H, kind: HandlerKind<H>) => void = shared.call;
+
+/**
+ * Returns the handler that called the current code, directly or indirectly. Returns undefined if the code was not
+ * called from a handler.
+ */
+export const callingHandler: () => object | undefined = shared.findCaller;
+
+function call<H extends object>(handler: H, kind: HandlerKind<H>): void {
   const before = calling;
   calling = handler;
   let result: unknown;
@@ -110,11 +122,7 @@ export function callHandler<H extends object>(handler: H, kind: HandlerKind<H>):
   wait.begin(result as PromiseLike<unknown>, handler, kind as HandlerKind<object>);
 }
 
-/**
- * Returns the handler that called the current code, directly or indirectly. Returns undefined if the code was not
- * called from a handler.
- */
-export function callingHandler(): object | undefined {
+function findCaller(): object | undefined {
   if (calling !== undefined || waits.size === free.length) return calling;
   for (const reference of waits.values()) {
     const wait = reference.deref();

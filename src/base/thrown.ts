@@ -17,7 +17,7 @@ export const retryErrorKey: symbol = Symbol.for('taskd.retryError');
 
 /**
  * True if `thrown` is an error with this name, or belongs to a subclass that has changed the name. `instanceof` would
- * fail if the program has loaded this package twice.
+ * miss an error that only has the name, or comes from release 0.2.0 or earlier.
  */
 export function isRetryError(thrown: unknown, name: RetryErrorName): boolean {
   try {

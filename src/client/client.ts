@@ -1,6 +1,7 @@
 import { Retry as ErrorRetry, invalid } from '../base/errors.js';
 import { callingHandler } from '../base/handler-calls.js';
 import { isBytes, shown } from '../base/options.js';
+import { shareClass } from '../base/package-copies.js';
 import type { ProducerOptions } from '../link/producer/producer-options.js';
 import { Schedulers } from '../link/schedulers.js';
 import type { Retry as RetryPolicy } from '../model/job-definition.js';
@@ -157,7 +158,7 @@ export class TaskdClient<T extends TaskMap<T> = AnyTasks> {
   readonly payloads: LargePayloads;
   /** @internal */
   readonly shardLog: ShardLog;
-  /** @internal */
+  /** The outboxes of other copies of this library use this too, also those of other releases. @internal */
   readonly outboxLink: OutboxLink;
   readonly #network: ClientNetwork;
   readonly #schedulers: Schedulers;
@@ -283,3 +284,4 @@ export class TaskdClient<T extends TaskMap<T> = AnyTasks> {
     await this.#network.close();
   }
 }
+shareClass('TaskdClient', TaskdClient);

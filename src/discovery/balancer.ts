@@ -1,5 +1,6 @@
 import { invalid } from '../base/errors.js';
 import { checkOptions, shown } from '../base/options.js';
+import { shareClass } from '../base/package-copies.js';
 import type { Clock } from '../runtime/clock.js';
 import { type OutlierOptions, Outliers, outlierDefaults } from './outliers.js';
 import { type Candidate, isEnabled, type Picker, type PickOutcome } from './picker.js';
@@ -319,6 +320,7 @@ export class Balancer implements Picker {
     return share === 1 ? 1 : Math.max(this.#slowStart.floor, Math.round(share * slowStartSteps) / slowStartSteps);
   }
 }
+shareClass('Balancer', Balancer);
 
 /**
  * Fills in defaults for omitted options. Throws INVALID for an unknown option, and for a value that is not a number.

@@ -1,4 +1,5 @@
 import { checkOptions, type OptionNames } from '../base/options.js';
+import { shareClass } from '../base/package-copies.js';
 import { Connections } from '../net/rpc/connections.js';
 import { nodeRuntime } from '../runtime/node/node-runtime.js';
 import { StderrLogger } from '../runtime/node/stderr-logger.js';
@@ -148,6 +149,7 @@ export class Discovery {
     return counts;
   }
 }
+shareClass('Discovery', Discovery);
 
 function scopeOf({ namespace, group, selector }: ServiceOptions): WatchScope {
   return {

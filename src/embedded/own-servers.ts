@@ -1,6 +1,7 @@
 /** Remembers the servers that `startServer` has started in this process, to explain a conflict with one of them. */
 import { realpath } from 'node:fs/promises';
 import { ErrorCode, isTaskdError, TaskdError } from '../base/errors.js';
+import { sharedValue } from '../base/package-copies.js';
 import { ServerThread } from './server-thread.js';
 import type { ThreadSettings } from './thread-messages.js';
 
@@ -13,24 +14,21 @@ interface OwnServer {
 }
 
 /** The set is global, because a development server may evaluate taskd's modules again too. */
-function ownServers(): Set<OwnServer> {
-  const globals = globalThis as unknown as Record<symbol, Set<OwnServer> | undefined>;
-  return (globals[Symbol.for('taskd.ownServers')] ??= new Set());
-}
+const ownServers = sharedValue('ownServers', new Set<OwnServer>());
 
 export async function startOwnServer(settings: ThreadSettings): Promise<{ thread: ServerThread; address: string }> {
   const thread = new ServerThread(settings);
   const started = thread.ask({ kind: 'start' });
   const server: OwnServer = { ...settings, address: started.catch(() => undefined) };
   // A server that is closing may cause a conflict and be gone when that is reported.
-  const earlier = [...ownServers()];
-  ownServers().add(server);
-  void thread.ended.then(() => ownServers().delete(server));
+  const earlier = [...ownServers];
+  ownServers.add(server);
+  void thread.ended.then(() => ownServers.delete(server));
   try {
     return { thread, address: await started };
   } catch (error) {
     if (!isTaskdError(error, ErrorCode.CONFLICT)) throw error;
-    for (const other of new Set([...earlier, ...ownServers()])) {
+    for (const other of new Set([...earlier, ...ownServers])) {
       const shared = await sharedWith(other, settings);
       if (shared !== undefined) throw conflict(shared);
     }

@@ -3,6 +3,7 @@
  * client writes these records, because only it sees the waiting. A worker and a client know nothing else of each other.
  */
 import { callingHandler } from '../base/handler-calls.js';
+import { sharedValue } from '../base/package-copies.js';
 import type { Run } from './run.js';
 
 /** The fields of a run that tell whether it waits for a slot of a certain worker. */
@@ -45,18 +46,18 @@ export function waitsForSlot({ waitsFor }: AwaitedRun): boolean {
 }
 
 /** The runs that each handler waits for. A handler that has never waited has no entry. */
-export const awaitedBy: WeakMap<object, AwaitedRuns> = new WeakMap<object, AwaitedRuns>();
+export const awaitedBy: WeakMap<object, AwaitedRuns> = sharedValue('awaitedBy', new WeakMap<object, AwaitedRuns>());
 
-let soleHandler: (() => AwaitedRuns | undefined) | undefined;
+const soleHandler = sharedValue<{ current?: () => AwaitedRuns | undefined }>('soleHandler', {});
 
 /** For a thread or process that executes one run at a time: attributes all waits to what `current` returns. */
 export function attributeWaits(current: () => AwaitedRuns | undefined): void {
-  soleHandler = current;
+  soleHandler.current = current;
 }
 
 /** Returns the record of the handler that awaits the current code, if there is one. Takes a stack trace. */
 export function callersAwaitedRuns(): AwaitedRuns | undefined {
-  if (soleHandler !== undefined) return soleHandler();
+  if (soleHandler.current !== undefined) return soleHandler.current();
   const handler = callingHandler();
   if (handler === undefined) return undefined;
   if (!awaitedBy.has(handler)) awaitedBy.set(handler, new AwaitedRuns());

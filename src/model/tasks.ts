@@ -50,11 +50,21 @@ export type Json<T> =
 
 type NoJson = bigint | symbol | ((...args: never[]) => unknown);
 type JsonArray<T extends readonly unknown[]> = { [I in keyof T]: T[I] extends NoJson | undefined ? null : Json<T[I]> };
-type JsonObject<T> = {
-  [K in keyof T as K extends symbol ? never : T[K] extends symbol | ((...args: never[]) => unknown) ? never : K]: Json<
-    T[K]
-  >;
-};
+type JsonObject<T> = ReturnType<TaskdSharedTypes<T>['jsonObject']>;
+
+// TypeScript treats two declarations of a mapped type with `as` as unrelated. A processor with the context of `taskd`
+// would then not fit a worker of `taskd-client`. Here their declarations merge as overloads, and both use the same one.
+declare global {
+  interface TaskdSharedTypes<T> {
+    jsonObject(): {
+      [K in keyof T as K extends symbol
+        ? never
+        : T[K] extends symbol | ((...args: never[]) => unknown)
+          ? never
+          : K]: Json<T[K]>;
+    };
+  }
+}
 
 /** Wrap the task map `T` in this type when using a codec. Arguments and results then keep their declared types. */
 export type WithCodec<T> = { readonly [P in keyof T]: T[P] & { readonly hasCodec: true } };
@@ -77,13 +87,11 @@ export type ValueOf<T extends TaskMap<T>, P extends ProcessorName<T>> = [P] exte
   ? unknown
   : ResultValue<T[P]['result'], T[P]>;
 
-declare const processorOfRun: unique symbol;
-
 /**
  * The id of a run, `shard:offset`. Any string is assignable to this type. For an id from `submit`, `P` is the
  * processor's name, from which `runs.result` infers the type of the result.
  */
-export type RunId<P extends string = string> = string & { readonly [processorOfRun]?: P };
+export type RunId<P extends string = string> = string & { readonly '~processor'?: P };
 
 /** The option `arguments`. It is optional if the processor accepts undefined, and otherwise required. */
 export type ArgumentsOption<A> =

@@ -26,6 +26,9 @@ export class Membership {
   readonly #registry: Registry;
   readonly #rivals: RivalChecks;
   readonly #displaced = new Set<string>();
+  /** By service: what `amend` has added, and how to send it. */
+  readonly #amendments = new Map<string, Record<string, string>>();
+  readonly #updates = new Map<string, () => Promise<void>>();
   /** True if `check` ran while no name server was connected, and so relied on the cached list of servers. */
   #usedCache = false;
   #isStopped = false;
@@ -86,8 +89,25 @@ export class Membership {
       // `#registerAgain` rejects only if this server is stopping, so ignore the rejection.
       if (isTaskdError(error, ErrorCode.DUPLICATE_ID)) this.#registerAgain(instance, mayReturn).catch(() => {});
     };
-    if (mayReturn === undefined) return this.#registry.register(instance, refused).registered;
-    return this.#registry.registerChecked(instance, refused, mayReturn).registered;
+    const metadata = (): Record<string, string> => ({
+      ...instance.metadata,
+      ...this.#amendments.get(instance.service),
+    });
+    const amended = { ...instance, metadata: metadata() };
+    const registration =
+      mayReturn === undefined
+        ? this.#registry.register(amended, refused)
+        : this.#registry.registerChecked(amended, refused, mayReturn);
+    this.#updates.set(instance.service, async () => registration.update({ metadata: metadata() }));
+    return registration.registered;
+  }
+
+  /** Adds metadata to the role's current and later registrations. */
+  amend(service: string, metadata: Record<string, string>): void {
+    this.#amendments.set(service, metadata);
+    const update = this.#updates.get(service);
+    // A rejection means that this server is displaced or stopping.
+    update?.().catch(() => {});
   }
 
   /** Call this before the registry is closed. */

@@ -3,6 +3,7 @@
  * starters/starter.ts describes the steps that each one takes. The simulator runs this code unchanged, because it
  * accesses the operating system only through the interfaces in `runtime/`.
  */
+
 import type { MetricSet } from '../base/counters.js';
 import { connectionsMax, nameServerConnectionsMax } from '../base/limits.js';
 import { brokerService, kafkaKey, schedulerService } from '../discovery/instance.js';
@@ -13,12 +14,14 @@ import { RpcServer } from '../net/rpc/server.js';
 import type { taskd } from '../net/wire/generated/messages.js';
 import { listConnections, serverHealth } from '../net/wire/methods.js';
 import type { ShardSet } from '../roles/scheduler/shard-set.js';
-import type { Address } from '../runtime/net.js';
+import type { MemoryGauge } from '../runtime/memory.js';
+import { type Address, plainAddress } from '../runtime/net.js';
 import type { Runtime } from '../runtime/runtime.js';
 import { pinsName } from '../storage/log/data-folder.js';
 import { refuseAbsentRoles } from './absent-roles.js';
 import { otherNameServers } from './broker-list.js';
 import type { OfferedBucket } from './bucket/artifact-place.js';
+import { ClusterMemory } from './cluster-memory.js';
 import { AlarmMemory } from './health/alarm-memory.js';
 import { HealthAlarm, noNameServer } from './health/health-alarm.js';
 import { addHostMetrics } from './host-metrics.js';
@@ -63,6 +66,8 @@ export interface RolesOptions extends NameServerSettings, BrokerSettings, Schedu
   readonly kafka?: KafkaCluster | undefined;
   /** Where the role `artifacts` keeps the content. It needs `kafka`. Default: in `dataFolder`. */
   readonly bucket?: OfferedBucket | undefined;
+  /** Default: this server's memory has no limit. */
+  readonly memoryGauge?: MemoryGauge | undefined;
   /** When this is aborted, the server closes its port and all connections at once, and a start in progress fails. */
   readonly cutOff?: AbortSignal;
 }
@@ -245,8 +250,9 @@ class Roles implements RunningRoles {
     // known address, use that server only if it is registered. A server with a broker skips this check: brokers verify
     // each other directly, and must connect to each other before they register.
     if (!roles.includes('broker')) connections.refuseStrangers((nodeId) => registry.lacksServer(nodeId));
-    // `Pins` needs the list of schedulers.
-    if (roles.includes('broker') || roles.includes('artifacts')) registry.watch(schedulerService, () => {});
+    // `Pins` needs the list of schedulers too.
+    if (roles.some((role) => role !== 'nameserver'))
+      registry.watch(schedulerService, (all) => this.#host.memory.listed(all));
     metrics.gauge('registered', '1 while this server reaches a name server', () => Number(registry.isConnected));
     return registry;
   }
@@ -291,7 +297,8 @@ function newHost(
   const address = { host: advertise.host, port: advertise.port || listen.port };
   const nodeId = options.nodeId ?? defaultNodeId(runtime, listen);
   const incarnation = runtime.clock.wallMs();
-  const identity = { nodeId, incarnation, roles, clusterId: '', authority: protection?.authority };
+  const advertised = options.advertise && plainAddress(address);
+  const identity = { nodeId, incarnation, roles, clusterId: '', authority: protection?.authority, advertised };
   const isNameServerOnly = roles.length === 1 && roles[0] === 'nameserver';
   const clientsMax = isNameServerOnly ? nameServerConnectionsMax : connectionsMax;
   const rpc = new RpcServer(runtime, identity, clientsMax, protection?.access);
@@ -307,6 +314,7 @@ function newHost(
     : options.nameServers;
   const pins = new Pins(runtime, { client, self: identity, path: pinsPath(options), nameServers });
   return {
+    memory: new ClusterMemory(runtime, nodeId, options.memoryGauge, roles.includes('scheduler')),
     healthAlarm: outlet && new HealthAlarm(runtime, { outlet, nodeId, connections, address, listen, memory }),
     ...{ runtime, metrics, roles, dataFolder, listen, address, rpc, identity, client, connections },
     ...{ protection, kafka, discovery, pins, rivals: new Rivals(runtime, client, identity, options.brokers) },

@@ -2,6 +2,7 @@
  * One taskd server inside the calling process: its security, its logs in Kafka if it has any, and its roles. It reads no
  * command line, handles no signal and never exits the process. programs/taskd/daemon.ts does these things.
  */
+
 import { dirname } from 'node:path';
 import type { MetricSet } from '../base/counters.js';
 import { ErrorCode, TaskdError } from '../base/errors.js';
@@ -11,6 +12,7 @@ import type { AlarmOutlet } from '../model/alarm-rules.js';
 import type { AlarmOptions } from '../roles/scheduler/alarms/alarms.js';
 import { StallAlarm } from '../roles/scheduler/alarms/stall-alarm.js';
 import { type Address, formatAddress, isLoopback } from '../runtime/net.js';
+import { NodeMemory } from '../runtime/node/node-memory.js';
 import type { NodeRuntime } from '../runtime/node/node-runtime.js';
 import { tryZeroCopy } from '../runtime/node/zero-copy.js';
 import type { Environment, HaltCause } from '../runtime/process.js';
@@ -41,9 +43,11 @@ import { SecurityFolder } from './security/security-folder.js';
 import { noteOtherBrokers, refuseBesideNotedBrokers } from './stray-broker.js';
 
 export interface ServerConfig
-  extends Omit<RolesOptions, 'protection' | 'kafka' | 'bucket' | 'alarms' | 'cutOff'>,
+  extends Omit<RolesOptions, 'protection' | 'kafka' | 'bucket' | 'alarms' | 'cutOff' | 'memoryGauge'>,
     Omit<HttpSettings, 'advertise'> {
   readonly needsTokens: boolean;
+  /** Whether a new cluster issues its first tokens, and passes them to `ServerOwner.invite`. Default: true. */
+  readonly invites?: boolean;
   /** Absolute paths of the operator's certificate and its key. */
   readonly certificateFiles?: CertificateFiles;
   /** The cluster to join. Needed if the other servers run on other machines. */
@@ -64,6 +68,8 @@ export interface ServerConfig
   readonly space: SpaceOptions;
   /** The share of the disk to leave free, 0 to 1. Replaces `space.minFreeBytes`. */
   readonly minFreeShare?: number;
+  /** Applies if it is below the limits of the cgroup and the machine. */
+  readonly memoryBytesMax?: number;
 }
 
 /** The strings with which other machines use a new cluster. */
@@ -176,7 +182,8 @@ export class Server {
     // A replicated broker's start waits for the other brokers, and they need the invitation to join.
     if (list !== undefined) await this.#invite(keeper, list.addresses[list.id - 1]!, nameServers);
     const parts = { protection: this.#protection, kafka: this.#kafka, bucket, cutOff: this.#cutOff.signal };
-    const options = { ...config, ...parts, advertise, nameServers, space, alarms };
+    const memoryGauge = new NodeMemory(config.memoryBytesMax);
+    const options = { ...config, ...parts, memoryGauge, advertise, nameServers, space, alarms };
     const roles = await startRoles(runtime, options, this.#owner.metrics);
     this.#roles = roles;
     // Otherwise these keys would come back when the operator replaces all keys.
@@ -198,11 +205,11 @@ export class Server {
   }
 
   async #useZeroCopy(): Promise<void> {
-    const { zeroCopy, roles } = this.#config;
+    const { zeroCopy, roles, dataFolder } = this.#config;
     const { logger, net, files } = this.#runtime;
     if (zeroCopy === 'off' || !roles.some((role) => role === 'broker' || role === 'artifacts')) return;
     try {
-      const kernel = await tryZeroCopy(logger);
+      const kernel = await tryZeroCopy(logger, dataFolder);
       net.useKernel(kernel);
       files.useKernel(kernel);
       logger.info({}, 'zero-copy is on: files are sent with sendfile');
@@ -332,9 +339,15 @@ export class Server {
 
   /** If the cluster is new, gives the owner connection strings for other machines. */
   async #invite(keeper: ClusterKeeper | undefined, own: Address, nameServers: readonly Address[]): Promise<void> {
-    if (!keeper?.isNew) return;
-    const { roles, brokers, kafka } = this.#config;
+    const { roles, brokers, kafka, invites = true } = this.#config;
     const servers = [own, ...otherNameServers(nameServers, own)];
+    // `taskctl tokens add` needs a majority of the brokers, so it can't issue the token with which they join.
+    if (!invites && brokers !== undefined) await keeper?.inviteBrokers(servers);
+    if (!keeper?.isNew) return;
+    if (!invites) {
+      const join = brokers === undefined ? '' : '; the other brokers need the file security/join as TASKD_JOIN';
+      return this.#runtime.logger.info({}, `the cluster has no tokens: issue them with "taskctl tokens add"${join}`);
+    }
     const clients = await keeper.invite(servers, 'clients and workers', ['submit:*', 'work:*']);
     const hasNodes = (roles.length < roleNames.length || brokers !== undefined) && kafka === undefined;
     const http = keeper.httpString((parseConnectionString(clients) as ClusterEntry).credentials!.token);

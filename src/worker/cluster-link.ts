@@ -6,7 +6,8 @@ import type { LogMark } from '../link/log-mark.js';
 import { Schedulers } from '../link/schedulers.js';
 import { watchLoop } from '../link/watchdog/watch-loop.js';
 import { payloadBytesMax } from '../model/artifact-limits.js';
-import { type ClientIdentity, dial } from '../net/rpc/connection.js';
+import type { ClientIdentity } from '../net/rpc/connection.js';
+import { reach } from '../net/rpc/detours.js';
 import type { Address } from '../runtime/net.js';
 import type { Runtime } from '../runtime/runtime.js';
 import { BatchClass } from '../storage/batch/header.js';
@@ -89,7 +90,7 @@ export class ClusterLink implements OwnerLink {
   }
 
   dial(owner: Address): Promise<SessionConnection> {
-    return dial(this.#runtime, owner, this.#self);
+    return reach(this.#runtime, owner, this.#self);
   }
 
   async append(location: AppLocation, records: readonly NewRecord[], mark?: LogMark): Promise<number> {

@@ -132,6 +132,7 @@ export class WorkerDriver {
   /** The conditions that `drain` and `reportStored` wait for. */
   readonly #waits: Waits;
   #drained: Promise<void> | undefined;
+  #closed: Promise<unknown> | undefined;
   #offlineTicks = 0;
   /** Undefined without the option `adoption`. */
   readonly #noted: NotedAttempts | undefined;
@@ -202,9 +203,11 @@ export class WorkerDriver {
         this.#hasAdopted = true;
         this.#noted?.claimed();
         for (const attempt of gone) this.#runner.stop(attempt, 'lease-lost');
-        for (const { resolve } of this.#attached.splice(0)) resolve();
+        const starts = this.#attached.splice(0);
+        for (const { resolve } of starts) resolve();
         (home ?? this).#waits.check();
         this.#planPump();
+        if (this.#isHome && starts.length > 0 && this.#state === 'working') this.events.ready();
       },
       replaced: (attempts) => {
         const text =
@@ -489,7 +492,14 @@ export class WorkerDriver {
     this.#session.close();
     this.#waits.check();
     for (const { resolve } of this.#attached.splice(0)) resolve();
-    await Promise.all([this.#link.close(), this.#managed?.close()]);
+    this.#closed = Promise.all([this.#link.close(), this.#managed?.close()]);
+    await this.#closed;
+  }
+
+  /** Resolves when the worker has stopped for any reason, and has closed its connections and processors. */
+  async stopped(): Promise<void> {
+    await this.#waits.until(() => false);
+    await this.#closed;
   }
 
   #planTick(): void {

@@ -25,6 +25,8 @@ export interface AttemptInfo {
 
 /** The events of a worker. Each `started` is followed by one of `completed`, `failed`, `stopped` or `suspended`. */
 export interface WorkerEvents {
+  /** The worker has connected for the first time. */
+  ready: [];
   started: [run: AttemptInfo];
   completed: [run: AttemptInfo, result: unknown];
   /**
@@ -65,6 +67,7 @@ export class WorkerEmitter {
     stopped: [],
     suspended: [],
     error: [],
+    ready: [],
   };
   /** For each processor, when its last failure was logged. */
   readonly #loggedMs = new Map<string, number>();
@@ -84,6 +87,10 @@ export class WorkerEmitter {
     const listeners = this.#of(event);
     const at = listeners.indexOf(listener);
     if (at !== -1) listeners.splice(at, 1);
+  }
+
+  ready(): void {
+    this.#emit('ready');
   }
 
   started(attempt: Attempt): void {

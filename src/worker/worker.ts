@@ -1,6 +1,8 @@
 import { invalid } from '../base/errors.js';
+import type { Logger } from '../base/logger.js';
 import { checkInteger } from '../base/option-values.js';
 import { checkOptions, type OptionNames, shown } from '../base/options.js';
+import { shareClass } from '../base/package-copies.js';
 import { type AnyLogger, runtimeOf } from '../client/logger-option.js';
 import { checkCachePath } from '../discovery/cache-file.js';
 import { parseServers, type Servers } from '../discovery/name-servers.js';
@@ -30,6 +32,7 @@ import { ProcessorPool } from './processors/processor-pool.js';
 import { stepRetryOf, withStepRetry } from './processors/step-retry.js';
 import { WorkerDriver } from './worker-driver.js';
 import type { WorkerEvents } from './worker-events.js';
+import { runUntilStopped, type WorkerRunOptions } from './worker-process.js';
 
 export { ErrorCode, isTaskdError, Retry, TaskdError } from '../base/errors.js';
 export type { AnyLogger } from '../client/logger-option.js';
@@ -59,6 +62,7 @@ export type {
 export type { Call, ChildRun, StepInfo, StepOptions, Steps, StepValue, WaitOptions } from './steps/step-context.js';
 export { StepFailed } from './steps/step-errors.js';
 export type { AttemptInfo, WorkerEvents } from './worker-events.js';
+export type { WorkerRunOptions } from './worker-process.js';
 
 /** Maximum number of leases that one worker can have. */
 export const capacityMax = 4_096;
@@ -154,13 +158,14 @@ const workerRemedies = {
 };
 
 /**
- * Runs an app's processors in this process. Call `start` once, and later `drain` or `stop` once. If you pass a
+ * Runs an app's processors in this process. Call `run`, or else `start` and later `drain` or `stop`. If you pass a
  * `TaskMap` as `T`, the compiler checks the names, arguments and results of processors. `O` is inferred: without
  * a task map, it holds the outputs of the processors' schemas.
  */
 export class Worker<T extends TaskMap<T> = AnyTasks, O = never> {
   readonly workerId: string;
   readonly #driver: WorkerDriver;
+  readonly #logger: Logger;
 
   /** Throws INVALID for an invalid option. */
   constructor(options: WorkerOptions<NoInfer<T>, O>) {
@@ -168,6 +173,7 @@ export class Worker<T extends TaskMap<T> = AnyTasks, O = never> {
     checkName(options.app, 'the app');
     const cluster = parseServers(options.servers);
     const runtime = runtimeOf(options);
+    this.#logger = runtime.logger;
     const { codec, retryRule } = options;
     checkCodecOption(codec);
     checkRetryRuleOption(retryRule);
@@ -225,8 +231,19 @@ export class Worker<T extends TaskMap<T> = AnyTasks, O = never> {
   }
 
   /**
+   * Starts the worker, and drains it on SIGTERM or SIGINT, also while it still waits for a server. A second signal hands
+   * the runs back at once. Resolves when the worker has stopped, also after `drain` or `stop`. It then has removed its
+   * signal handlers, and doesn't exit the process.
+   *
+   * Rejects like `start`, with INVALID for an invalid option, and with NOT_READY if `readinessPort` can't be opened.
+   */
+  run(options: WorkerRunOptions = {}): Promise<void> {
+    return runUntilStopped(this.#driver, this.#logger, options);
+  }
+
+  /**
    * Calls `start` on each `ManagedProcessor`. Then connects to the app's scheduler, and keeps retrying if the
-   * connection fails. Resolves when the worker is connected or has been stopped.
+   * connection fails. Resolves when the worker is connected or has been stopped. Installs no signal handler.
    *
    * Rejects with UNAUTHENTICATED if the worker's token is invalid, and with FORBIDDEN if the token lacks the right
    * `work:APP`. Rejects with NOT_READY if a processor can't start. In these cases, the worker stops.
@@ -275,6 +292,7 @@ export class Worker<T extends TaskMap<T> = AnyTasks, O = never> {
     return this.#driver.runningCount;
   }
 }
+shareClass('Worker', Worker);
 
 /** The worker's options that apply to each of its processors. */
 interface SharedOptions {

@@ -53,7 +53,8 @@ function linksOf(page: string): { path: string; anchor: string | undefined }[] {
 
 t.test('each link leads to a file and a heading', async (t) => {
   const folders = ['docs', 'examples', 'scripts', 'src', 'test'];
-  const pages = ['README.md', 'CHANGELOG.md', ...folders.flatMap((folder) => filesIn(folder, /\.md$/))];
+  const top = ['README.md', 'CHANGELOG.md', 'CONTRIBUTING.md', 'SECURITY.md'];
+  const pages = [...top, ...folders.flatMap((folder) => filesIn(folder, /\.md$/))];
   const broken = pages.flatMap((page) =>
     linksOf(page)
       .filter(({ path, anchor }) => !exists(path, anchor))

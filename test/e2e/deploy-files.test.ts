@@ -2,10 +2,12 @@
 import { readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { parseAllDocuments } from 'yaml';
+import { manifests, withHeader } from '../../scripts/deploy/manifests.js';
 import { root } from '../../scripts/programs.js';
 import { AdminServer } from '../../src/admin/admin-server.js';
 import { MetricSet } from '../../src/base/counters.js';
 import { settings } from '../../src/programs/taskd/settings.js';
+import { version } from '../../src/text/version.js';
 import t from '../support/tap.js';
 
 const folder = join(root, 'examples', 'deploy');
@@ -20,12 +22,14 @@ function parse(path: string) {
   });
 }
 
-const [service, server] = parse('kubernetes/server.yaml');
-const [secret] = parse('kubernetes/secret.yaml');
+const ofKind = (file: string, kind: string) => parse(`kubernetes/${file}`).filter((each) => each?.kind === kind);
+const [service] = ofKind('server.yaml', 'Service');
+const [server] = ofKind('server.yaml', 'StatefulSet');
+const secrets = ofKind('server.yaml', 'Secret');
 const [workers] = parse('kubernetes/workers.yaml');
 
 t.test('every variable is a setting of taskd', async (t) => {
-  const known = new Set<string>(['TASKD_SERVER', ...Object.values(settings).map(({ env }) => env)]);
+  const known = new Set<string>(['TASKD_SERVER', 'TASKD_HTTP', ...Object.values(settings).map(({ env }) => env)]);
   const paths = readdirSync(folder, { recursive: true, withFileTypes: true }).filter((entry) => entry.isFile());
   const used = paths.flatMap(({ parentPath, name }) =>
     [...readFileSync(join(parentPath, name), 'utf8').matchAll(/\bTASKD_\w+/g)].map(([variable]) => variable),
@@ -43,14 +47,32 @@ t.test('the manifests for Kubernetes fit together', async (t) => {
   t.equal(server.spec.serviceName, service.metadata.name);
 
   const [container] = server.spec.template.spec.containers;
-  const [port] = service.spec.ports;
-  t.strictSame(container.env, [{ name: 'TASKD_ADVERTISE', value: `${service.metadata.name}:${port.port}` }]);
   t.equal(container.volumeMounts[0].name, server.spec.volumeClaimTemplates[0].metadata.name);
   t.match(read('Containerfile'), `TASKD_DATA=${container.volumeMounts[0].mountPath} `);
 
   const { secretKeyRef } = workers.spec.template.spec.containers[0].env[0].valueFrom;
-  t.equal(secretKeyRef.name, secret.metadata.name);
-  t.ok(secretKeyRef.key in secret.stringData);
+  t.ok(secrets.some(({ metadata }) => metadata.name === secretKeyRef.name));
+  for (const each of secrets) t.notOk(each.data ?? each.stringData, 'applying it again keeps the content');
+});
+
+t.test('the manifests are made from the present chart', async (t) => {
+  t.match(parse('chart/Chart.yaml')[0], { version: version(), appVersion: version() });
+  for (const name of Object.keys(manifests)) {
+    const text = read(`kubernetes/${name}`);
+    const output = text.split('\n').slice(2).join('\n');
+    t.ok(text === withHeader(name, output), `${name}; renew it with "node build/scripts/deploy/manifests.js"`);
+  }
+});
+
+t.test('no server prints tokens', async (t) => {
+  for (const path of ['compose.yaml', 'systemd/taskd.service', 'systemd/taskd@.service', 'kubernetes/replicas.yaml']) {
+    t.match(read(path), /TASKD_PRINT_TOKENS(=|: "|\s+value: ")off/, path);
+  }
+});
+
+t.test("no container replaces the image's init", async (t) => {
+  t.match(read('Containerfile'), 'ENTRYPOINT ["tini"');
+  for (const { spec } of [server, workers]) for (const each of spec.template.spec.containers) t.notOk(each.command);
 });
 
 t.test('the probes ask for pages that exist', async (t) => {

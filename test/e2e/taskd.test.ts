@@ -89,6 +89,21 @@ t.test('without a certificate to read again, SIGHUP has no effect', async (t) =>
   t.strictSame(await program.stop('SIGTERM'), { code: 0, signal: null });
 });
 
+t.test('SIGHUP ends no role at any moment of its start', async (t) => {
+  const hook = join(folder, 'hangups.cjs');
+  writeFileSync(hook, "setInterval(() => process.kill(process.pid, 'SIGHUP'), 10).unref();");
+  const start = async (...argv: string[]): Promise<Taskd> => {
+    const taskd = await startTaskd([...argv, '--admin-port', '0'], { NODE_OPTIONS: `--require "${hook}"` });
+    t.teardown(() => taskd.program.stop('SIGKILL'));
+    t.pass(argv[0]!);
+    return taskd;
+  };
+  const { listen } = await start('standalone', '--port', '0', '--data', join(folder, 'early-hangup'));
+  const flags = ['--server', listen, '--allow-host', '127.0.0.1'];
+  await start('--role=worker', ...flags, '--app', 'a');
+  await start('--role=xxl-gateway', ...flags, '--listen', `127.0.0.1:${await freePort()}`);
+});
+
 t.test('taskd starts, prints its address, answers and stops with exit code 0', async (t) => {
   const adminPort = await freePort();
   const taskd = await standalone('start', '--admin-port', String(adminPort));

@@ -1,5 +1,6 @@
 import t from '../support/tap.js';
 import { runFullDiskSeed } from './full-disk-scenario.js';
+import { runFullMemorySeed } from './full-memory-scenario.js';
 import { runCheckpointsSeed } from './policies-scenario.js';
 import { runCleanerSeed } from './scenario.js';
 
@@ -7,6 +8,7 @@ for (const [world, run, seeds, counted] of [
   ['checkpoints', runCheckpointsSeed, 6, ['checkpoints', 'loads']],
   ['cleaner', runCleanerSeed, 2, ['heads', 'carries']],
   ['full-disk', runFullDiskSeed, 5, ['refused', 'fires']],
+  ['full-memory', runFullMemorySeed, 2, ['refused', 'fires']],
 ] as const) {
   await t.test(`the world ${world} holds under faults`, async (t) => {
     const totals = counted.map(() => 0);

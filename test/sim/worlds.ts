@@ -5,6 +5,7 @@ import { runConsumeSeed } from './consume-scenario.js';
 import { runDelayedSeed } from './delayed-scenario.js';
 import { runFoldersSeed } from './folders-scenario.js';
 import { runFullDiskSeed } from './full-disk-scenario.js';
+import { runFullMemorySeed } from './full-memory-scenario.js';
 import { runGroupSeed } from './group-scenario.js';
 import { runKeepSeed } from './keep-scenario.js';
 import { runCheckpointsSeed, runPoliciesSeed } from './policies-scenario.js';
@@ -41,6 +42,7 @@ export const worlds: readonly World[] = [
   { name: 'rot', run: runRotSeed },
   { name: 'restore', run: runRestoreSeed },
   { name: 'full-disk', run: runFullDiskSeed },
+  { name: 'full-memory', run: runFullMemorySeed },
   { name: 'queue', run: runQueueSeed },
   { name: 'delay', run: runDelayedSeed },
   { name: 'groups', run: runGroupSeed },

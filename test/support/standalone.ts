@@ -12,6 +12,7 @@ export interface StandaloneOptions {
   readonly segmentBytes?: number;
   /** Default: the disk isn't watched. */
   readonly space?: NonNullable<RolesOptions['space']>;
+  readonly memoryGauge?: RolesOptions['memoryGauge'];
   readonly writesHistory?: boolean;
   readonly cleanerPace?: RolesOptions['cleanerPace'];
 }

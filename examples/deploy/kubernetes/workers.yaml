@@ -1,8 +1,14 @@
-# Workers. Replace the image and the command with those of your own worker.
+# Made by: helm template taskd chart --namespace default --set workers.replicas=2 --show-only templates/workers.yaml
+# Checksum: a53787c259e70de6
+---
+# Source: taskd/templates/workers.yaml
 apiVersion: apps/v1
 kind: Deployment
 metadata:
   name: taskd-workers
+  labels:
+    app.kubernetes.io/name: taskd
+    app.kubernetes.io/instance: taskd
 spec:
   replicas: 2
   selector:
@@ -13,33 +19,44 @@ spec:
       labels:
         app: taskd-workers
     spec:
-      # Running runs may take this long to end.
-      terminationGracePeriodSeconds: 60
       automountServiceAccountToken: false
+      enableServiceLinks: false
       securityContext:
         runAsNonRoot: true
         runAsUser: 1000
         runAsGroup: 1000
+        fsGroup: 1000
+        fsGroupChangePolicy: OnRootMismatch
         seccompProfile:
           type: RuntimeDefault
-      # Don't set TASKD_* variables for the Services of this namespace.
-      enableServiceLinks: false
+      # Running runs may take this long to end.
+      terminationGracePeriodSeconds: 60
       containers:
         - name: worker
-          image: taskd
-          command: [node, /opt/taskd/lib/node_modules/taskd/examples/worker.mjs]
-          env:
-            - name: TASKD_SERVER
-              valueFrom:
-                secretKeyRef:
-                  name: taskd-workers
-                  key: TASKD_SERVER
+          image: "taskd"
+          # "command" would replace the image's init.
+          args: ["node","/opt/taskd/lib/node_modules/taskd/examples/worker.mjs"]
+          imagePullPolicy: IfNotPresent
           securityContext:
             allowPrivilegeEscalation: false
             readOnlyRootFilesystem: true
             capabilities:
               drop: [ALL]
+          env:
+            - name: TASKD_SERVER
+              valueFrom:
+                secretKeyRef: { name: taskd-workers, key: TASKD_SERVER }
+            - name: TASKD_HTTP
+              valueFrom:
+                secretKeyRef: { name: taskd-workers, key: TASKD_HTTP }
+            - name: READINESS_PORT
+              value: "8080"
+          readinessProbe:
+            httpGet: { path: /readyz, port: 8080 }
+            periodSeconds: 5
           resources:
+            limits:
+              memory: 512Mi
             requests:
               cpu: 100m
               memory: 128Mi

@@ -6,7 +6,10 @@
  * concurrently. If the time ends before a suspect's turn, its count of crashes keeps growing, which gives it an earlier
  * turn after the next crash.
  */
+
+import { sharedValue } from '../../base/package-copies.js';
 import type { Clock } from '../../runtime/clock.js';
+import { NodeProcess } from '../../runtime/node/node-process.js';
 import type { Process } from '../../runtime/process.js';
 import type { Runtime } from '../../runtime/runtime.js';
 import { elapse } from '../../runtime/waiting.js';
@@ -56,6 +59,7 @@ const gatherMs = 1_000;
 /** How long a suspect waits for the handlers of other consumers. Otherwise slow ones could take all of its time. */
 const othersMs = 10_000;
 
+/** For simulated processes. The real one has one examination for all copies of this library. */
 const examinations = new WeakMap<Process, Examination>();
 
 export class Examination {
@@ -71,6 +75,7 @@ export class Examination {
 
   /** The examination that all consumers of this process share. */
   static of({ process, clock }: Runtime): Examination {
+    if (process instanceof NodeProcess) return sharedValue('examination', new Examination(clock));
     if (!examinations.has(process)) examinations.set(process, new Examination(clock));
     return examinations.get(process)!;
   }

@@ -1,4 +1,5 @@
 import { invalid } from '../../base/errors.js';
+import { shareClass } from '../../base/package-copies.js';
 import { SignalContext } from '../../base/signal-context.js';
 import type { ConsumerRecord } from './consumer-record.js';
 import { describeError } from './failure.js';
@@ -18,6 +19,7 @@ export class HandlingStopped extends Error {
     this.why = cause;
   }
 }
+shareClass('HandlingStopped', HandlingStopped);
 
 /**
  * Passed to a handler together with the record. With `retry: false` or without a group, `retry` and `deadLetter` end

@@ -2,6 +2,7 @@
 
 import { invalid } from '../../base/errors.js';
 import { checkNotMisplaced, checkOptions, type OptionNames, shown } from '../../base/options.js';
+import { shareClass } from '../../base/package-copies.js';
 import { checkName, runSubmit, type Submission, type WorkFor } from '../../model/job-definition.js';
 import { checkCodecOption, type PayloadCodec } from '../../model/payload.js';
 import type { AnyTasks, ProcessorName, TaskMap } from '../../model/tasks.js';
@@ -80,9 +81,10 @@ export class Outbox<T extends TaskMap<T> = AnyTasks> {
    * A relay runs at most two statements at a time, and waits for no locked row. It gives up a statement after 10 s; this
    * time doubles until the database answers again.
    *
-   * `pool` must lead to the primary server, and commit each statement at once.
+   * `pool` must lead to the primary server, and commit each statement at once. `client` is a `TaskdClient` with any task
+   * map, from `taskd` or `taskd-client`.
    */
-  relay(pool: Database, client: TaskdClient): OutboxRelay {
+  relay(pool: Database, client: Omit<TaskdClient, 'apps' | 'jobs' | 'runs'>): OutboxRelay {
     checkDatabase(pool);
     if (!(client instanceof TaskdClient)) throw invalid(`the client is ${shown(client)}: give a TaskdClient`);
     return new OutboxRelay(this.#table, pool, client.outboxLink);
@@ -103,3 +105,4 @@ export class Outbox<T extends TaskMap<T> = AnyTasks> {
     return this.#table.retry(database, id);
   }
 }
+shareClass('Outbox', Outbox);

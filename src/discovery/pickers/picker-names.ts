@@ -1,4 +1,5 @@
 import { ErrorCode, invalid, TaskdError } from '../../base/errors.js';
+import { sharedValue } from '../../base/package-copies.js';
 import type { Clock } from '../../runtime/clock.js';
 import type { Random } from '../../runtime/random.js';
 import type { Picker } from '../picker.js';
@@ -45,6 +46,8 @@ const builtIn: Readonly<Record<string, PickerFactory>> = {
   broadcast: () => new BroadcastPicker(),
 };
 const factories = new Map<string, PickerFactory>(Object.entries(builtIn));
+/** The pickers that any copy of this library has registered. A copy that a reload creates may register a name again. */
+const registered = sharedValue('pickers', new Map<string, PickerFactory>());
 
 /**
  * Registers your own picker under a name, in this process. The name must have 1 to 64 lower-case letters, digits and
@@ -64,16 +67,17 @@ export function registerPicker(name: string, factory: PickerFactory): void {
     throw new TaskdError(ErrorCode.QUOTA, `${registeredMax} pickers are registered: register each name once, at start`);
   }
   factories.set(name, factory);
+  registered.set(name, factory);
 }
 
 /** All names that `pickerNamed` knows, sorted. */
 export function pickerNames(): string[] {
-  return [...factories.keys()].sort();
+  return [...new Set([...factories.keys(), ...registered.keys()])].sort();
 }
 
 /** Creates a picker by its name. Throws INVALID if the name is unknown; the message lists the known ones. */
 export function pickerNamed(name: string, deps: PickerDeps): Picker {
-  const factory = factories.get(name);
+  const factory = factories.get(name) ?? registered.get(name);
   if (factory !== undefined) return factory(deps);
   throw invalid(
     `there is no picker "${name}"; available: ${pickerNames().join(', ')}. Add your own with registerPicker`,

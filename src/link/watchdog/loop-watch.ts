@@ -11,7 +11,8 @@
 
 import { ErrorCode, isTaskdError } from '../../base/errors.js';
 import { brokerService, defaultNamespace, schedulerService } from '../../discovery/instance.js';
-import { type ClientIdentity, dial, type RpcConnection } from '../../net/rpc/connection.js';
+import type { ClientIdentity, RpcConnection } from '../../net/rpc/connection.js';
+import { reach } from '../../net/rpc/detours.js';
 import type { taskd } from '../../net/wire/generated/messages.js';
 import { groupBeat, listInstances, sessionPing, stalledWorker } from '../../net/wire/methods.js';
 import type { Timer } from '../../runtime/clock.js';
@@ -124,7 +125,7 @@ class Watched {
   async #dial(link: Link): Promise<void> {
     link.isDialling = true;
     try {
-      const connection = await dial(this.#runtime, link.address, this.#loop.self, answerMsMax);
+      const connection = await reach(this.#runtime, link.address, this.#loop.self, answerMsMax);
       link.connection = connection;
       connection.onClose(() => {
         if (link.connection === connection) link.connection = undefined;
@@ -171,7 +172,7 @@ class Watched {
     const { nameServers, session, self, stallMs } = this.#loop;
     const request = { namespace: defaultNamespace, service: 'key' in session ? schedulerService : brokerService };
     const ask = async (nameServer: Address): Promise<Address[]> => {
-      const connection = await dial(this.#runtime, nameServer, self, answerMsMax);
+      const connection = await reach(this.#runtime, nameServer, self, answerMsMax);
       try {
         const { message } = await connection.call(listInstances, request, { deadlineMs: answerMsMax });
         const found = message.instances.flatMap(({ addresses }) => addresses?.slice(0, 1) ?? []);

@@ -17,14 +17,8 @@ import type { Runtime } from '../../runtime/runtime.js';
 import type { Method } from '../wire/methods.js';
 import { Backoff } from './backoff.js';
 import type { Answer, Caller, CallOptions, ClientStream, StreamEvents } from './caller.js';
-import {
-  type ClientIdentity,
-  type DialShare,
-  dial,
-  pendingCall,
-  pendingStream,
-  type RpcConnection,
-} from './connection.js';
+import { type ClientIdentity, type DialShare, pendingCall, pendingStream, type RpcConnection } from './connection.js';
+import { reach } from './detours.js';
 import type { MetServers } from './met-servers.js';
 import { CallQueue, type PendingCall } from './pending-call.js';
 
@@ -174,7 +168,7 @@ export class AddressCaller implements Caller {
     if (this.#state !== 'idle') return;
     this.#state = 'dialling';
     this.#dial = new AbortController();
-    dial(this.#runtime, this.#address, this.#self, dialTimeoutMs, this.#share, this.#dial.signal).then(
+    reach(this.#runtime, this.#address, this.#self, dialTimeoutMs, this.#share, this.#dial.signal).then(
       (connection) => this.#dialled(connection),
       (error: Error) => this.#failed(this.#met.dialError(error)),
     );

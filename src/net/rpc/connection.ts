@@ -35,6 +35,7 @@ export interface ServerInfo {
   readonly heartbeatMs: number;
   readonly inFlightMax: number;
   readonly software: string;
+  readonly advertised?: string;
 }
 
 /** Creates a call without sending it. `nowMs` is monotonic. */
@@ -214,6 +215,7 @@ function serverInfo(answer: taskd.HelloOk): ServerInfo {
     heartbeatMs: answer.heartbeatMs,
     inFlightMax: answer.inFlightMax,
     software: answer.software,
+    ...(answer.advertised === '' ? {} : { advertised: answer.advertised }),
   };
 }
 

@@ -4,7 +4,8 @@ import type { Runtime } from '../../runtime/runtime.js';
 import { Ticker } from '../transport/ticker.js';
 import { AddressCaller } from './address-caller.js';
 import type { Caller, OwnConnection } from './caller.js';
-import { type ClientIdentity, type DialShare, dial, type ServerInfo } from './connection.js';
+import type { ClientIdentity, DialShare, ServerInfo } from './connection.js';
+import { reach } from './detours.js';
 import { MetServers, type StrangerTest } from './met-servers.js';
 import { RpcStats } from './stats.js';
 
@@ -96,7 +97,7 @@ export class Connections {
    * the hello.
    */
   async dial(address: Address, timeoutMs: number): Promise<OwnConnection> {
-    const connection = await dial(this.#runtime, address, this.#self, timeoutMs, this.#share);
+    const connection = await reach(this.#runtime, address, this.#self, timeoutMs, this.#share);
     if (this.#isClosed) {
       connection.close();
       const text = `no connection to ${formatAddress(address)}: closed by this side`;

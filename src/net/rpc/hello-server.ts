@@ -40,6 +40,8 @@ export interface NodeIdentity {
   readonly clusterId: string;
   /** The public key hash of the cluster's certificate authority, as `sha256:<hash>`. Optional. */
   readonly authority?: string | undefined;
+  /** The server's `--advertise`, as `plainAddress` formats it. See detours.ts. */
+  readonly advertised?: string | undefined;
 }
 
 export interface AdmissionEvents {
@@ -215,6 +217,7 @@ export class HelloServer extends Handler {
       serverTimeMs: this.#runtime.clock.wallMs(),
       software,
       ...(this.#identity.authority === undefined ? {} : { authority: this.#identity.authority }),
+      ...(this.#identity.advertised === undefined ? {} : { advertised: this.#identity.advertised }),
     });
     this.next.channelActive();
   }

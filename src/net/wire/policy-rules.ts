@@ -5,6 +5,7 @@
  * or an empty string if the input is valid.
  */
 
+import { flatText } from '../../base/flat-text.js';
 import { nameLengthMax } from '../../base/limits.js';
 import { taskd } from './generated/messages.js';
 
@@ -213,6 +214,7 @@ export interface CheckedPolicy {
 export function checkedPolicy(bytes: Uint8Array, isOfJob: number): CheckedPolicy {
   try {
     const policy = taskd.RunPolicy.decode(bytes);
+    if (policy.key !== '') policy.key = flatText(policy.key);
     return { policy, problem: runPolicyProblem(policy, isOfJob === 1) };
   } catch {
     return { policy: new taskd.RunPolicy(), problem: 'the policy is malformed' };

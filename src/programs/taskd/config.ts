@@ -140,6 +140,7 @@ const schema = {
   advertise: advertisedAddress,
   join: joinString,
   security: by(parseChoice(['auto', 'on', 'off'])),
+  printTokens: by(parseSwitch),
   tlsCert: by(parsePath),
   tlsKey: by(parsePath),
   port: by(parseCount(0, 65_535), '0 lets the system choose'),
@@ -165,6 +166,7 @@ const schema = {
   produceQuota: by(parseQuota),
   fetchQuota: by(parseQuota),
   minFree: by(parseShareOrBytes),
+  memoryMax: only(by(parseBytes), (bytes) => bytes >= 128 * 1024 ** 2, 'must be at least 128MiB'),
   scrubRate: by(parseRate),
   history: by(parseSwitch),
   historyTime: by(parsePeriod),
@@ -368,6 +370,7 @@ export function readConfig(
     listen,
     needsTokens,
     ...(values.advertise === undefined ? {} : { advertise: values.advertise }),
+    ...(values.printTokens === undefined ? {} : { invites: values.printTokens }),
     ...(values.join === undefined ? {} : { join: values.join }),
     ...(values.tlsCert === undefined || values.tlsKey === undefined
       ? {}
@@ -402,6 +405,7 @@ export function readConfig(
     zeroCopy: values.zeroCopy ?? 'auto',
     space: { reserveBytesMax, ...(typeof values.minFree === 'number' ? { minFreeBytes: values.minFree } : {}) },
     ...(typeof values.minFree === 'object' ? { minFreeShare: values.minFree.share } : {}),
+    ...(values.memoryMax === undefined ? {} : { memoryBytesMax: values.memoryMax }),
     scrubBytesPerSecond: values.scrubRate ?? scrubBytesPerSecond,
     writesHistory: values.history ?? true,
     history: {

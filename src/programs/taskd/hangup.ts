@@ -21,6 +21,9 @@ export function onHangup({ closed, received }: HangupListener): void {
     if (isClosed) closed();
     else received();
   });
+  // Without a terminal, the listener of bin/taskd.cjs stays: the terminal may have closed while this program loaded.
+  const early = process.listeners('SIGHUP').find(({ name }) => name === 'earlyHangup');
+  if (usesTerminal && early !== undefined) process.off('SIGHUP', early);
 }
 
 /** Exits by raising SIGHUP, because `process.exit` crashes in Node.js 20 once the terminal has closed. */

@@ -21,6 +21,7 @@ export type SettingName =
   | 'advertise'
   | 'join'
   | 'security'
+  | 'printTokens'
   | 'tlsCert'
   | 'tlsKey'
   | 'port'
@@ -43,6 +44,7 @@ export type SettingName =
   | 'fetchQuota'
   | 'zeroCopy'
   | 'minFree'
+  | 'memoryMax'
   | 'scrubRate'
   | 'history'
   | 'historyTime'
@@ -87,6 +89,12 @@ export const settings: Readonly<Record<SettingName, Setting>> = {
     help:
       'require TLS and tokens: auto (if other machines can reach this server), on, or off (anyone who can connect ' +
       'then controls the cluster) (default: auto)',
+    commands: both,
+  },
+  printTokens: {
+    flag: '--print-tokens <on|off>',
+    env: 'TASKD_PRINT_TOKENS',
+    help: 'whether a new cluster issues its first tokens and prints them; with off, use "taskctl tokens add", and with --brokers take TASKD_JOIN from the file security/join in the data folder (default: on)',
     commands: both,
   },
   tlsCert: {
@@ -220,6 +228,12 @@ export const settings: Readonly<Record<SettingName, Setting>> = {
     flag: '--min-free <size>',
     env: 'TASKD_MIN_FREE',
     help: 'refuse new runs and records while free disk space is below this, such as 2GiB or 5% (default: 5%, at most 10GiB)',
+    commands: both,
+  },
+  memoryMax: {
+    flag: '--memory-max <size>',
+    env: 'TASKD_MEMORY_MAX',
+    help: "refuse new runs before the server needs more memory than this, such as 1GiB (default: the cgroup's limit, or the machine's memory)",
     commands: both,
   },
   scrubRate: {

@@ -1,4 +1,5 @@
 import type { Schedulers } from '../../link/schedulers.js';
+import type { RunAdmission } from '../../model/new-work.js';
 import type { Runtime } from '../../runtime/runtime.js';
 import type { SpaceOptions } from '../../storage/log/disk-space.js';
 import { LogStore } from '../../storage/log/log-store.js';
@@ -21,6 +22,10 @@ export interface BrokerOptions {
   readonly segmentBytes?: number;
   /** See `LogStoreOptions`. */
   readonly space?: SpaceOptions;
+  /** See `LogStoreOptions`. */
+  readonly tailCacheBytesMax?: number | undefined;
+  /** Default: only the disk limits new runs. */
+  readonly runAdmission?: RunAdmission;
   /** Read rate of the scrub, a background task that checks old segments for bit rot. Absent or 0: no scrub. */
   readonly scrubBytesPerSecond?: number;
   readonly delay?: DelayLevelsOptions;
@@ -42,11 +47,12 @@ export async function openStore(
   options: BrokerOptions,
   clusterId: string | undefined,
 ): Promise<LogStore> {
-  const { dataFolder, segmentBytes, space } = options;
+  const { dataFolder, segmentBytes, space, tailCacheBytesMax } = options;
   const store = await LogStore.open(runtime, dataFolder, {
     ...(clusterId === undefined ? {} : { clusterId }),
     ...(segmentBytes === undefined ? {} : { segmentBytes }),
     ...(space === undefined ? {} : { space }),
+    ...(tailCacheBytesMax === undefined ? {} : { tailCacheBytesMax }),
   });
   options.backups?.removeLeftovers();
   store.onFailed = (error) => {

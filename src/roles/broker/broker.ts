@@ -131,6 +131,7 @@ export abstract class Broker {
 
   /** Opens and reads `__cluster`. Rejects if its log is damaged. */
   protected async open(storage: BrokerStorage): Promise<BrokerParts> {
+    storage.partitions.runAdmission = this.options.runAdmission;
     await storage.partitions.openTopic(clusterTopic);
     this.assertRunning();
     this.#parts = new BrokerParts(this.runtime, storage, this.#address, this.options);

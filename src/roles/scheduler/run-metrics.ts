@@ -114,6 +114,16 @@ export function addRunMetrics(
     ]),
   });
   metrics.family({
+    name: 'app_demand',
+    help: 'Runs that are running, or are due and lack only a worker, by app; for autoscalers',
+    kind: 'gauge',
+    *read() {
+      for (const { core, shard } of drivers()) {
+        for (const [appId, value] of core.views.demands()) yield { labels: appLabels(shard, appId), value };
+      }
+    },
+  });
+  metrics.family({
     name: 'app_paused',
     help: '1 while paused, by app and processor; an empty processor stands for the whole app',
     kind: 'gauge',

@@ -6,8 +6,11 @@ import { type FitnessChecks, ShardAssignment } from './assignment/shard-assignme
 import { AuditService } from './audit/audit-service.js';
 import { logEntries } from './audit/entry-log.js';
 import { CommandService } from './commands/command-service.js';
+import { argumentsBytesDefault } from './core/shard-core.js';
 import { HistoryWriter } from './history/history-writer.js';
 import { RunLogs } from './history/run-logs.js';
+import { Forgetter } from './memory/forgetter.js';
+import type { MemoryWatch } from './memory/memory-watch.js';
 import { EventService } from './queries/event-service.js';
 import { FailureService } from './queries/failure-service.js';
 import { QueryService } from './queries/query-service.js';
@@ -32,6 +35,8 @@ export interface SchedulerOptions {
   /** Returns the newest replay rules (see core/replay-rules.ts) that all running schedulers support. Never rejects. */
   readonly replayRules: () => Promise<number>;
   readonly fitness: FitnessChecks;
+  /** If undefined, memory has no limit. */
+  readonly memory?: MemoryWatch | undefined;
   /** If undefined, alarms are disabled. */
   readonly alarms?: AlarmOptions | undefined;
   /** Whether to copy ended runs to the history. Default true. */
@@ -89,23 +94,27 @@ export class ShardSet {
     this.assignment = new ShardAssignment(runtime, group, options.fitness);
     const disk = new DiskLimits(runtime.logger, () => this.drivers);
     this.relay = new CallRelay(runtime, apps, () => this.drivers);
+    const { memory } = options;
     const scheduler: SchedulerProcess = {
       ...host,
+      memory,
+      argumentsBytesMax: memory && Math.min(argumentsBytesDefault, (2 * memory.cacheBytes) / partitions),
       endedRunsMax: options.endedRunsMax,
       assignment: this.assignment,
       jobs: new ClusterJobs(apps, () => this.drivers),
       relay: this.relay,
       allowance: (shard, appId) => limits.allowance(shard, appId),
-      diskLimit: (driver) => disk.of(driver),
+      diskLimit: (driver) => disk.of(driver) ?? memory?.limit,
     };
     const drivers = Array.from(
       { length: partitions },
       (_, shard) => new ShardDriver(runtime, shard, deps.taskLog(jobsTopicId, shard), scheduler),
     );
     this.drivers = drivers;
+    memory?.watch(drivers);
     this.queries = new QueryService(runtime.clock, apps);
     this.failures = new FailureService(runtime.clock, apps, this.queries);
-    this.commands = new CommandService(deps, jobsTopicId, apps, this.queries);
+    this.commands = new CommandService(deps, jobsTopicId, apps, this.queries, memory);
     this.audit = new AuditService(apps, drivers, this.queries);
     const cores = drivers.map(({ core }) => core);
     logEntries(runtime.logger, apps, cores);
@@ -122,7 +131,10 @@ export class ShardSet {
     const history = this.isHistoryOff ? undefined : new HistoryWriter(runtime, deps, apps, drivers);
     this.events = new EventService(runtime, deps, { jobsTopicId, apps, queries: this.queries, history });
     const cleaner = new Cleaner(runtime, drivers, history, options.cleanerPace ?? cleanerPace);
-    this.#tasks = [this.alarms, this.controls, autoSplit, history, cleaner].filter((task) => task !== undefined);
+    const forgetter = memory && new Forgetter(runtime.clock, drivers, history, memory);
+    this.#tasks = [this.alarms, this.controls, autoSplit, history, cleaner, forgetter].filter(
+      (task) => task !== undefined,
+    );
   }
 
   start(): void {

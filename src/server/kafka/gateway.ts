@@ -6,10 +6,12 @@
  * numbers to Kafka unchanged. Kafka can therefore deduplicate a retried batch, even if the client sends the retry to
  * another scheduler.
  */
+
 import { crc32 } from '../../base/crc32.js';
 import { ErrorCode, isTaskdError, Retry, TaskdError } from '../../base/errors.js';
 import { checkedMarksMax } from '../../base/limits.js';
 import { groupsTopic, schedulersGroup } from '../../model/group-partition.js';
+import { createsRun, type RunAdmission } from '../../model/new-work.js';
 import type { Peer, ServerCall, ServiceRegistry } from '../../net/rpc/service.js';
 import { taskd } from '../../net/wire/generated/messages.js';
 import * as methods from '../../net/wire/methods.js';
@@ -60,6 +62,7 @@ export interface GatewayParts {
   readonly apps: KafkaTopic;
   readonly jobs: KafkaTopic;
   readonly history: HistoryService;
+  readonly runAdmission: RunAdmission | undefined;
   readonly assignment: () => BeatAssignment | undefined;
   /** The address of this scheduler. */
   readonly address: Address;
@@ -116,6 +119,11 @@ export class Gateway {
         assertRecordsFit(log.partition, records, destination.batchClass);
       return { batchClass: destination.batchClass, records };
     });
+    this.#parts.runAdmission?.admit(() =>
+      batchClass === BatchClass.CLIENT
+        ? batches.flatMap(({ records }) => records).filter(({ type }) => createsRun(type)).length
+        : 0,
+    );
     this.#store(log, batches, this.#sequenceOf(produced[0]!.header)).then(
       (stored) => call.reply(stored),
       (error: unknown) => {

@@ -4,9 +4,11 @@
  * The history (copies of ended runs) is stored in the topic `PREFIX.history`. Each scheduler keeps an index of that
  * topic in its data folder, to answer searches. The index is only a cache: if it is missing, the scheduler rebuilds it.
  */
+
 import { ErrorCode, TaskdError } from '../../base/errors.js';
 import { artifactsService, brokerService, kafkaKey, schedulerService } from '../../discovery/instance.js';
 import type { Registry } from '../../discovery/registry.js';
+import type { RunAdmission } from '../../model/new-work.js';
 import { appsTopicName, historyTopicName, jobsTopicName } from '../../model/system-topics.js';
 import type { ServiceRegistry } from '../../net/rpc/service.js';
 import { HistoryService } from '../../roles/broker/history/history-service.js';
@@ -33,6 +35,7 @@ export interface KafkaLogsOptions {
   readonly shards: number;
   readonly history: HistoryOptions;
   readonly services: ServiceRegistry;
+  readonly runAdmission?: RunAdmission;
 
   /** Resolves with the registry client, after this process has checked that no running scheduler has its node id. */
   readonly discovery: Promise<Registry>;
@@ -83,6 +86,7 @@ export async function openKafkaLogs(
     history,
     address,
     assignment: () => assignment,
+    runAdmission: options.runAdmission,
   });
   gateway.register(options.services);
   history.start();

@@ -238,6 +238,13 @@ export class ClusterKeeper {
     await optionalWrite(this.#logger, this.#folder.write('admin', `${text}\n`));
   }
 
+  /** Writes the string with which other brokers join to `security/join`. Like that in `admin`, its token is not listed. */
+  async inviteBrokers(servers: readonly Address[]): Promise<void> {
+    const { token } = await this.#issuer.issue('joining broker', ['node'], this.#now());
+    const text = formatConnectionString({ servers, credentials: { ...this.credentials, token } });
+    await optionalWrite(this.#logger, this.#folder.write('join', `${text}\n`));
+  }
+
   /** Registers the RPC handlers. `copies` is given only on a replicated broker. */
   register(server: ServiceRegistry, copies?: TokenCopies): void {
     const read = async <T>(work: () => T | Promise<T>): Promise<T> => {

@@ -202,9 +202,10 @@ function admissionFor(host: Host, service: string, brokers: readonly Address[] |
 type HostedOptions = BrokerOptions & { readonly backups: Backups; readonly schedulers: Schedulers };
 
 function hostedOptions(host: Host, settings: BrokerSettings): HostedOptions {
-  const { runtime, dataFolder } = host;
+  const { runtime, dataFolder, memory } = host;
   const backups = new Backups(runtime, dataFolder);
-  return { autoCreateTopics: false, ...settings, dataFolder, backups, schedulers: clusterSchedulers(host) };
+  const limits = { runAdmission: memory, tailCacheBytesMax: memory.cacheBytes };
+  return { autoCreateTopics: false, ...limits, ...settings, dataFolder, backups, schedulers: clusterSchedulers(host) };
 }
 
 /** The schedulers that the broker asks whether an artifact is in use, before it deletes the artifact. */

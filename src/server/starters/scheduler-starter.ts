@@ -15,6 +15,7 @@ import { commonReplayRules, replayRulesKey } from '../../roles/scheduler/shard/c
 import type { SchedulerOptions, ShardSet } from '../../roles/scheduler/shard-set.js';
 import { type Address, formatAddress } from '../../runtime/net.js';
 import { within } from '../../runtime/waiting.js';
+import { memoryMetadata } from '../cluster-memory.js';
 import type { Membership } from '../membership.js';
 import { Following } from '../pins/following.js';
 import { SchedulerChecks } from './scheduler-checks.js';
@@ -84,7 +85,7 @@ export class SchedulerStarter implements Starter {
   problems(): readonly Problem[] {
     const problems = this.#scheduler?.problems(this.#host.kafka === undefined ? 'the broker' : 'Kafka') ?? [];
     if (this.#lostArtifacts !== undefined) problems.push(artifactsAway(this.#lostArtifacts));
-    return problems;
+    return [...problems, ...(this.#host.memory.own?.problems() ?? [])];
   }
 
   /**
@@ -102,6 +103,7 @@ export class SchedulerStarter implements Starter {
       replayRules,
       fitness: this.#fitnessChecks(),
       alarms,
+      memory: this.#host.memory.own,
       writesHistory,
       cleanerPace,
       endedRunsMax,
@@ -112,7 +114,8 @@ export class SchedulerStarter implements Starter {
   }
 
   async check(membership: Membership): Promise<void> {
-    const { kafka, rivals } = this.#host;
+    const { kafka, rivals, memory } = this.#host;
+    if (memory.own !== undefined) memory.own.onLow = (fill) => membership.amend(this.service, memoryMetadata(fill));
     await membership.check(this.service);
     if (kafka !== undefined) await rivals.refuseOtherKafka(await membership.listed(this.service), kafka.id);
   }
@@ -129,6 +132,7 @@ export class SchedulerStarter implements Starter {
     }
     if (healthAlarm !== undefined) scheduler.addDirectAlarm(healthAlarm);
     scheduler.addMetrics(metrics);
+    this.#host.memory.own?.addMetrics(metrics);
     if (kafka !== undefined) this.#watchArtifacts(registry);
     const metadata = { shards: 'all', [replayRulesKey]: String(replayRulesNewest) };
     const entered = membership.enter(this.#host.instance(this.service, metadata));
@@ -170,7 +174,7 @@ export class SchedulerStarter implements Starter {
     if (kafka === undefined)
       return remoteLogs(runtime, connections, discovery, new Following(runtime.logger, this.#host.pins));
     const options = { nodeId: identity.nodeId, address, dataFolder, shards, history, services: rpc, discovery };
-    return kafkaLogs(kafka, connections, listen, options);
+    return kafkaLogs(kafka, connections, listen, { ...options, runAdmission: this.#host.memory });
   }
 
   #fitnessChecks(): FitnessChecks {

@@ -7,6 +7,7 @@ import type { Connections } from '../../net/rpc/connections.js';
 import type { NodeIdentity, RpcServer } from '../../net/rpc/server.js';
 import type { Address } from '../../runtime/net.js';
 import type { Runtime } from '../../runtime/runtime.js';
+import type { ClusterMemory } from '../cluster-memory.js';
 import type { HealthAlarm } from '../health/health-alarm.js';
 import type { KafkaCluster } from '../kafka/kafka-cluster.js';
 import type { Membership } from '../membership.js';
@@ -67,6 +68,7 @@ export interface Host {
   readonly connections: Connections;
   readonly rivals: Rivals;
   readonly pins: Pins;
+  readonly memory: ClusterMemory;
   readonly protection: Protection | undefined;
   readonly kafka: KafkaCluster | undefined;
   /** Undefined if this server has no receivers of alarms. */

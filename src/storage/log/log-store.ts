@@ -47,7 +47,7 @@ export interface LogStoreOptions {
   readonly space?: SpaceOptions;
   /**
    * Memory limit for recently appended batches. All users' topics share one cache (default 128 MiB), and all internal
-   * topics share another (default 24 MiB). If set, this value is the limit of each cache.
+   * topics share another (default 24 MiB). If set, neither cache is larger than this.
    */
   readonly tailCacheBytesMax?: number;
 }
@@ -135,8 +135,10 @@ export class LogStore {
       handles: new ReadHandles(runtime.files, readHandlesMax),
       device: this.device,
       tailCacheBudgets: {
-        users: new TailCacheBudget(options.tailCacheBytesMax ?? tailCacheBytesMax),
-        internal: new TailCacheBudget(options.tailCacheBytesMax ?? internalTailCacheBytesMax),
+        users: new TailCacheBudget(Math.min(options.tailCacheBytesMax ?? tailCacheBytesMax, tailCacheBytesMax)),
+        internal: new TailCacheBudget(
+          Math.min(options.tailCacheBytesMax ?? internalTailCacheBytesMax, internalTailCacheBytesMax),
+        ),
       },
       segmentBytes: options.segmentBytes ?? segmentBytesMax,
       recoveryPointMoved: (now) => this.#recoveryPointMoved(now),

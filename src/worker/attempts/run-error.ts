@@ -1,3 +1,4 @@
+import { shareClass } from '../../base/package-copies.js';
 import { retryErrorKey } from '../../base/thrown.js';
 
 /**
@@ -6,6 +7,7 @@ import { retryErrorKey } from '../../base/thrown.js';
 export class NonRetryable extends Error {
   override readonly name = 'NonRetryable';
 }
+shareClass('NonRetryable', NonRetryable);
 
 /**
  * Throw this in a processor to set the delay until the next attempt; a delay above 7 days becomes 7 days. The attempt
@@ -20,6 +22,7 @@ export class RetryAfter extends Error {
     this.delayMs = delayMs;
   }
 }
+shareClass('RetryAfter', RetryAfter);
 
 Object.defineProperty(NonRetryable.prototype, retryErrorKey, { value: 'NonRetryable' });
 Object.defineProperty(RetryAfter.prototype, retryErrorKey, { value: 'RetryAfter' });
@@ -35,6 +38,7 @@ export class Suspended extends Error {
     super('the run has left the worker between two steps, and resumes later');
   }
 }
+shareClass('Suspended', Suspended);
 
 /** The `reason` of an aborted `context.signal`. */
 export class AttemptStopped extends Error {
@@ -46,6 +50,7 @@ export class AttemptStopped extends Error {
     this.stopCause = cause;
   }
 }
+shareClass('AttemptStopped', AttemptStopped);
 
 /**
  * Why an attempt was stopped: a client cancelled the run, the attempt timed out, the worker lost its lease, or the

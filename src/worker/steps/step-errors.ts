@@ -1,4 +1,6 @@
 /** Turns what a step's function has thrown into an entry of the journal, and such an entry into an error. */
+
+import { shareClass } from '../../base/package-copies.js';
 import { describeThrown, withoutStack } from '../../base/thrown.js';
 import { taskd } from '../../net/wire/generated/messages.js';
 import { type ErrorCopy, errorFromCopy, namedCopy } from '../attempts/error-copy.js';
@@ -30,6 +32,7 @@ export class StepFailed extends Error {
     this.runId = runId;
   }
 }
+shareClass('StepFailed', StepFailed);
 
 /** Returns the FAILURE that stands for a thrown value. @internal */
 export function failureStep(name: string, thrown: unknown): Step {

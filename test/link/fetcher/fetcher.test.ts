@@ -1,4 +1,5 @@
 import { readdirSync, readFileSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { ErrorCode, type TaskdError } from '../../../src/base/errors.js';
 import { Fetcher } from '../../../src/link/fetcher/fetcher.js';
@@ -42,7 +43,7 @@ for (const isZeroCopy of [true, false]) {
     const log = new MemoryLogger();
     const runtime = nodeRuntime(log);
     if (isZeroCopy) {
-      await tryZeroCopy(log).then(
+      await tryZeroCopy(log, tmpdir()).then(
         (kernel) => runtime.net.useKernel(kernel),
         () => {},
       );

@@ -1,4 +1,5 @@
 import { existsSync } from 'node:fs';
+import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { ErrorCode, Retry } from '../../../src/base/errors.js';
 import { correlationOf, Kind } from '../../../src/net/wire/frame.js';
@@ -25,7 +26,7 @@ async function coldBroker(t: Test, isZeroCopy: boolean) {
   const log = new MemoryLogger();
   const runtime = nodeRuntime(log);
   if (isZeroCopy)
-    await tryZeroCopy(log).then(
+    await tryZeroCopy(log, tmpdir()).then(
       (kernel) => runtime.net.useKernel(kernel),
       () => {},
     );

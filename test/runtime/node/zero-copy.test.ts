@@ -1,5 +1,5 @@
 import { randomBytes } from 'node:crypto';
-import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { mkdtempSync, readdirSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { silentLogger } from '../../../src/base/logger.js';
@@ -10,7 +10,7 @@ import { regionConformance } from '../../conformance/regions.js';
 import t from '../../support/tap.js';
 
 /** Undefined on systems without support for `sendfile`. The test then covers reading and writing the files instead. */
-const kernel: KernelCalls | undefined = await tryZeroCopy(silentLogger).catch((error: Error) => {
+const kernel: KernelCalls | undefined = await tryZeroCopy(silentLogger, tmpdir()).catch((error: Error) => {
   t.comment(`sendfile is not supported here: ${error.message}`);
   return undefined;
 });
@@ -33,12 +33,21 @@ await t.test('file regions are sent correctly by sendfile', async (t) => {
   t.equal(zeroCopyBytes > 0, kernel !== undefined);
 });
 
-await t.test('the self-test passes with a small Node.js executable', { skip: kernel === undefined }, async (t) => {
-  const { execPath } = process;
-  t.teardown(() => {
-    process.execPath = execPath;
-  });
-  process.execPath = join(t.testdir(), 'node');
-  writeFileSync(process.execPath, randomBytes(14_000));
-  await t.resolves(tryZeroCopy(silentLogger));
-});
+await t.test(
+  'the self-test uses the data folder, or else the Node.js executable',
+  { skip: kernel === undefined },
+  async (t) => {
+    const { execPath } = process;
+    t.teardown(() => {
+      process.execPath = execPath;
+    });
+    const folder = mkdtempSync(join(tmpdir(), 'taskd-zero-copy-'));
+    t.teardown(() => rmSync(folder, { recursive: true }));
+    process.execPath = join(folder, 'node');
+    await t.resolves(tryZeroCopy(silentLogger, folder), 'the executable is not needed');
+    await t.resolves(tryZeroCopy(silentLogger, join(folder, 'new', 'data')), 'before the first start');
+    t.same(readdirSync(folder), [], 'nothing is left');
+    writeFileSync(process.execPath, randomBytes(14_000));
+    await t.resolves(tryZeroCopy(silentLogger, join(process.execPath, 'data')), 'no file can be created');
+  },
+);

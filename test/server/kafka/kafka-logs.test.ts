@@ -2,7 +2,9 @@
 
 import { ErrorCode, Retry } from '../../../src/base/errors.js';
 import { silentLogger } from '../../../src/base/logger.js';
+import type { RunAdmission } from '../../../src/model/new-work.js';
 import { historyTopicName, jobsTopicName } from '../../../src/model/system-topics.js';
+import { taskd } from '../../../src/net/wire/generated/messages.js';
 import { type HistoryOptions, HistoryStore, historyDefaults } from '../../../src/roles/broker/history/history-store.js';
 import type { ProduceCall } from '../../../src/roles/scheduler/scheduler-deps.js';
 import { nodeRuntime } from '../../../src/runtime/node/node-runtime.js';
@@ -17,7 +19,7 @@ import t, { type Test } from '../../support/tap.js';
 const dayMs = 86_400_000;
 
 /** Opens the logs. `kafka.historyMs` is the `retention.ms` of the history topic. No partition has a known leader. */
-async function open(t: Test, kafka: { historyMs: number }) {
+async function open(t: Test, kafka: { historyMs: number }, runAdmission?: RunAdmission) {
   const settings = { servers: [], prefix: 'taskd', replicas: 1 } as unknown as KafkaSettings;
   const cluster = new KafkaCluster(nodeRuntime(silentLogger), settings, 0);
   const rules = schedulerTopics(1, 0);
@@ -44,7 +46,7 @@ async function open(t: Test, kafka: { historyMs: number }) {
   });
   const opened = t.capture(HistoryStore, 'open', async () => ({ stop: async () => {} }));
   const services = { onCall: () => {}, onStream: () => {} };
-  const options = { dataFolder: t.testdir(), shards: 1, history: historyDefaults, services };
+  const options = { dataFolder: t.testdir(), shards: 1, history: historyDefaults, services, runAdmission };
   const logs = await openKafkaLogs(cluster, options as unknown as KafkaLogsOptions);
   t.teardown(async () => {
     await logs.close();
@@ -85,4 +87,18 @@ t.test("a scheduler that can't reach Kafka tells producers to try another one", 
   await t.rejects(logs.checkMarks({ marks } as never, topicId), elsewhere);
   cluster.client.queues.send = () => Promise.reject(unavailable('too few replicas', 'NOT_ENOUGH_REPLICAS'));
   await t.rejects(produce(), { ...elsewhere, retry: Retry.AFTER }, 'Kafka would give every scheduler this answer');
+});
+
+t.test('new runs need memory before they go to Kafka', async (t) => {
+  const admit = (newRuns: () => number): never => {
+    throw new Error(`no room for ${newRuns()}`);
+  };
+  const { cluster, logs } = await open(t, { historyMs: dayMs }, { admit });
+  const { topicId } = cluster.records.topics.get(jobsTopicName)!;
+  const builder = new BatchBuilder();
+  const { RUN_SUBMIT, RUN_CANCEL, JOB_RUN } = taskd.RecordType;
+  for (const type of [RUN_SUBMIT, RUN_CANCEL, JOB_RUN]) builder.append({ type });
+  const batchClass = BatchClass.CLIENT;
+  const call = { payload: builder.finish({ baseTimestamp: 0, batchClass }) } as unknown as ProduceCall;
+  t.throws(() => logs.produce({ topicId, partition: 0, batchClass, startId: 0 }, call), /no room for 2/);
 });

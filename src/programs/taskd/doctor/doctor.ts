@@ -3,6 +3,7 @@
  * (`Load`), and changes nothing. machine.ts takes the readings, the files *-checks.ts judge them, and report.ts prints
  * the findings.
  */
+
 import { Command, CommanderError } from 'commander';
 import { nameServerConnectionsMax } from '../../../base/limits.js';
 import type { Environment } from '../../../runtime/process.js';
@@ -14,6 +15,7 @@ import { checkFlags } from '../../flag-rules.js';
 import { ConfigError, readConfig } from '../config.js';
 import { settings } from '../settings.js';
 import { realMachine, takeReadings } from './machine.js';
+import { memoryFor } from './memory-check.js';
 import type { Load } from './readings.js';
 import { diagnose, reportJson, reportText } from './report.js';
 
@@ -21,12 +23,13 @@ import { diagnose, reportJson, reportText } from './report.js';
 const baseMemoryBytes = 256 * 1024 * 1024;
 const connectionMemoryBytes = 64 * 1024;
 /** Server settings that the doctor also accepts, as flags or as environment variables. */
-const serverSettings = ['data', 'port', 'listen', 'minFree'] as const;
+const serverSettings = ['data', 'port', 'listen', 'minFree', 'memoryMax'] as const;
 const widthMin = 60;
 const widthMax = 120;
 
 const epilogue = `
-Like the server, the doctor reads TASKD_DATA, TASKD_PORT, TASKD_LISTEN and TASKD_MIN_FREE.
+Like the server, the doctor reads TASKD_DATA, TASKD_PORT, TASKD_LISTEN, TASKD_MIN_FREE
+and TASKD_MEMORY_MAX.
 
 Examples:
   taskd doctor --connections 10000 --data /var/lib/taskd
@@ -40,6 +43,8 @@ interface Flags extends Partial<Record<(typeof serverSettings)[number], string>>
   readonly connections?: number;
   readonly pid?: number;
   readonly memory?: number;
+  readonly runs?: number;
+  readonly keys?: number;
   readonly syncTime?: number;
   readonly sample?: number;
   readonly verbose?: true;
@@ -81,7 +86,14 @@ function parseFlags(argv: readonly string[]): Flags {
     .option(settings.port.flag, "taskd's port (default: 7400)")
     .option(settings.listen.flag, "taskd's address, instead of --port")
     .option('--pid <n>', 'check the limits and cgroups of this taskd process (default: those of this shell)', parsePid)
-    .option('--memory <size>', 'memory that taskd needs (default: 256MiB, plus 64KiB per connection)', parseBytes)
+    .option('--runs <n>', 'unfinished runs that the server must hold (default: 0)', parseCount(0, 1e9))
+    .option('--keys <n>', 'idempotency keys that the server must hold (default: 0)', parseCount(0, 1e9))
+    .option(settings.memoryMax.flag, "taskd's --memory-max")
+    .option(
+      '--memory <size>',
+      'memory that taskd needs (default: enough for --runs and --keys, at least 256MiB, plus 64KiB per connection)',
+      parseBytes,
+    )
     .option(settings.minFree.flag, "taskd's --min-free, such as 2GiB or 5% (default: 5%, at most 10GiB)")
     .option(
       '--sync-time <duration>',
@@ -126,13 +138,14 @@ function loadOf(flags: Flags, environment: Environment, workingDirectory: string
   );
   // Turn the admin port off, so that it can't conflict with --port.
   const config = readConfig('standalone', { ...given, adminPort: '0' }, variables, workingDirectory);
-  const { connections = 1_000 } = flags;
+  const { connections = 1_000, runs = 0, keys = 0 } = flags;
   return {
     connections,
     port: config.listen.port,
     dataFolder: config.dataFolder,
     pid: flags.pid,
-    memoryBytes: flags.memory ?? baseMemoryBytes + connections * connectionMemoryBytes,
+    memoryBytes: flags.memory ?? Math.max(baseMemoryBytes, memoryFor(runs, keys)) + connections * connectionMemoryBytes,
+    memoryBytesMax: config.memoryBytesMax,
     syncMsMax: flags.syncTime ?? 20,
     minFree: config.minFreeShare === undefined ? config.space.minFreeBytes : { share: config.minFreeShare },
     sampleMs: flags.sample ?? 5_000,

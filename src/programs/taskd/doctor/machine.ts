@@ -6,10 +6,10 @@
 import { readdirSync, readFileSync, statSync } from 'node:fs';
 import { endianness } from 'node:os';
 import { setTimeout } from 'node:timers/promises';
+import { type Cgroup, locateCgroups } from '../../../runtime/cgroups.js';
 import { brokersName } from '../../../storage/log/data-folder.js';
 import { readDisk } from './disk-probe.js';
 import {
-  locateCgroups,
   parseFileLimit,
   parseKeyed,
   parseNumber,
@@ -19,7 +19,6 @@ import {
   parseTcpCounter,
 } from './proc-text.js';
 import {
-  type Cgroup,
   type Counter,
   type CpuCgroup,
   type Load,

@@ -1,9 +1,11 @@
 /** Checks file descriptors, the clock, and the limits of the process's cgroups. */
 
+import type { Cgroup } from '../../../runtime/cgroups.js';
 import { byteSize, duration } from '../../../text/quantities.js';
 import { shellWord } from '../../../text/shell-word.js';
 import { type Check, count, counted, fix, note, ok, type Remedy, type Result, sysctl, unavailable } from './check.js';
-import type { Cgroup, CpuCgroup, Load, MemoryCgroup, PidsCgroup } from './readings.js';
+import { memoryCheck } from './memory-check.js';
+import type { CpuCgroup, Load, MemoryCgroup, PidsCgroup } from './readings.js';
 
 const MIB = 2 ** 20;
 /**
@@ -207,7 +209,7 @@ const cgroupChecks: readonly Check[] = [
     id: 'cgroup-memory',
     why:
       "At a cgroup's memory limit, the kernel first drops cached files, and then slows down or kills the process " +
-      '(an OOM kill). taskd gets no warning.',
+      '(an OOM kill). taskd refuses new runs before that, so the limit decides how large a backlog can be.',
     run: ({ cgroups }, load) => checkLevels(cgroups.memory, (level) => checkMemory(level, load)),
   },
   {
@@ -224,4 +226,4 @@ const cgroupChecks: readonly Check[] = [
   },
 ];
 
-export const processChecks: readonly Check[] = [openFiles, systemFiles, clock, ...cgroupChecks];
+export const processChecks: readonly Check[] = [openFiles, systemFiles, clock, memoryCheck, ...cgroupChecks];

@@ -2,6 +2,7 @@
  * The input of the checks of `taskd doctor`: the load that the user expects, and the *readings* (kernel settings,
  * limits and counters) that machine.ts collects. A reading is undefined if this system doesn't provide it.
  */
+import type { Cgroup } from '../../../runtime/cgroups.js';
 
 export interface Load {
   /** Concurrent connections of clients, workers and other servers. */
@@ -17,6 +18,8 @@ export interface Load {
   readonly pid: number | undefined;
   /** The memory that taskd needs for this load. */
   readonly memoryBytes: number;
+  /** The server's `--memory-max`. */
+  readonly memoryBytesMax?: number | undefined;
   /** Longest acceptable median time of a disk sync. */
   readonly syncMsMax: number;
   /** taskd's `--min-free`. Undefined for the default. */
@@ -100,12 +103,6 @@ export type DiskProblem =
   | { readonly state: 'not-a-folder' | 'broken-link'; readonly path: string }
   | { readonly state: 'unreadable'; readonly error: string }
   | { readonly state: 'stalled'; readonly waitedMs: number };
-
-export interface Cgroup {
-  readonly version: 1 | 2;
-  /** The cgroup's folder, usually below /sys/fs/cgroup. */
-  readonly folder: string;
-}
 
 export interface MemoryCgroup extends Cgroup {
   /** The hard memory limit. Infinity if it is not set. */

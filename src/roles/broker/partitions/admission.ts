@@ -1,10 +1,11 @@
 /**
  * Says which batches of taskd's own topics bring new work. A disk that is low on space refuses these, and keeps the rest
  * of its room for the records that finish or remove work: leases, reports, cancels, deletions and checkpoints. Users'
- * own topics need no rule here, because their logs refuse every record on a low disk.
+ * own topics need no rule here, because their logs refuse every record on a low disk. New runs also need room
+ * in the schedulers' memory.
  */
 import { smallReportBytes } from '../../../base/disk-pressure.js';
-import { createsRun } from '../../../model/new-work.js';
+import { createsRun, type RunAdmission } from '../../../model/new-work.js';
 import { historyTopicName, jobsTopicName, runLogsTopicName } from '../../../model/system-topics.js';
 import { BatchClass, type BatchHeader, batchClass, headerBytes, readHeader } from '../../../storage/batch/header.js';
 import { readRecords } from '../../../storage/batch/record.js';
@@ -18,15 +19,20 @@ export type Admission = (batch: Uint8Array, space: DiskSpace) => void;
 const historyFactor = 3;
 
 /** Returns undefined if the topic takes all batches. */
-export function admissionOf(topicName: string): Admission | undefined {
-  if (topicName === jobsTopicName) return admitRuns;
+export function admissionOf(topicName: string, memory?: RunAdmission): Admission | undefined {
+  if (topicName === jobsTopicName) {
+    return (batch, space) => {
+      admitRuns(batch, space);
+      memory?.admit(() => newRunsIn(batch));
+    };
+  }
   if (topicName === runLogsTopicName) return admitLines;
   return topicName === historyTopicName ? admitHistory : undefined;
 }
 
 const admitRuns: Admission = (batch, space) => {
   if (hasRoom(batch, space)) return;
-  if (hasNewRun(batch)) throw workRefused('new runs', space);
+  if (newRunsIn(batch) > 0) throw workRefused('new runs', space);
   if (isTooLargeReport(batch, space)) throw storageFull('a large result', 'the disk is full');
 };
 
@@ -54,12 +60,12 @@ function isTooLargeReport(batch: Uint8Array, { pressure }: DiskSpace): boolean {
 }
 
 /** An owner's batches always pass. The owner itself holds back the fires and parts that would create runs. */
-function hasNewRun(batch: Uint8Array): boolean {
+function newRunsIn(batch: Uint8Array): number {
   const header = readHeader(batch, 0) as BatchHeader;
-  if (batchClass(header) !== BatchClass.CLIENT) return false;
-  let isFound = false;
+  if (batchClass(header) !== BatchClass.CLIENT) return 0;
+  let count = 0;
   readRecords(batch.subarray(headerBytes), 0, header.recordCount, ({ type }) => {
-    isFound ||= createsRun(type);
+    if (createsRun(type)) count++;
   });
-  return isFound;
+  return count;
 }

@@ -6,6 +6,7 @@
 
 import { digestOf } from '../../../base/digest.js';
 import { ErrorCode, invalid, notReady, TaskdError } from '../../../base/errors.js';
+import { createsRun, type RunAdmission } from '../../../model/new-work.js';
 import { formatRunId, parseRunId } from '../../../model/run-id.js';
 import type { ServerCall } from '../../../net/rpc/service.js';
 import { taskd } from '../../../net/wire/generated/messages.js';
@@ -51,8 +52,16 @@ export class CommandService {
   readonly #jobsTopicId: number;
   readonly #apps: AppDirectory;
   readonly #queries: QueryService;
+  readonly #memory: RunAdmission | undefined;
 
-  constructor(deps: SchedulerDeps, jobsTopicId: number, apps: AppDirectory, queries: QueryService) {
+  constructor(
+    deps: SchedulerDeps,
+    jobsTopicId: number,
+    apps: AppDirectory,
+    queries: QueryService,
+    memory?: RunAdmission,
+  ) {
+    this.#memory = memory;
     this.#deps = deps;
     this.#jobsTopicId = jobsTopicId;
     this.#apps = apps;
@@ -104,6 +113,7 @@ export class CommandService {
     const setting = request.putJob == null ? '' : gatewaySettingOf(request.putJob);
     if (setting !== '') checkRules(driver, replayRulesGateway, `jobs with ${setting}`);
     if (request.command === 'signal') checkRules(driver, replayRulesSteps, 'signals');
+    this.#memory?.admit(() => Number(createsRun(record.type)));
     const key = requestId === '' ? '' : await commandKey(driver, record, requestId);
     const authored = isAuditedCommand(record.type!) ? { ...record, headers: headersOf(call.peer) } : record;
     const keyed = key === '' ? authored : { ...authored, key: Buffer.from(key) };

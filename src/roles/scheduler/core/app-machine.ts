@@ -118,6 +118,7 @@ export class AppMachine {
     while (app.dead.head !== 0) this.#runs.discarded(runs.id.get(app.dead.head), offset, appendMs);
     // A part can still succeed while it is being cancelled. That must not repeat a summary.
     for (const [row, group] of relations.groups) if (queues.of(row).app === app) group.isProvisional = false;
+    app.idempotencyKeys?.clear();
     app.limits = app.idempotencyKeys = undefined;
     app.limitedAt = 0;
     app.pauses = undefined;

@@ -17,9 +17,11 @@ import type { ShardState } from './shard-state.js';
 
 const { RecordType, RunState } = taskd;
 
-/** Applies while the broker's disk is low. The owner then creates no runs, and grants at most `leases` leases. */
+/** Applies while disk space or memory is low. The owner then fires no jobs, and grants at most `leases` leases. */
 export interface DiskLimit {
   readonly leases: number;
+  /** True if accepted runs still get their parts. */
+  readonly allowsParts?: boolean;
 }
 
 /**
@@ -71,7 +73,7 @@ export class Decider {
     this.#closeWaits(wallMs, elapsedMs);
     this.#expireCompensations(monoMs);
     this.#jobs.decide(wallMs, monoMs, disk !== undefined);
-    this.#splitter.decide(monoMs, disk !== undefined);
+    this.#splitter.decide(monoMs, disk !== undefined && !disk.allowsParts);
     this.#leasesLeft = disk?.leases ?? Number.POSITIVE_INFINITY;
     this.#owner.avoidance.health.review(monoMs);
     this.#lease();

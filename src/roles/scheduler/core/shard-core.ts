@@ -30,6 +30,7 @@ import { Replayer } from './replayer.js';
 import { deadLettersMax } from './runs/dead-letters.js';
 import { endedRunsMaxDefault, type UnwrittenRuns } from './runs/ended-runs.js';
 import { Mark } from './runs/run-table.js';
+import { ShardMemory } from './shard-memory.js';
 import { ShardState } from './shard-state.js';
 import type { Calls } from './steps/calls.js';
 import { type CheckedSteps, checkSteps, checkWake, leasedRow, storedSteps } from './steps/step-requests.js';
@@ -41,7 +42,7 @@ const ownerLagMsMax = 60_000;
 
 const { RecordType } = taskd;
 
-const argumentsBytesDefault = 16 * 1024 * 1024;
+export const argumentsBytesDefault: number = 16 * 1024 * 1024;
 const noNames: readonly string[] = [];
 
 export interface ShardCoreOptions {
@@ -57,7 +58,7 @@ export interface ShardCoreOptions {
    * Size of the cache for arguments of runs that haven't ended; default 16 MiB. Arguments that aren't in it are read
    * from the log.
    */
-  readonly argumentsBytesMax?: number;
+  readonly argumentsBytesMax?: number | undefined;
   /** Looks up the upstream jobs named in a job's `after`. If omitted, a job with `after` is never accepted. */
   readonly directory?: JobDirectory;
   /** Creates load-balancing strategies. If omitted, runs that use `round-robin`, `random` or a plugin never start. */
@@ -105,6 +106,7 @@ export class ShardCore {
   readonly checkpoints: Checkpoints;
   /** For the relay of remote calls. Only replay changes them. */
   readonly calls: Calls;
+  readonly memory: ShardMemory;
   /** For a test server. */
   readonly skips: TimeSkips;
   readonly #writer: HotWriter = new HotWriter();
@@ -126,6 +128,7 @@ export class ShardCore {
     this.#jobs = jobs;
     this.#decider = new Decider(this.#state, this.#owner, waiting, jobs, allowance);
     this.calls = this.#state.calls;
+    this.memory = new ShardMemory(this.#state);
     this.skips = new TimeSkips(this.#state, this.#owner);
     this.failures = new FailureGroups(this.#state);
     this.appEnds = new AppEnds(this.#state);

@@ -6,7 +6,7 @@ import { LogSpace } from './checkpoints/log-space.js';
 import type { Control } from './dispatch/control.js';
 import { DetachedLeases } from './dispatch/detached-leases.js';
 import { LeaseNotes } from './dispatch/lease-notes.js';
-import { ReadyQueues } from './dispatch/ready-queue.js';
+import { type App, ReadyQueues } from './dispatch/ready-queue.js';
 import { noBytes } from './hot-records.js';
 import { JobTable } from './jobs/job-table.js';
 import type { Verdict } from './queries/snapshots.js';
@@ -25,7 +25,7 @@ import { DeadLetters } from './runs/dead-letters.js';
 import { Debounces } from './runs/debounces.js';
 import { EndedRuns } from './runs/ended-runs.js';
 import { Gates } from './runs/gates.js';
-import { Duplicates } from './runs/idempotency-keys.js';
+import { Duplicates, IdempotencyKeys, IdempotencyStore } from './runs/idempotency-keys.js';
 import { RunRelations } from './runs/part-group.js';
 import { PastAttempts } from './runs/past-attempts.js';
 import { LogClock } from './runs/rate-window.js';
@@ -170,7 +170,7 @@ export class ShardState {
   /** How much time a test server has skipped: see time-skips.ts. Not part of the replayed state. */
   skippedMs = 0;
   readonly gates: Gates = new Gates(this);
-  readonly relations: RunRelations = new RunRelations();
+  readonly relations: RunRelations;
   readonly calls: Calls = new Calls(this);
   readonly duplicates: Duplicates = new Duplicates();
   readonly stats: RunStats = new RunStats(this.runs, this.queues, this.jobs);
@@ -194,6 +194,7 @@ export class ShardState {
   forbiddenRecords = 0;
 
   constructor(wallMs: number, endedRunsMax: number, deadLettersMax: number, argumentsBytesMax: number) {
+    this.relations = new RunRelations(new IdempotencyStore(wallMs));
     this.deadLetters = new DeadLetters(this.runs, deadLettersMax);
     this.ended = new EndedRuns(this.runs, this.deadLetters, this.relations, endedRunsMax);
     this.arguments = new ArgumentsCache(argumentsBytesMax);
@@ -215,6 +216,11 @@ export class ShardState {
     if (jobIndex === 0) return undefined;
     const job = jobs.at(jobIndex);
     return job.version === -position - 1 && job.put?.argumentsArtifact === '' ? job.arguments : undefined;
+  }
+
+  /** Returns the app's idempotency keys, in order to add one. */
+  idempotencyKeysOf(app: App): IdempotencyKeys {
+    return (app.idempotencyKeys ??= new IdempotencyKeys(this.runs, this.relations.keys, app.id));
   }
 
   /** How long ago the log got a record with this append time. */

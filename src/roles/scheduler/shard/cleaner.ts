@@ -260,13 +260,13 @@ export class Cleaner {
     progress.postponed = 0;
     // Capture the state and the offsets that it refers to synchronously, so that they are consistent.
     const taken = rewrite.takeCheckpoint();
-    const { state } = taken;
+    const { bytes } = taken.about;
     const needed = this.#needed(driver);
     const cut = space.bestCut(needed, space.checkpoint?.asOf ?? 0, freedPerCopied);
     // Another round is owed only if its trim would gain at least `gainMin` bytes more than this round's trim. `gainMin`
     // includes the size of two checkpoints. Otherwise the checkpoints that each round writes could be reason enough for
     // the next round.
-    const gainMin = gainBytes + 2 * state.length;
+    const gainMin = gainBytes + 2 * bytes;
     const isWorthwhile = cut.gain >= gainBytes;
     const isOwed = space.bestCut(needed, asOf, freedPerCopied).gain - (isWorthwhile ? cut.gain : 0) >= gainMin;
     const pauseMs = Math.round(clock.monotonicMs() - beganMs);
@@ -275,7 +275,7 @@ export class Cleaner {
     };
     try {
       await rewrite.writeCheckpoint(taken);
-      logger.debug({ shard: driver.shard, asOf, bytes: state.length, pauseMs }, 'checkpoint written');
+      logger.debug({ shard: driver.shard, asOf, bytes, pauseMs }, 'checkpoint written');
       if (isWorthwhile)
         await rewrite.moveBase(cut.base, needed.subarray(0, lastAtMost(needed, cut.base - 1) + 1), false);
     } finally {

@@ -23,7 +23,8 @@ export const copyBytesMax: number = recordBytesMax - MIB;
 
 /** A shard's state, ready to be written. */
 export interface TakenCheckpoint {
-  readonly state: Uint8Array;
+  /** The encoded state. Joining the parts would double its memory. `writeCheckpoint` empties this list. */
+  readonly parts: Uint8Array[];
   readonly about: Pick<taskd.Checkpoint, 'asOf' | 'bytes' | 'weight' | 'logBytes'>;
 }
 
@@ -50,17 +51,16 @@ export class LogRewrite {
   takeCheckpoint(): TakenCheckpoint {
     const { checkpoints } = this.#driver.core;
     const { asOf, weight, space } = checkpoints;
-    const state = joinedState(checkpoints.save());
-    return { state, about: { asOf, bytes: state.length, weight, logBytes: space.bytes } };
+    const parts = checkpoints.save();
+    return { parts, about: { asOf, bytes: checkedBytes(parts), weight, logBytes: space.bytes } };
   }
 
-  async writeCheckpoint({ state, about }: TakenCheckpoint): Promise<void> {
-    const pieceBytes = this.#pieceBytes;
+  async writeCheckpoint({ parts, about }: TakenCheckpoint): Promise<void> {
     const pieces: number[] = [];
-    for (let at = 0; at < state.length; ) {
+    while (parts.length > 0) {
       const records: NewRecord[] = [];
-      for (; at < state.length && records.length < appendPieces; at += pieceBytes) {
-        records.push({ type: RecordType.CHECKPOINT_PIECE, value: state.subarray(at, at + pieceBytes) });
+      while (parts.length > 0 && records.length < appendPieces) {
+        records.push({ type: RecordType.CHECKPOINT_PIECE, value: takeBytes(parts, this.#pieceBytes) });
       }
       pieces.push(...(await this.append(records)));
     }
@@ -129,9 +129,22 @@ export class LogRewrite {
   }
 }
 
-function joinedState(parts: readonly Uint8Array[]): Uint8Array {
+/** Removes the first `count` bytes from `parts`, or all if there are fewer, and returns them. */
+function takeBytes(parts: Uint8Array[], count: number): Uint8Array {
+  const taken: Uint8Array[] = [];
+  for (let left = count; left > 0 && parts.length > 0; ) {
+    const part = parts[0]!;
+    taken.push(part.subarray(0, left));
+    if (part.length > left) parts[0] = part.subarray(left);
+    else parts.shift();
+    left -= part.length;
+  }
+  return taken.length === 1 ? taken[0]! : Buffer.concat(taken);
+}
+
+function checkedBytes(parts: readonly Uint8Array[]): number {
   const bytes = parts.reduce((sum, { length }) => sum + length, 0);
-  if (bytes <= checkpointBytesMax) return Buffer.concat(parts, bytes);
+  if (bytes <= checkpointBytesMax) return bytes;
   throw new RangeError(
     `the shard's state has ${bytes} bytes, but a checkpoint holds at most 512 MiB: move jobs to other apps`,
   );

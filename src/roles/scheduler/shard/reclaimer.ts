@@ -137,7 +137,7 @@ export class Reclaimer {
     // Moving up to the checkpoint that the log already has may make room for the new one.
     if (!(await this.#moveToCheckpoint())) return false;
     const taken = this.#rewrite.takeCheckpoint();
-    if (taken.state.length > this.#usableBytes) return false;
+    if (taken.about.bytes > this.#usableBytes) return false;
     await this.#rewrite.writeCheckpoint(taken);
     await this.#replayed();
     return this.#moveToCheckpoint();

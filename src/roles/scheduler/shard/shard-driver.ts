@@ -74,7 +74,11 @@ export interface SchedulerProcess {
   readonly relay: { turn(driver: ShardDriver): void };
   /** Returns how many leases the owner of `shard` is allowed to grant for the app now. See `SharedLimits.allowance`. */
   readonly allowance: (shard: number, appId: number) => number;
-  /** See `DiskLimits.of`. */
+  /** See `MemoryWatch`. */
+  readonly memory?: { readonly isCritical: boolean; check(): void; admit(newRuns: () => number): void } | undefined;
+  /** See `ShardCoreOptions.argumentsBytesMax`. */
+  readonly argumentsBytesMax?: number | undefined;
+  /** See `DiskLimits.of` and `MemoryWatch.limit`. */
   readonly diskLimit: (driver: ShardDriver) => DiskLimit | undefined;
   /** Returns the id for a new worker session. Each id is higher than the previous one. */
   readonly nextSessionId: () => number;
@@ -130,6 +134,8 @@ export class ShardDriver {
   decisionsTotal = 0;
   /** Number of batches read while loading a checkpoint. These batches don't advance `core.nextOffset`. */
   loadedBatches = 0;
+  /** How much of the checkpoint has been loaded, from 0 to 1. */
+  checkpointShare = 0;
   /** Called after each turn that has sent runs to workers. */
   onDispatched: () => void = () => {};
 
@@ -145,6 +151,7 @@ export class ShardDriver {
     this.core = new ShardCore(runtime.clock.wallMs(), {
       planner: planJob,
       endedRunsMax: owner.endedRunsMax,
+      argumentsBytesMax: owner.argumentsBytesMax,
       directory: owner.jobs,
       allowance: (appId) => owner.allowance(shard, appId),
       pickers: (name) => (pickerNames().includes(name) ? pickerNamed(name, runtime) : undefined),
@@ -164,7 +171,10 @@ export class ShardDriver {
       for (const record of records) this.#reports.push(record);
       this.#planTurn();
     };
-    this.steps = new StepStore(this.core, { notOwner: () => this.notOwner(), append });
+    const admitCalls = (count: () => number): void => {
+      if (owner.memory?.isCritical) owner.memory.admit(count);
+    };
+    this.steps = new StepStore(this.core, { notOwner: () => this.notOwner(), append, admitCalls });
     this.#sender = new DispatchSender(runtime, this, owner.jobs, append);
   }
 
@@ -353,8 +363,12 @@ export class ShardDriver {
   /** Loads the latest checkpoint, and resumes reading from there. Used when the start of the log has been trimmed. */
   async #load(): Promise<void> {
     this.#observeSuspensions();
+    const onPart = (share: number): void => {
+      this.checkpointShare = share;
+      this.#scheduler.memory?.check();
+    };
     try {
-      await loadCheckpoint(this.log, this.core, this.#runtime.clock, () => this.loadedBatches++);
+      await loadCheckpoint(this.log, this.core, this.#runtime.clock, () => this.loadedBatches++, onPart);
     } catch (error) {
       if (isTaskdError(error, ErrorCode.DATA_LOSS)) return this.#damaged(error);
       await new Promise<void>((resolve) => this.#runtime.clock.timer(reacquireMs, resolve));
@@ -474,6 +488,7 @@ export class ShardDriver {
     this.core.drain(this.#perform);
     this.steps.answerReplayed();
     const { clock } = this.#runtime;
+    this.#scheduler.memory?.check();
     const disk = this.#scheduler.diskLimit(this);
     if (this.#appendsInFlight < appendsMax) {
       const records = this.#takeReports();

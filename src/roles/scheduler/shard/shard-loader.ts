@@ -48,6 +48,7 @@ export function readLog(
 /**
  * Loads the latest complete checkpoint into `core`, which must be empty. The caller must then replay the log from
  * `core.nextOffset`. Does nothing if the log has never been trimmed. `onBatch` is called for each batch that is read.
+ * For `onPart`, see `Checkpoints.load`.
  *
  * Rejects with DATA_LOSS if there is no usable checkpoint. After any other error, the core is still empty, and the call
  * can be repeated.
@@ -57,6 +58,7 @@ export async function loadCheckpoint(
   core: ShardCore,
   clock: Clock,
   onBatch: () => void = () => {},
+  onPart?: (share: number) => void,
 ): Promise<void> {
   const start = await log.offsetAt(0);
   if (start === 0) return;
@@ -76,7 +78,7 @@ export async function loadCheckpoint(
         // the checkpoint if some of those records have been trimmed. This can happen if a previous owner's checkpoint
         // reached the log late.
         const bytes = checkpoint.asOf < start ? undefined : await joinedPieces(read, checkpoint);
-        if (bytes !== undefined) return load(core, bytes, clock);
+        if (bytes !== undefined) return load(core, bytes, clock, onPart);
       }
     }
   } catch (error) {
@@ -86,9 +88,9 @@ export async function loadCheckpoint(
   throw unusable(`its log begins at offset ${start}, and has no complete checkpoint`);
 }
 
-function load(core: ShardCore, bytes: Uint8Array, clock: Clock): void {
+function load(core: ShardCore, bytes: Uint8Array, clock: Clock, onPart?: (share: number) => void): void {
   try {
-    core.checkpoints.load(bytes, clock.monotonicMs());
+    core.checkpoints.load(bytes, clock.monotonicMs(), onPart);
   } catch (error) {
     throw unusable(`its checkpoint is malformed (${String(error)})`);
   }

@@ -32,6 +32,8 @@ interface StepStoreDeps {
   notOwner(): TaskdError;
   /** Queues the records for the next append, and plans a turn. */
   append(records: readonly NewRecord[]): void;
+  /** Throws STORAGE_FULL if there is no memory for children. The worker then repeats its request. */
+  admitCalls?(count: () => number): void;
 }
 
 /** A request whose records are being written. */
@@ -119,6 +121,9 @@ export class StepStore {
       // Otherwise each repetition would queue its records again while the disk is low.
       if (this.#tokens.has(token)) throw busy(`earlier steps of the lease ${token} are still being written`, 20);
     }
+    this.#deps.admitCalls?.(
+      () => leases.flatMap(({ steps }) => steps).filter(({ kind }) => kind === StepKind.STEP_KIND_CALL).length,
+    );
     const records: NewRecord[] = [];
     const tokens: number[] = [];
     const refusals = leases.map((lease) => {

@@ -319,6 +319,11 @@ t.test('doctor: the task limit of a cgroup', async (t) => {
   expect(t, 'cgroup-pids', pids({ refused: { total: 2, recent: 0 } }), 'note', 'before this check');
 });
 
+t.test('doctor: how large a backlog can be', async (t) => {
+  expect(t, 'memory', {}, 'ok', '4.0 GiB hold about 15,000,000 waiting runs');
+  expect(t, 'memory', {}, 'fix', '68,000 with idempotency keys', { memoryBytesMax: 256 * MIB });
+});
+
 t.test('doctor: the report explains problems and prints them last', async (t) => {
   const report = diagnose({ ...debian, ...set({ 'net.core.somaxconn': 128 }), clockErrorMs: undefined }, load);
   const text = reportText(report, false, 100);
@@ -327,7 +332,7 @@ t.test('doctor: the report explains problems and prints them last', async (t) =>
     /\nn\/a +clock +not available here\n\nFIX +somaxconn +net.core.somaxconn is 128; the load needs 1,000\n/,
   );
   t.match(text, /\n +Why: .*\n(?:.*\n)* +Run: {2}sysctl -w net.core.somaxconn=4096\n +Then restart taskd/);
-  t.match(text, /\n1 problem to fix: somaxconn\. 21 ok, 0 notes, 1 not available here\.\n$/);
+  t.match(text, /\n1 problem to fix: somaxconn\. 22 ok, 0 notes, 1 not available here\.\n$/);
   t.equal(text.match(/Why:/g)?.length, 1);
   t.ok(text.split('\n').every((line) => line.length <= 100));
   t.equal(reportText(report, true, 100).match(/Why:/g)?.length, report.findings.length);

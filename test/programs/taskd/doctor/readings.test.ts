@@ -1,4 +1,5 @@
 /** Tests how the doctor reads /proc and cgroups, with substituted files, and how it probes a real disk. */
+
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { mkdtempSync, readdirSync, readFileSync, rmSync, symlinkSync, watch, writeFileSync } from 'node:fs';
@@ -8,7 +9,6 @@ import { root } from '../../../../scripts/programs.js';
 import { measureSyncs, readDisk } from '../../../../src/programs/taskd/doctor/disk-probe.js';
 import { takeReadings } from '../../../../src/programs/taskd/doctor/machine.js';
 import {
-  locateCgroups,
   parseFileLimit,
   parseNumber,
   parsePortList,
@@ -17,6 +17,7 @@ import {
 } from '../../../../src/programs/taskd/doctor/proc-text.js';
 import type { Load, Readings } from '../../../../src/programs/taskd/doctor/readings.js';
 import { diagnose } from '../../../../src/programs/taskd/doctor/report.js';
+import { locateCgroups } from '../../../../src/runtime/cgroups.js';
 import t, { type Test } from '../../../support/tap.js';
 
 const unlimited = Number.POSITIVE_INFINITY;

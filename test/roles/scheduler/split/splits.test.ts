@@ -245,6 +245,8 @@ t.test('metrics and the alarm about a long queue count the app once', (t) => {
         ready.reduce((sum, { value }) => sum + value, 0),
         39,
       );
+      const demand = rows('app_demand');
+      t.same([demand.length, demand.reduce((sum, { value }) => sum + value, 0)], [4, 40], 'each run counts once');
       t.same(rows('app_workers'), [{ labels: { app: 'a' }, value: 1 }]);
     },
     { alarms: { outlet } },

@@ -16,7 +16,6 @@ import type { App } from '../dispatch/ready-queue.js';
 import type { Job } from '../jobs/job-table.js';
 import { RecentRuns } from '../jobs/recent-runs.js';
 import { restoredSuccess } from '../jobs/successes.js';
-import { IdempotencyKeys } from '../runs/idempotency-keys.js';
 import { OutboxKeys } from '../runs/outbox-keys.js';
 import type { Part } from '../runs/part-group.js';
 import { PartGroup } from '../runs/part-group.js';
@@ -116,8 +115,11 @@ export class Checkpoints {
     return Array.from(this.#parts(), (part) => taskd.SavedStates.encode({ parts: [part] }).finish());
   }
 
-  /** Loads the concatenated output of `save` into an empty state. If this throws, the state is unusable. */
-  load(bytes: Uint8Array, monoMs: number): void {
+  /**
+   * Loads the concatenated output of `save` into an empty state. If this throws, the state is unusable. `onPart` gets
+   * the share that has been loaded.
+   */
+  load(bytes: Uint8Array, monoMs: number, onPart?: (share: number) => void): void {
     const maps: IndexMaps = { queue: [0], spec: [0], policy: [0], worker: [0], job: [0] };
     const jobs: Job[] = [];
     const reader = new FieldReader();
@@ -126,6 +128,7 @@ export class Checkpoints {
       reader.number();
       reader.range(part);
       this.#restore(taskd.SavedState.decode(bytes.subarray(part.start, part.end)) as Decoded, maps, jobs, monoMs);
+      onPart?.(part.end / bytes.length);
     }
     if (!reader.isWhole) throw new RangeError('the checkpoint is cut off');
     for (const [field, column] of tables) {
@@ -227,7 +230,7 @@ export class Checkpoints {
     yield* partsOf('notes', state.notes.all(), (note) => state.notes.saved(note));
     yield* partsOf('groups', savedGroups(state), (group) => group);
     yield* partsOf('inputs', relations.inputs, ([row, inputs]) => ({ run: runs.id.get(row), inputs: [...inputs] }));
-    yield* partsOf('runKeys', relations.keys, ([row, text]) => ({ offset: runs.id.get(row), text }));
+    yield* partsOf('runKeys', relations.keys.entries(rows), ([row, text]) => ({ offset: runs.id.get(row), text }));
     yield* partsOf('attempts', state.pastAttempts.saved(), (attempts) => attempts);
     yield* partsOf('traces', state.traces.byRun, ([offset, text]) => ({ offset, text }));
     yield* partsOf('problems', state.bad, ([offset, text]) => ({ offset, text }));
@@ -278,9 +281,7 @@ export class Checkpoints {
         maps[column][index] = table.intern(bytes, 0, bytes.length, extra);
     }
     for (const saved of part.apps) restoreApp(queues.app(saved.id), saved);
-    for (const saved of part.idempotencyKeys) {
-      (queues.app(saved.appId).idempotencyKeys ??= new IdempotencyKeys(runs)).restore(saved);
-    }
+    for (const saved of part.idempotencyKeys) state.idempotencyKeysOf(queues.app(saved.appId)).restore(saved);
     for (const saved of part.gates) state.gates.restoreWindow(saved);
     for (const saved of part.jobs) {
       const job = restoreJob(state, maps, saved);
@@ -299,7 +300,10 @@ export class Checkpoints {
     for (const saved of part.notes) state.notes.add(runs.find(saved.run), saved, saved.begunMs);
     for (const saved of part.groups) restoreGroup(state, saved);
     for (const { run, inputs } of part.inputs) state.relations.inputs.set(runs.find(run), inputs as taskd.Input[]);
-    for (const { offset, text } of part.runKeys) state.relations.keys.set(runs.find(offset), text);
+    for (const { offset, text } of part.runKeys) {
+      const row = runs.find(offset);
+      state.relations.keys.set(row, queues.of(row).app.id, text);
+    }
     for (const saved of part.attempts) state.pastAttempts.restore(saved);
     for (const { offset, text } of part.traces) state.traces.byRun.set(offset, text);
     for (const { offset, text } of part.problems) state.bad.set(offset, text);

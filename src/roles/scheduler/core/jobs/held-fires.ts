@@ -7,7 +7,7 @@ import type { Job } from './job-table.js';
 const catchUpMs = 10_000;
 
 /**
- * Holds back fires while the broker's disk is low, because they create runs. A held fire is late, not missed: afterwards
+ * Holds back fires while disk space or memory is low, because they create runs. A held fire is late, not missed: afterwards
  * it gets a run of its own, whatever the job's policy for missed fires is. FiresHeld records mark a hold in the log, so
  * that a later owner treats these fires the same way.
  */

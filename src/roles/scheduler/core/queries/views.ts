@@ -15,6 +15,7 @@ import type { JobStats } from '../runs/run-stats.js';
 import { Flag, Trait } from '../runs/run-table.js';
 import type { ShardState } from '../shard-state.js';
 import { type JournalView, journalView } from '../steps/journal-view.js';
+import { demands } from './demand.js';
 import type {
   AppSnapshot,
   JobSnapshot,
@@ -323,6 +324,10 @@ export class Views {
       if (runs.isLeased(row)) visit(fromMs, startedMs);
       else if (startedMs === 0 || runs.state.get(row) === RunState.READY) visit(fromMs, Number.POSITIVE_INFINITY);
     });
+  }
+
+  demands(): Iterable<readonly [appId: number, slots: number]> {
+    return demands(this.#state);
   }
 
   jobStats(): Iterable<JobStats> {

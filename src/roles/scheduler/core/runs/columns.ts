@@ -15,6 +15,7 @@ const noDoubles = new Float64Array(chunkRows);
 export const minusOnes: Float64Array = new Float64Array(chunkRows).fill(-1);
 /** Like `noDoubles`, for a `WordColumn`. */
 const noWords = new Uint32Array(chunkRows);
+const noBytes = new Uint8Array(chunkRows);
 
 export class DoubleColumn {
   readonly #chunks: Float64Array[] = [];
@@ -30,6 +31,11 @@ export class DoubleColumn {
 
   grow(): void {
     this.#chunks.push(this.#blank);
+  }
+
+  /** Frees a chunk. Its rows get the default value. */
+  clear(chunk: number): void {
+    this.#chunks[chunk] = this.#blank;
   }
 
   get(row: number): number {
@@ -84,6 +90,10 @@ export class WordColumn {
     this.#chunks.push(noWords);
   }
 
+  clear(chunk: number): void {
+    this.#chunks[chunk] = noWords;
+  }
+
   get(row: number): number {
     return this.#chunks[row >>> chunkShift]![row & rowMask]!;
   }
@@ -107,7 +117,11 @@ export class ByteColumn {
   readonly #chunks: Uint8Array[] = [];
 
   grow(): void {
-    this.#chunks.push(new Uint8Array(chunkRows));
+    this.#chunks.push(noBytes);
+  }
+
+  clear(chunk: number): void {
+    this.#chunks[chunk] = noBytes;
   }
 
   get(row: number): number {
@@ -115,7 +129,9 @@ export class ByteColumn {
   }
 
   set(row: number, value: number): void {
-    this.#chunks[row >>> chunkShift]![row & rowMask] = value;
+    const chunk = this.#chunks[row >>> chunkShift]!;
+    if (chunk !== noBytes) chunk[row & rowMask] = value;
+    else if (value !== 0) (this.#chunks[row >>> chunkShift] = new Uint8Array(chunkRows))[row & rowMask] = value;
   }
 
   gather(rows: Uint32Array, values: Float64Array): void {

@@ -13,6 +13,7 @@
  * their arguments would overwrite newer ones.
  */
 
+import { flatText } from '../../../../base/flat-text.js';
 import { taskd } from '../../../../net/wire/generated/messages.js';
 import { packNumbers, unpackNumbers } from '../checkpoints/packed-numbers.js';
 import type { Journals } from '../steps/journal.js';
@@ -103,9 +104,11 @@ export class Debounces {
   }
 
   /** Add the runs of a key in the order of their ids. */
-  add(row: number, debounced: Debounced): void {
-    this.#byRow.set(row, debounced);
-    if (this.#runs.isLive(row)) this.#lines.set(debounced.scope, [...(this.#lines.get(debounced.scope) ?? []), row]);
+  add(row: number, { scope, sinceMs, leftMs }: Debounced): void {
+    const flat = flatText(scope);
+    this.#byRow.set(row, { scope: flat, sinceMs, leftMs });
+    // Unlike a spread or `push`, this reserves no room for further rows.
+    if (this.#runs.isLive(row)) this.#lines.set(flat, this.#lines.get(flat)?.concat(row) ?? [row]);
   }
 
   /** Call this when a run has ended. Returns the row of the successor that has waited for it, or 0. */

@@ -36,7 +36,8 @@ class Gate {
   appId = -1;
   key = '';
   readonly waiting: RunList = new RunList();
-  readonly window: RateWindow = new RateWindow();
+  /** Undefined until `window` is used. Most gates have no rate. */
+  usedWindow: RateWindow | undefined;
   /** Number of runs that hold a permit. */
   permits = 0;
   /** Number of permit holders that are leased. */
@@ -53,6 +54,10 @@ class Gate {
 
   constructor(name: string) {
     this.name = name;
+  }
+
+  get window(): RateWindow {
+    return (this.usedWindow ??= new RateWindow());
   }
 }
 
@@ -277,7 +282,9 @@ export class Gates {
   }
 
   *savedWindows(): Generator<taskd.SavedWindow.$Properties> {
-    for (const { name, window } of this.#byName.values()) if (!window.isEmpty) yield window.saved(name);
+    for (const gate of this.#byName.values()) {
+      if (gate.usedWindow?.isEmpty === false) yield gate.window.saved(gate.name);
+    }
   }
 
   restoreWindow(saved: taskd.SavedWindow): void {
@@ -311,10 +318,11 @@ export class Gates {
 
   /** Checks the next few gates, and removes each one that has no runs and an empty rate window. */
   #sweep(): void {
+    const { logClock } = this.#state;
     for (let i = 0; i < 3; i++) {
       const { done, value: gate } = this.#cursor.next() as IteratorResult<Gate, undefined>;
       if (done) this.#cursor = this.#byName.values();
-      else if (gate.permits + gate.waiting.size === 0 && gate.window.waitMs(this.#state.logClock.nowMs) === undefined) {
+      else if (gate.permits + gate.waiting.size === 0 && gate.usedWindow?.waitMs(logClock.nowMs) === undefined) {
         this.#byName.delete(gate.name);
         gate.appId = -1;
       }
@@ -344,7 +352,7 @@ export class Gates {
       queues.of(row).push(runs, row);
     }
     if (gate.waiting.size === 0 || this.#wheel === undefined) return;
-    const waitMs = gate.window.waitMs(logClock.nowMs);
+    const waitMs = gate.usedWindow?.waitMs(logClock.nowMs);
     if (waitMs === undefined) return;
     const dueMs = logClock.elapsedMs + Math.ceil(waitMs);
     if (gate.timer !== 0) {

@@ -1,5 +1,7 @@
 import type { taskd } from '../../../../net/wire/generated/messages.js';
 import { packNumbers, unpackNumbers } from '../checkpoints/packed-numbers.js';
+import { DoubleColumn, minusOnes, OptionalColumn, WordColumn } from './columns.js';
+import { KeyTable } from './key-table.js';
 import type { RunTable } from './run-table.js';
 
 /**
@@ -15,37 +17,101 @@ const duplicatesMin = 200_000;
 /** Number of keys in one message of a checkpoint. */
 const savedKeysMax = 8_192;
 
-interface Holder {
-  readonly run: number;
+/**
+ * Stores the idempotency keys of all apps of a shard, and knows the key of each run. A key is stored once, for as long
+ * as it is in its app's `IdempotencyKeys` or a run in memory has it. The public columns are indexed by a key's slot.
+ */
+export class IdempotencyStore {
+  /** The id of the run that got the key last, or -1 if the key isn't in its app's list. */
+  readonly run: DoubleColumn = new DoubleColumn(minusOnes);
   /**
    * The run holds the key at least until this time, which is compared with the append times of records. It is the
    * append time of the run's RunSubmit plus the key's *period* (`RunSubmit.idempotency_ms`). If the period is 0, this
-   * field is 0 too.
+   * time is 0 too.
    */
-  readonly untilMs: number;
+  readonly untilMs: DoubleColumn = new DoubleColumn();
+  /** The next key in the app's list, or 0. */
+  readonly next: WordColumn = new WordColumn();
+  readonly table: KeyTable;
+  readonly #slotByRow = new OptionalColumn();
+  readonly #scopes = new Map<number, number>();
+
+  constructor(seed: number) {
+    this.table = new KeyTable(seed, [this.run, this.untilMs, this.next]);
+  }
+
+  /** The app's scope in `table`. An app's id may have too many bits for that. */
+  scopeOf(appId: number): number {
+    let scope = this.#scopes.get(appId);
+    if (scope === undefined) this.#scopes.set(appId, (scope = this.#scopes.size));
+    return scope;
+  }
+
+  /** Returns the key of the run in `row`. */
+  get(row: number): string | undefined {
+    const slot = this.#slotByRow.get(row);
+    return slot === undefined ? undefined : this.table.text(slot);
+  }
+
+  /** The run must have no key yet. */
+  set(row: number, appId: number, key: string): void {
+    this.#slotByRow.set(row, this.table.intern(this.scopeOf(appId), key));
+  }
+
+  delete(row: number): void {
+    const slot = this.#slotByRow.get(row);
+    if (slot === undefined) return;
+    this.#slotByRow.delete(row);
+    this.table.release(slot);
+  }
+
+  /** Yields those of `rows` that have a key. */
+  *entries(rows: Iterable<number>): Generator<[row: number, key: string]> {
+    if (this.table.size === 0) return;
+    for (const row of rows) {
+      const key = this.get(row);
+      if (key !== undefined) yield [row, key];
+    }
+  }
 }
 
-/** The idempotency keys of one app. A key becomes free once its run has ended and the key's period has expired. */
+/**
+ * The idempotency keys of one app, as a list in the order in which they were added. A key becomes free once its run has
+ * ended and the key's period has expired.
+ */
 export class IdempotencyKeys {
   readonly #runs: RunTable;
-  readonly #holders = new Map<string, Holder>();
-  /** The position in `#holders` at which `add` continues to look for expired keys. */
-  #cursor: Iterator<[string, Holder]> = this.#holders.entries();
-  /** Number of keys before `#cursor`. A checkpoint saves this number to restore the cursor's position. */
+  readonly #store: IdempotencyStore;
+  readonly #scope: number;
+  #head = 0;
+  #tail = 0;
+  #size = 0;
+  /** The slot after which `add` continues to look for expired keys, or 0 for the start of the list. */
+  #cursor = 0;
+  /** Number of keys up to `#cursor`. A checkpoint saves this number to restore the cursor's position. */
   #passed = 0;
 
-  constructor(runs: RunTable) {
+  constructor(runs: RunTable, store: IdempotencyStore, appId: number) {
     this.#runs = runs;
+    this.#store = store;
+    this.#scope = store.scopeOf(appId);
   }
 
   get size(): number {
-    return this.#holders.size;
+    return this.#size;
   }
 
   /** Returns the id of the run that holds the key at the append time `atMs`. */
   find(key: string, atMs: number): number | undefined {
-    const holder = this.#holders.get(key);
-    return holder !== undefined && this.#holds(holder, atMs) ? holder.run : undefined;
+    const slot = this.#listed(key);
+    return slot !== 0 && this.#isHeld(slot, atMs) ? this.#store.run.get(slot) : undefined;
+  }
+
+  /** The number of keys that runs hold at `atMs`. */
+  heldCount(atMs: number): number {
+    let count = 0;
+    for (let slot = this.#head; slot !== 0; slot = this.#after(slot)) if (this.#isHeld(slot, atMs)) count++;
+    return count;
   }
 
   /** Returns the id of the unfinished run that holds the key. */
@@ -55,38 +121,44 @@ export class IdempotencyKeys {
 
   /** Gives a key that no unfinished run holds to the replay `run`. The key's period continues, if it has one. */
   handOver(key: string, run: number, appendMs: number): void {
-    const holder = this.#holders.get(key);
-    if (holder === undefined) this.add(key, run, appendMs, 0);
-    else this.#holders.set(key, { run, untilMs: holder.untilMs });
+    const slot = this.#listed(key);
+    if (slot === 0) this.add(key, run, appendMs, 0);
+    else this.#store.run.set(slot, run);
   }
 
   /** Gives a free key to a run. Returns false if the app has too many keys. */
   add(key: string, run: number, appendMs: number, periodMs: number): boolean {
     // Sweep a few expired keys. Doing this during replay, not on a timer, keeps the keys identical in every process.
     for (let i = 0; i < 4; i++) {
-      const { done, value } = this.#cursor.next() as IteratorResult<[string, Holder], undefined>;
-      if (done) {
-        this.#cursor = this.#holders.entries();
-        this.#passed = 0;
-      } else if (this.#holds(value[1], appendMs)) this.#passed++;
-      else this.#holders.delete(value[0]);
+      const slot = this.#after(this.#cursor);
+      if (slot === 0) this.#cursor = this.#passed = 0;
+      else if (this.#isHeld(slot, appendMs)) {
+        this.#cursor = slot;
+        this.#passed++;
+      } else this.#removeAfter(this.#cursor);
     }
-    if (this.#holders.size >= idempotencyKeysMax) return false;
-    this.#holders.set(key, { run, untilMs: periodMs === 0 ? 0 : appendMs + periodMs });
+    if (this.#size >= idempotencyKeysMax) return false;
+    this.#set(key, run, periodMs === 0 ? 0 : appendMs + periodMs);
     return true;
   }
 
+  /** Call this before dropping the list. Otherwise its keys stay in the store. */
+  clear(): void {
+    this.#cursor = this.#passed = 0;
+    while (this.#head !== 0) this.#removeAfter(0);
+  }
+
   *saved(appId: number): Generator<taskd.SavedIdempotencyKeys.$Properties> {
-    const allKeys = [...this.#holders.keys()];
-    const allHolders = [...this.#holders.values()];
-    for (let end = savedKeysMax; end - savedKeysMax < allKeys.length; end += savedKeysMax) {
-      const holders = allHolders.slice(end - savedKeysMax, end);
+    const { table, run, untilMs } = this.#store;
+    for (let next = this.#head; next !== 0; ) {
+      const slots: number[] = [];
+      for (; next !== 0 && slots.length < savedKeysMax; next = this.#after(next)) slots.push(next);
       yield {
         appId,
-        keys: allKeys.slice(end - savedKeysMax, end),
-        runs: packNumbers(holders.map(({ run }) => run)),
-        untilMs: packNumbers(holders.map(({ untilMs }) => untilMs)),
-        passed: end >= allKeys.length ? this.#passed : 0,
+        keys: slots.map((slot) => table.text(slot)),
+        runs: packNumbers(slots.map((slot) => run.get(slot))),
+        untilMs: packNumbers(slots.map((slot) => untilMs.get(slot))),
+        passed: next === 0 ? this.#passed : 0,
       };
     }
   }
@@ -94,13 +166,51 @@ export class IdempotencyKeys {
   restore(saved: taskd.SavedIdempotencyKeys): void {
     const runs = unpackNumbers(saved.runs);
     const untilMs = unpackNumbers(saved.untilMs);
-    for (const [i, key] of saved.keys.entries()) this.#holders.set(key, { run: runs[i]!, untilMs: untilMs[i]! });
-    for (; this.#passed < saved.passed; this.#passed++) this.#cursor.next();
+    for (const [i, key] of saved.keys.entries()) this.#set(key, runs[i]!, untilMs[i]!);
+    for (; this.#passed < saved.passed; this.#passed++) this.#cursor = this.#after(this.#cursor);
   }
 
-  #holds({ run, untilMs }: Holder, atMs: number): boolean {
+  /** Returns the key's slot if the key is in the list, otherwise 0. */
+  #listed(key: string): number {
+    const slot = this.#store.table.find(this.#scope, key);
+    return slot !== 0 && this.#store.run.get(slot) >= 0 ? slot : 0;
+  }
+
+  /** A key that is in the list keeps its place. */
+  #set(key: string, run: number, untilMs: number): void {
+    let slot = this.#listed(key);
+    if (slot === 0) {
+      slot = this.#store.table.intern(this.#scope, key);
+      this.#link(this.#tail, slot);
+      this.#link(slot, 0);
+      this.#size++;
+    }
+    this.#store.run.set(slot, run);
+    this.#store.untilMs.set(slot, untilMs);
+  }
+
+  #removeAfter(before: number): void {
+    const slot = this.#after(before);
+    this.#link(before, this.#after(slot));
+    this.#size--;
+    this.#store.run.set(slot, -1);
+    this.#store.table.release(slot);
+  }
+
+  #after(slot: number): number {
+    return slot === 0 ? this.#head : this.#store.next.get(slot);
+  }
+
+  #link(slot: number, next: number): void {
+    if (slot === 0) this.#head = next;
+    else this.#store.next.set(slot, next);
+    if (next === 0) this.#tail = slot;
+  }
+
+  #isHeld(slot: number, atMs: number): boolean {
+    const untilMs = this.#store.untilMs.get(slot);
     if (atMs < untilMs) return true;
-    const row = this.#runs.find(run);
+    const row = this.#runs.find(this.#store.run.get(slot));
     return row !== 0 && this.#runs.isLive(row);
   }
 }

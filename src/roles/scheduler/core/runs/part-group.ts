@@ -17,6 +17,7 @@
 
 import { taskd } from '../../../../net/wire/generated/messages.js';
 import { OptionalColumn } from './columns.js';
+import type { IdempotencyStore } from './idempotency-keys.js';
 import { Flag, type RunTable, Trait } from './run-table.js';
 
 const { RunState } = taskd;
@@ -148,7 +149,7 @@ export class RunRelations {
   /** For each run of a job with `after`: the upstream runs that triggered it. */
   readonly inputs: Map<number, readonly taskd.Input[]> = new Map<number, readonly taskd.Input[]>();
   /** The idempotency key of each run that has one. An ended run keeps its entry, because its replay needs the key. */
-  readonly keys: Map<number, string> = new Map<number, string>();
+  readonly keys: IdempotencyStore;
   /** For each child, and its parts and replays: the run that has called it. See steps/calls.ts. */
   readonly callers: Map<number, taskd.Caller> = new Map<number, taskd.Caller>();
   /** The row of each call's latest run, by `Caller.originRun`. Replay must not read it, because it has ended runs. */
@@ -159,6 +160,10 @@ export class RunRelations {
    * for this, because it changes with each retry.
    */
   readonly fireMs: OptionalColumn = new OptionalColumn();
+
+  constructor(keys: IdempotencyStore) {
+    this.keys = keys;
+  }
 
   /** Sets the part's current run, given by its `row` and `id`. */
   start(part: Part, row: number, id: number): void {
@@ -209,7 +214,7 @@ export class RunRelations {
   /** Call this when a run is removed from memory. */
   evict(row: number): void {
     if (this.groups.size > 0 && this.groups.delete(row)) this.undecided.delete(row);
-    if (this.keys.size > 0) this.keys.delete(row);
+    this.keys.delete(row);
     if (this.parts.size > 0) this.parts.delete(row);
     if (this.inputs.size > 0) this.inputs.delete(row);
     if (this.callers.size > 0) this.#evictChild(row);

@@ -15,7 +15,7 @@ import type { ShardState } from '../shard-state.js';
 import { handOver } from '../steps/handover.js';
 import { stepWith } from '../steps/rewind.js';
 import { scopeOf } from './debounces.js';
-import { IdempotencyKeys, idempotencyKeysMax } from './idempotency-keys.js';
+import { idempotencyKeysMax } from './idempotency-keys.js';
 import { OutboxKeys } from './outbox-keys.js';
 import { type Part, PartGroup } from './part-group.js';
 import { retryBytesMax } from './retry-policy.js';
@@ -151,7 +151,7 @@ export class RunCreator {
     const { runs, queues, traces } = this.#state;
     const id = runs.id.get(row);
     if (key !== '') {
-      const keys = (queues.of(row).app.idempotencyKeys ??= new IdempotencyKeys(runs));
+      const keys = this.#state.idempotencyKeysOf(queues.of(row).app);
       if (!keys.add(key, id, appendMs, this.#submit.idempotencyMs)) return tooManyKeys;
     }
     traces.ended(id);
@@ -285,7 +285,7 @@ export class RunCreator {
     }
     const key = relations.keys.get(dead);
     if (key !== undefined) {
-      relations.keys.set(row, key);
+      relations.keys.set(row, app.id, key);
       app.idempotencyKeys?.handOver(key, id, appendMs);
     }
     const scope = this.#state.debounces.of(dead)?.scope;
@@ -395,10 +395,9 @@ export class RunCreator {
     const index = policy.end === policy.start ? 0 : runs.policies.intern(value, policy.start, policy.end, 0);
     let problem = index === 0 ? '' : runs.policies.at(index).problem;
     if (problem === '' && key !== '') {
-      app.idempotencyKeys ??= new IdempotencyKeys(runs);
-      if (!app.idempotencyKeys.add(key, runs.id.get(row), appendMs, idempotencyMs)) {
+      if (!this.#state.idempotencyKeysOf(app).add(key, runs.id.get(row), appendMs, idempotencyMs)) {
         problem = tooManyKeys;
-      } else if (this.#state.keepsDecisions) this.#state.relations.keys.set(row, key);
+      } else if (this.#state.keepsDecisions) this.#state.relations.keys.set(row, app.id, key);
     }
     if (index === 0) return problem;
     if (problem === '') this.#setPolicy(row, index);

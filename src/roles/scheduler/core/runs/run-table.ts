@@ -91,7 +91,7 @@ export const Mark = {
 export class RunTable {
   /** Ids of watched runs whose state may have changed since the effects were last drained. */
   readonly touched: number[] = [];
-  readonly id: DoubleColumn = new DoubleColumn();
+  readonly id: DoubleColumn = new DoubleColumn(minusOnes);
   /** Time at which the run may start, by the wall clock. */
   readonly due: DoubleColumn = new DoubleColumn();
   /** The append time at which the run's current submit delay or retry backoff began, or 0. */
@@ -162,6 +162,8 @@ export class RunTable {
   #used = 1;
   /** Free rows, linked by `next`. */
   #free = 0;
+  /** The chunks that `shrink` has freed, highest first. Their rows are not in the free list. */
+  #cleared: number[] = [];
 
   /** Number of runs in the table, including ended ones. */
   get size(): number {
@@ -175,6 +177,7 @@ export class RunTable {
 
   /** Returns a cleared row for a new run. Ids must be added in ascending order. */
   add(id: number): number {
+    if (this.#free === 0 && this.#cleared.length > 0) this.#listFree(this.#cleared.pop()!);
     let row = this.#free;
     if (row !== 0) {
       this.#free = this.next.get(row);
@@ -327,10 +330,44 @@ export class RunTable {
     this.#index.walkDown(before, each);
   }
 
-  #grow(): void {
-    for (const field of Object.values(this)) {
-      if (field instanceof DoubleColumn || field instanceof WordColumn || field instanceof ByteColumn) field.grow();
+  /** Frees the chunks that have no runs, and makes `add` use the lowest rows first. Returns how many free rows remain. */
+  shrink(): number {
+    this.#free = 0;
+    this.#cleared = [];
+    let freeRows = 0;
+    for (let chunk = this.#rows / chunkRows - 1; chunk >= 0; chunk--) {
+      let count = 0;
+      const end = Math.min(this.#used, (chunk + 1) * chunkRows);
+      for (let row = chunk * chunkRows; row < end; row++) if (this.id.get(row) < 0) count++;
+      if (count === chunkRows) {
+        for (const column of this.#columns()) column.clear(chunk);
+        this.#cleared.push(chunk);
+      } else if (count > 0) {
+        this.#listFree(chunk);
+        freeRows += count;
+      }
     }
+    return freeRows;
+  }
+
+  #listFree(chunk: number): void {
+    for (let row = Math.min(this.#used, (chunk + 1) * chunkRows) - 1; row >= chunk * chunkRows; row--) {
+      if (this.id.get(row) >= 0) continue;
+      this.next.set(row, this.#free);
+      this.#free = row;
+    }
+  }
+
+  #columns(): (DoubleColumn | WordColumn | ByteColumn)[] {
+    return Object.values(this).filter(
+      (field) => field instanceof DoubleColumn || field instanceof WordColumn || field instanceof ByteColumn,
+    );
+  }
+
+  #grow(): void {
+    for (const column of this.#columns()) column.grow();
+    // Row 0 means "no run", so it is never free.
+    this.id.set(0, 0);
     this.#rows += chunkRows;
   }
 }

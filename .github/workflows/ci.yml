@@ -1,0 +1,46 @@
+name: CI
+
+on:
+  push:
+    branches: [main]
+  pull_request:
+  workflow_dispatch:
+
+permissions:
+  contents: read
+
+concurrency:
+  group: ${{ github.workflow }}-${{ github.ref }}
+  cancel-in-progress: ${{ github.event_name == 'pull_request' }}
+
+jobs:
+  check:
+    name: ${{ matrix.name }}
+    strategy:
+      fail-fast: false
+      matrix:
+        include:
+          - name: gate
+            command: .ci/run
+          - name: packages
+            command: |
+              micromamba create -y -q -p "$RUNNER_TEMP/tools" --override-channels -c conda-forge kubernetes-helm python
+              PATH=$RUNNER_TEMP/tools/bin:$PATH npm run package
+    runs-on: ubuntu-latest
+    timeout-minutes: 90
+    container:
+      # The gate installs Debian's packages.
+      image: node:20-bookworm
+      # The tests leave orphans for an init to reap, create namespaces, and start Chromium.
+      options: --init --privileged --shm-size 1g
+    steps:
+      - uses: actions/checkout@v4
+        with:
+          fetch-depth: 0
+          persist-credentials: false
+      - uses: mamba-org/setup-micromamba@v2
+        with:
+          init-shell: none
+      - name: Let git clone the checkout, which belongs to the runner's user
+        run: git config --global --add safe.directory '*'
+      - run: ${{ matrix.command }}

@@ -1,0 +1,46 @@
+{{- if .Values.backup.schedule }}
+apiVersion: batch/v1
+kind: CronJob
+metadata:
+  name: {{ .Release.Name }}-backup
+  labels: {{- include "taskd.labels" . | nindent 4 }}
+spec:
+  schedule: {{ quote .Values.backup.schedule }}
+  concurrencyPolicy: Forbid
+  jobTemplate:
+    spec:
+      backoffLimit: 3
+      activeDeadlineSeconds: {{ int .Values.backup.deadlineSeconds }}
+      template:
+        spec:
+          {{- include "taskd.pod" . | nindent 10 }}
+          restartPolicy: Never
+          containers:
+            - name: backup
+              image: {{ quote .Values.image }}
+              args: [sh, /chart/backup.sh, {{ quote .Release.Name }}, {{ quote .Values.backup.keep }}]
+              {{- include "taskd.container" . | nindent 14 }}
+              env:
+                - name: TASKD_SERVER
+                  valueFrom:
+                    secretKeyRef: { name: {{ .Release.Name }}-keys, key: admin }
+              resources:
+                requests: { cpu: 100m, memory: 256Mi }
+                limits: { memory: 1Gi }
+              volumeMounts:
+                - { name: chart, mountPath: /chart }
+                - { name: data, mountPath: /data }
+                - { name: keys, mountPath: /data/security }
+                - { name: backups, mountPath: /backups }
+                - { name: passphrase, mountPath: /passphrase }
+          volumes:
+            {{- include "taskd.backupVolumes" . | nindent 12 }}
+            - name: chart
+              configMap:
+                name: {{ .Release.Name }}
+            - name: data
+              emptyDir: {}
+            - name: keys
+              secret:
+                secretName: {{ .Release.Name }}-keys
+{{- end }}

@@ -1,0 +1,136 @@
+{{- $name := .Release.Name }}
+{{- $isSeveral := gt (int .Values.replicas) 1 -}}
+apiVersion: apps/v1
+kind: StatefulSet
+metadata:
+  name: {{ $name }}
+  labels: {{- include "taskd.labels" . | nindent 4 }}
+spec:
+  serviceName: {{ $name }}
+  replicas: {{ .Values.replicas }}
+  {{- if or $isSeveral .Values.kafka.url }}
+  # No replica becomes ready alone. Upgrades still replace one pod at a time.
+  podManagementPolicy: Parallel
+  minReadySeconds: 5
+  {{- end }}
+  selector:
+    matchLabels:
+      app: {{ $name }}
+  template:
+    metadata:
+      labels: {{- include "taskd.labels" . | nindent 8 }}
+        app: {{ $name }}
+      annotations:
+        kubectl.kubernetes.io/default-container: taskd
+        {{- with .Values.podAnnotations }}{{ toYaml . | nindent 8 }}{{ end }}
+    spec:
+      {{- include "taskd.pod" . | nindent 6 }}
+      serviceAccountName: {{ $name }}
+      terminationGracePeriodSeconds: 20
+      {{- if $isSeveral }}
+      {{- $term := dict "topologyKey" "kubernetes.io/hostname" "labelSelector" (dict "matchLabels" (dict "app" $name)) }}
+      affinity:
+        podAntiAffinity:
+          {{- if eq .Values.antiAffinity "required" }}
+          requiredDuringSchedulingIgnoredDuringExecution: {{- list $term | toYaml | nindent 12 }}
+          {{- end }}
+          preferredDuringSchedulingIgnoredDuringExecution:
+            - weight: 100
+              podAffinityTerm: {{- toYaml $term | nindent 16 }}
+            - weight: 100
+              podAffinityTerm: {{- set $term "topologyKey" "topology.kubernetes.io/zone" | toYaml | nindent 16 }}
+      {{- end }}
+      initContainers:
+        - name: prepare
+          image: {{ quote .Values.image }}
+          args: [node, /chart/prepare.mjs]
+          {{- include "taskd.container" . | nindent 10 }}
+          {{- include "taskd.env" . | nindent 10 }}
+          resources: {{- toYaml .Values.resources | nindent 12 }}
+          volumeMounts:
+            - { name: data, mountPath: /data }
+            - { name: chart, mountPath: /chart }
+            - { name: run, mountPath: /run/taskd }
+            - { name: account, mountPath: /account }
+            {{- with .Values.volumeMounts }}{{ toYaml . | nindent 12 }}{{ end }}
+      containers:
+        - name: taskd
+          image: {{ quote .Values.image }}
+          args: [sh, /chart/start.sh]
+          {{- include "taskd.container" . | nindent 10 }}
+          {{- include "taskd.env" . | nindent 10 }}
+          ports:
+            - { name: taskd, containerPort: 7400 }
+            - { name: admin, containerPort: 7401 }
+          livenessProbe:
+            httpGet: { path: /livez, port: admin }
+            initialDelaySeconds: 10
+            periodSeconds: 10
+            timeoutSeconds: 5
+            failureThreshold: 6
+          readinessProbe:
+            httpGet: { path: /readyz, port: admin }
+            periodSeconds: 3
+            timeoutSeconds: 3
+          resources: {{- toYaml .Values.resources | nindent 12 }}
+          volumeMounts:
+            - { name: data, mountPath: /data }
+            - { name: chart, mountPath: /chart }
+            - { name: run, mountPath: /run/taskd, readOnly: true }
+            {{- with .Values.volumeMounts }}{{ toYaml . | nindent 12 }}{{ end }}
+        - name: secrets
+          image: {{ quote .Values.image }}
+          args: [node, /chart/fill-secrets.mjs]
+          {{- include "taskd.container" . | nindent 10 }}
+          # The pod is not ready until it has the cluster's keys, and the Secrets are filled.
+          startupProbe:
+            exec:
+              command: [test, -e, /run/taskd/filled]
+            periodSeconds: 3
+            timeoutSeconds: 3
+            failureThreshold: 1200
+          resources:
+            requests: { cpu: 10m, memory: 32Mi }
+            limits: { memory: 256Mi }
+          volumeMounts:
+            - { name: data, mountPath: /data, readOnly: true }
+            - { name: chart, mountPath: /chart }
+            - { name: run, mountPath: /run/taskd }
+            - { name: account, mountPath: /account }
+      volumes:
+        - name: chart
+          configMap:
+            name: {{ $name }}
+        - name: run
+          emptyDir: { medium: Memory, sizeLimit: 1Mi }
+        # Access to Kubernetes. The server's container doesn't get it.
+        - name: account
+          projected:
+            sources:
+              - serviceAccountToken: { path: token }
+              - configMap: { name: kube-root-ca.crt }
+        {{- with .Values.volumes }}{{ toYaml . | nindent 8 }}{{ end }}
+  volumeClaimTemplates:
+    - metadata:
+        name: data
+      spec:
+        accessModes: [ReadWriteOnce]
+        {{- with .Values.storage.className }}
+        storageClassName: {{ . }}
+        {{- end }}
+        resources:
+          requests:
+            storage: {{ .Values.storage.size }}
+{{- if $isSeveral }}
+---
+apiVersion: policy/v1
+kind: PodDisruptionBudget
+metadata:
+  name: {{ $name }}
+  labels: {{- include "taskd.labels" . | nindent 4 }}
+spec:
+  maxUnavailable: 1
+  selector:
+    matchLabels:
+      app: {{ $name }}
+{{- end }}

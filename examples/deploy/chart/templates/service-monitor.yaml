@@ -1,0 +1,26 @@
+{{- if .Values.serviceMonitor.enabled }}
+apiVersion: monitoring.coreos.com/v1
+kind: ServiceMonitor
+metadata:
+  name: {{ .Release.Name }}
+  labels: {{- include "taskd.labels" . | nindent 4 }}
+    {{- with .Values.serviceMonitor.labels }}{{ toYaml . | nindent 4 }}{{ end }}
+spec:
+  # The dashboard and the alert rules expect the job "taskd".
+  jobLabel: app.kubernetes.io/name
+  selector:
+    matchLabels: {{- include "taskd.labels" . | nindent 6 }}
+      app.kubernetes.io/component: servers
+  endpoints:
+    - port: admin
+      scheme: https
+      interval: {{ .Values.serviceMonitor.interval }}
+      honorLabels: true
+      authorization:
+        credentials: { name: {{ .Release.Name }}-metrics, key: token }
+      tlsConfig:
+        # Each server's certificate has this name.
+        serverName: localhost
+        ca:
+          secret: { name: {{ .Release.Name }}-metrics, key: ca.crt }
+{{- end }}

@@ -1,0 +1,44 @@
+# All servers, ready or not.
+apiVersion: v1
+kind: Service
+metadata:
+  name: {{ .Release.Name }}
+  labels: {{- include "taskd.labels" . | nindent 4 }}
+    app.kubernetes.io/component: servers
+spec:
+  clusterIP: None
+  publishNotReadyAddresses: true
+  selector:
+    app: {{ .Release.Name }}
+  ports:
+    - { name: taskd, port: 7400 }
+    - { name: admin, port: 7401 }
+---
+# The console and the HTTP API of the servers that are ready.
+apiVersion: v1
+kind: Service
+metadata:
+  name: {{ .Release.Name }}-console
+  labels: {{- include "taskd.labels" . | nindent 4 }}
+spec:
+  selector:
+    app: {{ .Release.Name }}
+  ports:
+    - { name: https, appProtocol: https, port: 7401 }
+{{- range until (int .Values.replicas) }}
+---
+# One server. This address stays when the pod is replaced, so no client waits for a DNS cache.
+apiVersion: v1
+kind: Service
+metadata:
+  name: {{ $.Release.Name }}-{{ . }}
+  labels: {{- include "taskd.labels" $ | nindent 4 }}
+spec:
+  # Servers must reach each other to become ready.
+  publishNotReadyAddresses: true
+  selector:
+    statefulset.kubernetes.io/pod-name: {{ $.Release.Name }}-{{ . }}
+  ports:
+    - { name: taskd, port: 7400 }
+    - { name: admin, port: 7401 }
+{{- end }}

@@ -1,0 +1,11 @@
+import { checkCompose } from './compose.js';
+import { checkKafka, checkKubernetes } from './kubernetes.js';
+import { checkSystemd } from './systemd.js';
+
+/** In the order in which they run. Kubernetes is last, because it stays until the sandbox ends. */
+export const parts: Readonly<Record<string, () => Promise<void>>> = {
+  systemd: checkSystemd,
+  compose: checkCompose,
+  kubernetes: checkKubernetes,
+  kafka: checkKafka,
+};

@@ -1,0 +1,48 @@
+/** An app's *demand* is the number of worker slots that its runs could use now. Autoscalers read it as a metric. */
+import { taskd } from '../../../../net/wire/generated/messages.js';
+import type { App } from '../dispatch/ready-queue.js';
+import { Place } from '../runs/run-table.js';
+import type { ShardState } from '../shard-state.js';
+
+const { RunState } = taskd;
+/** Under a rate limit, count the runs that may start within this time. A new worker needs about as long to arrive. */
+const horizonMs = 60_000;
+
+/** Yields the demand of each app in this shard. Doesn't visit the runs of a backlog. */
+export function* demands({
+  runs,
+  queues,
+  relations,
+  detached,
+}: ShardState): Iterable<readonly [appId: number, slots: number]> {
+  const count = (counts: Map<App, number>, row: number): void => {
+    const { app } = queues.of(row);
+    counts.set(app, (counts.get(app) ?? 0) + 1);
+  };
+  // A broadcast is in no queue, and gets its parts only when a worker has connected.
+  const unsplit = new Map<App, number>();
+  for (const row of relations.undecided) {
+    if (runs.hasPlace(row, Place.HELD) && !relations.groups.has(row) && !queues.of(row).isPaused) count(unsplit, row);
+  }
+  const outside = new Map<App, number>();
+  for (let row = detached.all.head; row !== 0; row = runs.next.get(row)) count(outside, row);
+  for (const app of queues.apps.values()) {
+    const leases = app.counts[RunState.RUNNING]! + app.counts[RunState.CANCELLING]! + app.leasing;
+    const room = Math.max(0, (app.limits?.concurrency || Number.POSITIVE_INFINITY) - leases);
+    const slots = leases - (outside.get(app) ?? 0) + Math.min(room, startable(app, unsplit.get(app) ?? 0));
+    // Detached leases use no slot, but one worker must stay to receive their callbacks.
+    yield [app.id, Math.max(slots, Number(outside.has(app)))];
+  }
+}
+
+/** The due runs that no pause and no rate of the app holds back. Runs that wait at a gate are in no queue. */
+function startable({ busy, suspectQueues, limits }: App, unsplit: number): number {
+  let [fresh, resumed] = [unsplit, 0];
+  for (const { isPaused, route, size, suspects } of new Set([...busy, ...suspectQueues])) {
+    if (isPaused) continue;
+    if (route?.steps === 'resumed') resumed += size + suspects.size;
+    else fresh += size + suspects.size;
+  }
+  const rate = limits?.rate as taskd.Rate | null | undefined;
+  return resumed + (rate ? Math.min(fresh, rate.count * Math.ceil(horizonMs / rate.perMs)) : fresh);
+}

@@ -1,0 +1,194 @@
+import { chunkRows, WordColumn } from './columns.js';
+
+/** A cell is the position of the next cell, followed by this many words of a key. A UUID and its scope fill two. */
+const cellWords = 5;
+const cellBytes = 4 * cellWords;
+const scopeBytes = 4;
+/** Fills the rest of a key's last cell. UTF-8 never contains this byte. */
+const padding = 0xff;
+
+/**
+ * Interns keys outside the heap. A key is a text without lone surrogates, in a *scope*, which is an unsigned 32-bit
+ * integer. Each key gets a *slot*: a small integer above 0, with which callers index their own columns. `intern` adds a
+ * reference, and the last `release` frees the slot.
+ *
+ * A key is stored whole, in a chain of equal cells. So the room of a released key fits keys of any length, and nothing
+ * needs compaction. Like the run table, this table keeps its free room.
+ */
+export class KeyTable {
+  readonly #seed: number;
+  readonly #hash = new WordColumn();
+  readonly #references = new WordColumn();
+  readonly #firstCell = new WordColumn();
+  /** The next slot of the same bucket, or the next free slot. */
+  readonly #next = new WordColumn();
+  readonly #slotColumns: readonly { grow(): void }[];
+  #buckets = new Uint32Array(16);
+  #size = 0;
+  #slots = 0;
+  #freeSlot = 0;
+
+  readonly #cells = new WordColumn();
+  #cellsEnd = 1;
+  #cellsRoom = 0;
+  #freeCell = 0;
+
+  /** The *probe* is the key that was encoded last. One submission asks for its key several times. */
+  #probe = new Uint32Array(0);
+  #probeBytes = Buffer.from(this.#probe.buffer);
+  #probeText: string | undefined;
+  #probeWords = 0;
+  #probeHash = 0;
+  /** The length of the longest text so far. `#probe` has room for every text of this length. */
+  #longest = -1;
+
+  /**
+   * `seed` varies the hashes, so that no fixed set of keys collides in every process. It changes no result. The table
+   * grows the caller's `columns`, so that they have a row for each slot.
+   */
+  constructor(seed: number, columns: readonly { grow(): void }[] = []) {
+    this.#seed = seed | 0;
+    this.#slotColumns = [this.#hash, this.#references, this.#firstCell, this.#next, ...columns];
+  }
+
+  get size(): number {
+    return this.#size;
+  }
+
+  /** The number of slots, including free ones. */
+  get slots(): number {
+    return this.#slots;
+  }
+
+  /** About how much memory the table and the caller's columns take. */
+  get bytes(): number {
+    return 4 * (this.#cellsEnd + this.#buckets.length + this.#slots * this.#slotColumns.length);
+  }
+
+  /** Returns the key's slot, or 0. */
+  find(scope: number, text: string): number {
+    if (text.length > this.#longest) return 0;
+    this.#encode(scope, text);
+    const hash = this.#probeHash;
+    let slot = this.#buckets[hash & (this.#buckets.length - 1)]!;
+    while (slot !== 0 && !(this.#hash.get(slot) === hash && this.#isProbe(slot))) slot = this.#next.get(slot);
+    return slot;
+  }
+
+  intern(scope: number, text: string): number {
+    if (text.length > this.#longest) this.#growProbe(text.length);
+    const slot = this.find(scope, text) || this.#addProbe();
+    this.#references.set(slot, this.#references.get(slot) + 1);
+    return slot;
+  }
+
+  release(slot: number): void {
+    const references = this.#references.get(slot) - 1;
+    this.#references.set(slot, references);
+    if (references > 0) return;
+    this.#unlink(slot);
+    this.#next.set(slot, this.#freeSlot);
+    this.#freeSlot = slot;
+    this.#size--;
+    let last = this.#firstCell.get(slot);
+    while (this.#cells.get(last) !== 0) last = this.#cells.get(last);
+    this.#cells.set(last, this.#freeCell);
+    this.#freeCell = this.#firstCell.get(slot);
+  }
+
+  text(slot: number): string {
+    this.#probeText = undefined;
+    let words = 0;
+    for (let cell = this.#firstCell.get(slot); cell !== 0; cell = this.#cells.get(cell)) {
+      for (let i = 1; i <= cellWords; i++) this.#probe[words++] = this.#cells.get(cell + i);
+    }
+    let end = 4 * words;
+    while (end > scopeBytes && this.#probeBytes[end - 1] === padding) end--;
+    return this.#probeBytes.toString('utf8', scopeBytes, end);
+  }
+
+  #growProbe(length: number): void {
+    this.#longest = length;
+    this.#probe = new Uint32Array(cellWords * Math.ceil((scopeBytes + 3 * length) / cellBytes));
+    this.#probeBytes = Buffer.from(this.#probe.buffer);
+    this.#probeText = undefined;
+  }
+
+  #encode(scope: number, text: string): void {
+    const probe = this.#probe;
+    if (text === this.#probeText && scope === probe[0]) return;
+    probe[0] = scope;
+    let end = scopeBytes + this.#probeBytes.write(text, scopeBytes);
+    while (end % cellBytes !== 0) this.#probeBytes[end++] = padding;
+    const words = end >> 2;
+    let hash = this.#seed;
+    for (let i = 0; i < words; i++) {
+      hash = Math.imul(hash ^ probe[i]!, 0x85eb_ca6b);
+      hash = Math.imul(hash ^ (hash >>> 13), 0xc2b2_ae35);
+      hash ^= hash >>> 16;
+    }
+    this.#probeText = text;
+    this.#probeWords = words;
+    // V8 keeps a number of 30 bits without allocating.
+    this.#probeHash = hash >>> 2;
+  }
+
+  #isProbe(slot: number): boolean {
+    let words = 0;
+    for (let cell = this.#firstCell.get(slot); cell !== 0; cell = this.#cells.get(cell)) {
+      for (let i = 1; i <= cellWords; i++) if (this.#cells.get(cell + i) !== this.#probe[words++]) return false;
+    }
+    return words === this.#probeWords;
+  }
+
+  #addProbe(): number {
+    if (this.#size++ === this.#buckets.length) {
+      this.#buckets = new Uint32Array(2 * this.#buckets.length);
+      // The table has never been larger, so no slot is free.
+      for (let slot = 1; slot <= this.#slots; slot++) this.#link(slot);
+    }
+    let first = 0;
+    for (let at = this.#probeWords - cellWords; at >= 0; at -= cellWords) {
+      const cell = this.#takeCell();
+      this.#cells.set(cell, first);
+      for (let i = 0; i < cellWords; i++) this.#cells.set(cell + 1 + i, this.#probe[at + i]!);
+      first = cell;
+    }
+    const slot = this.#takeSlot();
+    this.#firstCell.set(slot, first);
+    this.#hash.set(slot, this.#probeHash);
+    this.#link(slot);
+    return slot;
+  }
+
+  #takeSlot(): number {
+    const slot = this.#freeSlot || ++this.#slots;
+    if (slot === this.#freeSlot) this.#freeSlot = this.#next.get(slot);
+    else if (slot === 1 || slot % chunkRows === 0) for (const column of this.#slotColumns) column.grow();
+    return slot;
+  }
+
+  #takeCell(): number {
+    const cell = this.#freeCell || this.#cellsEnd;
+    if (cell === this.#freeCell) this.#freeCell = this.#cells.get(cell);
+    else this.#cellsEnd += 1 + cellWords;
+    for (; this.#cellsRoom < this.#cellsEnd; this.#cellsRoom += chunkRows) this.#cells.grow();
+    return cell;
+  }
+
+  #link(slot: number): void {
+    const bucket = this.#hash.get(slot) & (this.#buckets.length - 1);
+    this.#next.set(slot, this.#buckets[bucket]!);
+    this.#buckets[bucket] = slot;
+  }
+
+  #unlink(slot: number): void {
+    const bucket = this.#hash.get(slot) & (this.#buckets.length - 1);
+    let before = this.#buckets[bucket]!;
+    if (before === slot) this.#buckets[bucket] = this.#next.get(slot);
+    else {
+      while (this.#next.get(before) !== slot) before = this.#next.get(before);
+      this.#next.set(before, this.#next.get(slot));
+    }
+  }
+}

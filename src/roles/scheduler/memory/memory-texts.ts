@@ -1,0 +1,32 @@
+import { ErrorCode, TaskdError } from '../../../base/errors.js';
+import { limitFor, type MemoryFill } from '../../../base/memory-budget.js';
+
+const limitNames: Record<MemoryFill['source'], string> = {
+  setting: '--memory-max',
+  cgroup: 'the memory limit of its container or unit',
+  machine: "its machine's memory",
+  heap: 'its heap limit (--max-old-space-size in NODE_OPTIONS)',
+};
+
+export const memoryRemedy =
+  'start workers, cancel runs, purge dead letters, wait for idempotency keys to expire, or raise that limit';
+
+const mib = (bytes: number): string => `${Math.round(bytes / 1024 ** 2)} MiB`;
+
+export function describeFill({ usedBytes, budgetBytes, limitBytes, source }: MemoryFill): string {
+  return `${mib(usedBytes)} of ${mib(budgetBytes)} for data are in use; ${limitNames[source]} is ${mib(limitBytes)}`;
+}
+
+/** The error has the code of a full disk, so that older clients know it. Like that error, it is final. */
+export function memoryRefusal(nodeId: string, fill: string): TaskdError {
+  const cause = `the memory of server ${nodeId} is nearly full (${fill})`;
+  return new TaskdError(
+    ErrorCode.STORAGE_FULL,
+    `new runs are refused, because ${cause}: ${memoryRemedy}; then try again`,
+  );
+}
+
+export function tooLargeText({ source, limitBytes }: MemoryFill, neededBytes: number): string {
+  const cause = `the stored runs and keys don't fit into this server's memory: ${limitNames[source]} is ${mib(limitBytes)}`;
+  return `${cause}, and they need about ${mib(limitFor(neededBytes, source))}. Raise that limit and start again; no data is lost`;
+}

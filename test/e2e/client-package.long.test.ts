@@ -1,0 +1,8 @@
+import { client, make } from '../../scripts/package/products.js';
+import { temporaryFolder } from '../support/broker-node.js';
+import t from '../support/tap.js';
+
+t.test('the packed taskd-client installs within its limits, and runs the first job', async (t) => {
+  const { seen } = await make(client, temporaryFolder(t));
+  t.match(seen, /^[1-4] packages, [\d.]+ MB; ran the first job/, seen);
+});

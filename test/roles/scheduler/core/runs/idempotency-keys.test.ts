@@ -1,0 +1,174 @@
+import { isDeepStrictEqual } from 'node:util';
+import { usedBytes } from '../../../../../scripts/bench/used-bytes.js';
+import { taskd } from '../../../../../src/net/wire/generated/messages.js';
+import { unpackNumbers } from '../../../../../src/roles/scheduler/core/checkpoints/packed-numbers.js';
+import { IdempotencyKeys, IdempotencyStore } from '../../../../../src/roles/scheduler/core/runs/idempotency-keys.js';
+import { KeyTable } from '../../../../../src/roles/scheduler/core/runs/key-table.js';
+import { RunTable } from '../../../../../src/roles/scheduler/core/runs/run-table.js';
+import { SeededRandom } from '../../../../../src/runtime/sim/seeded-random.js';
+import { BatchClass } from '../../../../../src/storage/batch/header.js';
+import t from '../../../../support/tap.js';
+import { appId, encode, Harness, RunState } from '../harness.js';
+
+/** What replay must do with the keys of an app, including which expired keys it removes when. */
+class Model {
+  readonly holders = new Map<string, { run: number; untilMs: number }>();
+  passed = 0;
+  #cursor = this.holders.keys();
+  readonly #live: ReadonlySet<number>;
+
+  constructor(live: ReadonlySet<number>) {
+    this.#live = live;
+  }
+
+  find(key: string, atMs: number): number | undefined {
+    const holder = this.holders.get(key);
+    return holder && (atMs < holder.untilMs || this.#live.has(holder.run)) ? holder.run : undefined;
+  }
+
+  add(key: string, run: number, atMs: number, periodMs: number): void {
+    for (let i = 0; i < 4; i++) {
+      const { done, value } = this.#cursor.next();
+      if (done) [this.#cursor, this.passed] = [this.holders.keys(), 0];
+      else if (this.find(value, atMs) === undefined) this.holders.delete(value);
+      else this.passed++;
+    }
+    this.holders.set(key, { run, untilMs: periodMs && atMs + periodMs });
+  }
+
+  handOver(key: string, run: number, atMs: number): void {
+    const holder = this.holders.get(key);
+    if (holder === undefined) this.add(key, run, atMs, 0);
+    else holder.run = run;
+  }
+}
+
+const texts = ['a', 'A', '\0', 'ÿ', '\ufeff', '\ufffd', '😀'].flatMap((letter) =>
+  [1, 4, 8, 15, 16, 17, 36, 37, 256].map((count) => letter.repeat(count)),
+);
+const uuid = (n: number): string => `00000000-0000-4000-8000-${String(n).padStart(12, '0')}`;
+const savedOf = (keys: IdempotencyKeys) => Array.from(keys.saved(1), (part) => part as taskd.SavedIdempotencyKeys);
+
+function isSavedLike(keys: IdempotencyKeys, { holders, passed }: Model): boolean {
+  const parts = savedOf(keys);
+  const entries = parts.flatMap((part) => {
+    const [runs, times] = [part.runs, part.untilMs].map(unpackNumbers);
+    return part.keys.map((key, i) => [key, { run: runs![i], untilMs: times![i] }]);
+  });
+  const savedPassed = parts.reduce((sum, part) => sum + part.passed, 0);
+  return keys.size === holders.size && savedPassed === passed && isDeepStrictEqual(entries, [...holders]);
+}
+
+function firstDifference(seed: number): string | undefined {
+  const random = new SeededRandom(seed);
+  const pick = <T>(list: readonly T[]): T => list[random.below(list.length)]!;
+  const runs = new RunTable();
+  const store = new IdempotencyStore(seed);
+  const live = new Set<number>();
+  const keysByRow = new Map<number, string>();
+  const apps = [1, 2 ** 32 + 1].map((id) => ({
+    id,
+    keys: new IdempotencyKeys(runs, store, id),
+    model: new Model(live),
+  }));
+  let nowMs = 1_700_000_000_000;
+  for (let step = 0; step < 2_000; step++) {
+    // The clock is sometimes set back.
+    nowMs += random.below(10) - 2;
+    const app = pick(apps);
+    const key = pick(texts);
+    const choice = random.below(200);
+    if (app.keys.find(key, nowMs) !== app.model.find(key, nowMs)) return `the holder in step ${step}`;
+    if (choice < 80) {
+      const row = runs.add(step);
+      runs.state.set(row, RunState.READY);
+      live.add(step);
+      const periodMs = pick([0, 10, 100 * seed]);
+      for (const each of [app.keys, app.model]) {
+        if (choice < 15) each.handOver(key, step, nowMs);
+        else each.add(key, step, nowMs, periodMs);
+      }
+      store.set(row, app.id, key);
+      keysByRow.set(row, key);
+    } else if (choice < 195 && keysByRow.size > 0) {
+      const row = pick([...keysByRow.keys()]);
+      if (store.get(row) !== keysByRow.get(row)) return `the key of a run in step ${step}`;
+      live.delete(runs.id.get(row));
+      runs.state.set(row, RunState.DEAD);
+      if (choice < 120) continue;
+      for (const each of [store, keysByRow]) each.delete(row);
+      runs.remove(row);
+    } else {
+      if (!isSavedLike(app.keys, app.model)) return `the checkpoint in step ${step}`;
+      const parts = savedOf(app.keys);
+      app.keys.clear();
+      app.keys = new IdempotencyKeys(runs, store, app.id);
+      if (choice === 199) app.model = new Model(live);
+      else for (const part of parts) app.keys.restore(part);
+    }
+  }
+  for (const { keys } of apps) keys.clear();
+  for (const row of keysByRow.keys()) store.delete(row);
+  return store.table.size === 0 ? undefined : 'keys are left over';
+}
+
+t.test('keys agree with a model through expiry, replays, evictions, deletions and checkpoints', async (t) => {
+  for (let seed = 1; seed <= 30; seed++) t.equal(firstDifference(seed), undefined, `seed ${seed}`);
+});
+
+t.test('a checkpoint of several messages restores the position of the sweep', async (t) => {
+  const [keys, loaded] = [1, 2].map((seed) => new IdempotencyKeys(new RunTable(), new IdempotencyStore(seed), 1));
+  const model = new Model(new Set());
+  for (let n = 0; n < 2 * 8_192; n++) for (const each of [keys!, model]) each.add(uuid(n), n, 0, 1 + (n % 2));
+  for (const part of savedOf(keys!)) loaded!.restore(part);
+  for (let n = 0; n < 1_000; n++) for (const each of [loaded!, model]) each.add(`new ${n}`, n, 1, 5);
+  t.ok(isSavedLike(loaded!, model));
+});
+
+t.test('keys with the same hash stay apart', async (t) => {
+  // About 18 pairs of this many keys have the same 30 bits.
+  const count = 200_000;
+  const table = new KeyTable(1);
+  for (let n = 0; n < count; n++) table.intern(0, uuid(n));
+  t.equal(table.size, count);
+});
+
+t.test('keys of another length reuse the memory of expired keys', async (t) => {
+  const count = 50_000;
+  const keys = new IdempotencyKeys(new RunTable(), new IdempotencyStore(1), 1);
+  for (let n = 0; n < count; n++) keys.add(uuid(n).repeat(2), n, 0, 1);
+  const before = await usedBytes();
+  for (let n = 0; n < 3 * count; n++) keys.add(uuid(n), n, 1 + n, count / 2);
+  const bytes = ((await usedBytes()) - before) / count;
+  t.ok(bytes < 20 && keys.size < count, `${bytes} bytes more for each key`);
+});
+
+t.test('a UUID takes about 100 bytes, also after a checkpoint, and is freed with its app', async (t) => {
+  const count = 50_000;
+  const shards: Harness[] = [];
+  const bytesOf = async (fill: (shard: Harness) => void): Promise<number> => {
+    const before = await usedBytes();
+    shards.push(new Harness({ endedRunsMax: 1 }));
+    fill(shards.at(-1)!);
+    return ((await usedBytes()) - before) / count;
+  };
+  const submit = (shard: Harness, keyOf: (n: number) => string): void => {
+    shard.acquire();
+    for (let n = 0; n < count; shard.log.length = 0) {
+      const next = () => encode.submit({ idempotencyKey: keyOf(n++), idempotencyMs: 60_000 });
+      shard.append(Array.from({ length: 500 }, next), BatchClass.CLIENT);
+    }
+  };
+  const plain = await bytesOf((shard) => submit(shard, () => ''));
+  const keyed = (await bytesOf((shard) => submit(shard, uuid))) - plain;
+  t.ok(keyed < 130, `${keyed} bytes after replay`);
+  const full = shards[1]!;
+  const loaded =
+    (await bytesOf(({ core }) => core.checkpoints.load(Buffer.concat(full.core.checkpoints.save()), 0))) - plain;
+  t.ok(loaded < 130, `${loaded} bytes after a checkpoint`);
+  const again = await bytesOf(() => {
+    full.client({ type: taskd.RecordType.APP_DELETE, value: taskd.AppDelete.encode({ appId }).finish() });
+    submit(full, (n) => uuid(count + n));
+  });
+  t.ok(again < 60, `${again} bytes after the app was deleted`);
+});
