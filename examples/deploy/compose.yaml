@@ -3,7 +3,7 @@ services:
   server:
     image: taskd
     container_name: taskd
-    restart: unless-stopped
+    restart: always
     environment:
       TASKD_ADVERTISE: server:7400
       TASKD_PRINT_TOKENS: "off"
@@ -24,7 +24,7 @@ services:
   worker:
     image: taskd
     command: [node, /opt/taskd/lib/node_modules/taskd/examples/worker.mjs]
-    restart: unless-stopped
+    restart: always
     # The file has TASKD_SERVER. Under "environment", podman-compose would print the token.
     env_file: .env
     read_only: true

@@ -24,9 +24,7 @@ async function start(): Promise<void> {
 }
 
 /** Takes the place of a registry. */
-function pushImage(name: string): Promise<string> {
-  return sh(`podman tag localhost/taskd ${name}; podman save ${name} | ctr --namespace k8s.io images import -`);
-}
+const pushImage = (name: string): Promise<string> => sh(`podman save ${name} | ctr --namespace k8s.io images import -`);
 
 const secret = (name: string, key: string): Promise<string> =>
   sh(`kubectl get secret ${name} -o go-template='{{index .data "${key}" | base64decode}}'`);
@@ -53,16 +51,24 @@ async function withClient<T>(servers: string, use: (client: TaskdClient) => Prom
   return use(client).finally(() => client.close());
 }
 
+const clientsOf = (release: string): Promise<string> => secret(`${release}-clients`, 'TASKD_SERVER');
+
+async function showsRun(servers: string, runId: string): Promise<boolean> {
+  return (await withClient(servers, ({ runs }) => runs.get(runId)))?.state === 'READY';
+}
+
 export async function checkKubernetes(): Promise<void> {
   await (started ??= start());
+  await sh('podman tag localhost/taskd docker.io/library/taskd');
   await pushImage('docker.io/library/taskd');
   await checkInstall();
   await checkAdminPort();
   // No worker takes this run, so it must outlast the faults and the restore.
-  const clients = await secret('taskd-clients', 'TASKD_SERVER');
-  const { id } = await withClient(clients, ({ runs }) => runs.submit('kept', { processor: 'wait' }));
+  const { id } = await withClient(await clientsOf('taskd'), ({ runs }) => runs.submit('kept', { processor: 'wait' }));
   await checkFaults();
-  await checkRestore(clients, id);
+  await checkNewKeys(id);
+  await checkReinstall(id);
+  await checkRestore(await clientsOf('taskd'), id);
   await checkManifests();
 }
 
@@ -79,7 +85,7 @@ async function checkInstall(): Promise<void> {
   check(true, 'helm install gives three healthy replicas');
   await checkLogs('taskd');
   await sh(
-    `helm template taskd ${chart} --set workers.replicas=1 -s templates/workers.yaml | kubectl -n shop apply -f -`,
+    `helm template taskd ${chart} -n shop --set workers.replicas=1 -s templates/workers.yaml | kubectl apply -f -`,
   );
   await sh('kubectl -n shop rollout status deployment/taskd-workers --timeout 5m');
   check(await greets('taskd'), 'a worker in another namespace runs a job');
@@ -122,6 +128,26 @@ async function checkFaults(): Promise<void> {
   check(await greets('taskd'), 'the worker in the other namespace still works');
 }
 
+async function checkNewKeys(runId: string): Promise<void> {
+  const before = await secret('taskd-clients', 'ca.crt');
+  await sh(`kubectl -n shop delete deployment taskd-workers\n${printed('Leaked keys')[0]}`);
+  await healthy('taskd');
+  check(before !== (await secret('taskd-clients', 'ca.crt')), "the page's commands replace the keys");
+  check(await showsRun(await clientsOf('taskd'), runId), 'the new token shows the waiting run');
+}
+
+async function checkReinstall(runId: string): Promise<void> {
+  const before = await clientsOf('taskd');
+  const uninstall = 'helm uninstall taskd --wait; kubectl wait pods --selector app=taskd --for delete --timeout 5m';
+  const install = `helm install taskd ${chart} -f values.yaml`;
+  await sh(`${uninstall}; ${install} --set backup.restore=any,backup.claim=any,backup.passphraseSecret=any`);
+  await eventually('kubectl logs taskd-0 -c prepare | grep "has the data of an earlier release"');
+  check(true, "a restore doesn't start on the volumes of an earlier release");
+  await sh(`${uninstall}; kubectl delete pvc data-taskd-0; ${install}`);
+  await healthy('taskd');
+  check(await showsRun(before, runId), 'a new installation without its first volume keeps the data and the tokens');
+}
+
 async function checkRestore(oldClients: string, runId: string): Promise<void> {
   const [prepare, , restore] = printed('Backups');
   const spec = { accessModes: ['ReadWriteOnce'], resources: { requests: { storage: '20Gi' } } };
@@ -133,16 +159,24 @@ async function checkRestore(oldClients: string, runId: string): Promise<void> {
     kubectl wait jobs --all --for condition=Complete --timeout 5m`);
   const backup = await sh('basename -a /var/lib/volumes/*/taskd-*Z');
   check(!backup.includes('\n'), `the schedule makes the backup ${backup}, and deletes the older one`);
-  await sh(`kubectl -n shop delete deployment taskd-workers\nBACKUP=${backup}\n${restore}`);
+  await sh(`BACKUP=${backup}\n${restore}`);
   await healthy('restored');
   const strings = {
-    'its own Secret': await secret('restored-clients', 'TASKD_SERVER'),
+    'its own Secret': await clientsOf('restored'),
     'an old token': oldClients.replace(/taskd(?=-\d\.)/g, 'restored'),
   };
   for (const [name, servers] of Object.entries(strings)) {
-    const run = await withClient(servers, ({ runs }) => runs.get(runId));
-    check(run?.state === 'READY', `the restored release shows the waiting run to ${name}`);
+    check(await showsRun(servers, runId), `the restored release shows the waiting run to ${name}`);
   }
+  // Argo CD creates the Job again in this way.
+  await sh(`kubectl delete job restored-restore
+    helm get values restored -o yaml | helm template restored ${chart} -f - -s templates/restore.yaml | kubectl create -f -
+    kubectl wait job/restored-restore --for condition=Complete --timeout 5m`);
+  check(
+    (await sh('kubectl logs job/restored-restore')).includes('nothing was restored'),
+    'a second restore does nothing',
+  );
+  await sh('kubectl delete job restored-restore');
   await sh(`helm upgrade restored ${chart} --reuse-values --set workers.replicas=1`);
   check(await greets('restored'), 'the restored release runs a job');
   await sh('helm uninstall restored; kubectl delete pvc --selector app=taskd');

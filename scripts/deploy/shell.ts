@@ -51,5 +51,7 @@ export function printed(heading: string): string[] {
   const sections = readFileSync(join(root, 'examples', 'deploy', 'README.md'), 'utf8').split(/^##+ /m);
   const section = sections.find((each) => each.startsWith(`${heading}\n`));
   if (section === undefined) throw new Error(`the deploy page has no heading "${heading}"`);
-  return [...section.matchAll(/```sh\n(.*?)```/gs)].map(([, block]) => block!.replace(/^npm pack.*\n/m, ''));
+  return [...section.matchAll(/```sh\n(.*?)```/gs)].map(([, block]) =>
+    block!.replace(/^npm pack.*\n/m, '').replace('$(npm pack --silent)', '$(ls taskd-*.tgz)'),
+  );
 }

@@ -21,12 +21,21 @@ resources:
 
 # Whether the servers run on different nodes: required or preferred.
 antiAffinity: required
+clusterDomain: cluster.local
+# For the servers' account, for example a cloud role that may use the bucket.
+serviceAccountAnnotations: {}
+
+# For all pods.
 nodeSelector: {}
 tolerations: []
+priorityClassName: ""
+podLabels: {}
 podAnnotations: {}
-clusterDomain: cluster.local
+# The user and group of the containers. On OpenShift, which assigns them itself, set this to null.
+user: 1000
 
-# Further settings of the servers, such as TASKD_HISTORY_TIME: 7d, and the Secrets and files that they need.
+# Further settings of the servers, such as TASKD_HISTORY_TIME: 7d or NAME: { valueFrom: … }, and the Secrets and files
+# that they need.
 env: {}
 envFrom: []
 volumes: []
@@ -57,6 +66,10 @@ ingress:
   tlsSecret: ""
   annotations:
     nginx.ingress.kubernetes.io/backend-protocol: HTTPS
+    # The largest body that taskd takes.
+    nginx.ingress.kubernetes.io/proxy-body-size: 64m
+    # A worker that uses HTTP must stay with the server at which it has logged in.
+    nginx.ingress.kubernetes.io/upstream-hash-by: $binary_remote_addr
 
 # For the Prometheus Operator. The chart issues its token.
 serviceMonitor:
@@ -84,9 +97,11 @@ workers:
   # Empty: the image of the servers.
   image: ""
   args: [node, /opt/taskd/lib/node_modules/taskd/examples/worker.mjs]
+  env: {}
+  envFrom: []
   # Your program gets this as READINESS_PORT, for worker.run({ readinessPort }). 0: no probe.
   readinessPort: 8080
-  # Running runs may take this long to end.
+  # Give worker.run a drainTimeoutMs that is at least 3 s shorter.
   terminationGracePeriodSeconds: 60
   resources:
     requests:

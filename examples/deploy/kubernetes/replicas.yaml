@@ -1,11 +1,12 @@
 # Made by: helm template taskd chart --namespace default --set replicas=3
-# Checksum: aa465c03a78e5363
+# Checksum: c520e969e5968199
 ---
 # Source: taskd/templates/servers.yaml
 apiVersion: policy/v1
 kind: PodDisruptionBudget
 metadata:
-  name: taskd
+  name: "taskd"
+  namespace: "default"
   labels:
     app.kubernetes.io/name: taskd
     app.kubernetes.io/instance: taskd
@@ -20,10 +21,13 @@ spec:
 apiVersion: v1
 kind: ServiceAccount
 metadata:
-  name: taskd
+  name: "taskd"
+  namespace: "default"
   labels:
     app.kubernetes.io/name: taskd
     app.kubernetes.io/instance: taskd
+  annotations:
+    {}
 ---
 # Source: taskd/templates/secrets.yaml
 # The servers' pods fill this Secret. It has no data here, so an upgrade leaves its content alone.
@@ -31,7 +35,7 @@ apiVersion: v1
 kind: Secret
 metadata:
   name: taskd-keys
-  namespace: default
+  namespace: "default"
   labels:
     app.kubernetes.io/name: taskd
     app.kubernetes.io/instance: taskd
@@ -42,7 +46,7 @@ apiVersion: v1
 kind: Secret
 metadata:
   name: taskd-clients
-  namespace: default
+  namespace: "default"
   labels:
     app.kubernetes.io/name: taskd
     app.kubernetes.io/instance: taskd
@@ -53,7 +57,7 @@ apiVersion: v1
 kind: Secret
 metadata:
   name: taskd-workers
-  namespace: default
+  namespace: "default"
   labels:
     app.kubernetes.io/name: taskd
     app.kubernetes.io/instance: taskd
@@ -62,7 +66,8 @@ metadata:
 apiVersion: v1
 kind: ConfigMap
 metadata:
-  name: taskd
+  name: "taskd"
+  namespace: "default"
   labels:
     app.kubernetes.io/name: taskd
     app.kubernetes.io/instance: taskd
@@ -94,7 +99,7 @@ data:
     import { X509Certificate } from 'node:crypto';
     import { existsSync, readFileSync, writeFileSync } from 'node:fs';
     import { setTimeout as sleep } from 'node:timers/promises';
-    import { isFirst, keyFiles, readRelease, readSecret, retry, writeSecret } from './pod.mjs';
+    import { keyFiles, ordinal, readRelease, readSecret, retry, writeSecret } from './pod.mjs';
   
     const read = (name) => readFileSync(`/data/security/${name}`, 'utf8');
     const withServers = (text, servers) => text.trim().replace(/@[^?]*/, `@${servers.join()}`);
@@ -107,7 +112,8 @@ data:
     }
   
     async function fillToken(secret, servers) {
-      const issuedFor = JSON.stringify({ rights: secret.rights, servers });
+      const authority = new X509Certificate(read('authority.pem'));
+      const issuedFor = JSON.stringify({ rights: secret.rights, servers, authority: authority.fingerprint256 });
       const stored = await readSecret(secret);
       if (stored.token && stored.issuedFor === issuedFor) return;
       // If Kubernetes refuses writes, fail now. Otherwise each retry would issue another token.
@@ -117,7 +123,6 @@ data:
       const flags = secret.rights.map((right) => `--${right.replace(':', '=')}`);
       const text = execFileSync('taskctl', ['tokens', 'add', name, ...flags], { encoding: 'utf8', stdio: 'pipe' });
       const [, token] = /\/\/(.*)@/.exec(text);
-      const authority = new X509Certificate(read('authority.pem'));
       const adminPorts = servers.map((server) => server.replace(/\d+$/, '7401'));
       await writeSecret(secret, {
         TASKD_SERVER: withServers(text, servers),
@@ -134,7 +139,7 @@ data:
       await retry(async () => {
         const release = readRelease();
         await fillKeys(release);
-        for (const secret of isFirst ? release.tokens : []) {
+        for (const secret of ordinal === 0 ? release.tokens : []) {
           await fillToken(secret, release.servers).catch((error) => {
             // A namespace that was deleted must not keep this server from becoming ready.
             if (error.status !== 403 && error.status !== 404) throw error;
@@ -145,19 +150,33 @@ data:
       writeFileSync('/run/taskd/filled', '');
     }
   pod.mjs: |
-    // What the scripts in a server's pod share: the release's settings, and access to its Secrets.
-    import { readFileSync } from 'node:fs';
+    // What the chart's scripts share: the release's settings, the state of its volumes, and access to its Secrets.
+    import { existsSync, readFileSync } from 'node:fs';
     import { request } from 'node:https';
     import { hostname } from 'node:os';
     import { json } from 'node:stream/consumers';
     import { setTimeout as sleep } from 'node:timers/promises';
   
-    export const isFirst = hostname().endsWith('-0');
+    /** The number at the end of a server's pod name. */
+    export const ordinal = Number(hostname().split('-').at(-1));
     // A folder counts as having the keys once it has authority.pem, so that file is written last.
     export const keyFiles = ['token-key.pem', 'authority.pem'];
   
     /** Kubernetes updates this file while the pod runs. */
     export const readRelease = () => JSON.parse(readFileSync('/chart/release.json', 'utf8'));
+  
+    export const hasData = () => existsSync('/data/meta') && !existsSync('/data/incomplete-restore');
+  
+    /**
+     * The entry in the keys' Secret with which a pod says that its volume has no keys. An empty Secret doesn't prove that,
+     * because `helm uninstall` deletes the Secret and keeps the volumes.
+     */
+    export const keyless = (pod) => `keyless-${pod}`;
+  
+    export function checkNoVolumeHasKeys(stored, servers) {
+      const unknown = servers.filter((_, pod) => !stored[keyless(pod)]).map((server) => server.split('.')[0]);
+      if (unknown.length > 0) throw new Error(`these pods have not started, or have the keys: ${unknown.join(', ')}`);
+    }
   
     export async function readSecret(secret) {
       const { data = {} } = await call('GET', secret);
@@ -201,10 +220,20 @@ data:
     }
   prepare.mjs: |
     // Runs before the server, and decides how a volume without the cluster's keys gets them. The first pod creates keys
-    // only while their Secret is empty. So if it loses its volume, it joins the others and doesn't begin a second cluster.
+    // only if no volume has any. So if it loses its volume, it joins the others and doesn't begin a second cluster.
     import { execFileSync } from 'node:child_process';
     import { existsSync, mkdirSync, renameSync, writeFileSync } from 'node:fs';
-    import { isFirst, keyFiles, readRelease, readSecret, retry } from './pod.mjs';
+    import {
+      checkNoVolumeHasKeys,
+      hasData,
+      keyFiles,
+      keyless,
+      ordinal,
+      readRelease,
+      readSecret,
+      retry,
+      writeSecret,
+    } from './pod.mjs';
   
     const { TASKD_LOG: kafka, TASKD_BROKERS: brokers } = process.env;
   
@@ -217,20 +246,50 @@ data:
       }
     }
   
+    function takeKeys(keys) {
+      if (kafka) return copyKeys(keys);
+      // A replica must get the keys from the others, because they also send the list of revoked tokens.
+      if (brokers) return writeFileSync('/run/taskd/join', keys.admin, { mode: 0o600 });
+      throw new Error('the only server has lost its data: restore a backup into a new release');
+    }
+  
     await retry(async () => {
-      if (existsSync('/data/security/authority.pem') && !existsSync('/data/incomplete-restore')) return;
-      const { keysSecret, isRestored } = readRelease();
-      const keys = await readSecret(keysSecret);
-      if (keys.admin) {
-        if (kafka) return copyKeys(keys);
-        // A replica must get the keys from the others, because they also send the list of revoked tokens.
-        if (brokers) return writeFileSync('/run/taskd/join', keys.admin, { mode: 0o600 });
-        throw new Error('the only server has lost its data: uninstall the release, and install it with backup.restore');
+      const { keysSecret, servers, isRestored } = readRelease();
+      const hasKeys = existsSync('/data/security/authority.pem') && !existsSync('/data/incomplete-restore');
+      if (hasKeys && !isRestored) return;
+      const stored = await readSecret(keysSecret);
+      if (hasKeys) {
+        // The release has run before, or the restore has just filled this volume.
+        if (stored.admin || stored[keyless(ordinal)]) return;
+        throw new Error(
+          'this volume has the data of an earlier release: to keep it, remove backup.restore; to restore the backup, ' +
+            "choose another name for the release, or first delete the earlier release's PersistentVolumeClaims",
+        );
       }
-      if (!isFirst) throw new Error(`the first server has not filled the Secret ${keysSecret.name} yet`);
-      if (isRestored) throw new Error("the backup is not restored yet: see the log of the release's restore Job");
+      if (stored.admin) return takeKeys(stored);
+      if (!stored[keyless(ordinal)]) await writeSecret(keysSecret, { [keyless(ordinal)]: 'yes' });
+      if (ordinal > 0) throw new Error(`no server has filled the Secret ${keysSecret.name} yet`);
+      checkNoVolumeHasKeys(await readSecret(keysSecret), servers);
+      if (isRestored && !hasData()) throw new Error("the backup is not restored yet: see the log of the release's Job");
       if (kafka) execFileSync('taskd', ['keys', '/data/security', '--log', kafka], { stdio: 'pipe' });
     });
+  restore.mjs: |
+    // restore.mjs FOLDER: restores a backup into the first server's volume, but only in a release that has never run.
+    // Argo CD and rollbacks create this Job again, and an old backup must not fill a volume that was lost later.
+    import { spawnSync } from 'node:child_process';
+    import { checkNoVolumeHasKeys, hasData, readRelease, readSecret, retry } from './pod.mjs';
+  
+    const isNeeded = await retry(async () => {
+      const { keysSecret, servers } = readRelease();
+      const stored = await readSecret(keysSecret);
+      if (stored.admin) return false;
+      checkNoVolumeHasKeys(stored, servers);
+      return !hasData();
+    });
+    if (isNeeded) {
+      const argv = ['cluster', 'restore', process.argv[2], '/data', '--passphrase-file', '/passphrase/passphrase'];
+      process.exitCode = spawnSync('taskctl', argv, { stdio: 'inherit' }).status ?? 1;
+    } else console.log('nothing was restored, because this release has its data already');
   start.sh: |
     # Starts the server of this pod.
     set -e
@@ -251,7 +310,7 @@ apiVersion: rbac.authorization.k8s.io/v1
 kind: Role
 metadata:
   name: taskd-secrets
-  namespace: default
+  namespace: "default"
   labels:
     app.kubernetes.io/name: taskd
     app.kubernetes.io/instance: taskd
@@ -266,7 +325,7 @@ apiVersion: rbac.authorization.k8s.io/v1
 kind: RoleBinding
 metadata:
   name: taskd-secrets
-  namespace: default
+  namespace: "default"
   labels:
     app.kubernetes.io/name: taskd
     app.kubernetes.io/instance: taskd
@@ -277,7 +336,7 @@ roleRef:
 subjects:
   - kind: ServiceAccount
     name: taskd
-    namespace: default
+    namespace: "default"
 
 ---
 # Source: taskd/templates/services.yaml
@@ -285,7 +344,8 @@ subjects:
 apiVersion: v1
 kind: Service
 metadata:
-  name: taskd
+  name: "taskd"
+  namespace: "default"
   labels:
     app.kubernetes.io/name: taskd
     app.kubernetes.io/instance: taskd
@@ -304,7 +364,8 @@ spec:
 apiVersion: v1
 kind: Service
 metadata:
-  name: taskd-console
+  name: "taskd-console"
+  namespace: "default"
   labels:
     app.kubernetes.io/name: taskd
     app.kubernetes.io/instance: taskd
@@ -319,7 +380,8 @@ spec:
 apiVersion: v1
 kind: Service
 metadata:
-  name: taskd-0
+  name: "taskd-0"
+  namespace: "default"
   labels:
     app.kubernetes.io/name: taskd
     app.kubernetes.io/instance: taskd
@@ -337,7 +399,8 @@ spec:
 apiVersion: v1
 kind: Service
 metadata:
-  name: taskd-1
+  name: "taskd-1"
+  namespace: "default"
   labels:
     app.kubernetes.io/name: taskd
     app.kubernetes.io/instance: taskd
@@ -355,7 +418,8 @@ spec:
 apiVersion: v1
 kind: Service
 metadata:
-  name: taskd-2
+  name: "taskd-2"
+  namespace: "default"
   labels:
     app.kubernetes.io/name: taskd
     app.kubernetes.io/instance: taskd
@@ -373,7 +437,8 @@ spec:
 apiVersion: apps/v1
 kind: StatefulSet
 metadata:
-  name: taskd
+  name: "taskd"
+  namespace: "default"
   labels:
     app.kubernetes.io/name: taskd
     app.kubernetes.io/instance: taskd
@@ -530,15 +595,14 @@ spec:
       volumes:
         - name: chart
           configMap:
-            name: taskd
-        - name: run
-          emptyDir: { medium: Memory, sizeLimit: 1Mi }
-        # Access to Kubernetes. The server's container doesn't get it.
+            name: "taskd"
         - name: account
           projected:
             sources:
               - serviceAccountToken: { path: token }
               - configMap: { name: kube-root-ca.crt }
+        - name: run
+          emptyDir: { medium: Memory, sizeLimit: 1Mi }
   volumeClaimTemplates:
     - metadata:
         name: data

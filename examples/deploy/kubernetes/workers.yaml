@@ -1,11 +1,12 @@
 # Made by: helm template taskd chart --namespace default --set workers.replicas=2 --show-only templates/workers.yaml
-# Checksum: a53787c259e70de6
+# Checksum: a1c80c9d52fac0a0
 ---
 # Source: taskd/templates/workers.yaml
 apiVersion: apps/v1
 kind: Deployment
 metadata:
-  name: taskd-workers
+  name: "taskd-workers"
+  namespace: "default"
   labels:
     app.kubernetes.io/name: taskd
     app.kubernetes.io/instance: taskd
@@ -18,6 +19,8 @@ spec:
     metadata:
       labels:
         app: taskd-workers
+      annotations:
+        {}
     spec:
       automountServiceAccountToken: false
       enableServiceLinks: false
@@ -29,7 +32,7 @@ spec:
         fsGroupChangePolicy: OnRootMismatch
         seccompProfile:
           type: RuntimeDefault
-      # Running runs may take this long to end.
+      # Give worker.run a drainTimeoutMs that is at least 3 s shorter.
       terminationGracePeriodSeconds: 60
       containers:
         - name: worker
@@ -60,3 +63,7 @@ spec:
             requests:
               cpu: 100m
               memory: 128Mi
+          volumeMounts:
+            - { name: tmp, mountPath: /tmp }
+      volumes:
+        - { name: tmp, emptyDir: {} }

@@ -3,7 +3,7 @@ import { execFileSync } from 'node:child_process';
 import { X509Certificate } from 'node:crypto';
 import { existsSync, readFileSync, writeFileSync } from 'node:fs';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { isFirst, keyFiles, readRelease, readSecret, retry, writeSecret } from './pod.mjs';
+import { keyFiles, ordinal, readRelease, readSecret, retry, writeSecret } from './pod.mjs';
 
 const read = (name) => readFileSync(`/data/security/${name}`, 'utf8');
 const withServers = (text, servers) => text.trim().replace(/@[^?]*/, `@${servers.join()}`);
@@ -16,7 +16,8 @@ async function fillKeys({ keysSecret, servers }) {
 }
 
 async function fillToken(secret, servers) {
-  const issuedFor = JSON.stringify({ rights: secret.rights, servers });
+  const authority = new X509Certificate(read('authority.pem'));
+  const issuedFor = JSON.stringify({ rights: secret.rights, servers, authority: authority.fingerprint256 });
   const stored = await readSecret(secret);
   if (stored.token && stored.issuedFor === issuedFor) return;
   // If Kubernetes refuses writes, fail now. Otherwise each retry would issue another token.
@@ -26,7 +27,6 @@ async function fillToken(secret, servers) {
   const flags = secret.rights.map((right) => `--${right.replace(':', '=')}`);
   const text = execFileSync('taskctl', ['tokens', 'add', name, ...flags], { encoding: 'utf8', stdio: 'pipe' });
   const [, token] = /\/\/(.*)@/.exec(text);
-  const authority = new X509Certificate(read('authority.pem'));
   const adminPorts = servers.map((server) => server.replace(/\d+$/, '7401'));
   await writeSecret(secret, {
     TASKD_SERVER: withServers(text, servers),
@@ -43,7 +43,7 @@ for (; ; await sleep(30_000)) {
   await retry(async () => {
     const release = readRelease();
     await fillKeys(release);
-    for (const secret of isFirst ? release.tokens : []) {
+    for (const secret of ordinal === 0 ? release.tokens : []) {
       await fillToken(secret, release.servers).catch((error) => {
         // A namespace that was deleted must not keep this server from becoming ready.
         if (error.status !== 403 && error.status !== 404) throw error;

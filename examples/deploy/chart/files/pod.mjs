@@ -1,16 +1,30 @@
-// What the scripts in a server's pod share: the release's settings, and access to its Secrets.
-import { readFileSync } from 'node:fs';
+// What the chart's scripts share: the release's settings, the state of its volumes, and access to its Secrets.
+import { existsSync, readFileSync } from 'node:fs';
 import { request } from 'node:https';
 import { hostname } from 'node:os';
 import { json } from 'node:stream/consumers';
 import { setTimeout as sleep } from 'node:timers/promises';
 
-export const isFirst = hostname().endsWith('-0');
+/** The number at the end of a server's pod name. */
+export const ordinal = Number(hostname().split('-').at(-1));
 // A folder counts as having the keys once it has authority.pem, so that file is written last.
 export const keyFiles = ['token-key.pem', 'authority.pem'];
 
 /** Kubernetes updates this file while the pod runs. */
 export const readRelease = () => JSON.parse(readFileSync('/chart/release.json', 'utf8'));
+
+export const hasData = () => existsSync('/data/meta') && !existsSync('/data/incomplete-restore');
+
+/**
+ * The entry in the keys' Secret with which a pod says that its volume has no keys. An empty Secret doesn't prove that,
+ * because `helm uninstall` deletes the Secret and keeps the volumes.
+ */
+export const keyless = (pod) => `keyless-${pod}`;
+
+export function checkNoVolumeHasKeys(stored, servers) {
+  const unknown = servers.filter((_, pod) => !stored[keyless(pod)]).map((server) => server.split('.')[0]);
+  if (unknown.length > 0) throw new Error(`these pods have not started, or have the keys: ${unknown.join(', ')}`);
+}
 
 export async function readSecret(secret) {
   const { data = {} } = await call('GET', secret);

@@ -3,6 +3,14 @@ app.kubernetes.io/name: taskd
 app.kubernetes.io/instance: {{ .Release.Name }}
 {{- end }}
 
+{{/* The metadata of an object in the release's namespace. The arguments are the root and the end of the name. */}}
+{{- define "taskd.metadata" -}}
+{{- $root := first . -}}
+name: {{ print $root.Release.Name (last .) | quote }}
+namespace: {{ quote $root.Release.Namespace }}
+labels: {{- include "taskd.labels" $root | nindent 2 }}
+{{- end }}
+
 {{- define "taskd.domain" -}}
 {{ .Release.Namespace }}.svc.{{ .Values.clusterDomain }}
 {{- end }}
@@ -29,21 +37,30 @@ app.kubernetes.io/instance: {{ .Release.Name }}
 {{- toJson $all }}
 {{- end }}
 
+{{/* The metadata of a pod. The arguments are the root and the chart's own labels for that pod. */}}
+{{- define "taskd.podMetadata" -}}
+{{- $root := first . -}}
+labels: {{- merge (last .) ($root.Values.podLabels | default dict) | toYaml | nindent 2 }}
+annotations: {{- $root.Values.podAnnotations | default dict | toYaml | nindent 2 }}
+{{- end }}
+
 {{/* What all pods share. With taskd.container, it meets the security level "restricted". */}}
 {{- define "taskd.pod" -}}
 automountServiceAccountToken: false
 enableServiceLinks: false
 securityContext:
   runAsNonRoot: true
-  runAsUser: 1000
-  runAsGroup: 1000
-  fsGroup: 1000
+  {{- with .Values.user }}
+  runAsUser: {{ int . }}
+  runAsGroup: {{ int . }}
+  fsGroup: {{ int . }}
+  {{- end }}
   fsGroupChangePolicy: OnRootMismatch
   seccompProfile:
     type: RuntimeDefault
-{{- range $key, $value := pick .Values "imagePullSecrets" "nodeSelector" "tolerations" }}
+{{- range $key, $value := pick .Values "imagePullSecrets" "nodeSelector" "tolerations" "priorityClassName" }}
 {{- if $value }}
-{{ $key }}: {{- toYaml $value | nindent 2 }}
+{{ $key }}: {{ toJson $value }}
 {{- end }}
 {{- end }}
 {{- end }}
@@ -55,6 +72,24 @@ securityContext:
   readOnlyRootFilesystem: true
   capabilities:
     drop: [ALL]
+{{- end }}
+
+{{/* The entries of a container's `env`, from a map. */}}
+{{- define "taskd.variables" -}}
+  {{- range $name, $value := . }}
+  - name: {{ $name }}
+    {{- if kindIs "map" $value }}
+    {{- toYaml $value | nindent 4 }}
+    {{- else if kindIs "string" $value }}
+    value: {{ quote $value }}
+    {{- else if and (kindIs "bool" $value) (hasPrefix "TASKD_" $name) }}
+    {{- /* YAML reads on and off as booleans. */}}
+    value: {{ ternary "on" "off" $value | quote }}
+    {{- else if not (kindIs "invalid" $value) }}
+    {{- /* `quote` alone would write a million as 1e+06. */}}
+    value: {{ toJson $value | quote }}
+    {{- end }}
+  {{- end }}
 {{- end }}
 
 {{/* The variables of the containers in a server's pod. */}}
@@ -72,11 +107,7 @@ env:
     valueFrom:
       fieldRef:
         fieldPath: metadata.name
-  {{- range $name, $value := mergeOverwrite $env .Values.env }}
-  - name: {{ $name }}
-    {{- /* YAML reads on and off as booleans. */}}
-    value: {{ if kindIs "bool" $value }}{{ ternary "on" "off" $value | quote }}{{ else }}{{ quote $value }}{{ end }}
-  {{- end }}
+  {{- include "taskd.variables" (mergeOverwrite $env (.Values.env | default dict)) }}
 {{- with .Values.envFrom }}
 envFrom: {{- toYaml . | nindent 2 }}
 {{- end }}
@@ -89,4 +120,16 @@ envFrom: {{- toYaml . | nindent 2 }}
 - name: passphrase
   secret:
     secretName: {{ required "backup.passphraseSecret is missing: name a Secret with the key passphrase" .Values.backup.passphraseSecret }}
+{{- end }}
+
+{{/* The chart's scripts, and their access to Kubernetes. The server's container doesn't get that access. */}}
+{{- define "taskd.scriptVolumes" -}}
+- name: chart
+  configMap:
+    name: {{ quote .Release.Name }}
+- name: account
+  projected:
+    sources:
+      - serviceAccountToken: { path: token }
+      - configMap: { name: kube-root-ca.crt }
 {{- end }}

@@ -1,9 +1,7 @@
 {{- if .Values.backup.schedule }}
 apiVersion: batch/v1
 kind: CronJob
-metadata:
-  name: {{ .Release.Name }}-backup
-  labels: {{- include "taskd.labels" . | nindent 4 }}
+metadata: {{- include "taskd.metadata" (list . "-backup") | nindent 2 }}
 spec:
   schedule: {{ quote .Values.backup.schedule }}
   concurrencyPolicy: Forbid
@@ -12,6 +10,7 @@ spec:
       backoffLimit: 3
       activeDeadlineSeconds: {{ int .Values.backup.deadlineSeconds }}
       template:
+        metadata: {{- include "taskd.podMetadata" (list . dict) | nindent 10 }}
         spec:
           {{- include "taskd.pod" . | nindent 10 }}
           restartPolicy: Never

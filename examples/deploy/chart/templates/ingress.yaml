@@ -1,9 +1,7 @@
 {{- if .Values.ingress.host }}
 apiVersion: networking.k8s.io/v1
 kind: Ingress
-metadata:
-  name: {{ .Release.Name }}
-  labels: {{- include "taskd.labels" . | nindent 4 }}
+metadata: {{- include "taskd.metadata" (list . "") | nindent 2 }}
   annotations: {{- toYaml .Values.ingress.annotations | nindent 4 }}
 spec:
   {{- with .Values.ingress.className }}

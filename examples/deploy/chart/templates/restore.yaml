@@ -3,16 +3,16 @@
 # ReadWriteOnce claim would tie all of them to one node.
 apiVersion: batch/v1
 kind: Job
-metadata:
-  name: {{ .Release.Name }}-restore
-  labels: {{- include "taskd.labels" . | nindent 4 }}
+metadata: {{- include "taskd.metadata" (list . "-restore") | nindent 2 }}
 spec:
   backoffLimit: 2
   # Until the pod is gone, the claims that it has used can't be deleted.
   ttlSecondsAfterFinished: 3600
   template:
+    metadata: {{- include "taskd.podMetadata" (list . dict) | nindent 6 }}
     spec:
       {{- include "taskd.pod" . | nindent 6 }}
+      serviceAccountName: {{ .Release.Name }}
       restartPolicy: Never
       affinity:
         podAffinity:
@@ -24,17 +24,20 @@ spec:
       containers:
         - name: restore
           image: {{ quote .Values.image }}
-          args: [taskctl, cluster, restore, {{ printf "/backups/%s" .Values.backup.restore | quote }}, /data, --passphrase-file, /passphrase/passphrase]
+          args: [node, /chart/restore.mjs, {{ printf "/backups/%s" .Values.backup.restore | quote }}]
           {{- include "taskd.container" . | nindent 10 }}
           resources:
             requests: { cpu: 100m, memory: 256Mi }
             limits: { memory: 1Gi }
           volumeMounts:
             - { name: data, mountPath: /data }
+            - { name: chart, mountPath: /chart }
+            - { name: account, mountPath: /account }
             - { name: backups, mountPath: /backups, readOnly: true }
             - { name: passphrase, mountPath: /passphrase }
       volumes:
         {{- include "taskd.backupVolumes" . | nindent 8 }}
+        {{- include "taskd.scriptVolumes" . | nindent 8 }}
         - name: data
           persistentVolumeClaim:
             claimName: data-{{ .Release.Name }}-0

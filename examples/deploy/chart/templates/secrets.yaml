@@ -5,9 +5,8 @@
 {{- end -}}
 apiVersion: v1
 kind: ServiceAccount
-metadata:
-  name: {{ $name }}
-  labels: {{- include "taskd.labels" . | nindent 4 }}
+metadata: {{- include "taskd.metadata" (list . "") | nindent 2 }}
+  annotations: {{- .Values.serviceAccountAnnotations | default dict | toYaml | nindent 4 }}
 {{- range $namespace, $secrets := $byNamespace }}
 {{- range $secrets }}
 ---
@@ -16,7 +15,7 @@ apiVersion: v1
 kind: Secret
 metadata:
   name: {{ . }}
-  namespace: {{ $namespace }}
+  namespace: {{ quote $namespace }}
   labels: {{- include "taskd.labels" $ | nindent 4 }}
 {{- end }}
 ---
@@ -24,7 +23,7 @@ apiVersion: rbac.authorization.k8s.io/v1
 kind: Role
 metadata:
   name: {{ $name }}-secrets
-  namespace: {{ $namespace }}
+  namespace: {{ quote $namespace }}
   labels: {{- include "taskd.labels" $ | nindent 4 }}
 rules:
   - apiGroups: [""]
@@ -36,7 +35,7 @@ apiVersion: rbac.authorization.k8s.io/v1
 kind: RoleBinding
 metadata:
   name: {{ $name }}-secrets
-  namespace: {{ $namespace }}
+  namespace: {{ quote $namespace }}
   labels: {{- include "taskd.labels" $ | nindent 4 }}
 roleRef:
   apiGroup: rbac.authorization.k8s.io
@@ -45,5 +44,5 @@ roleRef:
 subjects:
   - kind: ServiceAccount
     name: {{ $name }}
-    namespace: {{ $.Release.Namespace }}
+    namespace: {{ quote $.Release.Namespace }}
 {{- end }}

@@ -2,9 +2,7 @@
 {{- $isSeveral := gt (int .Values.replicas) 1 -}}
 apiVersion: apps/v1
 kind: StatefulSet
-metadata:
-  name: {{ $name }}
-  labels: {{- include "taskd.labels" . | nindent 4 }}
+metadata: {{- include "taskd.metadata" (list . "") | nindent 2 }}
 spec:
   serviceName: {{ $name }}
   replicas: {{ .Values.replicas }}
@@ -20,6 +18,7 @@ spec:
     metadata:
       labels: {{- include "taskd.labels" . | nindent 8 }}
         app: {{ $name }}
+        {{- with .Values.podLabels }}{{ toYaml . | nindent 8 }}{{ end }}
       annotations:
         kubectl.kubernetes.io/default-container: taskd
         {{- with .Values.podAnnotations }}{{ toYaml . | nindent 8 }}{{ end }}
@@ -98,17 +97,9 @@ spec:
             - { name: run, mountPath: /run/taskd }
             - { name: account, mountPath: /account }
       volumes:
-        - name: chart
-          configMap:
-            name: {{ $name }}
+        {{- include "taskd.scriptVolumes" . | nindent 8 }}
         - name: run
           emptyDir: { medium: Memory, sizeLimit: 1Mi }
-        # Access to Kubernetes. The server's container doesn't get it.
-        - name: account
-          projected:
-            sources:
-              - serviceAccountToken: { path: token }
-              - configMap: { name: kube-root-ca.crt }
         {{- with .Values.volumes }}{{ toYaml . | nindent 8 }}{{ end }}
   volumeClaimTemplates:
     - metadata:
@@ -125,9 +116,7 @@ spec:
 ---
 apiVersion: policy/v1
 kind: PodDisruptionBudget
-metadata:
-  name: {{ $name }}
-  labels: {{- include "taskd.labels" . | nindent 4 }}
+metadata: {{- include "taskd.metadata" (list . "") | nindent 2 }}
 spec:
   maxUnavailable: 1
   selector:

@@ -1,9 +1,7 @@
 {{- if .Values.serviceMonitor.enabled }}
 apiVersion: monitoring.coreos.com/v1
 kind: ServiceMonitor
-metadata:
-  name: {{ .Release.Name }}
-  labels: {{- include "taskd.labels" . | nindent 4 }}
+metadata: {{- include "taskd.metadata" (list . "") | nindent 2 }}
     {{- with .Values.serviceMonitor.labels }}{{ toYaml . | nindent 4 }}{{ end }}
 spec:
   # The dashboard and the alert rules expect the job "taskd".

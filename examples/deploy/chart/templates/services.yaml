@@ -1,9 +1,7 @@
 # All servers, ready or not.
 apiVersion: v1
 kind: Service
-metadata:
-  name: {{ .Release.Name }}
-  labels: {{- include "taskd.labels" . | nindent 4 }}
+metadata: {{- include "taskd.metadata" (list . "") | nindent 2 }}
     app.kubernetes.io/component: servers
 spec:
   clusterIP: None
@@ -17,9 +15,7 @@ spec:
 # The console and the HTTP API of the servers that are ready.
 apiVersion: v1
 kind: Service
-metadata:
-  name: {{ .Release.Name }}-console
-  labels: {{- include "taskd.labels" . | nindent 4 }}
+metadata: {{- include "taskd.metadata" (list . "-console") | nindent 2 }}
 spec:
   selector:
     app: {{ .Release.Name }}
@@ -30,9 +26,7 @@ spec:
 # One server. This address stays when the pod is replaced, so no client waits for a DNS cache.
 apiVersion: v1
 kind: Service
-metadata:
-  name: {{ $.Release.Name }}-{{ . }}
-  labels: {{- include "taskd.labels" $ | nindent 4 }}
+metadata: {{- include "taskd.metadata" (list $ (print "-" .)) | nindent 2 }}
 spec:
   # Servers must reach each other to become ready.
   publishNotReadyAddresses: true

@@ -1,21 +1,17 @@
 {{- if .Values.workers.replicas }}
 apiVersion: apps/v1
 kind: Deployment
-metadata:
-  name: {{ .Release.Name }}-workers
-  labels: {{- include "taskd.labels" . | nindent 4 }}
+metadata: {{- include "taskd.metadata" (list . "-workers") | nindent 2 }}
 spec:
   replicas: {{ .Values.workers.replicas }}
   selector:
     matchLabels:
       app: {{ .Release.Name }}-workers
   template:
-    metadata:
-      labels:
-        app: {{ .Release.Name }}-workers
+    metadata: {{- include "taskd.podMetadata" (list . (dict "app" (print .Release.Name "-workers"))) | nindent 6 }}
     spec:
       {{- include "taskd.pod" . | nindent 6 }}
-      # Running runs may take this long to end.
+      # Give worker.run a drainTimeoutMs that is at least 3 s shorter.
       terminationGracePeriodSeconds: {{ .Values.workers.terminationGracePeriodSeconds }}
       containers:
         - name: worker
@@ -29,6 +25,7 @@ spec:
               valueFrom:
                 secretKeyRef: { name: {{ $.Release.Name }}-workers, key: {{ . }} }
             {{- end }}
+          {{- with .Values.workers.env }}{{ include "taskd.variables" . | trimPrefix "\n" | nindent 10 }}{{ end }}
           {{- with .Values.workers.readinessPort }}
             - name: READINESS_PORT
               value: {{ quote . }}
@@ -36,5 +33,12 @@ spec:
             httpGet: { path: /readyz, port: {{ . }} }
             periodSeconds: 5
           {{- end }}
+          {{- with .Values.workers.envFrom }}
+          envFrom: {{- toYaml . | nindent 12 }}
+          {{- end }}
           resources: {{- toYaml .Values.workers.resources | nindent 12 }}
+          volumeMounts:
+            - { name: tmp, mountPath: /tmp }
+      volumes:
+        - { name: tmp, emptyDir: {} }
 {{- end }}
