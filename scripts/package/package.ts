@@ -3,7 +3,7 @@
  *   npm run package [-- NAME…]
  * A file that has passed is in build/packages/NAME/. Each has its own folder, because npm and helm choose the same name.
  */
-import { cpSync, mkdtempSync, rmSync } from 'node:fs';
+import { chmodSync, cpSync, mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { basename, join, relative } from 'node:path';
 import { thrownMessage } from '../../src/base/thrown.js';
@@ -32,6 +32,8 @@ for (const name of names) {
     if (built !== wanted) throw new Error(`its version is ${built}, but package.json has ${wanted}: make them equal`);
     const target = join(out, basename(file));
     cpSync(file, target);
+    // pip makes the wheel readable only for its owner.
+    chmodSync(target, 0o644);
     process.stdout.write(`${relative(root, target)}: ${seen}\n`);
   } catch (error) {
     process.stderr.write(`${name} failed: ${thrownMessage(error)}\n`);

@@ -29,7 +29,7 @@ export function watchLoop({ clock, logger }: Runtime, loop: Omit<WatchedLoop, 'i
     const script = new URL('./watch-thread.js', import.meta.url);
     thread ??= new SideScript({ runIn: 'thread', script, isPlain: true, onEnd });
   } catch (error) {
-    onEnd('could not be started', error);
+    onEnd('could not be started; if the program is bundled, mark taskd or taskd-client as external', error);
     return () => {};
   }
   const id = ++lastId;

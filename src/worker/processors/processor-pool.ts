@@ -129,7 +129,8 @@ function hostScript(): URL {
   try {
     return new URL(programFile(new URL('./processor-host.js', import.meta.url)));
   } catch (cause) {
-    const text = "runIn needs taskd's file processor-host.js: if the program is bundled, mark taskd as external";
+    const text =
+      "runIn needs taskd's file processor-host.js: if the program is bundled, mark taskd or taskd-client as external";
     throw new TaskdError(ErrorCode.INVALID, text, { cause });
   }
 }
