@@ -17,7 +17,7 @@ export const fullMemoryMutants: MutantList = {
       name: 'garbage is not counted as used memory',
       edits: [[`${memory}/memory-watch.js`, 'this.#gauge.collect();', ';']],
     },
-    { name: 'low memory holds fires', edits: [['roles/scheduler/shard-set.js', ' ?? memory?.limit', '']] },
+    { name: 'low memory holds fires', edits: [['roles/scheduler/shard-set.js', 'memory?.shortage', 'undefined']] },
     { name: 'short memory forgets ended runs', edits: [[`${memory}/forgetter.js`, 'if (isNeeded)', 'if (false)']] },
   ],
 };

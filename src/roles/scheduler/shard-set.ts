@@ -82,7 +82,7 @@ export class ShardSet {
     deps: SchedulerDeps,
     topics: Topics,
     options: SchedulerOptions,
-    host: Omit<SchedulerProcess, 'assignment' | 'jobs' | 'relay' | 'allowance' | 'diskLimit'>,
+    host: Omit<SchedulerProcess, 'assignment' | 'jobs' | 'relay' | 'allowance' | 'shortage'>,
   ) {
     const { topicId: jobsTopicId, partitions } = topics.jobs;
     const leasesTotal = (shard: number): number => this.drivers[shard]?.core.leasesTotal ?? 0;
@@ -104,7 +104,10 @@ export class ShardSet {
       jobs: new ClusterJobs(apps, () => this.drivers),
       relay: this.relay,
       allowance: (shard, appId) => limits.allowance(shard, appId),
-      diskLimit: (driver) => disk.of(driver) ?? memory?.limit,
+      shortage: (driver) => {
+        const [lowDisk, lowMemory] = [disk.of(driver), memory?.shortage];
+        return (lowDisk ?? lowMemory) && { disk: lowDisk, memory: lowMemory };
+      },
     };
     const drivers = Array.from(
       { length: partitions },

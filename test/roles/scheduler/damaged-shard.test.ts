@@ -36,7 +36,7 @@ function driverOn(
     assignment: { isInReserve: false, isMine: () => true },
     relay: { turn() {} },
     jobs: { nameOf: () => '', find: () => undefined, passSuccesses() {}, withResults: async () => null },
-    diskLimit: () => undefined,
+    shortage: () => undefined,
     allowance: () => Number.POSITIVE_INFINITY,
     nextSessionId: () => 1,
     logReplaced: () => {},

@@ -74,6 +74,63 @@ t.test('parts and calls go on while memory is low, and wait while it is critical
   }),
 );
 
+t.test('jobs are a backlog: a new one is refused, and the others can be changed and removed', (t) =>
+  withBacklog(0, async ({ client: { jobs }, use }) => {
+    const put = (name: string, cron = '0 0 1 1 *') =>
+      jobs.put('a', name, { processor: 'p', cron, arguments: 'x'.repeat(30_000) });
+    await Promise.all(range(40).map((n) => put(`job-${n}`)));
+    await use(90);
+    await t.rejects(put('new'), refused);
+    t.equal((await put('job-0', '0 0 2 1 *')).cron, '0 0 2 1 *');
+    for (const n of range(20)) await jobs.remove('a', `job-${n}`);
+    await use(70);
+    await t.resolves(put('new'));
+  }),
+);
+
+t.test('critical memory refuses runs whatever has filled it', (t) =>
+  withBacklog(0, async ({ use, submit }) => {
+    await use(120);
+    await t.rejects(submit(), refused);
+  }),
+);
+
+t.test('while memory is low, a processor with many sleeping runs starts no more, and others do', (t) =>
+  withBacklog(0, async ({ client: { runs }, worker, use, submit, elapse }) => {
+    let starts = 0;
+    const sleeper = async (_: unknown, context: ProcessorContext) => {
+      await context.step('first', () => void starts++);
+      await context.sleep('long', 100_000);
+    };
+    const later = (processor: string) => runs.submit('a', { processor, delayMs: 40_000 });
+    await Promise.all(range(1_000).map(() => submit('sleeper')));
+    const [held, plain] = [await later('sleeper'), await later('plain')];
+    await worker({ sleeper, plain: () => {} }, { slots: 1_000 });
+    await elapse(20_000);
+    await use(90);
+    await elapse(20_000);
+    t.equal(starts, 1_000);
+    t.match((await runs.get(held.id))?.waitsFor, /^memory.* runs of sleeper already wait/);
+    t.equal((await runs.get(plain.id))?.state, 'SUCCEEDED');
+    await elapse(80_000);
+    t.equal(starts, 1_001, 'it starts when the others have ended');
+  }),
+);
+
+t.test('parents are split one after another, so that memory is measured in between', (t) =>
+  withBacklog(0, async ({ client: { runs } }) => {
+    const parents = await runs.submitMany(
+      'a',
+      range(20).map(() => ({ processor: 'p', parts: 10_000 })),
+    );
+    const [first, last] = [parents[0], parents[19]].map(
+      (each) => (each as PromiseFulfilledResult<{ id: string }>).value,
+    );
+    while ((await runs.get(first!.id))?.waitsFor === 'its parts to be created');
+    t.equal((await runs.get(last!.id))?.waitsFor, 'its parts to be created');
+  }),
+);
+
 t.test('keys count as a backlog until they expire, and forgotten runs keep their results', (t) =>
   withBacklog(0, async ({ client: { runs }, worker, use, submit, elapse }) => {
     await use(100);

@@ -14,15 +14,9 @@ import { Flag, Mark } from './runs/run-table.js';
 import type { RunWaiting } from './runs/run-waiting.js';
 import { Splitter } from './runs/splitter.js';
 import type { ShardState } from './shard-state.js';
+import type { Shortage } from './shortage.js';
 
 const { RecordType, RunState } = taskd;
-
-/** Applies while disk space or memory is low. The owner then fires no jobs, and grants at most `leases` leases. */
-export interface DiskLimit {
-  readonly leases: number;
-  /** True if accepted runs still get their parts. */
-  readonly allowsParts?: boolean;
-}
 
 /**
  * Makes the owner's decisions, in a fixed order, and returns them as records for the log. It refuses invalid runs and
@@ -56,7 +50,7 @@ export class Decider {
     this.#allowance = allowance;
   }
 
-  decide(wallMs: number, monoMs: number, disk: DiskLimit | undefined): NewRecord[] {
+  decide(wallMs: number, monoMs: number, shortage: Shortage | undefined): NewRecord[] {
     if (!this.#owner.isActive) return [];
     const records = this.#decisions.begin();
     this.#monoMs = this.#state.logClock.monoMs = monoMs;
@@ -72,9 +66,10 @@ export class Decider {
     this.#refuse();
     this.#closeWaits(wallMs, elapsedMs);
     this.#expireCompensations(monoMs);
-    this.#jobs.decide(wallMs, monoMs, disk !== undefined);
-    this.#splitter.decide(monoMs, disk !== undefined && !disk.allowsParts);
-    this.#leasesLeft = disk?.leases ?? Number.POSITIVE_INFINITY;
+    this.#jobs.decide(wallMs, monoMs, shortage);
+    this.#splitter.decide(monoMs, shortage);
+    this.#leasesLeft = shortage?.disk?.leases ?? Number.POSITIVE_INFINITY;
+    this.#owner.heldStarts.review(shortage?.memory, monoMs);
     this.#owner.avoidance.health.review(monoMs);
     this.#lease();
     return records;
@@ -160,6 +155,7 @@ export class Decider {
    * 16th lease goes to the oldest run.
    */
   #lease(): void {
+    const { heldStarts } = this.#owner;
     const apps: App[] = [];
     this.#rateDueMs = Number.POSITIVE_INFINITY;
     for (const appId of this.#owner.sessions.appIds()) {
@@ -177,6 +173,7 @@ export class Decider {
           : this.#owner.router.hasRoom(queue, this.#monoMs) || this.#owner.avoidance.applies(queue, queue.first()),
       );
       if (app.pauses !== undefined) app.open = app.open.filter(isUnpaused);
+      if (!heldStarts.isEmpty) app.open = app.open.filter((queue) => !heldStarts.covers(queue));
       if (app.open.length > 0) apps.push(app);
     }
     while (apps.length > 0 && this.#leasesLeft > 0 && this.#decisions.room > 0) {

@@ -23,6 +23,7 @@ import type { StoredRecord } from '../../../storage/batch/record.js';
 import { Decisions } from './decisions.js';
 import { Avoidance } from './dispatch/avoidance.js';
 import type { Allowance, Control } from './dispatch/control.js';
+import { HeldStarts } from './dispatch/held-starts.js';
 import { LeaseEnds } from './dispatch/lease-ends.js';
 import { cutOffMs, killGraceMs } from './dispatch/lease-times.js';
 import { PendingReports } from './dispatch/pending-reports.js';
@@ -71,6 +72,7 @@ export class Owner implements Observer {
   readonly recalls: Recalls;
   readonly router: Router;
   readonly avoidance: Avoidance;
+  readonly heldStarts: HeldStarts;
   readonly heartbeats: WorkerHeartbeats;
   readonly #reports: PendingReports;
   readonly #ends: LeaseEnds;
@@ -92,6 +94,7 @@ export class Owner implements Observer {
     this.starts = new Starts(state, this.sessions, this.decisions, effects);
     this.recalls = new Recalls(state, this.sessions, this.starts, this.decisions, effects, allowance);
     this.router = new Router(state, this.sessions, pickers);
+    this.heldStarts = new HeldStarts(state);
     this.avoidance = new Avoidance(state, this.sessions, this.router, effects);
     this.heartbeats = new WorkerHeartbeats(state, this.sessions);
     this.#reports = new PendingReports(state, this.sessions, effects);

@@ -6,7 +6,6 @@ import type { CommittedBatch } from '../../../storage/state-machine/task-log.js'
 import { isAudited } from './audit/audit-recorder.js';
 import type { AuditTrail } from './audit/audit-trail.js';
 import { Checkpoints } from './checkpoints/checkpoints.js';
-import type { DiskLimit } from './decider.js';
 import { Decider } from './decider.js';
 import { isFailedTry } from './dispatch/avoidance.js';
 import type { BlockedWorker } from './dispatch/blocked-workers.js';
@@ -32,6 +31,7 @@ import { endedRunsMaxDefault, type UnwrittenRuns } from './runs/ended-runs.js';
 import { Mark } from './runs/run-table.js';
 import { ShardMemory } from './shard-memory.js';
 import { ShardState } from './shard-state.js';
+import type { Shortage } from './shortage.js';
 import type { Calls } from './steps/calls.js';
 import { type CheckedSteps, checkSteps, checkWake, leasedRow, storedSteps } from './steps/step-requests.js';
 import type { Refusal } from './steps/step-rules.js';
@@ -441,11 +441,11 @@ export class ShardCore {
   /**
    * Returns the decisions that are due now, but at most 16,384. If more are due, `nextWakeMs` returns 0. Append
    * the decisions with batch class OWNER, after the records from `report` and in the same append. Returns nothing if
-   * this process doesn't own the shard. While `disk` is given, call this again whenever the disk may have changed.
+   * this process doesn't own the shard. During a `shortage`, call this again whenever it may have changed.
    */
-  decide(wallMs: number, monoMs: number, disk?: DiskLimit): NewRecord[] {
+  decide(wallMs: number, monoMs: number, shortage?: Shortage): NewRecord[] {
     this.#owner.observeTime(this.#time(monoMs));
-    return this.#decider.decide(wallMs, this.#time(monoMs), disk);
+    return this.#decider.decide(wallMs, this.#time(monoMs), shortage);
   }
 
   /**

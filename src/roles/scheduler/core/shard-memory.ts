@@ -19,11 +19,11 @@ export class ShardMemory {
   }
 
   /**
-   * Frees unused parts of the run table. `backlog` counts unfinished runs, dead letters and held keys, and `spareBytes`
-   * is the room that new ones can use again. This visits each run and key.
+   * Frees unused parts of the run table. `backlog` counts unfinished runs, dead letters, held keys and jobs, and
+   * `spareBytes` is the room that new ones can use again. This visits each run, key and job.
    */
   tidy(wallMs: number): { backlog: number; unfinished: number; spareBytes: number } {
-    const { runs, queues, relations } = this.#state;
+    const { runs, queues, relations, jobs } = this.#state;
     const { slots, bytes } = relations.keys.table;
     let keys = 0;
     for (const app of queues.apps.values()) keys += app.idempotencyKeys?.heldCount(wallMs) ?? 0;
@@ -34,7 +34,14 @@ export class ShardMemory {
       if (runs.isLive(row)) unfinished++;
       else if (runs.isDeadLetter(row)) dead++;
     });
-    return { backlog: unfinished + dead + keys, unfinished, spareBytes: runs.shrink() * rowBytes + spareKeyBytes };
+    // A job keeps its arguments in memory, so a large one counts several times.
+    let jobUnits = 0;
+    for (const job of jobs.all()) jobUnits += 1 + (job.argumentsBytes >> 10);
+    return {
+      backlog: unfinished + dead + keys + jobUnits,
+      unfinished,
+      spareBytes: runs.shrink() * rowBytes + spareKeyBytes,
+    };
   }
 
   /** Of the runs that ended before the offset `endedBefore`, half ended before the result. 0 if they are few. */

@@ -5,11 +5,11 @@ const limitNames: Record<MemoryFill['source'], string> = {
   setting: '--memory-max',
   cgroup: 'the memory limit of its container or unit',
   machine: "its machine's memory",
-  heap: 'its heap limit (--max-old-space-size in NODE_OPTIONS)',
+  heap: "Node.js's heap limit, which --max-old-space-size in NODE_OPTIONS raises,",
 };
 
 export const memoryRemedy =
-  'start workers, cancel runs, purge dead letters, wait for idempotency keys to expire, or raise that limit';
+  'start workers, cancel runs, purge dead letters, delete jobs, wait for idempotency keys to expire, or raise that limit';
 
 const mib = (bytes: number): string => `${Math.round(bytes / 1024 ** 2)} MiB`;
 
@@ -22,7 +22,7 @@ export function memoryRefusal(nodeId: string, fill: string): TaskdError {
   const cause = `the memory of server ${nodeId} is nearly full (${fill})`;
   return new TaskdError(
     ErrorCode.STORAGE_FULL,
-    `new runs are refused, because ${cause}: ${memoryRemedy}; then try again`,
+    `new runs and jobs are refused, because ${cause}: ${memoryRemedy}; then try again`,
   );
 }
 

@@ -19,7 +19,7 @@ import {
 import type { Problem } from '../../../model/problem.js';
 import type { MemoryGauge } from '../../../runtime/memory.js';
 import type { Runtime } from '../../../runtime/runtime.js';
-import type { DiskLimit } from '../core/decider.js';
+import type { Shortage } from '../core/shortage.js';
 import type { ShardDriver } from '../shard/shard-driver.js';
 import { LoadProgress } from './load-progress.js';
 import { describeFill, memoryRefusal, memoryRemedy, tooLargeText } from './memory-texts.js';
@@ -28,13 +28,16 @@ import { describeFill, memoryRefusal, memoryRemedy, tooLargeText } from './memor
 const shortShare = 0.7;
 /** The cluster is unhealthy. */
 const fillingShare = 0.8;
-/** Memory is *low*: new runs are refused, and fires are held. */
+/** Memory is *low*: new runs and jobs are refused, and fires are held. */
 const lowShare = 1;
 /** Parts and calls wait too. Up to here they go on, because accepted runs can't finish without them. */
 const criticalShare = 1.3;
 /** The alarm and the refusals end this far below where they began. */
 const hysteresis = 0.05;
-/** A smaller backlog is not what fills the memory. Refusing runs would free nothing, and so would never end. */
+/**
+ * A smaller backlog is not what fills the memory. Refusing runs would free nothing, and so would never end. Above
+ * `criticalShare`, they are refused whatever the cause.
+ */
 const backlogMin = 1_000;
 
 const readingMs = 20;
@@ -93,9 +96,9 @@ export class MemoryWatch {
     return this.#isLow && this.#fill.share >= criticalShare;
   }
 
-  /** What the owners of shards may start. Undefined unless memory is low. */
-  get limit(): DiskLimit | undefined {
-    return this.isLow ? { leases: Number.POSITIVE_INFINITY, allowsParts: !this.isCritical } : undefined;
+  /** Undefined unless memory is low. */
+  get shortage(): Shortage['memory'] {
+    return this.isLow ? { isCritical: this.isCritical, refusal: () => this.#refusal()?.message ?? '' } : undefined;
   }
 
   /** Call this before the drivers start. */
@@ -107,7 +110,7 @@ export class MemoryWatch {
   admit(newRuns: () => number): void {
     const count = this.isLow || this.#isLoading ? newRuns() : 0;
     if (count === 0) return;
-    const refusal = this.#isLow ? memoryRefusal(this.#nodeId, describeFill(this.#fill)) : this.peerRefusal();
+    const refusal = this.#refusal();
     if (refusal !== undefined) throw refusal;
     // Otherwise each start of a full server would let a flood of runs in.
     if (this.#runsWhileLoading * loadingRunBytes > this.#reading.budgetBytes) {
@@ -150,6 +153,10 @@ export class MemoryWatch {
       Math.round((this.#reading.share < shortShare ? this.#reading : this.#fill).usedBytes),
     );
     metrics.gauge('memory_low', '1 while new runs are refused for lack of memory', () => Number(this.isLow));
+  }
+
+  #refusal(): TaskdError | undefined {
+    return this.#isLow ? memoryRefusal(this.#nodeId, describeFill(this.#fill)) : this.peerRefusal();
   }
 
   #read(): void {
@@ -205,7 +212,8 @@ export class MemoryWatch {
 
   #judge(): void {
     const { logger } = this.#runtime;
-    const share = this.#collected.backlog < backlogMin ? 0 : this.#fill.share;
+    const isExcused = this.#collected.backlog < backlogMin && this.#fill.share < criticalShare;
+    const share = isExcused ? 0 : this.#fill.share;
     const [wasFilling, wasLow] = [this.#isFilling, this.#isLow];
     this.#isFilling = share >= fillingShare - (wasFilling ? hysteresis : 0);
     this.#isLow = share >= lowShare - (wasLow ? hysteresis : 0);

@@ -1,6 +1,6 @@
 import { runArgumentsBytesMax } from '../../../base/limits.js';
 import type { Logger } from '../../../base/logger.js';
-import type { DiskLimit } from '../core/decider.js';
+import type { Shortage } from '../core/shortage.js';
 import type { ShardDriver } from './shard-driver.js';
 
 /** The largest result that a report can hold. Larger results are artifacts. */
@@ -23,7 +23,7 @@ export class DiskLimits {
   }
 
   /** Undefined unless the disk is low. */
-  of(driver: ShardDriver): DiskLimit | undefined {
+  of(driver: ShardDriver): Shortage['disk'] {
     const { pressure } = driver.log;
     if (pressure?.isLow !== true) return void this.#note(driver, false);
     const reports = Math.floor((pressure.roomBytes - pressure.keptBytes) / reportBytesMax);

@@ -28,12 +28,12 @@ import { BatchClass } from '../../../storage/batch/header.js';
 import type { NewRecord } from '../../../storage/batch/record.js';
 import type { LogReader, LogSubscription, TaskLog } from '../../../storage/state-machine/task-log.js';
 import type { ShardAssignment } from '../assignment/shard-assignment.js';
-import type { DiskLimit } from '../core/decider.js';
 import type { DispatchEffect, Effect } from '../core/effects.js';
 import type { JobDirectory } from '../core/jobs/dependencies.js';
 import { planJob } from '../core/jobs/job-planner.js';
 import { replayRulesArtifacts, replayRulesNewest } from '../core/replay-rules.js';
 import { ShardCore } from '../core/shard-core.js';
+import type { Shortage } from '../core/shortage.js';
 import { StaleGuard } from '../queries/stale-guard.js';
 import { Waiters } from '../queries/waiters.js';
 import { DispatchSender, type InputReader } from '../sessions/dispatch-sender.js';
@@ -78,8 +78,8 @@ export interface SchedulerProcess {
   readonly memory?: { readonly isCritical: boolean; check(): void; admit(newRuns: () => number): void } | undefined;
   /** See `ShardCoreOptions.argumentsBytesMax`. */
   readonly argumentsBytesMax?: number | undefined;
-  /** See `DiskLimits.of` and `MemoryWatch.limit`. */
-  readonly diskLimit: (driver: ShardDriver) => DiskLimit | undefined;
+  /** Undefined unless disk space or memory is low. */
+  readonly shortage: (driver: ShardDriver) => Shortage | undefined;
   /** Returns the id for a new worker session. Each id is higher than the previous one. */
   readonly nextSessionId: () => number;
   /** Call this if a log was restored from an older copy and has lost records that were already read. */
@@ -489,14 +489,14 @@ export class ShardDriver {
     this.steps.answerReplayed();
     const { clock } = this.#runtime;
     this.#scheduler.memory?.check();
-    const disk = this.#scheduler.diskLimit(this);
+    const shortage = this.#scheduler.shortage(this);
     if (this.#appendsInFlight < appendsMax) {
       const records = this.#takeReports();
-      for (const record of this.core.decide(clock.wallMs(), clock.monotonicMs(), disk)) records.push(record);
+      for (const record of this.core.decide(clock.wallMs(), clock.monotonicMs(), shortage)) records.push(record);
       if (records.length > 0) this.#append(records);
       this.core.drain(this.#perform);
     }
-    if (disk !== undefined && this.#state !== 'following') this.core.sawLowDisk(clock.wallMs());
+    if (shortage !== undefined && this.#state !== 'following') this.core.sawLowDisk(clock.wallMs());
     this.sessions.flush();
     if (this.dispatchesTotal > dispatchesTotal) this.onDispatched();
     this.waiters.applied(this.core.nextOffset);

@@ -5,6 +5,7 @@ import type { Decisions } from '../decisions.js';
 import type { Owner } from '../owner.js';
 import { replayRulesDialects, replayRulesFullDisk } from '../replay-rules.js';
 import type { ShardState } from '../shard-state.js';
+import type { Shortage } from '../shortage.js';
 import type { Dependencies } from './dependencies.js';
 import { FireRoom, overdueMs } from './fire-room.js';
 import { HeldFires } from './held-fires.js';
@@ -49,13 +50,16 @@ export class JobDecider {
     this.#stranded = new StrandedRuns(state, owner);
   }
 
-  decide(wallMs: number, monoMs: number, isDiskLow: boolean): void {
+  decide(wallMs: number, monoMs: number, shortage: Shortage | undefined): void {
     this.#wallMs = wallMs;
-    this.#plan();
+    this.#plan(shortage?.memory);
     this.#replan();
     this.#correctPlans(monoMs);
     // Older rules can't record a hold, so a held fire could be lost.
-    if (this.#state.rules < replayRulesFullDisk || this.held.mayFire(isDiskLow, this.#dueJobs.size > 0, wallMs)) {
+    if (
+      this.#state.rules < replayRulesFullDisk ||
+      this.held.mayFire(shortage !== undefined, this.#dueJobs.size > 0, wallMs)
+    ) {
       this.#fire();
       this.#fireDownstream();
     }
@@ -88,7 +92,7 @@ export class JobDecider {
     this.#decisions.add(type, encoded.finish());
   }
 
-  #plan(): void {
+  #plan(memory: Shortage['memory']): void {
     const hasDialects = this.#state.rules >= replayRulesDialects;
     for (const job of this.#state.jobs.proposed) {
       if (this.#decisions.room <= 0) return;
@@ -98,6 +102,12 @@ export class JobDecider {
       const about = { epoch: this.#epoch, appId: job.appId, name: job.name, version: proposal.offset };
       if (!plan.accepted) {
         this.#add(job, RecordType.JOB_REFUSED, taskd.JobRefused.encode({ ...about, ...plan }));
+        continue;
+      }
+      // Programs put their jobs again when they start, so a change is accepted.
+      if (memory !== undefined && !job.isInForce) {
+        const refusal = { ...about, code: ErrorCode.STORAGE_FULL, message: memory.refusal() };
+        this.#add(job, RecordType.JOB_REFUSED, taskd.JobRefused.encode(refusal));
         continue;
       }
       const inputs =

@@ -162,6 +162,10 @@ export class Job {
     this.#arguments = Buffer.from(buffer, byteOffset, length).toString('latin1');
   }
 
+  get argumentsBytes(): number {
+    return this.#arguments.length;
+  }
+
   /** `put` with the job's arguments and labels. */
   get wholePut(): taskd.JobPut.$Properties {
     const { put, description, owner, externalId } = this;

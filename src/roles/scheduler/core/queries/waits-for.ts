@@ -108,6 +108,8 @@ function workerText({ runs, queues, logClock }: ShardState, owner: Owner, row: n
     return `a worker with ${needsText(queue)} that reads artifacts, because the arguments are stored as an artifact; none is connected (workers of older releases can't read artifacts)`;
   }
   if (serving.length === 0) return `a worker with ${needsText(queue)}; none is connected`;
+  if (owner.heldStarts.covers(queue))
+    return `memory: it is nearly full, and many runs of ${queue.processor} already wait between their steps`;
   const { app } = queue;
   const limit = app.limitReached(logClock.nowMs);
   if (limit === 'concurrency') return `its app's concurrency limit, ${app.limits!.concurrency} at a time`;

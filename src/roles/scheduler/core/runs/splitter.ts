@@ -1,10 +1,16 @@
 import { taskd } from '../../../../net/wire/generated/messages.js';
 import type { Owner } from '../owner.js';
 import type { ShardState } from '../shard-state.js';
+import type { Shortage } from '../shortage.js';
 import { Orphans } from './orphans.js';
 import { Mark, Place } from './run-table.js';
 
 const { RecordType } = taskd;
+/**
+ * No further parent is split while this many parts wait for their runs. Replaying a RunSplit allocates all its parts at
+ * once, so a batch of such records could exhaust the memory before anything has measured it.
+ */
+const unbornMax = 10_000;
 
 /** Decides when to split a parent run into parts, when to join the parts, and when to replay the parent. See part-group.ts. */
 export class Splitter {
@@ -18,26 +24,33 @@ export class Splitter {
     this.#orphans = new Orphans(state, owner);
   }
 
-  /** While `isDiskLow`, parents are only joined, because everything else creates runs. */
-  decide(monoMs: number, isDiskLow: boolean): void {
+  decide(monoMs: number, shortage: Shortage | undefined): void {
+    // Everything but a join creates runs.
+    const onlyJoins = shortage?.disk !== undefined || shortage?.memory?.isCritical === true;
+    let unborn = 0;
     const { runs, relations, ownership } = this.#state;
     const { epoch } = ownership;
     const { decisions } = this.#owner;
     for (const row of relations.undecided) {
       if (decisions.room <= 0) return;
-      if (runs.hasMark(row, Mark.PENDING)) continue;
-      const run = runs.id.get(row);
       const group = relations.groups.get(row);
+      if (group !== undefined && !group.isCancelled) unborn += group.unborn.size;
+      if (runs.hasMark(row, Mark.PENDING)) {
+        if (group === undefined) unborn += runs.policyOf(row)?.parts ?? 0;
+        continue;
+      }
+      const run = runs.id.get(row);
       const isDue = runs.hasPlace(row, Place.HELD);
       if (relations.awaitsReplay(runs, row)) {
-        if (isDiskLow) continue;
+        if (onlyJoins) continue;
         decisions.addOnRun(row, RecordType.PARENT_REPLAY, taskd.ParentReplay.encode({ epoch, run }).finish());
       } else if (group?.isComplete && (isDue || group.isCancelled)) {
         const value = taskd.RunJoined.encode({ epoch, run, parts: group.counts }).finish();
         decisions.addOnRun(row, RecordType.RUN_JOINED, value);
-      } else if (isDue && isDiskLow) continue;
-      else if (isDue && group === undefined) this.#split(row, monoMs);
-      else if (isDue && group !== undefined && group.unborn.size > 0 && !group.isCancelled) {
+      } else if (isDue && onlyJoins) continue;
+      else if (isDue && group === undefined) {
+        if (unborn < unbornMax) unborn += this.#split(row, monoMs);
+      } else if (isDue && group !== undefined && group.unborn.size > 0 && !group.isCancelled) {
         let left = Math.min(group.unborn.size, decisions.room);
         for (const { index } of group.unborn) {
           const value = taskd.RunPart.encode({ epoch, run, part: index, more: --left > 0 }).finish();
@@ -56,17 +69,20 @@ export class Splitter {
     this.#orphans.drop();
   }
 
-  #split(row: number, monoMs: number): void {
+  /** Returns the number of parts, or 0 if the parent must wait. */
+  #split(row: number, monoMs: number): number {
     const { runs, queues, ownership } = this.#state;
     let workers: string[] = [];
-    if (runs.policyOf(row)!.broadcast) {
-      if (!this.#owner.router.isSettled(monoMs)) return;
+    const { broadcast, parts } = runs.policyOf(row)!;
+    if (broadcast) {
+      if (!this.#owner.router.isSettled(monoMs)) return 0;
       const queue = queues.of(row);
       const connected = this.#owner.router.serving(queue).map(({ info }) => info.workerId);
       workers = [...connected, ...this.#owner.sessions.blocked.idsFor(queue, monoMs)].sort();
-      if (workers.length === 0) return;
+      if (workers.length === 0) return 0;
     }
     const message = { epoch: ownership.epoch, run: runs.id.get(row), workers };
     this.#owner.decisions.addOnRun(row, RecordType.RUN_SPLIT, taskd.RunSplit.encode(message).finish());
+    return broadcast ? workers.length : parts;
   }
 }
