@@ -1,12 +1,14 @@
 /**
- * `npm run e2e:memory`: fills servers that each have a cgroup of 256 MiB. `-- one` or `-- three` runs one layout. The
- * script creates the cgroups below its own. That needs root, and with cgroup v2 a cgroup in which the script is alone:
+ * `npm run e2e:memory`: fills servers that each have a cgroup of 256 MiB. `-- one`, `-- three` or `-- parts` runs
+ * one case. The script creates the cgroups below its own. That needs root, and with cgroup v2 a cgroup in which the script is alone:
  * `systemd-run --scope -p Delegate=yes node build/scripts/e2e-memory.js`.
  *
  * 1. Runs with idempotency keys are submitted until they are refused.
  * 2. A server is killed with `kill -9`, and starts again. Of three, the other two first take over its shards.
  * 3. A worker finishes every acknowledged run.
  * 4. New runs are accepted again, and no server has died.
+ *
+ * In the case `parts`, a few runs fill one server after they were accepted, by being split.
  */
 import { mkdirSync, mkdtempSync, readFileSync, rmdirSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -92,7 +94,7 @@ class LimitedServer {
   }
 }
 
-async function play(all: readonly LimitedServer[]): Promise<void> {
+async function play(all: readonly LimitedServer[], hasParts: boolean): Promise<void> {
   const servers = all.map(({ listen }) => listen);
   const report = async (what: string): Promise<void> =>
     say(`${what} (${(await Promise.all(all.map((server) => server.figures()))).join('; ')})`);
@@ -113,6 +115,12 @@ async function play(all: readonly LimitedServer[]): Promise<void> {
     for (const [i, { status }] of outcomes.entries()) if (status === 'fulfilled') open.add(numbers[i]!);
     return outcomes.find((outcome) => outcome.status === 'rejected')?.reason.message;
   };
+  let partsLeft = hasParts ? 600_000 : 0;
+  if (hasParts) {
+    const parent = { processor: 'part', parts: 10_000 };
+    await client.runs.submitMany('backlog', Array(partsLeft / parent.parts).fill(parent));
+    await reach('the parts fill the memory', async () => (await all[0]!.metric('memory_low')) === 1);
+  }
   let refusal: string | undefined;
   while (refusal === undefined && next < runsMax) refusal = await submit();
   await report(`after ${open.size} runs: ${refusal}`);
@@ -124,21 +132,22 @@ async function play(all: readonly LimitedServer[]): Promise<void> {
   await all[0]!.start(servers);
   await report('started again after kill -9');
 
-  const worker = new Worker({ servers, app: 'backlog', slots: 500, processors: { p: (n: number) => open.delete(n) } });
+  const processors = { p: (n: number) => open.delete(n), part: () => void partsLeft-- };
+  const worker = new Worker({ servers, app: 'backlog', slots: 500, processors });
   await worker.start();
-  await reach('every acknowledged run was executed', () => open.size === 0);
+  await reach('every acknowledged run was executed', () => open.size === 0 && partsLeft <= 0);
   await reach('new runs are accepted', () => client.runs.submit('backlog', { processor: 'p' }).then(() => true));
   await reach('5,000 more are accepted', async () => (await submit()) === undefined);
   await worker.stop();
   await client.close();
 }
 
-for (const [layout, count] of Object.entries({ one: 1, three: 3 })) {
+for (const [layout, count] of Object.entries({ one: 1, three: 3, parts: 1 })) {
   if ((process.argv[2] ?? layout) !== layout) continue;
   const all: LimitedServer[] = [];
   try {
     while (all.length < count) all.push(new LimitedServer(await freePort(), await freePort()));
-    await play(all);
+    await play(all, layout === 'parts');
   } finally {
     for (const server of all) await server.remove();
   }

@@ -24,7 +24,7 @@ export const fullDiskMutants: MutantList = {
     {
       name: 'reports leave room for deletions',
       edits: [
-        [`${core}/decider.js`, 'disk?.leases ?? ', ''],
+        [`${core}/decider.js`, 'shortage?.leases ?? ', ''],
         [`${shard}/shard-driver.js`, 'if (waiting >= 0)', 'if (false)'],
       ],
     },

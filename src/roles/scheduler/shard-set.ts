@@ -105,8 +105,13 @@ export class ShardSet {
       relay: this.relay,
       allowance: (shard, appId) => limits.allowance(shard, appId),
       shortage: (driver) => {
-        const [lowDisk, lowMemory] = [disk.of(driver), memory?.shortage];
-        return (lowDisk ?? lowMemory) && { disk: lowDisk, memory: lowMemory };
+        const diskLeases = disk.of(driver);
+        const lowMemory = memory?.shortage;
+        if (diskLeases !== undefined) return { leases: diskLeases, isDiskLow: true, memory: lowMemory };
+        if (lowMemory === undefined) return undefined;
+        // Ended runs stay in memory until the history has them, so workers must not outrun its writer.
+        const leases = history?.isCatchingUp(driver) ? 0 : Number.POSITIVE_INFINITY;
+        return { leases, isDiskLow: false, memory: lowMemory };
       },
     };
     const drivers = Array.from(

@@ -131,6 +131,17 @@ t.test('parents are split one after another, so that memory is measured in betwe
   }),
 );
 
+t.test('while memory is low, a parent is split only when its processor runs short of work', (t) =>
+  withBacklog(5_000, async ({ client: { runs }, worker, use, elapse }) => {
+    const { id } = await runs.submit('a', { processor: 'absent', parts: 2, delayMs: 20_000 });
+    await use(90);
+    await elapse(15_000);
+    t.equal((await runs.get(id))?.waitsFor, 'its parts to be created');
+    await worker({ absent: () => {} }, { slots: 500 });
+    t.equal((await runs.result(id)).state, 'SUCCEEDED');
+  }),
+);
+
 t.test('keys count as a backlog until they expire, and forgotten runs keep their results', (t) =>
   withBacklog(0, async ({ client: { runs }, worker, use, submit, elapse }) => {
     await use(100);

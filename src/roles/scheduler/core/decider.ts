@@ -68,7 +68,7 @@ export class Decider {
     this.#expireCompensations(monoMs);
     this.#jobs.decide(wallMs, monoMs, shortage);
     this.#splitter.decide(monoMs, shortage);
-    this.#leasesLeft = shortage?.disk?.leases ?? Number.POSITIVE_INFINITY;
+    this.#leasesLeft = shortage?.leases ?? Number.POSITIVE_INFINITY;
     this.#owner.heldStarts.review(shortage?.memory, monoMs);
     this.#owner.avoidance.health.review(monoMs);
     this.#lease();

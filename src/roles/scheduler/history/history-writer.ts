@@ -38,6 +38,8 @@ const batchMax = 1_000;
 const appendBytes = 256 * 1024;
 /** When a shard has this many runs to write, `#dispatched` starts the next round early. */
 const earlyBatchMin = 256;
+/** From this many unwritten runs on, the writer is far behind a shard. */
+const farBehindRuns = 20_000;
 /** Maximum wait for all shards to load at startup. After that, writing begins with the shards that are ready. */
 const startMsMax = 60_000;
 
@@ -113,6 +115,13 @@ export class HistoryWriter {
   hasAllEvictedRuns(driver: ShardDriver): boolean {
     const queue = this.#queues.get(driver);
     return queue !== undefined && !isAfter(driver.core.unwritten.evicted, queue.written);
+  }
+
+  /** True if the writer is far behind this shard, and is working on it. A failure or a low disk stops the writer. */
+  isCatchingUp(driver: ShardDriver): boolean {
+    const queue = this.#queues.get(driver);
+    if (queue === undefined || !driver.core.unwritten.hasAfter(queue.written.cause, farBehindRuns)) return false;
+    return !this.#drivers.some(({ log }) => log.pressure?.wasLow);
   }
 
   /** Returns the shard's last run in the history. Undefined while evicted runs are still missing there. */

@@ -1,6 +1,5 @@
 import { runArgumentsBytesMax } from '../../../base/limits.js';
 import type { Logger } from '../../../base/logger.js';
-import type { Shortage } from '../core/shortage.js';
 import type { ShardDriver } from './shard-driver.js';
 
 /** The largest result that a report can hold. Larger results are artifacts. */
@@ -22,13 +21,13 @@ export class DiskLimits {
     this.#drivers = drivers;
   }
 
-  /** Undefined unless the disk is low. */
-  of(driver: ShardDriver): Shortage['disk'] {
+  /** Returns how many more leases the disk has room for. Undefined unless the disk is low. */
+  of(driver: ShardDriver): number | undefined {
     const { pressure } = driver.log;
     if (pressure?.isLow !== true) return void this.#note(driver, false);
     const reports = Math.floor((pressure.roomBytes - pressure.keptBytes) / reportBytesMax);
     this.#note(driver, reports <= 0);
-    return { leases: this.#drivers().reduce((left, { core }) => left - core.views.leasesHeld, reports) };
+    return this.#drivers().reduce((left, { core }) => left - core.views.leasesHeld, reports);
   }
 
   #note(driver: ShardDriver, isStopped: boolean): void {

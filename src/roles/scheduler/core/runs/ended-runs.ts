@@ -70,7 +70,10 @@ class RecentPayloads {
 }
 
 /** The history writer's access to `EndedRuns`. */
-export type UnwrittenRuns = Pick<EndedRuns, 'payloads' | 'keepAfter' | 'keepAll' | 'evicted' | 'release' | 'after'>;
+export type UnwrittenRuns = Pick<
+  EndedRuns,
+  'payloads' | 'keepAfter' | 'keepAll' | 'evicted' | 'release' | 'after' | 'hasAfter'
+>;
 
 /**
  * The rows of the most recently ended runs, in a ring buffer, oldest first. Decides when an ended run is evicted from
@@ -193,6 +196,12 @@ export class EndedRuns {
   release(): void {
     this.#keptAfter = Number.POSITIVE_INFINITY;
     this.payloads.take(Number.POSITIVE_INFINITY);
+  }
+
+  /** True if about `count` or more of the runs in memory have ended after the log offset `cause`. */
+  hasAfter(cause: number, count: number): boolean {
+    if (this.#size < count) return false;
+    return this.#runs.cause.get(this.#rows[(this.#first + this.#size - count) % this.#rows.length]!) > cause;
   }
 
   /** Returns the ids of the runs that ended after the given position, in order. `isWanted` gets their rows. */

@@ -11,6 +11,8 @@ const { RecordType } = taskd;
  * once, so a batch of such records could exhaust the memory before anything has measured it.
  */
 const unbornMax = 10_000;
+/** While memory is low, a parent isn't split while this many runs of its processor are ready: the workers have enough. */
+const readyMax = 5_000;
 
 /** Decides when to split a parent run into parts, when to join the parts, and when to replay the parent. See part-group.ts. */
 export class Splitter {
@@ -26,9 +28,9 @@ export class Splitter {
 
   decide(monoMs: number, shortage: Shortage | undefined): void {
     // Everything but a join creates runs.
-    const onlyJoins = shortage?.disk !== undefined || shortage?.memory?.isCritical === true;
+    const onlyJoins = shortage?.isDiskLow === true || shortage?.memory?.isCritical === true;
     let unborn = 0;
-    const { runs, relations, ownership } = this.#state;
+    const { runs, queues, relations, ownership } = this.#state;
     const { epoch } = ownership;
     const { decisions } = this.#owner;
     for (const row of relations.undecided) {
@@ -49,7 +51,9 @@ export class Splitter {
         decisions.addOnRun(row, RecordType.RUN_JOINED, value);
       } else if (isDue && onlyJoins) continue;
       else if (isDue && group === undefined) {
-        if (unborn < unbornMax) unborn += this.#split(row, monoMs);
+        const hasWork =
+          shortage?.memory !== undefined && queues.of(row).size >= readyMax && !runs.policyOf(row)!.broadcast;
+        if (unborn < unbornMax && !hasWork) unborn += this.#split(row, monoMs);
       } else if (isDue && group !== undefined && group.unborn.size > 0 && !group.isCancelled) {
         let left = Math.min(group.unborn.size, decisions.room);
         for (const { index } of group.unborn) {
