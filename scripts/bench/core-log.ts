@@ -1,8 +1,8 @@
 /** A log in memory and a core that reads it, for the benchmarks `core` and `memory`. */
 
+import { replayRulesNewest } from '../../src/model/replay-rules.js';
 import { taskd } from '../../src/net/wire/generated/messages.js';
 import { planJob } from '../../src/roles/scheduler/core/jobs/job-planner.js';
-import { replayRulesNewest } from '../../src/roles/scheduler/core/replay-rules.js';
 import { ShardCore } from '../../src/roles/scheduler/core/shard-core.js';
 import { BatchClass } from '../../src/storage/batch/header.js';
 import type { NewRecord, StoredRecord } from '../../src/storage/batch/record.js';

@@ -1,7 +1,5 @@
 /** What schedulers and workers agree on about leases that outlive their session. */
 
-/** The first version of the replay rules that keeps the notes of leases. */
-export const adoptionRules = 18;
 export const adoptionRulesMissing =
   "a worker outside taskd can't attach while a scheduler of an older release is still running: update it first";
 export const noteBytesMax = 32;

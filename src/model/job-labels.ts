@@ -5,11 +5,6 @@ import { shown } from '../base/options.js';
 import { labelsProblem } from '../net/wire/policy-rules.js';
 import { checkedText } from './policy.js';
 
-/** The version of the replay rules that labels need. */
-export const labelRules = 17;
-/** The same for `externalId`. */
-export const externalIdRules = 18;
-
 export interface JobLabels {
   /** What the job does, for people. At most 1,024 bytes; it may have several lines. */
   readonly description?: string;

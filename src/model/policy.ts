@@ -17,18 +17,7 @@ import {
   runPolicyProblem,
   shareMax,
 } from '../net/wire/policy-rules.js';
-
-/**
- * The settings in this file need at least this version of the *replay rules* (`App.rules`).
- * The replay rules say how a shard interprets its records.
- */
-export const policyRules = 6;
-/** The version of the replay rules that `debounce`, `startWithinMs`, `runs.retryNow`, `apps.pause` and outboxes need. */
-export const timingRules = 16;
-/** The version of the replay rules that waking a suspended run needs. */
-export const resumptionRules = 19;
-/** The version of the replay rules that `afterAny` and the strategy 'failover-last' need. */
-export const gatewayRules = 18;
+import { replayRulesPolicies, replayRulesTiming } from './replay-rules.js';
 
 /** A rate limit: at most `count` runs start in any window of `perMs`. */
 export interface Rate {
@@ -337,7 +326,7 @@ export function runPolicyOf(options: RunPolicy, isOfJob: boolean, items?: number
 
 /** The version of the replay rules that a run or job with this policy needs. @internal */
 export function rulesFor(policy: taskd.RunPolicy.$Properties | null | undefined): number {
-  return policy?.startWithinMs ? timingRules : policyRules;
+  return policy?.startWithinMs ? replayRulesTiming : replayRulesPolicies;
 }
 
 /** Returns the JobPolicy for the options, or null. Throws INVALID. @internal */

@@ -59,6 +59,3 @@ export interface RunTimeline {
   /** The latest attempts that have failed or were lost, oldest first. */
   readonly attempts: readonly PastAttempt[];
 }
-
-/** The version of the replay rules that steps need. */
-export const stepRules = 15;

@@ -15,9 +15,8 @@ import { isTokenRefused, isUnverifiedServer } from '../base/unverified.js';
 import { confirmMarks } from '../link/log-mark.js';
 import { appFields } from '../link/schedulers.js';
 import { LoopSignals } from '../link/watchdog/loop-signals.js';
-import { adoptionRules, adoptionRulesMissing } from '../model/adoption.js';
-import { resumptionRules } from '../model/policy.js';
-import { stepRules } from '../model/steps.js';
+import { adoptionRulesMissing } from '../model/adoption.js';
+import { replayRulesGateway, replayRulesResumptions, replayRulesSteps } from '../model/replay-rules.js';
 import { pauseLimitMs } from '../net/rpc/backoff.js';
 import type { ClientStream } from '../net/rpc/caller.js';
 import type { taskd } from '../net/wire/generated/messages.js';
@@ -178,7 +177,7 @@ export class OwnerSession {
   /** True if the shard's replay rules are older than steps. Rules 1 say nothing: a shard has them until it is acquired. */
   get lacksSteps(): boolean {
     const rules = this.#location?.rules ?? 0;
-    return rules > 1 && rules < stepRules;
+    return rules > 1 && rules < replayRulesSteps;
   }
 
   /** The connection for messages to the owner, or undefined if there is no session. */
@@ -350,7 +349,8 @@ export class OwnerSession {
     if (this.#isClosed) return;
     const { adopter, succession, lookahead } = this.#profile;
     // An older scheduler would take an adopter for an ordinary worker.
-    if (adopter !== undefined && (location.rules ?? 0) < adoptionRules) throw notReady(adoptionRulesMissing, 1_000);
+    if (adopter !== undefined && (location.rules ?? 0) < replayRulesGateway)
+      throw notReady(adoptionRulesMissing, 1_000);
     this.#location = location;
     this.#core.follow(location.jobsTopicId);
     if (lookahead !== undefined) await lookahead.settled();
@@ -379,7 +379,7 @@ export class OwnerSession {
     connection.onClose((error) => this.#lost(session, error ?? new Error('connection closed')));
     const inherited = this.#hasHadSession ? [] : this.#events.inherited(location.shard);
     // An older scheduler would start inherited attempts again. With another incarnation, it lets their leases expire.
-    const isRefused = inherited.length > 0 && (location.rules ?? 0) < resumptionRules;
+    const isRefused = inherited.length > 0 && (location.rules ?? 0) < replayRulesResumptions;
     const incarnation = (this.#incarnation ??= isRefused ? succession!.generation : this.#profile.incarnation);
     const { workerId, processors, processorSlots, slots, prefetch } = this.#profile;
     const { tags = [], zone = '', weight = slots, takesSteps = true } = this.#profile;
@@ -519,7 +519,7 @@ export class OwnerSession {
   /** The session may have been located by a scheduler that had not yet read of an upgrade. */
   async #renewRules(session: OpenSession): Promise<void> {
     const { rules = 0 } = await this.#link.locate().catch(() => session.location);
-    if (this.#session === session && rules >= stepRules) this.#location = { ...session.location, rules };
+    if (this.#session === session && rules >= replayRulesSteps) this.#location = { ...session.location, rules };
   }
 
   #ping(session: OpenSession, now: number): void {

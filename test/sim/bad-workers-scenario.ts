@@ -5,10 +5,10 @@
  */
 import { murmur2 } from '../../src/base/murmur2.js';
 import type { Picker } from '../../src/discovery/picker.js';
+import { replayRulesNewest, replayRulesPolicies } from '../../src/model/replay-rules.js';
 import { taskd } from '../../src/net/wire/generated/messages.js';
 import type { SessionInfo } from '../../src/roles/scheduler/core/dispatch/session.js';
 import type { DispatchEffect } from '../../src/roles/scheduler/core/effects.js';
-import { replayRulesNewest, replayRulesPolicies } from '../../src/roles/scheduler/core/replay-rules.js';
 import type { ShardCoreOptions } from '../../src/roles/scheduler/core/shard-core.js';
 import { SeededRandom } from '../../src/runtime/sim/seeded-random.js';
 import { BatchClass } from '../../src/storage/batch/header.js';

@@ -11,11 +11,9 @@ import type { App, Schedulers } from '../../link/schedulers.js';
 import { payloadBytesMax } from '../../model/artifact-limits.js';
 import { historyPayloadBytesMax } from '../../model/history-limits.js';
 import type { Job } from '../../model/job.js';
+import { replayRulesArtifacts } from '../../model/replay-rules.js';
 import type { Run } from '../../model/run.js';
 import type { Transfers } from './transfers.js';
-
-/** The first version of the replay rules (`App.rules`) that allows records to reference artifacts. */
-const artifactRules = 5;
 
 /** The fields that RunSubmit, JobPut and JobRun share. */
 interface WithArguments {
@@ -57,7 +55,7 @@ export class LargePayloads {
    * the artifact's lease, which postpones its expiry. Rejects with INVALID if the artifact is a folder or too large.
    */
   async stored<R extends WithArguments>(app: App, record: R, deadline?: Deadline): Promise<R> {
-    await this.#schedulers.requireRules(app, artifactRules, 'storing arguments as an artifact', deadline);
+    await this.#schedulers.requireRules(app, replayRulesArtifacts, 'storing arguments as an artifact', deadline);
     const given = record.argumentsArtifact;
     if (!given) {
       const argumentsArtifact = await this.#transfers.store(app.name, record.arguments!, deadline);

@@ -3,7 +3,8 @@ import { appShardsMax } from '../../base/limits.js';
 import { checkInteger } from '../../base/option-values.js';
 import type { Deadline } from '../../link/deadline.js';
 import { type App, appFields, type Schedulers } from '../../link/schedulers.js';
-import { type AppLimits, limitFields, limitsIn, policyRules } from '../../model/policy.js';
+import { type AppLimits, limitFields, limitsIn } from '../../model/policy.js';
+import { replayRulesPolicies } from '../../model/replay-rules.js';
 import type { AnyTasks, TaskMap } from '../../model/tasks.js';
 import { taskd } from '../../net/wire/generated/messages.js';
 import { appSettings, appStats, listApps, splitApp } from '../../net/wire/methods.js';
@@ -182,7 +183,7 @@ export class Apps<T extends TaskMap<T> = AnyTasks> {
     const what = 'the deletion of the app';
     await this.#schedulers.using(appName, false, 'manage', async (app, deadline) => {
       const value = taskd.AppDelete.encode({ appId: app.appId }).finish();
-      await this.#schedulers.awaitRules(app, policyRules, what, deadline);
+      await this.#schedulers.awaitRules(app, replayRulesPolicies, what, deadline);
       const { extraShards } = await this.#schedulers.ask(app.shard, appSettings, appFields(app), deadline);
       await this.#setGroups(appName, 0, deadline);
       // Delete in the home shard last, so that the app keeps its jobs and limits if an earlier step fails.

@@ -6,9 +6,14 @@ import type { Deadline } from '../../link/deadline.js';
 import { type App, appFields, type Schedulers, type Stored } from '../../link/schedulers.js';
 import { type Job, jobOf } from '../../model/job.js';
 import { checkName, type JobDefinition, jobPut, type WorkFor } from '../../model/job-definition.js';
-import { externalIdRules, labelRules } from '../../model/job-labels.js';
 import { encodePayload, type PayloadCodec } from '../../model/payload.js';
-import { gatewayRules, policyRules, rulesFor } from '../../model/policy.js';
+import { rulesFor } from '../../model/policy.js';
+import {
+  replayRulesDialects,
+  replayRulesGateway,
+  replayRulesPolicies,
+  replayRulesTeam,
+} from '../../model/replay-rules.js';
 import { formatRunId } from '../../model/run-id.js';
 import type { AnyTasks, ProcessorName, TaskMap } from '../../model/tasks.js';
 import { checkedTraceparent } from '../../model/trace-option.js';
@@ -26,11 +31,6 @@ import type { ShardLog } from './shard-log.js';
 const pageMax = 1_000;
 /** Maximum attempts of `update` while other clients keep changing the same job. */
 const updateTriesMax = 10;
-/**
- * `jobs.run` and the `quartz` dialect need at least this version of the *replay rules* (`App.rules`).
- * The replay rules say how a shard interprets its records.
- */
-const jobRunRules = 2;
 
 interface ListOptions extends AbortOptions {
   /** Only jobs whose names sort after this one. */
@@ -201,7 +201,7 @@ export class Jobs<T extends TaskMap<T> = AnyTasks> {
       false,
       'submit',
       async (app) => {
-        await this.#schedulers.requireRules(app, jobRunRules, 'jobs.run', deadline);
+        await this.#schedulers.requireRules(app, replayRulesDialects, 'jobs.run', deadline);
         const record = { appId: app.appId, name, arguments: given, traceparent };
         const value = taskd.JobRun.encode(
           needsArtifact(record) ? await this.#payloads.stored(app, record, deadline) : record,
@@ -308,7 +308,7 @@ export class Jobs<T extends TaskMap<T> = AnyTasks> {
       false,
       'submit',
       async (app) => {
-        await this.#schedulers.awaitRules(app, policyRules, 'jobs.backfill', deadline);
+        await this.#schedulers.awaitRules(app, replayRulesPolicies, 'jobs.backfill', deadline);
         const stored = await Promise.all(
           fires.map((fireMs) =>
             this.#log.append(
@@ -454,15 +454,15 @@ export class Jobs<T extends TaskMap<T> = AnyTasks> {
 
   async #put(app: App, name: string, record: taskd.JobPut.$Properties, deadline: Deadline): Promise<Job> {
     if (record.dialect === taskd.CronDialect.CRON_DIALECT_QUARTZ) {
-      await this.#schedulers.requireRules(app, jobRunRules, "dialect 'quartz'", deadline);
+      await this.#schedulers.requireRules(app, replayRulesDialects, "dialect 'quartz'", deadline);
     }
     if (record.policy != null || record.jobPolicy != null)
       await this.#schedulers.awaitRules(app, rulesFor(record.policy), 'this job', deadline);
     const setting = gatewaySettingOf(record);
-    if (setting !== '') await this.#schedulers.awaitRules(app, gatewayRules, setting, deadline);
+    if (setting !== '') await this.#schedulers.awaitRules(app, replayRulesGateway, setting, deadline);
     if (record.description || record.owner)
-      await this.#schedulers.awaitRules(app, labelRules, 'a description or an owner', deadline);
-    if (record.externalId) await this.#schedulers.awaitRules(app, externalIdRules, 'an externalId', deadline);
+      await this.#schedulers.awaitRules(app, replayRulesTeam, 'a description or an owner', deadline);
+    if (record.externalId) await this.#schedulers.awaitRules(app, replayRulesGateway, 'an externalId', deadline);
     record.appId = app.appId;
     const value = taskd.JobPut.encode(
       needsArtifact(record) ? await needing('manage', this.#payloads.stored(app, record, deadline)) : record,

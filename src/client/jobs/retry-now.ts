@@ -1,7 +1,7 @@
 import { ErrorCode, isTaskdError, notReady, TaskdError } from '../../base/errors.js';
 import type { Deadline } from '../../link/deadline.js';
 import { appFields, type Schedulers } from '../../link/schedulers.js';
-import { timingRules } from '../../model/policy.js';
+import { replayRulesTiming } from '../../model/replay-rules.js';
 import { deadStates, finalStates, type Run } from '../../model/run.js';
 import { parseRunId } from '../../model/run-id.js';
 import { needing } from '../../net/rpc/access.js';
@@ -22,7 +22,7 @@ export async function retryNow(
     const before = await needing('submit', find(deadline));
     if (finalStates.has(before.state)) throw refusal(before, 'it has ended');
     const home = await schedulers.app(before.app, false, undefined, deadline);
-    await schedulers.awaitRules(home, timingRules, 'runs.retryNow', deadline);
+    await schedulers.awaitRules(home, replayRulesTiming, 'runs.retryNow', deadline);
     const app = { ...home, shard };
     const value = taskd.RunHurry.encode({ run }).finish();
     return { before, app, stored: await log.append(app, taskd.RecordType.RUN_HURRY, value, deadline) };

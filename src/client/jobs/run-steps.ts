@@ -6,6 +6,7 @@ import { appFields, type Schedulers } from '../../link/schedulers.js';
 import { type Submission, submissionNames } from '../../model/job-definition.js';
 import { encodePayload, type Payload, type PayloadCodec, resultValue } from '../../model/payload.js';
 import { checkedText } from '../../model/policy.js';
+import { replayRulesSteps } from '../../model/replay-rules.js';
 import type { Submitted } from '../../model/run.js';
 import { formatRunId, parseRunId } from '../../model/run-id.js';
 import { type PastAttempt, type RunStep, type RunTimeline, stepNameLengthMax } from '../../model/steps.js';
@@ -70,8 +71,6 @@ const noBytes = new Uint8Array(0);
 const keyedRunNames: OptionNames<KeyedRun> = { app: true, idempotencyKey: true };
 const signalNames: OptionNames<SignalOptions> = { idempotencyKey: true, submit: true, traceparent: true };
 const { debounce: _debounce, ...submitNames } = submissionNames;
-/** The first version of the replay rules that has signals. */
-const signalRules = 15;
 /** An index beyond the end of any journal. A request for it reads nothing from the log. */
 const noEntry = 2 ** 32 - 1;
 const namesShownMax = 20;
@@ -163,7 +162,7 @@ export class RunSteps {
         deadline,
       );
       const head = await needing('submit', reading);
-      if (head.rules < signalRules) {
+      if (head.rules < replayRulesSteps) {
         throw notReady('signals are unavailable while a scheduler of an older release is running: update it', 1_000);
       }
       const home = await this.#schedulers.app(head.app, false, undefined, deadline);

@@ -3,7 +3,7 @@ import type { Deadline } from '../../link/deadline.js';
 import { dataReplaced, type LogMark } from '../../link/log-mark.js';
 import { type App, appFields, type Schedulers, type Stored } from '../../link/schedulers.js';
 import { authorHeaders } from '../../model/audit.js';
-import { policyRules } from '../../model/policy.js';
+import { replayRulesPolicies } from '../../model/replay-rules.js';
 import { taskd } from '../../net/wire/generated/messages.js';
 import { appSettings } from '../../net/wire/methods.js';
 import { BatchClass } from '../../storage/batch/header.js';
@@ -93,7 +93,7 @@ export class ShardLog {
     value: Uint8Array,
     deadline: Deadline,
   ): Promise<{ readonly stored: Stored; readonly settings: taskd.AppSettingsResponse }> {
-    await this.#schedulers.awaitRules(app, policyRules, what, deadline);
+    await this.#schedulers.awaitRules(app, replayRulesPolicies, what, deadline);
     const stored = await this.append(app, type, value, deadline);
     const request = { ...appFields(app), atLeast: stored.offset };
     return { stored, settings: await this.#schedulers.confirm(what, app, stored, appSettings, request, deadline) };

@@ -1,7 +1,8 @@
 import { ErrorCode, isTaskdError, TaskdError } from '../../base/errors.js';
 import type { Deadline } from '../../link/deadline.js';
 import type { App, Schedulers, Stored } from '../../link/schedulers.js';
-import { rulesFor, timingRules } from '../../model/policy.js';
+import { rulesFor } from '../../model/policy.js';
+import { replayRulesTiming } from '../../model/replay-rules.js';
 import type { Submitted } from '../../model/run.js';
 import { formatRunId, parseRunId } from '../../model/run-id.js';
 import { FieldWriter, fieldBytesMax, textBytesMax } from '../../net/wire/fields.js';
@@ -276,7 +277,7 @@ const mayJoinRun = (record: taskd.RunSubmit.$Properties): boolean => !!record.id
 
 /** The version of the replay rules that a submission needs. 0 if any will do. */
 function rulesNeeded(record: taskd.RunSubmit.$Properties): number {
-  if (record.debounce != null) return timingRules;
+  if (record.debounce != null) return replayRulesTiming;
   return record.policy != null || record.idempotencyKey ? rulesFor(record.policy) : 0;
 }
 

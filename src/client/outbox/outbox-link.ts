@@ -1,6 +1,6 @@
 import { ErrorCode, invalid, isTaskdError, type TaskdError } from '../../base/errors.js';
 import { type App, appFields, type Schedulers } from '../../link/schedulers.js';
-import { timingRules } from '../../model/policy.js';
+import { replayRulesTiming } from '../../model/replay-rules.js';
 import { taskd } from '../../net/wire/generated/messages.js';
 import { outboxRows } from '../../net/wire/methods.js';
 import type { Runtime } from '../../runtime/runtime.js';
@@ -50,7 +50,7 @@ export class OutboxLink {
       true,
       'submit',
       async (app) => {
-        await this.#schedulers.awaitRules(app, timingRules, 'an outbox');
+        await this.#schedulers.awaitRules(app, replayRulesTiming, 'an outbox');
         return { app, readAt: (await this.#schedulers.ask(app.shard, outboxRows, appFields(app))).readAt };
       },
       this.#schedulers.queryDeadline(),

@@ -1,7 +1,7 @@
 /**
  * Limits and checks for the settings in job-policy.proto. Clients and schedulers apply the same checks. Schedulers also
  * apply them when they replay a log, and all schedulers must reach the same state. So any change to a check needs a new
- * version of the replay rules (see roles/scheduler/core/replay-rules.ts). Each `…Problem` function returns an error message,
+ * version of the replay rules (see model/replay-rules.ts). Each `…Problem` function returns an error message,
  * or an empty string if the input is valid.
  */
 

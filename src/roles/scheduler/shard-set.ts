@@ -32,7 +32,7 @@ import { StepReader } from './steps/step-reader.js';
 export interface SchedulerOptions {
   /** Number of shards for a new cluster. Ignored for an existing cluster. */
   readonly shards: number;
-  /** Returns the newest replay rules (see core/replay-rules.ts) that all running schedulers support. Never rejects. */
+  /** Returns the newest replay rules (see model/replay-rules.ts) that all running schedulers support. Never rejects. */
   readonly replayRules: () => Promise<number>;
   readonly fitness: FitnessChecks;
   /** If undefined, memory has no limit. */

@@ -5,11 +5,12 @@
  * again, also on a new session; its sequence numbers let the owner store each step once. Large values are stored as
  * artifacts before the step that names them.
  */
+
 import { ErrorCode, invalid, isTaskdError, mayRepeat } from '../../base/errors.js';
 import { runArgumentsBytesMax } from '../../base/limits.js';
 import { thrownMessage } from '../../base/thrown.js';
 import { CheckedJson, type PayloadCodec } from '../../model/payload.js';
-import { resumptionRules, timingRules } from '../../model/policy.js';
+import { replayRulesResumptions, replayRulesTiming } from '../../model/replay-rules.js';
 import type { taskd } from '../../net/wire/generated/messages.js';
 import { readSteps, storeSteps } from '../../net/wire/methods.js';
 import type { Clock, Timer } from '../../runtime/clock.js';
@@ -175,7 +176,7 @@ export class SessionSteps implements StepHost<Attempt> {
 
   #suspend(attempt: Attempt, known: number, isReady: boolean): void {
     // Under older rules, a run is ready at once only if its report knows fewer entries than there are.
-    const isOlder = (this.#session().location?.rules ?? 0) < resumptionRules;
+    const isOlder = (this.#session().location?.rules ?? 0) < replayRulesResumptions;
     this.#events.suspended(attempt, isReady && isOlder ? Math.max(0, known - 1) : known, isReady);
   }
 
@@ -225,7 +226,10 @@ export class SessionSteps implements StepHost<Attempt> {
     let bytes = 0;
     for (let step of given) {
       // An older scheduler would ignore the option.
-      if (step.child?.policy?.startWithinMs && (this.#session().location?.rules ?? timingRules) < timingRules) {
+      if (
+        step.child?.policy?.startWithinMs &&
+        (this.#session().location?.rules ?? replayRulesTiming) < replayRulesTiming
+      ) {
         if (steps.length > 0) break;
         const problem = invalid('startWithinMs needs newer schedulers: update the scheduler of an older release first');
         return { indexes: [], ids: [], length: 0, refusal: refusalOf(problem, `the call "${step.name}" is refused`) };

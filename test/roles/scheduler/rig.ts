@@ -1,6 +1,7 @@
 import { silentLogger } from '../../../src/base/logger.js';
 import { TaskdClient } from '../../../src/client/client.js';
 import type { ClientNetwork } from '../../../src/client/client-network.js';
+import { replayRulesNewest } from '../../../src/model/replay-rules.js';
 import type { Run } from '../../../src/model/run.js';
 import { dial } from '../../../src/net/rpc/connection.js';
 import { Connections } from '../../../src/net/rpc/connections.js';
@@ -9,7 +10,6 @@ import type { taskd } from '../../../src/net/wire/generated/messages.js';
 import { resolveApp } from '../../../src/net/wire/methods.js';
 import type { AlarmOptions } from '../../../src/roles/scheduler/alarms/alarms.js';
 import type { AssignedScheduler, SchedulerGroup } from '../../../src/roles/scheduler/assignment/scheduler-group.js';
-import { replayRulesNewest } from '../../../src/roles/scheduler/core/replay-rules.js';
 import { Scheduler } from '../../../src/roles/scheduler/scheduler.js';
 import type { SchedulerDeps } from '../../../src/roles/scheduler/scheduler-deps.js';
 import type { CleanerPace } from '../../../src/roles/scheduler/shard/cleaner.js';

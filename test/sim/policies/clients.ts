@@ -1,5 +1,5 @@
+import { replayRulesNewest } from '../../../src/model/replay-rules.js';
 import { taskd } from '../../../src/net/wire/generated/messages.js';
-import { replayRulesNewest } from '../../../src/roles/scheduler/core/replay-rules.js';
 import { BatchClass } from '../../../src/storage/batch/header.js';
 import type { NewRecord } from '../../../src/storage/batch/record.js';
 import { appId, encode } from '../../roles/scheduler/core/harness.js';

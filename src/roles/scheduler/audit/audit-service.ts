@@ -1,12 +1,12 @@
 /** Answers searches in the audit trails of all shards. */
 import { ErrorCode, notReady, Retry, TaskdError } from '../../../base/errors.js';
 import { type AuditPosition, auditPageMax, firstShardSource, newestFirst, splitSource } from '../../../model/audit.js';
+import { replayRulesTeam } from '../../../model/replay-rules.js';
 import { parseRunId } from '../../../model/run-id.js';
 import type { Peer, ServerCall } from '../../../net/rpc/service.js';
 import { taskd } from '../../../net/wire/generated/messages.js';
 import type { AppDirectory } from '../apps/app-directory.js';
 import { type AuditTrail, bytesOf, type KeptEntry } from '../core/audit/audit-trail.js';
-import { replayRulesTeam } from '../core/replay-rules.js';
 import type { QueryService } from '../queries/query-service.js';
 import { checkMayViewApp, mayViewApp } from '../rights.js';
 import type { ShardDriver } from '../shard/shard-driver.js';

@@ -7,15 +7,6 @@
 import { digestOf } from '../../../base/digest.js';
 import { ErrorCode, invalid, notReady, TaskdError } from '../../../base/errors.js';
 import { createsRun, type RunAdmission } from '../../../model/new-work.js';
-import { formatRunId, parseRunId } from '../../../model/run-id.js';
-import type { ServerCall } from '../../../net/rpc/service.js';
-import { taskd } from '../../../net/wire/generated/messages.js';
-import { gatewaySettingOf } from '../../../net/wire/policy-rules.js';
-import { BatchClass } from '../../../storage/batch/header.js';
-import type { NewRecord } from '../../../storage/batch/record.js';
-import type { AppDirectory } from '../apps/app-directory.js';
-import { headersOf, isTypedSubmit, withAuthor } from '../audit/authors.js';
-import { isAuditedCommand } from '../core/audit/audit-recorder.js';
 import {
   replayRulesArtifacts,
   replayRulesBackfills,
@@ -25,7 +16,16 @@ import {
   replayRulesSteps,
   replayRulesTeam,
   replayRulesTiming,
-} from '../core/replay-rules.js';
+} from '../../../model/replay-rules.js';
+import { formatRunId, parseRunId } from '../../../model/run-id.js';
+import type { ServerCall } from '../../../net/rpc/service.js';
+import { taskd } from '../../../net/wire/generated/messages.js';
+import { gatewaySettingOf } from '../../../net/wire/policy-rules.js';
+import { BatchClass } from '../../../storage/batch/header.js';
+import type { NewRecord } from '../../../storage/batch/record.js';
+import type { AppDirectory } from '../apps/app-directory.js';
+import { headersOf, isTypedSubmit, withAuthor } from '../audit/authors.js';
+import { isAuditedCommand } from '../core/audit/audit-recorder.js';
 import { checkAccepted, type QueryService } from '../queries/query-service.js';
 import { CommandCheck } from '../rights.js';
 import type { ProduceCall, SchedulerDeps } from '../scheduler-deps.js';

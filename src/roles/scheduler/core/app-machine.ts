@@ -1,11 +1,11 @@
 import { ErrorCode } from '../../../base/errors.js';
 import { nameLengthMax } from '../../../base/limits.js';
+import { replayRulesResumptions } from '../../../model/replay-rules.js';
 import { taskd } from '../../../net/wire/generated/messages.js';
 import { calendarProblem, calendarsMax, limitsProblem } from '../../../net/wire/policy-rules.js';
 import { isStricter } from './dispatch/control.js';
 import { Pauses, pausedProcessorsMax, wholeApp } from './dispatch/pauses.js';
 import type { JobMachine } from './jobs/job-machine.js';
-import { replayRulesResumptions } from './replay-rules.js';
 import type { RunMachine } from './runs/run-machine.js';
 import type { ShardState } from './shard-state.js';
 

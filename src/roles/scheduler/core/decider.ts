@@ -1,4 +1,5 @@
 import { ErrorCode } from '../../../base/errors.js';
+import { replayRulesBegun } from '../../../model/replay-rules.js';
 import { taskd } from '../../../net/wire/generated/messages.js';
 import type { NewRecord } from '../../../storage/batch/record.js';
 import type { Decisions } from './decisions.js';
@@ -9,7 +10,6 @@ import type { Session } from './dispatch/session.js';
 import { HotWriter } from './hot-records.js';
 import type { JobDecider } from './jobs/job-decider.js';
 import type { Owner } from './owner.js';
-import { replayRulesBegun } from './replay-rules.js';
 import { Flag, Mark } from './runs/run-table.js';
 import type { RunWaiting } from './runs/run-waiting.js';
 import { Splitter } from './runs/splitter.js';

@@ -1,6 +1,15 @@
 import { digestTextLength } from '../../../base/digest.js';
 import { ErrorCode } from '../../../base/errors.js';
 import { nameLengthMax } from '../../../base/limits.js';
+import {
+  replayRulesCheckpoints,
+  replayRulesFirst,
+  replayRulesFullDisk,
+  replayRulesGateway,
+  replayRulesRequests,
+  replayRulesTeam,
+  replayRulesTiming,
+} from '../../../model/replay-rules.js';
 import { taskd } from '../../../net/wire/generated/messages.js';
 import { BatchClass } from '../../../storage/batch/header.js';
 import type { StoredRecord } from '../../../storage/batch/record.js';
@@ -10,15 +19,6 @@ import { applyAudited, isAudited } from './audit/audit-recorder.js';
 import { noBytes, tryDecode } from './hot-records.js';
 import { JobMachine } from './jobs/job-machine.js';
 import type { Job } from './jobs/job-table.js';
-import {
-  replayRulesCheckpoints,
-  replayRulesFirst,
-  replayRulesFullDisk,
-  replayRulesGateway,
-  replayRulesRequests,
-  replayRulesTeam,
-  replayRulesTiming,
-} from './replay-rules.js';
 import { hurry } from './runs/hurry.js';
 import { RunCreator } from './runs/run-creator.js';
 import { RunMachine } from './runs/run-machine.js';

@@ -157,7 +157,7 @@ export class ShardCore {
     return this.#state.ownership.epoch;
   }
 
-  /** The version number of the replay rules in force. See replay-rules.ts. */
+  /** The version number of the replay rules in force. See model/replay-rules.ts. */
   get rules(): number {
     return this.#state.rules;
   }

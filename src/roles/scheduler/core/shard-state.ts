@@ -1,4 +1,13 @@
 import { ByteInterner } from '../../../base/byte-interner.js';
+import {
+  replayRulesArtifacts,
+  replayRulesDecisions,
+  replayRulesFirst,
+  replayRulesPolicies,
+  replayRulesResumptions,
+  replayRulesSteps,
+  replayRulesTiming,
+} from '../../../model/replay-rules.js';
 import { taskd } from '../../../net/wire/generated/messages.js';
 import { TimingWheel } from '../../../timer/timing-wheel.js';
 import { AuditTrail } from './audit/audit-trail.js';
@@ -10,15 +19,6 @@ import { type App, ReadyQueues } from './dispatch/ready-queue.js';
 import { noBytes } from './hot-records.js';
 import { JobTable } from './jobs/job-table.js';
 import type { Verdict } from './queries/snapshots.js';
-import {
-  replayRulesArtifacts,
-  replayRulesDecisions,
-  replayRulesFirst,
-  replayRulesPolicies,
-  replayRulesResumptions,
-  replayRulesSteps,
-  replayRulesTiming,
-} from './replay-rules.js';
 import { RequestIds } from './request-ids.js';
 import { ArgumentsCache } from './runs/arguments-cache.js';
 import { DeadLetters } from './runs/dead-letters.js';

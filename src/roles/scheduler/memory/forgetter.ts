@@ -1,7 +1,7 @@
+import { replayRulesFullDisk } from '../../../model/replay-rules.js';
 import { taskd } from '../../../net/wire/generated/messages.js';
 import { aligned, type Clock, type Timer } from '../../../runtime/clock.js';
 import { BatchClass } from '../../../storage/batch/header.js';
-import { replayRulesFullDisk } from '../core/replay-rules.js';
 import type { HistoryWriter } from '../history/history-writer.js';
 import type { ShardDriver } from '../shard/shard-driver.js';
 import type { MemoryWatch } from './memory-watch.js';

@@ -4,12 +4,12 @@
  */
 import { notReady } from '../../../base/errors.js';
 import { historyPageBytes, historyPageMax } from '../../../model/history-limits.js';
+import { replayRulesTiming } from '../../../model/replay-rules.js';
 import type { ServerCall } from '../../../net/rpc/service.js';
 import { taskd } from '../../../net/wire/generated/messages.js';
 import type { Runtime } from '../../../runtime/runtime.js';
 import type { AppDirectory } from '../apps/app-directory.js';
 import type { EventPosition } from '../core/queries/app-ends.js';
-import { replayRulesTiming } from '../core/replay-rules.js';
 import { isAfter } from '../core/runs/ended-runs.js';
 import type { HistoryWriter } from '../history/history-writer.js';
 import type { SchedulerDeps } from '../scheduler-deps.js';

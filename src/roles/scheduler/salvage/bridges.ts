@@ -5,6 +5,8 @@
  *
  * A premise is believed only if a gap can explain it. So the decisions of a deposed owner stay void.
  */
+
+import { replayRulesDialects, replayRulesNewest } from '../../../model/replay-rules.js';
 import { stepsMax } from '../../../model/steps.js';
 import { taskd } from '../../../net/wire/generated/messages.js';
 import { BatchClass } from '../../../storage/batch/header.js';
@@ -14,7 +16,6 @@ import type { CommittedBatch } from '../../../storage/state-machine/task-log.js'
 import { noBytes, tryDecode } from '../core/hot-records.js';
 import { JobPlanner, planJob } from '../core/jobs/job-planner.js';
 import type { Job } from '../core/jobs/job-table.js';
-import { replayRulesDialects, replayRulesNewest } from '../core/replay-rules.js';
 import type { Replayer } from '../core/replayer.js';
 import type { ShardState } from '../core/shard-state.js';
 

@@ -1,6 +1,7 @@
 import { ErrorCode, notReady, Retry, TaskdError } from '../../../base/errors.js';
 import { nameLengthMax } from '../../../base/limits.js';
-import { adoptionRules, adoptionRulesMissing } from '../../../model/adoption.js';
+import { adoptionRulesMissing } from '../../../model/adoption.js';
+import { replayRulesGateway } from '../../../model/replay-rules.js';
 import { formatRunId } from '../../../model/run-id.js';
 import type { Peer, ServerCall, ServerStream } from '../../../net/rpc/service.js';
 import type { taskd } from '../../../net/wire/generated/messages.js';
@@ -140,7 +141,7 @@ export class SessionService {
       adopter: request.adopter || undefined,
       generation: request.generation || undefined,
     };
-    if (info.adopter !== undefined && this.#core.isActive && this.#core.rules < adoptionRules) {
+    if (info.adopter !== undefined && this.#core.isActive && this.#core.rules < replayRulesGateway) {
       stream.end(notReady(adoptionRulesMissing, 1_000));
       return;
     }

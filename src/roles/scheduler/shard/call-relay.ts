@@ -12,12 +12,12 @@
  */
 
 import { loggedText } from '../../../base/logged-error.js';
+import { replayRulesSteps } from '../../../model/replay-rules.js';
 import { taskd } from '../../../net/wire/generated/messages.js';
 import type { Runtime } from '../../../runtime/runtime.js';
 import { BatchClass } from '../../../storage/batch/header.js';
 import type { NewRecord } from '../../../storage/batch/record.js';
 import type { AppDirectory } from '../apps/app-directory.js';
-import { replayRulesSteps } from '../core/replay-rules.js';
 import { childIn } from '../core/runs/arguments-cache.js';
 import { type Call, type CallId, callKey, type Guest } from '../core/steps/calls.js';
 import { childOutcome } from '../queries/run-view.js';

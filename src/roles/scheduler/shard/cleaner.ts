@@ -25,10 +25,10 @@
  */
 
 import { loggedText } from '../../../base/logged-error.js';
+import { replayRulesCheckpoints, replayRulesFullDisk } from '../../../model/replay-rules.js';
 import { aligned, type Timer } from '../../../runtime/clock.js';
 import type { Runtime } from '../../../runtime/runtime.js';
 import { lastAtMost } from '../core/checkpoints/log-space.js';
-import { replayRulesCheckpoints, replayRulesFullDisk } from '../core/replay-rules.js';
 import type { HistoryWriter } from '../history/history-writer.js';
 import { LogRewrite } from './log-rewrite.js';
 import { Reclaimer } from './reclaimer.js';

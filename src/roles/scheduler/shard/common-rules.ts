@@ -1,7 +1,7 @@
 import { schedulerService } from '../../../discovery/instance.js';
 import type { Registry } from '../../../discovery/registry.js';
+import { replayRulesFirst, replayRulesNewest } from '../../../model/replay-rules.js';
 import type { Clock } from '../../../runtime/clock.js';
-import { replayRulesFirst, replayRulesNewest } from '../core/replay-rules.js';
 
 /** The key in a scheduler's registry metadata that holds the newest replay rules that it supports. */
 export const replayRulesKey = 'replayRules';
@@ -10,7 +10,7 @@ export const replayRulesKey = 'replayRules';
 const answerMsMax = 2_000;
 
 /**
- * Returns the newest version of the replay rules (see core/replay-rules.ts) that every registered scheduler knows.
+ * Returns the newest version of the replay rules (see model/replay-rules.ts) that every registered scheduler knows.
  * Ignores this node's own registration (`nodeId`), which may be left over from before a restart. If no name server
  * answers, returns the oldest version, `replayRulesFirst`. That fallback merely delays the switch to newer rules,
  * because a shard's owner calls this function again later.

@@ -7,12 +7,12 @@
  */
 
 import { ErrorCode, TaskdError } from '../../../base/errors.js';
+import { replayRulesTiming } from '../../../model/replay-rules.js';
 import type { ServerCall } from '../../../net/rpc/service.js';
 import { taskd } from '../../../net/wire/generated/messages.js';
 import { aligned, type Clock, type Timer } from '../../../runtime/clock.js';
 import { BatchClass } from '../../../storage/batch/header.js';
 import type { AppDirectory } from '../apps/app-directory.js';
-import { replayRulesTiming } from '../core/replay-rules.js';
 import { checkAccepted, type QueryService } from '../queries/query-service.js';
 import type { ShardDriver } from '../shard/shard-driver.js';
 import type { SharedLimits } from './shared-limits.js';

@@ -11,13 +11,13 @@
 
 import { ErrorCode, notReady, Retry, TaskdError } from '../../../base/errors.js';
 import { appShardsMax } from '../../../base/limits.js';
+import { replayRulesCheckpoints } from '../../../model/replay-rules.js';
 import type { ServerCall } from '../../../net/rpc/service.js';
 import type { taskd } from '../../../net/wire/generated/messages.js';
 import type { RecordHeader } from '../../../storage/batch/record.js';
 import type { AppDirectory } from '../apps/app-directory.js';
 import type { BoundApp } from '../apps/app-table.js';
 import { headersOf } from '../audit/authors.js';
-import { replayRulesCheckpoints } from '../core/replay-rules.js';
 import type { QueryService } from '../queries/query-service.js';
 import type { ShardDriver } from '../shard/shard-driver.js';
 import type { LoadMeter } from './load-meter.js';

@@ -8,13 +8,13 @@
  */
 
 import { busy, ErrorCode, invalid, isTaskdError, notReady, type TaskdError } from '../../../base/errors.js';
+import { replayRulesTiming } from '../../../model/replay-rules.js';
 import type { Principal } from '../../../net/rpc/access.js';
 import type { ServerCall } from '../../../net/rpc/service.js';
 import { taskd } from '../../../net/wire/generated/messages.js';
 import type { NewRecord } from '../../../storage/batch/record.js';
 import type { AppDirectory } from '../apps/app-directory.js';
 import { checkedSubmit } from '../commands/command-fields.js';
-import { replayRulesTiming } from '../core/replay-rules.js';
 import type { ShardCore } from '../core/shard-core.js';
 import type { Refusal } from '../core/steps/step-rules.js';
 

@@ -1,8 +1,8 @@
 import { ErrorCode, isTaskdError } from '../../../../src/base/errors.js';
+import { replayRulesBegun, replayRulesSteps } from '../../../../src/model/replay-rules.js';
 import { dial } from '../../../../src/net/rpc/connection.js';
 import { taskd } from '../../../../src/net/wire/generated/messages.js';
 import { command, resolveApp } from '../../../../src/net/wire/methods.js';
-import { replayRulesBegun, replayRulesSteps } from '../../../../src/roles/scheduler/core/replay-rules.js';
 import { BatchClass } from '../../../../src/storage/batch/header.js';
 import t from '../../../support/tap.js';
 import { Rig, shards } from '../rig.js';

@@ -1,10 +1,10 @@
 import { silentLogger } from '../../../../src/base/logger.js';
 import { authorHeaders } from '../../../../src/model/audit.js';
+import { replayRulesTeam } from '../../../../src/model/replay-rules.js';
 import { taskd } from '../../../../src/net/wire/generated/messages.js';
 import { SplitTable } from '../../../../src/roles/scheduler/apps/split-table.js';
 import { logEntries } from '../../../../src/roles/scheduler/audit/entry-log.js';
 import { AuditTrail, bytesOf, trailBytesMax } from '../../../../src/roles/scheduler/core/audit/audit-trail.js';
-import { replayRulesTeam } from '../../../../src/roles/scheduler/core/replay-rules.js';
 import { ShardCore } from '../../../../src/roles/scheduler/core/shard-core.js';
 import { BatchClass } from '../../../../src/storage/batch/header.js';
 import type { NewRecord } from '../../../../src/storage/batch/record.js';

@@ -1,9 +1,9 @@
 import { ErrorCode, TaskdError } from '../../../../src/base/errors.js';
+import { replayRulesNewest } from '../../../../src/model/replay-rules.js';
 import { taskd } from '../../../../src/net/wire/generated/messages.js';
 import type { SessionInfo } from '../../../../src/roles/scheduler/core/dispatch/session.js';
 import type { DispatchEffect, Effect } from '../../../../src/roles/scheduler/core/effects.js';
 import type { Planner } from '../../../../src/roles/scheduler/core/jobs/job-planner.js';
-import { replayRulesNewest } from '../../../../src/roles/scheduler/core/replay-rules.js';
 import { ShardCore, type ShardCoreOptions } from '../../../../src/roles/scheduler/core/shard-core.js';
 import { BatchClass } from '../../../../src/storage/batch/header.js';
 import type { NewRecord, StoredRecord } from '../../../../src/storage/batch/record.js';

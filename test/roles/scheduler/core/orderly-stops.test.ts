@@ -1,5 +1,5 @@
+import { replayRulesStops } from '../../../../src/model/replay-rules.js';
 import type { taskd } from '../../../../src/net/wire/generated/messages.js';
-import { replayRulesStops } from '../../../../src/roles/scheduler/core/replay-rules.js';
 import { stopsMax } from '../../../../src/roles/scheduler/core/runs/retry-policy.js';
 import { ShardCore } from '../../../../src/roles/scheduler/core/shard-core.js';
 import { BatchClass } from '../../../../src/storage/batch/header.js';

@@ -1,5 +1,5 @@
+import { replayRulesSteps } from '../../../../src/model/replay-rules.js';
 import { taskd } from '../../../../src/net/wire/generated/messages.js';
-import { replayRulesSteps } from '../../../../src/roles/scheduler/core/replay-rules.js';
 import { BatchClass } from '../../../../src/storage/batch/header.js';
 import t from '../../../support/tap.js';
 import { appId, encode, Harness, RunState } from './harness.js';

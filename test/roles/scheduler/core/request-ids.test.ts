@@ -1,4 +1,4 @@
-import { replayRulesBegun, replayRulesRequests } from '../../../../src/roles/scheduler/core/replay-rules.js';
+import { replayRulesBegun, replayRulesRequests } from '../../../../src/model/replay-rules.js';
 import { RequestIds } from '../../../../src/roles/scheduler/core/request-ids.js';
 import t from '../../../support/tap.js';
 import { encode, Harness } from './harness.js';

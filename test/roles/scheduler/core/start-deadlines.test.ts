@@ -1,6 +1,6 @@
+import { replayRulesSteps } from '../../../../src/model/replay-rules.js';
 import { taskd } from '../../../../src/net/wire/generated/messages.js';
 import type { DispatchEffect } from '../../../../src/roles/scheduler/core/effects.js';
-import { replayRulesSteps } from '../../../../src/roles/scheduler/core/replay-rules.js';
 import { runDetails } from '../../../../src/roles/scheduler/queries/run-view.js';
 import { BatchClass } from '../../../../src/storage/batch/header.js';
 import t from '../../../support/tap.js';

@@ -1,7 +1,7 @@
+import { replayRulesNewest } from '../../../../src/model/replay-rules.js';
 import { taskd } from '../../../../src/net/wire/generated/messages.js';
 import { copiesIn } from '../../../../src/roles/scheduler/core/checkpoints/log-space.js';
 import { planJob } from '../../../../src/roles/scheduler/core/jobs/job-planner.js';
-import { replayRulesNewest } from '../../../../src/roles/scheduler/core/replay-rules.js';
 import { ShardCore } from '../../../../src/roles/scheduler/core/shard-core.js';
 import { recordAt } from '../../../../src/roles/scheduler/salvage/bridges.js';
 import { ShardSalvage } from '../../../../src/roles/scheduler/salvage/shard-salvage.js';

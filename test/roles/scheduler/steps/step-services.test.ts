@@ -1,8 +1,8 @@
 import { ErrorCode } from '../../../../src/base/errors.js';
+import { replayRulesFullDisk } from '../../../../src/model/replay-rules.js';
 import { dial } from '../../../../src/net/rpc/connection.js';
 import { taskd } from '../../../../src/net/wire/generated/messages.js';
 import * as methods from '../../../../src/net/wire/methods.js';
-import { replayRulesFullDisk } from '../../../../src/roles/scheduler/core/replay-rules.js';
 import t from '../../../support/tap.js';
 import { Rig } from '../rig.js';
 

@@ -1,6 +1,6 @@
 /** Which fires of a job a backfill may create runs for. */
 
-import { replayRulesJobChanges } from '../replay-rules.js';
+import { replayRulesJobChanges } from '../../../../model/replay-rules.js';
 import { Trait } from '../runs/run-table.js';
 import type { ShardState } from '../shard-state.js';
 import type { Job } from './job-table.js';

@@ -7,7 +7,7 @@
  * job is too slow by itself, and that fire cancels all regular runs.
  */
 
-import { replayRulesJobChanges } from '../replay-rules.js';
+import { replayRulesJobChanges } from '../../../../model/replay-rules.js';
 import { Flag, Trait } from '../runs/run-table.js';
 import type { ShardState } from '../shard-state.js';
 import type { Job } from './job-table.js';

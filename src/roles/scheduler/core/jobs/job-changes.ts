@@ -7,11 +7,11 @@
  * - The rest stays: retries, timeout and priority. So do the arguments, unless the processor changes.
  */
 
+import { replayRulesJobChanges, replayRulesResumptions } from '../../../../model/replay-rules.js';
 import { taskd } from '../../../../net/wire/generated/messages.js';
 import { hasParts } from '../../../../net/wire/policy-rules.js';
 import { isStricter } from '../dispatch/control.js';
 import { routeOf, stepsRouteOf, withSteps } from '../dispatch/route.js';
-import { replayRulesJobChanges, replayRulesResumptions } from '../replay-rules.js';
 import { Flag, Mark, Place, Trait } from '../runs/run-table.js';
 import type { RunWaiting } from '../runs/run-waiting.js';
 import type { ShardState } from '../shard-state.js';

@@ -1,9 +1,9 @@
 import { ErrorCode, isTaskdError } from '../../../../base/errors.js';
+import { replayRulesDialects, replayRulesFullDisk } from '../../../../model/replay-rules.js';
 import { FieldWriter, fieldBytesMax } from '../../../../net/wire/fields.js';
 import { taskd } from '../../../../net/wire/generated/messages.js';
 import type { Decisions } from '../decisions.js';
 import type { Owner } from '../owner.js';
-import { replayRulesDialects, replayRulesFullDisk } from '../replay-rules.js';
 import type { ShardState } from '../shard-state.js';
 import type { Shortage } from '../shortage.js';
 import type { Dependencies } from './dependencies.js';

@@ -9,9 +9,9 @@
 
 import { ErrorCode } from '../../../../base/errors.js';
 import { runArgumentsBytesMax } from '../../../../base/limits.js';
+import { replayRulesFirst, replayRulesJobChanges } from '../../../../model/replay-rules.js';
 import { taskd } from '../../../../net/wire/generated/messages.js';
 import { noBytes } from '../hot-records.js';
-import { replayRulesFirst, replayRulesJobChanges } from '../replay-rules.js';
 import type { RunCreator } from '../runs/run-creator.js';
 import type { RunMachine } from '../runs/run-machine.js';
 import { jobPayload, type ShardState } from '../shard-state.js';

@@ -18,7 +18,7 @@
  * had the turn.
  */
 
-import { replayRulesFirst, replayRulesJobChanges, replayRulesResumptions } from '../replay-rules.js';
+import { replayRulesFirst, replayRulesJobChanges, replayRulesResumptions } from '../../../../model/replay-rules.js';
 import { RunList } from '../runs/run-list.js';
 import { Flag, Trait } from '../runs/run-table.js';
 import type { ShardState } from '../shard-state.js';

@@ -1,7 +1,7 @@
+import { replayRulesJobChanges } from '../../../../model/replay-rules.js';
 import { taskd } from '../../../../net/wire/generated/messages.js';
 import type { ReadyQueue } from '../dispatch/ready-queue.js';
 import type { Owner } from '../owner.js';
-import { replayRulesJobChanges } from '../replay-rules.js';
 import { Mark } from '../runs/run-table.js';
 import type { ShardState } from '../shard-state.js';
 import { isRevisable, liveRowsOf, revisedQueue } from './job-changes.js';

@@ -1,7 +1,7 @@
 /** What replay remembers of a job's successes, for the jobs that run after it. See dependencies.ts. */
 
+import { replayRulesSuccesses } from '../../../../model/replay-rules.js';
 import type { taskd } from '../../../../net/wire/generated/messages.js';
-import { replayRulesSuccesses } from '../replay-rules.js';
 import { Flag, Trait } from '../runs/run-table.js';
 import type { ShardState } from '../shard-state.js';
 import type { Job } from './job-table.js';

@@ -1,5 +1,6 @@
 /** Describes what an unfinished run is waiting for. Each text completes the phrase "waits for …". */
 
+import { replayRulesJobChanges } from '../../../../model/replay-rules.js';
 import { taskd } from '../../../../net/wire/generated/messages.js';
 import { pauseMsMax } from '../dispatch/lacks.js';
 import { wholeApp } from '../dispatch/pauses.js';
@@ -9,7 +10,6 @@ import type { Session } from '../dispatch/session.js';
 import { isRevisable, revisedQueue } from '../jobs/job-changes.js';
 import type { Job } from '../jobs/job-table.js';
 import type { Owner } from '../owner.js';
-import { replayRulesJobChanges } from '../replay-rules.js';
 import { rateText } from '../runs/rate-window.js';
 import { Flag, Mark, Place, Trait } from '../runs/run-table.js';
 import type { ShardState } from '../shard-state.js';

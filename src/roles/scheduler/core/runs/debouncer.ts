@@ -1,5 +1,5 @@
+import { replayRulesResumptions } from '../../../../model/replay-rules.js';
 import { taskd } from '../../../../net/wire/generated/messages.js';
-import { replayRulesResumptions } from '../replay-rules.js';
 import type { ShardState } from '../shard-state.js';
 import { Mark, Trait } from './run-table.js';
 import type { RunWaiting } from './run-waiting.js';

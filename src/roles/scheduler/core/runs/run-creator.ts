@@ -1,6 +1,7 @@
 import { ErrorCode } from '../../../../base/errors.js';
 import { nameLengthMax, runArgumentsBytesMax } from '../../../../base/limits.js';
 import { supersededText } from '../../../../model/debounce.js';
+import { replayRulesBackfills, replayRulesJobChanges, replayRulesTiming } from '../../../../model/replay-rules.js';
 import { taskd } from '../../../../net/wire/generated/messages.js';
 import { hasParts } from '../../../../net/wire/policy-rules.js';
 import type { StoredRecord } from '../../../../storage/batch/record.js';
@@ -10,7 +11,6 @@ import { isFireTaken, liveRunOfFire } from '../jobs/backfills.js';
 import { replacePrevious } from '../jobs/cancel-previous.js';
 import type { Job } from '../jobs/job-table.js';
 import { latestInputs } from '../jobs/successes.js';
-import { replayRulesBackfills, replayRulesJobChanges, replayRulesTiming } from '../replay-rules.js';
 import type { ShardState } from '../shard-state.js';
 import { handOver } from '../steps/handover.js';
 import { stepWith } from '../steps/rewind.js';

@@ -25,6 +25,13 @@
  * leaves a final state.
  */
 
+import {
+  replayRulesDetached,
+  replayRulesFirst,
+  replayRulesGateway,
+  replayRulesStops,
+  replayRulesTiming,
+} from '../../../../model/replay-rules.js';
 import { taskd } from '../../../../net/wire/generated/messages.js';
 import type { StoredRecord } from '../../../../storage/batch/record.js';
 import {
@@ -39,13 +46,6 @@ import {
 import { JobChanges } from '../jobs/job-changes.js';
 import type { JobTurns } from '../jobs/job-turns.js';
 import { successOf } from '../jobs/successes.js';
-import {
-  replayRulesDetached,
-  replayRulesFirst,
-  replayRulesGateway,
-  replayRulesStops,
-  replayRulesTiming,
-} from '../replay-rules.js';
 import type { ShardState } from '../shard-state.js';
 import { Children } from '../steps/children.js';
 import { StepMachine } from '../steps/step-machine.js';

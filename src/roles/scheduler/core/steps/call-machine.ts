@@ -1,6 +1,6 @@
+import { replayRulesTiming } from '../../../../model/replay-rules.js';
 import { callDepthMax } from '../../../../model/steps.js';
 import { taskd } from '../../../../net/wire/generated/messages.js';
-import { replayRulesTiming } from '../replay-rules.js';
 import type { RunCreator } from '../runs/run-creator.js';
 import type { RunMachine } from '../runs/run-machine.js';
 import type { ShardState } from '../shard-state.js';

@@ -1,7 +1,7 @@
+import { replayRulesCheckpoints, replayRulesPolicies } from '../../../../../src/model/replay-rules.js';
 import { taskd } from '../../../../../src/net/wire/generated/messages.js';
 import { carryOf } from '../../../../../src/roles/scheduler/core/checkpoints/log-space.js';
 import { packNumbers, unpackNumbers } from '../../../../../src/roles/scheduler/core/checkpoints/packed-numbers.js';
-import { replayRulesCheckpoints, replayRulesPolicies } from '../../../../../src/roles/scheduler/core/replay-rules.js';
 import { ShardCore } from '../../../../../src/roles/scheduler/core/shard-core.js';
 import { BatchClass } from '../../../../../src/storage/batch/header.js';
 import type { NewRecord } from '../../../../../src/storage/batch/record.js';

@@ -1,4 +1,4 @@
-import { replayRulesCheckpoints, replayRulesNewest } from '../../../../../src/roles/scheduler/core/replay-rules.js';
+import { replayRulesCheckpoints, replayRulesNewest } from '../../../../../src/model/replay-rules.js';
 import { ShardCore } from '../../../../../src/roles/scheduler/core/shard-core.js';
 import { BatchClass } from '../../../../../src/storage/batch/header.js';
 import t from '../../../../support/tap.js';

@@ -1,5 +1,5 @@
+import { replayRulesJobChanges } from '../../../../../src/model/replay-rules.js';
 import { taskd } from '../../../../../src/net/wire/generated/messages.js';
-import { replayRulesJobChanges } from '../../../../../src/roles/scheduler/core/replay-rules.js';
 import { ShardCore } from '../../../../../src/roles/scheduler/core/shard-core.js';
 import { BatchClass } from '../../../../../src/storage/batch/header.js';
 import t from '../../../../support/tap.js';

@@ -1,5 +1,5 @@
+import { replayRulesGateway, replayRulesTeam } from '../../../../../src/model/replay-rules.js';
 import { taskd } from '../../../../../src/net/wire/generated/messages.js';
-import { replayRulesGateway, replayRulesTeam } from '../../../../../src/roles/scheduler/core/replay-rules.js';
 import { ShardCore } from '../../../../../src/roles/scheduler/core/shard-core.js';
 import t from '../../../../support/tap.js';
 import { appId, encode, everyPlanner, Harness } from '../harness.js';

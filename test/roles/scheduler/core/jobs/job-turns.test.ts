@@ -1,6 +1,6 @@
 import { ErrorCode, TaskdError } from '../../../../../src/base/errors.js';
+import { replayRulesNewest } from '../../../../../src/model/replay-rules.js';
 import { taskd } from '../../../../../src/net/wire/generated/messages.js';
-import { replayRulesNewest } from '../../../../../src/roles/scheduler/core/replay-rules.js';
 import t from '../../../../support/tap.js';
 import { canonical } from '../canonical.js';
 import { encode, Harness, Outcome, RunState } from '../harness.js';

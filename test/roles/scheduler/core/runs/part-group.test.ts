@@ -1,5 +1,5 @@
+import { replayRulesDecisions } from '../../../../../src/model/replay-rules.js';
 import { taskd } from '../../../../../src/net/wire/generated/messages.js';
-import { replayRulesDecisions } from '../../../../../src/roles/scheduler/core/replay-rules.js';
 import { BatchClass } from '../../../../../src/storage/batch/header.js';
 import t from '../../../../support/tap.js';
 import { appId, encode, Harness, Outcome, RunState } from '../harness.js';

@@ -1,7 +1,7 @@
 import { ErrorCode } from '../../../../../src/base/errors.js';
+import { replayRulesFullDisk } from '../../../../../src/model/replay-rules.js';
 import { formerRunsMax } from '../../../../../src/model/steps.js';
 import { taskd } from '../../../../../src/net/wire/generated/messages.js';
-import { replayRulesFullDisk } from '../../../../../src/roles/scheduler/core/replay-rules.js';
 import { stepEntryOf } from '../../../../../src/roles/scheduler/steps/step-entries.js';
 import { BatchClass } from '../../../../../src/storage/batch/header.js';
 import type { StoredRecord } from '../../../../../src/storage/batch/record.js';

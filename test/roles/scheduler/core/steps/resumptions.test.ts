@@ -1,8 +1,8 @@
+import { replayRulesResumptions, replayRulesSteps } from '../../../../../src/model/replay-rules.js';
 import { compensationMsMax } from '../../../../../src/model/steps.js';
 import { taskd } from '../../../../../src/net/wire/generated/messages.js';
 import { killGraceMs } from '../../../../../src/roles/scheduler/core/dispatch/lease-times.js';
 import type { DispatchEffect } from '../../../../../src/roles/scheduler/core/effects.js';
-import { replayRulesResumptions, replayRulesSteps } from '../../../../../src/roles/scheduler/core/replay-rules.js';
 import { stopsMax } from '../../../../../src/roles/scheduler/core/runs/retry-policy.js';
 import { BatchClass } from '../../../../../src/storage/batch/header.js';
 import t from '../../../../support/tap.js';

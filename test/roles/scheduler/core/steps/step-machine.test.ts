@@ -1,8 +1,8 @@
 import { ErrorCode } from '../../../../../src/base/errors.js';
 import { runArgumentsBytesMax } from '../../../../../src/base/limits.js';
+import { replayRulesFullDisk } from '../../../../../src/model/replay-rules.js';
 import { openWaitsMax, stepsMax } from '../../../../../src/model/steps.js';
 import { taskd } from '../../../../../src/net/wire/generated/messages.js';
-import { replayRulesFullDisk } from '../../../../../src/roles/scheduler/core/replay-rules.js';
 import { stopsMax } from '../../../../../src/roles/scheduler/core/runs/retry-policy.js';
 import { retiredSizeMax } from '../../../../../src/roles/scheduler/core/steps/journal.js';
 import { BatchClass } from '../../../../../src/storage/batch/header.js';

@@ -1,6 +1,6 @@
+import { replayRulesNewest } from '../../../../../src/model/replay-rules.js';
 import { taskd } from '../../../../../src/net/wire/generated/messages.js';
 import type { SessionInfo } from '../../../../../src/roles/scheduler/core/dispatch/session.js';
-import { replayRulesNewest } from '../../../../../src/roles/scheduler/core/replay-rules.js';
 import { BatchClass } from '../../../../../src/storage/batch/header.js';
 import { appId, Harness, Outcome } from '../harness.js';
 

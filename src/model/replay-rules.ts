@@ -2,10 +2,10 @@
  * The replay rules define the effects of each record. They are numbered, so that old records keep their meaning when
  * the rules change. Each Acquire record specifies which rules apply to the records after it. If you change what replay
  * does, add a number here. Describe the change in the comment on `Acquire.rules` in scheduler-records.proto.
+ *
+ * Clients and workers compare these numbers with a shard's `App.rules` before they use a feature. The files that are
+ * named here are in roles/scheduler/.
  */
-
-import { resumptionRules, timingRules } from '../../../model/policy.js';
-import { stepRules } from '../../../model/steps.js';
 
 /** The rules of the first release. Also the default if an Acquire record doesn't specify `rules`. */
 export const replayRulesFirst = 1;
@@ -27,7 +27,7 @@ export const replayRulesArtifacts = 5;
 export const replayRulesPolicies = 6;
 /** Adds checkpoints and carries, which allow the old part of a shard's log to be deleted. See shard/cleaner.ts. */
 export const replayRulesCheckpoints = 7;
-/** Adds reports that detach a lease from its worker. See detached-leases.ts. */
+/** Adds reports that detach a lease from its worker. See core/dispatch/detached-leases.ts. */
 export const replayRulesDetached = 8;
 /** The replay of a dead backfill is a backfill too. Commands also get hashed keys: see `commandKey`. */
 export const replayRulesBackfills = 9;
@@ -40,20 +40,20 @@ export const replayRulesDecisions = 11;
  * queue has the same length whether or not a run executes. 'cancel-previous' spares replays and delayed runs.
  */
 export const replayRulesJobChanges = 12;
-/** A job's successes are counted, and that of an older fire doesn't replace the newest result. See successes.ts. */
+/** A job's successes are counted, and that of an older fire doesn't replace the newest result. See core/jobs/successes.ts. */
 export const replayRulesSuccesses = 13;
 /** Adds the records for a disk that is short of space: FiresHeld, RunsForgotten, and trims in steps. */
 export const replayRulesFullDisk = 14;
-/** Adds steps, signals and children. See steps/journal.ts. */
-export const replayRulesSteps: number = stepRules;
-/** Adds debounced runs, deadlines to start, pauses, and RunHurry. */
-export const replayRulesTiming: number = timingRules;
+/** Adds steps, signals and children. See core/steps/journal.ts. */
+export const replayRulesSteps = 15;
+/** Adds debounced runs, deadlines to start, pauses, outboxes, and RunHurry. */
+export const replayRulesTiming = 16;
 /** Adds the authors of changes, and the description and owner of a job. */
 export const replayRulesTeam = 17;
-/** Adds leases that outlive their worker's process, and the external id of a job. */
+/** Adds leases that outlive their worker's process, the external id of a job, `afterAny` and 'failover-last'. */
 export const replayRulesGateway = 18;
 /** A suspended run remembers how far its attempt has come, and its worker can wake it. */
-export const replayRulesResumptions: number = resumptionRules;
+export const replayRulesResumptions = 19;
 
 /** The newest rules that this program knows. */
 export const replayRulesNewest: number = replayRulesResumptions;
