@@ -1,3 +1,4 @@
+import { doubledMs } from '../base/doubling.js';
 import type { Random } from '../runtime/random.js';
 
 /** Initial upper bound of the backoff. The bound doubles after each failed round, up to `waitMsMax`. */
@@ -86,8 +87,7 @@ export class ServerOrder {
   }
 
   get #waitMsMax(): number {
-    const doublings = this.#failedRounds + Math.max(0, this.#shortSessions - 1);
-    return Math.min(waitMsMax, firstWaitMs * 2 ** Math.min(doublings, 10));
+    return doubledMs(firstWaitMs, waitMsMax, this.#failedRounds + Math.max(0, this.#shortSessions - 1));
   }
 
   #draw(nowMs: number): number[] {

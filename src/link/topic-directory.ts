@@ -4,6 +4,7 @@
  * With replicated brokers, all requests go to the leading broker (see `leading-broker.ts`).
  */
 
+import { doubledMs } from '../base/doubling.js';
 import { ErrorCode, isTaskdError, mayRepeat, Retry, standbyHint, TaskdError } from '../base/errors.js';
 import { describedTopicsMax } from '../base/limits.js';
 import type { TopicConfig } from '../base/topic-config.js';
@@ -85,7 +86,8 @@ export class TopicDirectory {
   readonly #learnedMs = new WeakMap<TopicMetadata, number>();
   readonly #listeners = new Set<() => void>();
   #isAsking = false;
-  #pauseMs = pauseFirstMs;
+  /** Lookups in a row that failed, or found a partition without a leader. */
+  #failures = 0;
   #isClosed = false;
 
   constructor(runtime: Runtime, callers: CallerSource, source: BrokerSource, leading?: LeadingBroker) {
@@ -345,8 +347,8 @@ export class TopicDirectory {
         for (const id of topicIds) if (this.#missing.delete(id)) this.#missing.add(id);
         this.#runtime.logger.debug({ error, topics: topicIds.length }, 'a topic lookup failed');
       }
-      this.#pauseMs = isComplete ? pauseFirstMs : Math.min(this.#pauseMs * 2, pauseMaxMs);
-      if (!isComplete) await elapse(this.#runtime.clock, this.#pauseMs);
+      if (isComplete) this.#failures = 0;
+      else await elapse(this.#runtime.clock, doubledMs(pauseFirstMs, pauseMaxMs, ++this.#failures));
     }
     this.#isAsking = false;
   }

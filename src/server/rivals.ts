@@ -16,6 +16,7 @@
  * If two schedulers with the same node id register within two minutes of each other, the one that started first keeps
  * running. Between brokers or artifact servers that both run, their pins decide: see `pins/`.
  */
+
 import { ErrorCode, isTaskdError, TaskdError } from '../base/errors.js';
 import { LoggedReasons } from '../base/logged-reasons.js';
 import {
@@ -31,6 +32,7 @@ import { type ClientIdentity, dial, type ServerInfo } from '../net/rpc/connectio
 import type { NodeIdentity } from '../net/rpc/server.js';
 import { type Address, formatAddress, plainAddress } from '../runtime/net.js';
 import type { Runtime } from '../runtime/runtime.js';
+import { elapse } from '../runtime/waiting.js';
 
 const startedKey = 'started';
 const dialMs = 2_000;
@@ -81,7 +83,7 @@ export class Rivals {
           'the broker of this cluster does not answer, but its port is open: waiting, because it may be paused';
         logger.warn({ broker: paused.instanceId, address: formatAddress(paused.addresses[0]!) }, text);
       }
-      await this.#pause(retryMs);
+      await elapse(this.#runtime.clock, retryMs);
     }
   }
 
@@ -112,7 +114,7 @@ export class Rivals {
   /** Call this after the registration. Rejects with CONFLICT if an older rival registers within two minutes. */
   async watch(registry: Registry, service: string): Promise<void> {
     for (let i = 0; i < checks; i++) {
-      await this.#pause(checkMs);
+      await elapse(this.#runtime.clock, checkMs);
       await this.assertNoOlderRival(registry, service);
     }
   }
@@ -120,7 +122,7 @@ export class Rivals {
   /** Resolves when the name servers list no rival that answers. */
   async gone(registry: Registry, service: string): Promise<void> {
     for (;;) {
-      await this.#pause(goneMs);
+      await elapse(this.#runtime.clock, goneMs);
       try {
         await this.#refuse(registry, service, false, () => true);
         return;
@@ -212,13 +214,9 @@ export class Rivals {
             'waiting for a name server: this server has no cached list of the other servers',
           );
         }
-        await this.#pause(retryMs);
+        await elapse(this.#runtime.clock, retryMs);
       }
     }
-  }
-
-  #pause(ms: number): Promise<void> {
-    return new Promise((resolve) => this.#runtime.clock.timer(ms, resolve));
   }
 }
 

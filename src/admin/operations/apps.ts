@@ -1,5 +1,6 @@
 /** Finds the schedulers that own the shards of an app, and moves an app to another scheduler. */
 
+import { setTimeout as delay } from 'node:timers/promises';
 import { ErrorCode, TaskdError } from '../../base/errors.js';
 import { schedulersGroup } from '../../model/group-partition.js';
 import { jobsTopicName } from '../../model/system-topics.js';
@@ -44,7 +45,7 @@ export async function moveApp(client: ControlClient, app: string, node: string):
   await move(client, shard, node);
   let owners = await ownersOf(client);
   for (let i = 0; i < looksMax && owners.get(shard) !== node; i++) {
-    await new Promise((resolve) => setTimeout(resolve, lookMs));
+    await delay(lookMs);
     owners = await ownersOf(client);
   }
   if (owners.get(shard) !== node) {

@@ -1,3 +1,4 @@
+import { doubledMs } from '../../base/doubling.js';
 import type { Random } from '../../runtime/random.js';
 
 /**
@@ -13,9 +14,8 @@ const plateauFailures = 20;
  * outage.
  */
 export function pauseLimitMs(firstMs: number, maxMs: number, failures: number): number {
-  const doubled = (times: number): number => firstMs * 2 ** Math.min(30, times);
-  const plateau = Math.min(doubled(failures), Math.max(firstMs, plateauMs));
-  return Math.min(maxMs, Math.max(plateau, doubled(failures - plateauFailures)));
+  const plateau = Math.min(doubledMs(firstMs, maxMs, failures), Math.max(firstMs, plateauMs));
+  return Math.max(plateau, doubledMs(firstMs, maxMs, failures - plateauFailures));
 }
 
 /**

@@ -6,11 +6,13 @@
  *      └─ stopped, or prints too much ─────────────────────────┴─► ends the group ──► reads the last output
  * ```
  */
+
 import { type ChildProcess, spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { accessSync, closeSync, constants, openSync, readSync, statSync } from 'node:fs';
 import { Socket } from 'node:net';
 import type { Readable } from 'node:stream';
+import { setTimeout as delay } from 'node:timers/promises';
 import { CommandOutput, type LastOutput, type OutputLines } from './command-output.js';
 import { openStreams } from './command-streams.js';
 import { awaitEmpty, endGroup, listed } from './process-group.js';
@@ -139,7 +141,7 @@ async function within(limitMs: number, done: Promise<unknown>): Promise<void> {
   let timer: NodeJS.Timeout | undefined;
   await Promise.race([done, new Promise((resolve) => (timer = setTimeout(resolve, limitMs)))]);
   clearTimeout(timer);
-  await Promise.race([done, new Promise((resolve) => setTimeout(resolve, 10))]);
+  await Promise.race([done, delay(10)]);
 }
 
 function notStarted({ path, cwd }: CommandSpec, { code, message }: NodeJS.ErrnoException): NotStarted {

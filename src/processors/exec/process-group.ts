@@ -3,8 +3,10 @@
  * process id is also the group id and the session id. On Linux, other groups in that session also count as part of the
  * command, because `timeout` and `set -m` create such groups.
  */
+
 import { existsSync, readdirSync, readFileSync } from 'node:fs';
 import { setTimeout as delay } from 'node:timers/promises';
+import { doubledMs } from '../../base/doubling.js';
 
 /**
  * The time between SIGTERM and SIGKILL. It is shorter than a lease, so that the command of a lost run ends before
@@ -90,10 +92,10 @@ function signalAll(leader: number, members: readonly Member[], ...signals: NodeJ
 /** Waits until the command has no processes, `limitMs` have passed or `stop` is aborted. Returns the survivors. */
 export async function awaitEmpty(leader: number, limitMs: number, stop?: AbortSignal): Promise<Member[]> {
   const endMs = performance.now() + limitMs;
-  for (let pauseMs = 5; ; pauseMs = Math.min(2 * pauseMs, pollMsMax)) {
+  for (let polls = 0; ; polls++) {
     const members = await membersOf(leader);
     if (members.length === 0 || performance.now() >= endMs || stop?.aborted) return members;
-    await delay(pauseMs);
+    await delay(doubledMs(5, pollMsMax, polls));
   }
 }
 

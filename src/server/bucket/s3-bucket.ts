@@ -1,4 +1,5 @@
 /** A `Bucket` in S3 or a compatible store. Only open-bucket.ts imports this file, because the library is optional. */
+
 import { randomInt } from 'node:crypto';
 import { Readable } from 'node:stream';
 import {
@@ -10,6 +11,7 @@ import {
   type S3ClientConfig,
 } from '@aws-sdk/client-s3';
 import { onAbort } from '../../base/abortable.js';
+import { doubledMs } from '../../base/doubling.js';
 import { secretVariable } from '../../base/secrets.js';
 import { type Bucket, type ByteRange, bucketProblem, type Streamed } from '../../roles/broker/bucket/bucket.js';
 import { labelKey } from '../../roles/broker/bucket/bucket-label.js';
@@ -29,6 +31,7 @@ const commitMsPerByte = 1 / 20_000;
 const triesMax = 6;
 /** The longest pause after the first try. It doubles with each try. */
 const firstPauseMs = 200;
+const pauseMsMax = 3_200;
 
 interface Progress {
   readonly options: { readonly abortSignal: AbortSignal };
@@ -97,7 +100,7 @@ export class S3Bucket implements Bucket {
         tries += failure?.$metadata?.attempts ?? 1;
         if (failure === undefined || !isTemporary(failure) || tries >= triesMax) throw problem;
       }
-      const pauseMs = firstPauseMs * 2 ** (tries - 1);
+      const pauseMs = doubledMs(firstPauseMs, pauseMsMax, tries - 1);
       await elapse(this.#clock, randomInt(pauseMs / 2, pauseMs), this.#closed.signal);
     }
   }

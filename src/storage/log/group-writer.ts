@@ -33,6 +33,7 @@ import { writeGroupBytesMax } from '../../base/limits.js';
 import { thrownMessage } from '../../base/thrown.js';
 import type { Clock } from '../../runtime/clock.js';
 import { FileError, type FileHandle, type Files } from '../../runtime/files.js';
+import { elapse } from '../../runtime/waiting.js';
 import type { Device } from './device.js';
 import { Segment, segmentName } from './segment.js';
 import { fullRetryMs, type Shortage, shortageOf } from './storage-error.js';
@@ -308,7 +309,7 @@ export class GroupWriter {
         if (shortage === 'the disk is full' && (await this.#events.makeRoom())) continue;
         if (!isFull) this.#events.full(shortage);
         isFull = true;
-        do await new Promise<void>((resolve) => this.#clock.timer(fullRetryMs, resolve));
+        do await elapse(this.#clock, fullRetryMs);
         while (!this.#failed && group.base < this.#truncationEnd && !this.#events.mayWrite());
       }
     }

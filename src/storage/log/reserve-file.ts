@@ -1,5 +1,6 @@
 import { FileError, type Files } from '../../runtime/files.js';
 import type { Runtime } from '../../runtime/runtime.js';
+import { elapse } from '../../runtime/waiting.js';
 
 const stepBytes = 128 * 1024;
 /**
@@ -100,7 +101,7 @@ export class ReserveFile {
         for (let at = 0; at < step; at += blockBytes) numbers.setFloat64(at, this.#bytes + at);
         await handle.write([chunk.subarray(0, step)], this.#bytes);
         this.#bytes += step;
-        if (this.#bytes > unpacedBytes) await new Promise<void>((wake) => this.#runtime.clock.timer(pauseMs, wake));
+        if (this.#bytes > unpacedBytes) await elapse(this.#runtime.clock, pauseMs);
       }
     } catch (error) {
       this.#bytes = await handle.size();

@@ -20,9 +20,11 @@
  * generation that is really on disk. So taskd first writes the newest generation again to the same place, and syncs it.
  * Only then does it overwrite the older file.
  */
+
 import { ErrorCode, TaskdError } from '../../base/errors.js';
 import type { Clock } from '../../runtime/clock.js';
 import type { FileHandle, Files } from '../../runtime/files.js';
+import { elapse } from '../../runtime/waiting.js';
 import {
   replicaRecordBytes,
   startRecordBytes,
@@ -324,7 +326,7 @@ export class StateJournal {
         if (shortageOf(error) !== 'the disk is full') throw error;
         if (await this.makeRoom()) continue;
         if (!this.waitsForSpace) throw error;
-        await new Promise<void>((resolve) => this.#clock.timer(fullRetryMs, resolve));
+        await elapse(this.#clock, fullRetryMs);
       }
     }
   }

@@ -3,9 +3,11 @@
  * chart always agrees with a search, also after a crash. Like a search, a call ends after a limited time, and the caller
  * asks for the next page.
  */
+
 import { Backlog, type ChartSpan } from '../../../model/chart.js';
 import { taskd } from '../../../net/wire/generated/messages.js';
 import type { Clock } from '../../../runtime/clock.js';
+import { elapse } from '../../../runtime/waiting.js';
 import { isDead } from './block-builder.js';
 import { type BlockTimes, jobKey } from './block-times.js';
 import type { SearchedBlock } from './search.js';
@@ -66,7 +68,7 @@ export async function chartBlocks(
       page.damagedUntilMs = Math.max(page.damagedUntilMs, block.untilMs + 1);
     }
     if (clock.monotonicMs() - turnedMs > turnMs) {
-      await new Promise<void>((resolve) => clock.timer(0, resolve));
+      await elapse(clock, 0);
       turnedMs = clock.monotonicMs();
     }
   }

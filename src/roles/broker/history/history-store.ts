@@ -20,6 +20,7 @@ import { AgeClock } from '../../../runtime/age-clock.js';
 import type { Timer } from '../../../runtime/clock.js';
 import { FileError } from '../../../runtime/files.js';
 import type { Runtime } from '../../../runtime/runtime.js';
+import { elapse } from '../../../runtime/waiting.js';
 import { makeSubfolder, replaceFile, syncParents } from '../../../runtime/whole-file.js';
 import type { DiskSpace } from '../../../storage/log/disk-space.js';
 import type { CommittedBatch, LogSubscription, TaskLog } from '../../../storage/state-machine/task-log.js';
@@ -400,7 +401,7 @@ export class HistoryStore {
         { error: loggedText(error) },
         'the files of the history could not be read: trying again',
       );
-      await new Promise<void>((resolve) => this.#runtime.clock.timer(retryMs, resolve));
+      await elapse(this.#runtime.clock, retryMs);
     }
     if (!this.#isStopped) this.#read();
   }
@@ -460,7 +461,7 @@ export class HistoryStore {
         // It is safe to give up when stopping, because the runs are read from the topic again at the next start.
         if (this.#isStopped) break;
         this.#runtime.logger.warn({ path, error: loggedText(error) }, 'ended runs could not be written: trying again');
-        await new Promise<void>((resolve) => this.#runtime.clock.timer(retryMs, resolve));
+        await elapse(this.#runtime.clock, retryMs);
       }
     }
     this.#writing = undefined;

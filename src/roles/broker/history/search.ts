@@ -5,9 +5,11 @@
  * A search ends after a limited time, even if it has found nothing, so that no request blocks the broker. It returns
  * the matches so far as one page, and the caller asks for the next page to continue.
  */
+
 import { historyPageBytes } from '../../../model/history-limits.js';
 import { taskd } from '../../../net/wire/generated/messages.js';
 import type { Clock } from '../../../runtime/clock.js';
+import { elapse } from '../../../runtime/waiting.js';
 import type { EntryReader } from './block-file.js';
 import type { BlockIndex } from './block-index.js';
 import { Entry } from './entry.js';
@@ -143,7 +145,7 @@ class Search {
     const nowMs = this.#clock.monotonicMs();
     if (nowMs - this.#startedMs > searchMsMax) this.next = next;
     else if (nowMs - this.#turnMs > turnMs) {
-      await new Promise<void>((resolve) => this.#clock.timer(0, resolve));
+      await elapse(this.#clock, 0);
       this.#turnMs = this.#clock.monotonicMs();
     }
   }

@@ -5,6 +5,7 @@
  * brokers.
  */
 
+import { doubledMs } from '../../../base/doubling.js';
 import { loggedText } from '../../../base/logged-error.js';
 import { copyMirrorFiles, mirrorStatus } from '../../../net/wire/methods.js';
 import type { Runtime } from '../../../runtime/runtime.js';
@@ -89,7 +90,7 @@ export class Repair {
       return false;
     });
     this.#failures = isDone ? 0 : this.#failures + 1;
-    const pauseMs = isDone ? routineMs : Math.min(retryMsMax, checkMs * 2 ** (this.#failures - 1));
+    const pauseMs = isDone ? routineMs : doubledMs(checkMs, retryMsMax, this.#failures - 1);
     this.#nextPassMs = runtime.clock.monotonicMs() + pauseMs;
   }
 }

@@ -9,9 +9,11 @@
  * A *task* stores a snapshot or trims the log. While the disk is short of space, tasks overtake the queue, because the
  * appends before them may be waiting for the space that they free. They never overlap a restart, which replaces the log.
  */
+
 import { readU64 } from '../../../base/bytes.js';
 import { ErrorCode, isTaskdError, Retry, TaskdError } from '../../../base/errors.js';
 import type { Clock } from '../../../runtime/clock.js';
+import { elapse } from '../../../runtime/waiting.js';
 import type { LogStore } from '../../../storage/log/log-store.js';
 import type { PartitionLog } from '../../../storage/log/partition-log.js';
 import type { RaftState } from '../../../storage/log/replica-state.js';
@@ -231,7 +233,7 @@ export class ReplicaLog {
       return true;
     } catch (error) {
       if (!isTaskdError(error) || error.retry !== Retry.AFTER) throw error;
-      this.#run(new Promise((resolve) => this.#host.clock.timer(retryMs, resolve)));
+      this.#run(elapse(this.#host.clock, retryMs));
       return false;
     }
   }
@@ -319,6 +321,6 @@ export async function withRoom<T>(clock: Clock, isOver: () => boolean, create: (
     } catch (error) {
       if (!isTaskdError(error) || shortageOf(error.cause) === undefined || isOver()) throw error;
     }
-    await new Promise<void>((resolve) => clock.timer(roomRetryMs, resolve));
+    await elapse(clock, roomRetryMs);
   }
 }

@@ -16,6 +16,7 @@ import { taskd } from '../../../net/wire/generated/messages.js';
 import { clusterHealth, drainBroker, moveLeader } from '../../../net/wire/methods.js';
 import { type Address, formatAddress } from '../../../runtime/net.js';
 import type { Runtime } from '../../../runtime/runtime.js';
+import { elapse } from '../../../runtime/waiting.js';
 import { assertNew } from '../../../storage/log/data-folder.js';
 import type { LogStore } from '../../../storage/log/log-store.js';
 import { type BrokerOptions, openStore } from '../broker-options.js';
@@ -264,7 +265,7 @@ export class ReplicatedBroker {
     set.isLeaving = true;
     const to = planned !== undefined && canLead(planned) ? planned : successor();
     if (set.isLeading && to !== undefined && (await this.#terms.handOver(to))) {
-      await new Promise<void>((resolve) => this.#runtime.clock.timer(calmMs, resolve));
+      await elapse(this.#runtime.clock, calmMs);
     }
     await this.#terms.close();
   }

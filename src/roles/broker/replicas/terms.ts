@@ -19,6 +19,7 @@ import type { Peer, ServiceRegistry } from '../../../net/rpc/service.js';
 import type { Timer } from '../../../runtime/clock.js';
 import { type Address, formatAddress } from '../../../runtime/net.js';
 import type { Runtime } from '../../../runtime/runtime.js';
+import { elapse } from '../../../runtime/waiting.js';
 import type { LogStore } from '../../../storage/log/log-store.js';
 import { Broker } from '../broker.js';
 import type { FileMirror } from '../mirror/file-mirror.js';
@@ -205,7 +206,7 @@ export class Terms {
     let isSaved = !this.isServing;
     if (!isSaved) void this.#broker.saveStates().then(() => (isSaved = true));
     await this.#until(savingMsMax, () => isSaved);
-    await new Promise<void>((resolve) => clock.timer(noticeMs, resolve));
+    await elapse(clock, noticeMs);
   }
 
   /** Hands the leadership over to broker `to`. Resolves with true if another broker leads afterwards. */
@@ -283,7 +284,7 @@ export class Terms {
     this.#stopping = this.#broker
       .stop()
       .catch((error: unknown) => logger.error({ error }, "a broker's services did not stop cleanly"))
-      .then(() => (pauseMs === 0 ? undefined : new Promise<void>((resolve) => clock.timer(pauseMs, resolve))))
+      .then(() => (pauseMs === 0 ? undefined : elapse(clock, pauseMs)))
       .then(() => {
         this.#broker = this.#create();
         this.#state = 'following';
@@ -306,7 +307,7 @@ export class Terms {
   async #until(limitMs: number, isDone: () => boolean): Promise<void> {
     const { clock } = this.#runtime;
     const endMs = clock.monotonicMs() + limitMs;
-    while (!isDone() && clock.monotonicMs() < endMs) await new Promise<void>((resolve) => clock.timer(pollMs, resolve));
+    while (!isDone() && clock.monotonicMs() < endMs) await elapse(clock, pollMs);
   }
 
   /** Returns NOT_LEADER, with the leader's address if it is known. Returns undefined while this broker serves. */

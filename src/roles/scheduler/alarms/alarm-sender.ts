@@ -1,3 +1,4 @@
+import { doubledMs } from '../../../base/doubling.js';
 import { loggedText } from '../../../base/logged-error.js';
 import { thrownMessage } from '../../../base/thrown.js';
 import type { AlarmMessage, AlarmOutlet } from '../../../model/alarm-rules.js';
@@ -140,7 +141,7 @@ export class AlarmSender {
         receiver.attempt = undefined;
         return;
       }
-      receiver.retryMs = nowMs + Math.min(retryMsMax, retryMsMin * 2 ** Math.min(20, receiver.failures++));
+      receiver.retryMs = nowMs + doubledMs(retryMsMin, retryMsMax, receiver.failures++);
       const known = this.#table.failureOf(name);
       if (known?.error !== error) {
         logger.warn({ receiver: name, error }, 'an alarm was not delivered: retrying for up to a day');

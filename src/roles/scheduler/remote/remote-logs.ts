@@ -8,6 +8,7 @@ import type { Run } from '../../../model/run.js';
 import type { taskd } from '../../../net/wire/generated/messages.js';
 import { checkMarks, historyEnds, produce } from '../../../net/wire/methods.js';
 import type { Runtime } from '../../../runtime/runtime.js';
+import { elapse } from '../../../runtime/waiting.js';
 import type { TaskLog } from '../../../storage/state-machine/task-log.js';
 import { brokerGroup } from '../assignment/broker-group.js';
 import type { AssignedScheduler, SchedulerGroup } from '../assignment/scheduler-group.js';
@@ -41,7 +42,7 @@ export class RemoteLogs implements SchedulerDeps {
         if (!isTaskdError(error) || this.#isClosed || isCallerError(error)) throw error;
         this.#runtime.logger.warn({ topic: name, reason: loggedText(error) }, 'waiting for a broker');
       }
-      await new Promise<void>((resolve) => this.#runtime.clock.timer(pauseMs, resolve));
+      await elapse(this.#runtime.clock, pauseMs);
     }
   }
 

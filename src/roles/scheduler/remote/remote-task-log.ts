@@ -9,6 +9,7 @@ import { taskd } from '../../../net/wire/generated/messages.js';
 import { listOffsets, trimLog } from '../../../net/wire/methods.js';
 import type { Address } from '../../../runtime/net.js';
 import type { Runtime } from '../../../runtime/runtime.js';
+import { elapse } from '../../../runtime/waiting.js';
 import { type BatchClass, type BatchHeader, batchClass, headerBytes } from '../../../storage/batch/header.js';
 import { type NewRecord, RecordError, readRecords, type StoredRecord } from '../../../storage/batch/record.js';
 import type { LogReader, LogSubscription, TaskLog } from '../../../storage/state-machine/task-log.js';
@@ -144,7 +145,7 @@ export class RemoteTaskLog implements TaskLog {
         }
       }
       if (clock.monotonicMs() + pauseMs > endMs) throw problem;
-      await new Promise<void>((resolve) => clock.timer(pauseMs, resolve));
+      await elapse(clock, pauseMs);
     }
   }
 }

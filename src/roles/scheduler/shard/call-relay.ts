@@ -15,6 +15,7 @@ import { loggedText } from '../../../base/logged-error.js';
 import { replayRulesSteps } from '../../../model/replay-rules.js';
 import { taskd } from '../../../net/wire/generated/messages.js';
 import type { Runtime } from '../../../runtime/runtime.js';
+import { elapse } from '../../../runtime/waiting.js';
 import { BatchClass } from '../../../storage/batch/header.js';
 import type { NewRecord } from '../../../storage/batch/record.js';
 import type { AppDirectory } from '../apps/app-directory.js';
@@ -167,7 +168,7 @@ export class CallRelay {
     }
     if (!isCurrent(lane.term)) return;
     for (const link of links.slice(done)) this.#queue(own.shard, lane.other.shard, link);
-    if (done === 0) await new Promise<void>((resolve) => this.#runtime.clock.timer(retryMs, resolve));
+    if (done === 0) await elapse(this.#runtime.clock, retryMs);
     lane.isBusy = false;
     this.#proceed(lane);
   }

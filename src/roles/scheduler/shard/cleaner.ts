@@ -24,6 +24,7 @@
  * While the broker's disk is short of space, the passes of reclaimer.ts replace the rounds.
  */
 
+import { doubledMs } from '../../../base/doubling.js';
 import { loggedText } from '../../../base/logged-error.js';
 import { replayRulesCheckpoints, replayRulesFullDisk } from '../../../model/replay-rules.js';
 import { aligned, type Timer } from '../../../runtime/clock.js';
@@ -80,8 +81,8 @@ const postponedMax = 2;
  * last check.
  */
 const burstRecords = 10_000;
-/** Maximum number of times that the backoff between failed rounds doubles. */
-const backoffStepsMax = 7;
+/** The longest backoff after a failed round, as a multiple of `roundMs`. */
+const backoffRoundsMax = 128;
 /** How often each shard is checked while the disk is short of space. */
 const shortCheckMs = 1_000;
 /** A pass blocks the event loop for up to this long for each unit of the state's weight. Ten times that is left free. */
@@ -169,7 +170,7 @@ export class Cleaner {
         this.#runtime.logger.warn(fields, 'the log of a shard could not be cleaned; trying again');
       }
       // Back off, because each failed round may add another checkpoint to the log.
-      const waitMs = this.#pace.roundMs * 2 ** Math.min(progress.failures++, backoffStepsMax);
+      const waitMs = doubledMs(this.#pace.roundMs, backoffRoundsMax * this.#pace.roundMs, progress.failures++);
       progress.roundAtMs = this.#runtime.clock.monotonicMs() + waitMs;
       progress.passAtMs = this.#runtime.clock.monotonicMs() + this.#pace.checkMs;
     } finally {

@@ -2,6 +2,7 @@ import { schedulerService } from '../../../discovery/instance.js';
 import type { Registry } from '../../../discovery/registry.js';
 import { replayRulesFirst, replayRulesNewest } from '../../../model/replay-rules.js';
 import type { Clock } from '../../../runtime/clock.js';
+import { elapse } from '../../../runtime/waiting.js';
 
 /** The key in a scheduler's registry metadata that holds the newest replay rules that it supports. */
 export const replayRulesKey = 'replayRules';
@@ -16,7 +17,7 @@ const answerMsMax = 2_000;
  * because a shard's owner calls this function again later.
  */
 export async function commonReplayRules(clock: Clock, discovery: Promise<Registry>, nodeId: string): Promise<number> {
-  const late = new Promise<number>((resolve) => clock.timer(answerMsMax, () => resolve(replayRulesFirst)));
+  const late = elapse(clock, answerMsMax).then(() => replayRulesFirst);
   return Promise.race([late, known(discovery, nodeId).catch(() => replayRulesFirst)]);
 }
 

@@ -25,6 +25,7 @@ import { replayRulesArtifacts, replayRulesNewest } from '../../../model/replay-r
 import type { Timer } from '../../../runtime/clock.js';
 import { type Address, formatAddress } from '../../../runtime/net.js';
 import type { Runtime } from '../../../runtime/runtime.js';
+import { elapse } from '../../../runtime/waiting.js';
 import { BatchClass } from '../../../storage/batch/header.js';
 import type { NewRecord } from '../../../storage/batch/record.js';
 import type { LogReader, LogSubscription, TaskLog } from '../../../storage/state-machine/task-log.js';
@@ -371,7 +372,7 @@ export class ShardDriver {
       await loadCheckpoint(this.log, this.core, this.#runtime.clock, () => this.loadedBatches++, onPart);
     } catch (error) {
       if (isTaskdError(error, ErrorCode.DATA_LOSS)) return this.#damaged(error);
-      await new Promise<void>((resolve) => this.#runtime.clock.timer(reacquireMs, resolve));
+      await elapse(this.#runtime.clock, reacquireMs);
     }
     if (this.#state !== 'stopped') this.start();
   }
