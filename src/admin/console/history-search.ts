@@ -16,7 +16,7 @@ export async function searchHistory(
   signal: AbortSignal,
   onFound?: (runs: readonly Run[]) => void,
 ): Promise<RunList> {
-  let runs: readonly Run[] = [];
+  let runs: Run[] = [];
   for (let { before } = query; ; ) {
     const limit = String(Math.min(pageMax, count - runs.length));
     const page = await get<RunList>(pathOf(['history'], { ...query, before, limit }), signal);

@@ -14,13 +14,13 @@ const msOf = (at: string | null): number | undefined => (at === null ? undefined
 /** Returns the rows in the order of their starts. */
 export function timelineRows(run: Run, { steps, inbox, attempts }: Timeline): Row[] {
   // A dead letter that was replayed gets the timeline of its replay.
-  const isOwn = ({ started }: { started: string }): boolean => run.ended === null || started <= run.ended;
+  const isOwn = ({ started }: Pick<Step, 'started'>): boolean => run.ended === null || started! <= run.ended;
   const stepRows = steps.filter(isOwn).map((step, index): Row => {
     const endMs = msOf(step.ended ?? run.ended);
-    return { id: `step ${index}`, kind: 'step', step, startMs: Date.parse(step.started), endMs };
+    return { id: `step ${index}`, kind: 'step', step, startMs: Date.parse(step.started!), endMs };
   });
   const signals = inbox.map(({ name, sent }, i): Row => {
-    return { id: `inbox ${i}`, kind: 'inbox', name, startMs: Date.parse(sent), endMs: Date.parse(sent) };
+    return { id: `inbox ${i}`, kind: 'inbox', name, startMs: Date.parse(sent!), endMs: Date.parse(sent!) };
   });
   return [...attemptRows(run, attempts.filter(isOwn), stepRows), ...stepRows, ...signals].sort(
     (a, b) => a.startMs - b.startMs,
@@ -57,16 +57,16 @@ function attemptRows(run: Run, attempts: Timeline['attempts'], steps: readonly R
     delay('scheduled', createdMs, isFirstDue ? dueMs : createdMs, isOpen);
   }
   for (const [i, past] of attempts.entries()) {
-    const startMs = firstStart(Date.parse(past.started));
+    const startMs = firstStart(Date.parse(past.started!));
     queue(startMs);
-    previousEndMs = Date.parse(past.ended);
+    previousEndMs = Date.parse(past.ended!);
     rows.push({ id: `attempt ${i}`, kind: 'attempt', attempt: past.attempt, past, startMs, endMs: previousEndMs });
     readyMs = undefined;
     const isOpen = run.state === 'RETRY_WAIT' && i === attempts.length - 1;
     if (past.retry !== null) delay('backOff', previousEndMs, Date.parse(past.retry), isOpen);
   }
   const last = attempts.at(-1);
-  if (startedMs === undefined || (last !== undefined && startedMs <= Date.parse(last.started))) {
+  if (startedMs === undefined || (last !== undefined && startedMs <= Date.parse(last.started!))) {
     if (run.state === 'READY' || isOver(run)) queue(endedMs);
     return rows;
   }
