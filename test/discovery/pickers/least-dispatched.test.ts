@@ -1,123 +1,59 @@
 import type { Candidate } from '../../../src/discovery/picker.js';
-import { LeastDispatched } from '../../../src/discovery/pickers/least-dispatched.js';
 import { LeastDispatchedPicker } from '../../../src/discovery/pickers/least-dispatched-picker.js';
 import { SeededRandom } from '../../../src/runtime/sim/seeded-random.js';
 import fc from '../../support/seeded-check.js';
 import t from '../../support/tap.js';
 
-function counts(picks: readonly number[]): Map<number, number> {
-  const by = new Map<number, number>();
-  for (const pick of picks) by.set(pick, (by.get(pick) ?? 0) + 1);
-  return by;
+const listOf = (...weights: number[]): Candidate[] =>
+  weights.map((weight, i) => ({ id: `${i}`, weight, isSuspect: false }));
+
+function countPicks(picker: LeastDispatchedPicker, list: readonly Candidate[], count: number): number[] {
+  const counts = list.map(() => 0);
+  for (let i = 0; i < count; i++) counts[list.indexOf(picker.pick(undefined, list)!)]!++;
+  return counts;
 }
 
-function take(order: LeastDispatched, count: number): number[] {
-  return Array.from({ length: count }, () => order.pick());
-}
-
-t.test('members that are always ready get picks in proportion to their weights, at any moment', (t) => {
+t.test('candidates that are always usable get picks in proportion to their weights, at any moment', (t) => {
   fc.assert(
     fc.property(fc.array(fc.integer({ min: 1, max: 20 }), { minLength: 1, maxLength: 40 }), (weights) => {
-      const order = new LeastDispatched();
-      const members = weights.map((weight) => order.add(weight));
-      for (const member of members) order.setReady(member, true);
+      const picker = new LeastDispatchedPicker(new SeededRandom(1));
+      const list = listOf(...weights);
       const total = weights.reduce((sum, weight) => sum + weight, 0);
-      const had = new Map<number, number>();
+      const had = weights.map(() => 0);
       for (let i = 1; i <= 400; i++) {
-        const member = order.pick();
-        had.set(member, (had.get(member) ?? 0) + 1);
-        // By picks ÷ weight, the picked member may be ahead of the lowest one by one pick of each: 1 ÷ weight for its
+        const k = list.indexOf(picker.pick(undefined, list)!);
+        had[k]!++;
+        // By picks ÷ weight, the picked candidate may be ahead of the lowest one by one pick of each: 1 ÷ weight for its
         // own pick, and at most 1 for a pick of the lowest one.
-        const lowest = Math.min(...members.map((each, k) => (had.get(each) ?? 0) / weights[k]!));
-        const k = members.indexOf(member);
-        if (had.get(member)! / weights[k]! > lowest + 1 / weights[k]! + 1) return false;
+        const lowest = Math.min(...weights.map((weight, each) => had[each]! / weight));
+        if (had[k]! / weights[k]! > lowest + 1 / weights[k]! + 1) return false;
       }
-      return members.every(
-        (member, k) => Math.abs((had.get(member) ?? 0) - (400 * weights[k]!) / total) <= weights[k]! + 1,
-      );
+      return weights.every((weight, k) => Math.abs(had[k]! - (400 * weight) / total) <= weight + 1);
     }),
     { numRuns: 60 },
   );
   t.end();
 });
 
-t.test("a new or returning member doesn't get extra picks to catch up", (t) => {
-  const order = new LeastDispatched();
-  const old = [order.add(1), order.add(1), order.add(1)];
-  for (const member of old) order.setReady(member, true);
-  order.setReady(old[2]!, false);
-  take(order, 10_000);
-  const young = order.add(1);
-  order.setReady(young, true);
-  order.setReady(old[2]!, true);
-  const by = counts(take(order, 40));
-  for (const member of [...old, young]) t.ok(by.get(member)! >= 9 && by.get(member)! <= 11, `${by.get(member)} of 40`);
+t.test("a new or returning candidate doesn't get extra picks to catch up", (t) => {
+  const picker = new LeastDispatchedPicker(new SeededRandom(1));
+  t.same(countPicks(picker, listOf(1, 1, 0), 10_000), [5_000, 5_000, 0]);
+  for (const count of countPicks(picker, listOf(1, 1, 1, 1), 40)) t.ok(count >= 9 && count <= 11, `${count} of 40`);
   t.end();
 });
 
-t.test('without ready members, nothing is picked', (t) => {
-  const order = new LeastDispatched();
-  t.equal(order.pick(), -1);
-  const member = order.add(1);
-  t.equal(order.pick(), -1);
-  order.setReady(member, true);
-  t.equal(order.pick(), member);
-  order.remove(member);
-  t.equal(order.pick(), -1);
-  t.equal(order.add(5), member, 'the number of the removed member is used again');
-  t.equal(order.readyCount, 0);
-  t.throws(() => order.add(0), /must be positive/);
-  t.end();
-});
-
-t.test('the heap gives the same order as a sorted list', (t) => {
-  const step = fc.record({ kind: fc.nat(9), which: fc.nat(), weight: fc.constantFrom(0.5, 1, 2, 4) });
-  fc.assert(
-    fc.property(fc.array(step, { maxLength: 200 }), (steps) => {
-      const order = new LeastDispatched();
-      const model = new Map<number, { key: number; weight: number; isReady: boolean }>();
-      let virtualTime = 0;
-      for (const { kind, which, weight } of steps) {
-        const members = [...model.keys()];
-        const member = members[which % Math.max(1, members.length)];
-        if (kind <= 1 || member === undefined) {
-          const added = order.add(weight);
-          if (model.has(added)) return false;
-          model.set(added, { key: virtualTime, weight, isReady: false });
-        } else if (kind === 2) {
-          order.remove(member);
-          model.delete(member);
-        } else if (kind <= 5) {
-          const isReady = kind !== 3;
-          order.setReady(member, isReady);
-          model.get(member)!.isReady = isReady;
-        } else {
-          const ready = [...model.values()].filter((each) => each.isReady);
-          const picked = order.pick();
-          if ((picked === -1) !== (ready.length === 0)) return false;
-          if (picked === -1) continue;
-          const entry = model.get(picked)!;
-          if (!entry.isReady || entry.key !== Math.min(...ready.map(({ key }) => key))) return false;
-          virtualTime = Math.max(entry.key, virtualTime);
-          entry.key = virtualTime + 1 / entry.weight;
-        }
-        if (order.readyCount !== [...model.values()].filter((each) => each.isReady).length) return false;
-      }
-      return true;
-    }),
-    { numRuns: 400 },
+t.test('without usable candidates, nothing is picked', (t) => {
+  const picker = new LeastDispatchedPicker(new SeededRandom(1));
+  t.same(
+    [[], listOf(0), listOf(1), []].map((list) => picker.pick(undefined, list)?.id),
+    [undefined, undefined, '0', undefined],
   );
   t.end();
 });
 
 t.test('shares stay correct when the keys have become so large that all of them are reduced', (t) => {
-  const order = new LeastDispatched();
-  const rare = order.add(2 ** -29);
-  const often = order.add(2 ** -28);
-  order.setReady(rare, true);
-  order.setReady(often, true);
-  const by = counts(take(order, 3_000));
-  t.ok(Math.abs(by.get(rare)! - 1_000) <= 20, `${by.get(rare)}`);
+  const [rare] = countPicks(new LeastDispatchedPicker(new SeededRandom(1)), listOf(2 ** -29, 2 ** -28), 3_000);
+  t.ok(Math.abs(rare! - 1_000) <= 20, `${rare}`);
   t.end();
 });
 

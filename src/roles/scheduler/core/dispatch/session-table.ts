@@ -1,10 +1,10 @@
+import { Heap } from '../../../../base/heap.js';
 import { Mark } from '../runs/run-table.js';
 import type { ShardState } from '../shard-state.js';
 import { BlockedWorkers } from './blocked-workers.js';
 import { leaseMs } from './lease-times.js';
 import type { App, ReadyQueue } from './ready-queue.js';
-import { reservationMsMin, Session, type SessionInfo } from './session.js';
-import { SessionHeap } from './session-heap.js';
+import { type Offer, reservationMsMin, Session, type SessionInfo } from './session.js';
 
 export const weightDefault = 100;
 /**
@@ -20,6 +20,7 @@ const answeredWithinMs = 4_000;
 const pausesPerReservation = 4;
 const soleIsolationMs = 10_000;
 const toUtf8 = new TextEncoder();
+const isBefore = (a: Offer, b: Offer): boolean => a.rank < b.rank;
 
 /** All sessions of a shard, the current session of each worker, and the sessions that can get leases. */
 export class SessionTable {
@@ -33,7 +34,7 @@ export class SessionTable {
   readonly #free: number[] = [];
   readonly #current: Map<string, Session> = new Map<string, Session>();
   /** For each ready queue, the sessions that serve it and can accept more runs. */
-  readonly #heaps = new WeakMap<ReadyQueue, SessionHeap>();
+  readonly #heaps = new WeakMap<ReadyQueue, Heap<Offer>>();
   readonly #removed: (session: Session) => void;
   /** Changes whenever a session is attached or detached. */
   version = 0;
@@ -125,9 +126,7 @@ export class SessionTable {
     this.version++;
     const key = `${session.info.appId}/${session.info.workerId}`;
     if (this.#current.get(key) === session) this.#current.delete(key);
-    session.queues.forEach((queue, i) => {
-      if (session.inHeap[i] === 1) this.#heaps.get(queue)!.closed();
-    });
+    for (const offer of session.offers) this.#heaps.get(offer.queue)?.remove(offer);
     this.removeIfUnused(session);
   }
 
@@ -182,13 +181,12 @@ export class SessionTable {
   /** If the session can get leases, makes it a candidate for `pick` in each ready queue that it serves. */
   makeAvailable(session: Session, monoMs: number): void {
     if (!this.mayLease(session, monoMs)) return;
-    const { queues, inHeap } = session;
-    for (let i = 0; i < queues.length; i++) {
-      if (inHeap[i] === 1) continue;
-      inHeap[i] = 1;
-      let heap = this.#heaps.get(queues[i]!);
-      if (heap === undefined) this.#heaps.set(queues[i]!, (heap = new SessionHeap()));
-      heap.push(session);
+    for (const offer of session.offers) {
+      if (offer.index >= 0) continue;
+      let heap = this.#heaps.get(offer.queue);
+      if (heap === undefined) this.#heaps.set(offer.queue, (heap = new Heap(isBefore)));
+      offer.rank = session.rank;
+      heap.push(offer);
     }
   }
 
@@ -199,7 +197,7 @@ export class SessionTable {
 
   /** See `Session.setFull`. */
   setFull(session: Session, isFull: boolean): void {
-    if (session.setFull(isFull)) for (const queue of session.queues) this.#heaps.get(queue)?.lowered(session);
+    if (session.setFull(isFull)) for (const offer of session.offers) if (session.rank < offer.rank) this.#rerank(offer);
   }
 
   /**
@@ -209,13 +207,18 @@ export class SessionTable {
   pick(queue: ReadyQueue, monoMs: number): Session | undefined {
     const heap = this.#heaps.get(queue);
     if (heap === undefined) return undefined;
-    for (let session = heap.top; session !== undefined; session = heap.top) {
-      if (!this.mayLease(session, monoMs) || !session.hasRoom(queue, monoMs)) {
-        heap.removeTop();
-        session.inHeap[session.queues.indexOf(queue)] = 0;
-      } else if (!heap.updateTop()) return session;
+    for (let offer = heap.peek(); offer !== undefined; offer = heap.peek()) {
+      const { session } = offer;
+      if (!this.mayLease(session, monoMs) || !session.hasRoom(queue, monoMs)) heap.remove(offer);
+      else if (session.rank > offer.rank) this.#rerank(offer);
+      else return session;
     }
     return undefined;
+  }
+
+  #rerank(offer: Offer): void {
+    offer.rank = offer.session.rank;
+    this.#heaps.get(offer.queue)?.changed(offer);
   }
 
   /**
@@ -345,9 +348,9 @@ export class SessionTable {
         runs.timer.set(row, 0);
         runs.clearMark(row, Mark.REPORTED | Mark.HUNG | Mark.STARTED);
       }
-      for (const queue of session.queues) {
-        this.#heaps.delete(queue);
-        queues.release(queue.index);
+      for (const offer of session.offers) {
+        this.#heaps.get(offer.queue)?.remove(offer);
+        queues.release(offer.queue.index);
       }
       workers.release(session.worker);
       if (!session.isClosed) each(session);

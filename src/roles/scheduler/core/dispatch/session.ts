@@ -1,3 +1,4 @@
+import type { HeapEntry } from '../../../../base/heap.js';
 import type { taskd } from '../../../../net/wire/generated/messages.js';
 import { RunList } from '../runs/run-list.js';
 import type { RunTable } from '../runs/run-table.js';
@@ -70,6 +71,14 @@ const numbersMax = 2 ** 24;
 /** Added to the rank of a full worker (see `#isFull`). Exceeds any difference in `key`, so full workers rank last. */
 const fullRank = 2 ** 32;
 
+/** A session's offer to take a run of one ready queue. */
+export interface Offer extends HeapEntry {
+  readonly session: Session;
+  readonly queue: ReadyQueue;
+  /** A copy of `Session.rank`. If that has risen, the copy is updated only when the offer comes first in its heap. */
+  rank: number;
+}
+
 /**
  * A worker's session, in the core of the shard's owner.
  *
@@ -89,8 +98,8 @@ export class Session {
   /** Index of the worker's id and incarnation in `ShardState.workers`. */
   readonly worker: number;
   readonly queues: readonly ReadyQueue[];
-  /** For each of `queues`, 1 if the session is in that queue's heap of sessions that can take a run. */
-  readonly inHeap: Uint8Array;
+  /** For each of `queues`, the session's entry for that queue's heap of sessions that can take a run. */
+  readonly offers: readonly Offer[];
   readonly leases: RunList = new RunList();
   /** How the worker does with each processor. See worker-health.ts. */
   readonly standings: Map<string, Standing> = new Map<string, Standing>();
@@ -170,7 +179,7 @@ export class Session {
     this.queues = queues;
     this.lacks = info.anyProcessor === true ? new Lacks() : undefined;
     this.#inUseBy = info.anyProcessor === true ? new Map() : undefined;
-    this.inHeap = new Uint8Array(queues.length);
+    this.offers = queues.map((queue) => ({ session: this, queue, rank: 0, index: -1 }));
     const { capacity, slots, processorSlots, announces } = info;
     this.#credit = new Credit(Math.min(slots || capacity, capacity), capacity);
     info.processors.forEach((name, i) => {
