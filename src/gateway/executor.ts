@@ -140,7 +140,7 @@ export class Executor {
   async report(logId: number, report: Report): Promise<boolean> {
     const watched = this.#watched.get(logId);
     if (watched === undefined) return false;
-    await this.#end(watched, report, report.unfit !== true);
+    await this.#end(watched, report, { hasLog: report.unfit !== true });
     const isStored = await this.#driver!.reportStored(watched.attempt, storeMsMax);
     if (!isStored) throw new Error(`the report is not on disk after ${storeMsMax} ms: repeat the call`);
     // The driver forgets an attempt without a report when another gateway takes over.
@@ -243,7 +243,7 @@ export class Executor {
     if (outcome === 'no') {
       const error = `the executor refuses the run: ${answer.message}`.slice(0, errorTextMax);
       this.#warn('an executor refuses a run', answer.message, attempt);
-      void this.#end(watched, { outcome: OUTCOME_FAILED, error, unfit: lacksHandler(answer) }, false);
+      void this.#end(watched, { outcome: OUTCOME_FAILED, error, unfit: lacksHandler(answer) }, { hasLog: false });
     } else if (outcome === 'unclear') {
       this.#warn('an executor may not have received a run; waiting for its callback', answer.message, attempt);
     } else if (outcome !== 'yes') {
@@ -259,7 +259,7 @@ export class Executor {
     if (!this.#driver!.holds(watched.attempt)) return;
     if (watched.attempt.stopCause !== 'cancelled') this.#driver!.giveBack(watched.attempt);
     // Once the lease is returned, the driver ignores this report.
-    void this.#end(watched, handBackReport(why), false);
+    void this.#end(watched, handBackReport(why), { hasLog: false });
   }
 
   #stopped(watched: Watched): void {
@@ -268,11 +268,11 @@ export class Executor {
     if (cause === 'cancelled' || cause === 'timed-out') {
       this.#core.stop(attempt, cause, this.#deps.clock.monotonicMs());
       this.#step();
-    } else void this.#end(watched, { outcome: OUTCOME_ABANDONED, error: cause }, cause === 'lease-lost');
+    } else void this.#end(watched, { outcome: OUTCOME_ABANDONED, error: cause }, { hasLog: cause === 'lease-lost' });
   }
 
   /** Passes the attempt's outcome to the driver. Only the first one counts. */
-  #end(watched: Watched, report: Report, hasLog = true): Promise<void> {
+  #end(watched: Watched, report: Report, { hasLog } = { hasLog: true }): Promise<void> {
     this.#core.finished(watched.attempt);
     watched.ending ??= (async () => {
       if (hasLog) await this.#copyLastLines(watched.log);

@@ -12,6 +12,7 @@ import { type Address, formatAddress, parseAddress } from '../runtime/net.js';
 import { elapse } from '../runtime/waiting.js';
 import { Deadline, type Limit } from './deadline.js';
 import { dataReplaced, type LogMark } from './log-mark.js';
+import { explainOlderScheduler } from './older-schedulers.js';
 
 /** Where an app is stored. The app's id and its home shard never change. */
 export interface App {
@@ -46,6 +47,23 @@ interface Location {
   readonly owner: Address | undefined;
 }
 
+interface AppLookup {
+  /** The permission that the caller needs for its next request. Without it, permission to view the app is enough. */
+  readonly verb?: Verb | undefined;
+  /** Creates a missing app, instead of rejecting with NOT_FOUND. */
+  readonly create?: boolean;
+  readonly deadline?: Deadline | undefined;
+}
+
+type AppUse<T> = (app: App, deadline: Deadline) => Promise<T>;
+
+interface AskOptions {
+  /** Ask again after this long without an answer: the scheduler may have stalled, and another may own the shard now. */
+  readonly tryMs?: number;
+  readonly payload?: readonly Uint8Array[];
+  readonly signal?: AbortSignal | undefined;
+}
+
 /** Access to the schedulers: their addresses from discovery, and a caller for each address. */
 export interface SchedulerNetwork {
   readonly clock: Clock;
@@ -57,7 +75,6 @@ export interface SchedulerNetwork {
 }
 
 export const callDeadlineMs = 10_000;
-/** How long to wait for an answer by default, before the request is sent again. */
 const answerMsMax = 3_000;
 const pauseMinMs = 20;
 const pauseMaxMs = 500;
@@ -71,7 +88,8 @@ const markCheckMs = 2_000;
 /** How long `awaitRules` waits. A shard's owner checks every 10 s whether it can upgrade the replay rules. */
 const rulesMsMax = 12_000;
 const appsMax = 10_000;
-const anyShard = -1;
+/** Stands for the shard in a request that any scheduler can answer. */
+export const anyShard = -1;
 
 /**
  * Sends requests to the scheduler that owns a shard. If a scheduler answers NOT_OWNER with the owner's address as a
@@ -144,25 +162,28 @@ export class Schedulers {
     this.#apps.delete(name);
   }
 
-  /**
-   * Calls `use()` with the app's location. If the location turns out to be stale, retries as described at `current()`.
-   * The parameters `create` and `verb` are passed to `app()`. If `verb` is given, the call counts as a command, so
-   * `commandsEnded` waits for it.
-   */
-  using<T>(
-    name: string,
-    create: boolean,
-    verb: Verb | undefined,
-    use: (app: App, deadline: Deadline) => Promise<T>,
-    deadline: Deadline = verb === undefined ? this.queryDeadline() : this.changeDeadline(),
-  ): Promise<T> {
-    const using = this.current(() => {
+  /** Calls `use` with the location of an existing app. If that turns out to be stale, retries as `current` does. */
+  queryApp<T>(name: string, use: AppUse<T>, deadline: Deadline = this.queryDeadline()): Promise<T> {
+    return this.#withApp(name, { deadline }, use);
+  }
+
+  /** Like `queryApp`, for a command, so `commandsEnded` waits for it. */
+  changeApp<T>(name: string, lookup: AppLookup & { readonly verb: Verb }, use: AppUse<T>): Promise<T> {
+    return this.command(this.#withApp(name, { ...lookup, deadline: lookup.deadline ?? this.changeDeadline() }, use));
+  }
+
+  #withApp<T>(name: string, lookup: AppLookup & { readonly deadline: Deadline }, use: AppUse<T>): Promise<T> {
+    const { deadline } = lookup;
+    return this.current(() => {
       const known = this.#apps.get(name);
-      return known === undefined
-        ? this.app(name, create, verb, deadline).then((app) => use(app, deadline))
-        : use(known, deadline);
+      return known === undefined ? this.app(name, lookup).then((app) => use(app, deadline)) : use(known, deadline);
     }, deadline);
-    return verb === undefined ? using : this.command(using);
+  }
+
+  /** The positional form of `queryApp` and `changeApp`. */
+  using<T>(name: string, create: boolean, verb: Verb | undefined, use: AppUse<T>, deadline?: Deadline): Promise<T> {
+    if (verb === undefined) return this.queryApp(name, use, deadline);
+    return this.changeApp(name, { verb, create, deadline }, use);
   }
 
   /**
@@ -189,14 +210,10 @@ export class Schedulers {
     }
   }
 
-  /**
-   * Returns the app's location, from the cache if possible. A missing app is created if `create` is true; otherwise the
-   * call rejects with NOT_FOUND. `verb` is the permission that the caller needs for its next request. If `verb` is
-   * omitted, permission to view the app is enough.
-   */
-  async app(name: string, create: boolean, verb?: Verb, deadline?: Deadline): Promise<App> {
-    checkName(name, 'the app');
-    return this.#apps.get(name) ?? (await this.locate(name, create, verb, deadline)).app;
+  /** Returns the app's location, from the cache if possible. */
+  async app(name: string, given: AppLookup | boolean = {}, verb?: Verb, deadline?: Deadline): Promise<App> {
+    const lookup = typeof given === 'boolean' ? { create: given, verb, deadline } : given;
+    return this.#apps.get(name) ?? (await this.locate(name, lookup)).app;
   }
 
   /**
@@ -205,7 +222,7 @@ export class Schedulers {
    * feature in the error message.
    */
   async requireRules(app: App, rules: number, what: string, deadline?: Deadline): Promise<void> {
-    if (app.rules >= rules || (await this.locate(app.name, false, undefined, deadline)).app.rules >= rules) return;
+    if (app.rules >= rules || (await this.locate(app.name, { deadline })).app.rules >= rules) return;
     throw new TaskdError(
       ErrorCode.NOT_READY,
       `${what} needs newer schedulers, but a scheduler from an older release is still running: update it first`,
@@ -219,7 +236,7 @@ export class Schedulers {
       const endMs = this.#lastTryMs(rulesMsMax, pauseMaxMs, deadline);
       app.rules < rules && app.rules > 0 && clock.monotonicMs() < endMs;
     ) {
-      app = (await this.locate(app.name, false, undefined, deadline)).app;
+      app = (await this.locate(app.name, { deadline })).app;
       if (app.rules < rules) await elapse(clock, pauseMaxMs);
     }
     await this.requireRules(app, rules, what, deadline);
@@ -231,7 +248,7 @@ export class Schedulers {
   }
 
   /** Like `app()`, but bypasses the cache. Also returns the address of the shard's current owner, if any. */
-  async locate(name: string, create: boolean, verb?: Verb, deadline?: Deadline): Promise<Location> {
+  async locate(name: string, { create = false, verb, deadline }: AppLookup = {}): Promise<Location> {
     checkName(name, 'the app');
     const location = await this.#resolve({ app: name, create, verb: verb ?? '' }, deadline);
     if (this.#apps.size >= appsMax) this.#apps.clear();
@@ -240,7 +257,7 @@ export class Schedulers {
   }
 
   async #resolve(request: taskd.IResolveAppRequest & { app: string }, deadline?: Deadline): Promise<Location> {
-    const answer = await this.ask(undefined, resolveApp, request, deadline);
+    const answer = await this.ask(anyShard, resolveApp, request, deadline);
     const { appsTopicId: topicId, appId: offset, appCreatedMs: appendMs } = answer;
     const app = {
       name: request.app,
@@ -271,24 +288,21 @@ export class Schedulers {
   }
 
   /**
-   * Sends a request to the owner of `shard`, or to any scheduler if `shard` is undefined. Sends the request again if
-   * there is no answer within `tryMs`, because the scheduler may have stalled, and another one may own the shard by
-   * now. Rejects with the last error once the deadline has passed, and with the reason of `signal` if it is aborted.
+   * Sends a request to the owner of `shard`. Rejects with the last error once the deadline has passed, and with the
+   * reason of `signal` if it is aborted.
    */
   async ask<Q, A, QIn, AIn>(
-    shard: number | undefined,
+    shard: number,
     method: Method<Q, A, QIn, AIn>,
     request: QIn,
     limit: Limit = callDeadlineMs,
-    tryMs: number = answerMsMax,
-    payload?: readonly Uint8Array[],
-    signal?: AbortSignal,
+    { tryMs = answerMsMax, payload, signal }: AskOptions = {},
   ): Promise<A> {
     const deadline = Deadline.of(this.#network.clock, limit);
     for (let failures = 0; ; failures++) {
       if (this.#isClosed) throw new TaskdError(ErrorCode.CANCELLED, 'the client was closed: create a new one');
       let candidates: readonly Address[] = [];
-      const isCached = this.#owners.has(shard ?? anyShard);
+      const isCached = this.#owners.has(shard);
       let unverified = 0;
       try {
         candidates = await this.#candidates(shard, deadline);
@@ -314,20 +328,21 @@ export class Schedulers {
               ...(signal && { signal }),
             });
             this.#network.report?.(next);
-            this.#owners.set(shard ?? anyShard, next);
+            this.#owners.set(shard, next);
             return message;
           } catch (error) {
             if (signal?.aborted) throw signal.reason;
             this.#network.report?.(next, error);
             if (isUnverifiedServer(error) && !mayRepeat(error)) unverified++;
             else if (!isTaskdError(error)) throw error;
-            else if (!isRetriable(error) && error.code !== ErrorCode.DEADLINE) throw error;
+            else if (!isRetriable(error) && error.code !== ErrorCode.DEADLINE)
+              throw explainOlderScheduler(method, error);
             const problem = error as TaskdError;
             deadline.failed(problem);
             deadline.noteEffect(method, problem);
             if (problem.code === ErrorCode.DEADLINE && leftMs <= tryMs) throw deadline.cause;
             if (problem.code === ErrorCode.NOT_SENT) unreachable.add(formatAddress(next));
-            this.#owners.delete(shard ?? anyShard);
+            this.#owners.delete(shard);
             next = problem.code === ErrorCode.NOT_OWNER ? parseAddress(problem.hint) : undefined;
           }
         }
@@ -384,8 +399,8 @@ export class Schedulers {
    * Returns the scheduler that last answered for this shard. If there is none, returns all schedulers that discovery
    * knows.
    */
-  async #candidates(shard: number | undefined, deadline: Deadline): Promise<readonly Address[]> {
-    const owner = this.#owners.get(shard ?? anyShard);
+  async #candidates(shard: number, deadline: Deadline): Promise<readonly Address[]> {
+    const owner = this.#owners.get(shard);
     // If this scheduler fails, it is removed from the cache, and the next round asks discovery.
     if (owner !== undefined) return [owner];
     const all = await deadline.discover(this.#network.schedulers());

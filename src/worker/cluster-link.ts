@@ -65,7 +65,7 @@ export class ClusterLink implements OwnerLink {
   async locate(silent?: Address, extraShard?: number): Promise<AppLocation> {
     if (silent !== undefined) this.#schedulers.avoid(silent);
     const { app, owner } = await (extraShard === undefined
-      ? this.#schedulers.locate(this.#app, true, 'work')
+      ? this.#schedulers.locate(this.#app, { verb: 'work', create: true })
       : this.#schedulers.locateIn(this.#app, extraShard));
     this.#network.schedulers().then(
       (known) => {

@@ -94,7 +94,7 @@ export class WorkerEmitter {
   }
 
   started(attempt: Attempt): void {
-    if (this.#listeners.started.length > 0) this.#emit('started', infoOf(attempt, 0));
+    if (this.#listeners.started.length > 0) this.#emit('started', infoOf(attempt));
   }
 
   completed(attempt: Attempt, result: unknown): void {
@@ -165,7 +165,7 @@ export class WorkerEmitter {
   }
 }
 
-function infoOf(attempt: Attempt, ranMs: number): AttemptInfo {
+function infoOf(attempt: Attempt, ranMs = 0): AttemptInfo {
   const { runId, processorName, job, dueMs } = attempt;
   return { id: runId, processor: processorName, job, attempt: attempt.attempt, dueMs, ranMs };
 }

@@ -13,7 +13,15 @@ import { absolutePath, pathExists, readRange, Staged } from '../../runtime/node/
 import { realPath } from '../../runtime/node/log-files.js';
 import { decodeFolder, encodeFolder, type FolderEntry, hasContent } from './folder-list.js';
 import { LocalTrees } from './local-trees.js';
-import { bytesSource, groupsOf, inFlightMax, type Sized, type Source, type Transfers } from './transfers.js';
+import {
+  bytesSource,
+  groupsOf,
+  inFlightMax,
+  type Sized,
+  type Source,
+  type Transfers,
+  usualKeepMs,
+} from './transfers.js';
 
 /** A file or folder that the broker stores. Times are in milliseconds since 1970. */
 export interface Artifact {
@@ -120,7 +128,7 @@ export class Artifacts {
     const { digest } = list;
     let sentBytes = 0;
     for (let tries = 1; ; tries++) {
-      sentBytes += await this.#transfers.upload(app, [...files, list], 0);
+      sentBytes += await this.#transfers.upload(app, [...files, list], usualKeepMs);
       try {
         await this.#transfers.ask(addArtifactFolder, { app, digest, keepMs });
         break;
@@ -162,7 +170,7 @@ export class Artifacts {
   async get(app: string, digest: string, path: string, options: CacheOptions = {}): Promise<Artifact> {
     checkOptions(options, 'artifacts.get', cacheNames);
     const root = realPath(checkedPath(path, 'for bytes, use artifacts.read'));
-    const info = await this.#stat(app, digest, true);
+    const info = await this.#stat(app, digest, { renews: true });
     if (!info.isFolder && /\/\.?$/.test(path)) {
       throw invalid(`${path} names a folder, but the artifact is a file without a name: add a file name to the path`);
     }
@@ -275,9 +283,9 @@ export class Artifacts {
     return { removed, removedBytes, inUse, unfinishedBytes };
   }
 
-  #stat(app: string, digest: string, renews = false): Promise<taskd.ArtifactInfo> {
+  #stat(app: string, digest: string, options?: { renews: boolean }): Promise<taskd.ArtifactInfo> {
     checkName(app, 'the app');
-    return this.#transfers.stat(app, parseDigest(digest), renews);
+    return this.#transfers.stat(app, parseDigest(digest), options);
   }
 
   async #range(app: string, digest: string, options: RangeOptions): Promise<[Sized, from: number, to: number]> {

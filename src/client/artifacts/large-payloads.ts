@@ -62,7 +62,7 @@ export class LargePayloads {
       return { ...record, arguments: new Uint8Array(0), argumentsArtifact };
     }
     const digest = parseDigest(given);
-    const { size, isFolder } = await this.#transfers.stat(app.name, digest, true, deadline);
+    const { size, isFolder } = await this.#transfers.stat(app.name, digest, { renews: true, deadline });
     if (!isFolder && size <= payloadBytesMax)
       return this.#transfers.markText(app.name, digest, deadline).then(() => record);
     const what = isFolder ? 'is a folder' : `has ${size} bytes, but arguments are limited to ${payloadBytesMax}`;
@@ -73,7 +73,7 @@ export class LargePayloads {
    * Returns a copy of `run` with its result loaded from the result's artifact. If `withArguments` is true, loads the
    * arguments too. If an artifact has expired or is damaged, the copy has a `warning`.
    */
-  async run(run: Run, withArguments: boolean, limitMs?: number): Promise<Run> {
+  async run(run: Run, { withArguments, limitMs }: { withArguments?: boolean; limitMs?: number } = {}): Promise<Run> {
     const [given, result] = await Promise.all([
       withArguments ? this.load(run.app, run.argumentsArtifact, limitMs) : undefined,
       this.load(run.app, run.resultArtifact, limitMs),

@@ -21,6 +21,8 @@ import {
 } from '../../net/wire/methods.js';
 import { UploadProgress } from './upload-progress.js';
 
+/** As `keepMs`: the broker's usual lease is enough. */
+export const usualKeepMs = 0;
 /** Large artifacts are transferred in parts of this size. After a lost connection, only parts in flight are resent. */
 const partBytes = 1024 * 1024;
 /** Maximum number of concurrent requests per transfer. */
@@ -81,9 +83,9 @@ export class Transfers {
     return new Deadline(this.#brokers.localClock, this.#withinMs);
   }
 
-  /** Calls a broker method that carries no artifact bytes. Retries until the method's own deadline. */
-  ask<Q, A, QIn, AIn>(method: Method<Q, A, QIn, AIn>, request: QIn): Promise<A> {
-    return this.#call(method, request, undefined, (message) => message, method.deadlineMs);
+  /** Calls a broker method whose answer has no artifact bytes. By default, retries until the method's own deadline. */
+  ask<Q, A, QIn, AIn>(method: Method<Q, A, QIn, AIn>, request: QIn, limit: Limit = method.deadlineMs): Promise<A> {
+    return this.#call(method, request, (message) => message, limit);
   }
 
   /**
@@ -97,7 +99,7 @@ export class Transfers {
       if (first > 0) deadline?.renew();
       const part = digests.subarray(first * digestBytes, (first + findMissingMax) * digestBytes);
       const request = { app, digests: part, keepMs };
-      const answer = await this.#call(findMissingArtifacts, request, undefined, (message) => message, deadline);
+      const answer = await this.ask(findMissingArtifacts, request, deadline ?? this.#withinMs);
       for (const index of answer.missing) missing.push(first + index);
     }
     return missing;
@@ -133,7 +135,7 @@ export class Transfers {
   /** Uploads a run's large arguments or large result as an artifact, and returns the artifact's digest as text. */
   async store(app: string, bytes: Uint8Array, deadline: Deadline = this.#deadline()): Promise<string> {
     const source = bytesSource(bytes);
-    await this.upload(app, [source], 0, deadline);
+    await this.upload(app, [source], usualKeepMs, deadline);
     if (!digestsIn(bytes).next().done) await this.markText(app, source.digest, deadline);
     return formatDigest(source.digest);
   }
@@ -142,8 +144,8 @@ export class Transfers {
    * Tells the broker to scan this artifact's text for the digests of other artifacts. The broker won't delete the
    * referenced artifacts while the scanned artifact exists.
    */
-  async markText(app: string, digest: Uint8Array, deadline?: Deadline): Promise<void> {
-    await this.#call(addArtifactFolder, { app, digest, isText: true }, undefined, () => {}, deadline);
+  async markText(app: string, digest: Uint8Array, limit: Limit = this.#withinMs): Promise<void> {
+    await this.ask(addArtifactFolder, { app, digest, isText: true }, limit);
   }
 
   /** Returns the content of the artifact whose digest is `text`. Rejects with TOO_LARGE if it exceeds `bytesMax`. */
@@ -175,14 +177,13 @@ export class Transfers {
   }
 
   /** Returns the artifact's metadata. If `renews` is true, also renews its lease by reading one byte. */
-  async stat(app: string, digest: Uint8Array, renews = false, deadline?: Deadline): Promise<taskd.ArtifactInfo> {
-    const { artifacts } = await this.#call(
-      getArtifacts,
-      { app, ranges: [{ digest, length: Number(renews) }] },
-      undefined,
-      (answer) => answer,
-      deadline,
-    );
+  async stat(
+    app: string,
+    digest: Uint8Array,
+    { renews, deadline }: { renews?: boolean; deadline?: Deadline | undefined } = {},
+  ): Promise<taskd.ArtifactInfo> {
+    const ranges = [{ digest, length: renews ? 1 : 0 }];
+    const { artifacts } = await this.ask(getArtifacts, { app, ranges }, deadline ?? this.#withinMs);
     return Object.assign(artifacts[0] as taskd.ArtifactInfo, { digest });
   }
 
@@ -224,7 +225,7 @@ export class Transfers {
   }
 
   #get(app: string, ranges: taskd.ArtifactRange.$Properties[]): Promise<Uint8Array> {
-    return this.#call(getArtifacts, { app, ranges }, undefined, (_, payload) => Buffer.from(payload));
+    return this.#call(getArtifacts, { app, ranges }, (_, payload) => Buffer.from(payload));
   }
 
   /**
@@ -250,7 +251,7 @@ export class Transfers {
     const payload: Uint8Array[] = [];
     for (const source of group) payload.push(await readExactly(source, 0, source.size));
     const ranges = group.map(({ digest, size }) => ({ digest, size, length: size }));
-    await this.#call(putArtifacts, { app, ranges, keepMs }, payload, () => {}, deadline);
+    await this.#call(putArtifacts, { app, ranges, keepMs }, () => {}, deadline, payload);
     return group.reduce((sum, { size }) => sum + size, 0);
   }
 
@@ -271,7 +272,7 @@ export class Transfers {
     /** Sends one part. Resolves with the number of bytes stored so far, or Infinity if the artifact is complete. */
     const put = (offset: number, bytes: Uint8Array): Promise<number> => {
       const request = { app, keepMs, ranges: [{ digest, size, offset, length: bytes.length }] };
-      return this.#call(putArtifacts, request, [bytes], ({ stored }) => stored ?? Number.POSITIVE_INFINITY, deadline);
+      return this.#call(putArtifacts, request, ({ stored }) => stored ?? Number.POSITIVE_INFINITY, deadline, [bytes]);
     };
     // Send an empty part to learn how many bytes the broker already has.
     let stored = await put(0, new Uint8Array(0));
@@ -301,9 +302,9 @@ export class Transfers {
   async #call<Q, A, QIn, AIn, T>(
     method: Method<Q, A, QIn, AIn>,
     request: QIn,
-    payload: readonly Uint8Array[] | undefined,
     use: (message: A, payload: Uint8Array) => T,
     limit: Limit = this.#withinMs,
+    payload?: readonly Uint8Array[],
   ): Promise<T> {
     const kind = method.size === 'data' ? 'bulk' : 'calls';
     try {

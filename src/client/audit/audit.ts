@@ -2,7 +2,7 @@ import { ErrorCode, invalid, isTaskdError, TaskdError } from '../../base/errors.
 import { checkInteger, type DateLike, instantMs } from '../../base/option-values.js';
 import { checkOptions, type OptionNames, shown } from '../../base/options.js';
 import type { Deadline } from '../../link/deadline.js';
-import type { Schedulers } from '../../link/schedulers.js';
+import { anyShard, type Schedulers } from '../../link/schedulers.js';
 import { type AuditPosition, auditPageMax, entryId, newestFirst } from '../../model/audit.js';
 import { type AuditKind, auditKinds } from '../../model/audit-actions.js';
 import { checkName } from '../../model/job-definition.js';
@@ -133,24 +133,11 @@ export async function askAudit(
   request: taskd.IReadAuditRequest,
   deadline: Deadline = schedulers.queryDeadline(),
 ): Promise<taskd.ReadAuditResponse> {
+  let shard = anyShard;
   try {
-    return await schedulers.ask(await homeOf(schedulers, request.app, deadline), readAudit, request, deadline);
-  } catch (cause) {
-    if (!isTaskdError(cause, ErrorCode.UNKNOWN_METHOD)) throw cause;
-    const message = 'the audit trail begins when no scheduler of an older release is running: update them first';
-    throw new TaskdError(ErrorCode.NOT_READY, message, { cause });
-  }
-}
-
-async function homeOf(
-  schedulers: Schedulers,
-  app: string | null | undefined,
-  deadline: Deadline,
-): Promise<number | undefined> {
-  try {
-    return app ? (await schedulers.app(app, false, undefined, deadline)).shard : undefined;
+    if (request.app) shard = (await schedulers.app(request.app, { deadline })).shard;
   } catch (error) {
-    if (isTaskdError(error, ErrorCode.NOT_FOUND)) return undefined;
-    throw error;
+    if (!isTaskdError(error, ErrorCode.NOT_FOUND)) throw error;
   }
+  return schedulers.ask(shard, readAudit, request, deadline);
 }

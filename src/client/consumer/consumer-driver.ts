@@ -154,7 +154,7 @@ export class ConsumerDriver {
     await this.#source.close();
     this.#state = 'closed';
     this.runner.close();
-    this.runner.abort(undefined, 'closing');
+    this.runner.abort('closing');
     for (const partition of [...this.consumption.partitions]) this.consumption.forget(partition, 'closing');
     this.#leaders.close();
     await this.#producer?.close();

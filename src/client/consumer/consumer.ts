@@ -95,7 +95,7 @@ export class Consumer {
   async run(handler: RecordHandler, misplaced?: never): Promise<void> {
     checkNotMisplaced(misplaced, 'run', 'one', optionsRemedy);
     if (!isCallable(handler)) throw notAHandler('run', handler, 'record');
-    return this.#run(false, (handling) => allOf(handler(handling.records[0]!, copyable(new SingleContext(handling)))));
+    return this.#run('one', (handling) => allOf(handler(handling.records[0]!, copyable(new SingleContext(handling)))));
   }
 
   /**
@@ -111,7 +111,7 @@ export class Consumer {
       throw invalid("runBatch can't retry in place, because a batch may hold several records of one key: use run");
     }
     // Pass a copy, because the program may change the array.
-    return this.#run(true, (handling) =>
+    return this.#run('batch', (handling) =>
       allOf(handler([...handling.records], copyable(new BatchHandlerContext(handling)))),
     );
   }
@@ -132,7 +132,7 @@ export class Consumer {
     const waiting: { handling: Handling; done: () => void }[] = [];
     let wake: () => void = () => {};
     let isOver = false;
-    const running = this.#run(false, (handling) => {
+    const running = this.#run('one', (handling) => {
       const { signal } = handling;
       this.#driver!.runner.hold(handling);
       return new Promise<void>((resolve, reject) => {
@@ -172,7 +172,7 @@ export class Consumer {
     } finally {
       const closed = this.close();
       // Abort the record that the loop was processing, so that `close` doesn't wait for it. It will be delivered again.
-      this.#driver?.runner.abort(undefined, 'closing');
+      this.#driver?.runner.abort('closing');
       await closed;
     }
   }
@@ -208,12 +208,12 @@ export class Consumer {
    * over `records()` may still get up to `concurrency` records.
    */
   pause(partitions?: readonly TopicPartition[]): void {
-    this.#pause(partitions, true);
+    this.#setPaused(partitions, true);
   }
 
   /** `resume()` undoes only `pause()`, and `resume(partitions)` only `pause(partitions)`. */
   resume(partitions?: readonly TopicPartition[]): void {
-    this.#pause(partitions, false);
+    this.#setPaused(partitions, false);
   }
 
   /** The partitions that are assigned to this consumer, without those of retry topics. */
@@ -280,12 +280,12 @@ export class Consumer {
     return runner?.isRunning(caller) === true ? runner.waitForOthers(caller) : undefined;
   }
 
-  #run(batches: boolean, call: (handling: Handling) => unknown): Promise<void> {
+  #run(perCall: 'one' | 'batch', call: (handling: Handling) => unknown): Promise<void> {
     if (this.#driver !== undefined || this.#isClosed) {
       const message = this.#isClosed ? 'the consumer is closed' : 'a consumer can run only once';
       return Promise.reject(new TaskdError(ErrorCode.CONFLICT, `${message}: create a new one`));
     }
-    this.#driver = new ConsumerDriver(this.#network, this.#settings, batches, call);
+    this.#driver = new ConsumerDriver(this.#network, this.#settings, perCall === 'batch', call);
     if (this.#isPaused) this.#driver.pauseAll(true);
     return this.#driver.run().finally(() => this.#ended(this));
   }
@@ -325,7 +325,7 @@ export class Consumer {
     throw invalid(`offset is ${shown(offset)}: give a whole number of 0 or more`);
   }
 
-  #pause(partitions: readonly TopicPartition[] | undefined, isPaused: boolean): void {
+  #setPaused(partitions: readonly TopicPartition[] | undefined, isPaused: boolean): void {
     if (partitions === undefined) {
       this.#isPaused = isPaused;
       this.#driver?.pauseAll(isPaused);

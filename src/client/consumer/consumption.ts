@@ -99,7 +99,7 @@ export class Consumption {
         outOfRange: (at, logStart, error) => void this.#outOfRange(partition, at, logStart, error),
         rewound: (end) => this.#reopen(partition, work, Math.min(end, work.doneEnd)),
         gone: () => this.#events.gone(partition),
-        dataLost: (from, to, error, isGivenUp) => this.#dataLost(partition, { from, to, error, isGivenUp }),
+        dataLost: (lost) => this.#dataLost(partition, lost),
         trouble: (error) => this.#network.runtime.logger.debug({ partition: partition.name, error }, 'a fetch failed'),
         keepsFailing: (error, forMs) => this.#reportFailingFetches(partition, error, forMs),
       },
@@ -149,7 +149,7 @@ export class Consumption {
       this.#queue.drop(work);
       this.finished(work);
     });
-    const abort = clock.timer(limitMs * 0.8, () => this.#runner.abort(work, cause));
+    const abort = clock.timer(limitMs * 0.8, () => this.#runner.abort(cause, work));
     await new Promise<void>((resolve) => {
       partition.idle = resolve;
     });
@@ -187,7 +187,7 @@ export class Consumption {
     if (work !== undefined) {
       this.#queue.close(work);
       this.#byWork.delete(work);
-      this.#runner.abort(work, cause);
+      this.#runner.abort(cause, work);
     }
     partition.idle?.();
   }

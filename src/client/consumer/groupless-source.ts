@@ -103,7 +103,7 @@ export class GrouplessSource implements PartitionSource {
     const found: TopicMetadata[] = [];
     for (const topic of settings.topics) found.push(await network.topics.lookUp(topic, findMs, 'consume'));
     const partitions = found.flatMap((metadata) => this.#partitionsOf(metadata));
-    await this.#read(partitions, false);
+    await this.#read(partitions, { isNew: false });
     this.progressed();
     if (!settings.stopAtEnd && settings.partitions === undefined) this.#planGrowthCheck();
   }
@@ -126,7 +126,7 @@ export class GrouplessSource implements PartitionSource {
     if (open.length === 0) return;
     const known = new Set(open.map(({ partition }) => partition));
     const added = this.#partitionsOf(metadata).filter(({ partition }) => !known.has(partition));
-    if (added.length > 0) await this.#read(added, true);
+    if (added.length > 0) await this.#read(added, { isNew: true });
   }
 
   /** Waits until a deleted topic exists again, then starts reading it. */
@@ -136,7 +136,7 @@ export class GrouplessSource implements PartitionSource {
         const metadata = await this.#parts.network.topics.find(topic);
         if (!this.#isRunning) return;
         if (metadata !== undefined) {
-          await this.#read(this.#partitionsOf(metadata), true);
+          await this.#read(this.#partitionsOf(metadata), { isNew: true });
           return;
         }
       } catch (error) {
@@ -159,7 +159,7 @@ export class GrouplessSource implements PartitionSource {
   }
 
   /** Starts reading these partitions. `isNew` is true if they appeared after the consumer started. */
-  async #read(partitions: readonly OpenPartition[], isNew: boolean): Promise<void> {
+  async #read(partitions: readonly OpenPartition[], { isNew }: { readonly isNew: boolean }): Promise<void> {
     for (const partition of partitions) this.#parts.consumption.partitions.add(partition);
     await this.#parts.callbacks.assigned(partitions);
     let offsets: number[];

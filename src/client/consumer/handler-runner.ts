@@ -135,7 +135,7 @@ export class HandlerRunner {
   }
 
   /** Aborts the signals of a partition's handlers, or of all handlers. */
-  abort(work: PartitionWork<ConsumerRecord> | undefined, cause: AbortCause): void {
+  abort(cause: AbortCause, work?: PartitionWork<ConsumerRecord>): void {
     for (const handling of this.#running) {
       if (work === undefined || handling.tasks[0]!.work === work) handling.abort(cause);
     }
@@ -193,7 +193,7 @@ export class HandlerRunner {
     const handling = new Handling(tasks, this.#runtime.clock.monotonicMs(), this.#events.trouble);
     handling.isOver = true;
     this.#running.add(handling);
-    this.#move(handling, [[handling.records[0]!, { verdict: 'dead', reason }]], undefined);
+    this.#move(handling, [[handling.records[0]!, { verdict: 'dead', reason }]]);
   }
 
   /** Starts no more handlers. */
@@ -231,8 +231,8 @@ export class HandlerRunner {
       return;
     }
     if (!this.#end(handling)) return;
-    if (handling.rulings === undefined) this.#finish(handling, true);
-    else this.#move(handling, [...handling.rulings], undefined);
+    if (handling.rulings === undefined) this.#finish(handling, 'done');
+    else this.#move(handling, [...handling.rulings]);
   }
 
   #threw(handling: Handling, thrown: unknown): void {
@@ -241,7 +241,7 @@ export class HandlerRunner {
     if (abortCause !== undefined && abortCause !== 'timed-out') {
       // The record will be delivered again, to this consumer or to another member.
       this.#queue.drop(handling.tasks[0]!.work);
-      this.#finish(handling, false);
+      this.#finish(handling, 'dropped');
       return;
     }
     const reason = describeError(thrown);
@@ -288,7 +288,7 @@ export class HandlerRunner {
    * Deals with the failed records of a handler call. Each entry of `moves` has a record and its `Ruling`: retry it, or
    * make it a dead letter. Without `storeFailed`, stops handling the partition and reports the first failure instead.
    */
-  #move(handling: Handling, moves: readonly [ConsumerRecord, Ruling][], thrown: unknown): void {
+  #move(handling: Handling, moves: readonly [ConsumerRecord, Ruling][], thrown?: unknown): void {
     this.failedTotal += moves.length;
     if (this.#inPlace !== undefined) this.#queue.block(handling.tasks[0]!);
     const { storeFailed } = this.#events;
@@ -299,7 +299,7 @@ export class HandlerRunner {
     }
     const [record, { reason }] = moves[0]!;
     this.#queue.drop(handling.tasks[0]!.work);
-    this.#finish(handling, false);
+    this.#finish(handling, 'dropped');
     this.#events.failed(thrown ?? new Error(reason), record);
   }
 
@@ -328,7 +328,7 @@ export class HandlerRunner {
     for (const [record, { verdict, reason, isShared }] of moves) {
       for (;;) {
         if (work.isDropped) {
-          this.#finish(handling, false);
+          this.#finish(handling, 'dropped');
           return;
         }
         try {
@@ -353,7 +353,7 @@ export class HandlerRunner {
         }
       }
     }
-    this.#finish(handling, true, again);
+    this.#finish(handling, 'done', again);
   }
 
   #park(handling: Handling, inPlace: InPlaceRetries, next: NextAttempt): void {
@@ -362,7 +362,7 @@ export class HandlerRunner {
       // The partition is being released, so don't wait for the retry. The partition's next consumer will read this
       // record again.
       this.#queue.drop(task.work);
-      this.#finish(handling, false);
+      this.#finish(handling, 'dropped');
       return;
     }
     this.#running.delete(handling);
@@ -372,12 +372,12 @@ export class HandlerRunner {
   }
 
   /** `again` has the records of a batch that are not done, because they are to be handled alone. */
-  #finish(handling: Handling, isDone: boolean, again?: ReadonlySet<Task<ConsumerRecord>>): void {
+  #finish(handling: Handling, outcome: 'done' | 'dropped', again?: ReadonlySet<Task<ConsumerRecord>>): void {
     const { tasks } = handling;
     this.#running.delete(handling);
-    if (isDone) this.handledTotal += tasks.length - (again?.size ?? 0);
+    if (outcome === 'done') this.handledTotal += tasks.length - (again?.size ?? 0);
     if (again?.size) this.#queue.separate(tasks, again);
-    else this.#queue.finished(tasks, isDone);
+    else this.#queue.finished(tasks, outcome === 'done');
     this.#events.finished(tasks[0]!.work);
     this.plan();
   }

@@ -25,7 +25,7 @@ export interface ReaderEvents {
    * The records in [`from`, `to`) can't be read, because they are lost (DATA_LOSS) or invalid (MALFORMED). `isGivenUp`
    * is true if an operator has accepted the loss with `taskctl log repair`.
    */
-  dataLost(from: number, to: number, error: TaskdError, isGivenUp: boolean): void;
+  dataLost(lost: { from: number; to: number; error: TaskdError; isGivenUp: boolean }): void;
   /**
    * The log was restored from an older copy, but that copy still has every record that this reader has delivered.
    * `offset` is the offset after those records. Reading can resume there.
@@ -190,7 +190,7 @@ export class PartitionReader {
       const message = `the batch at ${baseOffset} of ${this.#options.topic}/${this.#work.partition} can't be read`;
       const unreadable = new TaskdError(ErrorCode.MALFORMED, `${message} (${error.message})`, { cause: error });
       this.#fetcher?.close();
-      this.#events.dataLost(this.#work.fetchedEnd, end, unreadable, false);
+      this.#events.dataLost({ from: this.#work.fetchedEnd, to: end, error: unreadable, isGivenUp: false });
       return;
     }
     this.#queue.skipTo(this.#work, end);
@@ -229,7 +229,7 @@ export class PartitionReader {
       return;
     }
     const { from, to, isGivenUp } = error.lost ?? { from: offset, to: offset, isGivenUp: false };
-    this.#events.dataLost(from, Math.max(to, offset), error, isGivenUp);
+    this.#events.dataLost({ from, to: Math.max(to, offset), error, isGivenUp });
   }
 }
 

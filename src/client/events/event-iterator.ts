@@ -82,11 +82,11 @@ export class EventIterator implements AppEvents {
 
   async #begin(appName: string, after: string | undefined): Promise<void> {
     // Without a cursor, waiting through an outage would move the beginning, and skip runs unnoticed.
-    const locate = () => this.#deps.schedulers.locate(appName, after === undefined);
+    const locate = () => this.#deps.schedulers.locate(appName, { create: after === undefined });
     const { app } = await (after === undefined ? locate() : this.#patiently(locate));
     for (const place of after === undefined ? [] : parseCursor(app, after)) this.#shard(app, place.shard, place);
     const open = (shard: ShardEvents): Promise<void> =>
-      after === undefined ? shard.skipToEnd() : this.#patiently(() => shard.read(false));
+      after === undefined ? shard.skipToEnd() : this.#patiently(() => shard.read({ wait: false }));
     const home = this.#shard(app, app.shard);
     await open(home);
     await Promise.all(home.extraShards.map((shard) => open(this.#shard(app, shard))));
@@ -107,7 +107,7 @@ export class EventIterator implements AppEvents {
       const stored = runOf(shard!.first!.run as taskd.RunView);
       if (stored.resultArtifact === undefined) run = stored;
       else {
-        this.#inBackground(this.#patiently(async () => (run = await this.#deps.payloads.run(stored, false))));
+        this.#inBackground(this.#patiently(async () => (run = await this.#deps.payloads.run(stored))));
         await this.#until(() => run !== undefined);
       }
     }
@@ -129,7 +129,7 @@ export class EventIterator implements AppEvents {
       if (this.#reading.has(shard)) continue;
       if (shard.first === undefined) {
         this.#reading.add(shard);
-        this.#inBackground(this.#patiently(() => shard.read(true)).then(() => this.#reading.delete(shard)));
+        this.#inBackground(this.#patiently(() => shard.read({ wait: true })).then(() => this.#reading.delete(shard)));
       } else if (oldest === undefined || shard.first.run!.endedMs! < oldest.first!.run!.endedMs!) oldest = shard;
     }
     return oldest;

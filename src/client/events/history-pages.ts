@@ -31,7 +31,7 @@ export class HistoryPages {
   async spans(from: Position, end: Position): Promise<HistorySpan[] | undefined> {
     const spans: HistorySpan[] = [];
     let { count } = end;
-    for await (const { before, runs } of this.#search(from, { before: null, end }, false)) {
+    for await (const { before, runs } of this.#search(from, { before: null, end }, { withPayloads: false })) {
       const { cause, run } = runs[0]!;
       spans.push({ before, end: { cause, run: run!.run! + 1, count } });
       count -= runs.length;
@@ -42,14 +42,14 @@ export class HistoryPages {
   /** Returns the runs up to the end of the span, oldest first. Returns undefined if some have expired meanwhile. */
   async read(from: Position, span: HistorySpan): Promise<taskd.EndedRun[] | undefined> {
     const found: taskd.EndedRun[] = [];
-    for await (const { runs } of this.#search(from, span, true)) found.push(...runs);
+    for await (const { runs } of this.#search(from, span, { withPayloads: true })) found.push(...runs);
     return found.length === span.end.count - from.count ? found.reverse() : undefined;
   }
 
   async *#search(
     from: Position,
     { before, end }: HistorySpan,
-    withPayloads: boolean,
+    { withPayloads }: { readonly withPayloads: boolean },
   ): AsyncIterable<{ before: number | null; runs: taskd.EndedRun[] }> {
     for (let left = end.count - from.count; left > 0 && !this.#isOver(); ) {
       const answer = await askHistory(this.#brokers, { app: this.#app, before, withPayloads });

@@ -13,7 +13,7 @@ import { HistoryPages, type HistorySpan } from './history-pages.js';
 /** Pages grow from this size while they are full, so the scheduler doesn't read many large results for one page. */
 const pageMin = 32;
 /** A scheduler holds a request for up to 2 s. */
-const answerMsMax = 5_000;
+const tryMs = 5_000;
 /** The history can be searched for a run only a moment after it was written. */
 const historyTries = 3;
 const historyPauseMs = 500;
@@ -66,14 +66,14 @@ export class ShardEvents implements Place {
 
   /** Moves past all runs that have ended so far. */
   async skipToEnd(): Promise<void> {
-    this.position = (await this.#ask(null, false)).next as taskd.EventPosition;
+    this.position = (await this.#ask({ from: null, wait: false })).next as taskd.EventPosition;
   }
 
   /** Reads the next page, which may be empty. After an error, the call can be repeated. */
-  async read(wait: boolean): Promise<void> {
+  async read({ wait }: { readonly wait: boolean }): Promise<void> {
     for (let tries = 1; !this.#isOver(); tries++) {
       if (this.#spans.length === 0) {
-        const { runs, next, isForgotten } = await this.#ask(this.position, wait);
+        const { runs, next, isForgotten } = await this.#ask({ from: this.position, wait });
         const end = next as taskd.EventPosition | null;
         if (!isForgotten) {
           this.#page = (runs as taskd.EndedRun[]).reverse();
@@ -97,16 +97,16 @@ export class ShardEvents implements Place {
     }
   }
 
-  async #ask(from: Position | null, wait: boolean): Promise<taskd.ReadEventsResponse> {
+  async #ask(start: { from: Position | null; wait: boolean }): Promise<taskd.ReadEventsResponse> {
     const { schedulers } = this.#sources;
     const { shard } = this;
     const mark = this.mark.appendMs === 0 ? null : this.mark;
-    const paging = { from, wait, countMax: this.#countMax, mark, checkedBy: this.#checkedBy };
+    const paging = { ...start, countMax: this.#countMax, mark, checkedBy: this.#checkedBy };
     const request = { ...appFields(this.#app), shard, ...paging };
     let answer: taskd.ReadEventsResponse;
     try {
       // A scheduler that hasn't read of a new app yet also answers DATA_REPLACED, so `current` asks again.
-      answer = await schedulers.current(() => schedulers.ask(shard, readEvents, request, callDeadlineMs, answerMsMax));
+      answer = await schedulers.current(() => schedulers.ask(shard, readEvents, request, callDeadlineMs, { tryMs }));
     } catch (error) {
       if (isTaskdError(error, ErrorCode.DATA_REPLACED)) throw this.#replaced();
       if (!isTaskdError(error, ErrorCode.UNKNOWN_METHOD)) throw error;

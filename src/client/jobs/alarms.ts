@@ -1,4 +1,4 @@
-import type { Schedulers } from '../../link/schedulers.js';
+import { anyShard, type Schedulers } from '../../link/schedulers.js';
 import { formatRunId } from '../../model/run-id.js';
 import type { taskd } from '../../net/wire/generated/messages.js';
 import { listAlarms, testReceiver } from '../../net/wire/methods.js';
@@ -74,7 +74,7 @@ export class Alarms {
   }
 
   async list(): Promise<AlarmList> {
-    const { alarms, more, receivers, schedulerAlarms } = await this.#schedulers.ask(undefined, listAlarms, {});
+    const { alarms, more, receivers, schedulerAlarms } = await this.#schedulers.ask(anyShard, listAlarms, {});
     const allReceivers = (receivers as taskd.ReceiverState[]).map(({ receiver }) => receiver);
     const aboutScheduler = (schedulerAlarms as taskd.SchedulerAlarm[]).map(
       ({ kind, server, sinceMs, problems, receivers }) => ({
@@ -106,6 +106,6 @@ export class Alarms {
 
   /** Sends a test message. Resolves once it is delivered, or rejects with the delivery error. */
   async test(receiver: string): Promise<void> {
-    await this.#schedulers.ask(undefined, testReceiver, { receiver }, testDeadlineMs, testDeadlineMs);
+    await this.#schedulers.ask(anyShard, testReceiver, { receiver }, testDeadlineMs, { tryMs: testDeadlineMs });
   }
 }

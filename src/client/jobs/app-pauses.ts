@@ -49,7 +49,8 @@ export class AppPauses {
     if (processor !== undefined) checkName(processor, 'the processor');
     const resume = verb === 'resume';
     const what = `the ${verb} of the app`;
-    const answers = await this.#schedulers.using(appName, !resume, 'manage', async (app, deadline) => {
+    const lookup = { verb: 'manage', create: !resume } as const;
+    const answers = await this.#schedulers.changeApp(appName, lookup, async (app, deadline) => {
       await this.#schedulers.awaitRules(app, replayRulesTiming, what, deadline);
       const value = taskd.AppPause.encode({ appId: app.appId, processor: processor ?? '', pause: !resume }).finish();
       const stored = await this.#log.append(app, taskd.RecordType.APP_PAUSE, value, deadline);

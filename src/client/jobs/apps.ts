@@ -1,8 +1,7 @@
-import { ErrorCode, isTaskdError, TaskdError } from '../../base/errors.js';
 import { appShardsMax } from '../../base/limits.js';
 import { checkInteger } from '../../base/option-values.js';
 import type { Deadline } from '../../link/deadline.js';
-import { type App, appFields, type Schedulers } from '../../link/schedulers.js';
+import { type App, anyShard, appFields, type Schedulers } from '../../link/schedulers.js';
 import { type AppLimits, limitFields, limitsIn } from '../../model/policy.js';
 import { replayRulesPolicies } from '../../model/replay-rules.js';
 import type { AnyTasks, TaskMap } from '../../model/tasks.js';
@@ -13,6 +12,9 @@ import { type EventDeps, EventIterator } from '../events/event-iterator.js';
 import { AppPauses, type Paused, type PauseOptions, type PauseResult, pausedIn } from './app-pauses.js';
 import type { Controls } from './controls.js';
 import type { ShardLog } from './shard-log.js';
+
+/** As the number of an app's shards: the scheduler chooses it. */
+const automaticGroups = 0;
 
 export interface AppPlacement {
   readonly name: string;
@@ -121,7 +123,7 @@ export class Apps<T extends TaskMap<T> = AnyTasks> {
   }
 
   async list(): Promise<readonly AppPlacement[]> {
-    const { apps } = await this.#schedulers.ask(undefined, listApps, {});
+    const { apps } = await this.#schedulers.ask(anyShard, listApps, {});
     return (apps as taskd.AppInfo[]).map((app) => {
       const { name, appId, shard, extraShards, mergingShards: merging, byHand } = app;
       const isSplit = extraShards.length + merging.length > 0 || byHand;
@@ -153,7 +155,7 @@ export class Apps<T extends TaskMap<T> = AnyTasks> {
   }
 
   async limits(appName: string): Promise<AppLimits> {
-    const { limits } = await this.#schedulers.using(appName, false, undefined, (app, deadline) =>
+    const { limits } = await this.#schedulers.queryApp(appName, (app, deadline) =>
       this.#schedulers.ask(app.shard, appSettings, appFields(app), deadline),
     );
     return limitsIn(limits);
@@ -167,7 +169,7 @@ export class Apps<T extends TaskMap<T> = AnyTasks> {
    */
   async setLimits(appName: string, limits: AppLimits): Promise<void> {
     const fields = limitFields(limits);
-    await this.#schedulers.using(appName, true, 'manage', async (app, deadline) => {
+    await this.#schedulers.changeApp(appName, { verb: 'manage', create: true }, async (app, deadline) => {
       const what = 'the change of the limits';
       const value = taskd.AppLimits.encode({ ...fields, appId: app.appId }).finish();
       const { stored, settings } = await this.#log.command(app, what, taskd.RecordType.APP_LIMITS, value, deadline);
@@ -181,11 +183,11 @@ export class Apps<T extends TaskMap<T> = AnyTasks> {
    */
   async remove(appName: string): Promise<void> {
     const what = 'the deletion of the app';
-    await this.#schedulers.using(appName, false, 'manage', async (app, deadline) => {
+    await this.#schedulers.changeApp(appName, { verb: 'manage' }, async (app, deadline) => {
       const value = taskd.AppDelete.encode({ appId: app.appId }).finish();
       await this.#schedulers.awaitRules(app, replayRulesPolicies, what, deadline);
       const { extraShards } = await this.#schedulers.ask(app.shard, appSettings, appFields(app), deadline);
-      await this.#setGroups(appName, 0, deadline);
+      await this.#setGroups(appName, automaticGroups, deadline);
       // Delete in the home shard last, so that the app keeps its jobs and limits if an earlier step fails.
       for (const shard of [...extraShards, app.shard]) {
         await this.#log.command({ ...app, shard }, what, taskd.RecordType.APP_DELETE, value, deadline);
@@ -195,9 +197,7 @@ export class Apps<T extends TaskMap<T> = AnyTasks> {
 
   /** Returns the app's run counts and connected workers. Rejects with NOT_FOUND if the app has never been used. */
   async stats(appName: string): Promise<AppStats> {
-    return this.#schedulers.using(appName, false, undefined, (app, deadline) =>
-      statsOf(this.#schedulers, app, deadline),
-    );
+    return this.#schedulers.queryApp(appName, (app, deadline) => statsOf(this.#schedulers, app, deadline));
   }
 
   /**
@@ -231,7 +231,7 @@ export class Apps<T extends TaskMap<T> = AnyTasks> {
    * re-enables automatic splitting.
    */
   async merge(appName: string): Promise<void> {
-    await this.#setGroups(appName, 0);
+    await this.#setGroups(appName, automaticGroups);
   }
 
   async #setGroups(
@@ -239,23 +239,10 @@ export class Apps<T extends TaskMap<T> = AnyTasks> {
     groups: number,
     deadline: Deadline = this.#schedulers.changeDeadline(),
   ): Promise<readonly number[]> {
-    return this.#schedulers.using(
-      appName,
-      false,
-      'manage',
-      async (app) => {
-        try {
-          return (
-            await this.#schedulers.ask(app.shard, splitApp, { ...appFields(app), groups, via: this.#log.via }, deadline)
-          ).shards;
-        } catch (cause) {
-          if (!isTaskdError(cause, ErrorCode.UNKNOWN_METHOD)) throw cause;
-          const message = "the app's scheduler is of an older release, which cannot split apps: update it first";
-          throw new TaskdError(ErrorCode.NOT_READY, message, { cause });
-        }
-      },
-      deadline,
-    );
+    return this.#schedulers.changeApp(appName, { verb: 'manage', deadline }, async (app) => {
+      const request = { ...appFields(app), groups, via: this.#log.via };
+      return (await this.#schedulers.ask(app.shard, splitApp, request, deadline)).shards;
+    });
   }
 }
 

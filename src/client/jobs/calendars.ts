@@ -34,7 +34,7 @@ export class Calendars {
 
   /** The names of the app's calendars, sorted. */
   async list(appName: string): Promise<readonly string[]> {
-    return (await this.#ask(appName, '')).calendarNames;
+    return (await this.#ask(appName)).calendarNames;
   }
 
   /** The days of a calendar, sorted. Rejects with NOT_FOUND if there is no such calendar. */
@@ -51,14 +51,14 @@ export class Calendars {
     await this.#change(appName, { calendar: { name }, remove: true });
   }
 
-  #ask(appName: string, calendar: string): Promise<taskd.AppSettingsResponse> {
-    return this.#schedulers.using(appName, false, undefined, (app, deadline) =>
+  #ask(appName: string, calendar = ''): Promise<taskd.AppSettingsResponse> {
+    return this.#schedulers.queryApp(appName, (app, deadline) =>
       this.#schedulers.ask(app.shard, appSettings, { ...appFields(app), calendar }, deadline),
     );
   }
 
   #change(appName: string, put: taskd.CalendarPut.$Properties): Promise<void> {
-    return this.#schedulers.using(appName, !put.remove, 'manage', async (app, deadline) => {
+    return this.#schedulers.changeApp(appName, { verb: 'manage', create: !put.remove }, async (app, deadline) => {
       const value = taskd.CalendarPut.encode({ ...put, appId: app.appId }).finish();
       await this.#log.command(app, 'the change of the calendar', taskd.RecordType.CALENDAR_PUT, value, deadline);
     });

@@ -1,5 +1,6 @@
 /** Waits until a *control* holds in every shard and at every worker: a pause, or the limits of an app or a job. */
 
+import { doubledMs } from '../../base/doubling.js';
 import { ErrorCode, TaskdError } from '../../base/errors.js';
 import type { Deadline } from '../../link/deadline.js';
 import { type App, appFields, type Schedulers, type Stored } from '../../link/schedulers.js';
@@ -43,7 +44,8 @@ export class Controls {
     const beganMs = this.#clock.monotonicMs();
     const fields = { ...appFields(app), offset: stored.offset, limits: control === 'limits' || job !== '', job };
     const confirmed = async (shard: number): Promise<taskd.CheckPauseResponse> => {
-      for (let pollMs = pollMsMin; ; pollMs = Math.min(2 * pollMs, pollMsMax)) {
+      for (let polls = 0; ; polls++) {
+        const pollMs = doubledMs(pollMsMin, pollMsMax, polls);
         const answer = await (shard === app.shard
           ? this.#schedulers.confirm(what, app, stored, checkPause, fields, deadline)
           : this.#askExtra(what, { ...fields, shard }, deadline));

@@ -89,7 +89,7 @@ export class DeadLetters {
     const deadline = this.#schedulers.changeDeadline();
     const storing = this.#schedulers.current(async () => {
       const letter = dead(await needing('submit', this.#runs.find(id, deadline)));
-      const app = await this.#schedulers.app(letter.app, false, undefined, deadline);
+      const app = await this.#schedulers.app(letter.app, { deadline });
       const fromStep = name === undefined ? null : await this.#runs.stepId(id, name, deadline);
       const value = taskd.RunReplay.encode({ run, fromStep, traceparent }).finish();
       const stored = await this.#log.append({ ...app, shard }, taskd.RecordType.RUN_REPLAY, value, deadline);
@@ -128,13 +128,11 @@ export class DeadLetters {
     const { shard, run } = parseRunId(id);
     const value = taskd.RunDiscard.encode({ run }).finish();
     const deadline = this.#schedulers.changeDeadline();
-    await this.#schedulers.using(
+    await this.#schedulers.changeApp(
       dead(await needing('manage', this.#runs.find(id, deadline))).app,
-      false,
-      'manage',
+      { verb: 'manage', deadline },
       (app) =>
         this.#log.command({ ...app, shard }, `the purge of run ${id}`, taskd.RecordType.RUN_DISCARD, value, deadline),
-      deadline,
     );
   }
 }

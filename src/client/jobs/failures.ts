@@ -1,8 +1,8 @@
 /** Asks the shards for their groups of dead letters, and merges the answers. */
-import { ErrorCode, invalid, isTaskdError, TaskdError } from '../../base/errors.js';
+import { invalid } from '../../base/errors.js';
 import { checkOptions, type OptionNames, shown } from '../../base/options.js';
 import { thrownMessage } from '../../base/thrown.js';
-import type { Schedulers } from '../../link/schedulers.js';
+import { anyShard, type Schedulers } from '../../link/schedulers.js';
 import { checkName } from '../../model/job-definition.js';
 import { formatRunId } from '../../model/run-id.js';
 import type { taskd } from '../../net/wire/generated/messages.js';
@@ -58,8 +58,8 @@ export async function failuresOf(schedulers: Schedulers, filter: FailureFilter):
   const deadline = schedulers.queryDeadline();
   const apps =
     app === undefined
-      ? (await schedulers.ask(undefined, listApps, {}, deadline)).apps
-      : [(await schedulers.locate(app, false, undefined, deadline)).app];
+      ? (await schedulers.ask(anyShard, listApps, {}, deadline)).apps
+      : [(await schedulers.locate(app, { deadline })).app];
   const asked = new Set<number>();
   const answers = new Map<number, taskd.ListFailuresResponse>();
   const errors = new Map<number, unknown>();
@@ -69,7 +69,7 @@ export async function failuresOf(schedulers: Schedulers, filter: FailureFilter):
     try {
       const request = { shard, app: app ?? '', job: job ?? '' };
       const limitMs = Math.min(shardDeadlineMs, deadline.leftMs);
-      const answer = await schedulers.ask(shard, listFailures, request, limitMs).catch(explainOldScheduler);
+      const answer = await schedulers.ask(shard, listFailures, request, limitMs);
       answers.set(shard, answer);
       await Promise.all(answer.extraShards.map(ask));
     } catch (error) {
@@ -115,10 +115,4 @@ export function parseFailureId(id: string): number {
   const value = typeof id === 'string' && /^[\da-f]{12}$/i.test(id) ? Number.parseInt(id, 16) : 0;
   if (value > 0) return value;
   throw invalid(`failure is ${shown(id)}: give the id of a group of failures, such as 9f2c41d07be3`);
-}
-
-export function explainOldScheduler(cause: unknown): never {
-  if (!isTaskdError(cause, ErrorCode.UNKNOWN_METHOD)) throw cause;
-  const message = 'the scheduler is of an older release, which cannot group failures: update it first';
-  throw new TaskdError(ErrorCode.NOT_READY, message, { cause });
 }

@@ -1,10 +1,10 @@
 /** Finds jobs across apps: asks the home shard of each app, and merges the answers. */
 
 import type { AbortOptions } from '../../base/abortable.js';
-import { ErrorCode, invalid, isTaskdError, TaskdError } from '../../base/errors.js';
+import { invalid } from '../../base/errors.js';
 import { checkBoolean, countLimit } from '../../base/option-values.js';
 import { checkOptions, type OptionNames, shown } from '../../base/options.js';
-import type { Schedulers } from '../../link/schedulers.js';
+import { anyShard, type Schedulers } from '../../link/schedulers.js';
 import { type Job, jobOf } from '../../model/job.js';
 import type { taskd } from '../../net/wire/generated/messages.js';
 import { listApps, searchJobs } from '../../net/wire/methods.js';
@@ -49,7 +49,7 @@ export async function searchPage(schedulers: Schedulers, search: JobSearch, byte
   const { app, text = '', failing = false, after = { app: '', name: '' }, signal } = search;
 
   const deadline = schedulers.queryDeadline();
-  const merge = async (shards: readonly number[], jobsTopicId: number): Promise<JobPage> => {
+  const merge = async (shards: readonly number[], jobsTopicId = 0): Promise<JobPage> => {
     // Most jobs of a page usually come from one shard. So ask each shard for its share first, and for more as needed.
     const share = Math.ceil(Math.min(limit, pageMax) / shards.length);
     /** For each shard: the jobs that were read and not yet taken, last first, and its next page's start and size. */
@@ -61,13 +61,9 @@ export async function searchPage(schedulers: Schedulers, search: JobSearch, byte
       const { shard, after: last } = source;
       const countMax = Math.min(limit - jobs.length, source.size);
       source.size = Math.min(source.size * pageGrowth, pageMax);
+      const start = { afterApp: last.app, after: last.name };
       const request = { shard, jobsTopicId, app: app ?? '', text, failing, countMax };
-      const answer = await schedulers.ask(
-        shard,
-        searchJobs,
-        { ...request, afterApp: last.app, after: last.name },
-        deadline,
-      );
+      const answer = await schedulers.ask(shard, searchJobs, { ...request, ...start }, deadline);
       deadline.renew();
       source.read = (answer.jobs as taskd.JobView[]).toReversed();
       source.after = source.read[0] ?? last;
@@ -84,22 +80,10 @@ export async function searchPage(schedulers: Schedulers, search: JobSearch, byte
     return { jobs, hasMore: sources.some(({ read, more }) => more || read.length > 0) };
   };
 
-  try {
-    if (app !== undefined)
-      return await schedulers.using(
-        app,
-        false,
-        undefined,
-        ({ shard, jobsTopicId }) => merge([shard], jobsTopicId),
-        deadline,
-      );
-    const { apps } = await schedulers.ask(undefined, listApps, {}, deadline);
-    return await merge([...new Set((apps as taskd.AppInfo[]).map(({ shard }) => shard))], 0);
-  } catch (cause) {
-    if (!isTaskdError(cause, ErrorCode.UNKNOWN_METHOD)) throw cause;
-    const message = "a scheduler of an older release can't search jobs: update it, or list the jobs of one app";
-    throw new TaskdError(ErrorCode.UNKNOWN_METHOD, message, { cause });
-  }
+  if (app !== undefined)
+    return schedulers.queryApp(app, ({ shard, jobsTopicId }) => merge([shard], jobsTopicId), deadline);
+  const { apps } = await schedulers.ask(anyShard, listApps, {}, deadline);
+  return merge([...new Set((apps as taskd.AppInfo[]).map(({ shard }) => shard))]);
 }
 
 function checkSearch(search: JobSearch): void {

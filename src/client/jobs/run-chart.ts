@@ -2,7 +2,7 @@ import type { AbortOptions } from '../../base/abortable.js';
 import { ErrorCode, invalid, isTaskdError, TaskdError } from '../../base/errors.js';
 import { checkOptions, type OptionNames } from '../../base/options.js';
 import type { Ask } from '../../link/history-search.js';
-import type { Schedulers } from '../../link/schedulers.js';
+import { anyShard, type Schedulers } from '../../link/schedulers.js';
 import { Backlog, chartSpan, checkChartPeriod } from '../../model/chart.js';
 import { checkName } from '../../model/job-definition.js';
 import type { taskd } from '../../net/wire/generated/messages.js';
@@ -115,7 +115,7 @@ async function unendedRuns(
   nowMs: number,
 ): Promise<{ shards: taskd.ShardBacklogResponse[]; backlogProblem: string | null }> {
   try {
-    const { apps } = await schedulers.ask(undefined, listApps, {}, schedulerMsMax);
+    const { apps } = await schedulers.ask(anyShard, listApps, {}, schedulerMsMax);
     const wanted = (apps as taskd.AppInfo[]).filter(({ name }) => query.app === '' || name === query.app);
     const used = new Set(wanted.flatMap((app) => [app.shard, ...app.extraShards, ...app.mergingShards]));
     const ask = (shard: number): Promise<taskd.ShardBacklogResponse> =>

@@ -1,5 +1,5 @@
 import type { AbortOptions } from '../../base/abortable.js';
-import { ErrorCode, invalid, isTaskdError, mayRepeat, TaskdError } from '../../base/errors.js';
+import { invalid, mayRepeat } from '../../base/errors.js';
 import { checkOptions, type OptionNames, shown } from '../../base/options.js';
 import type { Schedulers } from '../../link/schedulers.js';
 import { parseRunId } from '../../model/run-id.js';
@@ -77,7 +77,10 @@ export async function logPage(
   let next = after === undefined ? null : Number(after);
   for (;;) {
     const leftMs = Math.max(0, Math.round(endMs - clock.monotonicMs()));
-    const answer = await ask(schedulers, { shard, run, after: next, waitMs: leftMs }, signal);
+    // The server long-polls for at most half of the deadline, so the deadline must be at least twice `waitMs`.
+    const deadlineMs = 2 * leftMs + 10_000;
+    const request: taskd.IReadRunLogsRequest = { shard, run, after: next, waitMs: leftMs };
+    const answer = await schedulers.ask(shard, readRunLogs, request, deadlineMs, { tryMs: deadlineMs, signal });
     const lines = (answer.parts as taskd.RunLogPart[]).flatMap(linesOf);
     next = answer.next;
     // The server can answer with no lines before it reaches the end of the log, if it has scanned a long stretch
@@ -86,22 +89,6 @@ export async function logPage(
     if (lines.length > 0 || answer.complete || (answer.atEnd && clock.monotonicMs() >= endMs)) {
       return { lines, next: String(next), isComplete: answer.complete };
     }
-  }
-}
-
-async function ask(
-  schedulers: Schedulers,
-  request: taskd.ReadRunLogsRequest.$Properties & { shard: number; waitMs: number },
-  signal: AbortSignal | undefined,
-): Promise<taskd.ReadRunLogsResponse> {
-  // The server long-polls for at most half of the deadline, so the deadline must be at least twice `waitMs`.
-  const deadlineMs = 2 * request.waitMs + 10_000;
-  try {
-    return await schedulers.ask(request.shard, readRunLogs, request, deadlineMs, deadlineMs, undefined, signal);
-  } catch (error) {
-    if (!isTaskdError(error, ErrorCode.UNKNOWN_METHOD)) throw error;
-    const message = 'the scheduler runs an older release, which does not store run logs: update it';
-    throw new TaskdError(ErrorCode.UNKNOWN_METHOD, message, { cause: error });
   }
 }
 

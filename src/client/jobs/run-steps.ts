@@ -165,7 +165,7 @@ export class RunSteps {
       if (head.rules < replayRulesSteps) {
         throw notReady('signals are unavailable while a scheduler of an older release is running: update it', 1_000);
       }
-      const home = await this.#schedulers.app(head.app, false, undefined, deadline);
+      const home = await this.#schedulers.app(head.app, { deadline });
       const { arguments: value, argumentsArtifact: valueArtifact = '' } = needsArtifact(payload)
         ? await this.#payloads.stored(home, payload, deadline)
         : payload;
@@ -215,7 +215,7 @@ export class RunSteps {
   async #withKey(target: KeyedRun, deadline: Deadline): Promise<string> {
     checkKeyedRun(target);
     const { app: appName, idempotencyKey } = target;
-    const app = await this.#schedulers.app(appName, false, undefined, deadline);
+    const app = await this.#schedulers.app(appName, { deadline });
     try {
       const { run } = await this.#schedulers.ask(app.shard, findRun, { ...appFields(app), idempotencyKey }, deadline);
       return formatRunId(app.shard, run);
@@ -260,10 +260,6 @@ export class RunSteps {
     try {
       return await this.#schedulers.ask(shard, readSteps, request, deadline);
     } catch (cause) {
-      if (isTaskdError(cause, ErrorCode.UNKNOWN_METHOD)) {
-        const message = 'the scheduler runs an older release, which has no steps or signals: update it';
-        throw new TaskdError(ErrorCode.UNKNOWN_METHOD, message, { cause });
-      }
       const past = isTaskdError(cause, ErrorCode.NOT_FOUND)
         ? await runFromHistory(this.#brokers, id, deadline)
         : undefined;

@@ -80,13 +80,13 @@ export class RunWatch {
         const isExecuting = run.state === 'RUNNING' || run.state === 'CANCELLING';
         const hasStarted = run.startedMs > 0 || run.lost > 0 || run.stops !== undefined;
         // The lines of an attempt come before the state that follows it.
-        if (hasStarted && !isExecuting) yield* this.#lines(0, stop);
+        if (hasStarted && !isExecuting) yield* this.#lines(stop);
         if (shown === undefined || isNews(run, shown)) {
           const isResumed = run.state === 'RUNNING' && run.startedMs === begunMs;
           if (run.state === 'RUNNING' || run.state === 'SCHEDULED') begunMs = run.startedMs;
           yield { type: 'state', run: (shown = run), ...(isResumed && { isResumed }) };
         }
-        if (hasStarted || isExecuting) yield* this.#lines(isExecuting ? longPollMs : lateLinesMs, round.signal);
+        if (hasStarted || isExecuting) yield* this.#lines(round.signal, isExecuting ? longPollMs : lateLinesMs);
         run = await next;
       } finally {
         forget();
@@ -106,7 +106,7 @@ export class RunWatch {
     const request = { shard, run, atLeast: run, untilFinal: true, ...known };
     const poll = async (): Promise<Run> => {
       try {
-        const answer = await this.#schedulers.ask(shard, getRun, request, longPollMs, longPollMs, undefined, signal);
+        const answer = await this.#schedulers.ask(shard, getRun, request, longPollMs, { tryMs: longPollMs, signal });
         return runOf(answer.run as taskd.RunView);
       } catch (error) {
         if (!isTaskdError(error, ErrorCode.DEADLINE, ErrorCode.NOT_FOUND)) throw error;
@@ -133,9 +133,9 @@ export class RunWatch {
   }
 
   /** Yields new lines. With `longPollMs`, continues until `signal` is aborted; otherwise until none came for `waitMs`. */
-  async *#lines(waitMs: number, signal: AbortSignal): AsyncGenerator<RunEvent, void, undefined> {
+  async *#lines(signal: AbortSignal, waitMs = 0): AsyncGenerator<RunEvent, void, undefined> {
     while (!signal.aborted) {
-      const page = await this.#page(waitMs, signal).catch(async (error: unknown) => {
+      const page = await this.#page(signal, waitMs).catch(async (error: unknown) => {
         if (!signal.aborted && !mayRepeat(error)) throw error;
         if (waitMs === longPollMs) await elapse(this.#clock, pauseMs, signal).catch(() => {});
       });
@@ -149,7 +149,7 @@ export class RunWatch {
     for (let failures = 0; ; ) {
       let page: RunLogPage | undefined;
       try {
-        page = await this.#page(0, stop);
+        page = await this.#page(stop);
       } catch (error) {
         if (!mayRepeat(error)) throw error;
         if (++failures === failuresMax) {
@@ -164,7 +164,7 @@ export class RunWatch {
     }
   }
 
-  async #page(waitMs: number, signal: AbortSignal): Promise<RunLogPage> {
+  async #page(signal: AbortSignal, waitMs = 0): Promise<RunLogPage> {
     const after = this.#after === undefined ? {} : { after: this.#after };
     const page = await logPage(this.#schedulers, this.#clock, this.#id, { ...after, waitMs, signal });
     this.#after = page.next;

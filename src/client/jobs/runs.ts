@@ -33,7 +33,7 @@ import { mapItemsMax } from '../../net/wire/policy-rules.js';
 import type { Clock } from '../../runtime/clock.js';
 import type { LargePayloads } from '../artifacts/large-payloads.js';
 import type { TopicSource } from '../client-network.js';
-import { explainOldScheduler, parseFailureId } from './failures.js';
+import { parseFailureId } from './failures.js';
 import { batchMsMax, OwnResults } from './own-results.js';
 import { retryNow } from './retry-now.js';
 import { type Chart, type ChartOptions, runChart } from './run-chart.js';
@@ -317,7 +317,7 @@ export class Runs<T extends TaskMap<T> = AnyTasks> {
   async withKey(appName: string, idempotencyKey: string): Promise<Run | undefined> {
     checkedText(idempotencyKey, 'the idempotency key');
     try {
-      return await this.#schedulers.using(appName, false, undefined, async (app, deadline) => {
+      return await this.#schedulers.queryApp(appName, async (app, deadline) => {
         const { run } = await this.#schedulers.ask(app.shard, findRun, { ...appFields(app), idempotencyKey }, deadline);
         return this.#get(formatRunId(app.shard, run), deadline);
       });
@@ -342,7 +342,9 @@ export class Runs<T extends TaskMap<T> = AnyTasks> {
   async #get(id: string, deadline?: Deadline): Promise<Run> {
     const run = await this.find(id, deadline);
     if (waitsForSlot(run)) callersAwaitedRuns()?.asked(id, () => this.find(id));
-    return (run.argumentsArtifact ?? run.resultArtifact) === undefined ? run : this.#payloads.run(run, true);
+    return (run.argumentsArtifact ?? run.resultArtifact) === undefined
+      ? run
+      : this.#payloads.run(run, { withArguments: true });
   }
 
   /** Like `get`, but doesn't load artifacts. @internal */
@@ -449,7 +451,7 @@ export class Runs<T extends TaskMap<T> = AnyTasks> {
     }
     const query = { states, job: filter.job ?? '', failure, limit, before, signal: filter.signal };
     return abortable(query.signal, () =>
-      this.#schedulers.using(appName, false, undefined, (app, deadline) =>
+      this.#schedulers.queryApp(appName, (app, deadline) =>
         runList(this.#schedulers, app, query, (id) => this.find(id, deadline), deadline),
       ),
     );
@@ -464,14 +466,14 @@ export class Runs<T extends TaskMap<T> = AnyTasks> {
    * hour, it becomes a dead letter. Another cancel ends it at once. Two cancels at the same time count as one.
    */
   cancel(id: string): Promise<Run> {
-    return this.cancelIn(id, undefined);
+    return this.cancelIn(id);
   }
 
   /**
    * Like `cancel`, but also rejects with CONFLICT if `states` is given and the run is in none of them.
    * @internal
    */
-  async cancelIn(id: string, states: readonly RunState[] | undefined): Promise<Run> {
+  async cancelIn(id: string, states?: readonly RunState[]): Promise<Run> {
     const { shard, run } = parseRunId(id);
     const deadline = this.#schedulers.changeDeadline();
     const storing = this.#schedulers.current(async () => {
@@ -481,7 +483,7 @@ export class Runs<T extends TaskMap<T> = AnyTasks> {
         throw new TaskdError(ErrorCode.CONFLICT, message);
       }
       if (states?.includes(state) === false) throw new TaskdError(ErrorCode.CONFLICT, `run ${id} is ${state} now`);
-      const app = await this.#schedulers.app(appName, false, undefined, deadline);
+      const app = await this.#schedulers.app(appName, { deadline });
       const value = taskd.RunCancel.encode({ run, isSecond: state === 'CANCELLING' }).finish();
       const stored = await this.#log.append({ ...app, shard }, taskd.RecordType.RUN_CANCEL, value, deadline);
       return { stored, jobsTopicId: app.jobsTopicId };
@@ -533,7 +535,7 @@ export class Runs<T extends TaskMap<T> = AnyTasks> {
     options?: ResultOptions | number,
   ): Promise<SucceededRun<ValueOf<T, P>> | UnsuccessfulRun> {
     const hasOptions = typeof options === 'object' && options !== null;
-    return hasOptions ? this.#resultWith(id, options) : this.#result(id, options, undefined);
+    return hasOptions ? this.#resultWith(id, options) : this.#result(id, options);
   }
 
   async #resultWith<P extends ProcessorName<T>>(
@@ -582,7 +584,7 @@ export class Runs<T extends TaskMap<T> = AnyTasks> {
         const request = { shard, run, atLeast: run, untilFinal: true, jobsTopicId: range?.jobsTopicId ?? 0 };
         const answer = this.#orFromHistory(
           id,
-          this.#schedulers.ask(shard, getRun, request, poll, deadlineMs, undefined, signal),
+          this.#schedulers.ask(shard, getRun, request, poll, { tryMs: deadlineMs, signal }),
           deadline,
         );
         if (awaited === undefined && (await isSlow(this.#clock, answer))) awaited = callersAwaitedRuns();
@@ -591,7 +593,7 @@ export class Runs<T extends TaskMap<T> = AnyTasks> {
         if (isFromLostLog(run, view.createdMs, range)) throw outdatedScheduler(id);
         if (isNewer(view, range) && (await this.#isReplaced(shard, range, deadline))) break;
         if (view.resultArtifact !== undefined)
-          view = await this.#payloads.run(view, false, Math.max(fetchMsMin, endMs - this.#clock.monotonicMs()));
+          view = await this.#payloads.run(view, { limitMs: Math.max(fetchMsMin, endMs - this.#clock.monotonicMs()) });
         if (view.resultArtifact !== undefined && view.result.length === 0) {
           throw new TaskdError(
             ErrorCode.NOT_FOUND,
@@ -775,7 +777,7 @@ async function runList(
       const request = { ...appFields(app), shard, states, job, countMax, ...bound };
       const answer = await (failure === 0
         ? schedulers.ask(shard, listRuns, request, deadline)
-        : schedulers.ask(shard, failedRuns, { ...request, failure }, deadline).catch(explainOldScheduler));
+        : schedulers.ask(shard, failedRuns, { ...request, failure }, deadline));
       if (shard === app.shard) extraShards = answer.extraShards;
       for (const view of answer.runs) runs.push(runOf(view as taskd.RunView));
       deadline.renew();

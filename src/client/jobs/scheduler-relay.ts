@@ -6,6 +6,7 @@
  * only once even if two schedulers received it.
  */
 
+import { doubledMs } from '../../base/doubling.js';
 import { ErrorCode, isTaskdError, Retry } from '../../base/errors.js';
 import type { Limit } from '../../link/deadline.js';
 import { callDeadlineMs, type SchedulerNetwork } from '../../link/schedulers.js';
@@ -41,7 +42,7 @@ export class SchedulerRelay implements LeaderDirectory, CallerSource {
   /** The scheduler of the last failed call. */
   #failed: Address | undefined;
   #isSearching = false;
-  #silentMs = silentMsMin;
+  #timeouts = 0;
 
   constructor(network: SchedulerNetwork, topics: TopicDirectory) {
     this.#network = network;
@@ -86,20 +87,20 @@ export class SchedulerRelay implements LeaderDirectory, CallerSource {
   }
 
   /**
-   * Makes a call whose timeout is at most `#silentMs`. Switches to another scheduler if the call times out, because the
+   * Makes a call with the timeout described at `silentMsMin`. Switches to another scheduler if it times out, because the
    * one at `address` might be paused or unreachable. Also switches after NOT_READY, because that scheduler might be cut
    * off from the broker. With `Retry.SAME`, NOT_READY comes from the broker, so the scheduler is kept.
    */
   async #timed<A>(address: Address, call: TimedCall<A>, deadlineMs: number): Promise<A> {
     try {
-      const answer = await call(Math.min(deadlineMs, this.#silentMs));
-      this.#silentMs = silentMsMin;
+      const answer = await call(doubledMs(silentMsMin, deadlineMs, this.#timeouts));
+      this.#timeouts = 0;
       return answer;
     } catch (error) {
       this.#failed = address;
       if (this.#scheduler === undefined || !isSame(address, this.#scheduler)) throw error;
       if (isTaskdError(error, ErrorCode.DEADLINE)) {
-        this.#silentMs *= 2;
+        this.#timeouts++;
         this.#network.report?.(address, error);
         this.stale();
       } else if (isTaskdError(error, ErrorCode.NOT_READY) && error.retry !== Retry.SAME) this.stale();

@@ -39,7 +39,12 @@ export class ShardLog {
   readonly #schedulers: Schedulers;
   readonly #isByHand: boolean;
 
-  constructor(sender: RecordSender, schedulers: Schedulers, via: string, isByHand = false) {
+  constructor(
+    sender: RecordSender,
+    schedulers: Schedulers,
+    via: string,
+    { isByHand }: { isByHand: boolean } = { isByHand: false },
+  ) {
     this.via = via;
     this.#isByHand = isByHand;
     this.#schedulers = schedulers;
@@ -48,7 +53,7 @@ export class ShardLog {
 
   /** Returns a log whose submissions are listed in the audit trail too. */
   byHand(): ShardLog {
-    return new ShardLog(this.#sender, this.#schedulers, this.via, true);
+    return new ShardLog(this.#sender, this.#schedulers, this.via, { isByHand: true });
   }
 
   /** Like `append`, but doesn't convert NOT_FOUND to DATA_REPLACED. Faster, because it avoids an extra promise. */

@@ -1,3 +1,4 @@
+import { doubledMs } from '../../base/doubling.js';
 import { ErrorCode, TaskdError } from '../../base/errors.js';
 import type { Clock } from '../../runtime/clock.js';
 import { type Database, execute } from './database.js';
@@ -20,7 +21,7 @@ export class RelayPool {
   readonly #running = new Set<(error: unknown) => void>();
   /** For each waiting statement, the function that starts it. */
   readonly #waiting: (() => void)[] = [];
-  #timeoutMs = timeoutMsMin;
+  #timeouts = 0;
   #isClosed = false;
 
   constructor(pool: Database, clock: Clock) {
@@ -46,9 +47,10 @@ export class RelayPool {
   }
 
   #run(text: string, values: string[], resolve: (result: unknown) => void, reject: (error: unknown) => void): void {
-    const timeoutMs = this.#timeoutMs;
+    const timeouts = this.#timeouts;
+    const timeoutMs = doubledMs(timeoutMsMin, timeoutMsMax, timeouts);
     const timer = this.#clock.timer(timeoutMs, () => {
-      this.#timeoutMs = Math.min(2 * timeoutMs, timeoutMsMax);
+      this.#timeouts = timeouts + 1;
       const message = `the database has not answered within ${timeoutMs / 1_000} s: check its connections and locks`;
       fail(new TaskdError(ErrorCode.DEADLINE, message));
     });
@@ -63,7 +65,7 @@ export class RelayPool {
     };
     this.#running.add(fail);
     execute(this.#pool, text, ...values).then((result) => {
-      this.#timeoutMs = timeoutMsMin;
+      this.#timeouts = 0;
       resolve(result);
       end();
     }, fail);

@@ -120,7 +120,7 @@ export class TopicProducer {
       }
       const wanted = { made, partition: record.partition, delay, since };
       const target = this.#target(topic);
-      const metadata = this.#knownTopic(target, record.partition, sinceMs);
+      const metadata = this.#knownTopic(target, sinceMs, record.partition);
       if (metadata !== undefined) return this.#sendTo(target, metadata, wanted);
       return this.#whenFound(target, made, sinceMs, (found) => this.#sendTo(target, found, wanted));
     } catch (error) {
@@ -198,7 +198,7 @@ export class TopicProducer {
     if (this.#isClosed) return;
     this.#isClosed = true;
     const error = new TaskdError(ErrorCode.CANCELLED, 'the producer was closed before the topic was found');
-    for (const target of [...this.#targets.values(), ...this.#levels.values()]) this.#settle(target, undefined, error);
+    for (const target of [...this.#targets.values(), ...this.#levels.values()]) this.#settle(target, { error });
     this.#producer.close();
     this.#onClosed(this);
   }
@@ -245,7 +245,7 @@ export class TopicProducer {
   }
 
   /** Returns the cached topic, or undefined if it must be looked up. */
-  #knownTopic(target: Target, partition: number | undefined, sinceMs: number): TopicMetadata | undefined {
+  #knownTopic(target: Target, sinceMs: number, partition?: number): TopicMetadata | undefined {
     if (target.metadata === undefined || target.pending !== undefined) return undefined;
     const { topics } = this.#network;
     const { topicId } = target.metadata;
@@ -323,7 +323,7 @@ export class TopicProducer {
     const through = this.#level(level);
     const send = (found: TopicMetadata): Promise<Delivered> =>
       sendDelayed(this.#producer, found, level, target, made, dueMs, sinceMs);
-    const metadata = this.#knownTopic(through, undefined, sinceMs);
+    const metadata = this.#knownTopic(through, sinceMs);
     return metadata === undefined ? this.#whenFound(through, made, sinceMs, send) : send(metadata);
   }
 
@@ -359,28 +359,28 @@ export class TopicProducer {
     const deadline = new Deadline(this.#network.runtime.clock, this.#settings.deliveryTimeoutMs, sinceMs);
     for (;;) {
       try {
-        return this.#settle(target, await target.find(deadline), undefined);
+        return this.#settle(target, { metadata: await target.find(deadline) });
       } catch (error) {
         const waiting = target.pending ?? [];
         const later = waiting.findIndex((each) => each.sinceMs > deadline.sinceMs + deadline.limitMs / 20);
-        if (later < 0 || !mayRepeat(error)) return this.#settle(target, undefined, error);
+        if (later < 0 || !mayRepeat(error)) return this.#settle(target, { error });
         const remaining = waiting.splice(later);
-        this.#settle(target, undefined, error);
+        this.#settle(target, { error });
         target.pending = remaining;
         deadline.renew(remaining[0]!.sinceMs);
       }
     }
   }
 
-  /** Ends a lookup: continues the sends that waited for it, in order, or fails them with `problem`. */
-  #settle(target: Target, metadata: TopicMetadata | undefined, problem: unknown): void {
+  /** Ends a lookup: continues the sends that waited for it, in order, or fails them with `error`. */
+  #settle(target: Target, { metadata, error }: { metadata?: TopicMetadata; error?: unknown }): void {
     const waited = target.pending ?? [];
     target.pending = undefined;
     target.metadata = metadata;
     target.checkedMs = this.#network.runtime.clock.monotonicMs();
     for (const each of waited) {
       this.#pendingBytes -= each.bytes;
-      if (metadata === undefined) each.fail(problem);
+      if (metadata === undefined) each.fail(error);
       else each.go(metadata);
     }
   }

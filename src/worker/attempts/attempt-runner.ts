@@ -139,7 +139,7 @@ export class AttemptRunner {
   }
 
   /** Reports an attempt whose processor only waits. See `JournalLink.suspend`. */
-  suspend(attempt: Attempt, knownEntries: number, isReady = false): void {
+  suspend(attempt: Attempt, knownEntries = 0, isReady = false): void {
     attempt.suspended();
     if (attempt.stopCause !== undefined) this.#giveUp(attempt, (attempt.signal.reason as Error).message);
     else if (

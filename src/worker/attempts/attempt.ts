@@ -273,7 +273,7 @@ export class Attempt extends HeldLease {
   /** The run will not undo its work, so no step is spared or waited for. Call this after `stop`. */
   cancelFinally(): void {
     this.#isCancelFinal = true;
-    this.#execution?.stop(this.#stopped!, false);
+    this.#execution?.stop(this.#stopped!);
     this.remoteSteps?.cancelFinally?.();
   }
 

@@ -123,7 +123,7 @@ function isNestedError(value: unknown): value is { readonly [errorKey]: ErrorCop
   return typeof value === 'object' && value !== null && errorKey in value;
 }
 
-function copyOf(thrown: unknown, namesClasses: boolean): ErrorCopy {
+function copyOf(thrown: unknown, { namesClasses }: { readonly namesClasses: boolean }): ErrorCopy {
   try {
     const error = errorOf(thrown);
     const copy = new Copier(namesClasses).error(error);
@@ -142,12 +142,12 @@ function copyOf(thrown: unknown, namesClasses: boolean): ErrorCopy {
 
 /** Copies an error for the worker's listeners and retry rule, which must see its own name. Never throws. */
 export function copyOfError(error: object): ErrorCopy {
-  return copyOf(error, false);
+  return copyOf(error, { namesClasses: false });
 }
 
 /** Copies a thrown value for a journal. An error that sets no name gets the name of its class. Never throws. */
 export function namedCopy(thrown: unknown): ErrorCopy {
-  return copyOf(thrown, true);
+  return copyOf(thrown, { namesClasses: true });
 }
 
 export function errorFromCopy({ fields, cause }: ErrorCopy): Error {

@@ -88,7 +88,7 @@ export class JudgedFailure extends ReportedFailure {
 /** The failure of an attempt whose processor couldn't be loaded. Another worker may have the file or its imports. */
 export class LoadFailure extends JudgedFailure {
   constructor(error: Error) {
-    super({ ...failureReport(error, undefined), unfit: true }, error);
+    super({ ...failureReport(error), unfit: true }, error);
   }
 }
 
@@ -102,7 +102,7 @@ export function originalOf(thrown: unknown): Error {
  * Returns the report of an attempt that threw. `stopCause`: why the attempt's signal was aborted, or undefined if it
  * wasn't.
  */
-export function failureReport(thrown: unknown, stopCause: StopCause | undefined): Report {
+export function failureReport(thrown: unknown, stopCause?: StopCause): Report {
   try {
     return reportOf(thrown, stopCause);
   } catch {
@@ -112,7 +112,7 @@ export function failureReport(thrown: unknown, stopCause: StopCause | undefined)
   }
 }
 
-function reportOf(thrown: unknown, stopCause: StopCause | undefined): Report {
+function reportOf(thrown: unknown, stopCause?: StopCause): Report {
   if (stopCause === undefined) return failedReport(thrown);
   const { error = null, errorCopy = null, nonRetryable, retryAfterMs = null } = failedReport(thrown);
   const outcome = stoppedOutcome[stopCause];

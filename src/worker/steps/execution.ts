@@ -211,7 +211,7 @@ export class Execution {
    * The attempt was stopped. Aborts the steps that execute, and begins no more. A first cancel spares the steps that are
    * not cancellable.
    */
-  stop(reason: AttemptStopped, isFirstCancel: boolean): void {
+  stop(reason: AttemptStopped, isFirstCancel = false): void {
     this.#core.isStopped = true;
     this.#core.isCancelling = isFirstCancel;
     this.#abort(reason);
@@ -453,7 +453,7 @@ export class Execution {
     if (action?.kind !== 'idle') this.#stopLingering();
     if (action === undefined) return;
     if (action.kind === 'idle') this.#idle();
-    else if (action.kind === 'suspend') this.#suspend(action.isReady);
+    else if (action.kind === 'suspend') this.#suspend(action);
     else if (action.kind === 'begin') for (const slot of action.slots) this.#begin(slot);
     else this.#hand(action);
   }
@@ -471,7 +471,7 @@ export class Execution {
   }
 
   #idle(): void {
-    if (this.#core.isHeld || this.#linger?.isOver) this.#suspend(false);
+    if (this.#core.isHeld || this.#linger?.isOver) this.#suspend({ isReady: false });
     else if (this.#linger === undefined) this.#beginLingering();
     else if (!this.#isReading) this.#read();
   }
@@ -502,7 +502,7 @@ export class Execution {
     this.#activeMs = this.#clock.monotonicMs();
   }
 
-  #suspend(isReady: boolean): void {
+  #suspend({ isReady }: { readonly isReady: boolean }): void {
     this.#state = 'suspended';
     this.#core.observer = undefined;
     this.#busyTimer?.cancel();
@@ -614,7 +614,7 @@ export class Execution {
     const slot = ask.slot!;
     const { retry } = ask.request as StepWork;
     const failure = { ...failureStep(slot.name, thrown), ranMs };
-    const retryEntry = (delayMs: number): Step => {
+    const retryEntry = ({ delayMs }: { delayMs: number }): Step => {
       return { ...failure, kind: StepKind.STEP_KIND_RETRY, delayMs, idempotencyKey: this.#keyOf(slot) };
     };
     const isAborted = this.#core.isStopped && /^(AttemptStopped|AbortError|CanceledError)$/.test(failure.errorName!);
@@ -625,21 +625,21 @@ export class Execution {
     const isStopped = this.#core.isStopped && !this.#isSpared(ask);
     // The execution that compensates ends the step, with the cancel and this error.
     if (isStopped && this.#core.isCancelling) {
-      this.#core.store(slot, retryEntry(0));
+      this.#core.store(slot, retryEntry({ delayMs: 0 }));
       return;
     }
     if (retry === undefined || isStopped || this.#broken !== undefined) {
       this.#failUnstored(slot, thrown, ranMs);
       return;
     }
-    const { nonRetryable, retryAfterMs } = failureReport(thrown, undefined);
+    const { nonRetryable, retryAfterMs } = failureReport(thrown);
     if (nonRetryable || slot.failedTries + 1 >= retry.attemptsMax) {
       this.#core.store(slot, failure);
       return;
     }
     const usualMs = retry.delaysMs[Math.min(slot.failedTries, retry.delaysMs.length - 1)]!;
     const delayMs = Math.min(retryAfterMs ?? usualMs, retryDelayMsMax);
-    this.#core.store(slot, { ...retryEntry(delayMs), errorCopy: '' });
+    this.#core.store(slot, { ...retryEntry({ delayMs }), errorCopy: '' });
   }
 
   #failUnstored(slot: Slot<Ask>, thrown: unknown, ranMs = 0): void {

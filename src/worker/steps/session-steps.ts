@@ -51,7 +51,7 @@ const passingCodes: ErrorCode[] = [
 export interface StepEvents {
   /** True if a lingering attempt must give up its slot. */
   needsSlot(attempt: Attempt): boolean;
-  suspended(attempt: Attempt, known: number, isReady: boolean): void;
+  suspended(attempt: Attempt, known?: number, isReady?: boolean): void;
   leaseLost(attempt: Attempt): void;
   awaitsInStep(attempt: Attempt, calls: readonly number[]): Promise<void>;
 }
@@ -132,7 +132,7 @@ export class SessionSteps implements StepHost<Attempt> {
       },
       // A worker that has stopped can't wake the run.
       suspend: (known, isReady = false) =>
-        this.#suspend(attempt, known, isReady || (wasAtWork && this.#core.isDraining)),
+        this.#suspend(attempt, { known, isReady: isReady || (wasAtWork && this.#core.isDraining) }),
     };
   }
 
@@ -174,7 +174,7 @@ export class SessionSteps implements StepHost<Attempt> {
     for (const [attempt, { end }] of this.#lingering) if (this.#events.needsSlot(attempt)) end();
   }
 
-  #suspend(attempt: Attempt, known: number, isReady: boolean): void {
+  #suspend(attempt: Attempt, { known, isReady }: { known: number; isReady: boolean }): void {
     // Under older rules, a run is ready at once only if its report knows fewer entries than there are.
     const isOlder = (this.#session().location?.rules ?? 0) < replayRulesResumptions;
     this.#events.suspended(attempt, isReady && isOlder ? Math.max(0, known - 1) : known, isReady);
@@ -184,7 +184,7 @@ export class SessionSteps implements StepHost<Attempt> {
   suspendLingering(): void {
     // An execution may have gone on since it began to linger, so its run must be ready at once.
     for (const [attempt, { lease }] of this.#lingering) {
-      this.#suspend(attempt, lease.known, true);
+      this.#suspend(attempt, { known: lease.known, isReady: true });
       attempt.stop('worker-stops');
     }
   }
@@ -401,7 +401,7 @@ export class SessionSteps implements StepHost<Attempt> {
     const nowMs = this.clock.monotonicMs();
     if (nowMs - (lease.stalledMs ??= nowMs) < drainGraceMs) return;
     lease.attempt.stop('worker-stops');
-    this.#events.suspended(lease.attempt, 0, false);
+    this.#events.suspended(lease.attempt);
   }
 
   /** Never settles if the attempt has ended. */

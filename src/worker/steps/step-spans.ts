@@ -98,12 +98,12 @@ export class StepSpans {
 
   /** The processor has returned, so no execution will see the end of what is still open. */
   returned(): void {
-    for (const wait of this.#waits.values()) this.#record(wait, undefined);
+    for (const wait of this.#waits.values()) this.#record(wait);
     this.#waits.clear();
     for (const span of this.#calls.values()) span.end();
   }
 
-  #record({ opening, startMs, parent }: Wait, closing: JournalEntry | undefined): void {
+  #record({ opening, startMs, parent }: Wait, closing?: JournalEntry): void {
     const isSleep = opening.kind === StepKind.STEP_KIND_SLEEP;
     const name = `${isSleep ? 'sleep' : 'waitFor'} ${opening.signalName || opening.name}`;
     const attributes = { ...this.#attributes(opening.name!), 'taskd.step.state': stateOf(isSleep, closing?.step) };

@@ -31,7 +31,7 @@ export class Verdict<A> {
   judged(thrown: unknown): unknown {
     const original = this.#originals.has(thrown) ? this.#originals.get(thrown) : thrown;
     if (this.#core.isStopped) return original;
-    const report = failureReport(original, undefined);
+    const report = failureReport(original);
     const parts = partsOf(thrown).filter((each) => this.#handed.has(each));
     const failure = parts.length > 0 ? parts.find((each) => this.#isStored(each)) : this.#quotedIn(report.error ?? '');
     const slot = this.#handed.get(failure);

@@ -41,10 +41,11 @@ async function namedByRuns(
   endedSinceMs: number,
 ): Promise<Uint8Array | undefined> {
   try {
-    const { shard, appId } = (await schedulers.locate(app, false)).app;
+    const { shard, appId } = (await schedulers.locate(app)).app;
     const { deadlineMs } = namedArtifacts;
+    const options = { tryMs: deadlineMs, payload: [digests] };
     const ask = (each: number): Promise<taskd.NamedArtifactsResponse> =>
-      schedulers.ask(each, namedArtifacts, { shard: each, appId, endedSinceMs }, deadlineMs, deadlineMs, [digests]);
+      schedulers.ask(each, namedArtifacts, { shard: each, appId, endedSinceMs }, deadlineMs, options);
     const home = await ask(shard);
     const named = new Uint8Array(home.named);
     for (const extra of home.extraShards) {
