@@ -198,3 +198,17 @@ t.test('after an early end of a connection, the next one shows whether the proce
     t.same([core.mayStart, core.hasLeft], [isHabit, !isHabit]);
   }
 });
+
+t.test("a beat that was lost with the ending connection doesn't count for the next connection", async (t) => {
+  const core = new ExecutorCore<string>(defaultWaits);
+  core.registered(0);
+  kinds(core, 0);
+  core.beaten('yes');
+  kinds(core, probeMs);
+  core.doubt();
+  core.beaten('unclear');
+  kinds(core, 2 * probeMs);
+  core.beaten('yes');
+  core.closesEarly();
+  t.same([core.mayStart, core.hasLeft], [true, false]);
+});
