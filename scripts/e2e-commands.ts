@@ -1,6 +1,6 @@
 /**
  * Runs commands with random ends, and kills their worker meanwhile.
- *   npm run e2e:commands -- [--runs 1000] [--seed 1]
+ *   npm run e2e -- commands [--runs 1000] [--seed 1]
  * Checks the end of each run, that no two attempts of a run overlap, and that no process is left. Exits with 1 if not.
  */
 import { once } from 'node:events';

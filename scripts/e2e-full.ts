@@ -1,8 +1,8 @@
 /**
- * `npm run e2e:full`: fills a disk of 512 MB under load and checks that nothing is lost. Must run as root to mount a
+ * `npm run e2e -- full`: fills a disk of 512 MB under load and checks that nothing is lost. Must run as root to mount a
  * tmpfs; otherwise it prints a message and exits with 2.
  *
- * `npm run e2e:full -- --disk FOLDER` uses the file system that is mounted at FOLDER. It must be empty, have 512 MB to
+ * `npm run e2e -- full --disk FOLDER` uses the file system that is mounted at FOLDER. It must be empty, have 512 MB to
  * 4 GB, and hold nothing else. Use this for file systems that need free space to overwrite a file, such as btrfs.
  *
  * 1. Producers fill the disk until their records are refused. New runs are refused too.
@@ -32,7 +32,7 @@ const say = (text: string): void => void process.stdout.write(`${text}\n`);
 const flag = process.argv.indexOf('--disk');
 const given = flag < 0 ? undefined : process.argv[flag + 1];
 if (given === undefined && process.getuid?.() !== 0) {
-  process.stderr.write('e2e:full: only root can mount the small disk (tmpfs) that this needs; run it with sudo\n');
+  process.stderr.write('e2e full: only root can mount the small disk (tmpfs) that this needs; run it with sudo\n');
   process.exit(2);
 }
 const folder = mkdtempSync(join(tmpdir(), 'taskd-full-'));

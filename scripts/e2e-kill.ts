@@ -1,4 +1,4 @@
-/** `npm run e2e:kill [-- ROUNDS [SEED]]`: kills a server under load, 20 times by default. Then checks all runs. */
+/** `npm run e2e -- kill [ROUNDS [SEED]]`: kills a server under load, 20 times by default. Then checks all runs. */
 import { killRounds } from './kill-rounds.js';
 
 const [rounds = 20, seed = Date.now() % 1_000_000] = process.argv.slice(2).map(Number);

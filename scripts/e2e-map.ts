@@ -1,5 +1,5 @@
 /**
- * `npm run e2e:map [-- ITEMS]`: runs a map over 100,000 items with a summary. Until all items have ended, one of the
+ * `npm run e2e -- map [ITEMS]`: runs a map over 100,000 items with a summary. Until all items have ended, one of the
  * workers is killed with SIGKILL each second and replaced. Checks that the summary has counted each item exactly once.
  */
 import { join } from 'node:path';

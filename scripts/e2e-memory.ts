@@ -1,6 +1,6 @@
 /**
- * `npm run e2e:memory`: fills servers that each have a cgroup of 256 MiB. `-- one`, `-- three` or `-- parts` runs
- * one case. The script creates the cgroups below its own. That needs root, and with cgroup v2 a cgroup in which the script is alone:
+ * `npm run e2e -- memory`: fills servers that each have a cgroup of 256 MiB. The argument `one`, `three` or `parts`
+ * runs one case. The script creates the cgroups below its own. That needs root, and with cgroup v2 a cgroup in which the script is alone:
  * `systemd-run --scope -p Delegate=yes node build/scripts/e2e-memory.js`.
  *
  * 1. Runs with idempotency keys are submitted until they are refused.
@@ -27,7 +27,7 @@ const read = (path: string): string => readFileSync(path, 'utf8');
 
 const own = locateCgroups(read('/proc/self/cgroup'), read('/proc/self/mountinfo'), 'memory')?.at(-1);
 if (own === undefined || process.getuid?.() !== 0) {
-  process.stderr.write('e2e:memory: this needs root and the memory controller of cgroups\n');
+  process.stderr.write('e2e memory: this needs root and the memory controller of cgroups\n');
   process.exit(2);
 }
 const { folder: ownCgroup, version } = own;

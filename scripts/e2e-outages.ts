@@ -1,5 +1,5 @@
 /**
- * `npm run e2e:outages -- [--restarts 50] [--away 5,12,20,60] [--seed N]`: shows that outages of servers harm no run.
+ * `npm run e2e -- outages [--restarts 50] [--away 5,12,20,60] [--seed N]`: shows that outages of servers harm no run.
  *
  * Two name servers, a broker and two schedulers serve 2 busy and 40 idle workers. First the broker is away for each of
  * the given numbers of seconds. Then, again and again, a random selection of the servers is stopped or killed, and

@@ -1,5 +1,5 @@
 /**
- * `npm run e2e:registry`: tests three name servers, each in its own process, under failures. Prints a line per check
+ * `npm run e2e -- registry`: tests three name servers, each in its own process, under failures. Prints a line per check
  * and exits with 1 if one fails.
  *
  * 1. Rolling restart of all three, with 10,000 instances and 100 watchers.

@@ -1,4 +1,4 @@
-/** A worker process of `npm run e2e:map`: `node map-worker.js SERVERS ITEM_MS`. */
+/** A worker process of `npm run e2e -- map`: `node map-worker.js SERVERS ITEM_MS`. */
 import { setTimeout } from 'node:timers/promises';
 import { TaskdClient } from '../src/client/client.js';
 import { Worker } from '../src/worker/worker.js';

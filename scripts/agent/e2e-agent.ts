@@ -1,5 +1,5 @@
 /**
- * `npm run e2e:agent -- [--seconds 15] [--rate 50000] [--only REGEXP]`: for each style of logrotate, runs an agent beside
+ * `npm run e2e -- agent [--seconds 15] [--rate 50000] [--only REGEXP]`: for each style of logrotate, runs an agent beside
  * a writer, rotates about every second, and kills the agent and the server every few seconds. Then compares the topic
  * with the files. `tail -F` follows the same file, but is not killed. Needs logrotate.
  */

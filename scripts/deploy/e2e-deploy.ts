@@ -1,5 +1,5 @@
 /**
- * `npm run e2e:deploy [-- PART...]`: runs the commands of examples/deploy/README.md on the real programs, in a sandbox
+ * `npm run e2e -- deploy [PART...]`: runs the commands of examples/deploy/README.md on the real programs, in a sandbox
  * (sandbox.sh). Exits with 1 if anything is wrong. The parts are `systemd`, `compose`, `kubernetes` and `kafka`, which
  * is the chart on Kafka. Needs root, micromamba, and Debian 12 with cgroup v1.
  *   --hold   after a failure, keeps the sandbox until Ctrl-C, so that you can enter it with nsenter
@@ -36,7 +36,7 @@ function findProblem(): string | undefined {
 
 const problem = findProblem();
 if (problem !== undefined) {
-  process.stderr.write(`e2e:deploy: ${problem}\n`);
+  process.stderr.write(`e2e deploy: ${problem}\n`);
   process.exit(2);
 }
 

@@ -4,7 +4,7 @@ import { parts } from './parts.js';
 import { check, say, sh } from './shell.js';
 
 if (hostname() !== 'sandbox' || (await sh('ip route show default')) !== '') {
-  throw new Error('this runs only in the sandbox: use "npm run e2e:deploy"');
+  throw new Error('this runs only in the sandbox: use "npm run e2e -- deploy"');
 }
 for (const name of process.argv.slice(2)) {
   say(`\n${name}`);

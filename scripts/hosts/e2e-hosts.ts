@@ -1,5 +1,5 @@
 /**
- * `npm run e2e:hosts`: tests taskd on several hosts, which are network namespaces. First a standalone server runs, then
+ * `npm run e2e -- hosts`: tests taskd on several hosts, which are network namespaces. First a standalone server runs, then
  * each role on its own host. Each time, a worker and a client use taskd, and a stranger without a valid token must be
  * refused. In the first case, the traffic passes a router that looks for secrets. Each host is configured with one line
  * that the server has printed.

@@ -1,4 +1,4 @@
-/** The client of `npm run e2e:hosts`: submits runs and checks every result. Arguments: COUNT SECRET */
+/** The client of `npm run e2e -- hosts`: submits runs and checks every result. Arguments: COUNT SECRET */
 import { TaskdClient } from '../../src/client/client.js';
 
 const [count, secret] = process.argv.slice(2);

@@ -1,4 +1,4 @@
-/** The worker of `npm run e2e:hosts`. Its cluster is in TASKD_SERVER. */
+/** The worker of `npm run e2e -- hosts`. Its cluster is in TASKD_SERVER. */
 import { Worker } from '../../src/worker/worker.js';
 
 const worker = new Worker({ app: 'mail', processors: { double: async (text) => `${String(text)}${String(text)}` } });

@@ -1,5 +1,5 @@
 /**
- * A router of `npm run e2e:hosts`: passes connections on to another host, and looks for secrets in what it sees.
+ * A router of `npm run e2e -- hosts`: passes connections on to another host, and looks for secrets in what it sees.
  * Arguments: HOST:PORT SECRET… It prints how many bytes passed, and how often it saw a secret, when it gets SIGTERM.
  */
 import { connect, createServer, type Socket } from 'node:net';

@@ -1,5 +1,5 @@
 /**
- * `npm run e2e:kafka [-- --only PART]`: checks taskd on three real Kafka nodes, with replication factor 3. Exits with 1
+ * `npm run e2e -- kafka [--only PART]`: checks taskd on three real Kafka nodes, with replication factor 3. Exits with 1
  * if anything is wrong. The parts are `kills`, `pause`, `minority` and `move`; each is described in its own file.
  *   --kills N    kills of the owner, and of the leader; default 10 each
  *   --pauses N   pauses at each of the two levels; default 3
@@ -50,7 +50,7 @@ function findProblem(): string | undefined {
 
 const problem = findProblem();
 if (problem !== undefined) {
-  process.stderr.write(`e2e:kafka: ${problem}\n`);
+  process.stderr.write(`e2e kafka: ${problem}\n`);
   process.exit(2);
 }
 

@@ -7,7 +7,7 @@ export function say(line: string): void {
   process.stdout.write(`${line}\n`);
 }
 
-/** One part of `npm run e2e:kafka`: its processes and its verdict. Its name is the prefix of its topics. */
+/** One part of `npm run e2e -- kafka`: its processes and its verdict. Its name is the prefix of its topics. */
 export class Part {
   readonly name: string;
   readonly kafka: LocalKafka;

@@ -1,5 +1,5 @@
 /**
- * `npm run e2e:replicas`: three servers in network namespaces, with TLS and tokens, under load and under faults.
+ * `npm run e2e -- replicas`: three servers in network namespaces, with TLS and tokens, under load and under faults.
  *
  *     --rounds N     how often the leader is killed, paused and cut off (default 10)
  *     --only A,B     runs only these scenarios

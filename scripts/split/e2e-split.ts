@@ -1,5 +1,5 @@
 /**
- * `npm run e2e:split [-- cpu | kills]`: splits and merges an app in a cluster of real processes.
+ * `npm run e2e -- split [cpu | kills]`: splits and merges an app in a cluster of real processes.
  * - `cpu`: compares the CPU time per run of all processes, with one owner and with two. Both schedulers run in both
  *   cases, and the load is the same. Fails above 1.25 times.
  * - `kills`: under load, kills each kind of process with SIGKILL during a split and during a merge. Fails if an

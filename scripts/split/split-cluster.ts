@@ -16,7 +16,7 @@ export interface Start {
   readonly wallMs: number;
 }
 
-/** The processes of `npm run e2e:split`: a name server with the broker, two schedulers, and two workers. */
+/** The processes of `npm run e2e -- split`: a name server with the broker, two schedulers, and two workers. */
 export class SplitCluster {
   readonly servers: string;
   readonly #folder: string = mkdtempSync(join(tmpdir(), 'taskd-split-'));

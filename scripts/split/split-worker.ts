@@ -1,4 +1,4 @@
-/** A worker process of `npm run e2e:split`: `node split-worker.js SERVERS APP STARTS_FILE`. */
+/** A worker process of `npm run e2e -- split`: `node split-worker.js SERVERS APP STARTS_FILE`. */
 import { appendFileSync } from 'node:fs';
 import { setTimeout } from 'node:timers/promises';
 import { Worker } from '../../src/worker/worker.js';

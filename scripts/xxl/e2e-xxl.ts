@@ -1,6 +1,6 @@
 /**
  * Runs jobs on real executors of XXL-JOB, while they and two gateways are killed and restarted at the same address.
- *   npm run e2e:xxl -- [--runs 1000] [--seed 1]
+ *   npm run e2e -- xxl [--runs 1000] [--seed 1]
  * For the first half of the runs, only gateways are killed, and the executors must record one start of each run.
  * Every run must succeed with its own result, and none may stay running. Exits with 1 if not.
  */

@@ -1,4 +1,4 @@
-/** taskd on a real Kafka with one node. `npm run e2e:kafka` tests failures with three nodes. */
+/** taskd on a real Kafka with one node. `npm run e2e -- kafka` tests failures with three nodes. */
 
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';

@@ -1,4 +1,4 @@
-/** Tests the checker of `npm run e2e:replicas` with planted faults. */
+/** Tests the checker of `npm run e2e -- replicas` with planted faults. */
 
 import { type Append, checkHistory, type Read } from '../../scripts/replicas/history.js';
 import t from '../support/tap.js';
