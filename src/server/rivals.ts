@@ -76,7 +76,7 @@ export class Rivals {
     const endMs = clock.monotonicMs() + pausedMsMax;
     // An entry that an earlier process has left doesn't count: the server at its address is starting too.
     for (let isLogged = false; ; isLogged = true) {
-      const paused = await this.#refuse(registry, service, true, isEntryOf);
+      const paused = await this.#refuse(registry, service, isEntryOf, { mayUseCache: true });
       if (paused === undefined || !registry.isConnected || clock.monotonicMs() >= endMs) return;
       if (!isLogged) {
         const text =
@@ -89,7 +89,7 @@ export class Rivals {
 
   /** Rejects with CONFLICT if a rival answers and is older than this server. Never uses the cached list of servers. */
   async assertNoOlderRival(registry: Registry, service: string): Promise<void> {
-    await this.#refuse(registry, service, false, (other) => isOlder(other, this.#self));
+    await this.#refuse(registry, service, (other) => isOlder(other, this.#self));
   }
 
   /** Rejects with CONFLICT if a listed scheduler that answers is not of the cluster `kafkaId`. */
@@ -124,7 +124,7 @@ export class Rivals {
     for (;;) {
       await elapse(this.#runtime.clock, goneMs);
       try {
-        await this.#refuse(registry, service, false, () => true);
+        await this.#refuse(registry, service, () => true);
         return;
       } catch (error) {
         if (!isTaskdError(error, ErrorCode.CONFLICT)) throw error;
@@ -139,8 +139,8 @@ export class Rivals {
   async #refuse(
     registry: Registry,
     service: string,
-    mayUseCache: boolean,
     isRival: (server: ServerInfo, listed: Instance) => boolean,
+    { mayUseCache = false } = {},
   ): Promise<Instance | undefined> {
     const { nodeId } = this.#self;
     let paused: Instance | undefined;

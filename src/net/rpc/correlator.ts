@@ -101,14 +101,14 @@ export class Correlator extends Handler {
   /** Sends a request that gets no answer. Throws if the encoder rejects the request. */
   oneway(method: Method, request: unknown, payload: readonly Uint8Array[] | undefined): void {
     if (this.#state !== 'open' && this.#state !== 'draining') return;
-    this.#write(Kind.ONEWAY, method.id, 0, method.request, request, payload, 0, 0);
+    this.#write(Kind.ONEWAY, method.id, 0, method.request, request, payload);
   }
 
   /** Flow control: allows the server to send `pushes` additional messages on the stream `call`. */
   credit(call: PendingCall, pushes: number): void {
     if (call.isDone) return;
     if (call.correlation === 0) call.credit += pushes;
-    else this.#write(Kind.CREDIT, call.method.id, call.correlation, taskd.Credit, { pushes }, undefined, 0, 0);
+    else this.#write(Kind.CREDIT, call.method.id, call.correlation, taskd.Credit, { pushes });
   }
 
   /** Cancels a call or stream. Its slot is free immediately. Frames that still arrive for the call are ignored. */
@@ -117,7 +117,7 @@ export class Correlator extends Handler {
     call.isDone = true;
     if (call.correlation === 0 || this.#slots[slotOf(call.correlation)] !== call) return;
     this.#release(call);
-    this.#write(Kind.CANCEL, call.method.id, call.correlation, undefined, undefined, undefined, 0, 0);
+    this.#write(Kind.CANCEL, call.method.id, call.correlation);
     this.#next();
   }
 
@@ -223,11 +223,11 @@ export class Correlator extends Handler {
     kind: Kind,
     method: number,
     correlation: number,
-    codec: Method['request'] | undefined,
-    message: unknown,
-    payload: readonly Uint8Array[] | undefined,
-    credit: number,
-    deadlineMs: number,
+    codec?: Method['request'],
+    message?: unknown,
+    payload?: readonly Uint8Array[],
+    credit = 0,
+    deadlineMs = 0,
   ): void {
     const out = this.#out;
     out.kind = kind;
@@ -346,7 +346,7 @@ export class Correlator extends Handler {
     const streams = this.#slots.filter((call) => call?.events !== undefined) as PendingCall[];
     for (const call of streams) {
       this.#release(call);
-      this.#write(Kind.CANCEL, call.method.id, call.correlation, undefined, undefined, undefined, 0, 0);
+      this.#write(Kind.CANCEL, call.method.id, call.correlation);
     }
     for (const call of [...waiting, ...streams]) call.fail(this.#refusal(call.method));
     this.onGoAway?.(message.reason);
@@ -390,7 +390,7 @@ export class Correlator extends Handler {
     }
     for (const call of expired) {
       this.#release(call);
-      this.#write(Kind.CANCEL, call.method.id, call.correlation, undefined, undefined, undefined, 0, 0);
+      this.#write(Kind.CANCEL, call.method.id, call.correlation);
       call.fail(
         new TaskdError(ErrorCode.DEADLINE, `${call.method.name}: no answer in time; the call may have been executed`, {
           retry: Retry.OTHER,

@@ -179,14 +179,14 @@ export class Dispatcher extends Handler {
     this.#state = 'draining';
     this.peer.isAskedToLeave = true;
     this.#leaveByMs = this.clock.monotonicMs() + leaveWithinMs;
-    this.#write(Kind.GOAWAY, 0, 0, taskd.GoAway, { reason, leaveWithinMs }, undefined);
+    this.#write(Kind.GOAWAY, 0, 0, taskd.GoAway, { reason, leaveWithinMs });
   }
 
   /** Tells the peer to connect to `server` in advance. Older clients skip the frame. */
   standby(server: Address): void {
     if (this.#state !== 'serving') return;
     this.#out.flags = Flag.IGNORABLE;
-    this.#write(Kind.STANDBY, 0, 0, taskd.Standby, { server }, undefined);
+    this.#write(Kind.STANDBY, 0, 0, taskd.Standby, { server });
     this.#out.flags = 0;
   }
 
@@ -220,11 +220,11 @@ export class Dispatcher extends Handler {
     this.#forget(stream);
     if (isTaskdError(error, ErrorCode.FORBIDDEN)) this.#audit?.refused(this.peer, stream.method, error);
     if (error === undefined) {
-      this.#write(Kind.END, stream.method.id, stream.correlation, undefined, undefined, undefined);
+      this.#write(Kind.END, stream.method.id, stream.correlation);
       return;
     }
     const info = toErrorInfo(error, this.#runtime, stream.method.name);
-    this.#write(Kind.END, stream.method.id, stream.correlation, taskd.ErrorInfo, info, undefined);
+    this.#write(Kind.END, stream.method.id, stream.correlation, taskd.ErrorInfo, info);
   }
 
   #request(frame: Frame): void {
@@ -413,7 +413,7 @@ export class Dispatcher extends Handler {
     this.#takeFault(text);
     const info = toErrorInfo(new TaskdError(code, text), this.#runtime, '');
     this.#stats.errors++;
-    this.#write(Kind.ERR, frame.method, frame.correlation, taskd.ErrorInfo, info, undefined);
+    this.#write(Kind.ERR, frame.method, frame.correlation, taskd.ErrorInfo, info);
   }
 
   #takeFault(text: string): void {
@@ -425,7 +425,7 @@ export class Dispatcher extends Handler {
   #error(method: Method, correlation: number, error: unknown): void {
     this.#stats.errors++;
     const info = toErrorInfo(error, this.#runtime, method.name);
-    this.#write(Kind.ERR, method.id, correlation, taskd.ErrorInfo, info, undefined);
+    this.#write(Kind.ERR, method.id, correlation, taskd.ErrorInfo, info);
   }
 
   /**
@@ -446,7 +446,7 @@ export class Dispatcher extends Handler {
       return;
     }
     const before = this.channel.writtenBytes;
-    this.#write(Kind.RES, method.id, correlation, method.answer, message, undefined);
+    this.#write(Kind.RES, method.id, correlation, method.answer, message);
     this.#unreadBytes += this.channel.writtenBytes - before;
   }
 
@@ -454,9 +454,9 @@ export class Dispatcher extends Handler {
     kind: Kind,
     method: number,
     correlation: number,
-    codec: Codec<unknown, never> | undefined,
-    message: unknown,
-    payload: readonly Piece[] | undefined,
+    codec?: Codec<unknown, never>,
+    message?: unknown,
+    payload?: readonly Piece[],
   ): void {
     const out = this.#out;
     out.kind = kind;

@@ -48,7 +48,7 @@ export class RegistryReads {
     if (service !== '') checkName('service', service);
     const selector = Selector.parse(request.selector);
     const isProtected = service !== '' && this.#core.isProtected(namespace, group, service);
-    const state = stateMessage(this.#core.viewState(), false, isProtected);
+    const state = stateMessage(this.#core.viewState(), { isProtected });
     const instances: taskd.Instance.$Properties[] = [];
     let bytes = 0;
     let last = '';
@@ -72,7 +72,7 @@ export class RegistryReads {
   services(request: taskd.ListServicesRequest): taskd.ListServicesResponse.$Properties {
     const { namespace, after } = request;
     if (namespace !== '') checkName('namespace', namespace);
-    const state = stateMessage(this.#core.viewState(), false, false);
+    const state = stateMessage(this.#core.viewState());
     const services: taskd.ServiceInfo.$Properties[] = [];
     for (const each of this.#catalog.services(namespace)) {
       const key = serviceKey(each.namespace, each.group, each.service);

@@ -301,7 +301,7 @@ export class WatchSet {
   #sendNext(watcher: Watcher): number {
     if (watcher.listing !== undefined) return this.#sendListPart(watcher, watcher.listing);
     if (watcher.pendingChanges > 0) return this.#sendChanges(watcher);
-    return this.#push(watcher, this.#event(watcher, false, [], [], false)) ? 0 : -1;
+    return this.#push(watcher, this.#event(watcher, {})) ? 0 : -1;
   }
 
   #sendListPart(watcher: Watcher, listing: string[]): number {
@@ -318,7 +318,8 @@ export class WatchSet {
       shown.push(name);
       bytes += read.bytes;
     }
-    if (!this.#push(watcher, this.#event(watcher, !watcher.isListStarted, changed, [], rest > 0))) return -1;
+    if (!this.#push(watcher, this.#event(watcher, { full: !watcher.isListStarted, changed, more: rest > 0 })))
+      return -1;
     for (const name of shown) watcher.noteSent(name, true);
     watcher.isListStarted = true;
     const readCount = listing.length - rest;
@@ -376,21 +377,24 @@ export class WatchSet {
       else removed.push(parseName(watcher, name));
       bytes += read.bytes;
     }
-    return { from, to, event: this.#event(watcher, false, changed, removed, false), entries, needsCompleteList };
+    return { from, to, event: this.#event(watcher, { changed, removed }), entries, needsCompleteList };
   }
 
   #event(
     watcher: Watcher,
-    full: boolean,
-    changed: taskd.Instance.$Properties[],
-    removed: taskd.InstanceKey.$Properties[],
-    more: boolean,
+    { full = false, changed = [], removed = [], more = false }: taskd.WatchEvent.$Properties,
   ): taskd.WatchEvent.$Properties {
     const { namespace, group, service } = watcher.target;
     const isProtected = watcher.isWholeGroup
       ? this.#protected.has(serviceKey(namespace, group, ''))
       : this.#view.isProtected(namespace, group, service);
-    return { full, changed, removed, state: stateMessage(this.#state, watcher.isBehind, isProtected), more };
+    return {
+      full,
+      changed,
+      removed,
+      state: stateMessage(this.#state, { isBehind: watcher.isBehind, isProtected }),
+      more,
+    };
   }
 
   #push(watcher: Watcher, event: taskd.WatchEvent.$Properties): boolean {
@@ -441,8 +445,7 @@ export class WatchSet {
  */
 export function stateMessage(
   state: RegistryViewState,
-  isBehind: boolean,
-  isProtected: boolean,
+  { isBehind = false, isProtected = false }: { isBehind?: boolean; isProtected?: boolean } = {},
 ): taskd.ViewState.$Properties {
   return {
     revision: [...state.revision],

@@ -114,7 +114,7 @@ export class KafkaBrokers {
   }
 
   async describe(topics: readonly string[]): Promise<metadataV12.MetadataResponse> {
-    return this.#learn(await this.any(metadataMs, (to) => metadataV12.api.async(to, [...topics], false, false)));
+    return this.#learn(await this.any(metadataMs, (to) => askMetadata(to, [...topics])));
   }
 
   /**
@@ -214,7 +214,7 @@ export class KafkaBrokers {
       .filter(({ isBusy }) => !isBusy);
     this.#askedMs = this.runtime.clock.monotonicMs();
     idle[this.#asks++ % idle.length]
-      ?.call(metadataMs, (to) => metadataV12.api.async(to, [...this.#partitions.keys()], false, false))
+      ?.call(metadataMs, (to) => askMetadata(to, [...this.#partitions.keys()]))
       .then(
         (answer) => this.#learn(answer),
         () => {},
@@ -263,4 +263,9 @@ export function byTopic<T>(items: Iterable<T>, partitionOf: (item: T) => KafkaPa
     topic[1].push(item);
   }
   return [...topics.values()];
+}
+
+function askMetadata(to: Connection, topics: string[]): Promise<metadataV12.MetadataResponse> {
+  const [createsTopics, listsOperations] = [false, false];
+  return metadataV12.api.async(to, topics, createsTopics, listsOperations);
 }

@@ -349,8 +349,9 @@ export class KafkaCluster {
         configurationKeys: Object.keys(settingsFor(rule, 1, messageBytesMin)),
       },
     ];
+    const [withSynonyms, withDocumentation] = [false, false];
     const { results } = await this.client.brokers.any(adminMs, (to) =>
-      describeConfigsV4.api.async(to, resources, false, false),
+      describeConfigsV4.api.async(to, resources, withSynonyms, withDocumentation),
     );
     const { errorCode, errorMessage, configs } = results[0]!;
     if (errorCode !== 0) throw lasting(refusal(errorCode, `the settings of the topic ${topic}`, errorMessage));
