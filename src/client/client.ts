@@ -33,6 +33,7 @@ import { Topics } from './topics/topics.js';
 
 export type { AbortOptions } from '../base/abortable.js';
 export { ErrorCode, isTaskdError, TaskdError } from '../base/errors.js';
+export type { Reason } from '../base/reason.js';
 export type { FullTopicConfig, TopicConfig } from '../base/topic-config.js';
 export type { Delivered } from '../link/producer/producer.js';
 export type { ProducerOptions } from '../link/producer/producer-options.js';

@@ -4,10 +4,12 @@
  */
 import { callingHandler } from '../base/handler-calls.js';
 import { sharedValue } from '../base/package-copies.js';
+import { hasCode } from '../base/reason-sentences.js';
+import { olderReason } from './older-reasons.js';
 import type { Run } from './run.js';
 
 /** The fields of a run that tell whether it waits for a slot of a certain worker. */
-export type AwaitedRun = Pick<Run, 'id' | 'app' | 'processor' | 'waitsFor'>;
+export type AwaitedRun = Pick<Run, 'id' | 'app' | 'processor' | 'waitsFor' | 'waitReason'>;
 
 /** Asks for the current state of an awaited run. */
 export type Look = () => Promise<AwaitedRun>;
@@ -40,9 +42,14 @@ export class AwaitedRuns {
   }
 }
 
-/** True if the run only lacks a slot at some worker. The texts are those of the scheduler's waits-for.ts. */
-export function waitsForSlot({ waitsFor }: AwaitedRun): boolean {
-  return /^a (free slot at|slot at|worker with a processor \S+; none)/.test(waitsFor);
+/** Copies these fields, so that the run's payloads are not sent to another thread or process. */
+export function awaitedFields({ id, app, processor, waitsFor, waitReason }: AwaitedRun): AwaitedRun {
+  return { id, app, processor, waitsFor, ...(waitReason && { waitReason }) };
+}
+
+/** True if the run only lacks a slot at some worker. */
+export function waitsForSlot({ waitReason, waitsFor }: AwaitedRun): boolean {
+  return hasCode(waitReason ?? olderReason(waitsFor), 'slot', 'freeSlot', 'otherSlot', 'noWorker');
 }
 
 /** The runs that each handler waits for. A handler that has never waited has no entry. */

@@ -1,4 +1,6 @@
+import type { Reason } from '../base/reason.js';
 import { taskd } from '../net/wire/generated/messages.js';
+import { reasonIn } from '../net/wire/reason-codec.js';
 import { type JobLabels, labelsOf } from './job-labels.js';
 import { type JobPolicy, policyIn, type RunPolicy } from './policy.js';
 import type { RunState } from './run.js';
@@ -70,6 +72,8 @@ export interface Job extends JobLabels, RunPolicy, JobPolicy {
   readonly skippedBy?: Readonly<Record<SkipReason, number>>;
   /** For a job with `after`: what its next fire waits for, as text. */
   readonly waitsFor?: string;
+  /** `waitsFor` as data. Absent if the scheduler is 0.2.0 or older. */
+  readonly waitReason?: Reason;
   /** The 10 newest runs that have ended, newest first, without parts and refused runs. Absent if there are none. */
   readonly recentRuns?: readonly RecentRun[];
   /** When the first of `recentRuns` ended, in milliseconds since 1970. */
@@ -88,6 +92,8 @@ export interface Job extends JobLabels, RunPolicy, JobPolicy {
    * count as a problem.
    */
   readonly problem: string;
+  /** `problem` as data. Absent if there is no problem, or if the scheduler is 0.2.0 or older. */
+  readonly problemReason?: Reason;
   /**
    * A warning about a job that an older release saved, if this release would reject the same definition or interpret it
    * differently. Otherwise empty.
@@ -129,6 +135,8 @@ export function jobOf(view: taskd.JobView): Job {
     ...policyIn(view),
     ...(view.skips.length === 0 ? {} : skipsIn(view)),
     ...(view.waitsFor ? { waitsFor: view.waitsFor } : {}),
+    ...(view.waitReason ? { waitReason: reasonIn(view.waitReason) } : {}),
+    ...(view.problemReason ? { problemReason: reasonIn(view.problemReason) } : {}),
     ...runsIn(view),
     ...(view.nextFireMs == null ? {} : { nextFireMs: view.nextFireMs }),
   };

@@ -1,3 +1,5 @@
+import type { Reason } from '../base/reason.js';
+
 /** One reason why a cluster is not healthy. It fails `taskctl cluster health`, and raises an alarm if it lasts. */
 export interface Problem {
   /**
@@ -7,6 +9,8 @@ export interface Problem {
   readonly key: string;
   /** The cause and the remedy, in one line. Any token can read it. */
   readonly text: string;
+  /** Set for the problem that a single broker reports about itself. */
+  readonly reason?: Reason | undefined;
   /**
    * True if several servers can report this same problem, as with a damaged shard. It is then listed once. Otherwise
    * the problem belongs to its server, and is listed after "server ID: ".

@@ -1,5 +1,7 @@
 import { invalid } from '../base/errors.js';
+import type { Reason } from '../base/reason.js';
 import { taskd } from '../net/wire/generated/messages.js';
+import { reasonIn } from '../net/wire/reason-codec.js';
 import { type PayloadCodec, resultValue } from './payload.js';
 import { formatRunId } from './run-id.js';
 import { byInput, linksOf, type RunLinks } from './run-links.js';
@@ -61,6 +63,8 @@ export interface Run extends RunLinks {
   readonly after?: Readonly<Record<string, string>>;
   /** What the run is waiting for, as text. */
   readonly waitsFor: string;
+  /** `waitsFor` as data. Absent if the run waits for nothing, or if the scheduler is 0.2.0 or older. */
+  readonly waitReason?: Reason;
   /**
    * The run's arguments. Empty in lists: only `runs.get` and `runs.result` return them. If they are stored as an
    * artifact, only `runs.get` loads them.
@@ -155,6 +159,7 @@ export function runOf(view: taskd.RunView): Run {
     priority: view.priority,
     error: view.error,
     waitsFor: view.waitsFor,
+    ...(view.waitReason ? { waitReason: reasonIn(view.waitReason) } : undefined),
     // Copy the bytes. A received array may be a view of a much larger buffer, which would stay in memory.
     arguments: new Uint8Array(view.arguments),
     result: new Uint8Array(view.result),

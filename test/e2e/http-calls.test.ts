@@ -165,7 +165,7 @@ t.test('a service that never answers makes the run time out', async (t) => {
 /** Resolves when the attempt waits for its callback. */
 async function detachedAttempt(id: string, attempt = 1) {
   let now = await client.runs.get(id);
-  while (now.attempt !== attempt || !/callback/.test(now.waitsFor)) now = await client.runs.get(id);
+  while (now.attempt !== attempt || now.waitReason?.code !== 'callback') now = await client.runs.get(id);
   const url = seen.findLast(({ headers }) => headers['taskd-run'] === id)!.headers['taskd-callback'] as string;
   return async (body: string | Buffer<ArrayBuffer>, change = (same: string) => same, headers = {}) =>
     (await fetch(change(url), { method: 'POST', body, headers })).status;

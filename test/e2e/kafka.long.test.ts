@@ -232,7 +232,7 @@ async function testCluster(t: Test, url: string): Promise<void> {
   await t.rejects(client.apps.pause('shop'), { code: ErrorCode.FORBIDDEN }, 'a pause needs the right manage');
   t.match(await control(adminB!, 'apps', 'pause', 'shop'), { code: 0 });
   const held = await client.runs.submit('shop', { processor: 'echo', arguments: 3 });
-  t.match(await client.runs.get(held.id), { state: 'READY', waitsFor: 'its paused app to be resumed' });
+  t.match(await client.runs.get(held.id), { state: 'READY', waitReason: { code: 'appPaused' } });
   t.match(await control(adminB!, 'apps', 'resume', 'shop'), { code: 0 });
   t.equal((await client.runs.result(held.id)).value, 3);
   t.match(await control(adminB!, 'tokens', 'revoke', 'shop'), { code: 0 }, 'the other server knows the token');

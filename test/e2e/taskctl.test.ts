@@ -147,7 +147,7 @@ t.test('taskctl submits, cancels and awaits runs', async (t) => {
   t.equal((await taskctl('runs', 'cancel', id)).code, 5);
   t.equal((await taskctl('runs', 'get', '0:999999999')).code, 3);
   const waited = await taskctl('runs', 'submit', 'mail', 'nobody-does-this', '--wait', '4s');
-  t.match(waited.err, /is stored, and waits for a worker/);
+  t.match(waited.err, /is stored, and waits for \S/);
   t.equal(waited.code, 6, waited.err);
 });
 

@@ -1,3 +1,4 @@
+import { inEnglish } from '../../src/base/reason-sentences.js';
 import { TaskdClient } from '../../src/client/client.js';
 import { startTestServer } from '../../src/worker/testing.js';
 import { type ProcessorContext, Worker, type WorkerOptions } from '../../src/worker/worker.js';
@@ -117,7 +118,8 @@ t.test('a test server', async (t) => {
   await t.test('names a due run that has no worker', async (t) => {
     const { id } = await client.runs.submit('alone', { processor: 'lonely', delayMs: hourMs });
     await advance(dayMs);
-    t.match(written.args().join(), `undone: run ${id} (app alone, processor lonely) waits for a worker`);
+    const noWorker = inEnglish({ code: 'noWorker', processor: 'lonely' });
+    t.match(written.args().join(), `undone: run ${id} (app alone, processor lonely) waits for ${noWorker}`);
   });
 
   await t.test('refuses a bad time, and any time after close', async (t) => {

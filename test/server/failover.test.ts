@@ -193,7 +193,7 @@ await t.test('a broker without replicas reports its full disk', async (t) => {
   const { message } = await servers.call((runtime) =>
     new Connections(runtime, self).to(servers.addresses[0]!).call(clusterHealth, {}),
   );
-  t.match(message, { brokers: [{ problem: 'its disk is almost full' }], unavailable: 0 });
+  t.match(message, { brokers: [{ problemReason: { code: 'diskFull' } }], unavailable: 0 });
 });
 
 await t.test('a server has not started until its own name server is ready', async (t) => {

@@ -64,10 +64,13 @@ t.test('a server uses the strategies of its plugins', async (t) => {
     chosen.push(await started);
   }
   t.same(chosen, ['a', 'a', 'a', 'b']);
-  t.match(await client.runs.get(waiting.id), { state: 'READY', waitsFor: /plugin:broken has thrown Error: a bug/ });
+  t.match(await client.runs.get(waiting.id), {
+    state: 'READY',
+    waitReason: { code: 'strategy', error: /plugin:broken has thrown Error: a bug/ },
+  });
   t.match(await client.runs.get(unknown.id), {
     state: 'READY',
-    waitsFor: /start the scheduler with --plugin and the plugin that defines/,
+    waitReason: { code: 'strategy', error: /start the scheduler with --plugin and the plugin that defines/ },
   });
 });
 

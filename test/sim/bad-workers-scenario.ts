@@ -4,6 +4,7 @@
  * After the faults, the workers go wrong in one way after another, and each trial judges where the runs went.
  */
 import { murmur2 } from '../../src/base/murmur2.js';
+import { inEnglish } from '../../src/base/reason-sentences.js';
 import type { Picker } from '../../src/discovery/picker.js';
 import { replayRulesNewest, replayRulesPolicies } from '../../src/model/replay-rules.js';
 import { taskd } from '../../src/net/wire/generated/messages.js';
@@ -238,7 +239,7 @@ class BadWorkersShard extends SimulatedShard {
     const endMs = this.events.nowMs + withinMs;
     while (this.ledger.live.size > 0) {
       const [{ id }] = this.ledger.live as unknown as [{ id: number }];
-      const waitsFor = this.#look()?.run(id)?.waitsFor;
+      const waitsFor = inEnglish(this.#look()?.run(id)?.waitReason);
       check(this.events.nowMs < endMs, `after ${withinMs} ms, run ${id} still waits for ${waitsFor}`);
       yield 250;
     }

@@ -21,7 +21,7 @@ await t.test("the founder's log is damaged before it has stored that the others 
   let hasOccurred = false;
   spy(t, Replica.prototype, 'pump', ({ problem, log }) => {
     // `voters` has a bit for each voter.
-    hasOccurred ||= problem === 'is damaged' && Number.isInteger(Math.log2(log.keeper.state.raft!.voters));
+    hasOccurred ||= problem === 'replicaDamaged' && Number.isInteger(Math.log2(log.keeper.state.raft!.voters));
   });
   const run = (seed: number) => runReplicasSeed(seed, { damagesFounder: true });
   await passesInSituation(t, run, () => hasOccurred, { seeds: 40 });
@@ -30,7 +30,7 @@ await t.test("the founder's log is damaged before it has stored that the others 
 await t.test('a leader finds its damage before it has committed anything', async (t) => {
   let hasOccurred = false;
   spy(t, Replica.prototype, 'pump', ({ problem, raft }) => {
-    hasOccurred ||= problem === 'is damaged' && raft?.role === 'leader' && !raft.isEstablished;
+    hasOccurred ||= problem === 'replicaDamaged' && raft?.role === 'leader' && !raft.isEstablished;
   });
   await passesInSituation(t, runReplicasSeed, () => hasOccurred, { first: 509, seeds: 100 });
 });

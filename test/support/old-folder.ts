@@ -4,6 +4,7 @@ import { nodeRuntime } from '../../src/runtime/node/node-runtime.js';
 import type { CommittedBatch } from '../../src/storage/state-machine/task-log.js';
 import { BrokerNode } from './broker-node.js';
 import { recordAt } from './record-at.js';
+import { asReleased } from './released-reasons.js';
 import { MemoryLogger } from './rpc-pair.js';
 
 /**
@@ -36,7 +37,8 @@ export async function showFolder(folder: string, viaCheckpoint: boolean): Promis
       const run = core.views.run(id);
       if (run === undefined) continue;
       apps.add(run.appId);
-      runs.push(await wholeRunView(0, '', run, (offset) => recordAt(log, offset)));
+      const view = await wholeRunView(0, '', run, (offset) => recordAt(log, offset));
+      runs.push(asReleased({ ...view, waitReason: run.waitReason }));
     }
     const jobs = [...apps].flatMap((app) => core.views.jobs(app, '', 1_000).map((job) => jobView(0, '', job, true)));
     const asBuffer = (_key: string, value: unknown) =>

@@ -7,6 +7,7 @@ import { join } from 'node:path';
 import { healthyLeader } from '../../scripts/bench/three-brokers.js';
 import { freePort, type Program, root, startTaskd } from '../../scripts/programs.js';
 import type { Run, TaskdClient } from '../../src/client/client.js';
+import { asReleased } from './released-reasons.js';
 import { waitingApps } from './released-waits.js';
 
 /** Has a subfolder for each release. */
@@ -157,7 +158,8 @@ async function askWaits(client: TaskdClient, app: string): Promise<unknown> {
 function asJson(value: unknown): unknown {
   function replacer(this: Record<string, unknown>, key: string, converted: unknown): unknown {
     const original = this[key];
-    return original instanceof Uint8Array ? Buffer.from(original).toString('latin1') : converted;
+    if (original instanceof Uint8Array) return Buffer.from(original).toString('latin1');
+    return Object(original).waitReason === undefined ? converted : asReleased(original as object);
   }
   return JSON.parse(JSON.stringify(value, replacer));
 }

@@ -46,7 +46,7 @@ for (const [way, wait] of Object.entries(ways)) {
       t.match(errors, [text]);
       t.match(logged().join('\n'), text);
       for (const { id } of parents) t.match((await client.runs.logPage(id)).lines, [{ text }]);
-      t.match((await client.runs.get(children[0]!)).waitsFor, /slots of worker w are held .* context\.call/);
+      t.match((await client.runs.get(children[0]!)).waitReason, { deadlock: { worker: 'w' } });
 
       await stage.worker({ child: () => 1 });
       for (const { id } of parents) t.match(await client.runs.result(id), { state: 'SUCCEEDED', attempt: 1 });
@@ -77,7 +77,7 @@ t.test('there is no warning while a slot does real work, or if the awaited runs 
       const { id } = await client.runs.submit('a', { processor: 'child', delayMs: 500 });
       await Promise.all([client.runs.result(id, 10_000).catch(() => {}), elapse(10_000)]);
       t.same(errors, []);
-      t.match((await client.runs.get(id)).waitsFor, /^(?!.*context\.call).*slot/);
+      t.match((await client.runs.get(id)).waitReason, { code: /slot/i, deadlock: undefined });
     });
   }
 });

@@ -19,7 +19,7 @@ import { goIfStillHere, linkTo, type Place, refine } from './router.js';
 import { Block, Pair } from './run.js';
 import { RunDialog } from './run-dialog.js';
 import { Runs } from './runs.js';
-import { text } from './texts.js';
+import { reasonText, text } from './texts.js';
 import { durationText } from './times.js';
 
 const refreshMs = 5_000;
@@ -95,12 +95,12 @@ function Details({ of: job, reload }: { of: Job; reload: () => void }): VNode {
         <ActionButton action={removeJob} row={job} name={name} onDone={() => go(['apps', app, 'jobs'])} />
       </header>
       {job.description !== undefined && <p class="description">{plainText(job.description)}</p>}
-      {job.problem !== null && <p class="problem">{text('problem', job.problem)}</p>}
+      {job.problem !== null && <p class="problem">{text('problem', reasonText(job.problemReason, job.problem))}</p>}
       {job.refusal !== null && <p class="quiet">{text('changeRefused', job.refusal)}</p>}
       {job.warning !== null && <p class="why">{job.warning}</p>}
       {job.waitsFor !== undefined && (
         <p class="why">
-          <strong>{text('why')}</strong> {plainText(job.waitsFor)}
+          <strong>{text('why')}</strong> {reasonText(job.waitReason, job.waitsFor)}
         </p>
       )}
       <dl>

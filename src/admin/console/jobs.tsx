@@ -12,7 +12,7 @@ import { LastResult, RunStrip } from './recent-runs.js';
 import { may } from './rights.js';
 import { linkTo, type Place, refine } from './router.js';
 import { RunDialog } from './run-dialog.js';
-import { text } from './texts.js';
+import { reasonText, text } from './texts.js';
 import { Ago, durationText } from './times.js';
 
 const refreshMs = 10_000;
@@ -172,9 +172,9 @@ export function Schedule({
   );
 }
 
-export function NextFire({ of: { paused, problem, nextFire, waitsFor } }: { of: Job }): VNode {
+export function NextFire({ of: { paused, problem, nextFire, waitsFor, waitReason } }: { of: Job }): VNode {
   if (paused) return <span class="state waiting">{text('paused')}</span>;
   if (problem !== null) return <span class="state dead">{text('never')}</span>;
-  if (waitsFor !== undefined) return <span class="cut">{text('waitsForJobs', plainText(waitsFor))}</span>;
+  if (waitsFor !== undefined) return <span class="cut">{text('waitsForJobs', reasonText(waitReason, waitsFor))}</span>;
   return <Ago at={nextFire} />;
 }

@@ -15,7 +15,7 @@ import { goIfStillHere, linkTo, type Place } from './router.js';
 import { RunDialog } from './run-dialog.js';
 import { RunLog } from './run-log.js';
 import { State, Took } from './runs.js';
-import { text } from './texts.js';
+import { reasonText, text } from './texts.js';
 import { RunTimeline } from './timeline.js';
 import { Instant } from './times.js';
 
@@ -75,7 +75,7 @@ function Details({ of: run, place, reload }: { of: Run; place: Place; reload: ()
       </header>
       {run.waitsFor && (
         <p class="why">
-          <strong>{text('why')}</strong> {plainText(run.waitsFor)}
+          <strong>{text('why')}</strong> {reasonText(run.waitReason, run.waitsFor)}
         </p>
       )}
       {run.error && <Block title={text('error')} isError value={run.error} />}

@@ -5,9 +5,9 @@ import { BulkButton, type BulkFields } from './bulk-dialog.js';
 import { ActionButton, Answer, type Column, List, Pages } from './list.js';
 import { useLoaded } from './loading.js';
 import { activeStates, deadStates, type Run, type RunList, runStates, waitingStates } from './model.js';
-import { firstLine, plainText } from './plain-text.js';
+import { firstLine } from './plain-text.js';
 import { go, linkTo, type Place } from './router.js';
-import { type TextKey, text } from './texts.js';
+import { reasonText, type TextKey, text } from './texts.js';
 import { Ago, shownDuration } from './times.js';
 
 const refreshMs = 3_000;
@@ -129,7 +129,7 @@ export function Runs({ app, place, job }: { app: string; place: Place; job?: str
 
 const why: Column<Run> = {
   title: 'why',
-  cell: ({ waitsFor }) => waitsFor && <span class="cut">{plainText(waitsFor)}</span>,
+  cell: ({ waitsFor, waitReason }) => waitsFor && <span class="cut">{reasonText(waitReason, waitsFor)}</span>,
 };
 
 export const lastError: Column<Run> = {

@@ -1,5 +1,9 @@
+import { sentenceOf } from '../../base/reason.js';
 import { chinese } from './chinese.js';
+import { chineseReasons } from './chinese-reasons.js';
 import { english, type TextKey } from './english.js';
+import type { Reason } from './model.js';
+import { plainText } from './plain-text.js';
 
 export type { TextKey };
 
@@ -21,4 +25,9 @@ export function switchLanguage(): void {
 
 export function text(key: TextKey, ...values: readonly (string | number)[]): string {
   return (isChinese ? chinese : english)[key].replace(/\{(\d)\}/g, (_, index) => String(values[Number(index)]));
+}
+
+/** Translates a reason. `sentence` is the server's English, which is also shown for a reason that is unknown here. */
+export function reasonText(reason: Reason | undefined, sentence: string): string {
+  return plainText((isChinese && reason && sentenceOf({ ...reason }, chineseReasons)) || sentence);
 }

@@ -186,6 +186,11 @@ export const submitted: z.ZodType = namedObject('Submitted', {
     .describe('Set if an earlier run has the idempotency key. "id" then refers to that run'),
 });
 
+const reason = z.looseObject({ code: text }).meta({
+  id: 'Reason',
+  description: 'The other properties are the fields of the code. If a code is unknown, show the text that came with it',
+});
+
 export const run: z.ZodType = namedObject('Run', {
   ...{ id: text, app: text, job: text.nullable(), processor: text, state: runState },
   ...{ attempt: count, attemptsMax: count, priority: count },
@@ -196,6 +201,7 @@ export const run: z.ZodType = namedObject('Run', {
   ...{ due: time, created: time, started: time, ended: time },
   ...{ worker: text.nullable(), arguments: payload, result: payload, error: text.nullable() },
   waitsFor: text.nullable().describe('Why the run has not started yet, or which steps it waits for'),
+  waitReason: reason.optional().describe('"waitsFor" as data'),
   replayOf: text.nullable(),
   key: text.optional(),
   fire: time.optional().describe("The time in the job's schedule that the run is for"),
@@ -225,6 +231,8 @@ export const job: z.ZodType = namedObject('Job', {
   ...{ paused: z.boolean(), nextFire: time, fires: count, skipped: count },
   ...{ refusal: text.nullable(), warning: text.nullable() },
   problem: text.nullable().describe('Why the job cannot fire'),
+  problemReason: reason.optional().describe('"problem" as data'),
+  waitReason: reason.optional().describe('"waitsFor" as data'),
   recentRuns: z.array(recentRun).optional().describe('The 10 newest runs that have ended, newest first'),
   lastEnded: time.optional().describe('When the first of recentRuns ended'),
   failing: z.boolean().optional().describe('The newest ended run is DEAD or TIMED_OUT. Cancelled runs do not count'),

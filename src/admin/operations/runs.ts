@@ -47,6 +47,7 @@ export function runJson(run: Run): Record<string, unknown> {
     result: rawPayload(run.result),
     error: run.error || null,
     waitsFor: run.waitsFor || null,
+    ...(run.waitReason === undefined ? {} : { waitReason: run.waitReason }),
     replayOf: run.replayOf ?? null,
     ...(run.key === undefined ? {} : { key: run.key }),
     ...(run.fireMs === undefined ? {} : { fire: isoInstant(run.fireMs) }),

@@ -1,9 +1,13 @@
 /** Asks the brokers for their reports, and judges them. */
 import { ErrorCode, isTaskdError, TaskdError } from '../../base/errors.js';
+import type { Reason } from '../../base/reason.js';
+import { hasCode } from '../../base/reason-sentences.js';
 import { type Instance, kafkaKey, listedBrokers } from '../../discovery/instance.js';
+import { olderReason } from '../../model/older-reasons.js';
 import type { Problem } from '../../model/problem.js';
 import type { taskd } from '../../net/wire/generated/messages.js';
 import { clusterHealth, type Method } from '../../net/wire/methods.js';
+import { reasonIn } from '../../net/wire/reason-codec.js';
 import { type Address, formatAddress } from '../../runtime/net.js';
 
 /** Sends one request to one server. Rejects within a few seconds if the server doesn't answer. */
@@ -45,6 +49,11 @@ export const noBrokerKey = 'no-broker';
 
 export const isRefusal = (error: unknown): boolean =>
   isTaskdError(error, ErrorCode.FORBIDDEN, ErrorCode.UNAUTHENTICATED);
+
+/** Returns the problem that a broker has sent. */
+export function problemIn({ problem, problemReason }: taskd.BrokerHealth | taskd.ReplicaFrame): Reason | undefined {
+  return problemReason ? reasonIn(problemReason) : olderReason(problem);
+}
 
 /** Rejects with NOT_SENT if the brokers are replicated and none of them answers. */
 export async function checkBrokers(ask: Ask, registered: readonly Registered[]): Promise<BrokersVerdict> {
@@ -88,10 +97,12 @@ async function withoutReplicas(ask: Ask, registered: readonly Registered[]): Pro
   if (all.length === 0) noBroker('no broker is registered: start one (on Kafka: a scheduler), or see its log');
   for (const { addresses, isUp, health } of up.length > 0 ? up : all) {
     const address = addresses.map(formatAddress).join(' ');
-    const problem = health?.brokers[0]?.problem ?? '';
+    const own = health?.brokers[0] as taskd.BrokerHealth | undefined;
+    const problem = own?.problem ?? '';
     brokers.push({ id: 1, address, role: 'leader', isUp, problem, isAwaited: false, isDrained: false });
     if (!isUp) noBroker(`the broker at ${address} is registered, but is down or cut off: start it, or see its log`);
-    if (problem !== '') problems.push({ key: 'broker:1', text: `the broker at ${address}: ${problem}` });
+    if (problem !== '')
+      problems.push({ key: 'broker:1', text: `the broker at ${address}: ${problem}`, reason: problemIn(own!) });
     if (health !== undefined) problems.push(...unavailableIn(health));
   }
   return { ...none, kind: 'single', brokers, problems, serving: up[0]?.addresses[0] };
@@ -175,7 +186,7 @@ function judge(
   const problems: Problem[] = [];
   const add = (key: string, text: string): number => problems.push({ key, text });
   const { underReplicated, missingFiles, partitions } = health;
-  const leaderless = leaderProblemOf(health, brokers);
+  const leaderless = leaderProblemOf(health);
   if (leaderless !== undefined) add(noBrokerKey, leaderless);
   for (const { id, address, isUp, problem } of brokers.filter(({ isAwaited }) => !isAwaited)) {
     if (!isUp) add(`broker-down:${id}`, `broker ${id} is down or cut off: start it at ${address}, or see its log`);
@@ -191,9 +202,12 @@ function judge(
   return { kind: 'replicated', brokers, partitions, problems };
 }
 
-function leaderProblemOf(health: taskd.ClusterHealthResponse, brokers: readonly BrokerHealth[]): string | undefined {
-  const { id, leader, isServing } = health;
-  const emptied = brokers.filter(({ isUp, problem }) => isUp && problem.includes('is catching up'));
+function leaderProblemOf(health: taskd.ClusterHealthResponse): string | undefined {
+  const { id, leader, isServing, brokers } = health;
+  const emptied = (brokers as taskd.BrokerHealth[]).filter((broker) => {
+    const problem = problemIn(broker);
+    return broker.isUp && hasCode((problem?.['replicas'] as Reason | undefined) ?? problem, 'replicaBehind');
+  });
   if (leader === 0 && emptied.length > brokers.length / 2) {
     const remedy =
       'if their disks were emptied, the cluster cannot recover by itself: restore it from the folder of another broker';

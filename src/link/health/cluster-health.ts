@@ -5,6 +5,7 @@
  * health, and a silent entry is no problem if the servers that answer do all the work.
  */
 import { ErrorCode, isTaskdError, type TaskdError } from '../../base/errors.js';
+import { hasCode } from '../../base/reason-sentences.js';
 import { artifactsService, brokerService, nameServerService, schedulerService } from '../../discovery/instance.js';
 import type { Problem } from '../../model/problem.js';
 import { jobsTopicName } from '../../model/system-topics.js';
@@ -92,7 +93,7 @@ export async function judgeHealth(ask: Ask, servers: Servers): Promise<ClusterHe
   const reported = reportedProblems(servers.reports);
   // A single broker's server reports its full disk too, and adds the figures and the remedy.
   const hasFullDisk = kind === 'single' && reported.some(({ key }) => key.startsWith('disk-full@'));
-  const ofBrokers = verdict.problems.filter(({ text }) => !(hasFullDisk && text.endsWith('its disk is almost full')));
+  const ofBrokers = verdict.problems.filter(({ reason }) => !(hasFullDisk && hasCode(reason, 'diskFull')));
   const found = [...ofBrokers.map(explained), ...reported];
   // Without a broker, no shard can have an owner.
   if (kind === 'kafka' || serving !== undefined) found.push(...(await shardProblems(ask, servers, serving)));

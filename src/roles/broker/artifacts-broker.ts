@@ -1,5 +1,6 @@
 import type { MetricSet } from '../../base/counters.js';
 import { ErrorCode, TaskdError } from '../../base/errors.js';
+import { inEnglish } from '../../base/reason-sentences.js';
 import type { Problem } from '../../model/problem.js';
 import type { NodeIdentity } from '../../net/rpc/server.js';
 import type { ServiceRegistry } from '../../net/rpc/service.js';
@@ -66,7 +67,7 @@ export class ArtifactsBroker {
   problems(): Problem[] {
     const { store, partitions } = this.#parts.storage;
     const problems = this.#disk.of(store);
-    if (store.hangWatch.isHanging) problems.push({ key: 'disk-hangs', text: 'its disk completes no writes' });
+    if (store.hangWatch.isHanging) problems.push({ key: 'disk-hangs', text: inEnglish({ code: 'diskHangs' }) });
     if (partitions.refusingCount > 0) {
       problems.push({ key: 'partitions', text: 'the log of its artifacts accepts no records: see its log' });
     }

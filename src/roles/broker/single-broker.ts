@@ -1,10 +1,12 @@
 import { ErrorCode, TaskdError } from '../../base/errors.js';
 import { inParallel } from '../../base/in-parallel.js';
+import { inEnglish } from '../../base/reason-sentences.js';
 import type { Problem } from '../../model/problem.js';
 import type { NodeIdentity } from '../../net/rpc/server.js';
 import type { ServiceRegistry } from '../../net/rpc/service.js';
 import type { taskd } from '../../net/wire/generated/messages.js';
 import { clusterHealth } from '../../net/wire/methods.js';
+import { reasonMessage } from '../../net/wire/reason-codec.js';
 import type { Address } from '../../runtime/net.js';
 import type { Runtime } from '../../runtime/runtime.js';
 import { brokersName } from '../../storage/log/data-folder.js';
@@ -14,6 +16,7 @@ import type { BrokerStorage } from './broker-parts.js';
 import { DiskProblems } from './disk-problems.js';
 import { Partitions } from './partitions/partitions.js';
 import { Scrub } from './partitions/scrub.js';
+import { storageProblemOf } from './replicas/problems.js';
 import { beginTimeline } from './timeline/begin-timeline.js';
 
 /** Maximum number of topics opened concurrently at startup. */
@@ -95,12 +98,12 @@ export async function openOwnFolder(
 
 /** The answer to `taskctl cluster health`. */
 function healthOf({ store, partitions }: BrokerStorage): taskd.ClusterHealthResponse.$Properties {
-  let problem = '';
-  if (store.space.isLow) problem = 'its disk is almost full';
-  if (store.hangWatch.isHanging) problem = 'its disk completes no writes';
+  const problem = storageProblemOf(store);
   return {
     id: 1,
-    brokers: [{ id: 1, isUp: true, problem }],
+    brokers: [
+      { id: 1, isUp: true, problem: inEnglish(problem), problemReason: problem ? reasonMessage(problem) : null },
+    ],
     partitions: [...partitions.all()].length + partitions.unopenedCount,
     unavailable: partitions.refusingCount,
   };

@@ -2,7 +2,7 @@
  * Entry point of a processor's thread or process. Loads the processor from its file and executes one run at a time. The
  * parent is a `ProcessorPool`, which kills this thread or process if a run doesn't stop in time.
  */
-import { AwaitedRuns, attributeWaits, awaitedBy } from '../../model/awaited-runs.js';
+import { AwaitedRuns, attributeWaits, awaitedBy, awaitedFields } from '../../model/awaited-runs.js';
 import { CheckedJson, type PayloadCodec, resultValue } from '../../model/payload.js';
 import { taskd } from '../../net/wire/generated/messages.js';
 import { NodeClock } from '../../runtime/node/node-clock.js';
@@ -91,7 +91,7 @@ async function reportWaits(attempt: Attempt): Promise<void> {
   await elapse(clock, 0);
   while (present === attempt) {
     const seen = await awaited.look();
-    const run = seen && { id: seen.id, app: seen.app, processor: seen.processor, waitsFor: seen.waitsFor };
+    const run = seen && awaitedFields(seen);
     answer({ kind: 'taskd awaits', leaseToken: attempt.token, run } satisfies HostAwaits);
     await elapse(clock, 1_000);
   }

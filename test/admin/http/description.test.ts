@@ -34,9 +34,10 @@ for (const [path, methods] of Object.entries<Record<string, Operation>>(descript
 }
 const ajv = new Ajv2020({ strict: false, validateFormats: false });
 // The description lets answers have more fields, for the sake of later versions. This version must describe them all.
+// The exception is a reason, whose fields depend on its code.
 const closed = Object.entries<object>(description.components.schemas).map(([name, schema]) => [
   name,
-  'properties' in schema ? { ...schema, additionalProperties: false } : schema,
+  'properties' in schema && name !== 'Reason' ? { ...schema, additionalProperties: false } : schema,
 ]);
 ajv.addSchema({ components: { schemas: Object.fromEntries(closed) } }, 'api');
 const called = new Set<string>();

@@ -35,6 +35,8 @@ const encode = (name: string, fields: Fields): Buffer => Buffer.from(typeOf(name
 
 /** A value that is not the default, and differs from that of the other fields where the type allows it. */
 function valueFor({ id, name, type, resolvedType }: protobufjs.Field): unknown {
+  // A reason contains reasons, so a full sample would be endless.
+  if (type === 'Reason') return { code: name };
   if (resolvedType instanceof protobufjs.Type) return sample(resolvedType.name);
   if (resolvedType instanceof protobufjs.Enum) return Object.values(resolvedType.values)[1];
   return { string: name, bytes: Buffer.from(name), bool: true }[type] ?? 200 + id;
@@ -128,8 +130,8 @@ t.test('history-entry.ts writes EndedRun and RunView', async (t) => {
   const { run }: Fields = typeOf('EndedRun').decode(entryOf(view));
   t.strictSame(
     notWritten('RunView', encode('RunView', run)),
-    ['waitsFor', 'itemsDigest'],
-    'a run that has ended has neither',
+    ['waitsFor', 'itemsDigest', 'waitReason'],
+    'a run that has ended has none of these',
   );
 
   const digests = `sha256:${'a'.repeat(64)}`;
@@ -147,7 +149,7 @@ t.test('entry.ts reads the fields of EndedRun and RunView that the index needs',
   // biome-ignore format: one line for each field would hide the test
   t.strictSame(notRead('RunView', bytes, { ...entry, workerId: entry.worker }), [
     'attempt', 'attemptsMax', 'lost', 'dueMs', 'createdMs', 'startedMs', 'priority', 'waitsFor', 'timeoutMs',
-    'delaysMs', 'argumentsArtifact', 'resultArtifact', 'links', 'itemsDigest', 'stops',
+    'delaysMs', 'argumentsArtifact', 'resultArtifact', 'links', 'itemsDigest', 'stops', 'waitReason',
   ]);
 });
 

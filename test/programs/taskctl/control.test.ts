@@ -4,7 +4,6 @@ import { join } from 'node:path';
 import type { ControlClient } from '../../../src/admin/operations/control-client.js';
 import { ErrorCode, TaskdError } from '../../../src/base/errors.js';
 import { silentLogger } from '../../../src/base/logger.js';
-import { supersededText } from '../../../src/model/debounce.js';
 import { control } from '../../../src/programs/taskctl/control.js';
 import { formatAddress } from '../../../src/runtime/net.js';
 import { nodeRuntime } from '../../../src/runtime/node/node-runtime.js';
@@ -512,13 +511,18 @@ t.test('dlq replay --all skips conflicts, pauses, and prints what it replayed be
 t.test('dlq replay --all succeeds if it skips only superseded dead letters', async (t) => {
   const client = fakeClient([]);
   client.bulk.runs = async () => ({ ids: ['3:1'], apply: () => Promise.reject() });
-  client.dead.replay = () => Promise.reject(new TaskdError(ErrorCode.CONFLICT, `${supersededText} "k"`));
   let text = '';
   const add = (part: string) => void (text += part);
   const world = { nowMs, environment: {}, lines, files, onStop: () => {}, nameServers: noNameServers };
-  const argv = ['dlq', 'replay', '--all=mail'];
-  t.equal(await control(argv, { ...world, sink: { out: add, err: add }, connect: async () => client }), 0);
-  t.match(text, 'skipped 3:1: this dead letter is superseded');
+  const replay = (message: string, hint = ''): Promise<number> => {
+    client.dead.replay = () => Promise.reject(new TaskdError(ErrorCode.CONFLICT, message, { hint }));
+    const argv = ['dlq', 'replay', '--all=mail'];
+    return control(argv, { ...world, sink: { out: add, err: add }, connect: async () => client });
+  };
+  t.equal(await replay('any wording', 'superseded'), 0);
+  t.match(text, 'skipped 3:1: any wording');
+  t.equal(await replay('this dead letter is superseded by a newer run with the debounce key "k"'), 0, 'from 0.2.0');
+  t.not(await replay('it has already been replayed'), 0);
 });
 
 t.test('apps workers says which worker is held back, and why', async (t) => {

@@ -35,7 +35,7 @@ t.test('a bulk cancel of a parent and its child lets both compensate once, throu
     t.match(await selection.apply(), { total: 2, done: 2 });
     await outage(1_000);
     const cancelling = await client.runs.list('a', { states: ['CANCELLING'] });
-    t.match(cancelling, [{ waitsFor: /compensate.*none is connected/ }, { id }]);
+    t.match(cancelling, [{ waitReason: { code: 'compensation', first: { code: 'noStepsWorker' } } }, { id }]);
     await worker(processors);
     for (const each of selection.ids) t.match(await client.runs.result(each), { state: 'CANCELLED' });
     t.same(done.sort(), ['charge hotel', 'charge trip', 'refund hotel', 'refund trip']);
@@ -78,7 +78,10 @@ t.test('a compensation that does not end is ended by a second cancel', (t) =>
     await elapse(2_000);
     await Promise.all([client.runs.cancel(id), client.runs.cancel(id)]);
     await elapse(2_000);
-    t.match(await client.runs.get(id), { state: 'CANCELLING', waitsFor: /the next try of its step "refund"/ });
+    t.match(await client.runs.get(id), {
+      state: 'CANCELLING',
+      waitReason: { first: { waits: [{ code: 'stepRetry', name: 'refund' }] } },
+    });
     t.match(await client.runs.cancel(id), { state: 'CANCELLED', error: /cancelled again/ });
   }),
 );

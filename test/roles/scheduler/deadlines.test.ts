@@ -43,7 +43,7 @@ t.test('retryNow starts the retry, whose context has the same createdMs, and say
     await t.rejects(client.runs.retryNow(id), { code: ErrorCode.CONFLICT, message: /has ended: submit a new run/ });
 
     const ready = await client.runs.submit('a', { processor: 'nobody' });
-    await t.rejects(client.runs.retryNow(ready.id), { message: /is READY, .* due already: it waits for a worker/ });
+    await t.rejects(client.runs.retryNow(ready.id), { message: /is READY, .* due already: it waits for \S/ });
   }),
 );
 

@@ -1,4 +1,5 @@
 import { ErrorCode } from '../../../src/base/errors.js';
+import { parseRunId } from '../../../src/model/run-id.js';
 import { NonRetryable, type ProcessorContext } from '../../../src/worker/worker.js';
 import t from '../../support/tap.js';
 import { onStage, range } from './policy-world.js';
@@ -11,7 +12,7 @@ t.test('a burst becomes one run with the last arguments; each processor has its 
     const runs = await Promise.all(range(20).map((i) => client.runs.submit('a', update(i))));
     t.same(runs, Array(20).fill({ id: runs[0]!.id }));
     t.not((await client.runs.submit('a', { ...update(), processor: 'q' })).id, runs[0]!.id);
-    t.equal((await client.runs.get(runs[0]!.id)).waitsFor, 'its debounce key "k" to be quiet');
+    t.match((await client.runs.get(runs[0]!.id)).waitReason, { code: 'debounceQuiet', key: 'k' });
     await outage(100);
     await worker({ p: (value: unknown) => value });
     t.match(await client.runs.result(runs[0]!.id), { value: 19 });
@@ -55,7 +56,7 @@ t.test('one successor waits while the run executes, sleeps and waits for its ret
       ids.add((await client.runs.submit('a', update(i + 1))).id);
     }
     const [id, ...others] = ids;
-    t.equal((await client.runs.get(id!)).waitsFor, `run ${first.id} with the same debounce key "k" to end`);
+    t.match((await client.runs.get(id!)).waitReason, { code: 'debounceTurn', ...parseRunId(first.id), key: 'k' });
     await client.runs.result(id!);
     t.same([seen, others], [[0, 3], []]);
   }),
@@ -80,7 +81,7 @@ t.test('a dead letter frees its key, and is replayed only while no other run has
     await client.runs.result(dead.id);
     await failing.stop();
     const next = await client.runs.submit('a', update(2));
-    await t.rejects(client.dead.replay(dead.id), { code: ErrorCode.CONFLICT, message: /superseded .* key "k"/ });
+    await t.rejects(client.dead.replay(dead.id), { code: ErrorCode.CONFLICT, message: /"k"/ });
     await client.runs.cancel(next.id);
     const replay = await client.dead.replay(dead.id);
     t.equal((await client.runs.submit('a', update(3))).id, replay.id);

@@ -21,7 +21,10 @@ t.test('a graph passes results on, and resumes at the job that failed', (t) =>
     await client.jobs.run('a', 'root');
     await elapse(1_000);
     const [dead] = await client.dead.list('a');
-    t.equal((await client.jobs.get('a', 'end')).waitsFor, `right to succeed: its run ${dead!.id} did not`);
+    t.match((await client.jobs.get('a', 'end')).waitReason, {
+      code: 'allUpstreams',
+      waits: [{ code: 'upstreamSuccess', job: 'right', failedRun: dead!.id }],
+    });
     await outage(1_000);
     isBroken = false;
     await client.dead.replay(dead!.id);
@@ -82,9 +85,11 @@ t.test('a job runs after a job of another app only if that job is shared', (t) =
     await client.jobs.run('a', 'j');
     await elapse(1_000);
     t.equal(seen.length, apps.length);
-    for (const app of apps) t.match((await client.jobs.get(app, 'k')).problem, /a\/j is not shared/);
+    for (const app of apps)
+      t.match((await client.jobs.get(app, 'k')).problemReason, { code: 'notShared', job: 'a/j', app });
     await client.jobs.remove('a', 'j');
-    for (const app of apps) t.match((await client.jobs.get(app, 'k')).problem, /a\/j, which doesn't exist/);
+    for (const app of apps)
+      t.match((await client.jobs.get(app, 'k')).problemReason, { code: 'afterMissing', job: 'a/j' });
     await client.jobs.put('a', 'j', { processor: 'p', sharedWith: apps });
     for (const app of apps) t.equal((await client.jobs.get(app, 'k')).problem, '');
   }),
@@ -206,7 +211,10 @@ t.test('with afterAny, each success of either job fires once, and passes on only
     });
     await client.jobs.put('a', 'all', { ...job, overlap: 'queue-all', queueMax: 1 });
     await client.jobs.put('a', 'latest', job);
-    t.match(await client.jobs.get('a', 'all'), { afterAny: true, waitsFor: 'x to succeed; or y to succeed' });
+    t.match(await client.jobs.get('a', 'all'), {
+      afterAny: true,
+      waitReason: { code: 'anyUpstream', waits: [{ job: 'x' }, { job: 'y' }] },
+    });
     for (const [i, name] of [...'xxxyy'].entries()) await succeed(name, i + 1);
     await client.jobs.update('a', 'all', { priority: 1 });
     await outage(500);

@@ -110,7 +110,7 @@ t.test('while memory is low, a processor with many sleeping runs starts no more,
     await use(90);
     await elapse(20_000);
     t.equal(starts, 1_000);
-    t.match((await runs.get(held.id))?.waitsFor, /^memory.* runs of sleeper already wait/);
+    t.match((await runs.get(held.id))?.waitReason, { code: 'memory', processor: 'sleeper' });
     t.equal((await runs.get(plain.id))?.state, 'SUCCEEDED');
     await elapse(80_000);
     t.equal(starts, 1_001, 'it starts when the others have ended');
@@ -126,8 +126,8 @@ t.test('parents are split one after another, so that memory is measured in betwe
     const [first, last] = [parents[0], parents[19]].map(
       (each) => (each as PromiseFulfilledResult<{ id: string }>).value,
     );
-    while ((await runs.get(first!.id))?.waitsFor === 'its parts to be created');
-    t.equal((await runs.get(last!.id))?.waitsFor, 'its parts to be created');
+    while ((await runs.get(first!.id))?.waitReason?.code === 'partsCreated');
+    t.match((await runs.get(last!.id))?.waitReason, { code: 'partsCreated' });
   }),
 );
 
@@ -136,7 +136,7 @@ t.test('while memory is low, a parent is split only when its processor runs shor
     const { id } = await runs.submit('a', { processor: 'absent', parts: 2, delayMs: 20_000 });
     await use(90);
     await elapse(15_000);
-    t.equal((await runs.get(id))?.waitsFor, 'its parts to be created');
+    t.match((await runs.get(id))?.waitReason, { code: 'partsCreated' });
     await worker({ absent: () => {} }, { slots: 500 });
     t.equal((await runs.result(id)).state, 'SUCCEEDED');
   }),

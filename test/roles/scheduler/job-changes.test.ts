@@ -104,7 +104,7 @@ t.test('a run changes its processor only if it must, and then takes the argument
     await client.jobs.put('a', 'j', { processor: 'old', arguments: 1, overlap: 'queue-all' });
     for (const options of [{}, {}, {}, { arguments: 'own' }]) await client.jobs.run('a', 'j', options);
     const changed = await client.jobs.update('a', 'j', { processor: 'new', arguments: 2 });
-    t.match(changed.problem, /former settings waits for .* old; .*: start a worker with a processor new$/);
+    t.match(changed.problemReason, { code: 'formerSettings', wait: { processor: 'old' }, needs: { processor: 'new' } });
     const old = await worker({ old: call('old') });
     await worker({ new: call('new') });
     await elapse(7_000);

@@ -286,8 +286,8 @@ t.test('a job says when its calendars stop it', (t) =>
   onStage(async ({ client }) => {
     await client.calendars.put('a', 'off', ['12-25']);
     t.match(
-      (await client.jobs.put('a', 'never', { processor: 'p', cron: '0 9 25 12 *', calendars: ['off'] })).problem,
-      /calendars exclude every scheduled time/,
+      (await client.jobs.put('a', 'never', { processor: 'p', cron: '0 9 25 12 *', calendars: ['off'] })).problemReason,
+      { code: 'allExcluded' },
     );
   }),
 );

@@ -30,7 +30,7 @@ t.test('prefetched runs come back without using an attempt, and running attempts
     await elapse(20_000);
     t.equal(starts.length, 1);
     t.match(await client.apps.list(), [{ paused }]);
-    t.match(await client.runs.get(waiting[0]!), { state: 'READY', waitsFor: 'its paused app to be resumed' });
+    t.match(await client.runs.get(waiting[0]!), { state: 'READY', waitReason: { code: 'appPaused' } });
     t.strictSame(await client.apps.resume('a'), {});
     for (const id of waiting) t.match(await client.runs.result(id), { state: 'SUCCEEDED', lost: 0, attempt: 1 });
     t.strictSame(starts, [1, 1, 1, 1, 1]);
@@ -45,7 +45,13 @@ t.test('one processor, mistyped names, and wrong calls', (t) =>
     t.match(await apps.pause('a', { processor: 'send' }), { warning: /"a" has no worker, job or run/ });
     await worker({ send: noop, other: noop });
     const { id } = await runs.submit('a', { processor: 'send', delayMs: 500 });
-    t.match(await runs.get(id), { waitsFor: 'its time, and its paused processor send to be resumed' });
+    t.match(await runs.get(id), {
+      waitReason: {
+        code: 'alsoPaused',
+        first: { code: 'time' },
+        pause: { code: 'processorPaused', processor: 'send' },
+      },
+    });
     t.match(await runs.result((await runs.submit('a', { processor: 'other' })).id), { state: 'SUCCEEDED' });
     t.match(await apps.resume('a', { processor: 'sennd' }), { warning: /did you mean "send"/ });
     await apps.pause('a');

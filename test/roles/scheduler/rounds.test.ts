@@ -60,7 +60,7 @@ t.test('a join waits for the slow branch of the latest round if rounds overlap',
     const { joins } = await roundsGraph(stage, { fast: ['root', 0], slow: ['root', 1_500] });
     await client.jobs.put('a', 'join', { processor: 'join', after: ['fast', 'slow'] });
     for (const ms of [400, 1_800]) await client.jobs.run('a', 'root').then(() => elapse(ms));
-    t.equal((await client.jobs.get('a', 'join')).waitsFor, 'slow to succeed in the latest round');
+    t.match((await client.jobs.get('a', 'join')).waitReason, { waits: [{ code: 'upstreamRound', job: 'slow' }] });
     await elapse(2_000);
     t.same(joins, [[2, 2]]);
   }),
@@ -117,7 +117,7 @@ t.test('a join does not take the replay of an earlier round', (t) =>
     const [earlier, later] = dead.toSorted((a, b) => a.createdMs - b.createdMs);
     await client.dead.replay(earlier!.id).then(() => elapse(2_000));
     t.same(graph.joins, []);
-    t.equal((await client.jobs.get('a', 'join')).waitsFor, 'left to succeed in the latest round');
+    t.match((await client.jobs.get('a', 'join')).waitReason, { waits: [{ code: 'upstreamRound', job: 'left' }] });
     await client.dead.replay(later!.id).then(() => elapse(2_000));
     t.same(graph.joins, [[2, 2]]);
   }),
@@ -148,7 +148,7 @@ t.test('a join whose rounds always overlap has a problem until it fires', (t) =>
     t.equal((await client.jobs.get('a', 'join')).problem, '', 'one lost round is no problem');
     await elapse(10_000);
     await stage.outage(100);
-    t.match((await client.jobs.get('a', 'join')).problem, /^its rounds overlap.*speed up the slowest branch/);
+    t.match((await client.jobs.get('a', 'join')).problemReason, { code: 'roundsOverlap' });
     t.same(joins, []);
     await client.jobs.pause('a', 'root').then(() => elapse(60_000));
     t.match(await client.jobs.get('a', 'join'), { fires: 1, problem: /^$/ });
@@ -162,7 +162,7 @@ t.test('a job has a problem while each round cancels the run that it waits for',
     await client.jobs.update('a', 'slow', { overlap: 'cancel-previous' });
     await client.jobs.put('a', 'join', { processor: 'join', after: ['slow'] });
     await client.jobs.update('a', 'root', { everyMs: 1_000 }).then(() => elapse(10_000));
-    t.match((await client.jobs.get('a', 'join')).problem, /each fire of slow cancels the run before it/);
+    t.match((await client.jobs.get('a', 'join')).problemReason, { code: 'roundsCancelled', job: 'slow' });
     await client.jobs.update('a', 'root', { everyMs: 5_000 }).then(() => elapse(20_000));
     t.equal((await client.jobs.get('a', 'join')).problem, '');
   }),

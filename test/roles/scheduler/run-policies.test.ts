@@ -12,10 +12,12 @@ t.test('runs with the same key execute one at a time and in order, and other key
     const runs = await Promise.all(
       range(20).map((i) => client.runs.submit('a', { processor: 'p', arguments: i, key: `c${i % 2}`, concurrency: 1 })),
     );
-    t.equal(
-      (await client.runs.get(runs[2]!.id)).waitsFor,
-      'the concurrency of the key "c0", 1 at a time (running: 0, earlier runs that wait for a worker: 1, waiting for the limit: 9)',
-    );
+    t.match((await client.runs.get(runs[2]!.id)).waitReason, {
+      code: 'concurrency',
+      of: { key: 'c0' },
+      limit: 1,
+      counts: { running: 0, ahead: 1, waiting: 9 },
+    });
     for (const _ of range(2))
       await worker({
         p: (i: number) => {
@@ -56,7 +58,10 @@ for (const whose of ['key', 'app']) {
         ),
       );
       await elapse(12_000);
-      t.match((await client.runs.get(runs.at(-1)!.id)).waitsFor, /^the rate (?:limit )?of .*3 per 10 s/);
+      t.match((await client.runs.get(runs.at(-1)!.id)).waitReason, {
+        code: /^(rate|appRate)$/,
+        limit: { count: 3, seconds: 10 },
+      });
       await outage(500);
       await client.runs.result(runs.at(-1)!.id);
       t.same(
@@ -145,7 +150,7 @@ t.test('a key has one limit in each app, also after its gate was idle', (t) =>
   onStage(async ({ client }) => {
     const submit = async (app: string, key: string) =>
       (await client.runs.submit(app, { processor: 'p', key, concurrency: 1 })).id;
-    const isHeld = async (id: string) => /the concurrency of the key/.test((await client.runs.get(id)).waitsFor ?? '');
+    const isHeld = async (id: string) => (await client.runs.get(id)).waitReason?.code === 'concurrency';
     await client.runs.cancel(await submit('a', 'k'));
     for (const key of ['l', 'm', 'n']) await submit('a', key);
     await submit('a', 'k');
@@ -188,7 +193,10 @@ t.test('strategies, tags, zones, weights and named workers', (t) =>
       (await where(30, hashed)).map((id, i) => (before[i] === 'w1' ? 'w1' : id)),
       before,
     );
-    t.equal((await client.runs.get(stuck.id)).waitsFor, 'a worker with a processor p and the id w9; none is connected');
+    t.match((await client.runs.get(stuck.id)).waitReason, {
+      code: 'noRoutedWorker',
+      needs: { processor: 'p', worker: 'w9' },
+    });
     await start('w9');
     t.equal((await client.runs.result(stuck.id)).value, 'w9');
   }),
@@ -300,7 +308,7 @@ t.test("a cancelled parent keeps its job's turn until its parts have stopped", (
     const first = await client.jobs.run('a', 'j');
     await elapse(1_000);
     const second = await client.jobs.run('a', 'j');
-    t.equal((await client.runs.get(first.id)).waitsFor, 'its 3 cancelled parts to stop');
+    t.match((await client.runs.get(first.id)).waitReason, { code: 'partsStop', count: 3 });
     t.match(await client.runs.result(first.id), { state: 'CANCELLED', parts: { succeeded: 3, failed: 1 } });
     t.equal((await client.runs.result(second.id)).state, 'SUCCEEDED');
     t.equal(peak.most, 3);

@@ -1,3 +1,4 @@
+import type { Reason } from '../../../src/base/reason.js';
 import { taskd } from '../../../src/net/wire/generated/messages.js';
 import type { DispatchEffect } from '../../../src/roles/scheduler/core/effects.js';
 import { ShardCore } from '../../../src/roles/scheduler/core/shard-core.js';
@@ -138,8 +139,9 @@ export class Ledger {
   }
 
   #isBeingCancelled({ id }: LedgerRun): boolean {
-    const { state, waitsFor } = this.reference.views.run(id)!;
-    return state === RunState.CANCELLING || /cancelled parts/.test(waitsFor ?? '');
+    const { state, waitReason } = this.reference.views.run(id)!;
+    const wait = waitReason?.code === 'alsoPaused' ? (waitReason.first as Reason) : waitReason;
+    return state === RunState.CANCELLING || wait?.code === 'partsStop';
   }
 
   /** Returns the fire in a RunScheduled or FireSkipped that took effect. `skip` is undefined if it creates a run. */

@@ -1,3 +1,4 @@
+import { inEnglish } from '../../../src/base/reason-sentences.js';
 import type { Picker } from '../../../src/discovery/picker.js';
 import { taskd } from '../../../src/net/wire/generated/messages.js';
 import type { SessionInfo } from '../../../src/roles/scheduler/core/dispatch/session.js';
@@ -98,7 +99,8 @@ export class PolicyShard extends SimulatedShard {
     const { live, reference, checkers } = this.ledger;
     if (this.#clients.unstored > 0) return "a client's record";
     const owner = this.schedulers.find(({ core }) => core.isActive)?.core ?? reference;
-    for (const { id } of live) return `the end of run ${id}, which waits for ${owner.views.run(id)?.waitsFor}`;
+    for (const { id } of live)
+      return `the end of run ${id}, which waits for ${inEnglish(owner.views.run(id)?.waitReason)}`;
     if (this.schedulers.some(({ position }) => position < this.log.length)) return 'a scheduler to read the log';
     return checkers.map((checker) => checker.awaits?.()).find((each) => each !== undefined);
   }

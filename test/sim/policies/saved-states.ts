@@ -63,7 +63,9 @@ export class SavedStates {
 function totalsOf(core: ShardCore): string {
   const { epoch, owner, rules, leasesTotal } = core;
   const stats = Array.from(core.views.jobStats(), ({ job, ended, lost }) => `${job?.name} ${ended} ${lost}`).sort();
-  const jobs = core.views.jobs(appId, '', 100).map((job) => ({ ...job, problem: '', waitsFor: '' }));
+  const jobs = core.views
+    .jobs(appId, '', 100)
+    .map((job) => ({ ...job, problemReason: undefined, waitReason: undefined }));
   return JSON.stringify([
     epoch,
     owner,

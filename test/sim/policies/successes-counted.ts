@@ -1,3 +1,5 @@
+import type { Reason } from '../../../src/base/reason.js';
+import { hasCode, type ReasonCode } from '../../../src/base/reason-sentences.js';
 import { taskd } from '../../../src/net/wire/generated/messages.js';
 import type { ShardCore } from '../../../src/roles/scheduler/core/shard-core.js';
 import { appId } from '../../roles/scheduler/core/harness.js';
@@ -38,19 +40,22 @@ export class SuccessesCounted implements Checker {
   }
 
   compare({ views }: ShardCore): void {
+    const waitsFor = (reason: Reason | undefined, ...codes: ReasonCode[]): boolean =>
+      ((reason?.['waits'] ?? []) as Reason[]).some((each) => hasCode(each, ...codes));
     const local = views.job(appId, 'local');
     // A core without a directory finds no job at all, not even those of its own shard.
-    if (local === undefined || local.paused || /exist|to be read/.test(local.waitsFor)) return;
+    if (local === undefined || local.paused || waitsFor(local.waitReason, 'upstreamMissing', 'upstreamUnread')) return;
     const orphan = views.job(appId, 'orphan');
-    if (orphan?.waitsFor.includes("doesn't exist") && !orphan.problem.includes("doesn't exist")) {
+    if (waitsFor(orphan?.waitReason, 'upstreamMissing') && orphan?.problemReason?.code !== 'afterMissing') {
       throw new SimFailure('a job waits for a missing job, and has no problem');
     }
-    if (local.problem.includes('cancels the run before it')) return;
+    const problem = local.problemReason?.code;
+    if (problem === 'roundsCancelled') return;
     const { after } = this.#ledger.jobs.get('local')!.jobPolicy;
     const rounds = Math.min(...after.map((of) => this.#successes(of) - (this.#settled.get(keyOf('local', of)) ?? 0)));
     const isStuck = rounds >= 3 && views.upstream(appId, 'local')!.occupancy === 0;
-    if (local.problem.startsWith('its rounds overlap') !== isStuck) {
-      throw new SimFailure(`a job has lost ${rounds} rounds, and has the problem "${local.problem}"`);
+    if ((problem === 'roundsOverlap') !== isStuck) {
+      throw new SimFailure(`a job has lost ${rounds} rounds, and has the problem "${problem}"`);
     }
   }
 

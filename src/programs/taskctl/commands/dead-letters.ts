@@ -2,8 +2,9 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { Argument, type Command } from 'commander';
 import { runJson } from '../../../admin/operations/runs.js';
 import { ErrorCode, isTaskdError, TaskdError } from '../../../base/errors.js';
+import { hasCode } from '../../../base/reason-sentences.js';
 import type { Selection } from '../../../client/jobs/bulk.js';
-import { supersededText } from '../../../model/debounce.js';
+import { olderReason } from '../../../model/older-reasons.js';
 import { deadStates } from '../../../model/run.js';
 import { InputError } from '../../../text/input-error.js';
 import { counted, parseCount, parseRunId } from '../../../text/quantities.js';
@@ -282,8 +283,10 @@ async function replayRuns(
       for (const [i, outcome] of outcomes.entries()) {
         if (outcome.status === 'fulfilled') replayed.push({ run: outcome.value.id, replayOf: step[i]! });
         else if (all !== undefined && isTaskdError(outcome.reason, ErrorCode.CONFLICT, ErrorCode.NOT_FOUND)) {
-          output.note(`skipped ${step[i]}: ${outcome.reason.message}`);
-          if (!outcome.reason.message.includes(supersededText)) exitCode = exitCodeOf(outcome.reason);
+          const { message, hint } = outcome.reason;
+          output.note(`skipped ${step[i]}: ${message}`);
+          if (!hasCode(hint ? { code: hint } : olderReason(message), 'superseded'))
+            exitCode = exitCodeOf(outcome.reason);
         } else failures.push(outcome.reason);
       }
       if (failures.length > 0) throw failures[0];

@@ -321,6 +321,7 @@ export function runFields(run: Run, nowMs: number): Record<string, unknown> {
     arguments: payloadValue(run.arguments),
     result: payloadValue(run.result),
     argumentsBase64: '',
+    waitReason: '',
     tries: `${run.attempt} of ${run.attemptsMax}`,
     attempt: '',
     attemptsMax: '',

@@ -15,7 +15,7 @@ import { strandedClients } from '../../../net/wire/methods.js';
 import { formatAddress } from '../../../runtime/net.js';
 import type { Runtime } from '../../../runtime/runtime.js';
 import type { Link } from './link.js';
-import { canLead, drained } from './problems.js';
+import { canLead, isOnlyDrained } from './problems.js';
 import { StrandedClients } from './stranded-clients.js';
 
 const askMs = 2_000;
@@ -99,8 +99,7 @@ export class ClientReach {
     if (!this.#host.isServing()) return 0;
     const connected = new Set(peers.filter(isClient).map(({ clientId }) => clientId));
     const count = clientIds.filter((clientId) => !connected.has(clientId)).length;
-    const mayMove =
-      links.some((link) => link.id === from && canLead(link)) && links.every((l) => l.problem !== drained);
+    const mayMove = links.some((link) => link.id === from && canLead(link)) && !links.some(isOnlyDrained);
     if (count > connected.size && strandedMs >= drainAfterMs && mayMove) void this.#stepAside(from, count);
     return count;
   }

@@ -1,19 +1,23 @@
 /** What a broker knows about the cluster, for `taskctl cluster health` and for metrics. */
 import type { MetricSet } from '../../../base/counters.js';
+import { inEnglish } from '../../../base/reason-sentences.js';
 import type { taskd } from '../../../net/wire/generated/messages.js';
+import { reasonMessage } from '../../../net/wire/reason-codec.js';
 import type { Runtime } from '../../../runtime/runtime.js';
 import type { LogStore } from '../../../storage/log/log-store.js';
 import { hasBit } from './entries.js';
 import type { BrokerList } from './growth.js';
 import type { Link } from './link.js';
 import type { Peers } from './peers.js';
-import { drained } from './problems.js';
+import { isOnlyDrained } from './problems.js';
 import type { Replica } from './replica.js';
 import type { ReplicaSet } from './replica-set.js';
 import type { Terms } from './terms.js';
 
 /** A partition is stalled if it has uncommitted records, and has committed none for this long. */
 const stalledMs = 5_000;
+
+const notJoined = { problem: inEnglish({ code: 'notJoined' }), problemReason: { code: 'notJoined' } };
 
 type Health = taskd.ClusterHealthResponse.$Properties;
 
@@ -32,9 +36,12 @@ export function healthOf(
     const link = peers.links.find((each) => each.id === i + 1);
     // A broker sends no frames before it has joined, but it answers.
     if (isAwaited(i + 1)) return { id: i + 1, address, isUp: link!.answer !== undefined, problem: '', isAwaited: true };
-    const { isUp, problem } = link ?? { isUp: true, problem: set?.problem ?? 'it has not joined yet' };
-    const isDrained = link === undefined ? set?.isDrained === true : problem === drained;
-    return { id: i + 1, address, isUp, problem: isUp && problem !== drained ? problem : '', isDrained };
+    const state = link ?? set ?? notJoined;
+    const { problem, problemReason } = state;
+    const isDrained = link === undefined ? set?.isDrained === true : isOnlyDrained(link);
+    const broker = { id: i + 1, address, isUp: link?.isUp ?? true, problem: '', isDrained };
+    if (!broker.isUp || isOnlyDrained(state)) return broker;
+    return { ...broker, problem, problemReason: problemReason ? reasonMessage(problemReason) : null };
   });
   const replicas = [...(set?.all() ?? [])];
   const health = { id, leader: set?.leader ?? 0, brokers, partitions: replicas.length + (set?.missing.count ?? 0) };

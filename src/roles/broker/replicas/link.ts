@@ -7,6 +7,7 @@
  */
 import { ErrorCode, isTaskdError, type TaskdError } from '../../../base/errors.js';
 import { loggedText } from '../../../base/logged-error.js';
+import type { Reason } from '../../../base/reason.js';
 import { type ClientIdentity, dial, type RpcConnection } from '../../../net/rpc/connection.js';
 import type { taskd } from '../../../net/wire/generated/messages.js';
 import { meetBroker, replicaFrame } from '../../../net/wire/methods.js';
@@ -74,6 +75,7 @@ export class Link {
   followedMs = 0;
   /** Why the other broker should not lead, according to its latest frame. Empty if it has no problem. */
   problem = '';
+  problemReason: Reason | undefined;
   /** See `ReplicaFrame.missed_free_bytes`. */
   missedFreeBytes = 0;
   /** See `ReplicaFrame.room_bytes`. */

@@ -15,6 +15,7 @@ import type { ClientIdentity } from '../../../net/rpc/connection.js';
 import type { Peer, ServiceRegistry } from '../../../net/rpc/service.js';
 import { taskd } from '../../../net/wire/generated/messages.js';
 import { meetBroker, replicaFrame } from '../../../net/wire/methods.js';
+import { reasonMessage } from '../../../net/wire/reason-codec.js';
 import { formatAddress } from '../../../runtime/net.js';
 import type { Runtime } from '../../../runtime/runtime.js';
 import { emptyFolder, firstCountOf, type Stamps } from './brokers-file.js';
@@ -114,7 +115,7 @@ export class Peers implements LinkHost {
     // Send 0 instead if that broker has restarted since, because its new process has a different clock.
     const followedMs = link.answer?.receiver?.process === link.process ? link.followingMs : 0;
     const wallMs = this.#runtime.clock.wallMs();
-    const { problem, formerSilentMs } = set;
+    const { problem, problemReason, formerSilentMs } = set;
     const { space } = set.store;
     const missedFreeBytes = space.isLow ? Math.ceil(space.minFreeBytes) : 0;
     const roomBytes = space.isLow ? Math.floor(space.roomBytes) : 0;
@@ -124,6 +125,7 @@ export class Peers implements LinkHost {
       wallMs,
       followedMs,
       problem,
+      problemReason: problemReason ? reasonMessage(problemReason) : null,
       formerSilentMs,
       missedFreeBytes,
       roomBytes,

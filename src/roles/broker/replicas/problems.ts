@@ -1,18 +1,21 @@
-/** Reasons why a broker should not lead. Brokers send them to each other as text: see `ReplicaSet.problem`. */
+/** Reasons why a broker should not lead. Brokers send them to each other: see `ReplicaSet.problemReason`. */
+
+import type { Reason } from '../../../base/reason.js';
+import { hasCode, type OwnReason } from '../../../base/reason-sentences.js';
 import type { LowPeers } from '../../../storage/log/disk-space.js';
 import type { LogStore } from '../../../storage/log/log-store.js';
 import type { Link } from './link.js';
 
-/** The problem of a broker that an operator has drained, if it has no other problem. Part of the protocol. */
-export const drained = 'it is drained';
-
-/** What is wrong with the disk or the replicas, or empty. `first` is the problem of the first of `count` replicas. */
-export function storageProblemOf({ hangWatch, space }: LogStore, count: number, first: string): string {
-  if (hangWatch.isHanging) return 'its disk completes no writes';
-  const replicas = count > 1 ? `${first}, and ${count - 1} more have problems` : first;
-  if (!space.isLow) return replicas;
-  return count === 0 ? 'its disk is almost full' : `its disk is almost full: ${replicas}`;
+/** What is wrong with the disk or the replicas. `first` is the problem of the first of `count` replicas. */
+export function storageProblemOf({ hangWatch, space }: LogStore, count = 0, first?: OwnReason): OwnReason | undefined {
+  if (hangWatch.isHanging) return { code: 'diskHangs' };
+  const replicas = first && { ...first, more: count - 1 || undefined };
+  return space.isLow ? { code: 'diskFull', replicas } : replicas;
 }
+
+/** True for the problems of a broker's machine, which need an operator. */
+export const isOfMachine = (problem: OwnReason | undefined): boolean =>
+  hasCode(problem, 'diskHangs', 'diskFull', 'clockBehind', 'clockAhead', 'clockDiffers');
 
 /** `links` lead to the other brokers. */
 export function lowPeersOf(links: readonly Link[]): LowPeers | undefined {
@@ -31,27 +34,35 @@ export function lowPeersOf(links: readonly Link[]): LowPeers | undefined {
 /** The leader's clock decides when delayed records are due, and when records expire. */
 const clockErrorMsMax = 30_000;
 
+export type ClockVerdict = 'agrees' | 'clockBehind' | 'clockAhead';
+
 /**
- * Says how this broker's clock differs from those of most of the `voters`. Empty if it agrees with most. Undefined if
- * the brokers that are up can't decide that.
+ * Says how this broker's clock differs from those of most of the `voters`. Undefined if the brokers that are up can't
+ * decide that.
  */
-export function clockProblemOf(links: readonly Link[], voters: number): string | undefined {
+export function clockVerdictOf(links: readonly Link[], voters: number): ClockVerdict | undefined {
   const offsets = links.flatMap(({ isUp, clockAheadMs }) => (isUp ? [clockAheadMs] : []));
   const isMost = (sign: number): boolean => offsets.filter((ms) => sign * ms > clockErrorMsMax).length > voters / 2;
-  if (1 + offsets.filter((ms) => Math.abs(ms) <= clockErrorMsMax).length > voters / 2) return '';
+  if (1 + offsets.filter((ms) => Math.abs(ms) <= clockErrorMsMax).length > voters / 2) return 'agrees';
   if (!isMost(1) && !isMost(-1)) return undefined;
-  return `its clock is more than ${clockErrorMsMax / 1_000} s ${isMost(1) ? 'behind' : 'ahead of'} the others`;
+  return isMost(1) ? 'clockBehind' : 'clockAhead';
 }
 
-/** For a broker whose clock no majority has judged yet. Empty unless another broker's clock differs. */
-export function clockDoubtOf(links: readonly Link[]): string {
+/** Until a majority has given a `verdict`, any other broker whose clock differs is a problem. */
+export function clockProblemOf(links: readonly Link[], verdict: ClockVerdict | undefined): OwnReason | undefined {
+  const seconds = clockErrorMsMax / 1_000;
+  if (verdict !== undefined) return verdict === 'agrees' ? undefined : { code: verdict, seconds };
   const other = links.find(({ isUp, clockAheadMs }) => isUp && Math.abs(clockAheadMs) > clockErrorMsMax);
-  return other ? `its clock and that of broker ${other.id} differ by more than ${clockErrorMsMax / 1_000} s` : '';
+  return other && { code: 'clockDiffers', broker: other.id, seconds };
 }
 
 export const canLead = ({ isUp, problem }: Link): boolean => isUp && problem === '';
 
+/** True if an operator has drained the broker, and it has no other problem. */
+export const isOnlyDrained = ({ problemReason }: { readonly problemReason: Reason | undefined }): boolean =>
+  hasCode(problemReason, 'drained');
+
 /** Chooses the successor of a leader that has `problem`. A drained broker is a better leader than a faulty one. */
-export function successorOf(links: readonly Link[], problem: string): Link | undefined {
-  return links.find(canLead) ?? links.find((link) => link.isUp && link.problem === drained && problem !== drained);
+export function successorOf(links: readonly Link[], problem?: OwnReason): Link | undefined {
+  return links.find(canLead) ?? links.find((link) => link.isUp && isOnlyDrained(link) && problem?.code !== 'drained');
 }

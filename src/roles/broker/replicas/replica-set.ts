@@ -10,7 +10,9 @@
  */
 import type { Logger } from '../../../base/logger.js';
 import { isPartition, partitionKey } from '../../../base/partition-key.js';
+import { inEnglish, type OwnReason } from '../../../base/reason-sentences.js';
 import { thrownMessage } from '../../../base/thrown.js';
+import { problemIn } from '../../../link/health/broker-health.js';
 import { taskd } from '../../../net/wire/generated/messages.js';
 import type { Clock } from '../../../runtime/clock.js';
 import type { Random } from '../../../runtime/random.js';
@@ -24,9 +26,17 @@ import { clusterTopic, type FirstVoters } from '../topics/cluster-shard.js';
 import { type Members, membershipOf } from './entries.js';
 import { firstVotersOf } from './growth.js';
 import type { Link } from './link.js';
-import { clockDoubtOf, clockProblemOf, drained, lowPeersOf, storageProblemOf } from './problems.js';
+import {
+  type ClockVerdict,
+  clockProblemOf,
+  clockVerdictOf,
+  isOfMachine,
+  isOnlyDrained,
+  lowPeersOf,
+  storageProblemOf,
+} from './problems.js';
 import type { Outgoing } from './raft-wire.js';
-import { onFullDisk, Replica, type ReplicaHost } from './replica.js';
+import { Replica, type ReplicaHost } from './replica.js';
 import { withRoom } from './replica-log.js';
 import { busy, idleFollower, idleLeader, type Pace, recentMs, Ticks } from './ticks.js';
 
@@ -60,7 +70,7 @@ export interface ReplicaSetEvents {
   /** Called when this broker is about to lose the leadership of a partition that it is serving to clients. */
   lost(): void;
   /** See `Terms.checkFailedPartitions`. */
-  checkFailedPartitions(): string;
+  checkFailedPartitions(): OwnReason | undefined;
   /** Called after each check for problems, about twice a second. */
   checked(): void;
   /** True if the topic was deleted. Always false unless this is the leading broker. */
@@ -76,7 +86,9 @@ export class ReplicaSet implements ReplicaHost, SharedLogs {
   readonly count: number;
   leader: number | undefined;
   peersUp: readonly number[] = [];
-  /** Why this broker should not lead, or empty. */
+  /** Why this broker should not lead. */
+  problemReason: OwnReason | undefined;
+  /** The same in English, or empty. */
   problem = '';
   isDrained = false;
   /** True if none of this broker's replicas was missing, damaged or catching up at the last check. */
@@ -99,7 +111,7 @@ export class ReplicaSet implements ReplicaHost, SharedLogs {
    * it has no problem and its log is synced.
    */
   readonly #unchecked = new Set<Replica>();
-  #clockProblem: string | undefined;
+  #clockVerdict: ClockVerdict | undefined;
   #wakes = 0;
   #control!: Replica;
   #isEstablished = false;
@@ -179,11 +191,11 @@ export class ReplicaSet implements ReplicaHost, SharedLogs {
     return this.#awake.size;
   }
 
-  /** See `clockProblemOf`. The last verdict stands until a majority gives another one. Undefined before the first. */
-  checkClock(): string | undefined {
+  /** See `clockVerdictOf`. The last verdict stands until a majority gives another one. Undefined before the first. */
+  checkClock(): ClockVerdict | undefined {
     const { length } = membershipOf(this.members, this.voters).voters;
-    this.#clockProblem = clockProblemOf(this.#links, length) ?? this.#clockProblem;
-    return this.#clockProblem;
+    this.#clockVerdict = clockVerdictOf(this.#links, length) ?? this.#clockVerdict;
+    return this.#clockVerdict;
   }
 
   all(): Iterable<Replica> {
@@ -287,6 +299,7 @@ export class ReplicaSet implements ReplicaHost, SharedLogs {
     this.#willPump = true;
     link.heard();
     link.problem = frame.problem;
+    link.problemReason = problemIn(frame);
     link.missedFreeBytes = frame.missedFreeBytes;
     link.roomBytes = frame.roomBytes;
     // The last room of a disk can be gone before the next `#check`.
@@ -318,7 +331,7 @@ export class ReplicaSet implements ReplicaHost, SharedLogs {
     // transferring the leadership to the sender.
     const isVote = fields.kind === Kind.REPLICA_VOTE || fields.kind === Kind.REPLICA_PRE_VOTE;
     if (isVote && !fields.flag && this.clock.monotonicMs() - this.#startedMs < leaseMs) return;
-    if (fields.kind === Kind.REPLICA_TAKE_OVER && this.problem === drained) {
+    if (fields.kind === Kind.REPLICA_TAKE_OVER && isOnlyDrained(this)) {
       // The leader has found no better successor, so don't wait for one.
       this.#ledMs = Number.NEGATIVE_INFINITY;
       this.#control.mayCampaign = !this.isLeaving;
@@ -406,7 +419,7 @@ export class ReplicaSet implements ReplicaHost, SharedLogs {
     this.peersUp = this.#links.filter(({ isUp }) => isUp).map(({ id }) => id);
     if (this.peersUp.some((id) => !before.includes(id))) this.connected();
     if (this.leader !== undefined) this.#ledMs = nowMs;
-    const isDue = nowMs - this.#ledMs > (this.problem === drained ? problemWaitMs / 2 : problemWaitMs);
+    const isDue = nowMs - this.#ledMs > (isOnlyDrained(this) ? problemWaitMs / 2 : problemWaitMs);
     this.#control.mayCampaign = !this.isLeaving && (this.problem === '' || isDue);
     for (const replica of [...this.#awake]) if (!replica.tick(isLate)) this.#awake.delete(replica);
     this.#pump();
@@ -418,23 +431,24 @@ export class ReplicaSet implements ReplicaHost, SharedLogs {
 
   #check(): void {
     let { count, firstProblem: first } = this.missing;
-    // As with `onFullDisk` below, the broker stays ready if replicas are missing because its disk is full.
+    // As with `replicaDiskFull` below, the broker stays ready if replicas are missing because its disk is full.
     this.isComplete = count === 0 || this.store.space.isLow;
     for (const replica of this.#unchecked) {
       const { topicId, partition, problem, log } = replica;
       const isGone = this.#removed.has(topicId);
       if (isGone || (problem === undefined && log.syncedEnd === log.logEnd)) this.#unchecked.delete(replica);
       if (isGone || problem === undefined) continue;
-      if (problem !== onFullDisk) this.isComplete = false;
-      if (count++ === 0) first = `partition ${partition} of topic ${topicId} ${problem}`;
+      if (problem !== 'replicaDiskFull') this.isComplete = false;
+      if (count++ === 0) first = { code: problem, partition, topic: topicId };
     }
     this.store.space.lowPeers = lowPeersOf(this.#links);
-    first = storageProblemOf(this.store, count, first) || this.#events.checkFailedPartitions();
-    const clockProblem = this.checkClock() ?? clockDoubtOf(this.#links);
-    first ||= clockProblem || (this.isDrained ? drained : '');
-    if (first.startsWith('its ') && first.split(':')[0] !== this.problem.split(':')[0])
-      this.logger.warn({ problem: first }, 'this broker avoids leading');
-    this.problem = this.isLeaving ? 'it is stopping' : first;
+    first = storageProblemOf(this.store, count, first) ?? this.#events.checkFailedPartitions();
+    const clockProblem = clockProblemOf(this.#links, this.checkClock());
+    first ??= clockProblem ?? (this.isDrained ? { code: 'drained' } : undefined);
+    const isNew = first?.code !== this.problemReason?.code || first?.['broker'] !== this.problemReason?.['broker'];
+    if (isNew && isOfMachine(first)) this.logger.warn({ problem: inEnglish(first) }, 'this broker avoids leading');
+    this.problemReason = this.isLeaving ? { code: 'stopping' } : first;
+    this.problem = inEnglish(this.problemReason);
     for (const link of this.#links) link.check();
     this.#events.checked();
   }
@@ -553,7 +567,7 @@ class LeaderContact {
 /** The replicas that this broker could not create. Each is a problem of the broker until it is created or deleted. */
 class MissingReplicas {
   readonly #logger: Logger;
-  readonly #byKey = new Map<number, { readonly topicId: number; readonly problem: string }>();
+  readonly #byKey = new Map<number, { readonly topicId: number; readonly problem: OwnReason }>();
 
   constructor(logger: Logger) {
     this.#logger = logger;
@@ -563,9 +577,8 @@ class MissingReplicas {
     return this.#byKey.size;
   }
 
-  /** Empty if no replica is missing. */
-  get firstProblem(): string {
-    return this.#byKey.values().next().value?.problem ?? '';
+  get firstProblem(): OwnReason | undefined {
+    return this.#byKey.values().next().value?.problem;
   }
 
   topicIds(): Set<number> {
@@ -575,7 +588,7 @@ class MissingReplicas {
   /** Logs only the first of several failures, because they usually have the same cause. */
   add(topicId: number, partition: number, error: unknown): void {
     if (this.count === 0) this.#logger.error({ topicId, partition, error }, 'a replica could not be created');
-    const problem = `partition ${partition} of topic ${topicId} is missing (${thrownMessage(error)})`;
+    const problem: OwnReason = { code: 'replicaMissing', partition, topic: topicId, error: thrownMessage(error) };
     this.#byKey.set(partitionKey(topicId, partition), { topicId, problem });
   }
 

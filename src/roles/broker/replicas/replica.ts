@@ -49,8 +49,6 @@ const askTicks = 10;
 /** A partition with at most this many records counts as new. Elections and changes of the voters write a few. */
 const newEndMax = 8;
 
-export const onFullDisk = 'is on a full disk';
-
 export interface ReplicaHost extends DriverHost {
   readonly logger: Logger;
   /** The leading broker, if it is known. */
@@ -116,15 +114,15 @@ export class Replica {
   }
 
   /** Why this replica is currently unfit to lead. Undefined if it has no problem. */
-  get problem(): string | undefined {
+  get problem(): 'replicaFailed' | 'replicaDamaged' | 'replicaBehind' | 'replicaDiskFull' | undefined {
     const { raft, log } = this;
-    if (this.#failure !== undefined) return 'has failed';
-    if (this.#damage !== undefined) return 'is damaged';
-    if (raft === undefined || log.keeper.state.raft!.isDamaged) return 'is catching up';
+    if (this.#failure !== undefined) return 'replicaFailed';
+    if (this.#damage !== undefined) return 'replicaDamaged';
+    if (raft === undefined || log.keeper.state.raft!.isDamaged) return 'replicaBehind';
     // Another broker may win the first election of a new partition. That is no reason to give up leading all others.
     const isNew = this.#host.leader === raft.id && Math.max(log.logEnd, this.#leaderEnd) <= newEndMax;
-    if ((this.#isBehind || !this.#isVoter) && !isNew) return 'is catching up';
-    return waitsForRoom(log) ? onFullDisk : undefined;
+    if ((this.#isBehind || !this.#isVoter) && !isNew) return 'replicaBehind';
+    return waitsForRoom(log) ? 'replicaDiskFull' : undefined;
   }
 
   /** If false, this replica asks for no votes, but still votes. A damaged replica never asks for votes. */

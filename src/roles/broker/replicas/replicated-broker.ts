@@ -149,9 +149,9 @@ export class ReplicatedBroker {
   }
 
   get hostState(): HostState {
-    const clockProblem = this.#set?.checkClock();
-    if (clockProblem === '') return this.#set!.isDrained ? 'drained' : 'fit';
-    return clockProblem === undefined ? 'unconfirmed clock' : 'wrong clock';
+    const verdict = this.#set?.checkClock();
+    if (verdict === 'agrees') return this.#set!.isDrained ? 'drained' : 'fit';
+    return verdict === undefined ? 'unconfirmed clock' : 'wrong clock';
   }
 
   get clusterId(): string {
@@ -259,7 +259,7 @@ export class ReplicatedBroker {
     const set = this.#set;
     if (set === undefined) return;
     const { links } = this.#peers;
-    const successor = (): Link | undefined => successorOf(links, '') ?? links.find(({ isUp }) => isUp);
+    const successor = (): Link | undefined => successorOf(links) ?? links.find(({ isUp }) => isUp);
     const planned = set.isLeading ? successor() : undefined;
     if (planned !== undefined) await this.#terms.announce(planned);
     set.isLeaving = true;

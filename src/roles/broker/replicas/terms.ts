@@ -14,6 +14,7 @@
 import { MetricSet } from '../../../base/counters.js';
 import { ErrorCode, isTaskdError, Retry, TaskdError } from '../../../base/errors.js';
 import { loggedText } from '../../../base/logged-error.js';
+import { inEnglish, type OwnReason } from '../../../base/reason-sentences.js';
 import type { RpcServer } from '../../../net/rpc/server.js';
 import type { Peer, ServiceRegistry } from '../../../net/rpc/service.js';
 import type { Timer } from '../../../runtime/clock.js';
@@ -176,13 +177,12 @@ export class Terms {
     this.#shared?.logs.release();
   }
 
-  /** Call this regularly. Returns a problem while a partition has failed and for `loadProblemMs` afterwards, else ''. */
-  checkFailedPartitions(): string {
+  /** Call this regularly. Returns a problem while a partition has failed and for `loadProblemMs` afterwards. */
+  checkFailedPartitions(): OwnReason | undefined {
     const nowMs = this.#runtime.clock.monotonicMs();
     if (this.isServing) this.#failedMs = this.failedCount > 0 ? nowMs : Number.NEGATIVE_INFINITY;
-    if (nowMs - this.#failedMs >= loadProblemMs) return '';
-    const remedy = `see its log and remove the cause; then restart it, or wait ${loadProblemMs / 60_000} minutes after its handover`;
-    return `it could not load a partition as the leader: ${remedy}`;
+    if (nowMs - this.#failedMs >= loadProblemMs) return undefined;
+    return { code: 'loadFailed', minutes: loadProblemMs / 60_000 };
   }
 
   /** Hands the leadership over if this broker has a problem and another broker is healthy. */
@@ -191,11 +191,14 @@ export class Terms {
     const { clock, logger } = this.#runtime;
     const nowMs = clock.monotonicMs();
     const isStuck = this.#state === 'stopping' && nowMs - this.#stopBeganMs > stopMsMax;
-    const problem = isStuck ? 'the services of its previous time as the leader have not stopped' : logs.problem;
-    if (!logs.isLeading || problem === '' || nowMs - this.#handedOverMs < handOverPauseMs) return;
+    const problem: OwnReason | undefined = isStuck ? { code: 'servicesStuck' } : logs.problemReason;
+    if (!logs.isLeading || problem === undefined || nowMs - this.#handedOverMs < handOverPauseMs) return;
     const to = successorOf(links, problem);
     if (to === undefined || this.#isHandingOver) return;
-    logger.warn({ to: to.id, problem }, 'this broker has a problem, so it hands over to another one');
+    logger.warn(
+      { to: to.id, problem: inEnglish(problem) },
+      'this broker has a problem, so it hands over to another one',
+    );
     void this.handOver(to);
   }
 

@@ -6,6 +6,7 @@
 
 import { digestOf } from '../../../base/digest.js';
 import { ErrorCode, invalid, notReady, TaskdError } from '../../../base/errors.js';
+import type { Reason } from '../../../base/reason.js';
 import { createsRun, type RunAdmission } from '../../../model/new-work.js';
 import {
   replayRulesArtifacts,
@@ -26,7 +27,7 @@ import type { NewRecord } from '../../../storage/batch/record.js';
 import type { AppDirectory } from '../apps/app-directory.js';
 import { headersOf, isTypedSubmit, withAuthor } from '../audit/authors.js';
 import { isAuditedCommand } from '../core/audit/audit-recorder.js';
-import { checkAccepted, type QueryService } from '../queries/query-service.js';
+import { checkAccepted, type QueryService, refusalOf } from '../queries/query-service.js';
 import { CommandCheck } from '../rights.js';
 import type { ProduceCall, SchedulerDeps } from '../scheduler-deps.js';
 import type { ShardDriver } from '../shard/shard-driver.js';
@@ -34,8 +35,6 @@ import { checkedJobRun, checkedPut, checkedSignal, checkedSubmit, dialectFor } f
 
 const { RecordType, RunState } = taskd;
 const requestIdLengthMax = 64;
-/** The start of `RunSnapshot.waitsFor` for an invalid run. */
-const refusalPending = 'the scheduler to refuse it';
 
 type CommandCall = ServerCall<taskd.ICommandResponse>;
 
@@ -136,7 +135,7 @@ export class CommandService {
       const known = driver.core.views.run(run);
       if (known === undefined && request.command !== 'cancelRun') {
         const verdict = driver.core.views.verdict(first);
-        if (verdict?.accepted === false) throw new TaskdError(verdict.code as ErrorCode, verdict.message);
+        if (verdict?.accepted === false) throw refusalOf(verdict);
         // A submit without a parent always has a run. An idempotency key or request id can outlast that run.
         if (request.submit == null || request.submit.parent != null)
           throw noRunError(driver, request, appId, first !== offset);
@@ -144,7 +143,8 @@ export class CommandService {
         return;
       }
       // The owner refuses an invalid run with a later record. Wait for it, so that the command fails.
-      const untilFinal = known?.waitsFor.startsWith(refusalPending) === true;
+      const wait = known?.waitReason;
+      const untilFinal = (wait?.code === 'alsoPaused' ? (wait.first as Reason) : wait)?.code === 'refusal';
       const getRun = { shard, run, atLeast: first, untilFinal } as taskd.GetRunRequest;
       const reply = answerFor<taskd.GetRunResponse.$Properties>(({ run: view }) => {
         if (view?.state === RunState.REFUSED) {

@@ -1,7 +1,8 @@
+import { inEnglish } from '../../../base/reason-sentences.js';
 import { taskd } from '../../../net/wire/generated/messages.js';
 import type { ReadyQueue } from './dispatch/ready-queue.js';
 import type { Owner } from './owner.js';
-import { waitsFor } from './queries/waits-for.js';
+import { waitReason } from './queries/waits-for.js';
 import type { ShardState } from './shard-state.js';
 
 const { RunState } = taskd;
@@ -80,6 +81,7 @@ export class TimeSkips {
     });
     if (found === 0) return undefined;
     const { app, processor } = queues.of(found);
-    return { run: runs.id.get(found), appId: app.id, processor, waitsFor: waitsFor(this.#state, this.#owner, found) };
+    const waitsFor = inEnglish(waitReason(this.#state, this.#owner, found));
+    return { run: runs.id.get(found), appId: app.id, processor, waitsFor };
   }
 }

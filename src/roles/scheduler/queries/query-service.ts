@@ -7,10 +7,11 @@ import { taskd } from '../../../net/wire/generated/messages.js';
 import type { Clock } from '../../../runtime/clock.js';
 import type { StoredRecord } from '../../../storage/batch/record.js';
 import type { AppDirectory } from '../apps/app-directory.js';
+import type { Verdict } from '../core/queries/snapshots.js';
 import { checkMayViewApp, mayViewApp } from '../rights.js';
 import type { ShardDriver } from '../shard/shard-driver.js';
 import { JobPage } from './job-page.js';
-import { jobView, listedRunView, runDetails, wholeRunView } from './run-view.js';
+import { jobView, listedRunView, runOutcome, wholeRunView } from './run-view.js';
 
 /** Maximum number of runs, parts or fires in one page. */
 const pageMax = 1_000;
@@ -72,7 +73,7 @@ export class QueryService {
           const isMissing = verdict === undefined || driver.core.views.job(request.appId, request.name) === undefined;
           if (isMissing && driver.staleGuard.isLogAway) call.fail(unconfirmed(request.name));
           else if (verdict === undefined || verdict.accepted) answer();
-          else call.fail(new TaskdError(verdict.code as ErrorCode, verdict.message));
+          else call.fail(refusalOf(verdict));
         });
       }
     });
@@ -348,6 +349,9 @@ export class QueryService {
   }
 }
 
+export const refusalOf = ({ code, message, hint }: Verdict): TaskdError =>
+  new TaskdError(code as ErrorCode, message, { hint: hint ?? '' });
+
 const noSuchRun = (): TaskdError => new TaskdError(ErrorCode.NOT_FOUND, 'the app has no such run');
 
 /** Returns the run that the record at `offset` has created, repeated or updated, or the reason why there is none. */
@@ -357,7 +361,7 @@ function runOfRecord(
   offset: number,
 ): taskd.IFindRunResponse | TaskdError {
   const verdict = views.verdict(offset);
-  if (verdict?.accepted === false) return new TaskdError(verdict.code as ErrorCode, verdict.message);
+  if (verdict?.accepted === false) return refusalOf(verdict);
   const run = views.original(offset);
   if (run !== offset) return { run, isUpdate: views.isUpdate(offset) };
   return views.appOf(run) === appId ? { run } : noSuchRun();
@@ -373,11 +377,7 @@ async function withOutcomes(
   let bytes = 0;
   for (const [i, part] of parts.entries()) {
     const record = records[i] ?? (part.cause < 0 ? undefined : await driver.records.undamagedAt(part.cause));
-    const {
-      result,
-      resultArtifact = '',
-      error,
-    } = runDetails({ state: part.state!, attempt: 0 }, undefined, undefined, record);
+    const { result, resultArtifact = '', error } = runOutcome({ state: part.state!, attempt: 0 }, record);
     bytes += result.length + 3 * error.length;
     if (bytes > pageOutcomeBytesMax && i > 0) break;
     page.push({ ...part, result, resultArtifact, error });
@@ -388,7 +388,7 @@ async function withOutcomes(
 /** Throws the scheduler's reason if it has refused the command at `offset`. */
 export function checkAccepted({ core }: ShardDriver, offset: number): void {
   const verdict = core.views.verdict(offset);
-  if (verdict?.accepted === false) throw new TaskdError(verdict.code as ErrorCode, verdict.message);
+  if (verdict?.accepted === false) throw refusalOf(verdict);
   if (verdict !== undefined || !core.views.mayLackVerdict(offset)) return;
   const text = 'the command is stored, but so many others have followed that the scheduler has forgotten its outcome';
   throw new TaskdError(ErrorCode.OUTCOME_UNKNOWN, `${text}: check the result before you repeat the call`);

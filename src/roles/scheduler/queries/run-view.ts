@@ -1,7 +1,9 @@
 import { errorCopyLengthMax } from '../../../base/limits.js';
+import { inEnglish, type OwnReason } from '../../../base/reason-sentences.js';
 import { newNameProblem } from '../../../model/name-rules.js';
 import { childCancelled } from '../../../model/steps.js';
 import { taskd } from '../../../net/wire/generated/messages.js';
+import { reasonMessage } from '../../../net/wire/reason-codec.js';
 import type { StoredRecord } from '../../../storage/batch/record.js';
 import { formatOneWarning } from '../../../timer/cron-plan.js';
 import { newReportFields, noBytes, readReport, tryDecode } from '../core/hot-records.js';
@@ -15,6 +17,7 @@ type RunView = taskd.RunView.$Properties;
 
 /** Returns a run without the fields that must be read from the log: arguments, result and error. */
 export function runView(shard: number, app: string, run: RunSnapshot): RunView {
+  const wait = run.waitReason && withShard(run.waitReason, shard);
   return {
     shard,
     app,
@@ -32,15 +35,19 @@ export function runView(shard: number, app: string, run: RunSnapshot): RunView {
     endedMs: run.endedMs,
     workerId: run.workerId,
     priority: run.priority,
-    // The core doesn't know its shard, so it names a run only by its offset.
-    waitsFor: run.waitsFor.replace(earlierRun, `run ${shard}:`),
+    waitsFor: inEnglish(wait),
+    waitReason: wait ? reasonMessage(wait) : null,
     timeoutMs: run.timeoutMs,
     delaysMs: [...run.delaysMs],
     links: run.links,
   };
 }
 
-const earlierRun = /^run (?=\d+ with the same debounce key)/;
+/** The core doesn't know its shard, so it names another run only by its offset. */
+function withShard(reason: OwnReason, shard: number): OwnReason {
+  if (reason.code === 'alsoPaused') return { ...reason, first: withShard(reason.first as OwnReason, shard) };
+  return reason['run'] === undefined ? reason : { ...reason, shard };
+}
 
 type ReadRecord = (offset: number) => Promise<StoredRecord | undefined>;
 
@@ -48,7 +55,7 @@ type ReadRecord = (offset: number) => Promise<StoredRecord | undefined>;
 export async function listedRunView(shard: number, app: string, run: RunSnapshot, read: ReadRecord): Promise<RunView> {
   const view = runView(shard, app, run);
   if (run.causeAt < 0 || run.state === taskd.RunState.SUCCEEDED) return view;
-  return { ...view, error: runDetails(run, undefined, undefined, await read(run.causeAt)).error };
+  return { ...view, error: runOutcome(run, await read(run.causeAt)).error };
 }
 
 /**
@@ -71,7 +78,7 @@ export async function wholeRunView(shard: number, app: string, run: RunSnapshot,
 /** Returns an ended run without its arguments. `cause` is the record that ended it. */
 export function endedRunView(shard: number, app: string, run: RunSnapshot, cause: StoredRecord): RunView {
   const view = runView(shard, app, run);
-  const { result, resultArtifact, error } = runDetails(run, undefined, undefined, cause);
+  const { result, resultArtifact, error } = runOutcome(run, cause);
   view.result = result;
   view.error = error;
   if (resultArtifact) view.resultArtifact = resultArtifact;
@@ -106,11 +113,17 @@ export function runDetails(
   source: StoredRecord | undefined,
   cause: StoredRecord | undefined,
 ): RunDetails {
-  const details: RunDetails = { arguments: noBytes, result: noBytes, error: '', replayOf: null };
+  const details = runOutcome(run, cause);
   if (origin?.type === taskd.RecordType.CALL_TAKEN)
     details.replayOf = taskd.CallTaken.decode(origin.value!).earlier!.run!;
   else if (origin?.value !== undefined) details.replayOf = taskd.RunReplay.decode(origin.value).run;
   if (source !== undefined) Object.assign(details, argumentsOf(source));
+  return details;
+}
+
+/** Like `runDetails`, but fills in only the result and the error. */
+export function runOutcome(run: RunEnd, cause: StoredRecord | undefined): RunDetails {
+  const details: RunDetails = { arguments: noBytes, result: noBytes, error: '', replayOf: null };
   if (cause === undefined) return details;
   const { type, value = noBytes } = cause;
   if (isCancelledByItsCaller(run, type, value))
@@ -193,7 +206,7 @@ function errorWithoutReport({ state, attempt, lost }: RunEnd, type: number, valu
 export function childOutcome(state: taskd.RunState, cause: StoredRecord | undefined): taskd.Step.$Properties {
   const kind = taskd.StepKind.STEP_KIND_FAILURE;
   if (cause === undefined) return { kind, error: 'the child has ended, but its outcome was lost to damage on disk' };
-  const { result, resultArtifact = '', error } = runDetails({ state, attempt: 1 }, undefined, undefined, cause);
+  const { result, resultArtifact = '', error } = runOutcome({ state, attempt: 1 }, cause);
   if (state === taskd.RunState.CANCELLED) {
     const isDeleted = cause.type === taskd.RecordType.APP_DELETE;
     return { kind, error: isDeleted ? error : 'the child was cancelled', errorName: childCancelled };
@@ -236,7 +249,8 @@ export function jobView(
     timeoutMs: job.timeoutMs,
     priority: job.priority,
     dialect: job.dialect,
-    problem: job.problem,
+    problem: inEnglish(job.problemReason),
+    problemReason: job.problemReason ? reasonMessage(job.problemReason) : null,
     paused: job.paused,
     fires: job.fires,
     skipped: job.skipped,
@@ -247,7 +261,8 @@ export function jobView(
     lastEndedMs: job.lastEndedMs,
     failing: job.failing,
     currentRun: job.currentRun,
-    waitsFor: job.waitsFor,
+    waitsFor: inEnglish(job.waitReason),
+    waitReason: job.waitReason ? reasonMessage(job.waitReason) : null,
     arguments: withArguments ? job.arguments : null,
     retry: { attemptsMax: job.attemptsMax, delaysMs: [...job.delaysMs] },
     nextFireMs: job.nextFireMs ?? null,

@@ -2,7 +2,7 @@ import { taskd } from '../../../net/wire/generated/messages.js';
 import type { AppDirectory } from '../apps/app-directory.js';
 import type { DispatchEffect } from '../core/effects.js';
 import type { JobDirectory, Upstream } from '../core/jobs/dependencies.js';
-import { runDetails } from '../queries/run-view.js';
+import { runOutcome } from '../queries/run-view.js';
 import type { InputReader } from '../sessions/dispatch-sender.js';
 import type { ShardDriver } from './shard-driver.js';
 
@@ -48,7 +48,7 @@ export class ClusterJobs implements JobDirectory, InputReader {
     if (!links?.inputs?.length) return links;
     const inputs = links.inputs.map(async (input) => {
       const record = await this.#drivers()[input.shard ?? 0]?.records.undamagedAt(input.cause ?? 0);
-      return { ...input, result: runDetails(succeeded, undefined, undefined, record).result };
+      return { ...input, result: runOutcome(succeeded, record).result };
     });
     return { ...links, inputs: await Promise.all(inputs) };
   }

@@ -8,7 +8,7 @@ import type { StoredRecord } from '../../../storage/batch/record.js';
 import { noBytes } from '../core/hot-records.js';
 import type { FailedAttempt } from '../core/runs/past-attempts.js';
 import type { Entry } from '../core/steps/journal.js';
-import { childOutcome, runDetails } from '../queries/run-view.js';
+import { childOutcome, runOutcome } from '../queries/run-view.js';
 import type { ShardDriver } from '../shard/shard-driver.js';
 
 const { RecordType, RunState, StepKind } = taskd;
@@ -99,7 +99,7 @@ export async function readAttempts(
   const causes = await records.all(attempts.map(({ cause }) => cause));
   return attempts.map(({ attempt, startedMs, endedMs, retryMs, isLost }, i) => {
     const end = { state: RunState.RETRY_WAIT, attempt, lost: Number(isLost) };
-    const { error } = runDetails(end, undefined, undefined, causes[i]);
+    const { error } = runOutcome(end, causes[i]);
     return { attempt, startedMs, endedMs, retryMs: retryMs || null, isLost, error };
   });
 }

@@ -1,4 +1,5 @@
 import { ErrorCode } from '../../../../src/base/errors.js';
+import { inEnglish } from '../../../../src/base/reason-sentences.js';
 import { Producer } from '../../../../src/link/producer/producer.js';
 import {
   checkMarks,
@@ -146,7 +147,7 @@ await t.test('a leader whose followers have full disks reports that writes are w
   });
   const stalled = await health();
   t.equal(stalled.unavailable, 1);
-  t.match(stalled.brokers[followers[0].id - 1]!.problem, /full/);
+  t.match(stalled.brokers[followers[0].id - 1]!.problemReason, { code: /diskFull/i });
   await rig.pass(20_000);
   t.equal((await health()).unavailable, 0);
   t.equal(rig.world.log.lines.filter((line) => /writes are (waiting|stored again)/.test(line)).length, 2);
@@ -174,7 +175,7 @@ await t.test('a drained broker does not lead until it is resumed, even after a r
     t.not(rig.leader.id, drained.id);
     await rig.heal();
   }
-  t.match(await move(rig, drained), { code: ErrorCode.CONFLICT, message: /it is drained/ });
+  t.match(await move(rig, drained), { code: ErrorCode.CONFLICT, message: inEnglish({ code: 'drained' }) });
   await drain(rig, drained, false);
   await rig.pass(1_000);
   t.match(await move(rig, drained), { message: { leader: drained.id } });
@@ -207,5 +208,5 @@ await t.test('a broker that starts with a disputed clock does not replace a drai
   ahead.start();
   await rig.pass(15_000);
   t.equal(rig.leader.id, drained.id);
-  t.match(ahead.set!.problem, `its clock and that of broker ${drained.id} differ`);
+  t.match(ahead.set!.problemReason, { code: 'clockDiffers', broker: drained.id });
 });

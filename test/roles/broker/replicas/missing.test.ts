@@ -23,7 +23,7 @@ for (const role of ['follower', 'leader']) {
       await rig.pass(15_000);
       t.not(rig.leader, broker);
       const { brokers, underReplicated, unavailable } = await health(rig);
-      t.match(brokers[broker.id - 1]!.problem, /is missing .*EACCES/);
+      t.match(brokers[broker.id - 1], { problem: /EACCES/, problemReason: { code: 'replicaMissing' } });
       t.same({ underReplicated, unavailable }, { underReplicated: 1, unavailable: 0 });
       t.notOk(broker.isReady);
       const logged = rig.world.log.lines.filter((line) => line.includes('a replica could not be created'));
@@ -93,7 +93,7 @@ await t.test(
     const [broker] = rig.followers;
     await leadWithUnreadableLog(rig, [broker]);
     t.not(rig.leader, broker);
-    t.match((await health(rig)).brokers[broker.id - 1]!.problem, /could not load a partition/);
+    t.match((await health(rig)).brokers[broker.id - 1]!.problemReason, { code: 'loadFailed' });
     const intact = rig.followers.find((each) => each !== broker);
     rig.leader.process.kill();
     await rig.pass(5_000);

@@ -130,7 +130,7 @@ await t.test('a leader whose clock is far from the others hands over', async (t)
   const { leader } = rig;
   leader.process.stepWall(3_600_000);
   await rig.pass(3_000);
-  t.equal(leader.set!.problem, 'its clock is more than 30 s ahead of the others');
+  t.match(leader.set!.problemReason, { code: 'clockAhead', seconds: 30 });
   t.not(rig.leader, leader);
   t.same([rig.leader.set!.problem, leader.set!.isComplete], ['', true]);
 });

@@ -1,3 +1,4 @@
+import { inEnglish } from '../../../../src/base/reason-sentences.js';
 import { type AlarmRule, AlarmRules } from '../../../../src/model/alarm-rules.js';
 import { taskd } from '../../../../src/net/wire/generated/messages.js';
 import { AlarmTable } from '../../../../src/roles/scheduler/alarms/alarm-table.js';
@@ -277,7 +278,7 @@ t.test('a job whose upstream job is missing causes an alarm, unless that job com
   t.strictSame(h.check(), []);
   h.pass(1_000);
   t.strictSame(h.check(), [`+${key}`]);
-  t.match(h.table.lasting(), [{ kind: 'skipped', job: 'j', error: /after up, which doesn't exist/ }]);
+  t.match(h.table.lasting(), [{ kind: 'skipped', job: 'j', error: inEnglish({ code: 'afterMissing', job: 'up' }) }]);
   h.takeOver();
   h.isReading = true;
   t.strictSame(h.check(), [], 'it lasts while the upstream shard is read');

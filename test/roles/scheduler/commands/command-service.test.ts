@@ -169,7 +169,7 @@ t.test('fields that the JavaScript client refuses are refused in commands too', 
   const late = { processor: 'p', runAtMs: 2 ** 50 };
   await t.rejects(send({ app, submit: late }), { code: ErrorCode.CONFLICT, message: /ten years/ });
   await send({ app, runJob: { name: 'j', argumentsArtifact: digest } });
-  t.match((await client.runs.list(app))[0], { waitsFor: /reads artifacts/ });
+  t.match((await client.runs.list(app))[0], { waitReason: { code: 'noArtifactsWorker' } });
 });
 
 t.test('a request id applies only to one app and one kind of command', async (t) => {

@@ -28,7 +28,7 @@ for (const [name, create] of Object.entries(sources)) {
     create(h, older);
     t.strictSame(h.take('dispatch'), []);
     const [waiting] = h.core.views.runs({ appId: 7, states: [], job: '', before: undefined, max: 1 }).runs;
-    t.match(waiting, { state: RunState.READY, waitsFor: /^a worker with a processor p that reads artifacts/ });
+    t.match(waiting, { state: RunState.READY, waitReason: { code: 'noArtifactsWorker', needs: { processor: 'p' } } });
 
     const plain = h.client(encode.submit({ arguments: Buffer.from('1') }));
     t.match(h.dispatch(), { run: plain, sessionId: older });

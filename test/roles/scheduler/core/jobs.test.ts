@@ -104,7 +104,7 @@ t.test('one run of a job runs, one more waits, and further fires are skipped', (
     max: 9,
   }).runs;
   t.equal(waiting.length, 1);
-  t.match(waiting[0]?.waitsFor, /of the same job to end/);
+  t.match(waiting[0]?.waitReason, { code: 'jobTurn' });
   h.report(session, { run: first.run, token: first.token, outcome: ok });
   t.equal(h.dispatch().run, waiting[0]?.run);
   t.end();

@@ -440,7 +440,7 @@ t.test('a draining worker gets no more leases', (t) => {
   h.core.draining(h.worker());
   const run = h.client(encode.submit({}));
   t.equal(h.take('dispatch').length, 0);
-  t.match(h.core.views.run(run)?.waitsFor, /none is connected/);
+  t.match(h.core.views.run(run)?.waitReason, { code: 'noWorker' });
   t.end();
 });
 

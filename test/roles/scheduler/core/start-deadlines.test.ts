@@ -1,7 +1,7 @@
 import { replayRulesSteps } from '../../../../src/model/replay-rules.js';
 import { taskd } from '../../../../src/net/wire/generated/messages.js';
 import type { DispatchEffect } from '../../../../src/roles/scheduler/core/effects.js';
-import { runDetails } from '../../../../src/roles/scheduler/queries/run-view.js';
+import { runOutcome } from '../../../../src/roles/scheduler/queries/run-view.js';
 import { BatchClass } from '../../../../src/storage/batch/header.js';
 import t from '../../../support/tap.js';
 import { appId, encode, Harness, Outcome, RunState } from './harness.js';
@@ -15,7 +15,7 @@ const unserved = { processor: 'q', policy };
 function errorOf(h: Harness, id: number): string {
   const run = h.core.views.run(id)!;
   const cause = h.log.flatMap(({ records }) => records).find(({ offset }) => offset === run.causeAt);
-  return runDetails(run, undefined, undefined, cause).error;
+  return runOutcome(run, cause).error;
 }
 
 /** Passes `ms`, and returns the run's states 1 ms before the end and at the end. */

@@ -36,11 +36,8 @@ t.test('a worker alternates between suspects and other runs', (t) => {
   h.pass(2_000);
   const session = h.worker();
   const other = h.client(encode.submit({}));
-  t.match(
-    h.core.views.run(suspects[1]!)?.waitsFor,
-    /lost its worker 2 times and may be the cause, so it must run alone/,
-  );
-  t.match(h.core.views.run(other)?.waitsFor, /reserved for runs suspected/);
+  t.match(h.core.views.run(suspects[1]!)?.waitReason, { code: 'suspect', lost: 2 });
+  t.match(h.core.views.run(other)?.waitReason, { code: 'workersReserved' });
   for (const expected of [suspects[0], other, suspects[1]]) {
     const { run, token } = h.dispatch();
     t.equal(run, expected);

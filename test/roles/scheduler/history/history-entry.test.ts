@@ -15,7 +15,7 @@ const bytes = fc.oneof(fc.uint8Array(), fc.uint8Array({ maxLength: 8_192, size: 
 const runs = fc.record({
   ...{ run: large, dueMs: large, createdMs: large, startedMs: large, endedMs: large, causeAt: large },
   links: fc.constantFrom(null, { key: 'k', parent: 0, part: 3, parts: { total: 8 } }),
-  waitsFor: fc.constant(''),
+  waitReason: fc.constant(undefined),
   ...{ state: small, attempt: small, attemptsMax: small, lost: small, stops: small, priority: small },
   ...{ job: text, processor: text, workerId: text, timeoutMs: small, delaysMs: fc.array(fc.nat()) },
 }) as unknown as fc.Arbitrary<RunSnapshot>;

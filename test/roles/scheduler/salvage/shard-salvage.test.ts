@@ -298,7 +298,7 @@ t.test('the steps around a gap are kept, and their run is listed, unless it has 
   const { core, losses } = await log.repair(lost!);
   t.same(losses, [`0:${run} may have lost steps or signals of that time. Lost steps run again`]);
   t.same([...core.checkpoints.needed([])], [sleeper, sleep, run, first, third]);
-  t.match(core.views.run(sleeper), { state: RunState.SCHEDULED, waitsFor: /sleep/ });
+  t.match(core.views.run(sleeper), { state: RunState.SCHEDULED, waitReason: { waits: [{ code: 'sleep' }] } });
   t.equal(core.views.stateOf(run), RunState.READY);
 });
 

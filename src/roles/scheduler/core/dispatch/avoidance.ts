@@ -12,6 +12,8 @@
  *
  * None of this is in the log. It only guides the owner's choice of a worker.
  */
+
+import type { OwnReason } from '../../../../base/reason-sentences.js';
 import { taskd } from '../../../../net/wire/generated/messages.js';
 import type { EffectQueue } from '../effects.js';
 import type { ShardState } from '../shard-state.js';
@@ -163,20 +165,20 @@ export class Avoidance {
     this.health.badStanding(session, queue)?.probed(monoMs);
   }
 
-  /** Says which workers the run avoids and why, such as "w1, where it has failed". Empty if it avoids none. */
-  describe(queue: ReadyQueue, row: number, monoMs: number): string {
+  /** Says which workers the run avoids, and why. Undefined if it avoids none, or all. */
+  waitReason(queue: ReadyQueue, row: number, monoMs: number): OwnReason | undefined {
     const workers = this.#router.responsive(queue, monoMs);
     const failures = this.#failures.of(row);
-    const avoided = workers.flatMap((session) => {
-      const { workerId } = session.info;
+    const avoided = workers.flatMap((session): OwnReason | [] => {
+      const worker = session.info.workerId;
       const standing = this.#standingFor(session, queue, failures);
-      if (failures?.unfit.includes(workerId)) return `${workerId}, which lacks something that this run needs`;
-      if (standing === undefined) return hasLeft(failures, session, queue) ? `${workerId}, where it has failed` : [];
-      const why = `has failed ${standing.failuresInRow} attempts in a row`;
-      return `${workerId}, which ${standing.state === 'held back' ? `is held back because it ${why}` : why}`;
+      if (failures?.unfit.includes(worker)) return { code: 'workerUnfit', worker };
+      if (standing === undefined) return hasLeft(failures, session, queue) ? { code: 'workerFailed', worker } : [];
+      const code = standing.state === 'held back' ? 'workerHeldBack' : 'workerFailing';
+      return { code, worker, failures: standing.failuresInRow };
     });
-    if (avoided.length === workers.length) return '';
-    return [...avoided.slice(0, 3), ...(avoided.length > 3 ? [`${avoided.length - 3} more`] : [])].join(', and ');
+    if (avoided.length === 0 || avoided.length === workers.length) return undefined;
+    return { code: 'otherSlot', avoided: avoided.slice(0, 3), more: avoided.slice(3).length || undefined };
   }
 
   /** The three steps at the top of this file. */

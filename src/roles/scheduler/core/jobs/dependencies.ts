@@ -11,6 +11,7 @@
  * as merged. `firesForEach` describes the exception.
  */
 
+import { inEnglish, type OwnReason } from '../../../../base/reason-sentences.js';
 import { formatRunId } from '../../../../model/run-id.js';
 import { taskd } from '../../../../net/wire/generated/messages.js';
 import { referenceName } from '../../../../net/wire/policy-rules.js';
@@ -84,7 +85,7 @@ export class Dependencies {
     for (const reference of references) {
       const upstream = this.#directory.find(reference.app || app, reference.job);
       if (upstream === 'unknown') return upstream;
-      if (upstream !== undefined && !isShared(upstream, app)) return { problem: notShared(reference, app) };
+      if (upstream !== undefined && !isShared(upstream, app)) return { problem: inEnglish(notShared(reference, app)) };
       const used = usedBy(job, reference);
       const current = upstream && currentSuccess(policy, upstream.job);
       const isFromPause = job.paused && (current?.endedMs ?? 0) > job.pausedMs;
@@ -112,7 +113,7 @@ export class Dependencies {
     if (upstreams === 'unknown') return upstreams;
     // Do the cheap check first. `#behind` walks the dependency graph.
     const found = this.#look(job, logMs, noJobs);
-    const ready = found.filter((each) => typeof each !== 'string');
+    const ready = found.filter((each) => each instanceof taskd.Input);
     if (ready.length < (job.policy.afterAny ? 1 : found.length)) return this.#lateSuccesses(job, upstreams);
     const behind = this.#behind(job);
     if (behind === 'unknown') return behind;
@@ -126,43 +127,36 @@ export class Dependencies {
     return { inputs, merged, skip: undefined };
   }
 
-  /**
-   * Says why the job can't fire until a job is changed. Returns '' if it can, and undefined while an upstream shard is
-   * being read.
-   */
-  problem(job: Job): string | undefined {
+  /** Says why the job can't fire until a job is changed. Returns 'unknown' while an upstream shard is being read. */
+  problem(job: Job): OwnReason | 'unknown' | undefined {
     const after = job.policy.after as taskd.JobReference[];
-    if (after.length === 0 || job.paused) return '';
+    if (after.length === 0 || job.paused) return undefined;
     const app = this.#directory.nameOf(job.appId);
     const upstreams = this.#upstreams(job);
-    if (app === '' || upstreams === 'unknown') return undefined;
+    if (app === '' || upstreams === 'unknown') return 'unknown';
     let lostRounds = Number.POSITIVE_INFINITY;
     for (const [i, reference] of after.entries()) {
       const upstream = upstreams[i];
-      if (upstream === undefined)
-        return `it runs after ${referenceName(reference)}, which doesn't exist: create that job, or remove it from "after"`;
+      if (upstream === undefined) return { code: 'afterMissing', job: referenceName(reference) };
       if (!isShared(upstream, app)) return notShared(reference, app);
       if (upstream.job.preempted >= lostRoundsMax && upstream.job.occupancy > 0)
-        return `its rounds overlap; each fire of ${referenceName(reference)} cancels the run before it: change that job's overlap, or fire it less often`;
+        return { code: 'roundsCancelled', job: referenceName(reference) };
       const unsettled = (upstream.job.success?.count ?? 0) - settledCount(job, reference, upstream.job);
       lostRounds = Math.min(lostRounds, unsettled);
     }
     // Successes also pile up while the job's own runs keep it from firing.
-    if (!joins(job.policy) || job.occupancy > 0 || lostRounds < lostRoundsMax) return '';
-    const cause = `each job in "after" has succeeded ${lostRoundsMax} times or more since the last fire`;
-    const remedy = 'start the rounds less often, or speed up the slowest branch';
-    return job.policy.afterWithinMs > 0
-      ? `${cause}, but never in one round within afterWithinMs: raise that limit, or ${remedy}`
-      : `its rounds overlap; ${cause}, but the next round always began first: ${remedy}`;
+    if (!joins(job.policy) || job.occupancy > 0 || lostRounds < lostRoundsMax) return undefined;
+    return { code: job.policy.afterWithinMs > 0 ? 'roundsTooLong' : 'roundsOverlap', rounds: lostRoundsMax };
   }
 
   /** Says what the job's next fire waits for. */
-  waitsFor(job: Job, logMs: number): string {
+  waitReason(job: Job, logMs: number): OwnReason | undefined {
     const behind = this.#behind(job);
     const found = this.#look(job, logMs, behind === 'unknown' ? noJobs : behind);
-    const missing = found.filter((each) => typeof each === 'string');
-    if (!job.policy.afterAny) return missing.join('; ');
-    return missing.length < found.length ? '' : missing.join('; or ');
+    const waits = found.filter((each): each is OwnReason => !(each instanceof taskd.Input));
+    if (waits.length === 0) return undefined;
+    if (!job.policy.afterAny) return { code: 'allUpstreams', waits };
+    return waits.length < found.length ? undefined : { code: 'anyUpstream', waits };
   }
 
   /** Looks up the jobs in `after`. An entry is undefined if the job doesn't exist. */
@@ -195,19 +189,16 @@ export class Dependencies {
     return { inputs, merged: late - 1, skip: taskd.SkipReason.SKIP_MERGED };
   }
 
-  /**
-   * Returns one entry per upstream job: the success that the next fire can consume, or else a text that says what the
-   * fire waits for.
-   */
-  #look(job: Job, logMs: number, behind: ReadonlySet<Job>): (taskd.Input | string)[] {
+  /** Returns one entry per upstream job: the success that the next fire can consume, or else what it waits for. */
+  #look(job: Job, logMs: number, behind: ReadonlySet<Job>): (taskd.Input | OwnReason)[] {
     const { after, afterWithinMs } = job.policy;
     const sinceMs = afterWithinMs > 0 ? logMs - afterWithinMs : 0;
     const app = this.#directory.nameOf(job.appId);
     return (after as taskd.JobReference[]).map((reference) => {
       const name = referenceName(reference);
       const upstream = this.#directory.find(reference.app || app, reference.job);
-      if (upstream === 'unknown') return `the shard of ${name} to be read`;
-      if (upstream === undefined) return `${name}, which doesn't exist`;
+      if (upstream === 'unknown') return { code: 'upstreamUnread', job: name };
+      if (upstream === undefined) return { code: 'upstreamMissing', job: name };
       if (!isShared(upstream, app)) return notShared(reference, app);
       const { newestRun } = upstream.job;
       const success = waitingSuccess(job, reference, upstream.job, sinceMs);
@@ -220,8 +211,9 @@ export class Dependencies {
       const isBehind = !isUsed && behind.has(upstream.job);
       if (!isUsed && !isStale && !isOld && !isBehind) return nextInput(job, reference, upstream, success, sinceMs);
       const hasFailed = upstream.job.liveCount === 0 && newestRun > (upstream.job.success?.cause ?? -1);
-      if (isBehind && !hasFailed) return `${name} to succeed in the latest round`;
-      return `${name} to succeed${hasFailed ? `: its run ${formatRunId(upstream.shard, newestRun)} did not` : ''}`;
+      if (isBehind && !hasFailed) return { code: 'upstreamRound', job: name };
+      const failedRun = hasFailed ? formatRunId(upstream.shard, newestRun) : undefined;
+      return { code: 'upstreamSuccess', job: name, failedRun };
     });
   }
 
@@ -330,8 +322,8 @@ function nextInput(
 const isShared = ({ app, job }: Upstream, reader: string): boolean =>
   app === reader || job.policy.sharedWith.includes(reader);
 
-function notShared(reference: taskd.JobReference, app: string): string {
-  return `the job ${referenceName(reference)} is not shared with this app: add "${app}" to its sharedWith`;
+function notShared(reference: taskd.JobReference, app: string): OwnReason {
+  return { code: 'notShared', job: referenceName(reference), app };
 }
 
 function usedBy(job: Job, reference: taskd.JobReference): taskd.Input | undefined {

@@ -1,3 +1,4 @@
+import { inEnglish } from '../../../../base/reason-sentences.js';
 import { taskd } from '../../../../net/wire/generated/messages.js';
 import type { ReadyQueue } from '../dispatch/ready-queue.js';
 import type { Session } from '../dispatch/session.js';
@@ -142,10 +143,11 @@ export class AlarmFacts {
     return this.#state.jobs.downstream();
   }
 
-  /** See `Dependencies.problem`. Returns '' if there is no such job. */
+  /** `Dependencies.problem` in English. Returns '' if there is no such job, and undefined while it is unknown. */
   dependencyProblem(appId: number, job: string): string | undefined {
     const found = this.#state.jobs.find(appId, job);
-    return found === undefined ? '' : this.#dependencies.problem(found);
+    const problem = found && this.#dependencies.problem(found);
+    return problem === 'unknown' ? undefined : inEnglish(problem);
   }
 
   /** Number of the app's runs that were cancelled so far. */

@@ -1,3 +1,4 @@
+import type { OwnReason, ReasonCode } from '../../../../base/reason-sentences.js';
 import type { taskd } from '../../../../net/wire/generated/messages.js';
 
 /** A read-only copy of a run's state, used to answer queries. */
@@ -42,8 +43,7 @@ export interface RunSnapshot {
    * result or error is read from that record.
    */
   readonly causeAt: number;
-  /** What the run waits for, as text for users, or empty. */
-  readonly waitsFor: string;
+  readonly waitReason: OwnReason | undefined;
   readonly links: taskd.RunLinks.$Properties | null;
   /** True for a map that waits for items to be submitted. */
   readonly lacksItems: boolean;
@@ -66,8 +66,8 @@ export interface JobSnapshot {
   readonly cron: string;
   readonly zone: string;
   readonly dialect: taskd.CronDialect;
-  /** Why this process can't fire the job, or empty. */
-  readonly problem: string;
+  /** Why this process can't fire the job, or why the job makes no progress. */
+  readonly problemReason: OwnReason | undefined;
   readonly attemptsMax: number;
   readonly delaysMs: readonly number[];
   readonly timeoutMs: number;
@@ -89,8 +89,8 @@ export interface JobSnapshot {
   readonly lastEndedMs: number;
   readonly failing: boolean;
   readonly currentRun: taskd.RecentRun.$Properties | null;
-  /** For a job that runs after other jobs (`after`): what its next fire waits for, as text for users. May be empty. */
-  readonly waitsFor: string;
+  /** For a job that runs after other jobs (`after`): what its next fire waits for. */
+  readonly waitReason: OwnReason | undefined;
 }
 
 /** Says whether a client's change was accepted or refused. Examples of changes: JobPut, JobDelete, AppLimits. */
@@ -99,6 +99,8 @@ export interface Verdict {
   /** The `ErrorCode` of a refusal, or 0. */
   readonly code: number;
   readonly message: string;
+  /** Set if `message` is the sentence of a reason. Checkpoints don't store it. */
+  readonly hint?: ReasonCode;
 }
 
 export interface RunFilter {

@@ -1,3 +1,4 @@
+import type { OwnReason } from '../../../../base/reason-sentences.js';
 import { taskd } from '../../../../net/wire/generated/messages.js';
 import type { Control } from '../dispatch/control.js';
 import type { App } from '../dispatch/ready-queue.js';
@@ -25,7 +26,7 @@ import type {
   Verdict,
   WorkerSnapshot,
 } from './snapshots.js';
-import { jobProblem, waitsFor } from './waits-for.js';
+import { jobProblem, waitReason } from './waits-for.js';
 
 const { RunState } = taskd;
 const noDelays: readonly number[] = [];
@@ -515,7 +516,7 @@ export class Views {
       isReplaced: runs.hasTrait(row, Trait.REPLACED) && runs.job.get(row) === 0,
       argumentsAt: runs.argumentsAt(row),
       causeAt: runs.cause.get(row),
-      waitsFor: isLive ? waitsFor(this.#state, this.#owner, row) : '',
+      waitReason: isLive ? waitReason(this.#state, this.#owner, row) : undefined,
       links: this.#state.relations.links(runs, row),
       lacksItems: isLive && (this.#state.relations.groups.get(row)?.missing ?? 0) > 0,
     };
@@ -543,7 +544,7 @@ export class Views {
       timeoutMs: put.timeoutMs,
       priority: put.priority,
       dialect: job.dialect,
-      problem: job.problem || this.#dependencies.problem(job) || jobProblem(this.#state, this.#owner, job),
+      problemReason: this.#problem(job),
       paused: job.paused,
       nextFireMs: job.nextFireMs,
       fires: job.fires,
@@ -558,7 +559,13 @@ export class Views {
       lastEndedMs: job.recent?.endedMs ?? 0,
       failing: job.recent?.isFailing ?? false,
       currentRun: run < 0 || run >= this.#state.uncommittedFrom ? null : { run, state: this.stateOf(run) },
-      waitsFor: job.paused ? '' : this.#dependencies.waitsFor(job, this.#state.logClock.nowMs),
+      waitReason: job.paused ? undefined : this.#dependencies.waitReason(job, this.#state.logClock.nowMs),
     };
+  }
+
+  #problem(job: Job): OwnReason | undefined {
+    if (job.problem !== '') return { code: 'unplannable', error: job.problem };
+    const problem = this.#dependencies.problem(job);
+    return typeof problem === 'object' ? problem : jobProblem(this.#state, this.#owner, job);
   }
 }

@@ -57,10 +57,14 @@ export class Debounces {
     return this.#byRow.size === 0 ? undefined : this.#byRow.get(row);
   }
 
-  /** The run's key, in quotes. Undefined if it has none. */
-  quotedKey(row: number): string | undefined {
+  /** The run's key. Undefined if it has none. */
+  keyOf(row: number): string | undefined {
     const scope = this.of(row)?.scope;
-    return scope && JSON.stringify((JSON.parse(scope) as unknown[])[2]);
+    return scope && (JSON.parse(scope) as string[])[2];
+  }
+
+  quotedKey(row: number): string {
+    return JSON.stringify(this.keyOf(row));
   }
 
   /** Returns the row of the key's newest unfinished run, or 0. */

@@ -10,12 +10,13 @@
  * before each lease (`mayLease`).
  */
 
+import type { OwnReason } from '../../../../base/reason-sentences.js';
 import type { taskd } from '../../../../net/wire/generated/messages.js';
 import { TimingWheel } from '../../../../timer/timing-wheel.js';
 import type { ReadyQueues } from '../dispatch/ready-queue.js';
 import type { JobTable } from '../jobs/job-table.js';
 import type { Journals } from '../steps/journal.js';
-import { type LogClock, RateWindow, rateText } from './rate-window.js';
+import { type LogClock, RateWindow, rateReason } from './rate-window.js';
 import { RunList } from './run-list.js';
 import { Mark, Place, type RunTable } from './run-table.js';
 
@@ -234,20 +235,22 @@ export class Gates {
     if (runs.policyOf(row)?.rate != null) this.#of(row)!.window.remove(leasedMs);
   }
 
-  /** Describes the limit that blocks a run at its gate. */
-  waitsFor(row: number): string {
+  /** Returns the limit that blocks a run at its gate. */
+  waitReason(row: number): OwnReason {
     const { runs } = this.#state;
     const gate = this.#of(row)!;
     const { key, concurrency, rate } = runs.policyOf(gate.waiting.head)!;
-    const whose = key === '' ? 'its job' : `the key ${JSON.stringify(key)}`;
-    const limit =
-      rate == null || (concurrency > 0 && gate.permits >= concurrency)
-        ? `the concurrency of ${whose}, ${concurrency} at a time`
-        : `the rate of ${whose}, ${rateText(rate as taskd.Rate)}`;
-    const unleased = gate.permits - gate.leased - gate.resting;
-    const resting = gate.resting === 0 ? '' : `, waiting between steps: ${gate.resting}`;
-    const ahead = unleased === 0 ? '' : `, earlier runs that wait for a worker: ${unleased}`;
-    return `${limit} (running: ${gate.leased}${resting}${ahead}, waiting for the limit: ${gate.waiting.size})`;
+    const of: OwnReason = key === '' ? { code: 'ownJob' } : { code: 'key', key };
+    const counts: OwnReason = {
+      code: 'limitCounts',
+      running: gate.leased,
+      resting: gate.resting || undefined,
+      ahead: gate.permits - gate.leased - gate.resting || undefined,
+      waiting: gate.waiting.size,
+    };
+    return rate == null || (concurrency > 0 && gate.permits >= concurrency)
+      ? { code: 'concurrency', of, limit: concurrency, counts }
+      : { code: 'rate', of, limit: rateReason(rate as taskd.Rate), counts };
   }
 
   /** Call this when this process has acquired the shard. */

@@ -1,5 +1,5 @@
+import type { OwnReason } from '../../../../base/reason-sentences.js';
 import type { taskd } from '../../../../net/wire/generated/messages.js';
-
 import { packNumbers, unpackNumbers } from '../checkpoints/packed-numbers.js';
 
 /** If append times jump back by more than this, assume that the broker's clock was set back. */
@@ -101,6 +101,8 @@ export class RateWindow {
   }
 }
 
-export function rateText({ count, perMs }: taskd.Rate): string {
-  return `${count} per ${perMs % 1_000 === 0 ? `${perMs / 1_000} s` : `${perMs} ms`}`;
+export function rateReason({ count, perMs }: taskd.Rate): OwnReason {
+  return perMs % 1_000 === 0
+    ? { code: 'perSeconds', count, seconds: perMs / 1_000 }
+    : { code: 'perMs', count, ms: perMs };
 }

@@ -85,7 +85,7 @@ t.test('runs of one key keep their order, even if it is not the order of their i
   const first = replay(core, BatchClass.CLIENT, encode.submit({ policy }), encode.submit({ policy }));
   core.decide(nowMs + 10, 10);
   const loaded = reloaded(core);
-  const isAtGate = (run: number): boolean => /concurrency/.test(loaded.views.run(run)!.waitsFor);
+  const isAtGate = (run: number): boolean => loaded.views.run(run)!.waitReason?.code === 'concurrency';
   t.same([first, first + 1, late].map(isAtGate), [false, true, true]);
   replay(loaded, BatchClass.CLIENT, encode.cancel(first));
   t.same([first + 1, late].map(isAtGate), [false, true]);
@@ -97,7 +97,11 @@ t.test('leases before a checkpoint still count for the rate of their key', async
   const run = replay(core, BatchClass.CLIENT, submit, submit);
   const leased = taskd.RunLeased.encode({ epoch: core.epoch, run, attempt: 1, workerId: 'w' }).finish();
   replay(core, BatchClass.OWNER, { type: RecordType.RUN_LEASED, value: leased });
-  t.match(reloaded(core).views.run(run + 1)!.waitsFor, /the rate of the key "mail", 1 per 60 s/);
+  t.match(reloaded(core).views.run(run + 1)!.waitReason, {
+    code: 'rate',
+    of: { key: 'mail' },
+    limit: { count: 1, seconds: 60 },
+  });
 });
 
 t.test('a ShardHead takes effect only with its epoch, all its copies, and a checkpoint above its base', async (t) => {

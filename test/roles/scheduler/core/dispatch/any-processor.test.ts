@@ -55,7 +55,7 @@ t.test('a run that no worker knows waits, says why, and runs after a redeploymen
   t.equal(fleet.startsOn('a'), 8);
   t.match(fleet.h.core.views.run(run!), {
     state: RunState.READY,
-    waitsFor: /^a worker with a processor exec; all 2 workers .* lack it, .*: no such handler$/,
+    waitReason: { code: 'workersLack', needs: { processor: 'exec' }, count: 2, error: 'no such handler' },
   });
   t.same(hasWorker(fleet), [false]);
   fleet.members.get('b')!.conduct = works(600_000);
@@ -131,7 +131,7 @@ t.test('a serial worker gets one run of each processor at a time', async (t) => 
   const runs = fleet.submit(10, (i) => ({ processor: i < 9 ? 'many' : 'other' }));
   fleet.pass(100);
   t.same(new Set(fleet.starts.map(({ run }) => run)), new Set([runs[0], runs[9]]));
-  t.match(fleet.h.core.views.run(runs[1]!)!.waitsFor, /go takes one run of a processor at a time/);
+  t.match(fleet.h.core.views.run(runs[1]!)!.waitReason, { code: 'freeSlot', serialWorker: 'go' });
   fleet.pass(500);
   t.equal(fleet.starts.length, 3);
 });

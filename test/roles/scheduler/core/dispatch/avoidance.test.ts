@@ -54,7 +54,10 @@ t.test('a retry waits only a while for a busy worker, and blocks no other run', 
   fleet.add('a', fails());
   const [retried] = fleet.submit(1);
   fleet.pass(2_000);
-  t.equal(fleet.h.core.views.run(retried!)!.waitsFor, 'a free slot at a worker other than a, where it has failed');
+  t.match(fleet.h.core.views.run(retried!)!.waitReason, {
+    code: 'otherSlot',
+    avoided: [{ code: 'workerFailed', worker: 'a' }],
+  });
   fleet.members.get('a')!.conduct = works(1);
   const [later] = fleet.submit(1);
   fleet.pass(100);
@@ -127,7 +130,9 @@ for (const strategy of ['', 'failover']) {
     for (const id of ['a', 'b']) fleet.add(id, lacks);
     const [run] = fleet.submit(1, () => ({ policy: { strategy }, retry: { attemptsMax: 1 } }));
     fleet.pass(15_000);
-    t.match(fleet.h.core.views.run(run!)!.waitsFor, /other than a, which lacks something .*, and b, which lacks/);
+    t.match(fleet.h.core.views.run(run!)!.waitReason, {
+      avoided: ['a', 'b'].map((worker) => ({ code: 'workerUnfit', worker })),
+    });
     fleet.pass(30_000);
     t.strictSame(fleet.workersOf(run!).sort(), ['a', 'b', 'c']);
     t.match(fleet.h.core.views.run(run!), { state: RunState.SUCCEEDED, attempt: 1 });

@@ -26,7 +26,7 @@ t.test('a detached attempt frees its slot, keeps its place in the limits, and ou
   t.equal(shard.dispatch().run, other);
   shard.core.detach(session);
   shard.pass(60_000);
-  t.match(shard.core.views.run(run), { state: RunState.RUNNING, lost: 0, waitsFor: /callback/ });
+  t.match(shard.core.views.run(run), { state: RunState.RUNNING, lost: 0, waitReason: { code: 'callback' } });
   t.match(shard.core.facts.leasedBefore(shard.wallMs), [{ run }]);
   shard.worker('next');
   t.equal(shard.state(sameKey), RunState.READY);

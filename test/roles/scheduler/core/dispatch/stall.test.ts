@@ -1,5 +1,5 @@
 import { taskd } from '../../../../../src/net/wire/generated/messages.js';
-import { runDetails } from '../../../../../src/roles/scheduler/queries/run-view.js';
+import { runOutcome } from '../../../../../src/roles/scheduler/queries/run-view.js';
 import type { StoredRecord } from '../../../../../src/storage/batch/record.js';
 import t from '../../../../support/tap.js';
 import { appId, encode, Harness, Outcome, RunState } from '../harness.js';
@@ -113,6 +113,6 @@ t.test('the error of a blocking run names its timeout or cancel', async (t) => {
     const { h, session, blocker } = blocked([timeoutMs, 0], 'blocker');
     if (timeoutMs === 0) h.client(encode.cancel(blocker.run));
     h.pass(35_000, [session]);
-    t.match(runDetails(h.core.views.run(blocker.run)!, undefined, undefined, cause), { error });
+    t.match(runOutcome(h.core.views.run(blocker.run)!, cause), { error });
   }
 });

@@ -59,10 +59,10 @@ t.test('a worker gets only probes, is named, and recovers', async (t) => {
   t.equal(fleet.startsOn('a'), 10 + 8, 'pauses of 1, 1, 2, 4, 8, 16, 30 and 30 s');
   t.match(fleet.stats.workers[0]!.heldBack, [{ processor: 'p', failures: 18, error: 'wrong password' }]);
   t.strictSame(fleet.h.take('heldBack'), [{ kind: 'heldBack', appId, worker: 'a', processor: 'p' }]);
-  t.equal(
-    fleet.h.core.views.run(runs.at(-1)!)!.waitsFor,
-    'a free slot at a worker other than a, which is held back because it has failed 18 attempts in a row',
-  );
+  t.match(fleet.h.core.views.run(runs.at(-1)!)!.waitReason, {
+    code: 'otherSlot',
+    avoided: [{ code: 'workerHeldBack', worker: 'a', failures: 18 }],
+  });
   fleet.members.get('a')!.conduct = works(2_000);
   fleet.pass(35_000);
   t.strictSame(fleet.heldBack, []);

@@ -66,5 +66,5 @@ t.test('a checkpoint knows the runs that execute without the turn', async (t) =>
   const saved = h.log.length;
   h.report(session, { run: first!.run, token: first!.token, outcome: Outcome.OUTCOME_SUCCEEDED });
   for (const batch of h.log.slice(saved)) loaded.replay(batch, h.nowMs);
-  t.equal(loaded.views.run(waiting)!.waitsFor, `run ${second!.run} of the same job to end`);
+  t.match(loaded.views.run(waiting)!.waitReason, { code: 'jobTurn', run: second!.run });
 });

@@ -41,7 +41,7 @@ t.test('a run whose next try is due waits for the running run of its job, and on
   const second = h.dispatch();
   h.pass(4_000, [session]);
   t.equal(h.take('dispatch').length, 0, 'the try is due, but the second run is still running');
-  t.equal(h.core.views.run(first.run)?.waitsFor, `run ${second.run} of the same job to end`);
+  t.match(h.core.views.run(first.run)?.waitReason, { code: 'jobTurn', run: second.run });
   h.pass(5_000, [session]);
   t.match(h.core.views.job(7, 'j'), { fires: 3, skipped: 0 }, 'one more fire may wait');
   h.report(session, { run: second.run, token: second.token, outcome: ok });
@@ -69,7 +69,7 @@ t.test('a new owner continues a run that was between two tries', (t) => {
   const replica = h.replica();
   t.equal(replica.views.run(again.run)?.state, RunState.RUNNING);
   t.match(replica.views.runs({ appId: 7, states: [RunState.SCHEDULED], job: 'j', before: undefined, max: 9 }).runs, [
-    { waitsFor: `run ${first.run} of the same job to end` },
+    { waitReason: { code: 'jobTurn', run: first.run } },
   ]);
   t.end();
 });
@@ -169,12 +169,12 @@ t.test('a job whose time zone is unknown here stops, shows the problem, and catc
   h.pass(1_000, [session]);
   t.equal(h.dispatch().job, 'k');
   t.match(h.take('unplannable'), [{ appId: 7, name: 'j', problem: /Mars/ }]);
-  t.match(h.core.views.job(7, 'j'), { problem: /Mars/, fires: 0 });
+  t.match(h.core.views.job(7, 'j'), { problemReason: { code: 'unplannable', error: /Mars/ }, fires: 0 });
   isKnown = true;
   h.acquire();
   h.worker();
   t.ok(h.take('dispatch').some(({ job }) => job === 'j'));
-  t.match(h.core.views.job(7, 'j'), { problem: '', fires: 1 });
+  t.match(h.core.views.job(7, 'j'), { problemReason: undefined, fires: 1 });
   t.end();
 });
 
@@ -235,11 +235,11 @@ t.test('a job says if it is stuck behind a run of its former processor', (t) => 
   const { h } = withWorker();
   h.client(encode.put({ processor: 'typo' }));
   const run = h.client(encode.run());
-  t.equal(h.core.views.job(7, 'j')!.problem, '');
+  t.equal(h.core.views.job(7, 'j')!.problemReason, undefined);
   h.client(encode.put({}));
-  t.match(h.core.views.job(7, 'j')!.problem, /former settings.*processor typo.*cancel/);
+  t.match(h.core.views.job(7, 'j')!.problemReason, { code: 'formerSettingsKept', wait: { processor: 'typo' } });
   h.client(encode.cancel(run));
-  t.equal(h.core.views.job(7, 'j')!.problem, '');
+  t.equal(h.core.views.job(7, 'j')!.problemReason, undefined);
   t.end();
 });
 
@@ -264,11 +264,15 @@ t.test('a job whose runs may overlap also says if it is stuck behind its former 
   h.client(encode.put({ processor: 'typo', ...settings }));
   h.client(encode.run());
   h.client(encode.put(settings));
-  t.match(h.core.views.job(7, 'j')!.problem, /former settings.*typo.*start a worker with a processor p$/);
+  t.match(h.core.views.job(7, 'j')!.problemReason, {
+    code: 'formerSettings',
+    wait: { processor: 'typo' },
+    needs: { processor: 'p' },
+  });
 });
 
 t.test('a job says if its schedule was over before it was stored', async (t) => {
   const { h } = withWorker(replayRulesNewest);
   h.client(encode.put({ jobPolicy: { everyMs: 60_000, startMs: h.wallMs - 2_000, endMs: h.wallMs - 1_000 } }));
-  t.match(h.core.views.job(7, 'j')!.problem, /never fired/);
+  t.match(h.core.views.job(7, 'j')!.problemReason, { code: 'neverFires' });
 });

@@ -28,11 +28,11 @@ t.test('a run counts as ready while its lease is written, and while it waits at 
   const run = h.append([encode.submit({})], BatchClass.CLIENT);
   const waiting = { ready: 1, running: 0, earliestDueMs: h.wallMs };
   const lease = h.core.decide(h.wallMs, h.nowMs);
-  t.match(h.core.views.run(run)?.waitsFor, /^its lease to be stored/);
+  t.match(h.core.views.run(run)?.waitReason, { code: 'leaseStored' });
   t.has(h.core.views.stats(appId), waiting);
   t.equal(h.core.views.stats(appId + 1).earliestDueMs, undefined, 'it does not count for another app');
   h.append(lease, BatchClass.OWNER);
-  t.equal(h.core.views.run(run)?.waitsFor, 'a slot at worker w');
+  t.match(h.core.views.run(run)?.waitReason, { code: 'slot', worker: 'w', deadlock: undefined });
   t.has(h.core.views.stats(appId), waiting);
   t.equal(h.core.views.stats(appId + 1).earliestDueMs, undefined);
   h.core.started(session, [h.dispatch().number]);

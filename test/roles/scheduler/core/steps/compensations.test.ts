@@ -1,7 +1,7 @@
 import { compensationMsMax } from '../../../../../src/model/steps.js';
 import { taskd } from '../../../../../src/net/wire/generated/messages.js';
 import type { DispatchEffect } from '../../../../../src/roles/scheduler/core/effects.js';
-import { runDetails } from '../../../../../src/roles/scheduler/queries/run-view.js';
+import { runOutcome } from '../../../../../src/roles/scheduler/queries/run-view.js';
 import t from '../../../../support/tap.js';
 import { appId, encode, Outcome, RunState } from '../harness.js';
 import { TwinShard } from './twin-shard.js';
@@ -50,10 +50,7 @@ t.test('a run that waits for a retry or for a worker compensates at once, and on
   t.same(listed(h, RunState.CANCELLING), [ready.run, retrying.run]);
   t.same(listed(h, RunState.READY), []);
   t.match(h.core.views.stats(appId), { running: 2, ready: 0, retryWait: 0 });
-  t.match(
-    h.core.views.run(ready.run)!.waitsFor,
-    /^its processor to compensate, which needs a .*; a second cancel ends/,
-  );
+  t.match(h.core.views.run(ready.run)!.waitReason, { code: 'compensation', first: { code: 'noStepsWorker' } });
   h.session = h.connect();
   t.match(h.take('dispatch'), [{ journal: { isCancelled: true } }, { journal: { isCancelled: true } }]);
   t.end();
@@ -215,7 +212,7 @@ t.test('the time limit stops an attempt that executes, and the error of a child 
   t.equal(h.state(parent.run), RunState.DEAD);
   const ended = h.core.views.run(child.run)!;
   const cause = h.log.flatMap(({ records }) => records).find(({ offset }) => offset === ended.causeAt);
-  t.match(runDetails(ended, undefined, undefined, cause).error, /did not finish compensating within an hour/);
+  t.match(runOutcome(ended, cause).error, /did not finish compensating within an hour/);
   t.end();
 });
 

@@ -139,7 +139,10 @@ for (const isSuspended of [true, false]) {
     if (!isSuspended) h.end(parent, OUTCOME_CANCELLED);
     h.signal(parent.run, 'go');
     t.same(h.take('dispatch'), []);
-    t.match(h.core.views.run(parent.run), { state: RunState.CANCELLING, waitsFor: /children to stop/ });
+    t.match(h.core.views.run(parent.run), {
+      state: RunState.CANCELLING,
+      waitReason: { first: { code: 'childrenStop' } },
+    });
     if (isSuspended) h.step(grandchild, 'charge');
     h.end(grandchild, OUTCOME_CANCELLED);
     t.equal(h.take('dispatch').length, isSuspended ? 3 : 2);

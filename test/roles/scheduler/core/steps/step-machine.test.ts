@@ -79,8 +79,15 @@ t.test('a suspended run says what it waits for, is no backlog, and goes on with 
   shard.suspend(lease, [sleep('nap', 20_000), waitFor('paid', { untilMs: hourMs }), waitFor('x'), waitFor('y')]);
   t.match(shard.core.views.run(run), {
     state: RunState.SCHEDULED,
-    waitsFor:
-      'the end of its sleep "nap" at 1970-01-01T00:17:00.000Z, the signal "paid" until 1970-01-01T01:00:00.000Z, the signal "x", and 1 more',
+    waitReason: {
+      code: 'steps',
+      waits: [
+        { code: 'sleep', name: 'nap', time: '1970-01-01T00:17:00.000Z' },
+        { code: 'signal', name: 'paid', time: '1970-01-01T01:00:00.000Z' },
+        { code: 'signal', name: 'x', time: undefined },
+      ],
+      more: 1,
+    },
   });
   t.same([...shard.core.facts.queues()], []);
   shard.finish(lease);
@@ -149,7 +156,7 @@ t.test('a worker of an older release gets no run with entries', async (t) => {
   shard.worker('executor', { processors: [], anyProcessor: true });
   shard.finish(lease, Outcome.OUTCOME_FAILED);
   shard.pass(10, [old]);
-  t.match(shard.core.views.run(run)!.waitsFor, /can go on after stored steps; none is connected/);
+  t.match(shard.core.views.run(run)!.waitReason, { code: 'noStepsWorker' });
   const plain = shard.client(encode.submit({}));
   t.match(shard.dispatch(), { run: plain, sessionId: old });
   const sessionId = shard.worker('new');
@@ -170,7 +177,9 @@ for (const isRestored of [false, true]) {
     const second = first.shard.client(encode.submit({ policy }));
     first.shard.suspend(first.lease, [sleep('s', 5_000)]);
     const [shard, session] = goOn(first.shard, first.session);
-    t.match(shard.core.views.run(second)!.waitsFor, /running: 0, waiting between steps: 1, waiting for the limit: 1/);
+    t.match(shard.core.views.run(second)!.waitReason, {
+      counts: { running: 0, resting: 1, ahead: undefined, waiting: 1 },
+    });
     shard.pass(5_000, [session]);
     const resumed = shard.dispatch();
     t.equal(resumed.run, first.run);

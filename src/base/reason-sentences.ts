@@ -1,0 +1,149 @@
+/**
+ * The codes of all reasons, and their English. `sentenceOf` explains the marks. Codes and the names of fields are part
+ * of the protocol. Older releases still match a few sentences: see model/older-reasons.ts.
+ */
+import { type Reason, sentenceOf } from './reason.js';
+
+/** The reasons that the console shows. admin/console/chinese-reasons.ts has the same codes. */
+const ofRunsAndJobs = {
+  // What a run waits for. Each sentence completes "waits for …".
+  time: 'its time',
+  retry: 'its next try after attempt {attempt}',
+  refusal: 'the scheduler to refuse it: {error}',
+  jobTurn: 'run {run} of the same job to end',
+  debounceQuiet: 'its debounce key {"key"} to be quiet',
+  debounceTurn: 'run [{shard}:]{run} with the same debounce key {"key"} to end',
+  appPaused: 'its paused app to be resumed',
+  processorPaused: 'its paused processor {processor} to be resumed',
+  alsoPaused: '{first}, and {pause}',
+  leaseStored: 'its lease to be stored; if this lasts, check the broker and its disk',
+  callback: 'the callback that reports the end of its work',
+  attemptStop: 'its worker to stop the attempt',
+  compensation: 'its processor to compensate[, which needs {first}]; a second cancel ends it without that',
+  childrenStop: 'its cancelled children to stop',
+  steps: '{waits|, }[, and {more} more]',
+  signal: 'the signal {"name"}[ until {time}]',
+  child: 'the child of its call {"name"}',
+  sleep: 'the end of its sleep {"name"}[ at {time}]',
+  stepRetry: 'the next try of its step {"name"}[ at {time}]',
+  partsCreated: 'its parts to be created',
+  parts: 'its {total} parts: {succeeded} have succeeded and {failed} have failed[; {missing} are not submitted yet]',
+  partsStop: 'its {count} cancelled parts to stop',
+  concurrency: 'the concurrency of {of}, {limit} at a time ({counts})',
+  rate: 'the rate of {of}, {limit} ({counts})',
+  appConcurrency: "its app's concurrency limit, {limit} at a time",
+  appRate: 'the rate limit of its app, {limit}',
+  memory: 'memory: it is nearly full, and many runs of {processor} already wait between their steps',
+  noWorker: 'a worker with a processor {processor}; none is connected',
+  noRoutedWorker: 'a worker with {needs}; none is connected',
+  noStepsWorker:
+    "a worker with {needs} that can go on after stored steps; none is connected (workers of older releases can't)",
+  noArtifactsWorker:
+    "a worker with {needs} that reads artifacts, because the arguments are stored as an artifact; none is connected (workers of older releases can't read artifacts)",
+  noBroadcastWorker: 'at least one worker with {needs}',
+  reconnect: 'the workers to reconnect after a change of scheduler',
+  workerLacks: 'a worker with {needs}; {worker} lacks it, and is asked again within {seconds} s: {error}',
+  workersLack:
+    'a worker with {needs}; all {count} workers that take any processor lack it, and are asked again within {seconds} s: {error}',
+  workersBlocked: 'a worker whose event loop is not blocked by a processor',
+  workersReserved: 'a free worker; all matching workers are reserved for runs suspected of crashing workers',
+  suspect: 'an idle worker: this run has lost its worker {lost} times and may be the cause, so it must run alone',
+  strategy: "a worker, but its strategy can't choose one: {error}",
+  slot: 'a slot at worker {worker}[; {deadlock}]',
+  freeSlot:
+    'a free slot at [worker {worker}][one of {workers} workers]; {ready} runs are ready for {processor}[; worker {serialWorker} takes one run of a processor at a time][; {deadlock}]',
+  otherSlot: 'a free slot at a worker other than {avoided|, and }[, and {more} more]',
+
+  // Phrases in the sentences above.
+  needs: 'a processor {processor}{tags}[ and the id {worker}]',
+  tag: ' and the tag {tag}',
+  ownJob: 'its job',
+  key: 'the key {"key"}',
+  perSeconds: '{count} per {seconds} s',
+  perMs: '{count} per {ms} ms',
+  limitCounts:
+    'running: {running}[, waiting between steps: {resting}][, earlier runs that wait for a worker: {ahead}], waiting for the limit: {waiting}',
+  deadlock:
+    'the slots of worker {worker} are held by processors that wait for other runs: use context.call there, which holds no slot',
+  workerUnfit: '{worker}, which lacks something that this run needs',
+  workerFailed: '{worker}, where it has failed',
+  workerFailing: '{worker}, which has failed {failures} attempts in a row',
+  workerHeldBack: '{worker}, which is held back because it has failed {failures} attempts in a row',
+
+  // What the next fire of a job with `after` waits for.
+  allUpstreams: '{waits|; }',
+  anyUpstream: '{waits|; or }',
+  upstreamSuccess: '{job} to succeed[: its run {failedRun} did not]',
+  upstreamRound: '{job} to succeed in the latest round',
+  upstreamUnread: 'the shard of {job} to be read',
+  upstreamMissing: "{job}, which doesn't exist",
+
+  // What is wrong with a job.
+  unplannable: '{error}',
+  allExcluded: 'its calendars exclude every scheduled time: change the calendars or the schedule',
+  neverFires: 'it has never fired, and its schedule has no time left: change the schedule, or run the job by hand',
+  formerSettings: "an earlier run with the job's former settings waits for {wait}: start a worker with {needs}",
+  formerSettingsKept:
+    "an earlier run with the job's former settings waits for {wait}: cancel the waiting runs of this job",
+  afterMissing: 'it runs after {job}, which doesn\'t exist: create that job, or remove it from "after"',
+  notShared: 'the job {job} is not shared with this app: add "{app}" to its sharedWith',
+  roundsCancelled:
+    "its rounds overlap; each fire of {job} cancels the run before it: change that job's overlap, or fire it less often",
+  roundsOverlap:
+    'its rounds overlap; each job in "after" has succeeded {rounds} times or more since the last fire, but the next round always began first: start the rounds less often, or speed up the slowest branch',
+  roundsTooLong:
+    'each job in "after" has succeeded {rounds} times or more since the last fire, but never in one round within afterWithinMs: raise that limit, or start the rounds less often, or speed up the slowest branch',
+} as const;
+
+const others = {
+  // Why a broker should not lead.
+  notJoined: 'it has not joined yet',
+  stopping: 'it is stopping',
+  drained: 'it is drained',
+  diskHangs: 'its disk completes no writes',
+  diskFull: 'its disk is almost full[: {replicas}]',
+  clockBehind: 'its clock is more than {seconds} s behind the others',
+  clockAhead: 'its clock is more than {seconds} s ahead of the others',
+  clockDiffers: 'its clock and that of broker {broker} differ by more than {seconds} s',
+  loadFailed:
+    'it could not load a partition as the leader: see its log and remove the cause; then restart it, or wait {minutes} minutes after its handover',
+  servicesStuck: 'the services of its previous time as the leader have not stopped',
+  replicaMissing: 'partition {partition} of topic {topic} is missing ({error})[, and {more} more have problems]',
+  replicaFailed: 'partition {partition} of topic {topic} has failed[, and {more} more have problems]',
+  replicaDamaged: 'partition {partition} of topic {topic} is damaged[, and {more} more have problems]',
+  replicaBehind: 'partition {partition} of topic {topic} is catching up[, and {more} more have problems]',
+  replicaDiskFull: 'partition {partition} of topic {topic} is on a full disk[, and {more} more have problems]',
+
+  // Why a command is refused. The error has the code as its `hint`.
+  superseded:
+    'this dead letter is superseded by a newer run with the debounce key {"key"}: purge it, or submit its arguments again if they are still right',
+} as const;
+
+type Sentences = typeof ofRunsAndJobs & typeof others;
+export type ReasonCode = keyof Sentences;
+export type ShownReasonCode = keyof typeof ofRunsAndJobs;
+
+export const englishReasons: Readonly<Record<ReasonCode, string>> = { ...ofRunsAndJobs, ...others };
+
+type Field = NonNullable<Reason[string]>;
+type NameIn<Mark> = Mark extends `"${infer Name}"` | `${infer Name}|${string}` ? Name : Mark;
+/** The fields that a sentence has outside of its optional clauses. */
+type FieldsIn<Sentence> = Sentence extends `${infer Before}[${string}]${infer After}`
+  ? FieldsIn<Before> | FieldsIn<After>
+  : Sentence extends `${string}{${infer Mark}}${infer After}`
+    ? NameIn<Mark> | FieldsIn<After>
+    : never;
+
+/** A reason that this release makes. It must have the fields that its sentence needs. */
+export type OwnReason = {
+  [Code in ReasonCode]: Reason & { readonly code: Code } & Record<FieldsIn<Sentences[Code]>, Field>;
+}[ReasonCode];
+
+/** Returns the sentence of a reason, or '' if there is no reason. */
+export function inEnglish(reason: OwnReason | undefined): string {
+  return reason === undefined ? '' : (sentenceOf(reason, englishReasons) ?? reason.code);
+}
+
+export function hasCode(reason: Reason | undefined, ...codes: ReasonCode[]): boolean {
+  return codes.includes(reason?.code as ReasonCode);
+}

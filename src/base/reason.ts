@@ -1,0 +1,36 @@
+/**
+ * Why a run or a job waits, or what is wrong with a job or a broker. The other properties are the fields of the code,
+ * as in `{ code: 'noWorker', processor: 'send' }`. Newer releases may add codes and fields.
+ */
+export interface Reason {
+  readonly code: string;
+  readonly [field: string]: string | number | Reason | readonly Reason[] | undefined;
+}
+
+const clauses = /\[([^\]{]*\{"?(\w+)[^\]]*)\]/g;
+const placeholders = /\{("?)(\w+)"?\|?([^}]*)\}/g;
+
+/**
+ * Puts a reason into words. Returns undefined if `sentences` lacks one of its codes, or if it lacks a field. A sentence
+ * can have these marks:
+ * - `{name}`: a field. If the field is a reason, its sentence.
+ * - `{"name"}`: a text, quoted as in JSON.
+ * - `{name|, }`: a list of reasons, with the text after the bar between them.
+ * - `[; {name} more]`: a clause that is left out if its first field is absent.
+ *
+ * @internal
+ */
+export function sentenceOf(reason: Reason, sentences: Readonly<Record<string, string>>): string | undefined {
+  if (!Object.hasOwn(sentences, reason.code)) return undefined;
+  let isComplete = true;
+  const fill = (_: string, quote: string, name: string, separator: string): string => {
+    const values = [reason[name]].flat().map((each) => (typeof each === 'object' ? sentenceOf(each, sentences) : each));
+    isComplete &&= !values.includes(undefined);
+    return quote === '' ? values.join(separator) : JSON.stringify(values[0]);
+  };
+  const chosen = sentences[reason.code]!.replace(clauses, (_, clause, name) =>
+    reason[name] === undefined ? '' : clause,
+  );
+  const sentence = chosen.replace(placeholders, fill);
+  return isComplete ? sentence : undefined;
+}

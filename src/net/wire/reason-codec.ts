@@ -1,0 +1,23 @@
+/** Converts between a `Reason` and its message. */
+import type { Reason } from '../../base/reason.js';
+import type { taskd } from './generated/messages.js';
+
+type Message = taskd.Reason.$Properties;
+
+export function reasonMessage({ code, ...given }: Reason): Message {
+  const fields = Object.entries(given).flatMap(([name, value]): taskd.ReasonField.$Properties | [] => {
+    if (typeof value === 'string') return { name, text: value };
+    if (typeof value === 'number') return { name, number: value };
+    if (value === undefined) return [];
+    return 'code' in value ? { name, reason: reasonMessage(value) } : { name, list: value.map(reasonMessage) };
+  });
+  return { code, fields };
+}
+
+export function reasonIn({ code, fields }: Message): Reason {
+  const entries = (fields ?? []).map(({ name, text, number, reason, list }) => [
+    name,
+    text ?? number ?? (reason ? reasonIn(reason) : (list ?? []).map(reasonIn)),
+  ]);
+  return { code, ...Object.fromEntries(entries) };
+}
