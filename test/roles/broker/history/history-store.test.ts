@@ -21,6 +21,7 @@ import { BatchClass } from '../../../../src/storage/batch/header.js';
 import { temporaryFolder } from '../../../support/broker-node.js';
 import { ManualClock } from '../../../support/manual-clock.js';
 import { MemoryTaskLog } from '../../../support/memory-task-log.js';
+import { poll } from '../../../support/poll.js';
 import { MemoryLogger } from '../../../support/rpc-pair.js';
 import t from '../../../support/tap.js';
 
@@ -186,7 +187,7 @@ t.test('old runs expire, except dead letters that can be replayed', async (t) =>
     i === 8_000 ? entry(i, { shard: 1, replayOf: 10 * 107 }) : entry(i),
   );
   await log.append(records, BatchClass.OWNER);
-  while ((await search(history, { id: '0:0' })) === '' || filesIn(folder) < 3);
+  await poll(async () => (await search(history, { id: '0:0' })) !== '' && filesIn(folder) >= 3);
   const rest = `${range(8_192, count, () => true)} ${range(0, 8_192, (i) => i % 100 === 7 && i !== 107)}`;
   // The last file may have been written only just now.
   while (filesIn(folder) > 2) await store!.expire();
@@ -220,7 +221,7 @@ t.test('an app that has too many runs loses only its own', async (t) => {
     Array.from({ length: 13_000 }, (_, i) => busy(i)),
     BatchClass.OWNER,
   );
-  while ((await search(history, { id: '0:0' })) === '' || filesIn(folder) < 3);
+  await poll(async () => (await search(history, { id: '0:0' })) !== '' && filesIn(folder) >= 3);
   while ((await search(history, { app: 'busy' })).endsWith(' 1')) await store!.expire();
   t.same(
     await search(history, { app: 'quiet' }),
@@ -248,7 +249,7 @@ t.test('a damaged file is skipped and logged', async (t) => {
     BatchClass.OWNER,
   );
   let history = open();
-  while ((await search(history, { id: '0:0' })) === '' || filesIn(folder) < 2);
+  await poll(async () => (await search(history, { id: '0:0' })) !== '' && filesIn(folder) >= 2);
   await history.stop();
   const path = join(folder, readdirSync(folder)[0]!);
   const bytes = readFileSync(path);
