@@ -115,6 +115,7 @@ export class Rig {
   replayRules: number = replayRulesNewest;
   alarms: AlarmOptions | undefined;
   cleanerPace: CleanerPace | undefined;
+  endedRunsMax: number | undefined;
 
   async startScheduler(nodeId = 'node-1'): Promise<void> {
     const identity = { nodeId, incarnation: 1, roles: ['scheduler'], clusterId: 'test' };
@@ -129,6 +130,7 @@ export class Rig {
       fitness: { hostState: () => 'fit', answers: async () => true, own: undefined },
       alarms: this.alarms,
       cleanerPace: this.cleanerPace,
+      endedRunsMax: this.endedRunsMax,
     });
     this.#schedulers.push(this.scheduler);
   }

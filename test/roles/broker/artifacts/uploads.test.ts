@@ -37,13 +37,13 @@ function cuttingRuntime(bytesMax: number, onCut: () => void): Runtime {
 t.test('an upload that is cut at 50 random places continues, and has its digest', async (t) => {
   const { node, client } = await brokerAndClient(t);
   const random = new SeededRandom(1);
-  const bytes = randomBytes(200 * MIB);
+  const bytes = randomBytes(80 * MIB);
   const source = bytesSource(bytes);
   const missing: number[] = [];
   for (let cut = 0; cut < 50; cut++) {
     // Each upload has its own client, like a new process. Its connection ends in the middle of a frame.
     const kit = new ClientKit(
-      cuttingRuntime(1_000 + random.below(6 * MIB), () => kit.topics.close()),
+      cuttingRuntime(1_000 + random.below(3 * MIB), () => kit.topics.close()),
       node.address,
     );
     await t.rejects(new Transfers(kit.topics).upload(app, [source], 0));
@@ -58,7 +58,7 @@ t.test('an upload that is cut at 50 random places continues, and has its digest'
   const transfers = new Transfers(client.topics);
   await t.rejects(transfers.stat(app, source.digest), { code: ErrorCode.NOT_FOUND });
   const sent = await transfers.upload(app, [source], 0);
-  t.ok(sent <= missing.at(-1)! && sent < 150 * MIB, `the last upload sent ${sent} bytes`);
+  t.ok(sent <= missing.at(-1)! && sent < 60 * MIB, `the last upload sent ${sent} bytes`);
   t.match(await transfers.ask(verifyArtifacts, { app }), { checked: 1, damaged: Buffer.alloc(0) });
   t.ok(bytes.equals(await transfers.load(app, formatDigest(source.digest), source.size)));
 });

@@ -23,7 +23,7 @@ function takeAll(shares: ProducerIdShares, host: string, fromMs: number, toMs: n
 
 t.test('one host gets fewer producer ids per day than a partition accepts producers', async (t) => {
   const shares = new ProducerIdShares();
-  const { ids, refusal } = takeAll(shares, 'greedy', 0, dayMs, 250);
+  const { ids, refusal } = takeAll(shares, 'greedy', 0, dayMs, 625);
   t.ok(ids > 50_000 && ids < partitionProducersMax, `${ids} ids`);
   t.match(refusal, {
     code: ErrorCode.BUSY,

@@ -70,8 +70,9 @@ t.test('runs that a shard has forgotten reach the history before their records a
   const { shard, run: first } = parseRunId((await rig.client().runs.submit('shop', { processor: 'p' })).id);
   await rig.stopScheduler();
   const log = rig.logs.jobs[shard]!;
-  // More than twice as many as a shard remembers.
-  const count = 205_000;
+  rig.endedRunsMax = 10_000;
+  // More than twice as many as a shard remembers, and several steps of a `HistoryBacklog`.
+  const count = 25_000;
   for (let i = 0; i < count; i += 1_000) {
     const submits = Array.from({ length: 1_000 }, (_, j) =>
       encode.submit({ appId: 0, arguments: Buffer.from(`${i + j}`) }),
