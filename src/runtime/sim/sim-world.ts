@@ -1,5 +1,4 @@
 import { thrownMessage } from '../../base/thrown.js';
-import { nextTurn } from '../node/turn.js';
 import { captureUnhandled } from '../node/unhandled.js';
 import { EventLoop } from './event-loop.js';
 import { SeededRandom } from './seeded-random.js';
@@ -9,6 +8,7 @@ import { SimExit, type SimIncarnation } from './sim-incarnation.js';
 import { SimLog } from './sim-log.js';
 import { type NetworkSpeed, SimNetwork } from './sim-network.js';
 import { SimProcess } from './sim-process.js';
+import { batchedTurns } from './turns.js';
 
 export interface SimOptions {
   readonly network?: NetworkSpeed;
@@ -111,6 +111,7 @@ export class SimWorld {
    */
   async run(options: RunOptions = {}): Promise<boolean> {
     const untilMs = options.untilMs ?? Number.POSITIVE_INFINITY;
+    const nextTurn = batchedTurns();
     const release = captureUnhandled((error) => this.fail(error));
     try {
       while (this.#failure === undefined) {
