@@ -20,6 +20,8 @@ const { Parser } = require('tap-parser');
 
 const root = join(__dirname, '..');
 const TIMEOUT_SECONDS = 600;
+/** Tests make much short-lived garbage, and keep all cores busy. So collect less often, and without helper threads. */
+const V8_FLAGS = ['--min-semi-space-size=32', '--max-semi-space-size=32', '--no-parallel-scavenge'];
 
 const isLong = (file) => file.endsWith('.long.test.ts');
 
@@ -38,9 +40,15 @@ function testFiles(given, long) {
   throw new Error(`${given} has no tests: name a folder or a *.test.ts file in test/`);
 }
 
-/** Tests that wait for programs or run long get a process each. The others share one for each test/FOLDER/FOLDER. */
+/**
+ * Tests that wait for programs or run long get a process each. The others share one for each test/FOLDER, because loading
+ * and optimizing taskd's code takes seconds. Two folders are divided further: roles/ would take too long, and in worker/
+ * several files register a tracer for the whole process.
+ */
 function groupOf(file) {
-  return isLong(file) || file.startsWith('test/e2e/') ? file : dirname(file).split('/', 3).join('/');
+  if (isLong(file) || file.startsWith('test/e2e/')) return file;
+  const depth = /^test\/(roles|worker)\//.test(file) ? 3 : 2;
+  return dirname(file).split('/', depth).join('/');
 }
 
 /** Divides the files among processes. Returns pairs of a name and files, with the most code first, to end evenly. */
@@ -69,7 +77,7 @@ function explanation({ at, ...details }) {
 async function runGroup(name, files, { grep, verbose, isOnly }) {
   const started = performance.now();
   const built = files.map((file) => join(root, 'build', file.replace(/ts$/, 'js')));
-  const child = spawn(process.execPath, [join(__dirname, 'test-process.cjs'), ...built], {
+  const child = spawn(process.execPath, [...V8_FLAGS, join(__dirname, 'test-process.cjs'), ...built], {
     cwd: root,
     env: { TAP_TIMEOUT: String(TIMEOUT_SECONDS), ...process.env, ...(grep && { TAP_GREP: grep }) },
     stdio: ['ignore', 'pipe', 'pipe'],
