@@ -24,7 +24,7 @@ export const adoptionMutants: MutantList = {
     },
     {
       name: 'an adopter calls a started attempt unstarted',
-      edits: [['worker/worker-driver.js', 'this.#noted?.started(attempt);', '']],
+      edits: [['worker/lease-driver.js', 'this.adopter?.started(attempt);', '']],
     },
   ],
 };

@@ -13,7 +13,7 @@ export const deadlineMutants: MutantList = {
       name: 'a prefetched run does not start late',
       edits: [
         [decider, ' || this.#state.deadlines.applies(row)', ''],
-        ['worker/worker-driver.js', 'this.isLate(attempt)', 'false'],
+        ['worker/lease-driver.js', 'this.isLate(attempt)', 'false'],
       ],
     },
     {

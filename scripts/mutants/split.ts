@@ -40,7 +40,13 @@ export const splitMutants: MutantList = {
     },
     {
       name: 'the sessions of a worker share its slots',
-      edits: [['worker/worker-driver.js', 'home ? home.#slots : new Slots(options.slots)', 'new Slots(options.slots)']],
+      edits: [
+        [
+          'worker/lease-driver.js',
+          '= worker.slots;',
+          '= home ? worker.slots : new worker.slots.constructor(options.slots);',
+        ],
+      ],
     },
     {
       name: 'a worker returns to a shard that it has left',

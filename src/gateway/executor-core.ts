@@ -315,7 +315,7 @@ export class ExecutorCore<K> {
     this.#entries.get(key)!.phase = 'forgotten';
   }
 
-  /** Returns what to do now, and frees the ids that may be used again. `isHeld`: see `WorkerDriver.holds`. */
+  /** Returns what to do now, and frees the ids that may be used again. `isHeld`: see `StandInDriver.holds`. */
   next(nowMs: number, isHeld: (key: K) => boolean): Effect<K>[] {
     const effects: Effect<K>[] = [];
     if (this.#heardMs !== undefined && nowMs - this.#heardMs >= this.#waits.silentMs) this.#heardMs = undefined;

@@ -1,5 +1,5 @@
 /**
- * Stands in for one executor: it runs a `WorkerDriver` on its behalf, and performs the effects of an `ExecutorCore`.
+ * Stands in for one executor: it runs a `StandInDriver` on its behalf, and performs the effects of an `ExecutorCore`.
  *
  * The order for each attempt: its note is on disk; `/run`; `/log` and `/idleBeat` until the callback; `/log` once more;
  * the report is on disk; the callback is answered, and the `jobId` is free.
@@ -13,8 +13,9 @@ import { type Attempt, AttemptContext } from '../worker/attempts/attempt.js';
 import { handBackReport, type Report, ReportedFailure } from '../worker/attempts/report.js';
 import { errorTextMax } from '../worker/attempts/run-error.js';
 import { LeasePhase } from '../worker/lease-core.js';
+import type { LeaseDriverOptions } from '../worker/lease-driver.js';
 import type { BytesProcessor } from '../worker/processors/processor.js';
-import type { WorkerDriver, WorkerDriverOptions } from '../worker/worker-driver.js';
+import type { StandInDriver } from '../worker/stand-in-driver.js';
 import { type Answer, callMsMax, type ExecutorClient } from './executor-client.js';
 import { type Effect, ExecutorCore, type Outcome, type Waits } from './executor-core.js';
 import { LogCopy } from './log-copy.js';
@@ -49,7 +50,7 @@ export interface ExecutorDeps {
   readonly client: ExecutorClient;
   /** The operator says that this is the Go executor. */
   readonly isNamedGo: boolean;
-  createDriver(options: Pick<WorkerDriverOptions, 'mayStart' | 'isSerial' | 'anyProcessor' | 'adoption'>): WorkerDriver;
+  createDriver(options: Pick<LeaseDriverOptions, 'mayStart' | 'isSerial' | 'anyProcessor' | 'adoption'>): StandInDriver;
   /** Called before `left` if the cluster refuses the executor. */
   refused(why: string): void;
   /** Called once, when the executor has left. The caller must then `close` it. */
@@ -75,7 +76,7 @@ export class Executor {
   /** By `logId`. */
   readonly #watched = new Map<number, Watched>();
   /** Undefined until the executor has answered, so that a wrong address gets no runs. */
-  #driver: WorkerDriver | undefined;
+  #driver: StandInDriver | undefined;
   #staysUntilMs = Number.NEGATIVE_INFINITY;
   #logPolls = 0;
   #timer: Timer | undefined;

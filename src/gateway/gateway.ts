@@ -13,7 +13,7 @@ import type { Runtime } from '../runtime/runtime.js';
 import { AdoptedLeases } from '../worker/adopted-leases.js';
 import type { Report } from '../worker/attempts/report.js';
 import { ClusterLink } from '../worker/cluster-link.js';
-import { WorkerDriver } from '../worker/worker-driver.js';
+import { StandInDriver } from '../worker/stand-in-driver.js';
 import { Executor } from './executor.js';
 import { ExecutorClient } from './executor-client.js';
 import { defaultWaits, type Waits } from './executor-core.js';
@@ -239,7 +239,7 @@ export class Gateway {
         link.argumentsBytesMax = argumentsBytesMax;
         // Without prefetch, a run waits at the scheduler, where any free executor can take it.
         const profile = { app, workerId, incarnation: 0, slots, prefetch: 0, processors: new Map() };
-        return new WorkerDriver(runtime, link, { ...profile, ...options });
+        return new StandInDriver(runtime, link, { ...profile, ...options });
       },
       refused: (why) => {
         if (this.#refusals.size >= executorsMax) this.#refusals.clear();

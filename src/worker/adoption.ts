@@ -1,10 +1,11 @@
 import { assert } from '../base/errors.js';
 import { noteBytesMax } from '../model/adoption.js';
+import type { Random } from '../runtime/random.js';
 import type { Attempt } from './attempts/attempt.js';
 import { LeasePhase } from './lease-core.js';
 
 /**
- * Makes a `WorkerDriver` stand in for a worker outside the process, whose attempts go on when this process dies. Only one
+ * Makes a `StandInDriver` stand in for a worker outside the process, whose attempts go on when this process dies. Only one
  * process has the worker's session at a time. The others wait as standbys: their `start` resolves when they take over.
  *
  * The processor is called once for each attempt that this process may start, and for each that an earlier session has
@@ -17,7 +18,7 @@ import { LeasePhase } from './lease-core.js';
 export interface Adoption {
   /**
    * Returns what the next process needs to find the attempt, in at most 32 bytes. It is on disk before the processor is
-   * called. Returns undefined if the attempt can't start yet: call `WorkerDriver.wake` when that changes. The attempt
+   * called. Returns undefined if the attempt can't start yet: call `StandInDriver.wake` when that changes. The attempt
    * keeps its slot meanwhile, and goes back to the scheduler after 5 s.
    */
   noteOf(attempt: Attempt): Uint8Array | undefined;
@@ -30,14 +31,20 @@ export interface Adoption {
   readonly reportDelayMs?: number;
 }
 
-/** The attempts of one shard that have a note, but whose processor has not been called. */
-export class NotedAttempts {
+/** What adoption adds to the `LeaseDriver` of one shard. */
+export class Adopter {
+  /** See `AttachRequest.adopter`. */
+  readonly id: number;
+  /** True once this process leaves its attempts to the next one, and so adopts no more. */
+  isReleased = false;
   readonly #adoption: Adoption;
+  /** The attempts that have a note, but whose processor has not been called. */
   readonly #waiting = new Set<Attempt>();
   /** The tokens for the next claim: see `ClaimRequest.unstarted`. */
   #unstarted: number[] = [];
 
-  constructor(adoption: Adoption) {
+  constructor(adoption: Adoption, random: Random) {
+    this.id = 1 + Buffer.from(random.bytes(6)).readUIntBE(0, 6);
     this.#adoption = adoption;
   }
 

@@ -569,3 +569,7 @@ function isQueued({ phase }: HeldLease): boolean {
 export function isStuck({ arrivedMs }: HeldLease, nowMs: number): boolean {
   return nowMs - arrivedMs >= blockedMsMax;
 }
+
+export function isRunning({ phase }: HeldLease): boolean {
+  return phase === LeasePhase.RUNNING;
+}

@@ -194,7 +194,7 @@ export class OwnerSession {
   }
 
   /**
-   * Shared with the thread that watches the event loop. `WorkerDriver` must record every run start here. Undefined if
+   * Shared with the thread that watches the event loop. `LeaseDriver` must record every run start here. Undefined if
    * there is no session.
    */
   get signals(): LoopSignals | undefined {

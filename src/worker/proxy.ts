@@ -1,5 +1,5 @@
 /**
- * Makes a `WorkerDriver` one of a series of proxies for a worker outside the process. Unlike with adoption.ts, that worker
+ * Makes a `StandInDriver` one of a series of proxies for a worker outside the process. Unlike with adoption.ts, that worker
  * knows which attempts it has, and chooses its next proxy. So no start needs a record, and leases expire as usual.
  *
  * All proxies attach with the same id and incarnation. The first claim lists the worker's attempts as *inherited*, and the

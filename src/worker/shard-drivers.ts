@@ -1,12 +1,14 @@
 import type { OwnerLink } from './owner-link.js';
 
-/** What `ShardDrivers` needs of a `WorkerDriver`. */
+/** What `ShardDrivers` needs of a `LeaseDriver`. */
 interface Driver {
-  start(): Promise<void>;
+  readonly session: { rest(isResting: boolean): void };
+  start(): void;
+  leave(): void;
 }
 
 /**
- * The `WorkerDriver`s of one worker: one for the app's home shard, and one for each extra shard of a split app. Lease
+ * The `LeaseDriver`s of one worker: one for the app's home shard, and one for each extra shard of a split app. Lease
  * tokens, epochs and run ids are offsets in one shard's log, so each driver has its own leases and session. All drivers
  * share the worker's slots (one slot runs one attempt at a time).
  *
@@ -17,27 +19,31 @@ interface Driver {
 export class ShardDrivers<D extends Driver> {
   /** All drivers, beginning with the driver of the home shard. */
   readonly all: D[];
+  readonly home: D;
+  /** True once the owner of the home shard has listed the extra shards. */
+  areKnown = false;
   readonly #link: OwnerLink;
-  readonly #create: (link: OwnerLink) => D;
+  readonly #create: (shards: ShardDrivers<D>, link: OwnerLink) => D;
   readonly #extra = new Map<number, D>();
   #wanted: readonly (D | undefined)[] = [];
 
-  constructor(home: D, link: OwnerLink, create: (link: OwnerLink) => D) {
-    this.all = [home];
+  constructor(link: OwnerLink, create: (shards: ShardDrivers<D>, link: OwnerLink) => D) {
+    this.home = create(this, link);
+    this.all = [this.home];
     this.#link = link;
     this.#create = create;
   }
 
   of(shard: number): D {
-    return this.#extra.get(shard) ?? this.all[0]!;
+    return this.#extra.get(shard) ?? this.home;
   }
 
   get isSplit(): boolean {
     return this.#wanted.length > 0;
   }
 
-  isExtra(shard: number): boolean {
-    return this.#extra.has(shard);
+  get extra(): D[] {
+    return this.all.slice(1);
   }
 
   /**
@@ -45,19 +51,26 @@ export class ShardDrivers<D extends Driver> {
    * latest list passed to `follow`.
    */
   isWanted(driver: D): boolean {
-    return driver === this.all[0] || this.#wanted.includes(driver);
+    return driver === this.home || this.#wanted.includes(driver);
   }
 
   /** Starts a driver for each new extra shard. Call this with the list sent by the owner of the home shard. */
   follow(shards: readonly number[]): void {
     for (const shard of shards) {
       if (this.#extra.has(shard)) continue;
-      const driver = this.#create(linkTo(this.#link, shard));
+      const driver = this.#create(this, linkTo(this.#link, shard));
       this.#extra.set(shard, driver);
       this.all.push(driver);
-      void driver.start();
+      driver.start();
     }
     this.#wanted = shards.map((shard) => this.#extra.get(shard));
+  }
+
+  /** Leaves all shards, because the process that has the home shard's session needs those of the extra shards too. */
+  standBy(): void {
+    this.follow([]);
+    for (const driver of this.extra) driver.session.rest(true);
+    for (const driver of this.all) driver.leave();
   }
 
   /**

@@ -7,8 +7,8 @@ import { elapse } from '../../src/runtime/waiting.js';
 import { AdoptedLeases } from '../../src/worker/adopted-leases.js';
 import { type Attempt, AttemptContext } from '../../src/worker/attempts/attempt.js';
 import { ClusterLink } from '../../src/worker/cluster-link.js';
+import { StandInDriver } from '../../src/worker/stand-in-driver.js';
 import type { RunContext } from '../../src/worker/worker.js';
-import { WorkerDriver } from '../../src/worker/worker-driver.js';
 import { expectPassing } from './expect-passing.js';
 
 export const address = { host: '127.0.0.1', port: 7400 };
@@ -104,7 +104,7 @@ async function callBack(leases: AdoptedLeases, executor: Executor, work: Work): 
   executor.works.delete(work);
 }
 
-function standIn(runtime: Runtime, executor: Executor, isMine: () => boolean, promised: () => void): WorkerDriver {
+function standIn(runtime: Runtime, executor: Executor, isMine: () => boolean, promised: () => void): StandInDriver {
   /** The attempts that occupy their lane. */
   const busy = new Set<Attempt>();
   const task = async (given: Task, context: RunContext): Promise<void> => {
@@ -132,7 +132,7 @@ function standIn(runtime: Runtime, executor: Executor, isMine: () => boolean, pr
     return Uint8Array.of(lane, ...runtime.random.bytes(4));
   };
   const link = new ClusterLink(runtime, { servers: [address], credentials: undefined }, app, executor.name);
-  return new WorkerDriver(runtime, link, {
+  return new StandInDriver(runtime, link, {
     workerId: executor.name,
     incarnation: 0,
     slots: 8,

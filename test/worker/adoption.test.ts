@@ -1,12 +1,12 @@
 import { taskd } from '../../src/net/wire/generated/messages.js';
 import { AdoptedLeases } from '../../src/worker/adopted-leases.js';
 import { type Attempt, AttemptContext } from '../../src/worker/attempts/attempt.js';
-import type { WorkerDriver } from '../../src/worker/worker-driver.js';
+import type { StandInDriver } from '../../src/worker/stand-in-driver.js';
 import { Rig } from '../roles/scheduler/rig.js';
 import t from '../support/tap.js';
 
 interface Adopter {
-  readonly driver: WorkerDriver;
+  readonly driver: StandInDriver;
   /** Resolves with the next attempt for which the processor is called. */
   next(): Promise<Attempt>;
 }

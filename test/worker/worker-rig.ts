@@ -8,7 +8,7 @@ import { SeededRandom } from '../../src/runtime/sim/seeded-random.js';
 import type { NewRecord } from '../../src/storage/batch/record.js';
 import type { OwnerLink, SessionConnection } from '../../src/worker/owner-link.js';
 import type { Processor } from '../../src/worker/processors/processor.js';
-import { WorkerDriver } from '../../src/worker/worker-driver.js';
+import { StandInDriver } from '../../src/worker/stand-in-driver.js';
 import { ManualClock } from '../support/manual-clock.js';
 
 const place = { appId: 7, shard: 3, jobsTopicId: 2, owner: { host: '127.0.0.1', port: 1 } };
@@ -153,7 +153,7 @@ export class FakeOwner implements OwnerLink {
 export interface Rig {
   readonly clock: ManualClock;
   readonly owner: FakeOwner;
-  readonly worker: WorkerDriver;
+  readonly worker: StandInDriver;
 }
 
 /** A worker that was not started, and a scheduler that the test controls. */
@@ -167,7 +167,7 @@ export function newRig(
   const owner = new FakeOwner();
   owner.takesLogs = takesLogs;
   const runtime = { clock, random: new SeededRandom(1), logger } as unknown as Runtime;
-  const worker = new WorkerDriver(runtime, owner, {
+  const worker = new StandInDriver(runtime, owner, {
     workerId: 'w1',
     incarnation: 5,
     processors: new Map(Object.entries(processors)),

@@ -6,7 +6,7 @@ import type { AccessControl } from '../../net/rpc/access.js';
 import type { Address, Credentials } from '../../runtime/net.js';
 import type { Runtime } from '../../runtime/runtime.js';
 import { ClusterLink } from '../../worker/cluster-link.js';
-import { WorkerDriver } from '../../worker/worker-driver.js';
+import { StandInDriver } from '../../worker/stand-in-driver.js';
 import { NameServerClient } from '../operations/name-servers.js';
 import type { ProviderSettings } from '../sign-in/provider-file.js';
 import { SignIn } from '../sign-in/sign-in.js';
@@ -55,7 +55,7 @@ export function clusterApi(
     createDriver: (token, worker, { app, processors, slots, placement, steps, prefetch = 0 }) => {
       const link = new ClusterLink(runtime, parseServers(serversFor(token)), app, worker.id);
       link.loadPayload = loadingStandIns(link.loadPayload);
-      return new WorkerDriver(runtime, link, {
+      return new StandInDriver(runtime, link, {
         app,
         workerId: worker.id,
         incarnation: worker.succession ? 1 : runtime.clock.wallMs(),

@@ -6,7 +6,7 @@ import { errorTextMax } from '../../worker/attempts/run-error.js';
 import { LeasePhase } from '../../worker/lease-core.js';
 import type { BytesProcessor, RunContext } from '../../worker/processors/processor.js';
 import type { Succession } from '../../worker/proxy.js';
-import type { WorkerDriver } from '../../worker/worker-driver.js';
+import type { StandInDriver } from '../../worker/stand-in-driver.js';
 import { HttpExecution } from './http-execution.js';
 import type { ToldStep } from './http-steps.js';
 import { RunsAhead } from './runs-ahead.js';
@@ -69,7 +69,7 @@ export interface HttpFailure {
 
 /**
  * The server's proxy for an *HTTP worker*, which is an external program that takes runs over HTTP. The proxy runs a
- * `WorkerDriver` on that program's behalf. The driver's processors just wait for the HTTP worker's reports.
+ * `StandInDriver` on that program's behalf. The driver's processors just wait for the HTTP worker's reports.
  *
  * The driver starts runs only while the HTTP worker is polling, which means that a call of `take` is pending. A run
  * that hasn't started has not used an attempt. So if the HTTP worker stops polling, the run can still go to another
@@ -92,7 +92,7 @@ export class HttpWorker {
   readonly id: string;
   readonly succession: Succession | undefined;
   readonly lookahead: RunsAhead = new RunsAhead();
-  readonly #driver: WorkerDriver;
+  readonly #driver: StandInDriver;
   readonly #slots: number;
   readonly #inherited: readonly number[];
   /** The attempts that `end` has reported, until `unstored` finds them on disk. */
@@ -109,7 +109,7 @@ export class HttpWorker {
   /** `create` builds the driver, which must use this worker's `processorOf`, `mayStart` and `sessionEnded`. */
   constructor(
     id: string,
-    create: (worker: HttpWorker) => WorkerDriver,
+    create: (worker: HttpWorker) => StandInDriver,
     { steps = false, announcesSteps = false, slots = Number.POSITIVE_INFINITY, resumption }: HttpWorkerOptions = {},
   ) {
     this.id = id;

@@ -3,7 +3,7 @@ import { ErrorCode, TaskdError } from '../../base/errors.js';
 import { nameLengthMax } from '../../base/limits.js';
 import { checkName } from '../../model/job-definition.js';
 import type { Placement } from '../../worker/placement.js';
-import type { WorkerDriver } from '../../worker/worker-driver.js';
+import type { StandInDriver } from '../../worker/stand-in-driver.js';
 import { HttpWorker, type StepUse } from './http-worker.js';
 import { HttpProblem } from './problems.js';
 
@@ -34,7 +34,7 @@ export interface HttpWorkerProfile extends StepUse {
 }
 
 /** Creates the driver that talks to the scheduler for an HTTP worker. The driver authenticates with `token`. */
-export type CreateDriver = (token: string | undefined, worker: HttpWorker, profile: HttpWorkerProfile) => WorkerDriver;
+export type CreateDriver = (token: string | undefined, worker: HttpWorker, profile: HttpWorkerProfile) => StandInDriver;
 
 interface Entry {
   readonly worker: HttpWorker;

@@ -95,10 +95,14 @@ export class AttemptRunner {
     callHandler(attempt, this.#kind);
   }
 
-  /** Like `start`, for an attempt that began `ranMs` ago. It doesn't time out within `graceMs`. */
-  adopt(attempt: Attempt, now: number, ranMs: number, graceMs: number): void {
-    attempt.startedMs = now - ranMs;
-    this.#startTimeout(attempt, Math.max(attempt.timeoutMs - ranMs, graceMs));
+  /** Like `start`, for an attempt that an earlier session has begun. It doesn't time out within `graceMs`. */
+  adopt(attempt: Attempt, lease: taskd.AdoptedLease, now: number, graceMs: number): void {
+    attempt.note = new Uint8Array(lease.note);
+    attempt.isAdopted = true;
+    attempt.logPosition = lease.logPosition;
+    attempt.storedSteps = lease.storedSteps;
+    attempt.startedMs = now - lease.ranMs;
+    this.#startTimeout(attempt, Math.max(attempt.timeoutMs - lease.ranMs, graceMs));
     this.#events.started(attempt);
     if (attempt.phase === LeasePhase.RUNNING) callHandler(attempt, this.#kind);
   }
@@ -118,6 +122,14 @@ export class AttemptRunner {
     if (attempt.phase !== LeasePhase.RUNNING) return;
     if (attempt.timeout !== undefined) this.#timers.cancel(attempt.timeout);
     this.#awaitStop(attempt, stopGraceMs);
+  }
+
+  /** Stops the attempt with this token, if there is one, because another process has reported it. */
+  endedElsewhere(token: number): void {
+    const attempt = this.#core.lease(token);
+    if (attempt === undefined) return;
+    attempt.hasEndedElsewhere = true;
+    this.stop(attempt, 'lease-lost', 'the end of the attempt has been reported');
   }
 
   /** Like `stop` for a cancel after which the run doesn't undo its work. May follow a first cancel. */

@@ -18,7 +18,7 @@ import type { Runtime } from '../../runtime/runtime.js';
 import { elapse } from '../../runtime/waiting.js';
 import type { Attempt } from '../attempts/attempt.js';
 import type { PayloadStore } from '../attempts/attempt-artifacts.js';
-import { type LeaseCore, LeasePhase } from '../lease-core.js';
+import { isRunning, type LeaseCore } from '../lease-core.js';
 import type { OwnerSession } from '../owner-session.js';
 import { schedulerTooOld } from './execution.js';
 import type { JournalEntry, JournalLink, JournalPage, Refusal, Step, StepHost, StoreAnswer } from './journal-link.js';
@@ -195,7 +195,7 @@ export class SessionSteps implements StepHost<Attempt> {
     this.ended(attempt);
     const leftMs = timeoutMs === 0 ? limitMs : startedMs + timeoutMs * lingerShare - this.clock.monotonicMs();
     const lingerMs = Math.min(limitMs, leftMs);
-    if (lingerMs <= 0 || lease.isPlaceNeeded || !isRunning(lease) || this.#events.needsSlot(attempt))
+    if (lingerMs <= 0 || lease.isPlaceNeeded || !isRunning(lease.attempt) || this.#events.needsSlot(attempt))
       return Promise.resolve();
     return new Promise((end) => this.#lingering.set(attempt, { lease, timer: this.clock.timer(lingerMs, end), end }));
   }
@@ -266,7 +266,7 @@ export class SessionSteps implements StepHost<Attempt> {
 
   #enqueueLater(all: readonly Sending[]): void {
     for (const { lease } of all) this.#stalled(lease);
-    if (!all.some(({ lease }) => isRunning(lease))) return;
+    if (!all.some(({ lease }) => isRunning(lease.attempt))) return;
     this.clock.timer(againMs, () => {
       for (const sending of all) this.#enqueue(sending);
     });
@@ -278,7 +278,7 @@ export class SessionSteps implements StepHost<Attempt> {
     let part: Sending[] = [];
     let bytes = 0;
     for (const sending of this.#queue.splice(0)) {
-      if (!isRunning(sending.lease)) continue;
+      if (!isRunning(sending.lease.attempt)) continue;
       if (this.#connectionFor(sending.lease) === undefined) {
         later.push(sending);
         continue;
@@ -374,7 +374,7 @@ export class SessionSteps implements StepHost<Attempt> {
       if (entries.length === 0 && !message.isPlaceNeeded) await this.#pause(lease);
       return { entries, length: message.length };
     } catch (error) {
-      if (isTaskdError(error, ErrorCode.DEADLINE) && isRunning(lease)) return { entries: [], length: 0 };
+      if (isTaskdError(error, ErrorCode.DEADLINE) && isRunning(lease.attempt)) return { entries: [], length: 0 };
       throw error;
     } finally {
       this.#reads--;
@@ -397,7 +397,7 @@ export class SessionSteps implements StepHost<Attempt> {
   }
 
   #stalled(lease: Lease): void {
-    if (!this.#core.isDraining || !isRunning(lease)) return;
+    if (!this.#core.isDraining || !isRunning(lease.attempt)) return;
     const nowMs = this.clock.monotonicMs();
     if (nowMs - (lease.stalledMs ??= nowMs) < drainGraceMs) return;
     lease.attempt.stop('worker-stops');
@@ -406,7 +406,7 @@ export class SessionSteps implements StepHost<Attempt> {
 
   /** Never settles if the attempt has ended. */
   #pause(lease: Lease): Promise<void> {
-    return isRunning(lease) ? elapse(this.clock, againMs) : new Promise(() => {});
+    return isRunning(lease.attempt) ? elapse(this.clock, againMs) : new Promise(() => {});
   }
 
   #isPassing(error: unknown): boolean {
@@ -420,10 +420,6 @@ export class SessionSteps implements StepHost<Attempt> {
     this.#warnedMs = nowMs;
     this.#runtime.logger.warn(fields, message);
   }
-}
-
-function isRunning({ attempt }: Lease): boolean {
-  return attempt.phase === LeasePhase.RUNNING;
 }
 
 function refusalOf(error: unknown, what: string): Refusal {

@@ -5,7 +5,7 @@ import { parseServers } from '../../../src/discovery/name-servers.js';
 import { taskd } from '../../../src/net/wire/generated/messages.js';
 import { AttemptContext } from '../../../src/worker/attempts/attempt.js';
 import { ClusterLink } from '../../../src/worker/cluster-link.js';
-import { WorkerDriver } from '../../../src/worker/worker-driver.js';
+import { StandInDriver } from '../../../src/worker/stand-in-driver.js';
 import { address, onStage, type Stage } from '../../roles/scheduler/policy-world.js';
 import t from '../../support/tap.js';
 
@@ -16,7 +16,7 @@ const failure = { error: 'stopped', isFinal: true, retryAfterMs: undefined };
 /** Submits a run with one attempt, and takes it. */
 async function begin({ runtime, client }: Stage, announcesSteps: boolean, timeoutMs = 600_000) {
   const create = (proxy: HttpWorker) =>
-    new WorkerDriver(runtime, new ClusterLink(runtime, parseServers([address]), 'a', 'w'), {
+    new StandInDriver(runtime, new ClusterLink(runtime, parseServers([address]), 'a', 'w'), {
       ...{ app: 'a', workerId: 'w', incarnation: 1, slots: 1, prefetch: 0, takesSteps: true },
       processors: new Map([['p', proxy.processorOf('p')]]),
       mayStart: proxy.mayStart,

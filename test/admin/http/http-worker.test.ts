@@ -6,7 +6,7 @@ import { returnLeases } from '../../../src/net/wire/methods.js';
 import type { Runtime } from '../../../src/runtime/runtime.js';
 import { SeededRandom } from '../../../src/runtime/sim/seeded-random.js';
 import type { Lookahead } from '../../../src/worker/proxy.js';
-import { WorkerDriver } from '../../../src/worker/worker-driver.js';
+import { StandInDriver } from '../../../src/worker/stand-in-driver.js';
 import { ManualClock } from '../../support/manual-clock.js';
 import t from '../../support/tap.js';
 import { dispatch, FakeOwner } from '../../worker/worker-rig.js';
@@ -19,7 +19,7 @@ async function polling(fields: taskd.Dispatch.$Properties, lookahead?: Lookahead
   const worker = new HttpWorker('w', (proxy) => {
     const processors = new Map([['work', proxy.processorOf('work')]]);
     const profile = { workerId: 'w', incarnation: 1, slots: 4, prefetch: 0 };
-    return new WorkerDriver(runtime, owner, {
+    return new StandInDriver(runtime, owner, {
       ...profile,
       ...(lookahead && { lookahead }),
       processors,
