@@ -44,7 +44,7 @@ export const restoreMutants: MutantList = {
     },
     {
       name: 'a client keeps asking for a run that a restore has lost',
-      edits: [['client/jobs/runs.js', 'check?.skipped', 'false']],
+      edits: [['client/jobs/run-lookup.js', 'check?.skipped', 'false']],
     },
   ],
 };

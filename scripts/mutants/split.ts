@@ -66,7 +66,7 @@ export const splitMutants: MutantList = {
     },
     {
       name: 'lists have the runs of all shards',
-      edits: [['client/jobs/runs.js', "extraShards.length === 0 || job !== ''", 'true']],
+      edits: [['client/jobs/run-list.js', "extraShards.length === 0 || job !== ''", 'true']],
     },
   ],
 };

@@ -185,15 +185,10 @@ export class TaskdClient<T extends TaskMap<T> = AnyTasks> {
     this.#codec = codecOf(options, network.clock);
     const controls = new Controls(network.clock, schedulers);
     this.jobs = new Jobs(schedulers, log, controls, this.payloads, this.#codec);
-    this.runs = new Runs(network.clock, schedulers, log, network.topics, this.payloads, this.#codec);
+    const sources = { clock: network.clock, schedulers, brokers: network.topics, payloads: this.payloads };
+    this.runs = new Runs({ ...sources, codec: this.#codec }, log);
     this.dead = new DeadLetters(schedulers, log, this.runs);
-    this.apps = new Apps(schedulers, log, controls, {
-      clock: network.clock,
-      schedulers,
-      brokers: network.topics,
-      payloads: this.payloads,
-      codec: options.codec,
-    });
+    this.apps = new Apps(schedulers, log, controls, { ...sources, codec: options.codec });
     this.calendars = new Calendars(schedulers, log);
     this.bulk = new Bulk(network.clock, this.jobs, this.runs, this.dead);
     this.alarms = new Alarms(schedulers);

@@ -4,7 +4,7 @@ import type { Deadline } from '../../link/deadline.js';
 import { runFromHistory } from '../../link/history-search.js';
 import { appFields, type Schedulers } from '../../link/schedulers.js';
 import { type Submission, submissionNames } from '../../model/job-definition.js';
-import { encodePayload, type Payload, type PayloadCodec, resultValue } from '../../model/payload.js';
+import { encodePayload, type Payload, resultValue } from '../../model/payload.js';
 import { checkedText } from '../../model/policy.js';
 import { replayRulesSteps } from '../../model/replay-rules.js';
 import type { Submitted } from '../../model/run.js';
@@ -14,9 +14,8 @@ import { checkedTraceparent } from '../../model/trace-option.js';
 import { needing } from '../../net/rpc/access.js';
 import { taskd } from '../../net/wire/generated/messages.js';
 import { appSettings, findRun, readSteps } from '../../net/wire/methods.js';
-import { type LargePayloads, needsArtifact } from '../artifacts/large-payloads.js';
-import type { TopicSource } from '../client-network.js';
-import type { RunFolders } from './run-folders.js';
+import { needsArtifact } from '../artifacts/large-payloads.js';
+import { RunLookup, type RunSources } from './run-lookup.js';
 import type { ShardLog } from './shard-log.js';
 import { type ListedStep, stepList } from './step-list.js';
 
@@ -77,27 +76,14 @@ const namesShownMax = 20;
 
 /** Reads the steps of runs, and sends signals to them. @internal */
 export class RunSteps {
+  readonly #sources: RunSources;
   readonly #schedulers: Schedulers;
   readonly #log: ShardLog;
-  readonly #brokers: Pick<TopicSource, 'ask'>;
-  readonly #payloads: LargePayloads;
-  readonly #folders: RunFolders;
-  readonly #codec: PayloadCodec | undefined;
 
-  constructor(
-    schedulers: Schedulers,
-    log: ShardLog,
-    brokers: Pick<TopicSource, 'ask'>,
-    payloads: LargePayloads,
-    folders: RunFolders,
-    codec: PayloadCodec | undefined,
-  ) {
-    this.#schedulers = schedulers;
+  constructor(sources: RunSources, log: ShardLog) {
+    this.#sources = sources;
+    this.#schedulers = sources.schedulers;
     this.#log = log;
-    this.#brokers = brokers;
-    this.#payloads = payloads;
-    this.#folders = folders;
-    this.#codec = codec;
   }
 
   async signal(
@@ -113,7 +99,7 @@ export class RunSteps {
     checkOptions(options, 'runs.signal', signalNames);
     const { idempotencyKey = '' } = options;
     if (options.idempotencyKey !== undefined) checkedText(idempotencyKey, "the signal's idempotency key");
-    const value = encodePayload(given, `the contents of signal ${shown(name)}`, this.#codec);
+    const value = encodePayload(given, `the contents of signal ${shown(name)}`, this.#sources.codec);
     const traceparent = checkedTraceparent(options.traceparent);
     const signal = { name, value, idempotencyKey, traceparent: traceparent || null };
     const deadline = this.#schedulers.changeDeadline();
@@ -150,24 +136,15 @@ export class RunSteps {
           ? await needing('submit', this.#withKey(target, deadline))
           : target;
       const { shard, run } = parseRunId(id);
-      const reading = this.#page(
-        id,
-        noEntry,
-        (state) => {
-          return new TaskdError(
-            ErrorCode.CONFLICT,
-            `run ${id} is already ${state}: only an unfinished run takes signals`,
-          );
-        },
-        deadline,
-      );
-      const head = await needing('submit', reading);
+      const hasEnded = (state: string): TaskdError =>
+        new TaskdError(ErrorCode.CONFLICT, `run ${id} is already ${state}: only an unfinished run takes signals`);
+      const head = await needing('submit', this.#page(id, noEntry, hasEnded, deadline));
       if (head.rules < replayRulesSteps) {
         throw notReady('signals are unavailable while a scheduler of an older release is running: update it', 1_000);
       }
       const home = await this.#schedulers.app(head.app, { deadline });
       const { arguments: value, argumentsArtifact: valueArtifact = '' } = needsArtifact(payload)
-        ? await this.#payloads.stored(home, payload, deadline)
+        ? await this.#sources.payloads.stored(home, payload, deadline)
         : payload;
       const record = taskd.RunSignal.encode({ ...fields, run, value, valueArtifact }).finish();
       const app = { ...home, shard };
@@ -184,7 +161,7 @@ export class RunSteps {
     const steps: RunStep[] = [];
     for (const { bytes: _, artifact, load, ...step } of stored) {
       const loaded = await load();
-      const value = loaded && resultValue(loaded.bytes, this.#codec);
+      const value = loaded && resultValue(loaded.bytes, this.#sources.codec);
       if (loaded === undefined) steps.push({ ...step, error: `the result ${artifact} is no longer stored` });
       else steps.push(value === undefined ? step : { ...step, value });
     }
@@ -254,14 +231,12 @@ export class RunSteps {
     inHistory: (state: string) => TaskdError,
     deadline: Deadline,
   ): Promise<taskd.ReadStepsResponse> {
-    const { shard, run } = parseRunId(id);
-    const jobsTopicId = this.#folders.of(shard, run)?.jobsTopicId ?? 0;
-    const request = { shard, run, from, withTimeline: from === 0, atLeast: run, jobsTopicId };
+    const { shard, fields } = new RunLookup(this.#sources, id);
     try {
-      return await this.#schedulers.ask(shard, readSteps, request, deadline);
+      return await this.#schedulers.ask(shard, readSteps, { ...fields, from, withTimeline: from === 0 }, deadline);
     } catch (cause) {
       const past = isTaskdError(cause, ErrorCode.NOT_FOUND)
-        ? await runFromHistory(this.#brokers, id, deadline)
+        ? await runFromHistory(this.#sources.brokers, id, deadline)
         : undefined;
       throw past === undefined ? cause : inHistory(past.state);
     }
@@ -270,7 +245,8 @@ export class RunSteps {
   #stored(app: string, { step, outcome }: ListedStep): StoredStep {
     const bytes = outcome?.value ?? noBytes;
     const artifact = outcome?.valueArtifact || undefined;
-    const load = async () => (artifact === undefined ? { bytes } : this.#payloads.load(outcome!.app || app, artifact));
+    const load = async () =>
+      artifact === undefined ? { bytes } : this.#sources.payloads.load(outcome!.app || app, artifact);
     return { ...step, bytes, artifact, load };
   }
 }

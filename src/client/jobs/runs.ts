@@ -1,14 +1,12 @@
 import { type AbortOptions, abortable, abortableIterator, checkSignal } from '../../base/abortable.js';
-import { ErrorCode, invalid, isTaskdError, mayRepeat, Retry, TaskdError } from '../../base/errors.js';
+import { ErrorCode, invalid, isTaskdError, TaskdError } from '../../base/errors.js';
 import { checkBoolean, checkInteger, countLimit } from '../../base/option-values.js';
 import { checkNotMisplaced, checkOptions, type OptionNames, shown } from '../../base/options.js';
-import { Deadline } from '../../link/deadline.js';
-import { runFromHistory } from '../../link/history-search.js';
-import { dataReplaced } from '../../link/log-mark.js';
-import { type App, appFields, callDeadlineMs, type Schedulers } from '../../link/schedulers.js';
-import { type AwaitedRuns, callersAwaitedRuns, type Look, waitsForSlot } from '../../model/awaited-runs.js';
+import type { Deadline } from '../../link/deadline.js';
+import { appFields, type Schedulers } from '../../link/schedulers.js';
+import { callersAwaitedRuns, waitsForSlot } from '../../model/awaited-runs.js';
 import { checkName, runSubmit, type Submission, submissionNames, type WorkFor } from '../../model/job-definition.js';
-import { encodePayload, itemsDigest, type Payload, type PayloadCodec, resultValue } from '../../model/payload.js';
+import { encodePayload, itemsDigest, type Payload } from '../../model/payload.js';
 import { checkedText } from '../../model/policy.js';
 import {
   deadStates,
@@ -23,21 +21,18 @@ import {
   stateNumber,
   type UnsuccessfulRun,
 } from '../../model/run.js';
-import { formatRunId, parseRunId, type RunKey } from '../../model/run-id.js';
+import { formatRunId, parseRunId } from '../../model/run-id.js';
 import type { RunStep, RunTimeline } from '../../model/steps.js';
 import type { AnyTasks, ProcessorName, RunId, TaskMap, ValueOf } from '../../model/tasks.js';
 import { needing } from '../../net/rpc/access.js';
 import { taskd } from '../../net/wire/generated/messages.js';
-import { checkShardMarks, failedRuns, findRun, getRun, listParts, listRuns } from '../../net/wire/methods.js';
+import { findRun, getRun, listParts } from '../../net/wire/methods.js';
 import { mapItemsMax } from '../../net/wire/policy-rules.js';
-import type { Clock } from '../../runtime/clock.js';
-import type { LargePayloads } from '../artifacts/large-payloads.js';
-import type { TopicSource } from '../client-network.js';
 import { parseFailureId } from './failures.js';
-import { batchMsMax, OwnResults } from './own-results.js';
+import { OwnResults } from './own-results.js';
 import { retryNow } from './retry-now.js';
 import { type Chart, type ChartOptions, runChart } from './run-chart.js';
-import { isFromLostLog, RunFolders, type RunRange } from './run-folders.js';
+import { RunFolders } from './run-folders.js';
 import {
   type HistoryFilter,
   type HistoryPage,
@@ -45,6 +40,7 @@ import {
   historyPage,
   historyRuns,
 } from './run-history.js';
+import { runList, runsPageMax } from './run-list.js';
 import {
   logLines,
   logPage,
@@ -53,6 +49,8 @@ import {
   type RunLogPage,
   type RunLogPageOptions,
 } from './run-logs.js';
+import { RunLookup, type RunSources } from './run-lookup.js';
+import { runResult } from './run-result.js';
 import { type KeyedRun, RunSteps, type SignalOptions, type StoredTimeline } from './run-steps.js';
 import { type RunEvent, RunWatch } from './run-watch.js';
 import type { ShardLog } from './shard-log.js';
@@ -66,13 +64,6 @@ interface ByHand {
    */
   readonly byHand?: boolean;
 }
-
-const longPollMs = 30_000;
-/** Minimum limit for fetching the result of an ended run. A caller that polls with a short timeout must get it too. */
-const fetchMsMin = 2_000;
-/** After this long, `result` finds out whether a processor awaits it. That is too slow to do for each call. */
-const longWaitMs = 1_000;
-const runsPageMax = 1_000;
 
 export interface RunFilter extends AbortOptions {
   /** Only runs in these states. Default: all. */
@@ -108,9 +99,6 @@ const filterNames: OptionNames<RunFilter> = {
   signal: true,
 };
 const filterRemedies = { state: "write states: ['DEAD']" };
-/** How many times `result` asks again for a missing run while the scheduler may still be reading a replaced broker. */
-const missesMax = 15;
-const missPauseMs = 1_000;
 
 /**
  * Options of `runs.map`. They apply to the run of each item, and to the final run of the `summary` processor. The
@@ -152,35 +140,31 @@ export type SubmissionFor<T extends TaskMap<T>, P extends ProcessorName<T>> = P 
 
 /** Submits, lists and cancels runs, and waits for their results. */
 export class Runs<T extends TaskMap<T> = AnyTasks> {
-  readonly #clock: Clock;
+  readonly #sources: RunSources;
   readonly #schedulers: Schedulers;
   readonly #log: ShardLog;
-  readonly #folders = new RunFolders();
-  readonly #brokers: Pick<TopicSource, 'ask'>;
-  readonly #payloads: LargePayloads;
   readonly #submitter: Submitter;
   readonly #results: OwnResults;
   readonly #steps: RunSteps;
-  readonly #codec: PayloadCodec | undefined;
 
   /** @internal */
-  constructor(
-    clock: Clock,
-    schedulers: Schedulers,
-    log: ShardLog,
-    brokers: Pick<TopicSource, 'ask'>,
-    payloads: LargePayloads,
-    codec?: PayloadCodec,
-  ) {
-    this.#codec = codec;
-    this.#payloads = payloads;
-    this.#clock = clock;
-    this.#schedulers = schedulers;
+  constructor(sources: Omit<RunSources, 'folders'>, log: ShardLog) {
+    this.#sources = { ...sources, folders: new RunFolders() };
+    this.#schedulers = sources.schedulers;
     this.#log = log;
-    this.#brokers = brokers;
-    this.#results = new OwnResults(clock, schedulers);
-    this.#submitter = new Submitter(clock, schedulers, log, payloads, this.#folders, this.#results);
-    this.#steps = new RunSteps(schedulers, log, brokers, payloads, this.#folders, codec);
+    this.#results = new OwnResults(sources.clock, sources.schedulers);
+    this.#submitter = this.#submitterTo(log);
+    this.#steps = new RunSteps(this.#sources, log);
+  }
+
+  #submitterTo(log: ShardLog): Submitter {
+    const { clock, schedulers, payloads, folders } = this.#sources;
+    return new Submitter(clock, schedulers, log, payloads, folders, this.#results);
+  }
+
+  /** Checks a submission and returns its record. The submitter fills in the app's id. */
+  #recordOf(submission: Submission, items?: number): taskd.RunSubmit.$Properties {
+    return runSubmit(0, submission, this.#sources.clock, this.#sources.codec, items);
   }
 
   /**
@@ -195,9 +179,7 @@ export class Runs<T extends TaskMap<T> = AnyTasks> {
     try {
       checkNotMisplaced(misplaced, 'runs.submit', 'two', submitRemedy);
       if (submission?.byHand !== undefined) return this.#submitByHand(appName, submission) as Promise<Submitted<P>>;
-      return this.#submitter.submit(appName, runSubmit(0, submission, this.#clock, this.#codec)) as Promise<
-        Submitted<P>
-      >;
+      return this.#submitter.submit(appName, this.#recordOf(submission)) as Promise<Submitted<P>>;
     } catch (error) {
       return Promise.reject(error);
     }
@@ -205,10 +187,8 @@ export class Runs<T extends TaskMap<T> = AnyTasks> {
 
   #submitByHand(appName: string, { byHand, ...submission }: Submission & ByHand): Promise<Submitted> {
     checkBoolean(byHand, 'byHand');
-    const submitter = byHand
-      ? new Submitter(this.#clock, this.#schedulers, this.#log.byHand(), this.#payloads, this.#folders, this.#results)
-      : this.#submitter;
-    return submitter.submit(appName, runSubmit(0, submission, this.#clock, this.#codec));
+    const submitter = byHand ? this.#submitterTo(this.#log.byHand()) : this.#submitter;
+    return submitter.submit(appName, this.#recordOf(submission));
   }
 
   /**
@@ -234,7 +214,7 @@ export class Runs<T extends TaskMap<T> = AnyTasks> {
     }
     const outcomes = submitMany(
       [...runs],
-      (run: Submission) => runSubmit(0, run, this.#clock, this.#codec),
+      (run: Submission) => this.#recordOf(run),
       this.#submitter.queueOf(appName),
       options.signal,
     );
@@ -261,9 +241,10 @@ export class Runs<T extends TaskMap<T> = AnyTasks> {
         'the "arguments" option goes only to the summary processor: set summary, or put the arguments into each item',
       );
     }
-    const record = runSubmit(0, submission, this.#clock, this.#codec, items.length);
-    const encoded = Array.from(items, (item, i) => encodePayload(item, `the arguments of item ${i}`, this.#codec));
-    if (record.idempotencyKey) record.itemsDigest = itemsDigest(items, encoded, this.#codec);
+    const record = this.#recordOf(submission, items.length);
+    const { codec } = this.#sources;
+    const encoded = Array.from(items, (item, i) => encodePayload(item, `the arguments of item ${i}`, codec));
+    if (record.idempotencyKey) record.itemsDigest = itemsDigest(items, encoded, codec);
     return this.#submitter.map(appName, record, encoded) as Promise<Submitted<never>>;
   }
 
@@ -286,27 +267,23 @@ export class Runs<T extends TaskMap<T> = AnyTasks> {
   ): AsyncGenerator<Part<ValueOf<T, P>>, void, undefined> {
     checkOptions(options, 'runs.parts', partsNames);
     let { from = 0 } = options;
-    const { shard, run } = parseRunId(id);
+    const lookup = new RunLookup(this.#sources, id);
+    const { shard } = lookup;
     checkInteger(from, 'from', 0, mapItemsMax);
-    let range = this.#folders.of(shard, run);
     for (;;) {
       stop.throwIfAborted();
-      const request = { shard, run, from, atLeast: run, jobsTopicId: range?.jobsTopicId ?? 0 };
-      const page = await this.#schedulers.ask(shard, listParts, request).catch(async (error: unknown) => {
-        if (!(await this.#hasOtherRange(id, range, error))) throw error;
-      });
-      if (page === undefined) {
-        range = this.#folders.of(shard, run);
-        continue;
-      }
+      const page = await this.#schedulers
+        .ask(shard, listParts, { ...lookup.fields, from })
+        .catch(async (error: unknown) => {
+          if (!(await lookup.triesOtherRange(error))) throw error;
+        });
+      if (page === undefined) continue;
       const { parts, total, app } = page;
       for (const view of parts as taskd.PartView[]) {
-        yield partOf(
-          shard,
-          view,
-          view.resultArtifact ? await this.#payloads.result(app, view.resultArtifact) : view.result,
-          this.#codec,
-        ) as Part<ValueOf<T, P>>;
+        const result = view.resultArtifact
+          ? await this.#sources.payloads.result(app, view.resultArtifact)
+          : view.result;
+        yield partOf(shard, view, result, this.#sources.codec) as Part<ValueOf<T, P>>;
       }
       from += parts.length;
       if (from >= total) return;
@@ -342,98 +319,28 @@ export class Runs<T extends TaskMap<T> = AnyTasks> {
   async #get(id: string, deadline?: Deadline): Promise<Run> {
     const run = await this.find(id, deadline);
     if (waitsForSlot(run)) callersAwaitedRuns()?.asked(id, () => this.find(id));
-    return (run.argumentsArtifact ?? run.resultArtifact) === undefined
-      ? run
-      : this.#payloads.run(run, { withArguments: true });
+    if ((run.argumentsArtifact ?? run.resultArtifact) === undefined) return run;
+    return this.#sources.payloads.run(run, { withArguments: true });
   }
 
   /** Like `get`, but doesn't load artifacts. @internal */
   async find(id: string, deadline: Deadline = this.#schedulers.queryDeadline()): Promise<Run> {
-    const { shard, run } = parseRunId(id);
-    const range = this.#folders.of(shard, run);
-    const request = { shard, run, atLeast: run, jobsTopicId: range?.jobsTopicId ?? 0 };
-    let found: Run;
-    try {
-      found = await this.#orFromHistory(id, this.#schedulers.ask(shard, getRun, request, deadline), deadline);
-    } catch (error) {
-      if (await this.#hasOtherRange(id, range, error)) return this.find(id, deadline);
-      throw error;
-    }
-    if (isFromLostLog(run, found.createdMs, range)) throw outdatedScheduler(id);
-    if (isNewer(found, range) && (await this.#isReplaced(shard, range, deadline))) throw dataReplaced();
-    return found;
-  }
-
-  /** Returns the run in the scheduler's answer. If the scheduler no longer has the run, searches the history. */
-  async #orFromHistory(id: string, answer: Promise<{ readonly run?: unknown }>, deadline: Deadline): Promise<Run> {
-    try {
-      return runOf((await answer).run as taskd.RunView);
-    } catch (error) {
-      const past = isTaskdError(error, ErrorCode.NOT_FOUND)
-        ? await runFromHistory(this.#brokers, id, deadline)
-        : undefined;
-      if (past === undefined) throw error;
-      return past;
-    }
-  }
-
-  /**
-   * Resolves with true if the log no longer contains the last run of the `RunRange`. This happens when the broker is
-   * restored from an older copy.
-   */
-  async #isReplaced(shard: number, range: RunRange, deadline?: Deadline): Promise<boolean> {
-    return (await this.#checkMark(shard, range, deadline)).replaced;
-  }
-
-  #checkMark(
-    shard: number,
-    { jobsTopicId, to, toMs }: RunRange,
-    deadline?: Deadline,
-  ): Promise<taskd.CheckMarksResponse> {
-    const marks = [{ topicId: jobsTopicId, partition: shard, offset: to, appendMs: toMs }];
-    return this.#schedulers.ask(shard, checkShardMarks, { marks }, deadline);
-  }
-
-  /**
-   * Call this when a request for a run in `range` has failed. Resolves with true if the caller should look up the run's
-   * range again and retry.
-   *
-   * This method handles one case: the client used data folder A, then folder B, and the broker has now returned to A.
-   * `range` belongs to B, which is assumed to be gone for good. Both folders can have a run with this id:
-   * - If this client might have submitted `id` in B, the method rejects with DATA_REPLACED.
-   * - Otherwise `id` is taken to mean the run in A, and the method resolves with true.
-   *
-   * In all other cases, it resolves with false.
-   */
-  async #hasOtherRange(id: string, range: RunRange | undefined, cause: unknown): Promise<boolean> {
-    if (range === undefined || !isTaskdError(cause, ErrorCode.DATA_REPLACED)) return false;
-    for (const earlier of this.#folders.before(range)) {
-      // Call `#isReplaced` only to see whether it rejects. It rejects if the broker isn't using the folder of
-      // `earlier`.
-      if ((await this.#isReplaced(earlier.shard, earlier.range).catch(() => undefined)) === undefined) continue;
-      range.isLeft = true;
-      const { shard, run } = parseRunId(id);
-      if (this.#folders.of(shard, run) !== range) return true;
-      const what = `in this client, ${id} refers to a run in a data folder that the broker no longer uses`;
-      const remedy = 'use a new client to look up this id in the current folder';
-      throw new TaskdError(ErrorCode.DATA_REPLACED, `${what}: ${remedy}`, { cause });
-    }
-    return false;
+    return new RunLookup(this.#sources, id).find(deadline);
   }
 
   /** Finds ended runs of all apps in the history, newest first, without arguments and results. */
   history(filter: HistoryFilter = {}): AsyncIterable<Run> {
-    return abortableIterator(filter, (stop) => historyRuns(this.#brokers, filter, stop));
+    return abortableIterator(filter, (stop) => historyRuns(this.#sources.brokers, filter, stop));
   }
 
   /** Like `history`, but returns a single page, for callers that handle pagination themselves. */
   historyPage(options: HistoryPageOptions = {}): Promise<HistoryPage> {
-    return abortable(options?.signal, () => historyPage(this.#brokers, options));
+    return abortable(options?.signal, () => historyPage(this.#sources.brokers, options));
   }
 
   /** Successes, failures, backlog, waiting time and duration over time, for all apps, an app or a job. */
   chart(options: ChartOptions = {}): Promise<Chart> {
-    return abortable(options?.signal, () => runChart(this.#brokers, this.#schedulers, options));
+    return abortable(options?.signal, () => runChart(this.#sources.brokers, this.#schedulers, options));
   }
 
   /** The runs of an app, newest first, without arguments and results. */
@@ -490,14 +397,8 @@ export class Runs<T extends TaskMap<T> = AnyTasks> {
     }, deadline);
     const { stored, jobsTopicId } = await this.#schedulers.command(storing);
     const request = { shard, run, atLeast: stored.offset, jobsTopicId };
-    const answer = await this.#schedulers.confirm(
-      `the cancellation of run ${id}`,
-      request,
-      stored,
-      getRun,
-      request,
-      deadline,
-    );
+    const what = `the cancellation of run ${id}`;
+    const answer = await this.#schedulers.confirm(what, request, stored, getRun, request, deadline);
     return runOf(answer.run as taskd.RunView);
   }
 
@@ -535,7 +436,7 @@ export class Runs<T extends TaskMap<T> = AnyTasks> {
     options?: ResultOptions | number,
   ): Promise<SucceededRun<ValueOf<T, P>> | UnsuccessfulRun> {
     const hasOptions = typeof options === 'object' && options !== null;
-    return hasOptions ? this.#resultWith(id, options) : this.#result(id, options);
+    return hasOptions ? this.#resultWith(id, options) : runResult(this.#sources, this.#results, id, options);
   }
 
   async #resultWith<P extends ProcessorName<T>>(
@@ -544,95 +445,7 @@ export class Runs<T extends TaskMap<T> = AnyTasks> {
   ): Promise<SucceededRun<ValueOf<T, P>> | UnsuccessfulRun> {
     checkOptions(options, 'runs.result', resultNames);
     const { timeoutMs, signal } = options;
-    return abortable(signal, () => this.#result(id, timeoutMs, signal));
-  }
-
-  async #result<P extends ProcessorName<T>>(
-    id: RunId<P>,
-    timeoutMs: number = Number.POSITIVE_INFINITY,
-    signal?: AbortSignal,
-  ): Promise<SucceededRun<ValueOf<T, P>> | UnsuccessfulRun> {
-    const { shard, run } = parseRunId(id);
-    if (typeof timeoutMs !== 'number' || Number.isNaN(timeoutMs)) {
-      throw invalid(`timeoutMs is ${shown(timeoutMs)}: give a number of milliseconds`);
-    }
-    const beganMs = this.#clock.monotonicMs();
-    const endMs = beganMs + timeoutMs;
-    const batched = timeoutMs > 2 * batchMsMax ? this.#results.await(id) : undefined;
-    const ended = batched && (await batched);
-    if (ended?.resultArtifact === '') return this.#withValue(runOf(ended));
-    let range = this.#folders.of(shard, run);
-    let misses = 0;
-    let cause: TaskdError | undefined;
-    let isConfirmed = false;
-    const look: Look = () => this.find(id);
-    const isLate = this.#clock.monotonicMs() - beganMs >= longWaitMs;
-    for (let awaited: AwaitedRuns | undefined = isLate ? callersAwaitedRuns() : undefined; ; ) {
-      const leftMs = endMs - this.#clock.monotonicMs();
-      if (leftMs <= 0) {
-        callersAwaitedRuns()?.asked(id, look);
-        const why = cause === undefined ? '' : `. The last failed try: ${cause.message}`;
-        throw new TaskdError(ErrorCode.DEADLINE, `run ${id} had not ended after ${timeoutMs} ms: ask again${why}`, {
-          cause,
-        });
-      }
-      const deadlineMs = Math.min(longPollMs, leftMs);
-      const poll = new Deadline(this.#clock, deadlineMs);
-      // For the requests that follow the poll's answer.
-      const deadline = new Deadline(this.#clock, Math.max(fetchMsMin, Math.min(leftMs, longPollMs + callDeadlineMs)));
-      try {
-        const request = { shard, run, atLeast: run, untilFinal: true, jobsTopicId: range?.jobsTopicId ?? 0 };
-        const answer = this.#orFromHistory(
-          id,
-          this.#schedulers.ask(shard, getRun, request, poll, { tryMs: deadlineMs, signal }),
-          deadline,
-        );
-        if (awaited === undefined && (await isSlow(this.#clock, answer))) awaited = callersAwaitedRuns();
-        awaited?.pending.add(look);
-        let view = await answer;
-        if (isFromLostLog(run, view.createdMs, range)) throw outdatedScheduler(id);
-        if (isNewer(view, range) && (await this.#isReplaced(shard, range, deadline))) break;
-        if (view.resultArtifact !== undefined)
-          view = await this.#payloads.run(view, { limitMs: Math.max(fetchMsMin, endMs - this.#clock.monotonicMs()) });
-        if (view.resultArtifact !== undefined && view.result.length === 0) {
-          throw new TaskdError(
-            ErrorCode.NOT_FOUND,
-            `the result of run ${id} is no longer stored: ${view.resultArtifact}`,
-          );
-        }
-        if (view.resultBytes !== undefined) {
-          const message = `the full result of run ${id} is no longer stored: runs.get returns its first 8 KiB`;
-          throw new TaskdError(ErrorCode.NOT_FOUND, message);
-        }
-        if (finalStates.has(view.state)) return this.#withValue(view);
-      } catch (error) {
-        if (signal?.aborted) throw signal.reason;
-        // After a restore, the scheduler may still have the state of the lost log. So if our own run is missing, ask
-        // again each second, until one answer has followed a check that the scheduler's broker has our submission.
-        if (isTaskdError(error, ErrorCode.NOT_FOUND) && range !== undefined && !isConfirmed && misses++ < missesMax) {
-          const check = await this.#checkMark(shard, range, deadline).catch(() => undefined);
-          // The run was submitted before a backup was restored, so it can't appear any more.
-          if (check?.skipped) throw error;
-          isConfirmed = !check?.replaced;
-          // Without time for another answer, keep this one. A caller with a short timeout would otherwise never get it.
-          if (isConfirmed && endMs - this.#clock.monotonicMs() < 2 * missPauseMs) throw error;
-          await poll.pause(missPauseMs, signal);
-          continue;
-        }
-        // Retry if the long poll timed out, or if the scheduler or the run's data folder is temporarily unavailable.
-        if (!mayRepeat(error) && !isTaskdError(error, ErrorCode.DATA_REPLACED)) throw error;
-        cause = error.code === ErrorCode.DEADLINE && error.cause === undefined ? undefined : error;
-        if (await this.#hasOtherRange(id, range, error)) range = this.#folders.of(shard, run);
-        else if (error.code !== ErrorCode.DEADLINE) await poll.pause(callDeadlineMs / 30, signal);
-      } finally {
-        awaited?.pending.delete(look);
-      }
-    }
-    throw dataReplaced();
-  }
-
-  #withValue<V>(ended: Run): SucceededRun<V> | UnsuccessfulRun {
-    return Object.assign(ended, { value: resultValue(ended.result, this.#codec) }) as SucceededRun<V> | UnsuccessfulRun;
+    return abortable(signal, () => runResult(this.#sources, this.#results, id, timeoutMs, signal));
   }
 
   /**
@@ -648,7 +461,7 @@ export class Runs<T extends TaskMap<T> = AnyTasks> {
     id: RunId<P>,
     options: AbortOptions = {},
   ): AsyncIterable<RunEvent<ValueOf<T, P>>> {
-    const watch = new RunWatch(this.#schedulers, this.#clock, this, id);
+    const watch = new RunWatch(this.#schedulers, this.#sources.clock, this, id);
     return abortableIterator(options, async function* (stop) {
       checkOptions(options, 'runs.watch', watchNames);
       yield* watch.events(stop);
@@ -670,7 +483,7 @@ export class Runs<T extends TaskMap<T> = AnyTasks> {
     options: SignalOptions<SubmissionFor<T, ProcessorName<T>>> = {},
   ): Promise<void> {
     return this.#steps.signal(run, name, value, options, (app, submission, deadline) =>
-      this.#submitter.submitWithin(app, runSubmit(0, submission, this.#clock, this.#codec), deadline),
+      this.#submitter.submitWithin(app, this.#recordOf(submission), deadline),
     );
   }
 
@@ -703,110 +516,11 @@ export class Runs<T extends TaskMap<T> = AnyTasks> {
    * ends. Throws NOT_FOUND if the run doesn't exist or ended too long ago.
    */
   logs(id: string, options: RunLogOptions = {}): AsyncIterable<RunLogLine> {
-    return abortableIterator(options, (stop) => logLines(this.#schedulers, this.#clock, id, options, stop));
+    return abortableIterator(options, (stop) => logLines(this.#schedulers, this.#sources.clock, id, options, stop));
   }
 
   /** Like `logs`, but returns a single page, for callers that handle pagination themselves. */
   logPage(id: string, options: RunLogPageOptions = {}): Promise<RunLogPage> {
-    return abortable(options?.signal, () => logPage(this.#schedulers, this.#clock, id, options));
+    return abortable(options?.signal, () => logPage(this.#schedulers, this.#sources.clock, id, options));
   }
-}
-
-/**
- * True if the run was created later than the last run in `range`. That is unexpected, because the run's id lies within
- * the range. It means that either the id was reused or the broker's clock was set back.
- */
-function isNewer({ createdMs }: Run, range: RunRange | undefined): range is RunRange {
-  return range?.startId !== undefined && createdMs > range.toMs;
-}
-
-/** Resolves with false when `answer` settles, or with true if that takes longer than `longWaitMs`. */
-function isSlow(clock: Clock, answer: Promise<unknown>): Promise<boolean> {
-  return new Promise((resolve) => {
-    const timer = clock.timer(longWaitMs, () => resolve(true));
-    const settled = (): void => {
-      timer.cancel();
-      resolve(false);
-    };
-    answer.then(settled, settled);
-  });
-}
-
-function outdatedScheduler(id: string): TaskdError {
-  const message = `the scheduler has an older run with the id ${id}, from before the broker was restored: ask again`;
-  return new TaskdError(ErrorCode.NOT_READY, message, { retry: Retry.AFTER, retryAfterMs: 1_000 });
-}
-
-interface RunQuery {
-  readonly states: taskd.RunState[];
-  readonly job: string;
-  /** 0: any run. */
-  readonly failure: number;
-  readonly limit: number;
-  readonly before: RunKey | undefined;
-  readonly signal: AbortSignal | undefined;
-}
-
-/**
- * Returns up to `limit` runs, newest first. If `before` is set, returns only runs that are older than that run.
- *
- * Offsets of different shards can't be compared, so the runs of a split app are ordered by creation time, then by
- * shard, then by offset. In the shard that holds the run `before`, the list starts below that run's offset. In the
- * other shards, it starts at that run's creation time, which is looked up with `find`.
- */
-async function runList(
-  schedulers: Schedulers,
-  app: App,
-  { states, job, failure, limit, before, signal }: RunQuery,
-  find: (id: string) => Promise<Run>,
-  deadline: Deadline,
-): Promise<Run[]> {
-  let last: Promise<Run> | undefined;
-  let extraShards: readonly number[] = [];
-  const boundIn = async (shard: number): Promise<taskd.IListRunsRequest> => {
-    if (before === undefined) return {};
-    if (before.shard === shard) return { before: before.run };
-    const { createdMs } = await (last ??= find(formatRunId(before.shard, before.run)));
-    return { beforeMs: shard < before.shard ? createdMs + 1 : createdMs };
-  };
-  const listIn = async (shard: number): Promise<Run[]> => {
-    const runs: Run[] = [];
-    for (let bound = await boundIn(shard); runs.length < limit; ) {
-      if (signal?.aborted) throw signal.reason;
-      const countMax = Math.min(limit - runs.length, runsPageMax);
-      const request = { ...appFields(app), shard, states, job, countMax, ...bound };
-      const answer = await (failure === 0
-        ? schedulers.ask(shard, listRuns, request, deadline)
-        : schedulers.ask(shard, failedRuns, { ...request, failure }, deadline));
-      if (shard === app.shard) extraShards = answer.extraShards;
-      for (const view of answer.runs) runs.push(runOf(view as taskd.RunView));
-      deadline.renew();
-      if (answer.nextBefore == null) break;
-      bound = { before: answer.nextBefore };
-    }
-    return runs;
-  };
-  const home = await listIn(app.shard);
-  // The runs of a job are all in the home shard.
-  if (extraShards.length === 0 || job !== '') return home;
-  const shards = [app.shard, ...extraShards].sort((a, b) => b - a);
-  const lists = await Promise.all(shards.map((shard) => (shard === app.shard ? home : listIn(shard))));
-  return merged(lists, limit);
-}
-
-/**
- * Merges lists that are sorted newest first. If creation times are equal, the run from the earlier list comes first.
- */
-function merged(lists: readonly Run[][], limit: number): Run[] {
-  const runs: Run[] = [];
-  for (const list of lists) list.reverse();
-  while (runs.length < limit) {
-    let newest: Run[] | undefined;
-    for (const list of lists) {
-      if (list.length > 0 && (newest === undefined || list.at(-1)!.createdMs > newest.at(-1)!.createdMs)) newest = list;
-    }
-    if (newest === undefined) break;
-    runs.push(newest.pop()!);
-  }
-  return runs;
 }

@@ -67,7 +67,7 @@ t.test('result falls back to the history, but never returns a truncated value', 
   const schedulers = { ask: () => Promise.reject(new TaskdError(ErrorCode.NOT_FOUND, 'forgotten')) };
   const run = { shard: 3, run: 9, state: taskd.RunState.SUCCEEDED, result: Buffer.from('42') };
   const history = brokers({ runs: [{ run }] }, { runs: [{ run, resultBytes: 9_000 }] }, {});
-  const runs = new Runs(new ManualClock(), schedulers as never, {} as never, history, {} as never);
+  const runs = new Runs({ clock: new ManualClock(), schedulers, brokers: history } as never, {} as never);
   t.match(await runs.result('3:9'), { value: 42 });
   await t.rejects(runs.result('3:9'), { code: ErrorCode.NOT_FOUND, message: /first 8 KiB/ });
   await t.rejects(runs.result('3:9'), { message: 'forgotten' });

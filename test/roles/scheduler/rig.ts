@@ -20,7 +20,7 @@ import { BatchClass } from '../../../src/storage/batch/header.js';
 import type { Adoption } from '../../../src/worker/adoption.js';
 import type { OwnerLink } from '../../../src/worker/owner-link.js';
 import type { Processor } from '../../../src/worker/processors/processor.js';
-import { WorkerDriver } from '../../../src/worker/worker-driver.js';
+import { StandInDriver } from '../../../src/worker/stand-in-driver.js';
 import { MemoryTaskLog } from '../../support/memory-task-log.js';
 
 export const shards = 4;
@@ -184,7 +184,7 @@ export class Rig {
     workerId = 'worker-1',
     slots = 64,
     adoption?: Adoption,
-  ): WorkerDriver {
+  ): StandInDriver {
     const link: OwnerLink = {
       payloads: {} as OwnerLink['payloads'],
       locate: async () => {
@@ -201,7 +201,7 @@ export class Rig {
       watch: () => () => {},
       close: () => Promise.resolve(),
     };
-    return new WorkerDriver(this.runtime, link, {
+    return new StandInDriver(this.runtime, link, {
       workerId,
       incarnation: this.runtime.clock.wallMs(),
       processors: new Map(Object.entries(processors)),

@@ -1,0 +1,49 @@
+import { type AwaitedRuns, callersAwaitedRuns, type Look } from '../../model/awaited-runs.js';
+import type { Clock } from '../../runtime/clock.js';
+
+/** After this long, `result` finds out whether a processor awaits it. That is too slow to do for each call. */
+const longWaitMs = 1_000;
+
+/**
+ * Tells the processor that awaits a call of `runs.result`, if there is one, which run it waits for. Its worker uses that
+ * to detect a slot deadlock: see model/awaited-runs.ts.
+ * @internal
+ */
+export class AwaitingProcessor {
+  readonly #clock: Clock;
+  readonly #look: Look;
+  #awaited: AwaitedRuns | undefined;
+
+  constructor(clock: Clock, beganMs: number, look: Look) {
+    this.#clock = clock;
+    this.#look = look;
+    if (clock.monotonicMs() - beganMs >= longWaitMs) this.#awaited = callersAwaitedRuns();
+  }
+
+  /** Records the wait for a poll, until `pollEnded`. Await this, because the processor is found in the stack trace. */
+  async pollBegan(answer: Promise<unknown>): Promise<void> {
+    if (this.#awaited === undefined && (await isSlow(this.#clock, answer))) this.#awaited = callersAwaitedRuns();
+    this.#awaited?.pending.add(this.#look);
+  }
+
+  pollEnded(): void {
+    this.#awaited?.pending.delete(this.#look);
+  }
+
+  /** A processor that calls `result` in a loop with a short timeout waits too. */
+  timedOut(id: string): void {
+    callersAwaitedRuns()?.asked(id, this.#look);
+  }
+}
+
+/** Resolves with false when `answer` settles, or with true if that takes longer than `longWaitMs`. */
+function isSlow(clock: Clock, answer: Promise<unknown>): Promise<boolean> {
+  return new Promise((resolve) => {
+    const timer = clock.timer(longWaitMs, () => resolve(true));
+    const settled = (): void => {
+      timer.cancel();
+      resolve(false);
+    };
+    answer.then(settled, settled);
+  });
+}
