@@ -1,10 +1,9 @@
 import { ErrorCode, isTaskdError } from '../base/errors.js';
 import type { ClientNetwork } from '../client/client-network.js';
 import { Schedulers } from '../link/schedulers.js';
-import { taskd } from '../net/wire/generated/messages.js';
 import { findLease } from '../net/wire/methods.js';
 import { BatchClass } from '../storage/batch/header.js';
-import type { Report } from './attempts/report.js';
+import { type Report, reportRecord } from './attempts/report.js';
 
 const ranMsMax = 2 ** 32 - 1;
 
@@ -37,10 +36,8 @@ export class AdoptedLeases {
   /** Resolves with undefined if no such lease has begun, or if it has ended. A report would then be of no use. */
   async find(shard: number, token: number): Promise<FoundLease | undefined> {
     try {
-      const { app, run, workerId, note, ranMs, jobsTopicId } = await this.#schedulers.ask(shard, findLease, {
-        shard,
-        token,
-      });
+      const found = await this.#schedulers.ask(shard, findLease, { shard, token });
+      const { app, run, workerId, note, ranMs, jobsTopicId } = found;
       return { app, shard, run, token, workerId, note: new Uint8Array(note), ranMs, jobsTopicId };
     } catch (error) {
       if (isTaskdError(error, ErrorCode.NOT_FOUND)) return undefined;
@@ -50,13 +47,8 @@ export class AdoptedLeases {
 
   /** Resolves once the report is on disk. It has no effect if the attempt has ended meanwhile. */
   async report({ jobsTopicId, shard, run, token, ranMs }: FoundLease, report: Report): Promise<void> {
-    const value = taskd.RunReport.encode({ ...report, run, token, ranMs: Math.min(ranMs, ranMsMax) }).finish();
-    await this.#network.sender.send(
-      jobsTopicId,
-      shard,
-      { type: taskd.RecordType.RUN_REPORT, value },
-      BatchClass.WORKER,
-    );
+    const record = reportRecord({ ...report, run, token, ranMs: Math.min(ranMs, ranMsMax) });
+    await this.#network.sender.send(jobsTopicId, shard, record, BatchClass.WORKER);
   }
 
   close(): Promise<void> {

@@ -1,4 +1,4 @@
-import { ErrorCode, Retry, TaskdError } from '../base/errors.js';
+import { notReady } from '../base/errors.js';
 import { Transfers } from '../client/artifacts/transfers.js';
 import { ClusterNetwork } from '../client/client-network.js';
 import type { ClusterEntry } from '../discovery/connection-string.js';
@@ -73,34 +73,16 @@ export class ClusterLink implements OwnerLink {
       },
       () => {},
     );
-    if (owner === undefined) {
-      throw new TaskdError(ErrorCode.NOT_READY, `shard ${app.shard} has no owner now`, {
-        retry: Retry.AFTER,
-        retryAfterMs: 100,
-      });
-    }
-    return {
-      appId: app.appId,
-      shard: app.shard,
-      jobsTopicId: app.jobsTopicId,
-      mark: app.mark,
-      owner,
-      rules: app.rules,
-    };
+    if (owner === undefined) throw notReady(`shard ${app.shard} has no owner now`, 100);
+    return { ...app, owner };
   }
 
   dial(owner: Address): Promise<SessionConnection> {
     return reach(this.#runtime, owner, this.#self);
   }
 
-  async append(location: AppLocation, records: readonly NewRecord[], mark?: LogMark): Promise<number> {
-    const offsets = await this.#network.sender.sendAll(
-      location.jobsTopicId,
-      location.shard,
-      records,
-      BatchClass.WORKER,
-      mark,
-    );
+  async append({ jobsTopicId, shard }: AppLocation, records: readonly NewRecord[], mark?: LogMark): Promise<number> {
+    const offsets = await this.#network.sender.sendAll(jobsTopicId, shard, records, BatchClass.WORKER, mark);
     return offsets.at(-1)!;
   }
 

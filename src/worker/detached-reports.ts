@@ -6,9 +6,9 @@ import { taskd } from '../net/wire/generated/messages.js';
 import { getRun } from '../net/wire/methods.js';
 import type { Runtime } from '../runtime/runtime.js';
 import { BatchClass } from '../storage/batch/header.js';
-import type { Report } from './attempts/report.js';
+import { type Report, reportRecord } from './attempts/report.js';
 
-const { RunState, RecordType } = taskd;
+const { RunState } = taskd;
 
 /** The first version of the replay rules that supports OUTCOME_DETACHED. */
 const rulesDetached = 8;
@@ -71,7 +71,7 @@ export class DetachedReports {
     try {
       const before = await this.#schedulers.ask(shard, getRun, { shard, run, jobsTopicId });
       if (before.run!.createdMs !== createdMs || finalStates.includes(before.run!.state!)) return false;
-      const record = { type: RecordType.RUN_REPORT, value: taskd.RunReport.encode({ ...report, run, token }).finish() };
+      const record = reportRecord({ ...report, run, token });
       const [offset] = await this.#network.sender.sendAll(jobsTopicId, shard, [record], BatchClass.WORKER);
       const after = await this.#schedulers.ask(shard, getRun, { shard, run, jobsTopicId, atLeast: offset! });
       return after.cause === offset;

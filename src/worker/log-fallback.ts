@@ -1,7 +1,6 @@
 import { taskd } from '../net/wire/generated/messages.js';
-import type { NewRecord } from '../storage/batch/record.js';
 import type { Attempt } from './attempts/attempt.js';
-import { reportsCountMax } from './attempts/report.js';
+import { reportRecord, reportsCountMax } from './attempts/report.js';
 import type { LeaseCore } from './lease-core.js';
 import type { AppLocation, OwnerLink } from './owner-link.js';
 import type { WorkerProfile } from './owner-session.js';
@@ -50,10 +49,7 @@ export class LogFallback {
     // Only the owner can pass a run on to a worker that has its processor. In the log, such a report would end the run.
     if (this.#worker.anyProcessor !== undefined) overdue = overdue.filter(({ report }) => report!.unfit !== true);
     if (overdue.length === 0) return;
-    const records: NewRecord[] = overdue.map(({ report }) => ({
-      type: taskd.RecordType.RUN_REPORT,
-      value: taskd.RunReport.encode(report!).finish(),
-    }));
+    const records = overdue.map(({ report }) => reportRecord(report!));
     this.#link.append(location, records, folder.mark).then(
       (offset) => {
         const tokens = overdue.map(({ token }) => token);

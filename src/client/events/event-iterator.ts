@@ -11,7 +11,6 @@ import { type PayloadCodec, resultValue } from '../../model/payload.js';
 import { type Run, runOf } from '../../model/run.js';
 import type { taskd } from '../../net/wire/generated/messages.js';
 import { elapse } from '../../runtime/waiting.js';
-import type { LargePayloads } from '../artifacts/large-payloads.js';
 import type { AppEvent, AppEvents, AppEventsOptions } from './app-events.js';
 import { checkCursor, formatCursor, type Place, parseCursor } from './cursor.js';
 import { type EventSources, ShardEvents } from './shard-events.js';
@@ -20,13 +19,8 @@ const optionNames: OptionNames<AppEventsOptions> = { after: true, signal: true }
 const retryMs = 500;
 const done = { done: true, value: undefined } as const;
 
-export interface EventDeps extends EventSources {
-  readonly payloads: LargePayloads;
-  readonly codec: PayloadCodec | undefined;
-}
-
 export class EventIterator implements AppEvents {
-  readonly #deps: EventDeps;
+  readonly #deps: EventSources;
   readonly #forgetSignal: (() => void) | undefined;
   readonly #shards = new Map<number, ShardEvents>();
   readonly #reading = new Set<ShardEvents>();
@@ -42,7 +36,7 @@ export class EventIterator implements AppEvents {
   /** Calls of `next` take turns. */
   #turn: Promise<unknown> = Promise.resolve();
 
-  constructor(deps: EventDeps, appName: string, options: AppEventsOptions) {
+  constructor(deps: EventSources, appName: string, options: AppEventsOptions) {
     checkName(appName, 'the app');
     checkOptions(options, 'the options of apps.events', optionNames);
     const { after, signal } = options;

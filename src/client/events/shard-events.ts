@@ -1,12 +1,12 @@
 /** Reads an app's ended runs in one shard, a page at a time: from its scheduler, or else from the history. */
+
 import { ErrorCode, isTaskdError, notReady, TaskdError } from '../../base/errors.js';
-import type { Ask } from '../../link/history-search.js';
-import { type App, appFields, callDeadlineMs, type Schedulers } from '../../link/schedulers.js';
+import { type App, appFields, callDeadlineMs } from '../../link/schedulers.js';
 import { historyPageMax } from '../../model/history-limits.js';
 import type { taskd } from '../../net/wire/generated/messages.js';
 import { readEvents } from '../../net/wire/methods.js';
-import type { Clock } from '../../runtime/clock.js';
 import { elapse } from '../../runtime/waiting.js';
+import type { RunSources } from '../jobs/run-lookup.js';
 import type { Place, Position } from './cursor.js';
 import { HistoryPages, type HistorySpan } from './history-pages.js';
 
@@ -18,11 +18,7 @@ const tryMs = 5_000;
 const historyTries = 3;
 const historyPauseMs = 500;
 
-export interface EventSources {
-  readonly clock: Clock;
-  readonly schedulers: Schedulers;
-  readonly brokers: Ask;
-}
+export type EventSources = Omit<RunSources, 'folders'>;
 
 export class ShardEvents implements Place {
   readonly shard: number;

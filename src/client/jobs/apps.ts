@@ -8,7 +8,8 @@ import type { AnyTasks, TaskMap } from '../../model/tasks.js';
 import { taskd } from '../../net/wire/generated/messages.js';
 import { appSettings, appStats, listApps, splitApp } from '../../net/wire/methods.js';
 import type { AppEvents, AppEventsOptions } from '../events/app-events.js';
-import { type EventDeps, EventIterator } from '../events/event-iterator.js';
+import { EventIterator } from '../events/event-iterator.js';
+import type { EventSources } from '../events/shard-events.js';
 import { AppPauses, type Paused, type PauseOptions, type PauseResult, pausedIn } from './app-pauses.js';
 import type { Controls } from './controls.js';
 import type { ShardLog } from './shard-log.js';
@@ -107,14 +108,14 @@ export interface AppStats {
 
 /** Lists, pauses, limits, splits and deletes the apps of the cluster. */
 export class Apps<T extends TaskMap<T> = AnyTasks> {
-  readonly #events: EventDeps;
+  readonly #events: EventSources;
   readonly #schedulers: Schedulers;
   readonly #log: ShardLog;
   readonly #controls: Controls;
   readonly #pauses: AppPauses;
 
   /** @internal */
-  constructor(schedulers: Schedulers, log: ShardLog, controls: Controls, events: EventDeps) {
+  constructor(schedulers: Schedulers, log: ShardLog, controls: Controls, events: EventSources) {
     this.#events = events;
     this.#controls = controls;
     this.#pauses = new AppPauses(controls, schedulers, log);

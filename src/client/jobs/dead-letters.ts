@@ -1,12 +1,12 @@
-import { ErrorCode, TaskdError } from '../../base/errors.js';
+import { ErrorCode, isTaskdError, TaskdError } from '../../base/errors.js';
 import { checkOptions, type OptionNames } from '../../base/options.js';
-import { appFields, type Schedulers } from '../../link/schedulers.js';
+import type { Schedulers } from '../../link/schedulers.js';
 import { deadStates, type Run } from '../../model/run.js';
 import { formatRunId, parseRunId } from '../../model/run-id.js';
 import { checkedTraceparent } from '../../model/trace-option.js';
 import { needing } from '../../net/rpc/access.js';
 import { taskd } from '../../net/wire/generated/messages.js';
-import { appSettings, getRun } from '../../net/wire/methods.js';
+import { getRun } from '../../net/wire/methods.js';
 import { type FailureFilter, type Failures, failuresOf } from './failures.js';
 import type { RunFilter, Runs } from './runs.js';
 import type { ShardLog } from './shard-log.js';
@@ -102,23 +102,10 @@ export class DeadLetters {
     try {
       await this.#schedulers.confirm(what, request, stored, getRun, request, deadline);
     } catch (error) {
-      if (error instanceof TaskdError && error.code === ErrorCode.NOT_FOUND) {
-        // This call rejects with the scheduler's reason, if it has stored one.
-        await this.#schedulers.confirm(
-          what,
-          request,
-          stored,
-          appSettings,
-          {
-            ...appFields(app),
-            shard,
-            atLeast: offset,
-          },
-          deadline,
-        );
-        throw new TaskdError(ErrorCode.CONFLICT, `run ${id} has already been replayed: list the dead letters again`);
-      }
-      throw error;
+      if (!isTaskdError(error, ErrorCode.NOT_FOUND)) throw error;
+      // This call rejects with the scheduler's reason, if it has stored one.
+      await this.#log.applied({ ...app, shard }, what, stored, deadline);
+      throw new TaskdError(ErrorCode.CONFLICT, `run ${id} has already been replayed: list the dead letters again`);
     }
     return { id: formatRunId(shard, offset) };
   }
@@ -128,11 +115,9 @@ export class DeadLetters {
     const { shard, run } = parseRunId(id);
     const value = taskd.RunDiscard.encode({ run }).finish();
     const deadline = this.#schedulers.changeDeadline();
-    await this.#schedulers.changeApp(
-      dead(await needing('manage', this.#runs.find(id, deadline))).app,
-      { verb: 'manage', deadline },
-      (app) =>
-        this.#log.command({ ...app, shard }, `the purge of run ${id}`, taskd.RecordType.RUN_DISCARD, value, deadline),
+    const letter = dead(await needing('manage', this.#runs.find(id, deadline)));
+    await this.#schedulers.changeApp(letter.app, { verb: 'manage', deadline }, (app) =>
+      this.#log.command({ ...app, shard }, `the purge of run ${id}`, taskd.RecordType.RUN_DISCARD, value, deadline),
     );
   }
 }

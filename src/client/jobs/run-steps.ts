@@ -13,7 +13,7 @@ import { type PastAttempt, type RunStep, type RunTimeline, stepNameLengthMax } f
 import { checkedTraceparent } from '../../model/trace-option.js';
 import { needing } from '../../net/rpc/access.js';
 import { taskd } from '../../net/wire/generated/messages.js';
-import { appSettings, findRun, readSteps } from '../../net/wire/methods.js';
+import { findRun, readSteps } from '../../net/wire/methods.js';
 import { needsArtifact } from '../artifacts/large-payloads.js';
 import { RunLookup, type RunSources } from './run-lookup.js';
 import type { ShardLog } from './shard-log.js';
@@ -151,9 +151,7 @@ export class RunSteps {
       return { id, app, stored: await this.#log.append(app, taskd.RecordType.RUN_SIGNAL, record, deadline) };
     }, deadline);
     const { id, app, stored } = await this.#schedulers.command(storing);
-    // This call rejects with the scheduler's reason, if it has refused the signal.
-    const request = { ...appFields(app), atLeast: stored.offset };
-    await this.#schedulers.confirm(`the signal to run ${id}`, app, stored, appSettings, request, deadline);
+    await this.#log.applied(app, `the signal to run ${id}`, stored, deadline);
   }
 
   async timeline(id: string): Promise<RunTimeline> {

@@ -37,23 +37,19 @@ export class ShardLog {
   via: string;
   readonly #sender: RecordSender;
   readonly #schedulers: Schedulers;
-  readonly #isByHand: boolean;
+  #isByHand = false;
 
-  constructor(
-    sender: RecordSender,
-    schedulers: Schedulers,
-    via: string,
-    { isByHand }: { isByHand: boolean } = { isByHand: false },
-  ) {
+  constructor(sender: RecordSender, schedulers: Schedulers, via: string) {
     this.via = via;
-    this.#isByHand = isByHand;
     this.#schedulers = schedulers;
     this.#sender = sender;
   }
 
   /** Returns a log whose submissions are listed in the audit trail too. */
   byHand(): ShardLog {
-    return new ShardLog(this.#sender, this.#schedulers, this.via, { isByHand: true });
+    const log = new ShardLog(this.#sender, this.#schedulers, this.via);
+    log.#isByHand = true;
+    return log;
   }
 
   /** Like `append`, but doesn't convert NOT_FOUND to DATA_REPLACED. Faster, because it avoids an extra promise. */
@@ -100,7 +96,12 @@ export class ShardLog {
   ): Promise<{ readonly stored: Stored; readonly settings: taskd.AppSettingsResponse }> {
     await this.#schedulers.awaitRules(app, replayRulesPolicies, what, deadline);
     const stored = await this.append(app, type, value, deadline);
+    return { stored, settings: await this.applied(app, what, stored, deadline) };
+  }
+
+  /** Waits until the scheduler has applied a stored command. If it has refused the command, rejects with its reason. */
+  applied(app: App, what: string, stored: Stored, deadline: Deadline): Promise<taskd.AppSettingsResponse> {
     const request = { ...appFields(app), atLeast: stored.offset };
-    return { stored, settings: await this.#schedulers.confirm(what, app, stored, appSettings, request, deadline) };
+    return this.#schedulers.confirm(what, app, stored, appSettings, request, deadline);
   }
 }

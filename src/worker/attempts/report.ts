@@ -10,6 +10,11 @@ import { errorTextMax, NonRetryable, type StopCause } from './run-error.js';
 /** The report of an attempt. It is encoded only when it is sent to the scheduler or appended to the log. */
 export type Report = taskd.RunReport.$Properties;
 
+/** The record with which a worker appends a report to the shard's log itself. */
+export function reportRecord(report: Report): { readonly type: number; readonly value: Uint8Array } {
+  return { type: taskd.RecordType.RUN_REPORT, value: taskd.RunReport.encode(report).finish() };
+}
+
 export const stoppedOutcome: Readonly<Record<StopCause, taskd.Outcome>> = {
   cancelled: taskd.Outcome.OUTCOME_CANCELLED,
   'timed-out': taskd.Outcome.OUTCOME_TIMED_OUT,
