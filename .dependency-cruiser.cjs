@@ -11,8 +11,8 @@ const library = ['client', 'worker', ...shared, 'runtime/node'];
 const node = 'node:.*';
 
 /**
- * For each layer: the other layers, packages and modules of Node.js that it may import. A layer is a folder with its
- * subfolders, except those that are layers themselves.
+ * For each layer: the other layers, single files, packages and modules of Node.js that it may import. A layer is a
+ * folder with its subfolders, except those that are layers themselves.
  */
 const layers = {
   'programs/taskd': {
@@ -43,7 +43,11 @@ const layers = {
     layers: ['text', ...library, 'storage/log'],
     packages: ['zod', 'lossless-json', 'prom-client', 'nodemailer', 'openid-client', 'jose', node],
   },
-  'admin/console': { layers: ['timer', 'base'], packages: ['preact', 'cronstrue', 'lossless-json', 'uplot'] },
+  'admin/console': {
+    files: ['model/setting-catalogue.ts'],
+    layers: ['timer', 'base'],
+    packages: ['preact', 'cronstrue', 'lossless-json', 'uplot'],
+  },
   gateway: { layers: ['processors', 'text', ...library], packages: [node] },
   processors: { layers: ['text', ...library], packages: ['zod', 'lossless-json', '@exodus/bytes', node] },
   text: { layers: library, packages: ['zod', 'yaml', 'lossless-json', 'string-width', node] },
@@ -99,11 +103,17 @@ const packagePath = (name) =>
 
 module.exports = {
   forbidden: [
-    ...Object.entries(layers).map(([name, { layers: below, packages = [] }]) => ({
+    ...Object.entries(layers).map(([name, { layers: below, packages = [], files = [] }]) => ({
       name: `imports-of-${name}`,
       severity: 'error',
       from: { path: layerPath(name) },
-      to: { pathNot: [...[name, ...below].map(layerPath), ...packages.map(packagePath)] },
+      to: {
+        pathNot: [
+          ...[name, ...below].map(layerPath),
+          ...packages.map(packagePath),
+          ...files.map((file) => `^src/${file}$`),
+        ],
+      },
     })),
     { name: 'folder-is-in-no-layer', severity: 'error', from: { pathNot: names.map(layerPath) }, to: {} },
     { name: 'import-cycle', severity: 'error', from: {}, to: { circular: true } },

@@ -18,6 +18,8 @@ process.chdir(join(__dirname, '..'));
 /** Maps each step to a hash of the inputs that its output was built from. Each TypeScript file is a step. */
 const STATE = 'build/state.json';
 const GENERATED = 'src/net/wire/generated';
+const CATALOGUE = 'src/model/setting-catalogue.ts';
+const SETTING_TYPES = 'src/model/generated';
 const CONSOLE = 'src/admin/console';
 
 /** Runs a program, with all its output on stderr: stdout belongs to the command that needed the build. */
@@ -116,6 +118,10 @@ async function build(folders) {
   if (!existsSync(GENERATED)) state.forget(['messages']);
   await state.update({ messages }, () => require('./build-messages.cjs').buildMessages(protos, GENERATED));
 
+  const settings = hash([CATALOGUE, 'scripts/build-settings.cjs']);
+  if (!existsSync(SETTING_TYPES)) state.forget(['settings']);
+  await state.update({ settings }, () => require('./build-settings.cjs').buildSettings(CATALOGUE, SETTING_TYPES));
+
   const deleted = state.steps.filter((step) => step.endsWith('.ts') && !existsSync(step));
   deleted.forEach(removeOutput);
   state.forget(deleted);
@@ -126,7 +132,10 @@ async function build(folders) {
   await state.update(Object.fromEntries(sources.map((path) => [path, hash([path], compiler)])), compile);
 
   const bundlers = ['scripts/build-console.cjs', 'scripts/build-programs.cjs', 'scripts/publish-types.cjs'];
-  const bundles = hash([...filesIn('src'), ...bundlers, 'package.json', 'package-lock.json'], messages + compiler);
+  const bundles = hash(
+    [...filesIn('src'), ...bundlers, 'package.json', 'package-lock.json'],
+    messages + settings + compiler,
+  );
   await state.update({ bundles }, () => {
     require('./build-console.cjs').buildConsole(CONSOLE);
     require('./publish-types.cjs').publishTypes();

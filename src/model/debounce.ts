@@ -2,8 +2,8 @@ import { invalid } from '../base/errors.js';
 import { checkInteger } from '../base/option-values.js';
 import { checkOptions, type OptionNames } from '../base/options.js';
 import type { taskd } from '../net/wire/generated/messages.js';
-import { debounceMsMax, debounceProblem } from '../net/wire/policy-rules.js';
 import { checkedText } from './policy.js';
+import { debounceMsMax, debounceProblem } from './policy-rules.js';
 
 /** Begins the refusal to replay a dead letter that a newer run has superseded. @internal */
 export const supersededText = 'this dead letter is superseded by a newer run with the debounce key';

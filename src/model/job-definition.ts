@@ -9,7 +9,6 @@ import { nameLengthMax } from '../base/limits.js';
 import { checkBoolean, checkInteger, type DateLike, dueInstantMs } from '../base/option-values.js';
 import { checkOptions, type OptionNames, shown } from '../base/options.js';
 import { taskd } from '../net/wire/generated/messages.js';
-import { idempotencyMsMax, lengthProblem, runKeyBytesMax } from '../net/wire/policy-rules.js';
 import type { Clock } from '../runtime/clock.js';
 import { addDebounce, type Debounce } from './debounce.js';
 import { checkedLabels, type JobLabels } from './job-labels.js';
@@ -24,17 +23,19 @@ import {
   runPolicyNames,
   runPolicyOf,
 } from './policy.js';
+import { idempotencyMsMax, lengthProblem, runKeyBytesMax } from './policy-rules.js';
+import { catalogue } from './setting-catalogue.js';
 import type { ArgumentsOption, ProcessorName, TaskMap } from './tasks.js';
 import { checkedTraceparent } from './trace-option.js';
 
 // The limits below are copies of the scheduler's limits. A test checks that they are equal.
-export const priorityMax = 9;
-export const attemptsMax = 100;
+export const priorityMax: number = catalogue.priority.max!;
+export const attemptsMax: number = catalogue.attemptsMax.max!;
 export const retryDelaysMax = 32;
 const dayMs = 86_400_000;
 /** Maximum delay before a retry. */
-export const retryDelayMsMax: number = 7 * dayMs;
-export const timeoutMsMax: number = 7 * dayMs;
+export const retryDelayMsMax: number = catalogue.delaysMs.max!;
+export const timeoutMsMax: number = catalogue.timeoutMs.max!;
 /** How far ahead a run may be scheduled. */
 export const aheadMsMax: number = 10 * 366 * dayMs;
 
@@ -312,7 +313,7 @@ export function jobPut(
     dialect: format1 in job ? taskd.CronDialect.CRON_DIALECT_FORMAT_1 : dialects[dialect]!,
     paused: job.paused ?? false,
     expectedVersion: job.expectedVersion ?? null,
-    policy: runPolicyOf(job, true),
+    policy: runPolicyOf(job, 'job'),
     jobPolicy: jobPolicyFor(job, cron, name),
   };
 }
@@ -359,7 +360,7 @@ export function runSubmit(
     runAtMs: runAtMs ?? null,
     delayMs: delayMs ?? null,
     traceparent,
-    policy: runPolicyOf(submission, false, items),
+    policy: runPolicyOf(submission, 'run', items),
     idempotencyKey: checkedIdempotencyKey(submission),
     idempotencyMs: submission.idempotencyKey === undefined ? 0 : (submission.idempotencyMs ?? dayMs),
   };

@@ -1,9 +1,9 @@
-/** A job's *labels* are its description, its owner and its external id. They don't change when its runs are due. */
+// A job's *labels* are its description, its owner and its external id. They don't change when its runs are due.
 
 import { invalid } from '../base/errors.js';
 import { shown } from '../base/options.js';
-import { labelsProblem } from '../net/wire/policy-rules.js';
 import { checkedText } from './policy.js';
+import { labelsProblem } from './policy-rules.js';
 
 export interface JobLabels {
   /** What the job does, for people. At most 1,024 bytes; it may have several lines. */

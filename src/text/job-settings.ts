@@ -1,27 +1,14 @@
 /**
  * Defines how the settings of jobs and runs are parsed and displayed. Flags, job files and text output all use the
- * table `jobSettings`. A setting's key in the table is its name in a job file. Its flag is that name in kebab case:
- * `afterEnd` becomes `--after-end`.
+ * table `jobSettings`, which gives each setting of the catalogue the form of its kind. A setting's key in the table is
+ * its name in a job file. Its flag is that name in kebab case: `afterEnd` becomes `--after-end`.
  */
 
 import { jobEndMs } from '../base/option-values.js';
-import { attemptsMax, priorityMax, retryDelayMsMax, timeoutMsMax } from '../model/job-definition.js';
 import { newNameProblem } from '../model/name-rules.js';
-import { type JobReference, missedNames, overlapNames, type Rate } from '../model/policy.js';
-import {
-  concurrencyMax,
-  everyMsMin,
-  idempotencyMsMax,
-  jitterMsMax,
-  jobStrategies,
-  partsMax,
-  periodMsMax,
-  pluginPrefix,
-  queueMaxMax,
-  rateCountMax,
-  ratePerMsMax,
-  shareMax,
-} from '../net/wire/policy-rules.js';
+import type { JobReference, Rate } from '../model/policy.js';
+import { pluginPrefix, rateCountMax, ratePerMsMax } from '../model/policy-rules.js';
+import { allSettings, inGroupOrder, jobStrategies, type NamedSetting } from '../model/setting-catalogue.js';
 import { InputError } from './input-error.js';
 import { type JobTime, type JobZone, jobInstant, parseJobTime } from './instants.js';
 import { exactDuration, parseCount, parseDurationTo, parseRetryDelays } from './quantities.js';
@@ -62,20 +49,13 @@ export interface Form {
   show?(value: never, nowMs: number): string;
 }
 
-export interface Setting extends Form {
-  /** The setting's name in the client library, if it differs from its key in `jobSettings`. */
-  readonly option?: string;
-  /** Set if the setting exists only for jobs, or only for single runs. */
-  readonly only?: 'job' | 'run';
+export interface Setting extends Form, Pick<NamedSetting, 'name' | 'of'> {
   /** The heading under which the help text lists the setting. */
-  readonly group: string;
+  readonly heading: string;
   readonly help: string;
 }
 
 const anyCount = parseCount(0, Number.MAX_SAFE_INTEGER);
-
-const count = (min: number, max: number): Form => ({ placeholder: '<n>', parse: parseCount(min, max) });
-const choice = (names: readonly string[]): Form => ({ placeholder: '<name>', parse: parseChoice(names) });
 
 function period(minMs: number, maxMs: number): Form {
   const parse = (text: string): number => {
@@ -212,77 +192,73 @@ const strategy: Form = {
     text.startsWith(pluginPrefix) ? parseText(text) : parseChoice([...jobStrategies, `${pluginPrefix}NAME`])(text),
 };
 
-const delays: Form = {
-  placeholder: '<list>',
-  parse: parseRetryDelays,
-  parseEntry: parseDurationTo(retryDelayMsMax),
-  parsePrinted: anyCount,
+const forms: Readonly<Record<NamedSetting['kind'], (setting: Required<NamedSetting>) => Form>> = {
+  // In JSON output, a count with a second name is 0 if it has its default.
+  count: ({ min, max, shortName }) => ({
+    placeholder: '<n>',
+    parse: parseCount(min, max),
+    ...(shortName && { parsePrinted: parseCount(0, max) }),
+  }),
+  duration: ({ min, max }) => period(min, max),
+  flag: () => ({ placeholder: '[on|off]', parse: parseSwitch, show: () => 'yes' }),
+  choice: ({ choices }) => ({ placeholder: '<name>', parse: parseChoice(choices) }),
+  text: ({ placeholder = '<text>' }) => freeText(placeholder),
+  name: ({ placeholder = '<name>' }) => freeText(placeholder, parseName),
+  texts: () => names(parseText),
+  names: () => names(parseName),
+  // A label may be empty.
+  label: () => ({ placeholder: '<text>', isFreeText: true, parse: (text) => text, parseFlag: undamaged }),
+  cron: () => ({ placeholder: '<expression>', parse: parseCronText }),
+  zone: () => ({ placeholder: '<name>', parse: parseZone }),
+  start: () => instant,
+  end: () => instant,
+  jobs: () => references,
+  rate: () => rate,
+  strategy: () => strategy,
+  delays: ({ max }) => ({
+    placeholder: '<list>',
+    parse: parseRetryDelays,
+    parseEntry: parseDurationTo(max),
+    parsePrinted: anyCount,
+  }),
 };
 
-/** A label of a job. It may be empty. */
-const label: Form = { placeholder: '<text>', isFreeText: true, parse: (text) => text, parseFlag: undamaged };
-
-const about = { group: 'About the job:', only: 'job' } as const;
-const when = { group: 'When the job fires:', only: 'job' } as const;
-const late = { group: 'Overlap and missed fires:', only: 'job' } as const;
-const tries = { group: 'Attempts:' };
-const once = { group: 'Idempotency:', only: 'run' } as const;
-const limits = { group: 'Keys and limits:' };
-const where = { group: 'Choosing the worker:' };
-const parts = { group: 'Parts:' };
-
-// biome-ignore format: one setting a row
-export const jobSettings: Readonly<Record<string, Setting>> = {
-  description: { ...about, ...label, help: 'what the job does, for people' },
-  owner: { ...about, ...label, help: 'the person or team to ask about the job' },
-  externalId: { ...about, ...label, help: 'its id in the system from which it was imported' },
-  cron: { ...when, placeholder: '<expression>', parse: parseCronText, help: 'when to run, in 5 or 6 fields' },
-  dialect: { ...when, ...choice(['cron', 'quartz']), help: 'syntax of the cron expression: cron or quartz' },
-  zone: { ...when, placeholder: '<name>', parse: parseZone, help: 'IANA time zone of the cron expression, the calendars, --start and --end (default: UTC)' },
-  every: { ...when, ...period(everyMsMin, periodMsMax), option: 'everyMs', help: 'fire at this interval, counted from --start or from 1970' },
-  afterEnd: { ...when, ...period(1, periodMsMax), option: 'afterEndMs', help: 'fire at once, and then this long after each run has ended' },
-  after: { ...when, ...references, help: 'fire when each of these jobs has succeeded; APP::JOB is a job of another app' },
-  afterAny: { ...when, placeholder: '[on|off]', parse: parseSwitch, show: () => 'yes', help: 'with --after: fire when any of these jobs has succeeded' },
-  afterWithin: { ...when, ...period(1_000, periodMsMax), option: 'afterWithinMs', help: 'with --after: ignore successes that are older than this' },
-  sharedWith: { ...when, ...names(parseName), help: 'other apps whose jobs may run after this job' },
-  start: { ...when, ...instant, option: 'startMs', help: 'no fires before this time' },
-  end: { ...when, ...instant, option: 'endMs', help: 'no fires after this time' },
-  jitter: { ...when, ...period(0, jitterMsMax), option: 'jitterMs', help: 'delay each fire by up to this long' },
-  calendars: { ...when, ...names(parseName), help: 'no fires on the days of these calendars; see "taskctl calendars"' },
-  overlap: { ...late, ...choice(overlapNames), help: `what to do if the job fires while an earlier run is unfinished: ${overlapNames.join(', ')} (default: queue-one)` },
-  queueMax: { ...late, ...count(1, queueMaxMax), help: 'maximum number of waiting runs (--overlap queue-all) or unfinished runs (--overlap allow) (default: 1000)' },
-  missed: { ...late, ...choice(missedNames), help: `which late fires create a run: ${missedNames.join(', ')} (default: once)` },
-  missedWithin: { ...late, ...period(1_000, periodMsMax), option: 'missedWithinMs', help: 'skip fires that are overdue by more than this' },
-  timeout: { ...tries, ...period(0, timeoutMsMax), option: 'timeoutMs', help: 'time limit for one attempt' },
-  startWithin: { ...tries, ...period(1, periodMsMax), option: 'startWithinMs', help: 'start no attempt later than this after the run was first due' },
-  priority: { ...tries, ...count(0, priorityMax), help: '0 to 9; higher priorities start first' },
-  attempts: { ...tries, ...count(1, attemptsMax), option: 'attemptsMax', parsePrinted: parseCount(0, attemptsMax), help: 'maximum number of attempts' },
-  delays: { ...tries, ...delays, option: 'delaysMs', help: 'delays before the 2nd, 3rd … attempt, such as 1s,10s,1m' },
-  idempotencyKey: { ...once, ...freeText('<key>'), help: 'create no new run if the app already has a run with this key' },
-  idempotencyTime: { ...once, ...period(0, idempotencyMsMax), option: 'idempotencyMs', help: 'keep the idempotency key for this long, and at least until the run ends (default: 24h)' },
-  key: { ...limits, ...freeText('<key>'), help: 'groups runs, for example by customer; runs with different keys take turns' },
-  concurrency: { ...limits, ...count(1, concurrencyMax), help: 'maximum number of runs at the same time' },
-  rate: { ...limits, ...rate, help: 'maximum number of attempts started per sliding window, such as 10/1s' },
-  share: { ...limits, ...count(1, shareMax), help: 'number of runs with this key that start per turn (default: 1)' },
-  strategy: { ...where, ...strategy, help: `${jobStrategies.join(', ')} or plugin:NAME (default: least-dispatched)` },
-  tags: { ...where, ...names(parseText), help: 'only workers that have all these tags' },
-  worker: { ...where, ...freeText('<id>'), help: 'only the worker with this id' },
-  workerZone: { ...where, ...freeText('<name>'), help: 'prefer workers in this zone' },
-  parts: { ...parts, ...count(1, partsMax), help: 'split each run into this many parts, and call the processor for each' },
-  broadcast: { ...parts, placeholder: '[on|off]', parse: parseSwitch, show: () => 'yes', help: 'run one part on each connected worker' },
-  summary: { ...parts, ...freeText('<processor>', parseName), help: 'the processor that runs when all parts have ended' },
+const when = 'When the job fires:';
+const headings: Readonly<Record<NamedSetting['group'], string>> = {
+  about: 'About the job:',
+  ...{ schedule: when, after: when, sharing: when, period: when },
+  overlap: 'Overlap and missed fires:',
+  attempts: 'Attempts:',
+  idempotency: 'Idempotency:',
+  limits: 'Keys and limits:',
+  worker: 'Choosing the worker:',
+  parts: 'Parts:',
 };
+
+function entryOf(setting: NamedSetting): [string, Setting] {
+  const { name, of, choices, default: usual } = setting;
+  const form = forms[setting.kind](setting as Required<NamedSetting>);
+  const listed = choices === undefined ? '' : `: ${choices.join(choices.length === 2 ? ' or ' : ', ')}`;
+  const note = usual === undefined ? '' : ` (default: ${(form.show ?? String)(usual as never, 0)})`;
+  const entry = { ...form, name, of, heading: headings[setting.group], help: setting.help + listed + note };
+  return [setting.shortName ?? name.replace(/Ms$/, ''), entry];
+}
+
+export const jobSettings: Readonly<Record<string, Setting>> = Object.fromEntries(
+  inGroupOrder(allSettings).map(entryOf),
+);
 
 /** The keys of the settings that say when a job fires. A job has at most one of them. */
 export const scheduleNames: readonly string[] = ['cron', 'every', 'afterEnd', 'after'];
 
 /** Returns the keys of the settings that apply to `kind`: a job, or a single run. */
 export function settingNames(kind: 'job' | 'run'): string[] {
-  return Object.keys(jobSettings).filter((name) => (jobSettings[name]!.only ?? kind) === kind);
+  const foreign = kind === 'job' ? ['Submission'] : ['JobPolicy', 'JobLabels', 'JobDefinition'];
+  return Object.keys(jobSettings).filter((name) => !foreign.includes(jobSettings[name]!.of));
 }
 
 export function optionName(name: string): string {
-  return jobSettings[name]!.option ?? name;
+  return jobSettings[name]!.name;
 }
 
 /**
@@ -308,7 +284,7 @@ export function clientOptions(values: object, names: readonly string[]): Record<
   for (const name of names) {
     const value: unknown = Reflect.get(values, name);
     if (value === undefined) continue;
-    if (name !== 'attempts' && name !== 'delays') options[optionName(name)] = value;
+    if (jobSettings[name]!.of !== 'Retry') options[optionName(name)] = value;
     else options['retry'] = { ...(options['retry'] as object), [optionName(name)]: value };
   }
   return options;

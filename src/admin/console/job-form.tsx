@@ -1,5 +1,6 @@
 import type { ComponentChildren, VNode } from 'preact';
 import { useState } from 'preact/hooks';
+import { catalogue, jobStrategies } from '../../model/setting-catalogue.js';
 import { ApiError, get, pathOf, send } from './api.js';
 import { CronPresets } from './cron-presets.js';
 import { Fires } from './fires.js';
@@ -34,7 +35,6 @@ const triggers = {
 type Trigger = keyof typeof triggers;
 const scheduled = ['cron', 'everyMs', 'afterEndMs', 'after'] as const;
 const zones = [...new Set(['UTC', ...Intl.supportedValuesOf('timeZone')])];
-const strategies = ['least-dispatched', 'round-robin', 'random', 'consistent-hash', 'failover', 'failover-last'];
 
 /** Extra HTML attributes for some of the inputs. */
 const attributes: Readonly<Partial<Record<SettingName, Record<string, unknown>>>> = {
@@ -45,8 +45,8 @@ const attributes: Readonly<Partial<Record<SettingName, Record<string, unknown>>>
   everyMs: { required: true },
   afterEndMs: { required: true },
   strategy: { list: 'strategies' },
-  attemptsMax: { min: 1, max: 100 },
-  priority: { min: 0, max: 9, required: true },
+  attemptsMax: { min: 1, max: catalogue.attemptsMax.max },
+  priority: { min: 0, max: catalogue.priority.max, required: true },
 };
 
 /**
@@ -225,7 +225,7 @@ export function JobForm({ app, job: loaded }: { app: string; job?: Job }): VNode
       </div>
       <NameSuggestions app={names.app} />
       <Suggestions id="zones" values={zones} />
-      <Suggestions id="strategies" values={strategies} />
+      <Suggestions id="strategies" values={jobStrategies} />
     </form>
   );
 }

@@ -40,7 +40,7 @@ export function SettingField({ name, value, onChange, more }: SettingFieldProps)
         <select {...common} value={value || Object.keys(choices)[0]}>
           {Object.entries(choices).map(([choice, title]) => (
             <option key={choice} value={choice}>
-              {text(title)}
+              {title === undefined ? choice : text(title)}
             </option>
           ))}
         </select>

@@ -1,5 +1,8 @@
 /** The settings of a job: how forms show them, and how their text becomes a value of the HTTP API. */
+import type { SettingName as CatalogueName } from '../../model/generated/settings.js';
+import { allSettings, jsonName, type NamedSetting } from '../../model/setting-catalogue.js';
 import { argumentsText, readArguments } from './arguments.js';
+import { english } from './english.js';
 import type { Job, JobReference, Rate } from './model.js';
 import { type TextKey, text } from './texts.js';
 import { durationText, localTimeText, parseDuration, parseLocalTime } from './times.js';
@@ -21,8 +24,8 @@ export interface Setting {
   readonly example?: string;
   /** A translated placeholder. If set, it is shown instead of `example`. */
   readonly hint?: TextKey;
-  /** The values to choose from, with their titles. The first is the default. */
-  readonly choices?: Readonly<Record<string, TextKey>>;
+  /** The values to choose from, with their titles if they have any. The first is the default. */
+  readonly choices?: Readonly<Record<string, TextKey | undefined>>;
 }
 
 export function parseArguments(given: string): unknown {
@@ -92,30 +95,48 @@ const names: Kind = {
   parse: (given) => given.split('\n').flatMap((line) => parseNames(line.trim())),
 };
 
-const table = {
-  processor: { title: 'processor', kind: exact },
-  description: { title: 'jobDescription', kind: prose },
-  owner: { title: 'jobOwner', kind: trimmed, hint: 'ownerNote' },
-  arguments: { title: 'arguments', kind: jsonOrText },
-  attemptsMax: { title: 'attemptsMax', kind: number, example: '14' },
-  delaysMs: { title: 'delays', kind: durations, hint: 'delaysNote' },
-  timeoutMs: { title: 'timeout', kind: duration, hint: 'noTimeout' },
-  priority: { title: 'priority', kind: number },
-  cron: { title: 'cron', kind: trimmed, example: '0 3 * * *' },
-  zone: { title: 'zone', kind: trimmed, example: 'UTC' },
-  dialect: { title: 'dialect', kind: exact, choices: { cron: 'dialectCron', quartz: 'dialectQuartz' } },
-  everyMs: { title: 'everyMs', kind: duration, example: '15m' },
-  afterEndMs: { title: 'afterEndMs', kind: duration, example: '30s' },
-  after: { title: 'after', kind: jobs },
-  afterAny: { title: 'afterAny', kind: flag },
-  afterWithinMs: { title: 'afterWithinMs', kind: duration, hint: 'noLimit' },
-  start: { title: 'start', kind: time },
-  end: { title: 'end', kind: time },
-  jitterMs: { title: 'jitterMs', kind: duration, example: '0s' },
-  calendars: { title: 'exceptCalendars', kind: names, hint: 'namesNote' },
+const kinds: Readonly<Record<NamedSetting['kind'], Kind>> = {
+  ...{ count: number, duration, flag, choice: exact, text: exact, name: exact, texts: names, names },
+  ...{ label: trimmed, cron: trimmed, zone: trimmed, strategy: trimmed },
+  ...{ start: time, end: time, jobs, rate, delays: durations },
+};
+
+/** The settings in the main part of the job form, which lays them out itself. */
+// biome-ignore format: a row of the form in each line
+const mainNames = [
+  'processor', 'description', 'owner', 'arguments',
+  'attemptsMax', 'delaysMs', 'timeoutMs', 'priority',
+  'cron', 'zone', 'dialect', 'everyMs', 'afterEndMs', 'after', 'afterAny', 'afterWithinMs',
+] as const;
+
+type Absent = 'externalId' | 'idempotencyKey' | 'idempotencyMs' | 'startMs' | 'endMs';
+export type SettingName = Exclude<CatalogueName, Absent> | 'start' | 'end' | 'processor' | 'arguments';
+
+/** The title of any other setting is the text with its name. The compiler checks that this text exists. */
+const titles = {
+  description: 'jobDescription',
+  owner: 'jobOwner',
+  delaysMs: 'delays',
+  timeoutMs: 'timeout',
+  calendars: 'exceptCalendars',
+  worker: 'onlyWorker',
+} as const;
+const titleOf = (name: SettingName): TextKey =>
+  name in titles ? titles[name as keyof typeof titles] : (name as Exclude<SettingName, keyof typeof titles>);
+
+/** What some fields show beyond the facts of the catalogue. */
+const extras: Readonly<Partial<Record<SettingName, Partial<Setting>>>> = {
+  description: { kind: prose },
+  owner: { hint: 'ownerNote' },
+  attemptsMax: { example: '14' },
+  delaysMs: { hint: 'delaysNote' },
+  timeoutMs: { hint: 'noTimeout' },
+  cron: { example: '0 3 * * *' },
+  everyMs: { example: '15m' },
+  afterEndMs: { example: '30s' },
+  afterWithinMs: { hint: 'noLimit' },
+  jitterMs: { example: '0s' },
   overlap: {
-    title: 'overlap',
-    kind: exact,
     choices: {
       'queue-one': 'overlapQueueOne',
       'queue-all': 'overlapQueueAll',
@@ -124,44 +145,70 @@ const table = {
       allow: 'overlapAllow',
     },
   },
-  queueMax: { title: 'queueMax', kind: number, example: '1000' },
-  missed: { title: 'missed', kind: exact, choices: { once: 'missedOnce', all: 'missedAll', skip: 'missedSkip' } },
-  missedWithinMs: { title: 'missedWithinMs', kind: duration, hint: 'noLimit' },
-  startWithinMs: { title: 'startWithinMs', kind: duration, hint: 'noLimit' },
-  key: { title: 'key', kind: exact, hint: 'none' },
-  concurrency: { title: 'concurrency', kind: number, hint: 'noLimit' },
-  rate: { title: 'rate', kind: rate, hint: 'rateNote' },
-  share: { title: 'share', kind: number, example: '1' },
-  strategy: { title: 'strategy', kind: trimmed, example: 'least-dispatched' },
-  worker: { title: 'onlyWorker', kind: exact },
-  workerZone: { title: 'workerZone', kind: exact },
-  tags: { title: 'tags', kind: names, hint: 'namesNote' },
-  parts: { title: 'parts', kind: number },
-  summary: { title: 'summary', kind: exact },
-  broadcast: { title: 'broadcast', kind: flag },
-  sharedWith: { title: 'sharedWith', kind: names, hint: 'namesNote' },
-} satisfies Partial<Record<keyof Job, Setting>>;
+  missedWithinMs: { hint: 'noLimit' },
+  startWithinMs: { hint: 'noLimit' },
+  key: { hint: 'none' },
+  concurrency: { hint: 'noLimit' },
+  rate: { hint: 'rateNote' },
+};
 
-export type SettingName = keyof typeof table;
-export const settings: Readonly<Record<SettingName, Setting>> = table;
-const settingNames = Object.keys(table) as SettingName[];
+const nameOf = (setting: NamedSetting): SettingName => jsonName(setting) as SettingName;
+
+/** The title of the choice `all` of the setting `missed` is the text `missedAll`. */
+function choiceEntry(name: string, choice: string): [string, TextKey | undefined] {
+  const key = name + choice.replace(/(?:^|-)(.)/g, (_, letter: string) => letter.toUpperCase());
+  return [choice, key in english ? (key as TextKey) : undefined];
+}
+
+function fieldOf(setting: NamedSetting): Setting {
+  const { choices, default: usual } = setting;
+  const name = nameOf(setting);
+  const kind = kinds[setting.kind];
+  return {
+    title: titleOf(name),
+    kind,
+    ...(kind === names && { hint: 'namesNote' }),
+    ...(choices !== undefined
+      ? { choices: Object.fromEntries(choices.map((choice) => choiceEntry(name, choice))) }
+      : usual !== undefined && { example: kind.format(usual as never) }),
+    ...extras[name],
+  };
+}
+
+const isMain = (setting: NamedSetting): boolean => (mainNames as readonly string[]).includes(setting.name);
+const advanced = allSettings.filter((setting) => setting.of.endsWith('Policy') && !isMain(setting));
+
+export const settings = {
+  processor: { title: 'processor', kind: exact },
+  arguments: { title: 'arguments', kind: jsonOrText },
+  ...Object.fromEntries([...allSettings.filter(isMain), ...advanced].map((each) => [nameOf(each), fieldOf(each)])),
+} as Readonly<Record<SettingName, Setting>>;
+
+type Section = { readonly title: TextKey; readonly note: TextKey; readonly names: readonly SettingName[] };
+
+/** Text areas and checkboxes come after the one-line inputs, which have equal heights. */
+const rank = (name: SettingName): number => Number(['lines', 'checkbox'].includes(settings[name].kind.control));
+
+/** A section with the advanced settings of the catalogue's groups `members`. */
+function section(title: TextKey, note: TextKey, members: readonly NamedSetting['group'][]): Section {
+  const listed = advanced.filter(({ group }) => members.includes(group)).map(nameOf);
+  return { title, note, names: listed.sort((a, b) => rank(a) - rank(b)) };
+}
+
+/** Advanced settings, grouped into the collapsible sections of the job form. */
+export const groups: readonly Section[] = [
+  section('groupPeriod', 'groupPeriodNote', ['period', 'schedule', 'after']),
+  section('groupOverlap', 'groupOverlapNote', ['overlap', 'attempts']),
+  section('groupLimits', 'groupLimitsNote', ['limits', 'idempotency']),
+  section('groupWorker', 'groupWorkerNote', ['worker']),
+  section('groupParts', 'groupPartsNote', ['parts']),
+  section('groupSharing', 'groupSharingNote', ['sharing', 'about']),
+];
+
+const settingNames: readonly SettingName[] = [...mainNames, ...groups.flatMap((group) => group.names)];
 
 /** A form's raw input. An empty string selects the default. */
 export type Fields = Readonly<Record<SettingName, string>>;
-
-/** Advanced settings, grouped into the collapsible sections of the job form. */
-export const groups: readonly { title: TextKey; note: TextKey; names: readonly SettingName[] }[] = [
-  { title: 'groupPeriod', note: 'groupPeriodNote', names: ['start', 'end', 'jitterMs', 'calendars'] },
-  {
-    title: 'groupOverlap',
-    note: 'groupOverlapNote',
-    names: ['overlap', 'queueMax', 'missed', 'missedWithinMs', 'startWithinMs'],
-  },
-  { title: 'groupLimits', note: 'groupLimitsNote', names: ['key', 'concurrency', 'rate', 'share'] },
-  { title: 'groupWorker', note: 'groupWorkerNote', names: ['strategy', 'worker', 'workerZone', 'tags'] },
-  { title: 'groupParts', note: 'groupPartsNote', names: ['parts', 'summary', 'broadcast'] },
-  { title: 'groupSharing', note: 'groupSharingNote', names: ['sharedWith'] },
-];
 
 export function fieldsOf(values: Partial<Job>): Fields {
   const textOf = (name: SettingName): string =>

@@ -6,21 +6,15 @@ import type { Deadline } from '../../link/deadline.js';
 import { type App, appFields, type Schedulers, type Stored } from '../../link/schedulers.js';
 import { type Job, jobOf } from '../../model/job.js';
 import { checkName, type JobDefinition, jobPut, type WorkFor } from '../../model/job-definition.js';
+import { needsOf, rulesFor } from '../../model/needed-rules.js';
 import { encodePayload, type PayloadCodec } from '../../model/payload.js';
-import { rulesFor } from '../../model/policy.js';
-import {
-  replayRulesDialects,
-  replayRulesGateway,
-  replayRulesPolicies,
-  replayRulesTeam,
-} from '../../model/replay-rules.js';
+import { replayRulesDialects, replayRulesPolicies } from '../../model/replay-rules.js';
 import { formatRunId } from '../../model/run-id.js';
 import type { AnyTasks, ProcessorName, TaskMap } from '../../model/tasks.js';
 import { checkedTraceparent } from '../../model/trace-option.js';
 import { needing } from '../../net/rpc/access.js';
 import { taskd } from '../../net/wire/generated/messages.js';
 import { findRun, getJob, getRun, jobFires, listJobs } from '../../net/wire/methods.js';
-import { gatewaySettingOf } from '../../net/wire/policy-rules.js';
 import { type LargePayloads, needsArtifact } from '../artifacts/large-payloads.js';
 import type { Controls } from './controls.js';
 import { changedJob, type JobChange, type JobChangeFor, jobChange } from './job-change.js';
@@ -149,7 +143,7 @@ export class Jobs<T extends TaskMap<T> = AnyTasks> {
       deadline,
     );
     if (paused === undefined) return updated;
-    return this.#setPaused(appName, name, paused, deadline);
+    return this.#setPaused(appName, name, { paused }, deadline);
   }
 
   /**
@@ -231,7 +225,7 @@ export class Jobs<T extends TaskMap<T> = AnyTasks> {
    */
   async fires(appName: string, name: string, period: Period & { readonly limit?: number }): Promise<number[]> {
     checkOptions(period, 'the period', { ...periodNames, limit: true });
-    return this.#fires(appName, name, period, countLimit(period.limit ?? pageMax, 'limit'), false);
+    return this.#fires(appName, name, period, { limit: countLimit(period.limit ?? pageMax, 'limit') });
   }
 
   /**
@@ -240,7 +234,7 @@ export class Jobs<T extends TaskMap<T> = AnyTasks> {
    */
   async backfillFires(appName: string, name: string, period: Period, deadline?: Deadline): Promise<number[]> {
     checkOptions(period, 'the period', periodNames);
-    const fires = await this.#fires(appName, name, period, backfillMax + 1, true, deadline);
+    const fires = await this.#fires(appName, name, period, { limit: backfillMax + 1, forBackfill: true }, deadline);
     if (fires.length <= backfillMax) return fires;
     const message = `the period has more than ${backfillMax} fires, which is the limit: give a shorter one`;
     throw new TaskdError(ErrorCode.TOO_LARGE, message);
@@ -250,8 +244,7 @@ export class Jobs<T extends TaskMap<T> = AnyTasks> {
     appName: string,
     name: string,
     period: Period,
-    limit: number,
-    forBackfill: boolean,
+    { limit, forBackfill = false }: { readonly limit: number; readonly forBackfill?: boolean },
     deadline: Deadline = this.#schedulers.queryDeadline(),
   ): Promise<number[]> {
     checkName(name, 'the job');
@@ -404,14 +397,14 @@ export class Jobs<T extends TaskMap<T> = AnyTasks> {
    * Existing runs continue.
    */
   async pause(appName: string, name: string): Promise<Job> {
-    return this.#setPaused(appName, name, true);
+    return this.#setPaused(appName, name, { paused: true });
   }
 
   async resume(appName: string, name: string): Promise<Job> {
-    return this.#setPaused(appName, name, false);
+    return this.#setPaused(appName, name, { paused: false });
   }
 
-  async #setPaused(appName: string, name: string, paused: boolean, deadline?: Deadline): Promise<Job> {
+  async #setPaused(appName: string, name: string, { paused }: { paused: boolean }, deadline?: Deadline): Promise<Job> {
     const type = paused ? taskd.RecordType.JOB_PAUSE : taskd.RecordType.JOB_RESUME;
     const codec = paused ? taskd.JobPause : taskd.JobResume;
     return this.#decided(name, await this.#change(appName, name, type, codec, deadline));
@@ -458,11 +451,7 @@ export class Jobs<T extends TaskMap<T> = AnyTasks> {
     }
     if (record.policy != null || record.jobPolicy != null)
       await this.#schedulers.awaitRules(app, rulesFor(record.policy), 'this job', deadline);
-    const setting = gatewaySettingOf(record);
-    if (setting !== '') await this.#schedulers.awaitRules(app, replayRulesGateway, setting, deadline);
-    if (record.description || record.owner)
-      await this.#schedulers.awaitRules(app, replayRulesTeam, 'a description or an owner', deadline);
-    if (record.externalId) await this.#schedulers.awaitRules(app, replayRulesGateway, 'an externalId', deadline);
+    for (const { rules, client } of needsOf(record)) await this.#schedulers.awaitRules(app, rules, client, deadline);
     record.appId = app.appId;
     const value = taskd.JobPut.encode(
       needsArtifact(record) ? await needing('manage', this.#payloads.stored(app, record, deadline)) : record,

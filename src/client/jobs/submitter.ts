@@ -1,7 +1,7 @@
 import { ErrorCode, isTaskdError, TaskdError } from '../../base/errors.js';
 import type { Deadline } from '../../link/deadline.js';
 import type { App, Schedulers, Stored } from '../../link/schedulers.js';
-import { rulesFor } from '../../model/policy.js';
+import { rulesFor } from '../../model/needed-rules.js';
 import { replayRulesTiming } from '../../model/replay-rules.js';
 import type { Submitted } from '../../model/run.js';
 import { formatRunId, parseRunId } from '../../model/run-id.js';
@@ -235,7 +235,7 @@ export class Submitter {
     return this.#schedulers.awaitRules(
       app,
       rulesNeeded(record),
-      record.debounce == null ? 'this submission' : 'debounce',
+      record.debounce != null && app.rules < replayRulesTiming ? 'debounce' : 'this submission',
       deadline,
     );
   }
@@ -277,7 +277,7 @@ const mayJoinRun = (record: taskd.RunSubmit.$Properties): boolean => !!record.id
 
 /** The version of the replay rules that a submission needs. 0 if any will do. */
 function rulesNeeded(record: taskd.RunSubmit.$Properties): number {
-  if (record.debounce != null) return replayRulesTiming;
+  if (record.debounce != null) return Math.max(replayRulesTiming, rulesFor(record.policy));
   return record.policy != null || record.idempotencyKey ? rulesFor(record.policy) : 0;
 }
 

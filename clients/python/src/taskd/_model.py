@@ -20,6 +20,9 @@ Json: TypeAlias = dict[str, Any]
 BODY_BYTES_MAX = 65 * 1024 * 1024
 """64 MiB for a value, and 1 MiB for the other fields. The server checks both."""
 
+DURATIONS = ("timeout", "start_within", "delay", "every", "after_end", "after_within", "jitter", "missed_within")
+"""The options that the HTTP API takes in milliseconds."""
+
 
 class WorkOptions(TypedDict, total=False):
     """The settings that runs and jobs share. They are those of the HTTP API, in snake case and without `Ms`."""
@@ -32,8 +35,10 @@ class WorkOptions(TypedDict, total=False):
     key: str | None
     concurrency: int | None
     rate: tuple[int, Duration] | None
+    share: int | None
     strategy: str | None
     tags: Sequence[str]
+    worker: str | None
     worker_zone: str | None
     parts: int | None
     broadcast: bool
@@ -48,17 +53,25 @@ class RunOptions(WorkOptions, total=False):
 class JobOptions(WorkOptions, total=False):
     arguments: Any
     cron: str | None
+    dialect: str | None
     zone: str | None
     every: Duration | None
     after_end: Duration | None
     after: Sequence[str] | None
+    after_any: bool
+    after_within: Duration | None
+    shared_with: Sequence[str] | None
     start: datetime | None
     end: datetime | None
     jitter: Duration | None
+    calendars: Sequence[str] | None
     overlap: str | None
+    queue_max: int | None
     missed: str | None
+    missed_within: Duration | None
     description: str | None
     owner: str | None
+    external_id: str | None
     paused: bool
     expected_version: int
 
@@ -152,7 +165,7 @@ def fields_of(options: Mapping[str, Any]) -> Json:
     fields: Json = {}
     for option, value in options.items():
         name = re.sub("_(.)", lambda match: match[1].upper(), option)
-        if option in ("timeout", "start_within", "delay", "every", "after_end", "jitter"):
+        if option in DURATIONS:
             fields[f"{name}Ms"] = None if value is None else milliseconds(value)
         elif option == "delays":
             fields["delaysMs"] = [milliseconds(each) for each in value]

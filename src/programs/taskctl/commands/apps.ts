@@ -154,7 +154,7 @@ function shownPaused(paused: Paused | undefined): string {
 
 function addLimits(apps: Command, withSession: WithSession): void {
   const names = ['concurrency', 'rate'];
-  addSettingFlags(apps.command('limits <app>'), names, true)
+  addSettingFlags(apps.command('limits <app>'), names, { isResettable: true })
     .description('show the limits for all runs of an app, or change the given ones; "none" removes a limit')
     .addHelpText(
       'after',

@@ -53,7 +53,7 @@ export function addJobPut(jobs: Command, withSession: WithSession): void {
       'create or change all jobs in a YAML or JSON file; if one is refused, the others are restored; "-" reads standard input',
       parsePath,
     );
-  addSettingFlags(put, names, true)
+  addSettingFlags(put, names, { isResettable: true })
     .addHelpText(
       'after',
       `

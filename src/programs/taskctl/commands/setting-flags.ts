@@ -9,15 +9,19 @@ export function flagOf(name: string): string {
 }
 
 /** Adds a flag for each of the settings. If `isResettable`, each flag also accepts `none`. */
-export function addSettingFlags(command: Command, names: readonly string[], isResettable = false): Command {
+export function addSettingFlags(
+  command: Command,
+  names: readonly string[],
+  { isResettable }: { readonly isResettable?: boolean } = {},
+): Command {
   for (const name of names) {
     const setting = jobSettings[name]!;
-    const { placeholder, help, group } = setting;
+    const { placeholder, help, heading } = setting;
     const parse = setting.parseFlag ?? setting.parse;
     const option = new Option(`${flagOf(name)} ${placeholder}`, help).argParser(
       isResettable ? orNone(parse, setting.isFreeText) : parse,
     );
-    command.addOption(option.helpGroup(group));
+    command.addOption(option.helpGroup(heading));
   }
   return command;
 }

@@ -5,8 +5,9 @@
 
 import { isTaskdError } from '../../../base/errors.js';
 import { attemptsMax, type JobDefinition, timeoutMsMax } from '../../../model/job-definition.js';
+import type { JobLabels } from '../../../model/job-labels.js';
 import { newNameProblem } from '../../../model/name-rules.js';
-import { labelBytesMax } from '../../../net/wire/policy-rules.js';
+import { catalogue } from '../../../model/setting-catalogue.js';
 import { InputError } from '../../../text/input-error.js';
 import { isoInstant } from '../../../text/shown-instants.js';
 import { planCron } from '../../../timer/cron-plan.js';
@@ -142,13 +143,13 @@ export class Draft {
   }
 
   /** Sets the description or the owner, unless `text` is empty. Shortens a text that is too long. */
-  setLabel(name: keyof typeof labelBytesMax, text: string): void {
+  setLabel(name: keyof JobLabels, text: string): void {
     const controls = name === 'owner' ? /\p{Cc}+/gu : /(?![\t\n])\p{Cc}/gu;
     const plain = text.replaceAll('\r\n', '\n').replace(controls, ' ').trim();
-    const { read } = new TextEncoder().encodeInto(plain, new Uint8Array(labelBytesMax[name]));
+    const { read } = new TextEncoder().encodeInto(plain, new Uint8Array(catalogue[name].max!));
     if (read > 0) this.job[name] = plain.slice(0, read);
     if (read === plain.length) return;
-    this.differs(`its ${name} is cut to ${labelBytesMax[name]} bytes`, `write a shorter one with --${name}`);
+    this.differs(`its ${name} is cut to ${catalogue[name].max} bytes`, `write a shorter one with --${name}`);
   }
 
   setAttempts(attempts: number): void {

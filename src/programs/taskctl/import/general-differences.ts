@@ -1,5 +1,5 @@
 /** The differences that follow from how the other scheduler works. They hold for every job with certain settings. */
-import { queueMaxDefault } from '../../../net/wire/policy-rules.js';
+import { queueMaxDefault } from '../../../model/policy-rules.js';
 import { planCron } from '../../../timer/cron-plan.js';
 import type { Draft, Finding } from './draft.js';
 

@@ -1,7 +1,7 @@
 /** Converts the schedule of one Quartz trigger. */
 import { isTaskdError } from '../../../base/errors.js';
 import type { JobPolicy } from '../../../model/policy.js';
-import { lastDateMs } from '../../../net/wire/policy-rules.js';
+import { lastDateMs } from '../../../model/policy-rules.js';
 import { readZone } from '../../../timer/zone-names.js';
 import { fieldText, lastSecOf, secondOfDay, setDailyWindow } from './daily-window.js';
 import { type Draft, type ImportOptions, serverZone } from './draft.js';

@@ -4,13 +4,12 @@ import { silentLogger } from '../../../../src/base/logger.js';
 import type { JobSearch } from '../../../../src/client/client.js';
 import { parseServers } from '../../../../src/discovery/name-servers.js';
 import { withFormat1 } from '../../../../src/model/job-definition.js';
-import { jobPolicyNames, policyOf, runPolicyNames } from '../../../../src/model/policy.js';
+import { policyOf } from '../../../../src/model/policy.js';
 import { unfitWorker } from '../../../../src/processors/run-arguments.js';
 import { applyJobs } from '../../../../src/programs/taskctl/apply-jobs.js';
 import { control } from '../../../../src/programs/taskctl/control.js';
 import { parseJobFile } from '../../../../src/programs/taskctl/job-file.js';
 import { nodeRuntime } from '../../../../src/runtime/node/node-runtime.js';
-import { optionName, settingNames } from '../../../../src/text/job-settings.js';
 import { AttemptContext } from '../../../../src/worker/attempts/attempt.js';
 import { ClusterLink } from '../../../../src/worker/cluster-link.js';
 import { NonRetryable } from '../../../../src/worker/worker.js';
@@ -52,14 +51,6 @@ async function taskctl({ client, now }: Stage, line: string, stopAt?: RegExp): P
 const fail = (): never => {
   throw new NonRetryable('no');
 };
-
-t.test('the table has every policy setting of the client', async (t) => {
-  const options = settingNames('job').map(optionName);
-  t.same(
-    Object.keys({ ...runPolicyNames, ...jobPolicyNames }).filter((name) => !options.includes(name)),
-    [],
-  );
-});
 
 t.test('jobs are found by their labels and their last run, across apps', (t) =>
   onStage(async (stage) => {

@@ -1,0 +1,82 @@
+import { readFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { root } from '../../scripts/programs.js';
+import { jobPut } from '../../src/model/job-definition.js';
+import { needsOf, rulesFor, settingBeyond } from '../../src/model/needed-rules.js';
+import { replayRulesNewest, replayRulesPolicies, replayRulesTiming } from '../../src/model/replay-rules.js';
+import { allSettings, type NamedSetting, settingsOf } from '../../src/model/setting-catalogue.js';
+import { taskd } from '../../src/net/wire/generated/messages.js';
+import t from '../support/tap.js';
+
+const policies = [...settingsOf('RunPolicy'), ...settingsOf('JobPolicy')];
+const namesOf = (settings: readonly NamedSetting[]): string[] => settings.map(({ name }) => name).sort();
+
+t.test('the policies have the same fields in the catalogue and in the schema', async (t) => {
+  const fieldsOf = (message: { prototype: object }): string[] =>
+    Object.keys(message.prototype).filter((name) => !name.startsWith('$'));
+  // Only `runs.map` sets `map`.
+  t.same([...namesOf(settingsOf('RunPolicy')), 'map'].sort(), fieldsOf(taskd.RunPolicy).sort());
+  t.same(namesOf(settingsOf('JobPolicy')), fieldsOf(taskd.JobPolicy).sort());
+});
+
+t.test('each setting that came after the first policies names its replay rules', async (t) => {
+  const first = `after afterEndMs afterWithinMs broadcast calendars concurrency endMs everyMs jitterMs key missed
+    missedWithinMs overlap parts queueMax rate share sharedWith startMs strategy summary tags worker workerZone`;
+  t.same(namesOf(policies.filter(({ rules }) => rules === undefined)), first.split(/\s+/));
+  t.same(namesOf(allSettings.filter(({ rules = 0 }) => rules > replayRulesNewest)), []);
+});
+
+t.test('names and defaults fit the kinds', async (t) => {
+  for (const { name, kind, min, choices, default: usual } of policies) {
+    t.equal(name.endsWith('Ms'), ['duration', 'start', 'end'].includes(kind), `${name}: only times end in Ms`);
+    if (choices !== undefined) t.equal(usual ?? choices[0], choices[0], `${name}: the first choice is the default`);
+    if (min === 0) t.notOk(usual, `${name}: 0 is stored as the default`);
+  }
+});
+
+t.test('a record needs the rules of the settings that it has', async (t) => {
+  const plain = jobPut(0, 'j', { processor: 'p', key: 'k', after: ['a'], afterAny: false, owner: '' });
+  t.same([needsOf(plain), rulesFor(plain.policy), rulesFor(null)], [[], replayRulesPolicies, replayRulesPolicies]);
+  const put = jobPut(0, 'j', {
+    processor: 'p',
+    startWithinMs: 1,
+    after: ['a'],
+    afterAny: true,
+    strategy: 'failover-last',
+    owner: 'Ada',
+    externalId: '7',
+  });
+  t.same(needsOf(put).map(Object.values), [
+    [16, 'startWithinMs', 'deadlines to start'],
+    [18, 'afterAny', 'jobs with afterAny'],
+    [18, "the strategy 'failover-last'", "jobs with the strategy 'failover-last'"],
+    [17, 'a description or an owner', 'descriptions and owners of jobs'],
+    [18, 'an externalId', 'external ids of jobs'],
+  ]);
+  t.equal(rulesFor(put.policy), replayRulesTiming);
+  t.equal(settingBeyond(put.policy, replayRulesTiming - 1)?.name, 'startWithinMs');
+  t.equal(settingBeyond(put.policy, replayRulesTiming), undefined);
+});
+
+t.test("Python's options are those of the catalogue", async (t) => {
+  const source = readFileSync(join(root, 'clients/python/src/taskd/_model.py'), 'utf8');
+  const optionsOf = (name: string): Record<string, string> => {
+    const body = new RegExp(`^class ${name}\\(.*\\n((?: .*\\n|\\n)*)`, 'm').exec(source)![1]!;
+    return Object.fromEntries([...body.matchAll(/^ {4}(\w+): (.*?)(?: \| None)?$/gm)].map((match) => match.slice(1)));
+  };
+  const types: Partial<Record<NamedSetting['kind'], string>> = {
+    ...{ count: 'int', duration: 'Duration', flag: 'bool', start: 'datetime', end: 'datetime' },
+    ...{ texts: 'Sequence[str]', names: 'Sequence[str]', jobs: 'Sequence[str]' },
+    ...{ delays: 'Sequence[Duration]', rate: 'tuple[int, Duration]' },
+  };
+  const snakeName = ({ name }: NamedSetting): string => name.replace(/Ms$/, '').replace(/[A-Z]/g, '_$&').toLowerCase();
+  const expected = (...interfaces: NamedSetting['of'][]): object =>
+    Object.fromEntries(interfaces.flatMap(settingsOf).map((each) => [snakeName(each), types[each.kind] ?? 'str']));
+  t.same(optionsOf('WorkOptions'), expected('RunPolicy', 'Work', 'Retry'));
+  const { arguments: _, paused, expected_version, ...ofJobs } = optionsOf('JobOptions');
+  t.same(ofJobs, expected('JobPolicy', 'JobLabels', 'JobDefinition'));
+
+  const converted = /^DURATIONS = \(([^)]*)\)/m.exec(source)![1]!.match(/\w+/g)!;
+  const durations = allSettings.filter(({ kind, of }) => kind === 'duration' && of !== 'Submission').map(snakeName);
+  t.same(converted.sort(), [...durations, 'delay'].sort());
+});
