@@ -4,6 +4,7 @@
  *   --jobs N   number of jobs; default 100,000
  */
 import type { Locator, Page } from 'playwright-core';
+import { inEnglish } from '../../src/base/reason-sentences.js';
 import { browserMissing, startBrowser } from '../browser.js';
 import { withSampleApps } from '../sample-apps.js';
 import type { BenchArguments, BenchResult } from './bench.js';
@@ -45,7 +46,7 @@ export function actionsOn(page: Page): Record<string, readonly Step[]> {
     ],
     readLog: [app, link('Log', job), see('batch 3 of 5')],
     findFailures: [link('Failures in the last 24 hours'), see('billing-')],
-    seeWhy: [count('images', 'waiting'), see('none is connected')],
+    seeWhy: [count('images', 'waiting'), see(inEnglish({ code: 'noWorker', processor: 'resize' }))],
     changeTime: [app, link('Edit', job), type('Cron expression', '5 6 * * *'), button('Save'), see('Fired / skipped')],
     stopAndStart: [app, button('Pause', job), button('Resume', job), see('Resume: 1 done')],
     kill: [count('search', 'running'), button('Cancel run'), see('Cancel run: 1 done')],

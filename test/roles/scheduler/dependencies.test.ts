@@ -1,3 +1,4 @@
+import { inEnglish } from '../../../src/base/reason-sentences.js';
 import { NonRetryable, type RunContext } from '../../../src/worker/worker.js';
 import t from '../../support/tap.js';
 import { onStage, range } from './policy-world.js';
@@ -68,7 +69,8 @@ t.test('a job runs after a job of another app only if that job is shared', (t) =
     await client.runs.result((await client.jobs.run('a', 'j')).id);
     const job = { processor: 'p', after: [{ app: 'a', job: 'j' }] };
     const apps = ['b', 'c', 'd', 'e'];
-    await t.rejects(client.jobs.put('b', 'k', job), { message: /add "b" to its sharedWith/ });
+    const message = inEnglish({ code: 'notShared', job: 'a/j', app: 'b' });
+    await t.rejects(client.jobs.put('b', 'k', job), { message });
     await client.jobs.update('a', 'j', { sharedWith: apps });
     for (const app of apps) {
       await client.jobs.put(app, 'k', job);
