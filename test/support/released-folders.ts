@@ -1,5 +1,5 @@
 /**
- * What scripts/release-folders.ts and test/e2e/released-folders.test.ts share: how the servers are started, and what they
+ * What scripts/release-folders.ts and test/e2e/released-checks.ts share: how the servers are started, and what they
  * are asked. The script asks a release, and the test asks this tree.
  */
 import { createHash } from 'node:crypto';

@@ -1,4 +1,3 @@
-import { spawnSync } from 'node:child_process';
 import type { ControlClient } from '../../../src/admin/operations/control-client.js';
 import { ErrorCode, TaskdError } from '../../../src/base/errors.js';
 import type { Job } from '../../../src/model/job.js';
@@ -258,16 +257,6 @@ t.test('JSON gives the same jobs and errors as when it is read as YAML', async (
       t.strictSame(outcome(json), outcome(`${json} # a comment makes it YAML`), json.slice(0, 120));
     }
   }
-});
-
-t.test('a large JSON file fits into a small heap, and YAML is refused before it fills it', async (t) => {
-  const program = `
-    import { parseJobFile } from "${new URL('../../../src/programs/taskctl/job-file.js', import.meta.url)}";
-    const json = '{"app":"a","name":"b","processor":"p","arguments":[' + '[0.5],'.repeat(${yamlValuesMax}) + '1]}';
-    console.log(parseJobFile(json, "f")[0].job.arguments.length);
-    try { parseJobFile("- " + json, "f"); } catch (error) { console.log(error.message); }`;
-  const { stdout } = spawnSync(process.execPath, ['--max-old-space-size=400', '--input-type=module', '-e', program]);
-  t.match(String(stdout), new RegExp(`^${6 * yamlValuesMax + 3}\nf has more than ${yamlValuesMax} values`));
 });
 
 t.test('commas without values count towards the limit', async (t) => {

@@ -1,0 +1,144 @@
+/**
+ * Data folders that a release wrote, and left by `kill -9`, give the same answers with this tree as with that release,
+ * and their work goes on. scripts/release-folders.ts made them, and shows what they hold.
+ */
+import { mkdtempSync, readdirSync, readFileSync, rmSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { healthyLeader } from '../../scripts/bench/three-brokers.js';
+import { root } from '../../scripts/programs.js';
+import { silentLogger } from '../../src/base/logger.js';
+import { type Run, TaskdClient } from '../../src/client/client.js';
+import { Worker } from '../../src/worker/worker.js';
+import { unpackFolder } from '../support/packed-folder.js';
+import {
+  apps,
+  askLeased,
+  askStored,
+  type clusters,
+  releasesFolder,
+  type Servers,
+  startServers,
+  times,
+} from '../support/released-folders.js';
+import { waitingApps, waitingProcessors } from '../support/released-waits.js';
+import t, { type Test } from '../support/tap.js';
+
+/** Checks that a worker with the processor `pending` gets runs with these arguments, in any order. */
+async function executes(t: Test, servers: string, app: string, expected: readonly string[]): Promise<void> {
+  const got: unknown[] = [];
+  let worker!: Worker;
+  await new Promise<void>((resolve, reject) => {
+    const pending = (name: unknown): void => {
+      if (got.push(name) === expected.length) resolve();
+    };
+    worker = new Worker({ servers, app, processors: { pending }, logger: silentLogger });
+    worker.start().catch(reject);
+  });
+  await worker.stop();
+  t.strictSame(got.sort(), expected.toSorted(), `${app}: the runs execute`);
+}
+
+/** Checks that the app's group has exactly these values left to read, in any order. */
+async function groupReads(t: Test, client: TaskdClient, app: string, expected: readonly string[]): Promise<void> {
+  const got: string[] = [];
+  const consumer = client.consumer({ group: app, topics: [app] });
+  await consumer.run((record) => {
+    if (got.push(record.text()) === expected.length) void consumer.close();
+  });
+  const { lag } = await client.groups.describe(app);
+  t.strictSame([got.sort(), lag], [expected.toSorted(), 0], `${app}: the group reads ${expected.join(', ')}`);
+}
+
+/** Checks that the stored runs of one of the `waitingApps` end, and that no finished step is repeated. */
+async function waitsEnd(t: Test, client: TaskdClient, servers: string, app: string, stored: Run[]): Promise<void> {
+  const idOf = (name: string): string => stored.find(({ processor, endedMs }) => processor === name && !endedMs)!.id;
+  const worker = new Worker({ servers, app, processors: waitingProcessors('this tree'), logger: silentLogger });
+  await worker.start();
+  try {
+    await client.runs.signal(idOf('approve'), 'approved', 'yes');
+    await client.apps.resume(app);
+    const ends = await Promise.all(
+      ['approve', 'nap', 'echo', 'held', 'expiring'].map((name) => client.runs.result(idOf(name))),
+    );
+    t.strictSame(
+      ends.map(({ state, value }) => value ?? state),
+      [
+        ['the release', 'child', 'yes', 'from the inbox'],
+        ['the release', 'this tree'],
+        'newest',
+        'resumed',
+        'TIMED_OUT',
+      ],
+      `${app}: the waiting runs end`,
+    );
+  } finally {
+    await worker.stop();
+  }
+}
+
+/** Runs a test for the folders of this cluster in each release. */
+export async function checkReleases({ name, size }: (typeof clusters)[number]): Promise<void> {
+  for (const release of readdirSync(releasesFolder)) {
+    await t.test(`the folders of ${release}: ${name}`, async (t) => {
+      const golden = join(releasesFolder, release, name);
+      const answers = JSON.parse(readFileSync(`${golden}.json`, 'utf8'));
+      const temporary = mkdtempSync(join(tmpdir(), 'taskd-released-'));
+      const folders = Array.from({ length: size }, (_, i) => join(temporary, String(i + 1)));
+      for (const [i, folder] of folders.entries()) unpackFolder(`${golden}-${i + 1}.bin`, folder);
+
+      let servers!: Servers;
+      let client!: TaskdClient;
+      const start = async (nowMs: number): Promise<void> => {
+        servers = await startServers(root, folders, nowMs);
+        client = new TaskdClient({ servers: servers.addresses, logger: silentLogger });
+      };
+      const stop = async (): Promise<void> => {
+        await client?.close();
+        await servers?.stop('SIGKILL');
+      };
+      t.teardown(() => stop().then(() => rmSync(temporary, { recursive: true, force: true })));
+      const compareStored = async (when: string): Promise<void> => {
+        const stored = await askStored(client);
+        for (const [subject, answer] of Object.entries(answers.stored)) {
+          t.strictSame(stored[subject], answer, `${when}: ${subject}`);
+        }
+        const { points } = await client.runs.chart({ app: 'bulk', periodMs: 7 * 86_400_000 });
+        const charted = points.reduce((sum, { succeeded }) => sum + (succeeded ?? 0), 0);
+        t.equal(charted, answers.stored['history of bulk'].runs, `${when}: the chart`);
+      };
+
+      await start(times.reopenedMs);
+      t.strictSame(await askLeased(client), answers.leased, 'the runs that were executing');
+      await compareStored('after the start');
+      if (size > 1) {
+        await servers.programs[await healthyLeader(servers.ports)]!.stop('SIGKILL');
+        await compareStored('without the first leader');
+      }
+
+      for (const app of apps) {
+        const last = app === 'late' ? ['last before the kill'] : [];
+        const again = await client.runs.submit(app, { processor: 'pending', idempotencyKey: 'order-17' });
+        t.strictSame(again, { id: answers.stored[`idempotency key of ${app}`], isDuplicate: true });
+        await client.runs.submit(app, { processor: 'pending', arguments: 'new' });
+        // The success of `alone` is the second one that `report` needs.
+        const ofJobs = ['alone', 'fast', 'report'];
+        const waiting = [...ofJobs, 'part', 'part', 'first with key', 'second with key', ...last];
+        await executes(t, servers.addresses, app, [...waiting, 'new']);
+        await client.producer().send(app, { value: 'new' });
+        await groupReads(t, client, app, ['unread', ...last, 'new']);
+      }
+
+      await stop();
+      await start(times.laterMs);
+      for (const app of apps) {
+        await executes(t, servers.addresses, app, ['scheduled', 'cron', 'interval']);
+        t.equal((await client.jobs.get(app, 'holiday')).fires, 0, `${app}: no fire on a holiday`);
+        await groupReads(t, client, app, ['delayed']);
+      }
+      for (const app of waitingApps) {
+        if (app in answers.stored) await waitsEnd(t, client, servers.addresses, app, answers.stored[app].runs);
+      }
+    });
+  }
+}
