@@ -21,7 +21,7 @@ import type { taskd } from '../net/wire/generated/messages.js';
 import { deregister, register } from '../net/wire/methods.js';
 import type { Timer } from '../runtime/clock.js';
 import type { Runtime } from '../runtime/runtime.js';
-import { elapse } from '../runtime/waiting.js';
+import { elapse, wokenWithin } from '../runtime/waiting.js';
 import { Claim, type InstanceVersion, parseVersion, type Supersession, type UsedVersions } from './claim.js';
 import { defaultNamespace, type Instance, type NewInstance } from './instance.js';
 import { type InstanceChanges, InstanceContent } from './instance-content.js';
@@ -383,12 +383,7 @@ export class Registrations {
     entry.reject(this.#isClosed ? closedError() : new TaskdError(ErrorCode.CANCELLED, message));
     // The instance was never sent to a name server, so there is nothing to remove.
     if (!entry.wasSent) return Promise.resolve();
-    return new Promise((resolve) => {
-      const wait = this.#runtime.clock.timer(closeMs, resolve);
-      const done = (): void => {
-        wait.cancel();
-        resolve();
-      };
+    return wokenWithin(this.#runtime.clock, closeMs, (done) => {
       const name = { namespace, group, service, instanceId };
       const ending = { name, version: entry.claim.lastVersion(), done };
       this.#ending.add(ending);

@@ -10,7 +10,7 @@ import {
   splitApp,
 } from '../net/wire/methods.js';
 import type { Clock } from '../runtime/clock.js';
-import { elapse } from '../runtime/waiting.js';
+import { elapse, failAfter } from '../runtime/waiting.js';
 import { mayBeStored } from './send-outcome.js';
 
 /** The deadline of a call that is under way, or the milliseconds for a call that begins now. */
@@ -79,12 +79,7 @@ export class Deadline {
 
   /** Waits for work that other calls share, and that therefore continues. Rejects with `late()` at the deadline. */
   join<T>(work: Promise<T>, late: () => TaskdError): Promise<T> {
-    return new Promise((resolve, reject) => {
-      const timer = this.#clock.timer(Math.max(0, this.leftMs), () => reject(late()));
-      const cancel = (): void => timer.cancel();
-      work.then(cancel, cancel);
-      work.then(resolve, reject);
-    });
+    return failAfter(this.#clock, this.leftMs, work, late);
   }
 
   /** Joins a lookup at the name servers. */

@@ -7,9 +7,9 @@ import { pauseLimitMs } from '../net/rpc/backoff.js';
 import type { Caller } from '../net/rpc/caller.js';
 import type { taskd } from '../net/wire/generated/messages.js';
 import { checkShardMarks, type Method, resolveApp } from '../net/wire/methods.js';
-import type { Clock, Timer } from '../runtime/clock.js';
+import type { Clock } from '../runtime/clock.js';
 import { type Address, formatAddress, parseAddress } from '../runtime/net.js';
-import { elapse } from '../runtime/waiting.js';
+import { elapse, wokenWithin } from '../runtime/waiting.js';
 import { Deadline, type Limit } from './deadline.js';
 import { dataReplaced, type LogMark } from './log-mark.js';
 import { explainOlderScheduler } from './older-schedulers.js';
@@ -132,14 +132,11 @@ export class Schedulers {
   async commandsEnded(limitMs: number): Promise<void> {
     if (this.#commands === 0) return;
     const { clock } = this.#network;
-    let timer: Timer | undefined;
-    await new Promise<void>((resolve) => {
-      timer = clock.timer(limitMs, resolve);
+    await wokenWithin(clock, limitMs, (wake) => {
       // Check the count only at the end of the event loop turn, because it also drops to 0 briefly between two steps of
       // one command.
-      this.#stepEnded.push(() => clock.defer(() => this.#commands === 0 && resolve()));
+      this.#stepEnded.push(() => clock.defer(() => this.#commands === 0 && wake()));
     });
-    timer?.cancel();
   }
 
   /** Counts a command as in progress until the promise `step` settles, so that `commandsEnded` waits for it. */

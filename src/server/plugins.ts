@@ -1,4 +1,5 @@
 /** Loads the files of `--plugin`. */
+import { failAfter } from '../runtime/waiting.js';
 import { statSync } from 'node:fs';
 import { pathToFileURL } from 'node:url';
 import { shown } from '../base/options.js';
@@ -6,7 +7,6 @@ import { thrownLine, wrongReturn } from '../base/user-code.js';
 import { type PickerFactory, registerPicker } from '../discovery/pickers/picker-names.js';
 import type { PluginApi, WorkerPickerFactory } from '../discovery/plugin.js';
 import { pluginPrefix } from '../net/wire/policy-rules.js';
-import type { Timer } from '../runtime/clock.js';
 import type { Runtime } from '../runtime/runtime.js';
 
 const loadMsMax = 30_000;
@@ -18,16 +18,8 @@ type Deps = Pick<Runtime, 'clock' | 'random'>;
  * plugin can't be used.
  */
 export async function loadPlugin(file: string, deps: Deps): Promise<string[]> {
-  let timer: Timer | undefined;
-  const late = new Promise<never>((_, reject) => {
-    const problem = `it has not loaded within ${loadMsMax / 1_000} s: check what the plugin is waiting for`;
-    timer = deps.clock.timer(loadMsMax, () => reject(new PluginError(file, problem)));
-  });
-  try {
-    return await Promise.race([load(file, deps), late]);
-  } finally {
-    timer?.cancel();
-  }
+  const problem = `it has not loaded within ${loadMsMax / 1_000} s: check what the plugin is waiting for`;
+  return failAfter(deps.clock, loadMsMax, load(file, deps), () => new PluginError(file, problem));
 }
 
 async function load(file: string, deps: Deps): Promise<string[]> {

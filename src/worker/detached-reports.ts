@@ -1,3 +1,4 @@
+import { replayRulesDetached } from '../model/replay-rules.js';
 import { ErrorCode, isTaskdError, TaskdError } from '../base/errors.js';
 import { ClusterNetwork } from '../client/client-network.js';
 import type { ClusterEntry } from '../discovery/connection-string.js';
@@ -10,8 +11,6 @@ import { type Report, reportRecord } from './attempts/report.js';
 
 const { RunState } = taskd;
 
-/** The first version of the replay rules that supports OUTCOME_DETACHED. */
-const rulesDetached = 8;
 const finalStates: readonly taskd.RunState[] = [
   RunState.SUCCEEDED,
   RunState.CANCELLED,
@@ -54,7 +53,7 @@ export class DetachedReports {
    */
   async prepare(shard: number, run: number): Promise<Pick<LeaseId, 'jobsTopicId' | 'createdMs'>> {
     const { jobsTopicId, rules } = (await this.#schedulers.locateIn(this.#app, shard)).app;
-    if (rules < rulesDetached) {
+    if (rules < replayRulesDetached) {
       const message =
         'callbacks are unavailable while a scheduler of an older release is still running: update it first';
       throw new TaskdError(ErrorCode.NOT_READY, message);

@@ -1,3 +1,5 @@
+import { NodeClock } from '../../runtime/node/node-clock.js';
+import { failAfter } from '../../runtime/waiting.js';
 import { ErrorCode, invalid, TaskdError } from '../../base/errors.js';
 import { taskd } from '../../net/wire/generated/messages.js';
 import { type Attempt, AttemptContext } from '../../worker/attempts/attempt.js';
@@ -248,13 +250,9 @@ export class HttpWorker {
     if (AttemptContext.attemptOf(context).phase !== LeasePhase.RUNNING) {
       throw new TaskdError(ErrorCode.NOT_FOUND, `the run with the lease token ${token} was stopped: give it up`);
     }
-    let timer: NodeJS.Timeout | undefined;
-    const late = new Promise<never>((_, reject) => {
-      const text = `the step is not on disk after ${storeMsMax} ms: give the run up, and take it again`;
-      timer = setTimeout(() => reject(new TaskdError(ErrorCode.OUTCOME_UNKNOWN, text)), storeMsMax);
-    });
-    return Promise.race([work(execution), late]).finally(() => {
-      clearTimeout(timer);
+    const text = `the step is not on disk after ${storeMsMax} ms: give the run up, and take it again`;
+    const late = (): Error => new TaskdError(ErrorCode.OUTCOME_UNKNOWN, text);
+    return failAfter(new NodeClock(), storeMsMax, work(execution), late).finally(() => {
       if (execution.isDismissed) this.#poll?.end();
     });
   }

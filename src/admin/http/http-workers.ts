@@ -1,3 +1,5 @@
+import { NodeClock } from '../../runtime/node/node-clock.js';
+import { failAfter } from '../../runtime/waiting.js';
 import { randomBytes } from 'node:crypto';
 import { ErrorCode, TaskdError } from '../../base/errors.js';
 import { nameLengthMax } from '../../base/limits.js';
@@ -101,18 +103,15 @@ export class HttpWorkers {
     });
     const silentMs = profile.silentMsMax ?? this.#silentMs;
     this.#entries.set(id, { worker, token, slots, silentMs, calls: new Set(), timer: undefined });
-    let timer: NodeJS.Timeout | undefined;
-    const late = new Promise<never>((_, reject) => {
-      const problem = new HttpProblem(503, 'NOT_READY', `no scheduler for the app ${app} answers: try again`);
-      timer = setTimeout(reject, startMsMax, problem);
-    });
+    const late = (): Error => new HttpProblem(503, 'NOT_READY', `no scheduler for the app ${app} answers: try again`);
     try {
-      return { id, running: await this.use(id, token, () => Promise.race([worker.start(), late])) };
+      return {
+        id,
+        running: await this.use(id, token, () => failAfter(new NodeClock(), startMsMax, worker.start(), late)),
+      };
     } catch (error) {
       if (this.#entries.get(id)?.worker === worker) void this.#leave(id, 'the worker did not start', 0);
       throw error;
-    } finally {
-      clearTimeout(timer);
     }
   }
 

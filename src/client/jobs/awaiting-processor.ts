@@ -1,8 +1,10 @@
+import { orAfter } from '../../runtime/waiting.js';
 import { type AwaitedRuns, callersAwaitedRuns, type Look } from '../../model/awaited-runs.js';
 import type { Clock } from '../../runtime/clock.js';
 
 /** After this long, `result` finds out whether a processor awaits it. That is too slow to do for each call. */
 const longWaitMs = 1_000;
+const no = (): boolean => false;
 
 /**
  * Tells the processor that awaits a call of `runs.result`, if there is one, which run it waits for. Its worker uses that
@@ -22,7 +24,10 @@ export class AwaitingProcessor {
 
   /** Records the wait for a poll, until `pollEnded`. Await this, because the processor is found in the stack trace. */
   async pollBegan(answer: Promise<unknown>): Promise<void> {
-    if (this.#awaited === undefined && (await isSlow(this.#clock, answer))) this.#awaited = callersAwaitedRuns();
+    if (this.#awaited === undefined) {
+      const isSlow = orAfter(this.#clock, longWaitMs, answer.then(no, no), () => true);
+      if (await isSlow) this.#awaited = callersAwaitedRuns();
+    }
     this.#awaited?.pending.add(this.#look);
   }
 
@@ -34,16 +39,4 @@ export class AwaitingProcessor {
   timedOut(id: string): void {
     callersAwaitedRuns()?.asked(id, this.#look);
   }
-}
-
-/** Resolves with false when `answer` settles, or with true if that takes longer than `longWaitMs`. */
-function isSlow(clock: Clock, answer: Promise<unknown>): Promise<boolean> {
-  return new Promise((resolve) => {
-    const timer = clock.timer(longWaitMs, () => resolve(true));
-    const settled = (): void => {
-      timer.cancel();
-      resolve(false);
-    };
-    answer.then(settled, settled);
-  });
 }

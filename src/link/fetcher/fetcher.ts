@@ -27,7 +27,7 @@ import { taskd } from '../../net/wire/generated/messages.js';
 import { fetch, listOffsets } from '../../net/wire/methods.js';
 import type { Address } from '../../runtime/net.js';
 import type { Runtime } from '../../runtime/runtime.js';
-import { elapse } from '../../runtime/waiting.js';
+import { elapse, wokenWithin } from '../../runtime/waiting.js';
 import { type BatchHeader, isControl } from '../../storage/batch/header.js';
 import { dataReplaced, type LogMark } from '../log-mark.js';
 import type { CallerSource, TopicDirectory } from '../topic-directory.js';
@@ -217,7 +217,7 @@ export class Fetcher {
         continue;
       }
       if (leader === undefined) {
-        await this.#leaderChange();
+        await wokenWithin(this.#runtime.clock, pauseMaxMs, (wake) => this.#topics.onChange(wake));
         continue;
       }
       const sent = this.#next ?? this.#ask(leader, this.#offset);
@@ -329,19 +329,6 @@ export class Fetcher {
     if (this.#failing?.offset !== this.#offset) this.#failing = { offset: this.#offset, sinceMs: nowMs };
     const forMs = nowMs - this.#failing.sinceMs;
     if (forMs >= failingReportMs && !this.#isClosed) this.#events.keepsFailing?.(error, forMs);
-  }
-
-  /** Resolves when the topic directory has changed, or after a second. */
-  #leaderChange(): Promise<void> {
-    return new Promise((resolve) => {
-      const stop = this.#topics.onChange(done);
-      const timer = this.#runtime.clock.timer(pauseMaxMs, done);
-      function done(): void {
-        stop();
-        timer.cancel();
-        resolve();
-      }
-    });
   }
 
   async #pause(leastMs = 0): Promise<void> {

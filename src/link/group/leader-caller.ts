@@ -1,3 +1,4 @@
+import { wokenWithin } from '../../runtime/waiting.js';
 import { ErrorCode, isTaskdError, mayRepeat, Retry, TaskdError } from '../../base/errors.js';
 import { groupPartition, groupsTopic } from '../../model/group-partition.js';
 import { Backoff } from '../../net/rpc/backoff.js';
@@ -166,13 +167,5 @@ export class LeaderCaller {
 
 /** Resolves when the topic directory has changed, or after `waitMs`. */
 function change(topics: BrokerNetwork['topics'], clock: Clock, waitMs: number = lookMs): Promise<void> {
-  return new Promise((resolve) => {
-    const stop = topics.onChange(done);
-    const timer = clock.timer(waitMs, done);
-    function done(): void {
-      stop();
-      timer.cancel();
-      resolve();
-    }
-  });
+  return wokenWithin(clock, waitMs, (wake) => topics.onChange(wake));
 }

@@ -1,3 +1,4 @@
+import { wokenWithin } from '../../runtime/waiting.js';
 import { ErrorCode, isTaskdError, Retry, TaskdError } from '../../base/errors.js';
 import { partitionKey } from '../../base/partition-key.js';
 import type { Caller } from '../../net/rpc/caller.js';
@@ -195,13 +196,8 @@ export class Producer {
 
   /** Resolves once every record sent so far has succeeded or failed, or after `withinMs` at the latest. */
   flush(withinMs?: number): Promise<void> {
-    return new Promise((resolve) => {
-      const timer = withinMs === undefined ? undefined : this.#runtime.clock.timer(withinMs, resolve);
-      this.#buffer.whenOver(() => {
-        timer?.cancel();
-        resolve();
-      });
-    });
+    const listen = (wake: () => void): void => this.#buffer.whenOver(wake);
+    return withinMs === undefined ? new Promise(listen) : wokenWithin(this.#runtime.clock, withinMs, listen);
   }
 
   /** Resolves once the send buffer has room for another call to `send` or `sendAll`. */

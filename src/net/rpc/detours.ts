@@ -6,6 +6,7 @@
  * The name is always tried first. A detour counts only if the server that answers there advertises the wanted name.
  * Code that checks whether an address works must use the plain `dial`.
  */
+import { orAfter } from '../../runtime/waiting.js';
 import { ErrorCode, isTaskdError } from '../../base/errors.js';
 import { isUnverifiedServer } from '../../base/unverified.js';
 import { type Address, plainAddress } from '../../runtime/net.js';
@@ -66,15 +67,9 @@ export function reach(
 
 /** Resolves with false if the right server accepts or refuses `attempt` within `waitMs`. */
 function isInDoubt({ clock }: Runtime, attempt: Promise<unknown>, waitMs: number): Promise<boolean> {
-  return new Promise((resolve) => {
-    const timer = clock.timer(waitMs, () => resolve(true));
-    attempt
-      .then(
-        () => resolve(false),
-        (error: Error) => resolve(isTaskdError(error, ErrorCode.NOT_SENT) || isUnverifiedServer(error)),
-      )
-      .finally(() => timer.cancel());
-  });
+  const isUnclear = (error: Error): boolean => isTaskdError(error, ErrorCode.NOT_SENT) || isUnverifiedServer(error);
+  const verdict = attempt.then(() => false, isUnclear);
+  return orAfter(clock, waitMs, verdict, () => true);
 }
 
 function learn(self: ClientIdentity, dialled: Address, advertised: string | undefined): void {

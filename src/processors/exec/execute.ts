@@ -7,6 +7,8 @@
  * ```
  */
 
+import { NodeClock } from '../../runtime/node/node-clock.js';
+import { orAfter } from '../../runtime/waiting.js';
 import { type ChildProcess, spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { accessSync, closeSync, constants, openSync, readSync, statSync } from 'node:fs';
@@ -138,10 +140,7 @@ async function supervise(
 
 /** Waits at most `limitMs` for `done`. After a timeout, waits up to 10 ms more, so that pending output can be read. */
 async function within(limitMs: number, done: Promise<unknown>): Promise<void> {
-  let timer: NodeJS.Timeout | undefined;
-  await Promise.race([done, new Promise((resolve) => (timer = setTimeout(resolve, limitMs)))]);
-  clearTimeout(timer);
-  await Promise.race([done, delay(10)]);
+  await orAfter(new NodeClock(), limitMs, done, () => Promise.race([done, delay(10)]));
 }
 
 function notStarted({ path, cwd }: CommandSpec, { code, message }: NodeJS.ErrnoException): NotStarted {

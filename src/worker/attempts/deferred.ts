@@ -1,4 +1,5 @@
 /** The functions that a processor has passed to `context.defer`. */
+import { orAfter } from '../../runtime/waiting.js';
 import { invalid } from '../../base/errors.js';
 import { shown } from '../../base/options.js';
 import { thrownMessage } from '../../base/thrown.js';
@@ -33,18 +34,12 @@ export class Deferred {
   }
 
   #call(fn: () => unknown): Promise<void> {
-    return new Promise((resolve) => {
-      const timer = this.#clock.timer(deferredMsMax, () => {
-        this.#warn(`a function given to defer has not ended within ${deferredMsMax} ms: put slow work into a step`);
-        resolve();
-      });
-      void taskdDeferredFunction(fn)
-        .catch((error: unknown) => this.#warn(`a function given to defer has failed: ${thrownMessage(error)}`))
-        .then(() => {
-          timer.cancel();
-          resolve();
-        });
-    });
+    const called = taskdDeferredFunction(fn).catch((error: unknown) =>
+      this.#warn(`a function given to defer has failed: ${thrownMessage(error)}`),
+    );
+    return orAfter(this.#clock, deferredMsMax, called, () =>
+      this.#warn(`a function given to defer has not ended within ${deferredMsMax} ms: put slow work into a step`),
+    );
   }
 }
 

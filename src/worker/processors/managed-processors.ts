@@ -1,6 +1,7 @@
+import { failAfter } from '../../runtime/waiting.js';
 import { ErrorCode, TaskdError } from '../../base/errors.js';
 import { thrownLine } from '../../base/user-code.js';
-import type { Clock, Timer } from '../../runtime/clock.js';
+import type { Clock } from '../../runtime/clock.js';
 import type { ManagedProcessor } from './processor.js';
 
 /** How long a worker waits for the `close` of one processor. */
@@ -59,14 +60,6 @@ export class ManagedProcessors {
 
 /** Waits for `work`. Rejects with DEADLINE if that takes over `limitMs`. `what` names the work in the error message. */
 export async function timeLimit<T>(clock: Clock, limitMs: number, what: string, work: T | Promise<T>): Promise<T> {
-  let timer: Timer | undefined;
-  const late = new Promise<never>((_, reject) => {
-    const message = `${what} did not end within ${limitMs} ms`;
-    timer = clock.timer(limitMs, () => reject(new TaskdError(ErrorCode.DEADLINE, message)));
-  });
-  try {
-    return await Promise.race([work, late]);
-  } finally {
-    timer?.cancel();
-  }
+  const late = (): Error => new TaskdError(ErrorCode.DEADLINE, `${what} did not end within ${limitMs} ms`);
+  return failAfter(clock, limitMs, Promise.resolve(work), late);
 }

@@ -1,4 +1,6 @@
 /** Reads the free space of the data folder's file system, and measures how long a write takes to become durable. */
+import { NodeClock } from '../../../runtime/node/node-clock.js';
+import { orAfter } from '../../../runtime/waiting.js';
 import { randomBytes } from 'node:crypto';
 import * as fs from 'node:fs';
 import { dirname, join } from 'node:path';
@@ -50,17 +52,10 @@ const stopSignals = ['SIGINT', 'SIGTERM', 'SIGHUP', 'SIGQUIT'] as const;
 
 export async function readDisk(dataFolder: string, sampleMs: number): Promise<DiskReading | DiskProblem> {
   const waitedMs = sampleMs + stallMs;
-  let timer: NodeJS.Timeout | undefined;
-  const stalled = new Promise<DiskProblem>((resolve) => {
-    timer = setTimeout(() => resolve({ state: 'stalled', waitedMs }), waitedMs);
-  });
-  try {
-    return await Promise.race([examine(dataFolder, sampleMs), stalled]);
-  } catch (error) {
-    return { state: 'unreadable', error: codeOf(error) };
-  } finally {
-    clearTimeout(timer);
-  }
+  const reading = examine(dataFolder, sampleMs).catch(
+    (error): DiskProblem => ({ state: 'unreadable', error: codeOf(error) }),
+  );
+  return orAfter(new NodeClock(), waitedMs, reading, (): DiskProblem => ({ state: 'stalled', waitedMs }));
 }
 
 async function examine(dataFolder: string, sampleMs: number): Promise<DiskReading | DiskProblem> {

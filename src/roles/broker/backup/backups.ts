@@ -4,6 +4,7 @@
  *
  * This object lives as long as the process. Once the cut is taken, a backup continues even if the leader changes.
  */
+import { wokenWithin } from '../../../runtime/waiting.js';
 import { crc32 } from '../../../base/crc32.js';
 import { ErrorCode, TaskdError } from '../../../base/errors.js';
 import { loggedText } from '../../../base/logged-error.js';
@@ -159,12 +160,7 @@ class Sender {
         const text = `the client has stored nothing for ${stalledMs / 1_000} s: check its disk and the network`;
         throw new TaskdError(ErrorCode.CANCELLED, text);
       }
-      await new Promise<void>((resolve) => {
-        const timer = clock.timer(checkMs, resolve);
-        const wake = (): void => {
-          timer.cancel();
-          resolve();
-        };
+      await wokenWithin(clock, checkMs, (wake) => {
         stream.onWritable(wake);
         stream.onClose(wake);
       });

@@ -1,3 +1,4 @@
+import { wokenWithin } from '../../../runtime/waiting.js';
 import type { Logger } from '../../../base/logger.js';
 import type { Clock } from '../../../runtime/clock.js';
 import type { Gap } from '../../../storage/log/gaps.js';
@@ -93,12 +94,6 @@ export class Scrub {
 
   async #pause(ms: number): Promise<void> {
     if (this.#isStopped) return;
-    await new Promise<void>((resolve) => {
-      const timer = this.#clock.timer(ms, resolve);
-      this.#endPause = () => {
-        timer.cancel();
-        resolve();
-      };
-    });
+    await wokenWithin(this.#clock, ms, (wake) => void (this.#endPause = wake));
   }
 }

@@ -10,6 +10,7 @@
  * before they are written, the writer gets them from the shard's log (see history-backlog.ts).
  */
 
+import { failAfter } from '../../../runtime/waiting.js';
 import { ErrorCode, TaskdError } from '../../../base/errors.js';
 import { loggedText } from '../../../base/logged-error.js';
 import { historyTopicBytes } from '../../../model/history-limits.js';
@@ -322,11 +323,8 @@ export class HistoryWriter {
    * forever. The next round skips the shard if it is no longer active.
    */
   #withReadTimeout<T>(reading: Promise<T>): Promise<T> {
-    return new Promise((resolve, reject) => {
-      const late = new TaskdError(ErrorCode.DEADLINE, 'timed out reading the log of a shard');
-      const timer = this.#runtime.clock.timer(readMsMax, () => reject(late));
-      reading.then(resolve, reject).finally(() => timer.cancel());
-    });
+    const late = (): Error => new TaskdError(ErrorCode.DEADLINE, 'timed out reading the log of a shard');
+    return failAfter(this.#runtime.clock, readMsMax, reading, late);
   }
 
   async #needTopic(): Promise<number> {
