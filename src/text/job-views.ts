@@ -77,7 +77,9 @@ export function noteJobs(output: Output, jobs: readonly Job[]): void {
 
 /** A job in JSON output. `taskctl jobs put --file` can read it. */
 export function jobJson(job: Job): Record<string, unknown> {
-  return { ...basicJson(job), ...policyJson(job), ...runsJson(job) };
+  const { waitReason, problemReason } = job;
+  const reasons = { ...(waitReason && { waitReason }), ...(problemReason && { problemReason }) };
+  return { ...basicJson(job), ...policyJson(job), ...runsJson(job), ...reasons };
 }
 
 function runsJson({ recentRuns, lastEndedMs, failing, currentRun }: Job): Record<string, unknown> {

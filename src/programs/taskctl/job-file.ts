@@ -96,6 +96,7 @@ const jobs: EntryKind = {
     'skips',
     'skippedBy',
     'waitsFor',
+    'waitReason',
     'recentRuns',
     'lastEnded',
     'failing',
@@ -103,6 +104,7 @@ const jobs: EntryKind = {
     'refusal',
     'warning',
     'problem',
+    'problemReason',
   ],
   readers: {
     app: name,

@@ -198,7 +198,10 @@ t.test('policies are answered as described', async (t) => {
 
   const definition = { processor: 'q', everyMs: 86_400_000, start: '2020-01-01T00:00:00Z', calendars: [calendar] };
   await call('putJob', { app, job }, { ...definition, paused: true });
-  t.match((await call('putJob', { app, job: 'next' }, { processor: 'q', after: [job] })).body, { waitsFor: /daily/ });
+  t.match((await call('putJob', { app, job: 'next' }, { processor: 'q', after: [job] })).body, {
+    waitsFor: /daily/,
+    waitReason: { code: 'allUpstreams', waits: [{ job: 'daily' }] },
+  });
   t.match((await call('getGraph', { app, job })).body.jobs, [{ job }, { job: 'next', after: [{ app, job }] }]);
   const period = { from: '2020-01-01T00:00:00Z', to: '2020-01-03T00:00:00Z' };
   const { body: page } = await call('listFires', { app, job, ...period, limit: '1' });
