@@ -5,9 +5,6 @@ import type { taskd } from '../net/wire/generated/messages.js';
 import { checkedText } from './policy.js';
 import { debounceMsMax, debounceProblem } from './policy-rules.js';
 
-/** Begins the refusal to replay a dead letter that a newer run has superseded. @internal */
-export const supersededText = 'this dead letter is superseded by a newer run with the debounce key';
-
 /** Merges the submissions with one key into one run. See `Submission.debounce`. */
 export interface Debounce {
   /** At most 256 bytes. Each processor of each app has its own keys. */

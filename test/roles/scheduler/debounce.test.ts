@@ -81,7 +81,7 @@ t.test('a dead letter frees its key, and is replayed only while no other run has
     await client.runs.result(dead.id);
     await failing.stop();
     const next = await client.runs.submit('a', update(2));
-    await t.rejects(client.dead.replay(dead.id), { code: ErrorCode.CONFLICT, message: /"k"/ });
+    await t.rejects(client.dead.replay(dead.id), { code: ErrorCode.CONFLICT, hint: 'superseded', message: /"k"/ });
     await client.runs.cancel(next.id);
     const replay = await client.dead.replay(dead.id);
     t.equal((await client.runs.submit('a', update(3))).id, replay.id);

@@ -63,10 +63,6 @@ export class Debounces {
     return scope && (JSON.parse(scope) as string[])[2];
   }
 
-  quotedKey(row: number): string {
-    return JSON.stringify(this.keyOf(row));
-  }
-
   /** Returns the row of the key's newest unfinished run, or 0. */
   newest(scope: string): number {
     return this.#lines.get(scope)?.at(-1) ?? 0;

@@ -1,6 +1,6 @@
 import { ErrorCode } from '../../../../base/errors.js';
 import { nameLengthMax, runArgumentsBytesMax } from '../../../../base/limits.js';
-import { supersededText } from '../../../../model/debounce.js';
+import { inEnglish } from '../../../../base/reason-sentences.js';
 import { replayRulesBackfills, replayRulesJobChanges, replayRulesTiming } from '../../../../model/replay-rules.js';
 import { taskd } from '../../../../net/wire/generated/messages.js';
 import { hasParts } from '../../../../net/wire/policy-rules.js';
@@ -208,8 +208,8 @@ export class RunCreator {
     }
     const { debounces } = this.#state;
     if (debounces.isSuperseded(dead)) {
-      const message = `${supersededText} ${debounces.quotedKey(dead)}: purge it, or submit its arguments again if they are still right`;
-      verdicts.set(id, { accepted: false, code: ErrorCode.CONFLICT, message });
+      const message = inEnglish({ code: 'superseded', key: debounces.keyOf(dead)! });
+      verdicts.set(id, { accepted: false, code: ErrorCode.CONFLICT, message, hint: 'superseded' });
       return false;
     }
     const key = this.#takenKey(dead);
