@@ -1,8 +1,8 @@
 import { Command, Option } from 'commander';
 import { version } from '../../text/version.js';
 import { checkFlags } from '../flag-rules.js';
-import type { Flags } from './config.js';
-import { type Command as CommandName, clusterOnlySettings, type SettingName, settings } from './settings.js';
+import type { Flags } from './given-settings.js';
+import { type Command as CommandName, settings } from './settings.js';
 
 const epilogue = `
 Each flag above has an environment variable: TASKD_ followed by the flag's name, such as TASKD_ADMIN_PORT.
@@ -29,19 +29,7 @@ Signals: SIGTERM or SIGINT drains for at most 10 s and exits with 0; a second si
 SIGHUP reloads the --tls-cert, --tls-key and --alarms files. Closing the terminal starts a drain, except with nohup.
 Exit codes: 0 stopped normally, 1 failed, 2 invalid flag or variable, 8 data folder unusable, 9 address unusable.`;
 
-/**
- * Flags that can't be given twice, because their value is a list and the second list would silently replace the first.
- * All other flags can be repeated, so that wrapper scripts can override earlier flags. The last value wins, except for
- * settings with `repeats`, whose values are joined.
- */
-const lists: ReadonlySet<string> = new Set([
-  '--brokers',
-  '--role',
-  '--name-servers',
-  '--produce-quota',
-  '--fetch-quota',
-  '--artifact-quota',
-]);
+const joined = (text: string, before?: string): string => (before === undefined ? text : `${before},${text}`);
 
 /** Parses the command line. Throws a `CommanderError` after printing an error or the help. */
 export function parseCommandLine(
@@ -50,10 +38,10 @@ export function parseCommandLine(
 ): { command: CommandName; flags: Flags } {
   let parsed: { command: CommandName; flags: Flags } | undefined;
   const prepare = (command: Command, name: CommandName): Command => {
-    for (const [key, { flag, help, commands, repeats }] of Object.entries(settings)) {
-      const isRefused = !commands.includes(name) && clusterOnlySettings.has(key as SettingName);
+    for (const { flag, help, commands, standalone, repeated } of Object.values(settings)) {
+      const isRefused = name === 'standalone' && standalone === 'refuses';
       const option = new Option(flag, help).hideHelp(isRefused);
-      if (repeats) option.argParser((text, before?: string) => (before === undefined ? text : `${before},${text}`));
+      if (repeated === 'joined') option.argParser(joined);
       if (commands.includes(name) || isRefused) command.addOption(option);
     }
     return command
@@ -93,7 +81,8 @@ export function parseCommandLine(
       .description('all roles in one process')
       .addHelpText('after', epilogue),
   );
-  checkFlags(program, argv, ({ long }) => !lists.has(long!));
+  const lists = Object.values(settings).filter(({ repeated }) => repeated === 'refused');
+  checkFlags(program, argv, (option) => !lists.some(({ long }) => long === option.long));
   program.parse(argv as string[], { from: 'user' });
   return parsed!;
 }

@@ -1,4 +1,5 @@
-import { ConfigError, type Flags, readConfig } from '../../../src/programs/taskd/config.js';
+import { ConfigError, readConfig } from '../../../src/programs/taskd/config.js';
+import type { Flags } from '../../../src/programs/taskd/given-settings.js';
 import { otherNameServers } from '../../../src/server/broker-list.js';
 import t from '../../support/tap.js';
 

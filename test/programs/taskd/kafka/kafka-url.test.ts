@@ -1,6 +1,7 @@
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { type Flags, readConfig } from '../../../../src/programs/taskd/config.js';
+import { readConfig } from '../../../../src/programs/taskd/config.js';
+import type { Flags } from '../../../../src/programs/taskd/given-settings.js';
 import { parseKafkaUrl } from '../../../../src/programs/taskd/kafka/kafka-url.js';
 import { kafkaSettings } from '../../../../src/server/kafka/open-kafka.js';
 import t from '../../../support/tap.js';
