@@ -20,7 +20,7 @@ export const adoptionMutants: MutantList = {
     },
     {
       name: 'a checkpoint lacks the notes',
-      edits: [[`${core}/checkpoints/checkpoints.js`, 'of part.notes)', 'of [])']],
+      edits: [[`${core}/checkpoints/checkpoints.js`, 'notes: state.notes,', '']],
     },
     {
       name: 'an adopter calls a started attempt unstarted',

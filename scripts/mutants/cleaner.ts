@@ -4,6 +4,11 @@ const cleaner = 'roles/scheduler/shard/cleaner.js';
 const rewrite = 'roles/scheduler/shard/log-rewrite.js';
 const space = 'roles/scheduler/core/checkpoints/log-space.js';
 const checkpoints = 'roles/scheduler/core/checkpoints/checkpoints.js';
+const state = 'roles/scheduler/core/shard-state.js';
+const apps = 'roles/scheduler/core/saved-apps.js';
+const jobs = 'roles/scheduler/core/jobs/saved-jobs.js';
+const runs = 'roles/scheduler/core/runs/saved-runs.js';
+const relations = 'roles/scheduler/core/runs/saved-relations.js';
 
 const without = (name: string, file: string, find: string, replace = ''): Mutant => ({
   name,
@@ -16,8 +21,8 @@ export const cleanerMutants: MutantList = {
   simulation: 'cleaner',
   seeds: 30,
   mutants: [
-    without('the arguments of runs are carried', checkpoints, 'offsets.push(runs.argumentsAt(row));', ';'),
-    without('results and errors are carried', checkpoints, 'offsets.push(runs.cause.get(row));', ';'),
+    without('the arguments of runs are carried', runs, 'offsets.push(runs.argumentsAt(row));', ';'),
+    without('results and errors are carried', runs, 'offsets.push(runs.cause.get(row));', ';'),
     without('the last Carry is written', rewrite, 'if (next === offsets.length)', 'if (false)'),
     without('a ShardHead replaces the earlier copies', space, 'this.#carries = next;'),
     without(
@@ -33,13 +38,13 @@ export const cleanerMutants: MutantList = {
     ),
     without(
       'a start continues at the offset of its checkpoint',
-      checkpoints,
-      'Object.assign(state, { nextOffset,',
-      'Object.assign(state, { nextOffset: nextOffset + 3,',
+      state,
+      'Object.assign(this, { nextOffset,',
+      'Object.assign(this, { nextOffset: nextOffset + 3,',
     ),
     without(
       'a start continues with the epoch of its checkpoint',
-      checkpoints,
+      state,
       '{ epoch, generation, owner, host:',
       '{ generation, owner, host:',
     ),
@@ -52,19 +57,19 @@ export const checkpointMutants: MutantList = {
   simulation: 'checkpoints',
   seeds: 150,
   mutants: [
-    without('idempotency keys are saved', checkpoints, 'idempotencyKeys?.saved(id) ?? []', '[]'),
-    without('the inputs of runs are saved', checkpoints, "'inputs', relations.inputs,", "'inputs', [],"),
-    without('the records of parts are carried', checkpoints, 'offsets.push(part.argumentsAt, part.cause);'),
-    without('the arguments of jobs are carried', checkpoints, 'offsets.push(job.version, ', 'offsets.push('),
-    without('leased runs count for their limits', checkpoints, 'state.gates.leased(row, undefined);', ';'),
-    without('parked runs are queued again', checkpoints, 'waiting.turns.park(row);', ';'),
-    without('cancelled parents stay cancelled', checkpoints, 'group.isCancelled = saved.isCancelled;'),
-    without('purged parts stay purged', checkpoints, 'of saved.purged)', 'of [])'),
-    without('the keys of dead letters are saved', checkpoints, 'of part.runKeys)', 'of [])'),
-    without('provisional summaries are saved', checkpoints, 'group.isProvisional = saved.isProvisional;'),
-    without('the runs of a job count for its overlap rule', checkpoints, 'job.occupancy++;', ';'),
-    without('the last success of a job is saved', checkpoints, 'job.success = restoredSuccess(saved.success);', ';'),
-    without('waiting proposals are saved', checkpoints, 'of saved.proposals)', 'of [])'),
-    without('the limits of an app are saved', checkpoints, 'app.limits = saved.limits ?? undefined;'),
+    without('idempotency keys are saved', apps, 'idempotencyKeys?.saved(id) ?? []', '[]'),
+    without('the inputs of runs are saved', checkpoints, 'inputs: inputSection(state),'),
+    without('the records of parts are carried', relations, 'offsets.push(part.argumentsAt, part.cause);'),
+    without('the arguments of jobs are carried', jobs, 'offsets.push(job.version, ', 'offsets.push('),
+    without('leased runs count for their limits', runs, 'state.gates.leased(row, undefined);', ';'),
+    without('parked runs are queued again', runs, 'waiting.turns.park(row);', ';'),
+    without('cancelled parents stay cancelled', relations, 'group.isCancelled = saved.isCancelled;'),
+    without('purged parts stay purged', relations, 'of saved.purged)', 'of [])'),
+    without('the keys of dead letters are saved', checkpoints, 'runKeys: runKeySection(state),'),
+    without('provisional summaries are saved', relations, 'group.isProvisional = saved.isProvisional;'),
+    without('the runs of a job count for its overlap rule', jobs, 'job.occupancy++;', ';'),
+    without('the last success of a job is saved', jobs, 'job.success = restoredSuccess(saved.success);', ';'),
+    without('waiting proposals are saved', jobs, 'of saved.proposals)', 'of [])'),
+    without('the limits of an app are saved', apps, 'app.limits = saved.limits ?? undefined;'),
   ],
 };

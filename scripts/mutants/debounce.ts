@@ -54,7 +54,7 @@ export const debounceMutants: MutantList = {
     },
     {
       name: 'a checkpoint has the debounce keys',
-      edits: [['roles/scheduler/core/checkpoints/checkpoints.js', 'state.debounces.restore(saved)', 'void saved']],
+      edits: [['roles/scheduler/core/checkpoints/checkpoints.js', 'debounces: state.debounces,', '']],
     },
   ],
 };

@@ -93,7 +93,7 @@ export const stepsMutants: MutantList = {
     },
     {
       name: 'the cleaner carries the records of a journal',
-      edits: [['roles/scheduler/core/checkpoints/checkpoints.js', 'journals.of(row)?.addRecords(offsets);', '']],
+      edits: [['roles/scheduler/core/runs/saved-runs.js', 'journals.of(row)?.addRecords(offsets);', '']],
     },
   ],
 };

@@ -12,6 +12,7 @@ import { taskd } from '../../../net/wire/generated/messages.js';
 import { TimingWheel } from '../../../timer/timing-wheel.js';
 import { AuditTrail } from './audit/audit-trail.js';
 import { LogSpace } from './checkpoints/log-space.js';
+import type { Loading } from './checkpoints/section.js';
 import type { Control } from './dispatch/control.js';
 import { DetachedLeases } from './dispatch/detached-leases.js';
 import { LeaseNotes } from './dispatch/lease-notes.js';
@@ -119,13 +120,17 @@ class Verdicts {
     return this.#verdicts.size >= verdictsMax && offset < this.#verdicts.keys().next().value!;
   }
 
-  entries(): Iterable<[number, Verdict]> {
-    return this.#verdicts;
-  }
-
   set(offset: number, verdict: Verdict): void {
     this.#verdicts.set(offset, verdict);
     if (this.#verdicts.size > verdictsMax) this.#verdicts.delete(this.#verdicts.keys().next().value!);
+  }
+
+  *saved(): Generator<taskd.SavedVerdict.$Properties> {
+    for (const [offset, verdict] of this.#verdicts) yield { offset, ...verdict };
+  }
+
+  restore({ offset, accepted, code, message }: taskd.SavedVerdict): void {
+    this.set(offset, { accepted, code, message });
   }
 }
 
@@ -266,6 +271,31 @@ export class ShardState {
   /** True if the replay rules in force include `replayRulesDecisions`. */
   get keepsDecisions(): boolean {
     return this.rules >= replayRulesDecisions;
+  }
+
+  /** The first section of a checkpoint. It has the state that belongs to no other section. */
+  *saved(): Generator<taskd.SavedShard.$Properties> {
+    const { nextOffset, appendMs, rules, voidRecords, forbiddenRecords, leasesTotal, firesHeldUntilMs } = this;
+    const { epoch, generation, owner, host, port } = this.ownership;
+    const [duplicates, originals] = this.duplicates.packed();
+    yield {
+      ...{ nextOffset, appendMs, rules, voidRecords, forbiddenRecords, leasesTotal, firesHeldUntilMs },
+      ...{ epoch, duplicates, originals },
+      ownership: { generation, owner, address: { host, port } },
+      deadLettersDropped: this.deadLetters.droppedTotal,
+      log: this.space.saved(),
+    };
+  }
+
+  restore(saved: taskd.SavedShard, { monoMs }: Loading): void {
+    const { nextOffset, appendMs, rules, voidRecords, forbiddenRecords, leasesTotal, firesHeldUntilMs, epoch } = saved;
+    Object.assign(this, { nextOffset, appendMs, rules, voidRecords, forbiddenRecords, leasesTotal, firesHeldUntilMs });
+    const { generation, owner, address } = saved.ownership!;
+    Object.assign(this.ownership, { epoch, generation, owner, host: address!.host, port: address!.port });
+    this.deadLetters.droppedTotal = saved.deadLettersDropped;
+    this.duplicates.restore([saved.duplicates, saved.originals]);
+    this.logClock.batchRead(appendMs, monoMs);
+    this.space.restore(saved.log as taskd.SavedLog);
   }
 }
 

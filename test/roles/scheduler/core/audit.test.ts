@@ -12,8 +12,8 @@ import t from '../../../support/tap.js';
 import { appId, encode, everyPlanner, Harness, Outcome } from './harness.js';
 
 const by = (name: string, record: NewRecord): NewRecord => ({ ...record, headers: authorHeaders({ name }) });
-const lines = ({ audit }: ShardCore): string[] => audit.saved().map(({ who, action }) => `${who} ${action}`);
-const decoded = (trail: AuditTrail) => trail.saved().map((entry) => taskd.AuditEntry.decode(bytesOf(entry)));
+const lines = ({ audit }: ShardCore): string[] => audit.entries().map(({ who, action }) => `${who} ${action}`);
+const decoded = (trail: AuditTrail) => trail.entries().map((entry) => taskd.AuditEntry.decode(bytesOf(entry)));
 const { RecordType } = taskd;
 
 function owned(rules?: number): Harness {
@@ -32,9 +32,9 @@ t.test('only commands that change something get an entry', (t) => {
   for (const name of ['dan', 'again']) h.client(by(name, encode.pauseApp({})));
   for (const name of ['eve', 'again']) h.client(by(name, encode.remove()));
   t.strictSame(lines(h.core), ['ann job.create', 'bob job.change', 'cat job.pause', 'dan app.pause', 'eve job.delete']);
-  const { before, after } = taskd.AuditEntry.decode(bytesOf(h.core.audit.saved()[1]!));
+  const { before, after } = taskd.AuditEntry.decode(bytesOf(h.core.audit.entries()[1]!));
   t.strictSame([before!.job!.priority, after!.job!.priority], [0, 2]);
-  t.strictSame(h.replica().audit.saved(), h.core.audit.saved());
+  t.strictSame(h.replica().audit.entries(), h.core.audit.entries());
   t.end();
 });
 
@@ -65,7 +65,7 @@ t.test('a checkpoint keeps the trail of a deleted app, and the author of a waiti
   h.settle();
   loaded.replay(h.log.at(-1)!, h.nowMs);
   t.strictSame(lines(loaded), ['ann job.create', 'bob job.delete', 'bob app.delete', 'cat job.create']);
-  t.strictSame(loaded.audit.saved(), h.core.audit.saved());
+  t.strictSame(loaded.audit.entries(), h.core.audit.entries());
   t.end();
 });
 
@@ -98,7 +98,7 @@ t.test('a full trail drops the values of its busiest author, or else the oldest'
   const trail = new AuditTrail();
   const after = { payload: new Uint8Array(10_000) };
   const add = (name: string): void => trail.add({ action: 'run.signal', appId, run: 1, author: { name }, after });
-  const bytes = (): number => trail.saved().reduce((sum, { encoded }) => sum + encoded.length, 0);
+  const bytes = (): number => trail.entries().reduce((sum, { encoded }) => sum + encoded.length, 0);
   add('person');
   for (let i = 0; i < 1_000; i++) add('application');
   const firstWhole = () => decoded(trail).find(({ after }) => after != null)!.author!.name;
@@ -106,8 +106,8 @@ t.test('a full trail drops the values of its busiest author, or else the oldest'
   t.ok(bytes() <= trailBytesMax && bytes() > trailBytesMax * 0.8);
   for (let i = 0; i < 1_000; i++) add(`author ${i}`);
   t.match(firstWhole(), /^author/);
-  t.equal(trail.size, 2_001);
-  t.equal(trail.saved().at(-1)!.who, 'author 999');
+  t.equal(trail.weight(), 2_001);
+  t.equal(trail.entries().at(-1)!.who, 'author 999');
   t.ok(bytes() <= trailBytesMax);
   t.end();
 });
@@ -117,12 +117,12 @@ t.test('entries without values go last, and a restored trail keeps the same ones
   const edit = (i: number) =>
     ({ action: 'job.change', appId, author: { name: `${i % 3}` }, after: { payload: new Uint8Array(500) } }) as const;
   for (let i = 0; i < 10_000; i++) trail.add(edit(i));
-  t.equal(trail.size, 10_000);
-  for (const entry of trail.saved()) copy.restore(bytesOf(entry));
+  t.equal(trail.weight(), 10_000);
+  for (const entry of trail.saved()) copy.restore(entry);
   for (let i = 0; i < 7_000; i++) for (const each of [trail, copy]) each.add(edit(i));
-  t.ok(trail.size < 17_000);
+  t.ok(trail.weight() < 17_000);
   t.ok(decoded(trail).at(-2_000)!.after, 'new entries keep their values');
-  t.ok(JSON.stringify(copy.saved()) === JSON.stringify(trail.saved()));
+  t.ok(JSON.stringify(copy.entries()) === JSON.stringify(trail.entries()));
   t.end();
 });
 

@@ -63,7 +63,7 @@ export class AuditTrail {
   #sequence = 0;
   #logged = 0;
 
-  get size(): number {
+  weight(): number {
     return this.#size;
   }
 
@@ -79,7 +79,7 @@ export class AuditTrail {
   /** Calls `onAdded` again for the entries after `logged`. Those before `sinceMs` count as logged. */
   repeatUnlogged(sinceMs: number): void {
     if (this.#logged === this.#sequence) return;
-    const unlogged = this.saved().filter(({ sequence, timeMs }) => sequence > this.#logged && timeMs >= sinceMs);
+    const unlogged = this.entries().filter(({ sequence, timeMs }) => sequence > this.#logged && timeMs >= sinceMs);
     for (const entry of unlogged) this.onAdded(taskd.AuditEntry.decode(bytesOf(entry)));
     this.markLogged(this.#sequence);
   }
@@ -95,9 +95,13 @@ export class AuditTrail {
     this.onAdded(numbered);
   }
 
-  /** The entries for a checkpoint, oldest first. */
-  saved(): KeptEntry[] {
+  /** Oldest first. */
+  entries(): KeptEntry[] {
     return oldestFirst([...this.#series.values()]);
+  }
+
+  *saved(): Generator<Uint8Array> {
+    for (const entry of this.entries()) yield bytesOf(entry);
   }
 
   restore(bytes: Uint8Array): void {

@@ -50,7 +50,12 @@ export class LeaseNotes {
     if (this.#byToken.size > 0) this.#byToken.delete(this.#runs.lease.get(row));
   }
 
-  saved({ row, adopter, note, begunMs }: LeaseNote): taskd.SavedNote.$Properties {
-    return { run: this.#runs.id.get(row), adopter, note, begunMs };
+  *saved(): Generator<taskd.SavedNote.$Properties> {
+    for (const { row, adopter, note, begunMs } of this.all())
+      yield { run: this.#runs.id.get(row), adopter, note, begunMs };
+  }
+
+  restore(saved: taskd.SavedNote): void {
+    this.add(this.#runs.find(saved.run), saved, saved.begunMs);
   }
 }

@@ -275,6 +275,11 @@ export class JobTable {
   /** Offsets of all waiting proposals. */
   readonly #proposals: Set<number> = new Set<number>();
 
+  /** Number of jobs in `all`. */
+  get size(): number {
+    return this.#byIndex.length - 1 - this.#free.length;
+  }
+
   find(appId: number, name: string): Job | undefined {
     return this.#byApp.get(appId)?.get(name);
   }

@@ -15,7 +15,6 @@
 
 import { flatText } from '../../../../base/flat-text.js';
 import { taskd } from '../../../../net/wire/generated/messages.js';
-import { packNumbers, unpackNumbers } from '../checkpoints/packed-numbers.js';
 import type { Journals } from '../steps/journal.js';
 import { Duplicates } from './idempotency-keys.js';
 import type { RunTable } from './run-table.js';
@@ -150,18 +149,5 @@ export class Debounces {
     const row = this.#runs.find(run);
     if (isLastDead) this.#lastDead.set(scope, row);
     this.add(row, { scope, sinceMs, leftMs: leftMs ?? Number.POSITIVE_INFINITY });
-  }
-
-  /** Returns nothing if there are no updates. */
-  savedUpdates(): Uint8Array[] {
-    const entries = this.updates.entries();
-    return entries.length === 0 ? [] : [0, 1].map((column) => packNumbers(entries.map((entry) => entry[column]!)));
-  }
-
-  restoreUpdates(saved: readonly Uint8Array[]): void {
-    const [offsets, runs] = saved.map(unpackNumbers);
-    offsets?.forEach((offset, i) => {
-      this.updates.add(offset, runs![i]!);
-    });
   }
 }

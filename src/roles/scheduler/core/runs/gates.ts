@@ -284,13 +284,13 @@ export class Gates {
     return this.#byPayload.size === 0 ? undefined : this.#wheel!.nextDueMs();
   }
 
-  *savedWindows(): Generator<taskd.SavedWindow.$Properties> {
+  *saved(): Generator<taskd.SavedWindow.$Properties> {
     for (const gate of this.#byName.values()) {
       if (gate.usedWindow?.isEmpty === false) yield gate.window.saved(gate.name);
     }
   }
 
-  restoreWindow(saved: taskd.SavedWindow): void {
+  restore(saved: taskd.SavedWindow): void {
     const gate = new Gate(saved.name);
     gate.window.restore(saved);
     this.#byName.set(saved.name, gate);

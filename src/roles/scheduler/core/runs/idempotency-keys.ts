@@ -64,15 +64,6 @@ export class IdempotencyStore {
     this.#slotByRow.delete(row);
     this.table.release(slot);
   }
-
-  /** Yields those of `rows` that have a key. */
-  *entries(rows: Iterable<number>): Generator<[row: number, key: string]> {
-    if (this.table.size === 0) return;
-    for (const row of rows) {
-      const key = this.get(row);
-      if (key !== undefined) yield [row, key];
-    }
-  }
 }
 
 /**
@@ -230,9 +221,19 @@ export class Duplicates {
     this.#newer = new Map();
   }
 
-  /** Oldest first. */
-  entries(): [offset: number, run: number][] {
-    return [...this.#older, ...this.#newer];
+  /** Two lists of numbers: the offsets and their runs, oldest first. */
+  packed(): [offsets: Uint8Array, runs: Uint8Array] {
+    const entries = [...this.#older, ...this.#newer];
+    return [packNumbers(entries.map(([offset]) => offset)), packNumbers(entries.map(([, run]) => run))];
+  }
+
+  saved(): Uint8Array[][] {
+    return this.#older.size + this.#newer.size === 0 ? [] : [this.packed()];
+  }
+
+  restore(packed: readonly Uint8Array[]): void {
+    const [offsets, runs] = packed.map(unpackNumbers);
+    for (const [i, offset] of offsets!.entries()) this.add(offset, runs![i]!);
   }
 
   find(offset: number): number | undefined {

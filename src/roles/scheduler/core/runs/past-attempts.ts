@@ -52,7 +52,7 @@ export class PastAttempts {
   }
 
   /** Adds the offsets of the records that have the errors of the attempts. */
-  addRecords(offsets: number[]): void {
+  addNeeded(offsets: number[]): void {
     for (const attempts of this.#byRow.values()) for (const { cause } of attempts) offsets.push(cause);
   }
 

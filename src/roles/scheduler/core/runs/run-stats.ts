@@ -1,4 +1,5 @@
 import { taskd } from '../../../../net/wire/generated/messages.js';
+import type { Loading } from '../checkpoints/section.js';
 import type { App, ReadyQueues } from '../dispatch/ready-queue.js';
 import type { Job, JobTable } from '../jobs/job-table.js';
 import type { RunTable } from './run-table.js';
@@ -56,12 +57,6 @@ export class JobStats {
     this.app = app;
     this.job = job;
   }
-
-  saved(): taskd.SavedStats.$Properties {
-    const { app, job, lost, expired, ended, durations, delays } = this;
-    const times = { durations: durations.saved(), delays: delays.saved() };
-    return { appId: app.id, job: job?.index ?? 0, lost, expired, ended: [...ended], ...times };
-  }
 }
 
 /**
@@ -87,7 +82,15 @@ export class RunStats {
     for (const [job, stats] of this.#byJob) if (!job.isDeleted) yield stats;
   }
 
-  restore(saved: taskd.SavedStats, job: Job | undefined): void {
+  *saved(): Generator<taskd.SavedStats.$Properties> {
+    for (const { app, job, lost, expired, ended, durations, delays } of this.all()) {
+      const times = { durations: durations.saved(), delays: delays.saved() };
+      yield { appId: app.id, job: job?.index ?? 0, lost, expired, ended: [...ended], ...times };
+    }
+  }
+
+  restore(saved: taskd.SavedStats, { indexes }: Loading): void {
+    const job = saved.job === 0 ? undefined : this.#jobs.at(indexes.job[saved.job]!);
     const stats = new JobStats(this.#queues.app(saved.appId), job);
     stats.lost = saved.lost;
     stats.expired = saved.expired;

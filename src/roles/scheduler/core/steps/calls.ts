@@ -5,6 +5,7 @@
  */
 import { digestOf } from '../../../../base/digest.js';
 import { taskd } from '../../../../net/wire/generated/messages.js';
+import { inParts } from '../checkpoints/section.js';
 import type { ReadyQueues } from '../dispatch/ready-queue.js';
 import type { RunRelations } from '../runs/part-group.js';
 import { Flag, type RunTable } from '../runs/run-table.js';
@@ -169,7 +170,7 @@ export class Calls {
   *saved(): Generator<taskd.SavedCalls.$Properties> {
     const { runs, relations } = this.#state;
     const orNull = (value: number): number | null => (value < 0 ? null : value);
-    for (const calls of inParts(this.open.values())) {
+    for (const calls of inParts(this.open.values(), partEntriesMax)) {
       yield {
         open: calls.map(({ journal, shard, child, ...same }) => ({
           ...same,
@@ -179,11 +180,11 @@ export class Calls {
         })),
       };
     }
-    for (const guests of inParts(this.guests.values())) yield { guests };
-    for (const callers of inParts(relations.callers)) {
+    for (const guests of inParts(this.guests.values(), partEntriesMax)) yield { guests };
+    for (const callers of inParts(relations.callers, partEntriesMax)) {
       yield { children: callers.map(([row, caller]) => ({ run: runs.id.get(row), caller })) };
     }
-    for (const loans of inParts(this.#allLoans())) yield { loans };
+    for (const loans of inParts(this.#allLoans(), partEntriesMax)) yield { loans };
   }
 
   /** Call this after the runs and the journals have been restored. */
@@ -215,13 +216,3 @@ export class Calls {
 
 /** An entry of `Caller.held_keys`. */
 export const heldKey = (appId: number, key: string): string => `${appId} ${key}`;
-
-function* inParts<T>(entries: Iterable<T>): Generator<T[]> {
-  let part: T[] = [];
-  for (const entry of entries) {
-    if (part.push(entry) < partEntriesMax) continue;
-    yield part;
-    part = [];
-  }
-  if (part.length > 0) yield part;
-}

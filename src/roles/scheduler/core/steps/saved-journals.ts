@@ -1,13 +1,31 @@
 /** Journals in checkpoints. */
 import type { taskd } from '../../../../net/wire/generated/messages.js';
 import { packNumbers, unpackNumbers } from '../checkpoints/packed-numbers.js';
+import { copyFields, type Section } from '../checkpoints/section.js';
 import { Trait } from '../runs/run-table.js';
 import type { ShardState } from '../shard-state.js';
 import type { Journal, Signal } from './journal.js';
 import { SmallMap } from './small-map.js';
 
-export function savedJournal(journal: Journal): taskd.SavedJournal.$Properties {
-  const { run, originRun, originMs, length, isSuspended, isResumed, idleSuspensions, steps, bytes } = journal;
+/** These fields are saved as they are. */
+// biome-ignore format: a list of fields
+const plainFields = [
+  'originRun', 'originMs', 'isSuspended', 'isResumed', 'idleSuspensions', 'steps',
+  'bytes', 'busyMs', 'isWoken', 'stoppingChildren', 'compensatesSinceMs',
+] as const;
+
+export function journalSection(state: ShardState): Section<taskd.SavedJournal.$Properties> {
+  return {
+    *saved() {
+      for (const journal of state.journals.byRow.values()) yield savedJournal(journal);
+    },
+    restore: (saved: taskd.SavedJournal) => restoreJournal(state, saved),
+    weight: () => state.journals.byRow.size,
+  };
+}
+
+function savedJournal(journal: Journal): taskd.SavedJournal.$Properties {
+  const { run, length } = journal;
   const numbers = new Float64Array(3 * length);
   for (let i = 0; i < length; i++) {
     const { at, closes, appendMs } = journal.at(i);
@@ -19,37 +37,26 @@ export function savedJournal(journal: Journal): taskd.SavedJournal.$Properties {
   for (const { id, kind, name, dueMs, sinceMs } of journal.waits?.values() ?? []) {
     waits.push({ id, kind, name, dueMs: dueMs < 0 ? null : dueMs, sinceMs });
   }
-  return {
+  const saved: taskd.SavedJournal.$Properties = {
     run,
-    originRun,
-    originMs,
     entries: packNumbers(numbers),
     waits,
     inbox: journal.inbox ?? null,
     signalKeys: journal.signalKeys === undefined ? null : [...journal.signalKeys],
-    isSuspended,
-    isResumed,
-    idleSuspensions,
-    steps,
-    bytes,
     seenEntries: journal.seenEntries,
-    busyMs: journal.busyMs,
     ...journal.began,
-    isWoken: journal.isWoken,
-    stoppingChildren: journal.stoppingChildren,
     heldCaller: journal.heldCaller,
     stored: journal.stored ?? null,
-    compensatesSinceMs: journal.compensatesSinceMs,
     redoSteps: journal.redoSteps ?? null,
     formerRuns: journal.formerRuns ?? null,
     places: journal.places === undefined ? null : [...journal.places].flat(),
     taken: journal.taken ?? null,
     tries: journal.tries === undefined ? null : Array.from(journal.tries, ([name, ids]) => ({ name, ids })),
   };
+  return copyFields(plainFields, journal, saved);
 }
 
-/** Call this after the runs are restored, and before they are queued. */
-export function restoreJournal(state: ShardState, saved: taskd.SavedJournal): void {
+function restoreJournal(state: ShardState, saved: taskd.SavedJournal): void {
   const row = state.runs.find(saved.run);
   const journal = state.journals.ensure(row);
   const numbers = unpackNumbers(saved.entries);
@@ -67,23 +74,13 @@ export function restoreJournal(state: ShardState, saved: taskd.SavedJournal): vo
   for (let i = 0; i < places.length; i += 2) (journal.places ??= new Map()).set(places[i]!, places[i + 1]!);
   if (saved.formerRuns.length > 0) journal.formerRuns = saved.formerRuns;
   for (const id of saved.formerRuns) state.journals.byFormerRun.set(id, journal);
-  journal.compensatesSinceMs = saved.compensatesSinceMs;
   if (saved.redoSteps.length > 0) journal.redoSteps = saved.redoSteps;
   if (saved.signalKeys.length > 0) journal.signalKeys = new Set(saved.signalKeys);
   if (saved.stored.length > 0) journal.stored = saved.stored;
-  journal.originRun = saved.originRun;
-  journal.originMs = saved.originMs;
-  journal.isSuspended = saved.isSuspended;
-  journal.isResumed = saved.isResumed;
-  journal.idleSuspensions = saved.idleSuspensions;
+  copyFields(plainFields, saved, journal);
   journal.seenEntries = saved.seenEntries ?? null;
-  journal.busyMs = saved.busyMs;
   if (saved.startedMs !== 0) journal.began = { dueMs: saved.dueMs, startedMs: saved.startedMs };
-  journal.isWoken = saved.isWoken;
-  journal.stoppingChildren = saved.stoppingChildren;
   journal.heldCaller = saved.heldCaller ?? null;
-  journal.steps = saved.steps;
-  journal.bytes = saved.bytes;
   if (journal.isResumed && state.runs.isWaiting(row)) keepPlaces(state, row);
 }
 

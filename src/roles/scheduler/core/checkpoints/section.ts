@@ -1,0 +1,64 @@
+import type { taskd } from '../../../../net/wire/generated/messages.js';
+
+/**
+ * A feature's share of a checkpoint: one field of `SavedState`. The class that holds the feature's state usually is its
+ * section. If the state is spread over several classes, a file `saved-*.ts` in the feature's folder makes the section.
+ */
+export interface Section<Entry> {
+  /** `rows` has the rows of all runs, by ascending id. */
+  saved(rows: Uint32Array): Iterable<Entry>;
+  /** Gets each entry of `saved`, after all earlier sections are restored. Byte arrays are views into the checkpoint. */
+  restore(entry: Entry, loading: Loading): void;
+  /** Called when all sections are restored. */
+  loaded?(loading: Loading): void;
+  /** Adds the offsets of the log records that the state refers to. The cleaner keeps only these. -1 is ignored. */
+  addNeeded?(offsets: number[]): void;
+  /** The results of runs, in any shard, that the state uses as inputs. The cleaner keeps them too. */
+  inputs?(): Iterable<readonly taskd.Input[]>;
+  /** Restoring takes about as long as replaying this many records. Default: 0. */
+  weight?(): number;
+  /** Maximum number of entries in one part, for sections with large entries. */
+  readonly partEntriesMax?: number;
+}
+
+export interface Loading {
+  readonly monoMs: number;
+  /**
+   * For each column of the run table that refers to another table: maps an index in the checkpoint to the index of the
+   * same entry in this process.
+   */
+  readonly indexes: Record<IndexColumn, number[]>;
+}
+
+export type IndexColumn = 'queue' | 'spec' | 'policy' | 'worker' | 'job';
+
+/** The section of a map from run ids to texts. */
+export function textSection(texts: Map<number, string>): Section<taskd.SavedText.$Properties> {
+  return {
+    *saved() {
+      for (const [offset, text] of texts) yield { offset, text };
+    },
+    restore: ({ offset, text }: taskd.SavedText) => texts.set(offset, text),
+  };
+}
+
+/** Copies the fields that a state and its message have in common, in either direction. Returns `to`. */
+export function copyFields<To, Name extends keyof To>(
+  names: readonly Name[],
+  from: NoInfer<Pick<To, Name>>,
+  to: To,
+): To {
+  for (const name of names) to[name] = from[name];
+  return to;
+}
+
+/** Yields the entries in lists of at most `max`. */
+export function* inParts<T>(entries: Iterable<T>, max: number): Generator<T[]> {
+  let part: T[] = [];
+  for (const entry of entries) {
+    if (part.push(entry) < max) continue;
+    yield part;
+    part = [];
+  }
+  if (part.length > 0) yield part;
+}

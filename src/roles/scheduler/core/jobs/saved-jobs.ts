@@ -1,0 +1,158 @@
+/** Jobs in checkpoints. */
+import { taskd } from '../../../../net/wire/generated/messages.js';
+import { copyFields, type Loading, type Section } from '../checkpoints/section.js';
+import { Flag, Trait } from '../runs/run-table.js';
+import { jobPayload, type ShardState } from '../shard-state.js';
+import type { Job } from './job-table.js';
+import { RecentRuns } from './recent-runs.js';
+import { restoredSuccess } from './successes.js';
+
+/** Loading one job takes about as long as replaying this many records. */
+const jobWeight = 4;
+
+/** These fields are saved as they are. */
+// biome-ignore format: a list of fields
+const plainFields = [
+  'dialect', 'paused', 'isHeld', 'pausedMs', 'fires', 'skipped',
+  'preempted', 'events', 'refusal',
+] as const;
+
+export function jobSection(state: ShardState): Section<taskd.SavedJob.$Properties> {
+  const { jobs } = state;
+  return {
+    *saved() {
+      // Deleted jobs come first, because a newer job may have the same name.
+      const deletedFirst = [...jobs.all()].sort((a, b) => Number(b.isDeleted) - Number(a.isDeleted));
+      for (const job of deletedFirst) yield savedJob(state, job);
+    },
+    restore: (saved: taskd.SavedJob, loading) => restoreJob(state, saved, loading),
+    loaded({ indexes }) {
+      for (const index of indexes.job) if (index) jobs.release(jobs.at(index));
+    },
+    addNeeded(offsets) {
+      for (const job of jobs.all()) {
+        if (job.isInForce) offsets.push(job.version, job.success?.cause ?? -1, job.success?.newer?.cause ?? -1);
+        for (const { offset } of job.proposals) offsets.push(offset);
+      }
+    },
+    *inputs() {
+      for (const job of jobs.all()) yield job.inputs;
+    },
+    weight: () => jobs.size * jobWeight,
+  };
+}
+
+function savedJob({ jobs }: ShardState, job: Job): taskd.SavedJob.$Properties {
+  const saved: taskd.SavedJob.$Properties = {
+    index: job.index,
+    appId: job.appId,
+    name: job.name,
+    put: job.put === undefined ? null : job.wholePut,
+    generation: Math.max(0, job.generation),
+    version: Math.max(0, job.version),
+    queue: job.queue,
+    spec: job.spec,
+    runPolicy: job.runPolicy,
+    limitedAt: job.limitedAt || null,
+    isDeleted: job.isDeleted,
+    isUnplanned: jobs.unplanned.has(job),
+    nextFireMs: job.nextFireMs ?? null,
+    handled: job.handled.saved(),
+    skips: job.skips as taskd.Skip[],
+    skippedByReason: job.skippedByReason as number[],
+    success: job.success ?? null,
+    recentRuns: job.recent?.saved() ?? null,
+    newestRun: job.newestRun < 0 ? null : job.newestRun,
+    turn: job.turn < 0 ? null : job.turn,
+    inputs: job.inputs as taskd.Input[],
+    missedMs: job.missedMs,
+    refusedVersion: job.refusedVersion ?? null,
+    idleSinceMs: job.idleSinceMs ?? null,
+    proposals: job.proposals.map(({ offset, kind, put, author }) => ({
+      offset,
+      put: put ?? null,
+      isPause: kind === 'pause',
+      author: author ?? null,
+    })),
+  };
+  return copyFields(plainFields, job, saved);
+}
+
+function restoreJob(state: ShardState, saved: taskd.SavedJob, loading: Loading): void {
+  const { jobs, wheel } = state;
+  const job = jobs.ensure(saved.appId, saved.name);
+  // Hold a reference until `loaded`, so that a deleted job isn't freed before its runs are restored.
+  job.references++;
+  loading.indexes.job[saved.index] = job.index;
+  if (saved.put != null) {
+    jobs.create(job, saved.generation);
+    jobs.define(job, saved.put as taskd.JobPut, saved.version);
+    if (!saved.isDeleted) retainSettings(state, job, saved, loading);
+  }
+  copyFields(plainFields, saved, job);
+  job.limitedAt = saved.limitedAt ?? 0;
+  job.handled.restore(saved.handled);
+  if (saved.skipped > 0) {
+    job.skips = saved.skips.map(({ reason, fireMs, count }) => ({ reason: reason!, fireMs: fireMs!, count: count! }));
+    job.skippedByReason = saved.skippedByReason;
+  }
+  if (saved.success != null) job.success = restoredSuccess(saved.success as taskd.SavedSuccess);
+  if (saved.recentRuns.length > 0) job.recent = RecentRuns.restored(saved.recentRuns);
+  // An older release's checkpoint lacks the recent runs. Take them from the last success, and in `linkJob` from the runs.
+  else if (job.success !== undefined) job.ended(job.success.run, taskd.RunState.SUCCEEDED, job.success.endedMs);
+  job.newestRun = saved.newestRun ?? -1;
+  job.turn = saved.turn ?? -1;
+  if (saved.inputs.length > 0) job.inputs = saved.inputs as taskd.Input[];
+  job.refusedVersion = saved.refusedVersion ?? undefined;
+  job.idleSinceMs = saved.idleSinceMs ?? undefined;
+  jobs.fired(job, saved.missedMs);
+  if (saved.isUnplanned) jobs.unplanned.add(job);
+  for (const { offset, put, isPause, author } of saved.proposals as taskd.SavedProposal[]) {
+    const kind = put != null ? 'put' : isPause ? 'pause' : 'resume';
+    jobs.propose(job, { offset, kind, put: put == null ? undefined : ownPut(put), author: author ?? undefined });
+  }
+  job.nextFireMs = saved.nextFireMs ?? undefined;
+  if (job.nextFireMs !== undefined) job.timer = wheel.add(job.nextDueMs, jobPayload(job.index));
+  if (saved.isDeleted) jobs.delete(job);
+}
+
+function retainSettings({ queues, specs, runs }: ShardState, job: Job, saved: taskd.SavedJob, loading: Loading): void {
+  job.queue = loading.indexes.queue[saved.queue]!;
+  job.spec = loading.indexes.spec[saved.spec]!;
+  job.runPolicy = loading.indexes.policy[saved.runPolicy]!;
+  queues.retain(job.queue);
+  specs.retain(job.spec);
+  if (job.runPolicy !== 0) runs.policies.retain(job.runPolicy);
+}
+
+/**
+ * Replaces the JobPut's arguments with a copy. The decoded arguments are a view into the checkpoint's buffer, and would
+ * keep that whole buffer in memory.
+ */
+function ownPut(saved: taskd.JobPut.$Properties): taskd.JobPut {
+  const put = saved as taskd.JobPut;
+  if (put.arguments.length > 0) put.arguments = new Uint8Array(put.arguments);
+  return put;
+}
+
+/** Rebuilds what a job knows of a restored run. */
+export function linkJob({ runs, relations }: ShardState, row: number, job: Job): void {
+  job.references++;
+  if (!runs.isLive(row)) {
+    if (!runs.hasTrait(row, Trait.PART)) job.ended(runs.id.get(row), runs.state.get(row), runs.timer.get(row));
+    return;
+  }
+  if (runs.hasTrait(row, Trait.PART)) {
+    if (runs.hasFlag(row, Flag.IS_REPLAY)) (job.replayedParts ??= new Set()).add(runs.id.get(row));
+    return;
+  }
+  job.addLive(runs.id.get(row));
+  if (runs.hasFlag(row, Flag.OCCUPIES)) job.occupancy++;
+  const isExecuting = runs.isLeased(row) || (runs.hasTrait(row, Trait.PARENT) && runs.started.get(row) !== 0);
+  const needsTurn = !runs.hasTrait(row, Trait.CONCURRENT) && !runs.hasFlag(row, Flag.PARKED);
+  if (isExecuting && needsTurn && job.turn !== runs.id.get(row)) (job.stragglers ??= new Set()).add(runs.id.get(row));
+  if (!runs.hasTrait(row, Trait.BACKFILL)) return;
+  const fireMs = relations.fireMs.get(row)!;
+  job.backfills ??= new Map();
+  job.backfills.set(fireMs, Math.max(runs.id.get(row), job.backfills.get(fireMs) ?? -1));
+}

@@ -1,0 +1,96 @@
+/** `RunRelations` in checkpoints. The fire times are a column of the runs, and the callers are saved with the calls. */
+import type { taskd } from '../../../../net/wire/generated/messages.js';
+import { packNumbers, unpackNumbers } from '../checkpoints/packed-numbers.js';
+import type { Section } from '../checkpoints/section.js';
+import type { ShardState } from '../shard-state.js';
+import { type Part, PartGroup } from './part-group.js';
+
+export function inputSection({ runs, relations }: ShardState): Section<taskd.SavedInputs.$Properties> {
+  return {
+    *saved() {
+      for (const [row, inputs] of relations.inputs) yield { run: runs.id.get(row), inputs: [...inputs] };
+    },
+    restore: ({ run, inputs }: taskd.SavedInputs) => relations.inputs.set(runs.find(run), inputs as taskd.Input[]),
+    inputs: () => relations.inputs.values(),
+  };
+}
+
+export function runKeySection({ runs, queues, relations: { keys } }: ShardState): Section<taskd.SavedText.$Properties> {
+  return {
+    *saved(rows) {
+      if (keys.table.size === 0) return;
+      for (const row of rows) {
+        const text = keys.get(row);
+        if (text !== undefined) yield { offset: runs.id.get(row), text };
+      }
+    },
+    restore({ offset, text }: taskd.SavedText) {
+      const row = runs.find(offset);
+      keys.set(row, queues.of(row).app.id, text);
+    },
+  };
+}
+
+export function groupSection(state: ShardState): Section<taskd.SavedGroup.$Properties> {
+  return {
+    saved: () => savedGroups(state),
+    restore: (saved: taskd.SavedGroup) => restoreGroup(state, saved),
+    addNeeded(offsets) {
+      for (const { parts, parent, missing } of new Set(state.relations.groups.values())) {
+        // The RunSubmit of a map has the digest of its items.
+        if (missing > 0) offsets.push(parent);
+        for (const part of parts) if (part !== undefined) offsets.push(part.argumentsAt, part.cause);
+      }
+    },
+  };
+}
+
+function* savedGroups({ runs, relations }: ShardState): Generator<taskd.SavedGroup.$Properties> {
+  const found = new Map<PartGroup, { parents: number[]; members: number[] }>();
+  const of = (group: PartGroup): { parents: number[]; members: number[] } =>
+    found.get(group) ?? found.set(group, { parents: [], members: [] }).get(group)!;
+  for (const [row, group] of relations.groups) of(group).parents.push(runs.id.get(row));
+  for (const [row, part] of relations.parts) of(part.group).members.push(row);
+  for (const [group, { parents, members }] of found) {
+    const { parent, total, processor, workers, isCancelled, parts, idempotencyKey, isProvisional, repairedAt } = group;
+    const present = parts.filter((part) => part !== undefined);
+    const column = (value: (part: Part) => number): Uint8Array => packNumbers(present.map(value));
+    yield {
+      ...{ parent, total, processor, workers: [...workers], isCancelled, parents, idempotencyKey, isProvisional },
+      repairedAt: repairedAt < 0 ? null : repairedAt,
+      purged: present.filter(({ isPurged }) => isPurged).map(({ index }) => index),
+      indexes: column(({ index }) => index),
+      runs: column(({ run }) => run),
+      states: column(({ state }) => state),
+      causes: column(({ cause }) => cause),
+      argumentsAt: column(({ argumentsAt }) => argumentsAt),
+      needsArtifacts: column(({ needsArtifacts }) => Number(needsArtifacts)),
+      members: packNumbers(members.map((row) => runs.id.get(row))),
+      memberIndexes: packNumbers(members.map((row) => relations.parts.get(row)!.index)),
+    };
+  }
+}
+
+function restoreGroup({ runs, relations, journals }: ShardState, saved: taskd.SavedGroup): void {
+  const group = new PartGroup(saved.parent, saved.total, saved.processor, saved.workers);
+  group.isCancelled = saved.isCancelled;
+  group.idempotencyKey = saved.idempotencyKey;
+  group.isProvisional = saved.isProvisional;
+  group.repairedAt = saved.repairedAt ?? -1;
+  const lists = [saved.runs, saved.states, saved.causes, saved.argumentsAt, saved.needsArtifacts, saved.memberIndexes];
+  const [ids, states, causes, argumentsAt, needsArtifacts, memberIndexes] = lists.map(unpackNumbers);
+  unpackNumbers(saved.indexes).forEach((index, i) => {
+    const part = group.add(index, argumentsAt![i]!, needsArtifacts![i] === 1);
+    if (ids![i]! >= 0) group.started(part, ids![i]!);
+    if (states![i] !== 0) group.ended(part, states![i]!, causes![i]!);
+  });
+  for (const index of saved.purged) group.parts[index]!.isPurged = true;
+  for (const id of saved.parents) relations.groups.set(runs.find(id), group);
+  unpackNumbers(saved.members).forEach((id, i) => {
+    const row = runs.find(id);
+    relations.parts.set(row, group.parts[memberIndexes![i]!]!);
+    if (group.workers.length > 0 && runs.isLive(row)) relations.pinned.add(row);
+    if (runs.isDeadLetter(row)) group.deadLetters++;
+    if (journals.awaitsReplay(row)) relations.keepFormer(row);
+  });
+}

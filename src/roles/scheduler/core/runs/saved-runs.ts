@@ -1,0 +1,240 @@
+/** Runs in checkpoints: their columns, the values that they share, their order, and the records that they refer to. */
+import type { ByteInterner } from '../../../../base/byte-interner.js';
+import { taskd } from '../../../../net/wire/generated/messages.js';
+import { sortedSet } from '../checkpoints/log-space.js';
+import { packNumbers, unpackNumbers } from '../checkpoints/packed-numbers.js';
+import type { IndexColumn, Loading, Section } from '../checkpoints/section.js';
+import { linkJob } from '../jobs/saved-jobs.js';
+import { runPayload, type ShardState } from '../shard-state.js';
+import { Flag, Mark, Place, type RunTable, Trait } from './run-table.js';
+import type { RunWaiting } from './run-waiting.js';
+
+const { RunState } = taskd;
+
+/** Maximum number of runs in one part of a checkpoint. */
+const partRunsMax = 32_768;
+
+/** These columns of the run table are saved as they are. */
+// biome-ignore format: a list of columns
+const plainColumns = [
+  'due', 'waitsSince', 'created', 'lease', 'started', 'cause',
+  'state', 'priority', 'attempts', 'lost', 'abandoned', 'flags', 'traits',
+] as const;
+/** These columns contain indexes into other tables. `restoreRuns` translates them: see `Loading.indexes`. */
+const indexColumns = ['queue', 'spec', 'policy', 'worker', 'job'] as const;
+/** Like `plainColumns`, but older checkpoints lack them. */
+const laterColumns = ['stops', 'ownDelays'] as const;
+/** The columns of `SavedState.runs`. Their order is part of the format: add new ones at the end. */
+const savedColumns = [
+  'id',
+  ...plainColumns,
+  ...indexColumns,
+  'argumentsAt',
+  'endedMs',
+  'fireMs',
+  ...laterColumns,
+] as const;
+
+type Column = (typeof savedColumns)[number];
+
+/** The section of a table of values that many runs share. A value is stored once, and `column` has its index. */
+export function tableSection<T>(table: ByteInterner<T>, column: IndexColumn): Section<taskd.SavedKey.$Properties> {
+  return {
+    saved: () => table.keys(),
+    restore({ index, bytes, extra }: taskd.SavedKey, { indexes }) {
+      indexes[column][index] = table.intern(bytes, 0, bytes.length, extra);
+    },
+    loaded({ indexes }) {
+      for (const index of indexes[column]) if (index) table.release(index);
+    },
+  };
+}
+
+export function runSection(state: ShardState): Section<Uint8Array[]> {
+  const { runs } = state;
+  return {
+    *saved(rows) {
+      for (let at = 0; at < rows.length; at += partRunsMax) yield savedRuns(state, rows.subarray(at, at + partRunsMax));
+    },
+    restore: (packed, loading) => restoreRuns(state, packed, loading),
+    addNeeded: (offsets) => runs.each((row) => addRecords(state, row, offsets)),
+    weight: () => runs.size + runs.policies.size,
+  };
+}
+
+export function orderSection(state: ShardState, waiting: RunWaiting): Section<taskd.SavedOrder.$Properties> {
+  return {
+    saved: (rows) => [savedOrder(state, rows)],
+    restore: (order: taskd.SavedOrder) => restoreOrder(state, waiting, order),
+  };
+}
+
+/** Returns the rows of all runs, by ascending id. */
+export function rowsById(runs: RunTable): Uint32Array {
+  const rows = new Uint32Array(runs.size);
+  let count = rows.length;
+  runs.walkDown(Number.POSITIVE_INFINITY, (row) => {
+    rows[--count] = row;
+    return true;
+  });
+  return rows;
+}
+
+function savedRuns({ runs, relations }: ShardState, rows: Uint32Array): Uint8Array[] {
+  const values = new Float64Array(rows.length);
+  const derived: Partial<Record<Column, (row: number) => number>> = {
+    argumentsAt: (row) => (runs.arguments.get(row) === 0 ? -1 : runs.argumentsAt(row)),
+    endedMs: (row) => (runs.isLive(row) ? 0 : runs.timer.get(row)),
+    fireMs: (row) => (runs.job.get(row) === 0 ? -1 : (relations.fireMs.get(row) ?? -1)),
+  };
+  return savedColumns.map((name) => {
+    const derive = derived[name];
+    if (derive === undefined) runs[name as 'id'].gather(rows, values);
+    else for (let i = 0; i < rows.length; i++) values[i] = derive(rows[i]!);
+    return packNumbers(values);
+  });
+}
+
+/**
+ * Restores the runs that `savedRuns` packed, and rebuilds derived state such as reference counts. Due runs aren't
+ * queued until `restoreOrder` is called.
+ */
+function restoreRuns(state: ShardState, packed: readonly Uint8Array[], { indexes }: Loading): void {
+  const { runs, relations } = state;
+  const column = (name: Column): Float64Array => unpackNumbers(packed[savedColumns.indexOf(name)]!);
+  const rows = Uint32Array.from(column('id'), (id) => runs.add(id));
+  for (const name of plainColumns) runs[name].scatter(rows, column(name));
+  for (const name of laterColumns)
+    if (savedColumns.indexOf(name) < packed.length) runs[name].scatter(rows, column(name));
+  for (const name of indexColumns) {
+    const map = indexes[name];
+    const translated = column(name).map((index) => map[index]!);
+    runs[name].scatter(rows, translated);
+  }
+  const positions = column('argumentsAt').map((offset) => -1 - offset);
+  runs.arguments.scatter(rows, positions);
+  runs.timer.scatter(rows, column('endedMs'));
+  const firesMs = column('fireMs');
+  rows.forEach((row, i) => {
+    if (firesMs[i]! >= 0) relations.fireMs.set(row, firesMs[i]!);
+    link(state, row);
+  });
+}
+
+function link(state: ShardState, row: number): void {
+  const { runs, queues, specs, workers, jobs } = state;
+  const worker = runs.worker.get(row);
+  queues.retain(runs.queue.get(row));
+  specs.retain(runs.spec.get(row));
+  if (worker !== 0) workers.retain(worker);
+  if (runs.policy.get(row) !== 0) runs.policies.retain(runs.policy.get(row));
+  if (runs.job.get(row) !== 0) linkJob(state, row, jobs.at(runs.job.get(row)));
+  if (!runs.hasFlag(row, Flag.UNLISTED)) queues.of(row).app.counts[runs.state.get(row)]!++;
+  if (runs.hasTrait(row, Trait.COMPENSATES) && runs.isLive(row)) state.compensations.add(row);
+  if (!runs.isLeased(row)) return;
+  if (state.detached.has(row)) state.detached.add(row);
+  else workers.at(worker).unclaimed.push(runs, row);
+  if (runs.policy.get(row) !== 0) state.gates.leased(row, undefined);
+}
+
+/**
+ * Returns three lists of run ids for a checkpoint: due runs in the order of their queues, dead letters from oldest to
+ * newest, and other ended runs from oldest to newest. Enqueuing the due runs in the saved order rebuilds each queue.
+ *
+ * A run with a concurrency or rate limit needs a permit (see gates.ts). Runs that hold a permit are listed before runs
+ * that wait for one, so that the same runs get the permits after a restore.
+ */
+function savedOrder(state: ShardState, rows: Uint32Array): taskd.SavedOrder.$Properties {
+  const { runs, deadLetters, ended, journals } = state;
+  const stages: number[][] = [[], [], [], []];
+  for (const head of rows) {
+    if (runs.previous.get(head) !== 0) continue;
+    const isDue = runs.state.get(head) === RunState.READY || runs.hasPlace(head, Place.HELD);
+    if (!isDue && !runs.hasFlag(head, Flag.PARKED)) continue;
+    const stage = runs.hasPlace(head, Place.AT_GATE) ? 3 : runs.hasPlace(head, Place.BEHIND_KEY) ? 2 : 1;
+    const ids = stages[runs.hasMark(head, Mark.OFF_QUEUE) ? 0 : stage]!;
+    for (let row = head; row !== 0; row = runs.next.get(row)) ids.push(runs.id.get(row));
+  }
+  const oldestFirst = (list: { walkBack(visit: (row: number) => boolean): void }): Uint8Array => {
+    const ids: number[] = [];
+    list.walkBack((row) => ids.push(runs.id.get(row)) > 0);
+    return packNumbers(ids.reverse());
+  };
+  const due = ([] as number[]).concat(...stages);
+  const forgotten = Array.from(journals.forgotten, (row) => runs.id.get(row));
+  const forgottenJournals = forgotten.length === 0 ? null : packNumbers(forgotten);
+  return { due: packNumbers(due), dead: oldestFirst(deadLetters), ended: oldestFirst(ended), forgottenJournals };
+}
+
+function restoreOrder(state: ShardState, waiting: RunWaiting, order: taskd.SavedOrder): void {
+  const { runs, queues, relations, wheel } = state;
+  for (const id of unpackNumbers(order.due)) {
+    const row = runs.find(id);
+    if (runs.hasFlag(row, Flag.PARKED)) waiting.turns.park(row);
+    else waiting.startSoon(row, runs.due.get(row));
+  }
+  for (const id of unpackNumbers(order.dead)) {
+    const row = runs.find(id);
+    queues.of(row).app.addDead(runs, row);
+    state.deadLetters.add(row);
+  }
+  for (const id of unpackNumbers(order.ended)) {
+    const row = runs.find(id);
+    state.ended.add(row);
+    state.journals.retire(row);
+  }
+  if (order.forgottenJournals.length > 0) {
+    for (const id of unpackNumbers(order.forgottenJournals)) state.journals.forgotten.add(runs.find(id));
+  }
+  for (const row of relations.groups.keys()) {
+    if (runs.hasTrait(row, Trait.PARENT) || relations.awaitsReplay(runs, row)) relations.undecided.add(row);
+  }
+  // Set the timers of runs that wait for a wall-clock time. Skip runs that wait for a submit delay or a retry backoff:
+  // they get their timers from `RunWaits.activate`.
+  runs.each((row) => {
+    if (runs.state.get(row) !== RunState.SCHEDULED || runs.waitsSince.get(row) !== 0) return;
+    if (runs.hasFlag(row, Flag.PARKED | Flag.INVALID) || runs.hasPlace(row, Place.HELD)) return;
+    if (state.journals.isSuspended(row)) return;
+    runs.timer.set(row, wheel.add(runs.due.get(row), runPayload(row)));
+  });
+}
+
+/** Adds the offsets of the records that a run refers to. */
+function addRecords({ runs, journals }: ShardState, row: number, offsets: number[]): void {
+  journals.of(row)?.addRecords(offsets);
+  if (runs.arguments.get(row) !== 0) offsets.push(runs.argumentsAt(row));
+  if (runs.cause.get(row) >= 0) offsets.push(runs.cause.get(row));
+  if (runs.hasFlag(row, Flag.IS_REPLAY)) offsets.push(runs.id.get(row));
+}
+
+/** A number of runs, and the sorted offsets of the records that they refer to. */
+export interface RunRecords {
+  readonly count: number;
+  readonly offsets: Float64Array;
+}
+
+export interface Forgettable {
+  readonly deleted: RunRecords;
+  readonly others: RunRecords;
+  /** The older half of `others` ended before this offset. */
+  readonly halfAt: number;
+}
+
+/** See `Checkpoints.forgettable`. */
+export function forgettable(state: ShardState, endedBefore: number): Forgettable {
+  const { runs, ended, relations } = state;
+  const deleted: number[] = [];
+  const others: number[] = [];
+  ended.walkBack((row) => {
+    const mayGo = runs.cause.get(row) < endedBefore && !relations.mayRepeat(runs, row);
+    if (mayGo) (state.isDeleted(row) ? deleted : others).push(row);
+    return true;
+  });
+  const recordsOf = (rows: readonly number[]): RunRecords => {
+    const offsets: number[] = [];
+    for (const row of rows) addRecords(state, row, offsets);
+    return { count: rows.length, offsets: sortedSet(offsets) };
+  };
+  const halfAt = others.length === 0 ? 0 : runs.cause.get(others[others.length >> 1]!) + 1;
+  return { deleted: recordsOf(deleted), others: recordsOf(others), halfAt };
+}

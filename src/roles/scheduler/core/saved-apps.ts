@@ -1,0 +1,64 @@
+/** Apps and their idempotency keys in checkpoints. */
+import type { taskd } from '../../../net/wire/generated/messages.js';
+import type { Section } from './checkpoints/section.js';
+import { Pauses } from './dispatch/pauses.js';
+import type { App } from './dispatch/ready-queue.js';
+import { OutboxKeys } from './runs/outbox-keys.js';
+import type { ShardState } from './shard-state.js';
+
+/** The counters. In `App`, their names end with "Total". */
+const totals = [
+  'submitted',
+  'succeeded',
+  'failedAttempts',
+  'lost',
+  'cancelled',
+  'expired',
+  'replayed',
+  'ended',
+] as const;
+
+export function appSection({ queues }: ShardState): Section<taskd.SavedApp.$Properties> {
+  return {
+    saved: () => Array.from(queues.apps.values(), savedApp),
+    restore: (saved: taskd.SavedApp) => restoreApp(queues.app(saved.id), saved),
+  };
+}
+
+export function idempotencyKeySection(state: ShardState): Section<taskd.SavedIdempotencyKeys.$Properties> {
+  const { queues } = state;
+  return {
+    *saved() {
+      for (const { id, idempotencyKeys } of queues.apps.values()) yield* idempotencyKeys?.saved(id) ?? [];
+    },
+    restore: (saved: taskd.SavedIdempotencyKeys) => state.idempotencyKeysOf(queues.app(saved.appId)).restore(saved),
+    weight: () => [...queues.apps.values()].reduce((sum, app) => sum + (app.idempotencyKeys?.size ?? 0), 0),
+    partEntriesMax: 1,
+  };
+}
+
+function savedApp(app: App): taskd.SavedApp.$Properties {
+  return {
+    id: app.id,
+    ...Object.fromEntries(totals.map((name) => [name, app[`${name}Total`]])),
+    limits: app.limits ?? null,
+    limitedAt: app.limitedAt || null,
+    pauses: app.pauses?.saved() ?? null,
+    window: app.window.saved(''),
+    outbox: app.outboxKeys?.saved() ?? null,
+    calendars: Array.from(app.calendars, ([name, days]) => ({ name, days: [...days] })),
+    isDeleted: app.isDeleted,
+  };
+}
+
+function restoreApp(app: App, saved: taskd.SavedApp): void {
+  if (saved.outbox != null) app.outboxKeys = OutboxKeys.restored(saved.outbox as taskd.SavedOutbox);
+  for (const name of totals) app[`${name}Total`] = saved[name];
+  app.limits = (saved.limits as taskd.AppLimits | null) ?? undefined;
+  app.limitedAt = saved.limitedAt ?? 0;
+  if (saved.pauses != null) app.pauses = Pauses.restored(saved.pauses as taskd.PauseState);
+  app.window.restore(saved.window as taskd.SavedWindow);
+  if (saved.calendars.length > 0)
+    app.calendars = new Map(saved.calendars.map(({ name, days }) => [name!, new Set(days)]));
+  app.isDeleted = saved.isDeleted;
+}
