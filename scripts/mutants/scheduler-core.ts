@@ -23,12 +23,8 @@ const leaseToken: Edit = [machine, 'runs.isLeased(row) && runs.lease.get(row) ==
 const leasedEpoch: Edit = [replayer, 'fields.epoch !== this.#state.ownership.epoch', 'false'];
 const otherEpoch: Edit = [
   replayer,
-  `|| !this.#isCurrentEpoch(message.epoch))
-            return false;
-        const { run, token }`,
-  `)
-            return false;
-        const { run, token }`,
+  'this.#decisionOnRun(taskd.LeaseBegun, value);',
+  'tryDecode(taskd.LeaseBegun, value); if (message) this.target.decidedRun = message.run;',
 ];
 const freshPing: Edit = [owner, 'ping.arrivedMs > beganMs', 'false'];
 const freshClaim: Edit = [owner, 'arrivedMs > beganMs || isBehind', 'isBehind'];

@@ -32,7 +32,7 @@ export const takeoverMutants: MutantList = {
       name: 'decisions of an earlier owner have no effect',
       edits: [
         ['roles/scheduler/core/replayer.js', 'fields.epoch !== this.#state.ownership.epoch', 'false'],
-        ['roles/scheduler/core/replayer.js', 'return epoch === this.#state.ownership.epoch', 'return true'],
+        ['roles/scheduler/core/replayer.js', 'message?.epoch === this.#state.ownership.epoch', 'true'],
       ],
     },
     {

@@ -23,7 +23,7 @@ export class AppMachine {
 
   limited(limits: taskd.AppLimits, offset: number): boolean {
     const problem = limitsProblem(limits.concurrency, limits.rate);
-    if (problem !== '') return this.#refuse(offset, ErrorCode.INVALID, problem);
+    if (problem !== '') return this.#state.refuse(offset, ErrorCode.INVALID, problem);
     const app = this.#state.queues.app(limits.appId);
     const recalls = this.#state.rules >= replayRulesResumptions && isStricter(limits, app.limits);
     app.limits = limits.concurrency === 0 && limits.rate == null ? undefined : limits;
@@ -38,7 +38,11 @@ export class AppMachine {
 
   paused({ appId, processor, pause }: taskd.AppPause, offset: number, appendMs: number): boolean {
     if (processor.length > nameLengthMax) {
-      return this.#refuse(offset, ErrorCode.INVALID, `a processor's name has at most ${nameLengthMax} characters`);
+      return this.#state.refuse(
+        offset,
+        ErrorCode.INVALID,
+        `a processor's name has at most ${nameLengthMax} characters`,
+      );
     }
     const app = this.#state.queues.app(appId);
     const pauses = app.pauses ?? new Pauses();
@@ -46,7 +50,11 @@ export class AppMachine {
     if (!pause) {
       if (processor !== wholeApp && names.has(wholeApp)) {
         const remedy = 'resume the app, or pause the other processors by name instead of the app';
-        return this.#refuse(offset, ErrorCode.CONFLICT, `the whole app is paused, not just ${processor}: ${remedy}`);
+        return this.#state.refuse(
+          offset,
+          ErrorCode.CONFLICT,
+          `the whole app is paused, not just ${processor}: ${remedy}`,
+        );
       }
       const ended = [...names].filter((name) => processor === wholeApp || name === processor);
       if (ended.length === 0) return false;
@@ -55,7 +63,7 @@ export class AppMachine {
       if (names.has(processor)) return false;
       if (processor !== wholeApp && names.size - Number(names.has(wholeApp)) >= pausedProcessorsMax) {
         const text = `at most ${pausedProcessorsMax} processors can be paused by name: pause the whole app`;
-        return this.#refuse(offset, ErrorCode.QUOTA, text);
+        return this.#state.refuse(offset, ErrorCode.QUOTA, text);
       }
       names.add(processor);
       app.isDeleted = false;
@@ -79,21 +87,23 @@ export class AppMachine {
     const calendar = (message.calendar ?? new taskd.Calendar()) as taskd.Calendar;
     const { name } = calendar;
     const problem = calendarProblem(calendar);
-    if (problem !== '') return this.#refuse(offset, ErrorCode.INVALID, problem);
+    if (problem !== '') return this.#state.refuse(offset, ErrorCode.INVALID, problem);
     const app = queues.app(message.appId);
     const users = jobs.ofApp(app.id).filter(({ policy }) => policy.calendars.includes(name));
     const calendars = new Map(app.calendars);
     if (!message.remove) calendars.set(name, new Set(calendar.days));
-    else if (!calendars.delete(name)) return this.#refuse(offset, ErrorCode.NOT_FOUND, `there is no calendar ${name}`);
+    else if (!calendars.delete(name))
+      return this.#state.refuse(offset, ErrorCode.NOT_FOUND, `there is no calendar ${name}`);
     else if (users.length > 0) {
-      return this.#refuse(offset, ErrorCode.CONFLICT, `the job ${users[0]!.name} uses ${name}: change the job first`);
+      return this.#state.refuse(
+        offset,
+        ErrorCode.CONFLICT,
+        `the job ${users[0]!.name} uses ${name}: change the job first`,
+      );
     }
     if (calendars.size > calendarsMax) {
-      return this.#refuse(
-        offset,
-        ErrorCode.QUOTA,
-        `an app can have at most ${calendarsMax} calendars: remove one first`,
-      );
+      const text = `an app can have at most ${calendarsMax} calendars: remove one first`;
+      return this.#state.refuse(offset, ErrorCode.QUOTA, text);
     }
     app.calendars = calendars;
     app.isDeleted = false;
@@ -127,12 +137,7 @@ export class AppMachine {
     app.isDeleted = true;
     // Set the verdict last. If one of the app's jobs was never accepted, `#jobs.deleted` above has stored a refusal
     // under this record's offset. The AppDelete itself has succeeded, so overwrite that refusal.
-    this.#state.verdicts.set(offset, { accepted: true, code: 0, message: '' });
+    this.#state.accept(offset);
     return true;
-  }
-
-  #refuse(offset: number, code: ErrorCode, message: string): boolean {
-    this.#state.verdicts.set(offset, { accepted: false, code, message });
-    return false;
   }
 }

@@ -3,10 +3,14 @@ import { ErrorCode } from '../../../base/errors.js';
 import { nameLengthMax } from '../../../base/limits.js';
 import {
   replayRulesCheckpoints,
+  replayRulesDecisions,
   replayRulesFirst,
   replayRulesFullDisk,
   replayRulesGateway,
+  replayRulesPolicies,
   replayRulesRequests,
+  replayRulesResumptions,
+  replayRulesSteps,
   replayRulesTeam,
   replayRulesTiming,
 } from '../../../model/replay-rules.js';
@@ -32,71 +36,68 @@ const byWorker = 1 << BatchClass.WORKER;
 const byOwner = 1 << BatchClass.OWNER;
 
 /**
- * Says who is allowed to write each type of record: clients, workers or the owner. The index is the record type, and
- * the value is a bit mask of batch classes. Replay ignores a record whose type isn't listed, or whose batch has another
- * class.
+ * For each type of record: who may write it, as a bit mask of batch classes, and from which replay rules on it counts.
+ * Replay ignores a record whose type isn't listed, whose batch has another class, or that precedes its rules.
  */
+const recordTypes: readonly (readonly [type: taskd.RecordType, writers: number, rules?: number])[] = [
+  [RecordType.JOB_PUT, byClient],
+  [RecordType.JOB_PAUSE, byClient],
+  [RecordType.JOB_RESUME, byClient],
+  [RecordType.JOB_DELETE, byClient],
+  [RecordType.JOB_RUN, byClient],
+  [RecordType.RUN_SUBMIT, byClient],
+  [RecordType.OUTBOX_RELEASE, byClient],
+  [RecordType.RUN_CANCEL, byClient],
+  [RecordType.RUN_HURRY, byClient, replayRulesTiming],
+  [RecordType.RUN_REPLAY, byClient],
+  [RecordType.APP_LIMITS, byClient, replayRulesPolicies],
+  [RecordType.APP_PAUSE, byClient, replayRulesTiming],
+  [RecordType.CALENDAR_PUT, byClient, replayRulesPolicies],
+  [RecordType.APP_DELETE, byClient, replayRulesPolicies],
+  [RecordType.RUN_DISCARD, byClient, replayRulesPolicies],
+  [RecordType.RUN_SIGNAL, byClient, replayRulesSteps],
+  [RecordType.RUN_REPORT, byWorker | byOwner],
+  [RecordType.WORKER_ALIVE, byWorker],
+  [RecordType.ACQUIRE, byOwner],
+  [RecordType.RELEASE, byOwner],
+  [RecordType.JOB_PLANNED, byOwner],
+  [RecordType.JOB_REFUSED, byOwner],
+  [RecordType.RUN_SCHEDULED, byOwner],
+  [RecordType.FIRE_SKIPPED, byOwner],
+  [RecordType.RUN_REFUSED, byOwner],
+  [RecordType.RUN_EXPIRED, byOwner, replayRulesTiming],
+  [RecordType.RUN_LEASED, byOwner],
+  [RecordType.LEASE_RETURNED, byOwner],
+  [RecordType.LEASE_LOST, byOwner],
+  [RecordType.ATTEMPT_TIMED_OUT, byOwner],
+  [RecordType.LEASE_BEGUN, byOwner],
+  [RecordType.RUN_SPLIT, byOwner],
+  [RecordType.RUN_PART, byOwner],
+  [RecordType.RUN_JOINED, byOwner],
+  [RecordType.PARENT_REPLAY, byOwner, replayRulesDecisions],
+  [RecordType.PART_ORPHANED, byOwner, replayRulesDecisions],
+  [RecordType.FIRE_PLANNED, byOwner],
+  [RecordType.RUN_REVISED, byOwner],
+  [RecordType.CHECKPOINT_PIECE, byOwner, replayRulesCheckpoints],
+  [RecordType.CHECKPOINT, byOwner, replayRulesCheckpoints],
+  [RecordType.CARRY, byOwner, replayRulesCheckpoints],
+  [RecordType.SHARD_HEAD, byOwner, replayRulesCheckpoints],
+  [RecordType.FIRES_HELD, byOwner, replayRulesFullDisk],
+  [RecordType.PAUSE_COPY, byOwner, replayRulesTiming],
+  [RecordType.RUNS_FORGOTTEN, byOwner, replayRulesFullDisk],
+  [RecordType.RUN_STEP, byOwner, replayRulesSteps],
+  [RecordType.STEP_DUE, byOwner],
+  [RecordType.RUN_WOKEN, byOwner, replayRulesResumptions],
+  [RecordType.CALL_TAKEN, byOwner, replayRulesSteps],
+  [RecordType.CALL_ANSWERED, byOwner, replayRulesSteps],
+  [RecordType.CALL_DROPPED, byOwner, replayRulesSteps],
+  [RecordType.COMPENSATION_EXPIRED, byOwner],
+];
 const writers: Uint8Array = new Uint8Array(128);
-for (const type of [
-  RecordType.JOB_PUT,
-  RecordType.JOB_PAUSE,
-  RecordType.JOB_RESUME,
-  RecordType.JOB_DELETE,
-  RecordType.JOB_RUN,
-  RecordType.RUN_SUBMIT,
-  RecordType.OUTBOX_RELEASE,
-  RecordType.RUN_CANCEL,
-  RecordType.RUN_HURRY,
-  RecordType.RUN_REPLAY,
-  RecordType.APP_LIMITS,
-  RecordType.APP_PAUSE,
-  RecordType.CALENDAR_PUT,
-  RecordType.APP_DELETE,
-  RecordType.RUN_DISCARD,
-  RecordType.RUN_SIGNAL,
-]) {
-  writers[type] = byClient;
-}
-writers[RecordType.RUN_REPORT] = byWorker | byOwner;
-writers[RecordType.WORKER_ALIVE] = byWorker;
-for (const type of [
-  RecordType.ACQUIRE,
-  RecordType.RELEASE,
-  RecordType.JOB_PLANNED,
-  RecordType.JOB_REFUSED,
-  RecordType.RUN_SCHEDULED,
-  RecordType.FIRE_SKIPPED,
-  RecordType.RUN_REFUSED,
-  RecordType.RUN_EXPIRED,
-  RecordType.RUN_LEASED,
-  RecordType.LEASE_RETURNED,
-  RecordType.LEASE_LOST,
-  RecordType.ATTEMPT_TIMED_OUT,
-  RecordType.LEASE_BEGUN,
-  RecordType.RUN_SPLIT,
-  RecordType.RUN_PART,
-  RecordType.RUN_JOINED,
-  RecordType.PARENT_REPLAY,
-  RecordType.PART_ORPHANED,
-  RecordType.FIRE_PLANNED,
-  RecordType.RUN_REVISED,
-  RecordType.CHECKPOINT_PIECE,
-  RecordType.CHECKPOINT,
-  RecordType.CARRY,
-  RecordType.SHARD_HEAD,
-  RecordType.FIRES_HELD,
-  RecordType.PAUSE_COPY,
-  RecordType.RUNS_FORGOTTEN,
-  RecordType.RUN_STEP,
-  RecordType.STEP_DUE,
-  RecordType.RUN_WOKEN,
-  RecordType.CALL_TAKEN,
-  RecordType.CALL_ANSWERED,
-  RecordType.CALL_DROPPED,
-  RecordType.COMPENSATION_EXPIRED,
-]) {
-  writers[type] = byOwner;
-}
+const firstRules: Uint8Array = new Uint8Array(128);
+for (const [type, mask, rules = 0] of recordTypes) [writers[type], firstRules[type]] = [mask, rules];
+
+type Codec<T> = { decode(value: Uint8Array): T };
 
 /**
  * If the last replayed record was a decision of the shard's current owner, this is the run or job that it concerned.
@@ -188,27 +189,47 @@ export class Replayer {
   }
 
   #applyRare(record: StoredRecord, value: Uint8Array, appendMs: number): boolean {
-    const { offset } = record;
-    switch (record.type) {
+    const state = this.#state;
+    const { type, offset } = record;
+    if (state.rules < firstRules[type]!) return false;
+    switch (type) {
+      // Steps and calls.
       case RecordType.RUN_STEP: {
-        const message = this.#state.hasSteps ? tryDecode(taskd.RunStep, value) : undefined;
+        const message = tryDecode(taskd.RunStep, value);
         if (message === undefined || !this.runs.steps.stored(message, offset, appendMs)) return false;
         this.#calls.stepStored(message, offset, appendMs);
         return true;
       }
-      case RecordType.CALL_TAKEN:
-      case RecordType.CALL_ANSWERED:
-      case RecordType.CALL_DROPPED:
-        return this.#state.hasSteps && this.#decisionOnCall(record.type, value, offset, appendMs);
+      case RecordType.CALL_TAKEN: {
+        const message = this.#decision(taskd.CallTaken, value);
+        return message !== undefined && this.#calls.taken(message, offset, appendMs);
+      }
+      case RecordType.CALL_ANSWERED: {
+        const message = this.#decision(taskd.CallAnswered, value);
+        return message !== undefined && this.#calls.answered(message, offset, appendMs);
+      }
+      case RecordType.CALL_DROPPED: {
+        const message = this.#decision(taskd.CallDropped, value);
+        return message !== undefined && this.#calls.dropped(message, offset, appendMs);
+      }
       case RecordType.STEP_DUE: {
-        const message = tryDecode(taskd.StepDue, value);
-        if (message === undefined || !this.#isCurrentEpoch(message.epoch)) return false;
-        return this.runs.steps.due(message, offset, appendMs);
+        const message = this.#decision(taskd.StepDue, value);
+        return message !== undefined && this.runs.steps.due(message, offset, appendMs);
       }
       case RecordType.RUN_WOKEN: {
-        const message = this.#state.hasResumptions ? tryDecode(taskd.RunWoken, value) : undefined;
+        const message = tryDecode(taskd.RunWoken, value);
         return message !== undefined && this.runs.steps.woken(message, appendMs);
       }
+      case RecordType.COMPENSATION_EXPIRED: {
+        const message = this.#decision(taskd.CompensationExpired, value);
+        return message !== undefined && this.runs.compensationExpired(message.run, offset, appendMs);
+      }
+      case RecordType.RUN_SIGNAL: {
+        const signal = this.#command(taskd.RunSignal, value, offset);
+        const outcome = signal !== undefined && applySignal(state, this.runs.steps, signal, offset, appendMs);
+        return typeof outcome === 'boolean' ? outcome : state.refuse(offset, outcome.code, outcome.message);
+      }
+      // Runs.
       case RecordType.RUN_CANCEL: {
         const message = tryDecode(taskd.RunCancel, value);
         if (message === undefined) return false;
@@ -216,254 +237,221 @@ export class Replayer {
         return this.runs.cancelled(message.run, offset, appendMs);
       }
       case RecordType.RUN_HURRY: {
-        if (!this.#state.hasTiming) return false;
-        const message = tryDecode(taskd.RunHurry, value);
-        if (message === undefined) return this.#malformed(offset);
-        const problem = hurry(this.#state, this.runs.waiting, message.run, appendMs);
-        return problem === '' || this.#refused(offset, ErrorCode.CONFLICT, problem);
+        const message = this.#command(taskd.RunHurry, value, offset);
+        if (message === undefined) return false;
+        const problem = hurry(state, this.runs.waiting, message.run, appendMs);
+        return problem === '' || state.refuse(offset, ErrorCode.CONFLICT, problem);
       }
-      case RecordType.RUN_EXPIRED: {
-        const message = this.#state.hasTiming ? tryDecode(taskd.RunExpired, value) : undefined;
-        if (message === undefined || !this.#isCurrentEpoch(message.epoch)) return false;
-        this.target.decidedRun = message.run;
-        return this.runs.expired(message, offset, appendMs);
-      }
-      case RecordType.COMPENSATION_EXPIRED: {
-        const message = tryDecode(taskd.CompensationExpired, value);
-        if (message === undefined || !this.#isCurrentEpoch(message.epoch)) return false;
-        return this.runs.compensationExpired(message.run, offset, appendMs);
+      case RecordType.RUN_DISCARD: {
+        const message = tryDecode(taskd.RunDiscard, value);
+        if (message !== undefined && this.runs.discarded(message.run, offset, appendMs)) return true;
+        return state.refuse(offset, ErrorCode.CONFLICT, 'the run has already been replayed or purged');
       }
       case RecordType.RUN_REPLAY: {
         const message = tryDecode(taskd.RunReplay, value);
         return message !== undefined && this.#creator.replayed(offset, message, appendMs);
       }
-      case RecordType.RUN_SIGNAL:
-        return this.#state.hasSteps && this.#signalled(tryDecode(taskd.RunSignal, value), offset, appendMs);
+      case RecordType.RUN_EXPIRED: {
+        const message = this.#decisionOnRun(taskd.RunExpired, value);
+        return message !== undefined && this.runs.expired(message, offset, appendMs);
+      }
+      case RecordType.RUN_REVISED: {
+        const message = this.#decisionOnRun(taskd.RunRevised, value);
+        return message !== undefined && this.runs.changes.revised(message);
+      }
+      case RecordType.RUN_REFUSED: {
+        const message = this.#decisionOnRun(taskd.RunRefused, value);
+        return message !== undefined && this.runs.refused(message.run, offset, appendMs);
+      }
+      // Parts.
+      case RecordType.RUN_SPLIT: {
+        const message = this.#decisionOnRun(taskd.RunSplit, value);
+        return message !== undefined && this.#creator.split(message, appendMs);
+      }
+      case RecordType.RUN_PART: {
+        const message = this.#decision(taskd.RunPart, value);
+        if (message?.more === false) this.target.decidedRun = message.run;
+        return message !== undefined && this.#creator.partCreated(message, offset, appendMs);
+      }
+      case RecordType.RUN_JOINED: {
+        const message = this.#decisionOnRun(taskd.RunJoined, value);
+        return message !== undefined && this.#creator.joined(message.run, offset, appendMs);
+      }
+      case RecordType.PARENT_REPLAY: {
+        const message = this.#decisionOnRun(taskd.ParentReplay, value);
+        return message !== undefined && this.#creator.parentReplayed(offset, message.run, appendMs);
+      }
+      case RecordType.PART_ORPHANED: {
+        const message = this.#decisionOnRun(taskd.PartOrphaned, value);
+        return message !== undefined && this.#creator.orphaned(message, offset, appendMs);
+      }
+      // Jobs.
       case RecordType.JOB_PUT: {
-        const put = tryDecode(taskd.JobPut, value);
-        if (put === undefined) return this.#malformed(offset);
-        if (!isJobName(put.name)) return this.#misnamed(offset, put.name);
+        const put = this.#commandOnJob(taskd.JobPut, value, offset);
+        if (put === undefined) return false;
         // Copy the arguments, so that the job doesn't keep the whole batch in memory.
         put.arguments = new Uint8Array(put.arguments);
-        put.argumentsArtifact = this.#state.hasArtifacts ? put.argumentsArtifact.slice(0, digestTextLength) : '';
-        if (!this.#state.hasPolicies) put.policy = put.jobPolicy = null;
-        if (this.#state.rules < replayRulesTeam) put.description = put.owner = null;
-        if (this.#state.rules < replayRulesGateway) put.externalId = null;
-        if (put.jobPolicy?.afterAny && this.#state.rules < replayRulesGateway) put.jobPolicy.afterAny = null;
+        put.argumentsArtifact = state.hasArtifacts ? put.argumentsArtifact.slice(0, digestTextLength) : '';
+        if (!state.hasPolicies) put.policy = put.jobPolicy = null;
+        if (state.rules < replayRulesTeam) put.description = put.owner = null;
+        if (state.rules < replayRulesGateway) put.externalId = null;
+        if (put.jobPolicy?.afterAny && state.rules < replayRulesGateway) put.jobPolicy.afterAny = null;
         return this.#jobs.proposed(put.appId, put.name, { offset, kind: 'put', put });
       }
       case RecordType.JOB_PAUSE:
       case RecordType.JOB_RESUME: {
-        const kind = record.type === RecordType.JOB_PAUSE ? 'pause' : 'resume';
-        const message = tryDecode(taskd.JobPause, value);
-        if (message === undefined) return this.#malformed(offset);
-        if (!isJobName(message.name)) return this.#misnamed(offset, message.name);
-        return this.#jobs.proposed(message.appId, message.name, { offset, kind, put: undefined });
+        const kind = type === RecordType.JOB_PAUSE ? 'pause' : 'resume';
+        const message = this.#commandOnJob(taskd.JobPause, value, offset);
+        return (
+          message !== undefined && this.#jobs.proposed(message.appId, message.name, { offset, kind, put: undefined })
+        );
       }
       case RecordType.JOB_DELETE: {
-        const message = tryDecode(taskd.JobDelete, value);
-        if (message === undefined) return this.#malformed(offset);
-        if (!isJobName(message.name)) return this.#misnamed(offset, message.name);
-        return this.#jobs.deleted(message.appId, message.name, offset, appendMs);
+        const message = this.#commandOnJob(taskd.JobDelete, value, offset);
+        return message !== undefined && this.#jobs.deleted(message.appId, message.name, offset, appendMs);
       }
       case RecordType.JOB_RUN: {
         const message = tryDecode(taskd.JobRun, value);
         return message !== undefined && this.#jobs.runRequested(message, offset, appendMs);
       }
+      case RecordType.JOB_PLANNED: {
+        const message = this.#decisionOnJob(taskd.JobPlanned, value);
+        return message !== undefined && this.#jobs.planned(message, appendMs);
+      }
+      case RecordType.JOB_REFUSED: {
+        const message = this.#decisionOnJob(taskd.JobRefused, value);
+        return message !== undefined && this.#jobs.refused(message);
+      }
+      case RecordType.RUN_SCHEDULED: {
+        const message = this.#decisionOnFire(taskd.RunScheduled, value);
+        return message !== undefined && this.#jobs.scheduled(message, offset, appendMs);
+      }
+      case RecordType.FIRE_SKIPPED: {
+        const message = this.#decisionOnFire(taskd.FireSkipped, value);
+        return message !== undefined && this.#jobs.skipped(message, appendMs);
+      }
+      case RecordType.FIRE_PLANNED: {
+        const message = this.#decisionOnFire(taskd.FirePlanned, value);
+        return message !== undefined && this.#jobs.firePlanned(message, appendMs);
+      }
+      // Apps.
+      case RecordType.APP_LIMITS: {
+        const message = this.#command(taskd.AppLimits, value, offset);
+        return message !== undefined && this.#apps.limited(message, offset);
+      }
+      case RecordType.CALENDAR_PUT: {
+        const message = this.#command(taskd.CalendarPut, value, offset);
+        return message !== undefined && this.#apps.calendarPut(message, offset);
+      }
+      case RecordType.APP_DELETE: {
+        const message = this.#command(taskd.AppDelete, value, offset);
+        return message !== undefined && this.#apps.deleted(message.appId, offset, appendMs);
+      }
+      case RecordType.APP_PAUSE: {
+        const message = this.#command(taskd.AppPause, value, offset);
+        return message !== undefined && this.#apps.paused(message, offset, appendMs);
+      }
+      case RecordType.PAUSE_COPY: {
+        const message = this.#decision(taskd.PauseCopy, value);
+        return message !== undefined && this.#apps.pausesCopied(message);
+      }
       case RecordType.OUTBOX_RELEASE: {
         const message = tryDecode(taskd.OutboxRelease, value);
         return message !== undefined && this.#apps.outboxReleased(message, offset);
       }
+      // The shard and its log.
       case RecordType.WORKER_ALIVE:
+      case RecordType.CHECKPOINT_PIECE:
         return true;
       case RecordType.ACQUIRE:
         return this.#acquired(tryDecode(taskd.Acquire, value), offset);
       case RecordType.RELEASE:
-        return this.#released(tryDecode(taskd.Release, value), offset);
-      case RecordType.JOB_PLANNED:
-      case RecordType.JOB_REFUSED:
-      case RecordType.RUN_SCHEDULED:
-      case RecordType.FIRE_SKIPPED:
-        return this.#decisionOnJob(record.type, value, offset, appendMs);
-      case RecordType.APP_LIMITS:
-      case RecordType.CALENDAR_PUT:
-      case RecordType.APP_DELETE:
-      case RecordType.RUN_DISCARD:
-        return this.#state.hasPolicies && this.#commandOnApp(record.type, value, offset, appendMs);
-      case RecordType.APP_PAUSE:
-      case RecordType.PAUSE_COPY:
-        return this.#state.rules >= replayRulesTiming && this.#pause(record.type, value, offset, appendMs);
-      case RecordType.RUN_SPLIT:
-      case RecordType.RUN_PART:
-      case RecordType.RUN_JOINED:
-        return this.#decisionOnParent(record.type, value, offset, appendMs);
-      case RecordType.PARENT_REPLAY:
-      case RecordType.PART_ORPHANED:
-        return this.#state.keepsDecisions && this.#repair(record.type, value, offset, appendMs);
-      case RecordType.CHECKPOINT_PIECE:
-      case RecordType.CHECKPOINT:
-      case RecordType.CARRY:
-      case RecordType.SHARD_HEAD:
-        return this.#state.rules >= replayRulesCheckpoints && this.#cleaning(record, value);
-      case RecordType.FIRES_HELD:
-      case RecordType.RUNS_FORGOTTEN:
-        return this.#state.rules >= replayRulesFullDisk && this.#decisionOnDisk(record.type, value);
-      case RecordType.FIRE_PLANNED: {
-        const message = tryDecode(taskd.FirePlanned, value);
-        if (message === undefined || !this.#isCurrentEpoch(message.epoch)) return false;
-        this.target.decidedJob = this.#state.jobs.byGeneration(message.job);
-        return this.#jobs.firePlanned(message, appendMs);
+        // The shard has no owner until the next Acquire.
+        if (this.#decision(taskd.Release, value) === undefined) return false;
+        Object.assign(state.ownership, { epoch: offset, owner: '', host: '', port: 0 });
+        return true;
+      case RecordType.CHECKPOINT: {
+        const message = this.#decision(taskd.Checkpoint, value);
+        if (message !== undefined) state.space.checkpoint = message;
+        return message !== undefined;
       }
-      case RecordType.RUN_REVISED: {
-        const message = tryDecode(taskd.RunRevised, value);
-        if (message === undefined || !this.#isCurrentEpoch(message.epoch)) return false;
-        this.target.decidedRun = message.run;
-        return this.runs.changes.revised(message);
+      case RecordType.CARRY: {
+        const message = this.#decision(taskd.Carry, value);
+        return message !== undefined && state.space.carried(message, record);
+      }
+      case RecordType.SHARD_HEAD: {
+        const message = this.#decision(taskd.ShardHead, value);
+        return message !== undefined && state.space.headed(message);
+      }
+      case RecordType.FIRES_HELD: {
+        const message = this.#decision(taskd.FiresHeld, value);
+        if (message !== undefined) state.firesHeldUntilMs = message.untilMs ?? Number.POSITIVE_INFINITY;
+        return message !== undefined;
+      }
+      case RecordType.RUNS_FORGOTTEN: {
+        const message = this.#decision(taskd.RunsForgotten, value);
+        if (message !== undefined) this.runs.forgotten(message);
+        return message !== undefined;
       }
       default:
-        return this.#decisionOnRun(record.type, value, offset, appendMs);
+        return this.#decisionOnLease(type, value, offset, appendMs);
     }
   }
 
-  #signalled(signal: taskd.RunSignal | undefined, offset: number, appendMs: number): boolean {
-    if (signal === undefined) return this.#malformed(offset);
-    const outcome = applySignal(this.#state, this.runs.steps, signal, offset, appendMs);
-    return typeof outcome === 'boolean' ? outcome : this.#refused(offset, outcome.code, outcome.message);
-  }
-
-  #cleaning(record: StoredRecord, value: Uint8Array): boolean {
-    const { space } = this.#state;
-    if (record.type === RecordType.CHECKPOINT_PIECE) return true;
-    try {
-      if (record.type === RecordType.CARRY) {
-        const carry = taskd.Carry.decode(value);
-        return this.#isCurrentEpoch(carry.epoch) && space.carried(carry, record);
-      }
-      if (record.type === RecordType.SHARD_HEAD) {
-        const head = taskd.ShardHead.decode(value);
-        return this.#isCurrentEpoch(head.epoch) && space.headed(head);
-      }
-      const checkpoint = taskd.Checkpoint.decode(value);
-      if (!this.#isCurrentEpoch(checkpoint.epoch)) return false;
-      space.checkpoint = checkpoint;
-      return true;
-    } catch {
-      return false;
-    }
-  }
-
-  #decisionOnCall(type: number, value: Uint8Array, offset: number, appendMs: number): boolean {
-    const codec =
-      type === RecordType.CALL_TAKEN
-        ? taskd.CallTaken
-        : type === RecordType.CALL_ANSWERED
-          ? taskd.CallAnswered
-          : taskd.CallDropped;
-    const message = tryDecode<taskd.CallTaken | taskd.CallAnswered | taskd.CallDropped>(codec, value);
-    if (message === undefined || !this.#isCurrentEpoch(message.epoch)) return false;
-    if (message instanceof taskd.CallTaken) return this.#calls.taken(message, offset, appendMs);
-    if (message instanceof taskd.CallAnswered) return this.#calls.answered(message, offset, appendMs);
-    return this.#calls.dropped(message, offset, appendMs);
-  }
-
-  #decisionOnDisk(type: number, value: Uint8Array): boolean {
-    const codec = type === RecordType.FIRES_HELD ? taskd.FiresHeld : taskd.RunsForgotten;
-    const message = tryDecode<taskd.FiresHeld | taskd.RunsForgotten>(codec, value);
-    if (message === undefined || !this.#isCurrentEpoch(message.epoch)) return false;
-    if (message instanceof taskd.RunsForgotten) this.runs.forgotten(message);
-    else this.#state.firesHeldUntilMs = message.untilMs ?? Number.POSITIVE_INFINITY;
-    return true;
-  }
-
-  #commandOnApp(type: number, value: Uint8Array, offset: number, appendMs: number): boolean {
-    if (type === RecordType.APP_LIMITS) {
-      const limits = tryDecode(taskd.AppLimits, value);
-      return limits === undefined ? this.#malformed(offset) : this.#apps.limited(limits, offset);
-    }
-    if (type === RecordType.CALENDAR_PUT) {
-      const put = tryDecode(taskd.CalendarPut, value);
-      return put === undefined ? this.#malformed(offset) : this.#apps.calendarPut(put, offset);
-    }
-    if (type === RecordType.RUN_DISCARD) {
-      const discard = tryDecode(taskd.RunDiscard, value);
-      if (discard !== undefined && this.runs.discarded(discard.run, offset, appendMs)) return true;
-      return this.#refused(offset, ErrorCode.CONFLICT, 'the run has already been replayed or purged');
-    }
-    const deletion = tryDecode(taskd.AppDelete, value);
-    return deletion === undefined ? this.#malformed(offset) : this.#apps.deleted(deletion.appId, offset, appendMs);
-  }
-
-  #pause(type: number, value: Uint8Array, offset: number, appendMs: number): boolean {
-    if (type === RecordType.PAUSE_COPY) {
-      const copy = tryDecode(taskd.PauseCopy, value);
-      return copy !== undefined && this.#isCurrentEpoch(copy.epoch) && this.#apps.pausesCopied(copy);
-    }
-    const pause = tryDecode(taskd.AppPause, value);
-    return pause === undefined ? this.#malformed(offset) : this.#apps.paused(pause, offset, appendMs);
-  }
-
-  #decisionOnParent(type: number, value: Uint8Array, offset: number, appendMs: number): boolean {
-    const codec =
-      type === RecordType.RUN_SPLIT ? taskd.RunSplit : type === RecordType.RUN_PART ? taskd.RunPart : taskd.RunJoined;
-    const message = tryDecode<taskd.RunSplit | taskd.RunPart | taskd.RunJoined>(codec, value);
-    if (message === undefined || !this.#isCurrentEpoch(message.epoch)) return false;
-    if (!(message instanceof taskd.RunPart && message.more)) this.target.decidedRun = message.run;
-    if (message instanceof taskd.RunSplit) return this.#creator.split(message, appendMs);
-    if (message instanceof taskd.RunPart) return this.#creator.partCreated(message, offset, appendMs);
-    return this.#creator.joined(message.run, offset, appendMs);
-  }
-
-  #repair(type: number, value: Uint8Array, offset: number, appendMs: number): boolean {
-    const codec = type === RecordType.PARENT_REPLAY ? taskd.ParentReplay : taskd.PartOrphaned;
-    const message = tryDecode<taskd.ParentReplay | taskd.PartOrphaned>(codec, value);
-    if (message === undefined || !this.#isCurrentEpoch(message.epoch)) return false;
-    this.target.decidedRun = message.run;
-    return message instanceof taskd.PartOrphaned
-      ? this.#creator.orphaned(message, offset, appendMs)
-      : this.#creator.parentReplayed(offset, message.run, appendMs);
-  }
-
-  #decisionOnRun(type: number, value: Uint8Array, offset: number, appendMs: number): boolean {
-    if (type === RecordType.RUN_REFUSED) {
-      const refused = tryDecode(taskd.RunRefused, value);
-      if (refused === undefined || !this.#isCurrentEpoch(refused.epoch)) return false;
-      this.target.decidedRun = refused.run;
-      return this.runs.refused(refused.run, offset, appendMs);
-    }
-    // The remaining types are LeaseReturned, LeaseLost, LeaseBegun and AttemptTimedOut. A LeaseBegun has the fields
-    // of the others with the same numbers, so its decoder reads them all.
-    const message = tryDecode(taskd.LeaseBegun, value);
-    if (message === undefined || !this.#isCurrentEpoch(message.epoch)) return false;
+  /** Applies a LeaseReturned, LeaseLost, LeaseBegun or AttemptTimedOut. */
+  #decisionOnLease(type: number, value: Uint8Array, offset: number, appendMs: number): boolean {
+    // A LeaseBegun has the fields of the others with the same numbers, so its decoder reads them all.
+    const message = this.#decisionOnRun(taskd.LeaseBegun, value);
+    if (message === undefined) return false;
     const { run, token } = message;
-    this.target.decidedRun = run;
     if (type === RecordType.LEASE_RETURNED) return this.runs.returned(run, token, offset, appendMs);
     if (type === RecordType.LEASE_LOST) return this.runs.lost(run, token, offset, appendMs);
     if (type === RecordType.LEASE_BEGUN) return this.runs.begun(message, appendMs);
     return type === RecordType.ATTEMPT_TIMED_OUT && this.runs.timedOut(run, token);
   }
 
-  #decisionOnJob(type: number, value: Uint8Array, offset: number, appendMs: number): boolean {
-    if (type === RecordType.JOB_PLANNED || type === RecordType.JOB_REFUSED) {
-      const isPlan = type === RecordType.JOB_PLANNED;
-      const message = isPlan ? tryDecode(taskd.JobPlanned, value) : tryDecode(taskd.JobRefused, value);
-      if (message === undefined || !this.#isCurrentEpoch(message.epoch)) return false;
-      this.target.decidedJob = this.#state.jobs.find(message.appId, message.name);
-      return isPlan
-        ? this.#jobs.planned(message as taskd.JobPlanned, appendMs)
-        : this.#jobs.refused(message as taskd.JobRefused);
-    }
-    const isFire = type === RecordType.RUN_SCHEDULED;
-    const message = isFire ? tryDecode(taskd.RunScheduled, value) : tryDecode(taskd.FireSkipped, value);
-    if (message === undefined || !this.#isCurrentEpoch(message.epoch)) return false;
-    this.target.decidedJob = this.#state.jobs.byGeneration(message.job);
-    return isFire
-      ? this.#jobs.scheduled(message, offset, appendMs)
-      : this.#jobs.skipped(message as taskd.FireSkipped, appendMs);
+  /** Decodes a decision of the owner. Returns undefined if it is malformed or of an earlier epoch: it has no effect. */
+  #decision<T extends { epoch: number }>(codec: Codec<T>, value: Uint8Array): T | undefined {
+    const message = tryDecode(codec, value);
+    return message?.epoch === this.#state.ownership.epoch ? message : undefined;
   }
 
-  /** A decision of an earlier epoch has no effect. */
-  #isCurrentEpoch(epoch: number): boolean {
-    return epoch === this.#state.ownership.epoch;
+  /** Like `#decision`, and sets `target`. So do the next two methods. */
+  #decisionOnRun<T extends { epoch: number; run: number }>(codec: Codec<T>, value: Uint8Array): T | undefined {
+    const message = this.#decision(codec, value);
+    if (message !== undefined) this.target.decidedRun = message.run;
+    return message;
+  }
+
+  #decisionOnJob<T extends taskd.JobPlanned | taskd.JobRefused>(codec: Codec<T>, value: Uint8Array): T | undefined {
+    const message = this.#decision(codec, value);
+    if (message !== undefined) this.target.decidedJob = this.#state.jobs.find(message.appId, message.name);
+    return message;
+  }
+
+  #decisionOnFire<T extends { epoch: number; job: number }>(codec: Codec<T>, value: Uint8Array): T | undefined {
+    const message = this.#decision(codec, value);
+    if (message !== undefined) this.target.decidedJob = this.#state.jobs.byGeneration(message.job);
+    return message;
+  }
+
+  /** Decodes a client's change. If it is malformed, refuses it, because the client might wait to learn the outcome. */
+  #command<T>(codec: Codec<T>, value: Uint8Array, offset: number): T | undefined {
+    const message = tryDecode(codec, value);
+    if (message === undefined) this.#state.refuse(offset, ErrorCode.MALFORMED, 'the record is malformed');
+    return message;
+  }
+
+  /**
+   * Like `#command`, and refuses an invalid job name. Normally the owner refuses a proposal by writing a JobRefused. But
+   * that record would copy the invalid name into the log again, so replay refuses the proposal directly.
+   */
+  #commandOnJob<T extends { name: string }>(codec: Codec<T>, value: Uint8Array, offset: number): T | undefined {
+    const message = this.#command(codec, value, offset);
+    if (message === undefined || (message.name !== '' && message.name.length <= nameLengthMax)) return message;
+    const problem = `a job's name must have 1 to ${nameLengthMax} characters, not ${message.name.length}`;
+    this.#state.refuse(offset, ErrorCode.INVALID, problem);
+    return undefined;
   }
 
   /**
@@ -487,36 +475,4 @@ export class Replayer {
     ownership.port = message.address?.port ?? 0;
     return true;
   }
-
-  /** The owner has released the shard, which has no owner until the next Acquire. */
-  #released(message: taskd.Release | undefined, offset: number): boolean {
-    if (message === undefined || !this.#isCurrentEpoch(message.epoch)) return false;
-    Object.assign(this.#state.ownership, { epoch: offset, owner: '', host: '', port: 0 });
-    return true;
-  }
-
-  /**
-   * Refuses a client's malformed change to a job or app. Stores the refusal as the record's verdict, because the client
-   * might be waiting to learn the outcome.
-   */
-  #malformed(offset: number): boolean {
-    return this.#refused(offset, ErrorCode.MALFORMED, 'the record is malformed');
-  }
-
-  /**
-   * Refuses a proposal with an invalid job name. Normally the owner refuses a proposal by writing a JobRefused record.
-   * But that record would copy the invalid name into the log again, so replay refuses the proposal directly.
-   */
-  #misnamed(offset: number, name: string): boolean {
-    const message = `a job's name must have 1 to ${nameLengthMax} characters, not ${name.length}`;
-    return this.#refused(offset, ErrorCode.INVALID, message);
-  }
-
-  #refused(offset: number, code: ErrorCode, message: string): boolean {
-    this.#state.verdicts.set(offset, { accepted: false, code, message });
-    this.#state.observer.decided(offset);
-    return false;
-  }
 }
-
-const isJobName = (name: string): boolean => name !== '' && name.length <= nameLengthMax;

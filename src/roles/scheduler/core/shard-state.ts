@@ -103,6 +103,7 @@ interface WorkerIdentity {
 const fromUtf8 = new TextDecoder();
 
 const verdictsMax = 10_000;
+const acceptance: Verdict = { accepted: true, code: 0, message: '' };
 
 /**
  * Remembers whether recent changes, for example to a job or an app, were accepted or refused, so that the clients that
@@ -226,6 +227,19 @@ export class ShardState {
   /** Returns the app's idempotency keys, in order to add one. */
   idempotencyKeysOf(app: App): IdempotencyKeys {
     return (app.idempotencyKeys ??= new IdempotencyKeys(this.runs, this.relations.keys, app.id));
+  }
+
+  /** Stores the verdict of a client's change, and tells a client that waits for it. */
+  accept(offset: number): void {
+    this.verdicts.set(offset, acceptance);
+    this.observer.decided(offset);
+  }
+
+  /** Like `accept`. Returns false, because a refused record has no effect. */
+  refuse(offset: number, code: number, message: string): false {
+    this.verdicts.set(offset, { accepted: false, code, message });
+    this.observer.decided(offset);
+    return false;
   }
 
   /** How long ago the log got a record with this append time. */

@@ -6,6 +6,7 @@
 import { taskd } from '../../../../net/wire/generated/messages.js';
 import type { StoredRecord } from '../../../../storage/batch/record.js';
 import type { CommittedBatch } from '../../../../storage/state-machine/task-log.js';
+import { tryDecode } from '../hot-records.js';
 import { packNumbers, unpackNumbers } from './packed-numbers.js';
 
 /** Approximate storage overhead of each record and each batch. */
@@ -80,12 +81,13 @@ export class LogSpace {
 
   /** Applies a Carry record. Returns false unless it starts a new series or continues the current one. */
   carried(carry: taskd.Carry, { offset, value }: StoredRecord): boolean {
-    const [first] = unpackNumbers(carry.offsets);
+    const offsets = tryDecode({ decode: unpackNumbers }, carry.offsets);
+    if (offsets === undefined) return false;
     if (carry.index === 0) this.#next = new Carries();
     const next = this.#next;
-    if (first === undefined || carry.index !== next.offsets.length) return false;
+    if (offsets.length === 0 || carry.index !== next.offsets.length) return false;
     next.offsets.push(offset);
-    next.firsts.push(first);
+    next.firsts.push(offsets[0]!);
     next.records += carry.values.length;
     next.bytes += value!.length;
     return true;

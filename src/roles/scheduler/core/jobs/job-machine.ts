@@ -25,7 +25,6 @@ const { SkipReason } = taskd;
 /** Maximum number of waiting proposals per job. */
 const proposalsMax = 1_000;
 const noInputs: readonly taskd.Input[] = [];
-const accepted = { accepted: true, code: 0, message: '' };
 const aheadProblem = "the job's schedule has not reached this fire yet: backfill only the times before its next fire";
 
 /** Returns the reason for refusing the run that a JobRun requests, or an empty string if the run is allowed. */
@@ -72,8 +71,11 @@ export class JobMachine {
     const { jobs } = this.#state;
     const job = jobs.ensure(appId, name);
     if (job.proposals.length >= proposalsMax) {
-      this.#decide(proposal.offset, false, ErrorCode.BUSY, `${proposalsMax} changes to this job are already waiting`);
-      return false;
+      return this.#state.refuse(
+        proposal.offset,
+        ErrorCode.BUSY,
+        `${proposalsMax} changes to this job are already waiting`,
+      );
     }
     jobs.propose(job, proposal);
     return true;
@@ -83,12 +85,9 @@ export class JobMachine {
   deleted(appId: number, name: string, offset: number, appendMs: number): boolean {
     const { jobs } = this.#state;
     const job = jobs.find(appId, name);
-    if (job === undefined) {
-      this.#decide(offset, false, ErrorCode.NOT_FOUND, `there is no job ${name}`);
-      return false;
-    }
+    if (job === undefined) return this.#state.refuse(offset, ErrorCode.NOT_FOUND, `there is no job ${name}`);
     while (job.proposals.length > 0) {
-      this.#decide(jobs.takeProposal(job).offset, false, ErrorCode.SUPERSEDED, 'the job was deleted in the meantime');
+      this.#state.refuse(jobs.takeProposal(job).offset, ErrorCode.SUPERSEDED, 'the job was deleted in the meantime');
     }
     this.#disarm(job);
     const wasInForce = job.isInForce;
@@ -97,8 +96,8 @@ export class JobMachine {
     for (const id of job.liveRuns()) this.#runs.cancelWaiting(id, offset, appendMs);
     if (wasInForce) this.#release(job);
     jobs.delete(job);
-    if (wasInForce) this.#decide(offset, true, 0, '');
-    else this.#decide(offset, false, ErrorCode.NOT_FOUND, `there is no job ${name}`);
+    if (wasInForce) this.#state.accept(offset);
+    else this.#state.refuse(offset, ErrorCode.NOT_FOUND, `there is no job ${name}`);
     return true;
   }
 
@@ -131,7 +130,7 @@ export class JobMachine {
       if (afterEndMs > 0 || calendars.length > 0) this.#state.jobs.replan(job);
       this.#plan(job, message.nextFireMs ?? undefined, appendMs);
     }
-    this.#decide(proposal.offset, true, 0, '');
+    this.#state.accept(proposal.offset);
     return true;
   }
 
@@ -154,7 +153,7 @@ export class JobMachine {
     if (job.proposals.length === 0 && !job.isInForce) jobs.delete(job);
     job.refusal = message.message;
     job.refusedVersion = message.version;
-    this.#decide(message.version, false, message.code, message.message);
+    this.#state.refuse(message.version, message.code, message.message);
     return true;
   }
 
@@ -168,8 +167,7 @@ export class JobMachine {
     if (!this.#state.hasPolicies) message.fireMs = null;
     const isAhead = message.fireMs != null && message.fireMs > backfillEndMs(job, appendMs);
     if (isAhead && this.#state.rules >= replayRulesJobChanges) {
-      this.#decide(id, false, ErrorCode.INVALID, aheadProblem);
-      return false;
+      return this.#state.refuse(id, ErrorCode.INVALID, aheadProblem);
     }
     const isOverlapping = message.fireMs == null ? overlaps(this.#state, job) : job.liveCount >= liveRunsMax;
     return this.#creator.requested(job, id, message, jobRunProblem(message, isOverlapping), appendMs);
@@ -277,10 +275,5 @@ export class JobMachine {
     job.nextFireMs = undefined;
     if (job.timer !== 0) this.#state.wheel.cancel(job.timer);
     job.timer = 0;
-  }
-
-  #decide(offset: number, isAccepted: boolean, code: number, message: string): void {
-    this.#state.verdicts.set(offset, isAccepted ? accepted : { accepted: false, code, message });
-    this.#state.observer.decided(offset);
   }
 }
