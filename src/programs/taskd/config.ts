@@ -12,20 +12,18 @@ import type { ServerConfig } from '../../server/server.js';
 import { serverDefaults } from '../../server/server-defaults.js';
 import { type Flags, GivenSettings } from './given-settings.js';
 import { withoutPassword } from './kafka/kafka-url.js';
-import type { LogFormat, LogLevel } from './logs.js';
+import type { LogSettings } from './logs.js';
 import type { Command, Values } from './settings.js';
 import { type Setup, setupFaults, setupOf } from './setup.js';
 
 /** The settings of a server, and those that only the program `taskd` has. */
-export interface DaemonConfig extends ServerConfig {
+export interface DaemonConfig extends ServerConfig, LogSettings {
   /** Absolute path of the file with the instances that name servers list without a registration. */
   readonly staticInstancesFile: string | undefined;
   /** Absolute path of the file with the receivers and rules of alarms. */
   readonly alarmsFile?: string;
   /** Absolute path of the file with the OpenID Connect provider. */
   readonly signInFile?: string;
-  readonly logLevel: LogLevel;
-  readonly logFormat: LogFormat;
 }
 
 /** All errors in the settings. Each line gives the setting, its value (with tokens redacted), and what to do. */

@@ -43,7 +43,7 @@ export class Daemon {
 
   constructor(config: DaemonConfig) {
     this.#config = config;
-    this.#log = openLog(config.logLevel, config.logFormat, process.stdout.isTTY === true, process.env);
+    this.#log = openLog(config);
     this.#admin = new AdminServer(
       this.#metrics,
       () => this.#health(),

@@ -3,26 +3,26 @@ import pino from 'pino';
 import type * as Pretty from 'pino-pretty';
 import { loggedError } from '../../base/logged-error.js';
 import { LogOutput } from '../../runtime/node/log-output.js';
+import type { Environment } from '../../runtime/process.js';
 
 /**
  * Creates a daemon's logger. It writes to standard output, as lines of JSON or as human-readable text. If the program
  * that reads this output stalls or exits, taskd keeps running and drops log lines.
  */
 export function openLog(
-  level: LogLevel,
-  format: LogFormat,
-  isTerminal: boolean,
-  { NO_COLOR, TERM }: Readonly<Record<string, string | undefined>>,
+  { logLevel, logFormat }: LogSettings,
+  { NO_COLOR, TERM }: Environment = process.env,
 ): pino.Logger {
+  const isTerminal = process.stdout.isTTY === true;
   const colorize = isTerminal && !NO_COLOR && TERM !== 'dumb';
   const options: pino.LoggerOptions = {
-    level,
+    level: logLevel,
     base: null,
     timestamp: pino.stdTimeFunctions.isoTime,
     formatters: { level: (label) => ({ level: label }) },
     serializers: { error: loggedError },
   };
-  const isPretty = format === 'pretty' || (format === 'auto' && isTerminal);
+  const isPretty = logFormat === 'pretty' || (logFormat === 'auto' && isTerminal);
   const shown = isPretty ? prettyLines(colorize) : (line: string) => line;
   const output = new LogOutput();
   process.on('exit', () => output.flush());
@@ -37,6 +37,11 @@ export function openLog(
 function prettyLines(colorize: boolean): (line: string) => string {
   const { prettyFactory }: typeof Pretty = createRequire(import.meta.url)('pino-pretty');
   return prettyFactory({ colorize, translateTime: 'SYS:HH:MM:ss.l' });
+}
+
+export interface LogSettings {
+  readonly logLevel: LogLevel;
+  readonly logFormat: LogFormat;
 }
 
 export type LogLevel = 'debug' | 'info' | 'warn' | 'error' | 'silent';

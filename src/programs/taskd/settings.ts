@@ -37,11 +37,8 @@ import {
 
 export type Command = 'standalone' | 'roles';
 
-interface Row<Value> {
-  /** In the syntax of the commander library. */
-  readonly flag: string;
+interface Details {
   readonly help: string;
-  readonly parse: Parser<Value>;
   /**
    * Set if the setting is not for `taskd standalone`. That command refuses the settings that name a cluster of several
    * processes. If it ignored them, a user who meant to join a cluster would silently start a new one.
@@ -54,7 +51,10 @@ interface Row<Value> {
   readonly repeated?: 'joined' | 'refused';
 }
 
-export interface Setting<Value> extends Row<Value> {
+export interface Setting<Value> extends Details {
+  /** In the syntax of the commander library. */
+  readonly flag: string;
+  readonly parse: Parser<Value>;
   /** The flag without its argument, such as `--name-servers`. */
   readonly long: string;
   /** The environment variable, such as `TASKD_NAME_SERVERS`. */
@@ -62,10 +62,17 @@ export interface Setting<Value> extends Row<Value> {
   readonly commands: readonly Command[];
 }
 
-function setting<Value>(row: Row<Value>): Setting<Value> {
-  const long = row.flag.split(' ')[0]!;
+function setting<Value>(flag: string, parse: Parser<Value>, details: Details): Setting<Value> {
+  const long = flag.split(' ')[0]!;
   const env = `TASKD_${long.slice(2).toUpperCase().replaceAll('-', '_')}`;
-  return { ...row, long, env, commands: row.standalone === undefined ? ['standalone', 'roles'] : ['roles'] };
+  return {
+    ...details,
+    flag,
+    parse,
+    long,
+    env,
+    commands: details.standalone === undefined ? ['standalone', 'roles'] : ['roles'],
+  };
 }
 
 /** The type of each setting's value. */
@@ -115,228 +122,153 @@ export interface Values {
 
 export type SettingName = keyof Values;
 
+const nodeName = matching(
+  /^[A-Za-z0-9][A-Za-z0-9._:-]{0,127}$/,
+  'must be 1 to 128 letters, digits, dots, colons, dashes or underscores',
+);
+const zoneName = matching(/^[\x21-\x7e]{1,128}$/, 'must be 1 to 128 printable ASCII characters without spaces');
+const fileName = only(parsePath, (path) => !path.endsWith('/'), 'must name a file');
+const memorySize = only(parseBytes, (bytes) => bytes >= 128 * 1024 ** 2, 'must be at least 128MiB');
+const keepTime = only(parseDurationTo(keepMsMax), (ms) => ms >= 1_000, 'must be at least 1s');
+const adminAddress = only(listenAddress, ({ port }) => port !== 0, 'must name a port; --admin-port 0 turns it off');
+
 export const settings: { readonly [Name in SettingName]: Setting<Values[Name]> } = {
-  role: setting({
-    flag: '--role <roles>',
+  role: setting('--role <roles>', roleList, {
     help: `the roles of this process: ${roleNames.join(', ')}, or artifacts (Kafka only); separate multiple roles with commas; "worker" and "xxl-gateway" can't be combined with other roles`,
-    parse: roleList,
     standalone: 'refuses',
     repeated: 'refused',
   }),
-  listen: setting({
-    flag: '--listen <host:port>',
+  listen: setting('--listen <host:port>', listenAddress, {
     help: 'the address to listen on, such as 0.0.0.0:7400 for other machines; port 0: any free port (default: 127.0.0.1:7400)',
-    parse: listenAddress,
   }),
-  advertise: setting({
-    flag: '--advertise <host:port>',
+  advertise: setting('--advertise <host:port>', advertisedAddress, {
     help: 'the address that other machines connect to, if it differs from --listen (default: the same)',
-    parse: advertisedAddress,
   }),
-  join: setting({
-    flag: '--join <string>',
+  join: setting('--join <string>', joinString, {
     help: 'join a cluster on other machines, using a connection string with a node token; replaces --name-servers',
-    parse: joinString,
     standalone: 'refuses',
   }),
-  security: setting({
-    flag: '--security <mode>',
+  security: setting('--security <mode>', parseChoice(['auto', 'on', 'off']), {
     help:
       'require TLS and tokens: auto (if other machines can reach this server), on, or off (anyone who can connect ' +
       'then controls the cluster) (default: auto)',
-    parse: parseChoice(['auto', 'on', 'off']),
   }),
-  printTokens: setting({
-    flag: '--print-tokens <on|off>',
+  printTokens: setting('--print-tokens <on|off>', parseSwitch, {
     help: 'whether a new cluster issues its first tokens and prints them; with off, use "taskctl tokens add", and with --brokers take TASKD_JOIN from the file security/join in the data folder (default: on)',
-    parse: parseSwitch,
   }),
-  tlsCert: setting({
-    flag: '--tls-cert <file>',
+  tlsCert: setting('--tls-cert <file>', parsePath, {
     help: "your own certificate for this server, with its chain, in PEM format (default: one from taskd's own authority)",
-    parse: parsePath,
   }),
-  tlsKey: setting({
-    flag: '--tls-key <file>',
+  tlsKey: setting('--tls-key <file>', parsePath, {
     help: 'the private key for --tls-cert, without a passphrase; both files are reloaded within a minute, or at once on SIGHUP',
-    parse: parsePath,
   }),
-  port: setting({
-    flag: '--port <n>',
+  port: setting('--port <n>', withRemedy(parseCount(0, 65_535), '0 lets the system choose'), {
     help: 'short for --listen 127.0.0.1:<n>',
-    parse: withRemedy(parseCount(0, 65_535), '0 lets the system choose'),
   }),
-  data: setting({
-    flag: '--data <dir>',
+  data: setting('--data <dir>', parsePath, {
     help: 'the data folder, created if missing (default: ./taskd-data)',
-    parse: parsePath,
   }),
-  log: setting({
-    flag: '--log <url>',
+  log: setting('--log <url>', parseKafkaUrl, {
     help: 'keep jobs and runs in Kafka instead of a broker: kafka://HOST:9092,HOST:9092/PREFIX (see docs/operate/kafka.md)',
-    parse: parseKafkaUrl,
   }),
-  keys: setting({
-    flag: '--keys <dir>',
+  keys: setting('--keys <dir>', parsePath, {
     help: 'on Kafka: the folder with the private keys of the cluster, from "taskd keys"; replaces --join',
-    parse: parsePath,
   }),
-  nameServers: setting({
-    flag: '--name-servers <list>',
+  nameServers: setting('--name-servers <list>', list('host:port, such as 127.0.0.1:7400', parseAddress), {
     help: 'comma-separated host:port of all name servers; if omitted, a name server uses --brokers, or runs alone',
-    parse: list('host:port, such as 127.0.0.1:7400', parseAddress),
     standalone: 'refuses',
     repeated: 'refused',
   }),
-  brokers: setting({
-    flag: '--brokers <list>',
+  brokers: setting('--brokers <list>', list('host:port, such as 10.0.0.1:7400', parseAddress), {
     help: 'comma-separated host:port of 3 or 5 brokers that replicate all data; use the same order on every broker',
-    parse: list('host:port, such as 10.0.0.1:7400', parseAddress),
     standalone: 'refuses',
     repeated: 'refused',
   }),
-  shards: setting({
-    flag: '--shards <n>',
+  shards: setting('--shards <n>', withRemedy(parseCount(1, 1_024), 'the default, 16, suits most clusters'), {
     help: 'partitions of the jobs topic, 1 to 1024; the first scheduler to start fixes the number (default: 16)',
-    parse: withRemedy(parseCount(1, 1_024), 'the default, 16, suits most clusters'),
   }),
-  nodeId: setting({
-    flag: '--node-id <name>',
+  nodeId: setting('--node-id <name>', nodeName, {
     help: 'a unique name for this process; cloned machines with the same host name need one each (default: host name and port)',
-    parse: matching(
-      /^[A-Za-z0-9][A-Za-z0-9._:-]{0,127}$/,
-      'must be 1 to 128 letters, digits, dots, colons, dashes or underscores',
-    ),
   }),
-  zone: setting({
-    flag: '--zone <name>',
+  zone: setting('--zone <name>', zoneName, {
     help: 'where this process runs, such as a data centre; clients can prefer servers in their zone (default: none)',
-    parse: matching(/^[\x21-\x7e]{1,128}$/, 'must be 1 to 128 printable ASCII characters without spaces'),
   }),
-  onPeerLoss: setting({
-    flag: '--on-peer-loss <mode>',
+  onPeerLoss: setting('--on-peer-loss <mode>', parseChoice(['freeze', 'expire']), {
     help: 'if one of two name servers is lost: keep its instances (freeze), or remove them (expire) (default: freeze)',
-    parse: parseChoice(['freeze', 'expire']),
     standalone: 'ignores',
   }),
-  staticInstances: setting({
-    flag: '--static-instances <file>',
+  staticInstances: setting('--static-instances <file>', parsePath, {
     help: 'YAML file of static instances, which a name server lists without registration',
-    parse: parsePath,
   }),
-  discoveryCache: setting({
-    flag: '--discovery-cache <file>',
+  discoveryCache: setting('--discovery-cache <file>', fileName, {
     help: 'for brokers, and schedulers with --data: cache of known servers, used at start if name servers are down (default: discovery-cache in the data folder)',
-    parse: only(parsePath, (path) => !path.endsWith('/'), 'must name a file'),
     standalone: 'ignores',
   }),
-  alarms: setting({
-    flag: '--alarms <file>',
+  alarms: setting('--alarms <file>', parsePath, {
     help: 'YAML file that says whom to notify when the cluster is not healthy, a run becomes a dead letter, a job does not fire, or a worker is missing',
-    parse: parsePath,
   }),
-  signIn: setting({
-    flag: '--sign-in <file>',
+  signIn: setting('--sign-in <file>', parsePath, {
     help: 'YAML file with the OpenID Connect provider at which people sign in to the console, and the rights of its groups',
-    parse: parsePath,
   }),
-  plugin: setting({
-    flag: '--plugin <file>',
+  plugin: setting('--plugin <file>', (text) => text.split(',').map((path) => parsePath(path.trim())), {
     help: "for schedulers: JavaScript module that adds strategies for choosing a run's worker; repeat the flag, or use commas, for several",
-    parse: (text) => text.split(',').map((path) => parsePath(path.trim())),
     repeated: 'joined',
   }),
-  zeroCopy: setting({
-    flag: '--zero-copy <mode>',
+  zeroCopy: setting('--zero-copy <mode>', parseChoice(['off', 'auto', 'on']), {
     help: "send files with sendfile: auto (if it works), off, or on (don't start if it does not work) (default: auto)",
-    parse: parseChoice(['off', 'auto', 'on']),
   }),
-  autoCreate: setting({
-    flag: '--auto-create <on|off>',
+  autoCreate: setting('--auto-create <on|off>', parseSwitch, {
     help: 'create a missing topic, with one partition, when a client sends to it, or reads it without a group (default: on for standalone, else off)',
-    parse: parseSwitch,
   }),
-  produceQuota: setting({
-    flag: '--produce-quota <rates>',
+  produceQuota: setting('--produce-quota <rates>', parseQuota, {
     help: 'bytes per second that each client may send, such as 10MiB or 10MiB,importer=100MiB (default: no limit)',
-    parse: parseQuota,
     repeated: 'refused',
   }),
-  fetchQuota: setting({
-    flag: '--fetch-quota <rates>',
+  fetchQuota: setting('--fetch-quota <rates>', parseQuota, {
     help: 'bytes per second that each client may read, in the format of --produce-quota (default: no limit)',
-    parse: parseQuota,
     repeated: 'refused',
   }),
-  minFree: setting({
-    flag: '--min-free <size>',
+  minFree: setting('--min-free <size>', parseShareOrBytes, {
     help: 'refuse new runs and records while free disk space is below this, such as 2GiB or 5% (default: 5%, at most 10GiB)',
-    parse: parseShareOrBytes,
   }),
-  memoryMax: setting({
-    flag: '--memory-max <size>',
+  memoryMax: setting('--memory-max <size>', memorySize, {
     help: "refuse new runs before the server needs more memory than this, such as 1GiB (default: the cgroup's limit, or the machine's memory)",
-    parse: only(parseBytes, (bytes) => bytes >= 128 * 1024 ** 2, 'must be at least 128MiB'),
   }),
-  scrubRate: setting({
-    flag: '--scrub-rate <size>',
+  scrubRate: setting('--scrub-rate <size>', parseRate, {
     help: 'bytes per second at which old segments are re-read to detect corruption on disk; 0B: never (default: 4MiB)',
-    parse: parseRate,
   }),
-  history: setting({
-    flag: '--history <on|off>',
+  history: setting('--history <on|off>', parseSwitch, {
     help: 'whether a scheduler copies ended runs to the history (default: on)',
-    parse: parseSwitch,
   }),
-  historyTime: setting({
-    flag: '--history-time <duration>',
+  historyTime: setting('--history-time <duration>', parsePeriod, {
     help: 'how long a broker keeps ended runs in the history (default: 30d)',
-    parse: parsePeriod,
   }),
-  historySize: setting({
-    flag: '--history-size <size>',
+  historySize: setting('--history-size <size>', parseBytes, {
     help: 'maximum size of the run history per app; the oldest runs are deleted first (default: 1GiB)',
-    parse: parseBytes,
   }),
-  artifactTime: setting({
-    flag: '--artifact-time <duration>',
+  artifactTime: setting('--artifact-time <duration>', keepTime, {
     help: 'how long a broker keeps an artifact after its last use, if no job or run refers to it (default: 48h)',
-    parse: only(parseDurationTo(keepMsMax), (ms) => ms >= 1_000, 'must be at least 1s'),
   }),
-  artifactQuota: setting({
-    flag: '--artifact-quota <sizes>',
+  artifactQuota: setting('--artifact-quota <sizes>', parseSizeQuota, {
     help: 'maximum size of the artifacts of each app, such as 10GiB or 10GiB,video=500GiB (default: no limit)',
-    parse: parseSizeQuota,
     repeated: 'refused',
   }),
-  artifactBucket: setting({
-    flag: '--artifact-bucket <url>',
+  artifactBucket: setting('--artifact-bucket <url>', parseBucketUrl, {
     help: 'on Kafka: keep artifacts in a bucket, so that several servers can have the role artifacts; s3://BUCKET/PREFIX, with the options ?endpoint=URL&region=NAME&path-style=on|off; credentials come from AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, or other usual sources (default: the data folder)',
-    parse: parseBucketUrl,
   }),
-  adminListen: setting({
-    flag: '--admin-listen <host:port>',
+  adminListen: setting('--admin-listen <host:port>', adminAddress, {
     help: 'the address of the console, the HTTP API, /metrics, /livez and /readyz, such as 0.0.0.0:7401; with security on, the port also speaks HTTPS (default: 127.0.0.1:7401)',
-    parse: only(listenAddress, ({ port }) => port !== 0, 'must name a port; --admin-port 0 turns it off'),
   }),
-  adminPort: setting({
-    flag: '--admin-port <n>',
+  adminPort: setting('--admin-port <n>', withRemedy(parseCount(0, 65_535), '0 turns it off'), {
     help: 'short for --admin-listen 127.0.0.1:<n>; 0 disables the admin listener',
-    parse: withRemedy(parseCount(0, 65_535), '0 turns it off'),
   }),
-  publicUrl: setting({
-    flag: '--public-url <url>',
+  publicUrl: setting('--public-url <url>', parsePublicUrl, {
     help: 'the address of the console for browsers and HTTP clients, such as https://ops.example.org/taskd/ behind a proxy (default: the address of the admin port)',
-    parse: parsePublicUrl,
   }),
-  logLevel: setting({
-    flag: '--log-level <level>',
+  logLevel: setting('--log-level <level>', parseChoice(['debug', 'info', 'warn', 'error', 'silent']), {
     help: 'debug, info, warn, error or silent (default: info)',
-    parse: parseChoice(['debug', 'info', 'warn', 'error', 'silent']),
   }),
-  logFormat: setting({
-    flag: '--log-format <format>',
+  logFormat: setting('--log-format <format>', parseChoice(['auto', 'json', 'pretty']), {
     help: 'json, pretty, or auto: pretty on a terminal (default: auto)',
-    parse: parseChoice(['auto', 'json', 'pretty']),
   }),
 };

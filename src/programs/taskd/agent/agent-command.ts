@@ -2,24 +2,22 @@
 import { existsSync, statSync } from 'node:fs';
 import { hostname } from 'node:os';
 import { resolve } from 'node:path';
-import { Command, CommanderError, Option } from 'commander';
+import { Command, Option } from 'commander';
 import { AdminServer } from '../../../admin/admin-server.js';
 import { MetricSet } from '../../../base/counters.js';
-import { ErrorCode, isTaskdError } from '../../../base/errors.js';
 import type { Logger } from '../../../base/logger.js';
 import { type ClientNetwork, connect } from '../../../client/client-network.js';
 import { FileError } from '../../../runtime/files.js';
 import { nodeRuntime } from '../../../runtime/node/node-runtime.js';
 import type { Runtime } from '../../../runtime/runtime.js';
 import { InputError } from '../../../text/input-error.js';
-import { writeError } from '../../../text/output.js';
 import { parsePath } from '../../../text/paths.js';
-import { parseCount } from '../../../text/quantities.js';
 import { parseRegExp } from '../../../text/regexp.js';
 import { ExitCode } from '../../exit-codes.js';
 import { gathering } from '../../flag-rules.js';
 import { absolutePattern, exclusionTest, listedPatterns, selectionOf } from '../../patterns.js';
-import { parseCommand, serverOption } from '../client-flags.js';
+import { adminPortOption, type ClientFlags, parseCommand, serverOption } from '../client-flags.js';
+import { exitCodeAfter, Failure } from '../failures.js';
 import { openLog } from '../logs.js';
 import { Agent } from './agent.js';
 import { AgentState, StateError } from './agent-state.js';
@@ -41,42 +39,22 @@ Examples:
 Exit codes: 0 stopped normally, 1 failed, 2 invalid flag, 5 the server refuses the token or the topic,
 8 data folder unusable, 9 admin port unusable.`;
 
-interface Flags {
+interface Flags extends ClientFlags {
   readonly topic: string;
-  readonly server?: string;
   readonly data: string;
   readonly exclude?: string[];
   readonly from: 'beginning' | 'end';
   readonly recordStart?: RegExp;
   readonly oldFolder?: string;
   readonly host?: string;
-  readonly adminPort: number;
-  readonly logLevel: Parameters<typeof openLog>[0];
-  readonly logFormat: Parameters<typeof openLog>[1];
-}
-
-class Failure extends Error {
-  readonly exitCode: ExitCode;
-
-  constructor(exitCode: ExitCode, message: string) {
-    super(message);
-    this.exitCode = exitCode;
-  }
 }
 
 /** Runs the command and returns its exit code. `argv` holds the words after `agent`. */
-export async function agent(argv: readonly string[]): Promise<number> {
-  try {
+export function agent(argv: readonly string[]): Promise<number> {
+  return exitCodeAfter('agent', () => {
     const command = parse(argv);
-    await follow(command.processedArgs[0] as string[], command.opts<Flags>());
-    return ExitCode.OK;
-  } catch (error) {
-    if (error instanceof CommanderError) return error.exitCode === 0 ? ExitCode.OK : ExitCode.USAGE;
-    if (!(error instanceof Failure || error instanceof InputError || isTaskdError(error))) throw error;
-    writeError('agent', error.message);
-    if (error instanceof Failure) return error.exitCode;
-    return error instanceof InputError || error.code === ErrorCode.INVALID ? ExitCode.USAGE : ExitCode.REFUSED;
-  }
+    return follow(command.processedArgs[0] as string[], command.opts<Flags>());
+  });
 }
 
 function parse(argv: readonly string[]): Command {
@@ -104,7 +82,7 @@ function parse(argv: readonly string[]): Command {
     )
     .option('--old-folder <folder>', "where rotated files are moved, like logrotate's olddir", parsePath)
     .option('--host <name>', "the name of this machine in the records (default: the system's host name)", parseHost)
-    .option('--admin-port <port>', 'serve /metrics on this port of 127.0.0.1; 0: none', parseCount(0, 65_535), 0);
+    .addOption(adminPortOption('/metrics'));
   return parseCommand(command, 'agent', epilogue, argv);
 }
 
@@ -131,7 +109,7 @@ async function follow(given: readonly string[], flags: Flags): Promise<void> {
   const excluded = (flags.exclude ?? []).map((each) => (/^\.\.?\//.test(each) ? absolute(each) : each));
   const isExcluded = exclusionTest(excluded, given.map(absolute));
   const selection = selectionOf(given.map(absolute), (path) => path.startsWith(`${folder}/`) || isExcluded(path));
-  const logger: Logger = openLog(flags.logLevel, flags.logFormat, process.stdout.isTTY === true, process.env);
+  const logger: Logger = openLog(flags);
   const runtime = nodeRuntime(logger);
   const { host = hostname() } = flags;
   const network: ClientNetwork = connect({

@@ -113,7 +113,7 @@ export class Agent {
       if (selected === 0) this.#runtime.logger.warn({}, 'no file matches the patterns yet');
       if (this.#state.beginning === undefined) await this.#save([]);
       await this.#persistently(() => this.#topic(), mayRepeat);
-      await this.#send(this.#state.batches, true);
+      await this.#send(this.#state.batches, { wasSent: true });
       while (this.#stopByMs === Number.POSITIVE_INFINITY) if (!(await this.#round())) await this.#pause(pollMs);
       if (this.#state.batches.length > 0) {
         await this.#persistently(() => this.#state.save(this.#beginning, new Map(), []));
@@ -145,7 +145,7 @@ export class Agent {
     await follower.read(round);
     const batches = sequenced(round.finish(), producer);
     if (batches.length + changes.size + this.#state.batches.length > 0) await this.#save(batches);
-    await this.#send(batches, false);
+    await this.#send(batches);
     this.#totals.lines += round.lines;
     this.#totals.bytes += round.bytes;
     return round.isFull;
@@ -160,7 +160,7 @@ export class Agent {
   }
 
   /** Sends the batches until all are stored. `wasSent` is true if an earlier process may already have sent them. */
-  async #send(all: readonly OutgoingBatch[], wasSent: boolean): Promise<void> {
+  async #send(all: readonly OutgoingBatch[], { wasSent = false } = {}): Promise<void> {
     const unsent = new Set(all);
     const tries = new Map(all.map((batch) => [batch, Number(wasSent)]));
     const sendAll = async (partition: number): Promise<void> => {
@@ -199,7 +199,7 @@ export class Agent {
     }));
     sequenced(moved, producer);
     await this.#persistently(() => this.#state.save(this.#beginning, new Map(), moved));
-    await this.#send(moved, false);
+    await this.#send(moved);
   }
 
   #topic(): Promise<TopicMetadata> {

@@ -21,9 +21,9 @@ import { InputError } from '../../../text/input-error.js';
 import { detached } from '../../../worker/attempts/report.js';
 import { DetachedReports } from '../../../worker/detached-reports.js';
 import { type AttemptInfo, Worker } from '../../../worker/worker.js';
+import { exitCodeAfter, listening } from '../failures.js';
 import { endByHangup, onHangup } from '../hangup.js';
 import { openLog } from '../logs.js';
-import { exitCodeAfter, listening } from '../worker-roles.js';
 import { parseWorkerFlags, type WorkerFlags } from './worker-flags.js';
 
 /** The only environment variables that commands inherit from the worker. Any others may contain secrets. */
@@ -36,7 +36,7 @@ export function commandWorker(argv: readonly string[]): Promise<number> {
 
 async function work(flags: WorkerFlags): Promise<void> {
   const { app, slots, workerId = hostname(), callbackListen, adminPort } = flags;
-  const logger: Logger = openLog(flags.logLevel, flags.logFormat, process.stdout.isTTY === true, process.env);
+  const logger: Logger = openLog(flags);
   // Hide the command line, which all users can see. It can contain a token or the value of an environment variable.
   process.title = `taskd --role=worker --app ${app}`;
   const runtime = nodeRuntime(logger);

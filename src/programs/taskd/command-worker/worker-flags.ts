@@ -9,13 +9,10 @@ import { parsePath } from '../../../text/paths.js';
 import { parseCount, parseDuration } from '../../../text/quantities.js';
 import { splitList } from '../../../text/typed-text.js';
 import { capacityMax } from '../../../worker/worker.js';
-import { gathering } from '../../flag-rules.js';
-import { parseCommand, serverOption } from '../client-flags.js';
-import type { LogFormat, LogLevel } from '../logs.js';
+import { adminPortOption, type ClientFlags, each, parseCommand, roleOption, serverOption } from '../client-flags.js';
 
-export interface WorkerFlags {
+export interface WorkerFlags extends ClientFlags {
   readonly app: string;
-  readonly server?: string;
   readonly allowExec?: string[];
   readonly user?: string;
   readonly allowUser?: string[];
@@ -32,9 +29,6 @@ export interface WorkerFlags {
   readonly zone?: string;
   readonly offline?: number;
   readonly drainTimeout?: number;
-  readonly adminPort: number;
-  readonly logLevel: LogLevel;
-  readonly logFormat: LogFormat;
 }
 
 const epilogue = `
@@ -64,15 +58,11 @@ const needs = [
   ['--callback-url', '--callback-listen'],
 ] as const;
 
-function each<T>(parse: (text: string) => T): (text: string, before?: T[]) => T[] {
-  return gathering((text: string, before: T[] = []) => [...before, parse(text)]);
-}
-
 /** Parses and checks the worker's flags. If it prints an error or the help, it then throws a `CommanderError`. */
 export function parseWorkerFlags(argv: readonly string[]): WorkerFlags {
   const command = new Command('taskd --role=worker')
     .description('Runs the commands and HTTP calls of an app: the processors exec and http.')
-    .addOption(new Option('--role <role>').argParser(parseRole).hideHelp())
+    .addOption(roleOption('worker', 'a worker'))
     .requiredOption('--app <name>', 'the app whose runs this worker executes')
     .addOption(serverOption())
     .option('--allow-exec <path>', 'a program, or a folder tree of programs, that runs may execute', each(parsePath))
@@ -117,12 +107,7 @@ export function parseWorkerFlags(argv: readonly string[]): WorkerFlags {
       'after SIGTERM or SIGINT, wait this long for the runs, then hand them back (default: no limit)',
       parseDuration,
     )
-    .option(
-      '--admin-port <port>',
-      'serve /metrics, /livez and /readyz on this port of 127.0.0.1; 0: none',
-      parseCount(0, 65_535),
-      0,
-    );
+    .addOption(adminPortOption());
   const flags = parseCommand(command, 'worker', epilogue, argv).opts<WorkerFlags>();
   if (flags.allowExec === undefined && flags.allowHost === undefined) {
     command.error(
@@ -139,11 +124,6 @@ export function parseWorkerFlags(argv: readonly string[]): WorkerFlags {
     );
   }
   return flags;
-}
-
-function parseRole(text: string): string {
-  if (text === 'worker') return text;
-  throw new InputError('a worker needs a process of its own: start it separately from the other roles.');
 }
 
 function parseVariable(text: string): [string, string] {

@@ -120,12 +120,8 @@ function keysCommand(): Command {
 }
 
 async function withKafka(url: KafkaUrl, use: (cluster: KafkaCluster) => Promise<void>): Promise<void> {
-  const cluster = await kafkaCluster(
-    nodeRuntime(openLog('warn', 'pretty', false, process.env)),
-    url,
-    waitMs,
-    process.env,
-  );
+  const log = openLog({ logLevel: 'warn', logFormat: 'pretty' }, { NO_COLOR: '1' });
+  const cluster = await kafkaCluster(nodeRuntime(log), url, waitMs, process.env);
   try {
     await use(cluster);
   } finally {

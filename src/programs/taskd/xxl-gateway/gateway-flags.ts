@@ -1,25 +1,19 @@
 /** The command line of `taskd --role=xxl-gateway`, and its token. */
 
-import { Command, Option } from 'commander';
+import { Command } from 'commander';
 import { type HostRule, parseHostRule } from '../../../gateway/executor-hosts.js';
 import { type Address, formatAddress, isLoopback, parseAddress } from '../../../runtime/net.js';
 import type { Environment } from '../../../runtime/process.js';
 import { InputError } from '../../../text/input-error.js';
 import { parseCount } from '../../../text/quantities.js';
 import { capacityMax } from '../../../worker/worker.js';
-import { gathering } from '../../flag-rules.js';
-import { parseCommand, serverOption } from '../client-flags.js';
-import type { LogFormat, LogLevel } from '../logs.js';
+import { adminPortOption, type ClientFlags, each, parseCommand, roleOption, serverOption } from '../client-flags.js';
 
-export interface GatewayFlags {
-  readonly server?: string;
+export interface GatewayFlags extends ClientFlags {
   readonly listen: Address;
   readonly allowHost: HostRule[];
   readonly goExecutor?: string[];
   readonly slots: number;
-  readonly adminPort: number;
-  readonly logLevel: LogLevel;
-  readonly logFormat: LogFormat;
 }
 
 const epilogue = `
@@ -36,26 +30,21 @@ Exit codes: 0 stopped normally, 1 failed, 2 invalid flag or variable, 5 the serv
 export function parseGatewayFlags(argv: readonly string[]): GatewayFlags {
   const command = new Command('taskd --role=xxl-gateway')
     .description("Takes the place of XXL-JOB's admin, so that its executors work for taskd unchanged.")
-    .addOption(new Option('--role <role>').argParser(parseRole).hideHelp())
+    .addOption(roleOption('xxl-gateway', 'a gateway'))
     .addOption(serverOption())
     .requiredOption('--listen <host:port>', 'where executors reach this gateway', parseListen)
     .requiredOption(
       '--allow-host <host>',
       'a network or host whose executors may register, such as 10.0.0.0/8 or *.jobs.example.com',
-      gathering((text: string, before: HostRule[] = []) => [...before, parseHostRule(text)]),
+      each(parseHostRule),
     )
     .option('--slots <n>', 'maximum number of concurrent runs on each executor', parseCount(1, capacityMax), 64)
     .option(
       '--go-executor <app|url>',
       "send these executors one run of a handler at a time, even if they aren't recognised as Go's; may be repeated",
-      gathering((text: string, before: string[] = []) => [...before, text]),
+      each(String),
     )
-    .option(
-      '--admin-port <port>',
-      'serve /metrics, /livez and /readyz on this port of 127.0.0.1; 0: none',
-      parseCount(0, 65_535),
-      0,
-    );
+    .addOption(adminPortOption());
   return parseCommand(command, 'xxl-gateway', epilogue, argv).opts<GatewayFlags>();
 }
 
@@ -68,11 +57,6 @@ export function accessToken(environment: Environment, listen: Address): string {
   throw new InputError(
     `other machines can reach ${formatAddress(listen)}, but TASKD_XXL_TOKEN ${problem}: set it to a secret, and give the executors the same access token`,
   );
-}
-
-function parseRole(text: string): string {
-  if (text === 'xxl-gateway') return text;
-  throw new InputError('a gateway needs a process of its own: start it separately from the other roles.');
 }
 
 function parseListen(text: string): Address {

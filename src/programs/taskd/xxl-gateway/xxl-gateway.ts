@@ -7,9 +7,9 @@ import { ExecutorHosts } from '../../../gateway/executor-hosts.js';
 import { Gateway } from '../../../gateway/gateway.js';
 import { formatAddress } from '../../../runtime/net.js';
 import { nodeRuntime } from '../../../runtime/node/node-runtime.js';
+import { exitCodeAfter, listening } from '../failures.js';
 import { endByHangup, onHangup } from '../hangup.js';
 import { openLog } from '../logs.js';
-import { exitCodeAfter, listening } from '../worker-roles.js';
 import { accessToken, type GatewayFlags, parseGatewayFlags } from './gateway-flags.js';
 
 /** Runs the gateway until it is stopped, and returns its exit code. */
@@ -21,7 +21,7 @@ async function serve(flags: GatewayFlags): Promise<void> {
   const { slots, adminPort } = flags;
   const token = accessToken(process.env, flags.listen);
   const cluster = parseServers(flags.server);
-  const logger: Logger = openLog(flags.logLevel, flags.logFormat, process.stdout.isTTY === true, process.env);
+  const logger: Logger = openLog(flags);
   // Hide the command line, which all users can see. It can contain a connection string.
   process.title = `taskd --role=xxl-gateway --listen ${formatAddress(flags.listen)}`;
   const gateway = new Gateway(nodeRuntime(logger), {

@@ -1,11 +1,19 @@
-/** How the roles `worker` and `xxl-gateway` turn their errors into exit codes. */
+/** How the agent, the worker and the gateway turn their errors into exit codes. */
 import { CommanderError } from 'commander';
 import { ErrorCode, isTaskdError } from '../../base/errors.js';
 import { InputError } from '../../text/input-error.js';
 import { writeError } from '../../text/output.js';
 import { ExitCode } from '../exit-codes.js';
 
-class AddressError extends Error {}
+/** An error that the user can mend, with its exit code. */
+export class Failure extends Error {
+  readonly exitCode: ExitCode;
+
+  constructor(exitCode: ExitCode, message: string) {
+    super(message);
+    this.exitCode = exitCode;
+  }
+}
 
 /** Runs `work`, prints its error if the user can mend it, and returns the exit code. */
 export async function exitCodeAfter(role: string, work: () => Promise<void>): Promise<number> {
@@ -13,9 +21,9 @@ export async function exitCodeAfter(role: string, work: () => Promise<void>): Pr
     await work();
     return ExitCode.OK;
   } catch (error) {
-    if (error instanceof InputError || error instanceof AddressError || isTaskdError(error)) {
+    if (error instanceof InputError || error instanceof Failure || isTaskdError(error)) {
       writeError(role, error.message);
-      if (error instanceof AddressError) return ExitCode.ADDRESS;
+      if (error instanceof Failure) return error.exitCode;
       return isTaskdError(error) && error.code !== ErrorCode.INVALID ? ExitCode.REFUSED : ExitCode.USAGE;
     }
     if (error instanceof CommanderError) return error.exitCode === 0 ? ExitCode.OK : ExitCode.USAGE;
@@ -25,6 +33,6 @@ export async function exitCodeAfter(role: string, work: () => Promise<void>): Pr
 
 export function listening<T>(flag: string, listen: Promise<T>): Promise<T> {
   return listen.catch(({ message }: Error) => {
-    throw new AddressError(`${flag} can't be used (${message}): choose another address or port`);
+    throw new Failure(ExitCode.ADDRESS, `${flag} can't be used (${message}): choose another address or port`);
   });
 }
