@@ -17,7 +17,7 @@ const rules: Record<string, Edit> = {
   'the last unfit worker fails the run': [avoidance, '!hasOther && !this.#router.mayReconnect(monoMs)', 'false'],
   'a failing worker gets only probes': [avoidance, 'standing.isProbeDue(isLast, monoMs) &&', ''],
   'a failing worker gets probes': [avoidance, 'standing.isProbeDue(isLast, monoMs)', 'false'],
-  'the pause between probes grows': [standing, '2 * this.pauseMs', 'this.pauseMs'],
+  'the pause between probes grows': [standing, 'this.heldProbes++;', ';'],
   'a success ends the hold': [health, 'this.#reduce(standing, standing.failuresInRow);', ''],
   'a worker is doubted before a peer succeeds': [health, "? 'doubted' : 'good'", "? 'good' : 'good'"],
   'a hold needs the success of a peer': [health, 'peer.failuresInRow === 0 && hasSucceeded(peer)', 'true'],

@@ -61,7 +61,7 @@ export const checkpointMutants: MutantList = {
     without('the inputs of runs are saved', checkpoints, 'inputs: inputSection(state),'),
     without('the records of parts are carried', relations, 'offsets.push(part.argumentsAt, part.cause);'),
     without('the arguments of jobs are carried', jobs, 'offsets.push(job.version, ', 'offsets.push('),
-    without('leased runs count for their limits', runs, 'state.gates.leased(row, undefined);', ';'),
+    without('leased runs count for their limits', runs, 'state.gates.leased(row);', ';'),
     without('parked runs are queued again', runs, 'waiting.turns.park(row);', ';'),
     without('cancelled parents stay cancelled', relations, 'group.isCancelled = saved.isCancelled;'),
     without('purged parts stay purged', relations, 'of saved.purged)', 'of [])'),

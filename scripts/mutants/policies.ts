@@ -65,7 +65,7 @@ const rules: Record<string, Edit[]> = {
   'an outage is not blamed on overlap': edit('jobs/fire-room', 'return isOutage ?', 'return false ?'),
 
   'waiting runs follow new limits': edit('jobs/job-changes', 'this.#followLimits(job, rows);', ''),
-  'leased runs count for new limits': edit('jobs/job-changes', 'gates.leased(row, undefined);', ';'),
+  'leased runs count for new limits': edit('jobs/job-changes', 'gates.leased(row);', ';'),
   'waiting runs follow a new overlap': edit('jobs/job-changes', 'this.#followOverlap(job, rows);', ''),
   'the turn passes through stragglers': edit('jobs/job-turns', 'job.stragglers?.values().next().value ?? -1', '-1'),
   "a replay follows its job's changes": edit('runs/run-creator', 'this.#machine.changes.replayed(row, dead);', ''),

@@ -38,8 +38,8 @@ const acquiredArms: Edit = [
 ];
 const acquiredCounts: Edit = [
   ends,
-  'this.#expireList(unclaimed, owner.activeSinceMs, undefined)',
-  'this.#expireList(unclaimed, -1e9, undefined)',
+  'this.#expireList(unclaimed, owner.activeSinceMs)',
+  'this.#expireList(unclaimed, -1e9)',
 ];
 
 const deadUnanswered: Edit = [

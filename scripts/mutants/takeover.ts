@@ -44,8 +44,8 @@ export const takeoverMutants: MutantList = {
       edits: [
         [
           'roles/scheduler/core/dispatch/lease-ends.js',
-          'this.#expireList(unclaimed, owner.activeSinceMs, undefined)',
-          'this.#expireList(unclaimed, -1e9, undefined)',
+          'this.#expireList(unclaimed, owner.activeSinceMs)',
+          'this.#expireList(unclaimed, -1e9)',
         ],
         [
           'roles/scheduler/core/dispatch/lease-ends.js',

@@ -213,12 +213,12 @@ export class Owner implements Observer {
     runs.clearMark(row, Mark.REPORTED | Mark.HUNG | Mark.STARTED);
   }
 
-  cancelling(row: number, isAgain = false): void {
+  cancelling(row: number, how?: { isAgain: boolean }): void {
     const { runs } = this.#state;
     const holder = runs.holder.get(row);
     if (holder === 0) return;
     const session = this.sessions.at(holder)!;
-    if (isAgain) this.#ends.stopAwaitingStep(row);
+    if (how?.isAgain) this.#ends.stopAwaitingStep(row);
     else this.#ends.setTimer(row, session.stall === undefined || runs.isCancelledByCaller(row) ? killGraceMs : 0);
     this.#cancel(session, row);
   }

@@ -53,7 +53,7 @@ export interface Observer {
    */
   leaseEnds(row: number): void;
   /** The run's attempt must be stopped. `isAgain`: it is being stopped already, and its cancel has become final. */
-  cancelling(row: number, isAgain?: boolean): void;
+  cancelling(row: number, how?: { isAgain: boolean }): void;
   /** The run's LeaseBegun is on disk, so its worker may call the processor. */
   begun(row: number): void;
   ended(row: number): void;

@@ -81,7 +81,7 @@ export class Avoidance {
     const session = this.#holderOf(row);
     const queue = queues.of(row);
     if (session === undefined || runs.isCancelledByCaller(row) || queue.route?.worker) return;
-    if (hasRecovered) this.health.succeeded(session, queue, true);
+    if (hasRecovered) this.health.succeeded(session, queue, hasRecovered);
     else this.#failed(row, session, queue, { error: step.error });
   }
 
@@ -140,15 +140,15 @@ export class Avoidance {
     const router = this.#router;
     const workers = router.responsive(queue, monoMs);
     if (!workers.some((session) => router.hasRoomAt(session, queue, monoMs))) return undefined;
-    const tryRun = (row: number, isPatient: boolean): Placed | undefined => {
-      const among = this.#narrow(queue, row, workers, isPatient, monoMs);
+    const tryRun = (row: number, patience: 'patient' | 'impatient'): Placed | undefined => {
+      const among = this.#narrow(queue, row, workers, patience, monoMs);
       const session = router.pick(queue, runs.policyOf(row)?.key ?? '', monoMs, among);
       return session && { row, session };
     };
     let passed = 0;
     for (const row of queue.startingWith(runs, first)) {
-      if (passed++ === passedMax) return tryRun(first, false);
-      const placed = tryRun(row, true);
+      if (passed++ === passedMax) return tryRun(first, 'impatient');
+      const placed = tryRun(row, 'patient');
       // A run without failures waits for a free slot, and so would the runs behind it.
       if (placed !== undefined || this.#failures.of(row) === undefined) return placed;
     }
@@ -157,7 +157,7 @@ export class Avoidance {
 
   /** The workers that may get this run now, busy or not. */
   workersFor(queue: ReadyQueue, row: number, monoMs: number): readonly Session[] {
-    return this.#narrow(queue, row, this.#router.responsive(queue, monoMs), true, monoMs);
+    return this.#narrow(queue, row, this.#router.responsive(queue, monoMs), 'patient', monoMs);
   }
 
   /** Call this when `session` gets a run for which `applies` is true. */
@@ -186,7 +186,7 @@ export class Avoidance {
     queue: ReadyQueue,
     row: number,
     workers: readonly Session[],
-    isPatient: boolean,
+    patience: 'patient' | 'impatient',
     monoMs: number,
   ): readonly Session[] {
     const { runs, specs } = this.#state;
@@ -223,7 +223,7 @@ export class Avoidance {
     if (waitedMs >= patienceMs) return among;
     // A long queue is no reason to risk a last attempt on a worker of which nothing is known, as after a takeover.
     const isSafe = (session: Session): boolean => !isLast || session.standings.has(queue.processor);
-    return isPatient ? others : among.filter(isSafe);
+    return patience === 'patient' ? others : among.filter(isSafe);
   }
 
   /** The standing that keeps a run from this worker. A doubt alone doesn't move a run with a sticky strategy. */

@@ -33,7 +33,7 @@ export class DetachedLeases {
   }
 
   remove(row: number): void {
-    this.#runs.setTrait(row, Trait.DETACHED, false);
+    this.#runs.clearTrait(row, Trait.DETACHED);
     this.all.remove(this.#runs, row);
     this.unplanned.delete(row);
   }

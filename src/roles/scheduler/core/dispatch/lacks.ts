@@ -1,3 +1,5 @@
+import { doubledMs } from '../../../../base/doubling.js';
+
 /** The pause before a worker is asked again for a processor. It doubles with each probe that fails. */
 const pauseMsMin = 1_000;
 export const pauseMsMax = 30_000;
@@ -8,7 +10,7 @@ const errorLengthMax = 200;
 
 interface Lack {
   readonly error: string;
-  readonly pauseMs: number;
+  readonly failedProbes: number;
   /** When the worker may get a probe. Monotonic clock. */
   readonly dueMs: number;
   /** When it got that probe. */
@@ -30,9 +32,10 @@ export class Lacks {
     // The runs that the worker got before its first report don't prolong the pause.
     if (known !== undefined && known.probedMs === undefined) return true;
     if (known === undefined && !this.#makeRoom(monoMs)) return false;
-    const pauseMs = known === undefined ? pauseMsMin : Math.min(pauseMsMax, 2 * known.pauseMs);
+    const failedProbes = known === undefined ? 0 : known.failedProbes + 1;
+    const dueMs = monoMs + doubledMs(pauseMsMin, pauseMsMax, failedProbes);
     const line = error.slice(0, errorLengthMax).split('\n', 1)[0]!;
-    this.#byName.set(processor, { error: line, pauseMs, dueMs: monoMs + pauseMs, probedMs: undefined });
+    this.#byName.set(processor, { error: line, failedProbes, dueMs, probedMs: undefined });
     return true;
   }
 

@@ -226,7 +226,7 @@ export class LeaseEnds {
     if (index === 0) {
       for (const { unclaimed } of this.#state.workers.values()) {
         if (unclaimed.size === 0) continue;
-        againMs = earlier(againMs, this.#expireList(unclaimed, owner.activeSinceMs, undefined));
+        againMs = earlier(againMs, this.#expireList(unclaimed, owner.activeSinceMs));
       }
       if (againMs !== undefined) this.#wheel.add(againMs, sessionPayload(0));
       return;
@@ -240,7 +240,7 @@ export class LeaseEnds {
   }
 
   /** Ends the leases that have expired. Returns when to check the list again, or undefined if it is empty. */
-  #expireList(leases: RunList, renewedMs: number, session: Session | undefined): number | undefined {
+  #expireList(leases: RunList, renewedMs: number, session?: Session): number | undefined {
     const owner = this.#owner;
     const { monoMs } = owner;
     const { runs } = this.#state;

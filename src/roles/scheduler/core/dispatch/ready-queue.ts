@@ -367,7 +367,7 @@ export class ReadyQueues {
   /** Returns the index of the processor's queue, and adds a reference to the queue. Call `release` when done. */
   intern(appId: number, bytes: Uint8Array, start: number, end: number, needsArtifacts = false): number {
     if (!needsArtifacts) return this.table.intern(bytes, start, end, appId);
-    return this.internName(appId, fromUtf8.decode(bytes.subarray(start, end)), true);
+    return this.internName(appId, fromUtf8.decode(bytes.subarray(start, end)), needsArtifacts);
   }
 
   /** Like `intern`, for a name that is a string. */

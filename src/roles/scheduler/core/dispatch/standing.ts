@@ -1,3 +1,4 @@
+import { doubledMs } from '../../../../base/doubling.js';
 import type { ReadyQueue } from './ready-queue.js';
 
 /** The failure rate that is assumed for a peer without outcomes. */
@@ -5,7 +6,7 @@ export const rateAssumed = 0.05;
 /** Each outcome multiplies the weight of the earlier ones by this, so a failure rate covers about 50 attempts. */
 const decay = 0.98;
 /** The pause between probes. While a worker is held back, it doubles with each probe, up to `probeMsMax`. */
-export const probeMsMin = 1_000;
+const probeMsMin = 1_000;
 const probeMsMax = 30_000;
 /** The pause is this many times as long before a probe that would be the last attempt of its run. */
 const lastAttemptFactor = 10;
@@ -30,7 +31,8 @@ export class Standing {
   /** When the failures in a row first stood out. Monotonic clock. */
   doubtedMs: number | undefined;
   probedMs = 0;
-  pauseMs: number = probeMsMin;
+  /** Number of probes since the worker was held back. */
+  heldProbes = 0;
   #failures = 0;
   #attempts = 0;
 
@@ -44,11 +46,12 @@ export class Standing {
   }
 
   isProbeDue(isLastAttempt: boolean, monoMs: number): boolean {
-    return monoMs - this.probedMs >= this.pauseMs * (isLastAttempt ? lastAttemptFactor : 1);
+    const pauseMs = doubledMs(probeMsMin, probeMsMax, this.heldProbes);
+    return monoMs - this.probedMs >= pauseMs * (isLastAttempt ? lastAttemptFactor : 1);
   }
 
   probed(monoMs: number): void {
     this.probedMs = monoMs;
-    if (this.state === 'held back') this.pauseMs = Math.min(probeMsMax, 2 * this.pauseMs);
+    if (this.state === 'held back') this.heldProbes++;
   }
 }

@@ -17,7 +17,7 @@ import type { ShardState } from '../shard-state.js';
 import type { ReadyQueue } from './ready-queue.js';
 import type { Report, Session } from './session.js';
 import type { SessionTable } from './session-table.js';
-import { probeMsMin, rateAssumed, Standing } from './standing.js';
+import { rateAssumed, Standing } from './standing.js';
 
 /** A worker with this many failures in a row is *failing*. It can be held back, and it vouches for no processor. */
 const failuresMin = 5;
@@ -73,7 +73,7 @@ export class WorkerHealth {
 
   succeeded(session: Session, queue: ReadyQueue, isRetry: boolean): void {
     if (this.#open.size === 0 && !isRetry) return;
-    const standing = this.#count(session, queue, false);
+    const standing = this.#count(session, queue, 'success');
     standing.lastSuccess = this.#outcomes;
     this.#reduce(standing, standing.failuresInRow);
   }
@@ -83,7 +83,7 @@ export class WorkerHealth {
    * key if its strategy binds that key to a worker, and otherwise empty.
    */
   failed(session: Session, queue: ReadyQueue, report: Report, earlier: readonly string[], stickyKey = ''): void {
-    const standing = this.#count(session, queue, true);
+    const standing = this.#count(session, queue, 'failure');
     const { appId, workerId } = session.info;
     const last = earlier.at(-1) ?? workerId;
     const before = last === workerId ? undefined : this.#sessions.current(appId, last)?.standings.get(queue.processor);
@@ -111,11 +111,11 @@ export class WorkerHealth {
     return false;
   }
 
-  #count(session: Session, { processor }: ReadyQueue, isFailure: boolean): Standing {
+  #count(session: Session, { processor }: ReadyQueue, outcome: 'success' | 'failure'): Standing {
     let standing = session.standings.get(processor);
     if (standing === undefined) session.standings.set(processor, (standing = new Standing()));
-    standing.count(isFailure);
-    if (isFailure) this.#open.set(standing, session);
+    standing.count(outcome === 'failure');
+    if (outcome === 'failure') this.#open.set(standing, session);
     this.#outcomes++;
     this.#reviewDueMs = 0;
     return standing;
@@ -160,7 +160,7 @@ export class WorkerHealth {
     const better = peers.filter(({ failureRate }) => failureRate ** standing.failuresInRow < chanceMax);
     if (better.length > 0 && standing.doubtedMs === undefined) {
       standing.doubtedMs = standing.probedMs = monoMs;
-      standing.pauseMs = probeMsMin;
+      standing.heldProbes = 0;
     }
     if (better.some((peer) => peer.failuresInRow === 0 && hasSucceeded(peer))) {
       standing.state = 'held back';

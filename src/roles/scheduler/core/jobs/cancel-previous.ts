@@ -33,7 +33,7 @@ export function replacePrevious(state: ShardState, job: Job, newRow: number): nu
     for (const row of kept) runs.setTrait(row, Trait.DELAYED);
   } else if (first !== undefined && runs.hasTrait(first, Trait.DELAYED)) {
     kept = active.slice(0, delayedRunsMax);
-    runs.setTrait(first, Trait.DELAYED, false);
+    runs.clearTrait(first, Trait.DELAYED);
   }
   runs.setTrait(newRow, Trait.DELAYED, kept.length > 0 || spared.some((row) => isExecuting(row) || isActive(row)));
   const keptRows = new Set(kept);

@@ -67,7 +67,7 @@ export class JobChanges {
     const before = runs.queue.get(row);
     runs.queue.set(row, revisedQueue(this.#state, row, job));
     if (takesArguments(this.#state, row, queues.at(before).processor, queues.of(row).processor))
-      runs.arguments.set(row, -job.version - 1);
+      runs.setArgumentsAt(row, job.version);
     queues.release(before);
     // A run that has begun keeps its parts and its summary, or its lack of them.
     const hasBegun =
@@ -101,7 +101,7 @@ export class JobChanges {
       if (runs.isLeased(row)) gates.leaseEnded(row);
       gates.release(row);
       this.#setLimits(row, job);
-      if (runs.isLeased(row)) gates.leased(row, undefined);
+      if (runs.isLeased(row)) gates.leased(row);
       else if (journals.isResumed(row)) gates.rest(row);
       else if (runs.hasMark(row, Mark.OFF_QUEUE)) gates.reserve(row);
     }

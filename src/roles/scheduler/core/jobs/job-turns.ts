@@ -37,7 +37,7 @@ export class JobTurns {
     job.newestRun = runs.id.get(row);
     job.addLive(job.newestRun);
     if (!runs.hasTrait(row, Trait.BACKFILL)) job.regularRuns = undefined;
-    this.#occupy(row, !runs.hasTrait(row, Trait.BACKFILL));
+    this.#setOccupying(row, !runs.hasTrait(row, Trait.BACKFILL));
     this.request(row);
   }
 
@@ -90,7 +90,7 @@ export class JobTurns {
     const job = jobs.at(runs.job.get(row));
     jobs.freed(job);
     if (runs.hasTrait(row, Trait.PART)) return 0;
-    this.#occupy(row, !runs.hasTrait(row, Trait.BACKFILL) || rules < replayRulesJobChanges);
+    this.#setOccupying(row, !runs.hasTrait(row, Trait.BACKFILL) || rules < replayRulesJobChanges);
     if (runs.hasTrait(row, Trait.CONCURRENT)) return 0;
     this.#unpark(row, job);
     const previous = job.turn === runs.id.get(row) ? 0 : runs.find(job.turn);
@@ -109,7 +109,7 @@ export class JobTurns {
     const { runs } = this.#state;
     if (runs.hasTrait(row, Trait.PART) || this.#state.journals.isResumed(row)) return;
     const isFirst = runs.attempts.get(row) + runs.lost.get(row) === 0;
-    this.#occupy(row, isFirst && !runs.hasTrait(row, Trait.BACKFILL));
+    this.#setOccupying(row, isFirst && !runs.hasTrait(row, Trait.BACKFILL));
     if (this.#state.rules >= replayRulesResumptions) this.#parkBehindStragglers(row);
   }
 
@@ -127,7 +127,7 @@ export class JobTurns {
   yield(row: number): number {
     const { runs, jobs, rules } = this.#state;
     if (runs.job.get(row) === 0 || runs.hasTrait(row, Trait.PART) || rules === replayRulesFirst) return 0;
-    this.#occupy(row, false);
+    this.#setOccupying(row, false);
     return this.#pass(row, jobs.at(runs.job.get(row)));
   }
 
@@ -143,7 +143,7 @@ export class JobTurns {
       const fireMs = this.#state.relations.fireMs.get(row)!;
       if (job.backfills!.get(fireMs) === runs.id.get(row)) job.backfills!.delete(fireMs);
     } else job.regularRuns = undefined;
-    this.#occupy(row, false);
+    this.#setOccupying(row, false);
     this.#unpark(row, job);
     return this.#pass(row, job);
   }
@@ -174,7 +174,7 @@ export class JobTurns {
       : (job.parked ??= new RunList());
   }
 
-  #occupy(row: number, isOccupying: boolean): void {
+  #setOccupying(row: number, isOccupying: boolean): void {
     const { runs, jobs } = this.#state;
     if (runs.hasFlag(row, Flag.OCCUPIES) === isOccupying) return;
     if (isOccupying) runs.setFlag(row, Flag.OCCUPIES);

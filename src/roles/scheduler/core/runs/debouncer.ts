@@ -32,7 +32,7 @@ export class Debouncer {
     const { runs, queues, gates, debounces, arguments: cache } = this.#state;
     // The cache can hold only the arguments of the record that created a run: see `RunTable.argumentsAt`.
     if (runs.arguments.get(row) > 0) cache.release(runs.arguments.get(row));
-    runs.arguments.set(row, -offset - 1);
+    runs.setArgumentsAt(row, offset);
     debounces.updates.add(offset, runs.id.get(row));
     const debounced = debounces.of(row)!;
     // The time between the submissions is added up, so that a clock that is set back doesn't prolong the maximum.
@@ -48,7 +48,7 @@ export class Debouncer {
     // A lease that is on its way to the log will take effect, so it needs the permit.
     if (!runs.hasMark(row, Mark.PENDING)) gates.release(row);
     if (changesQueue) {
-      runs.queue.set(row, queues.internName(queue.app.id, queue.processor, true, queue.route));
+      runs.queue.set(row, queues.internName(queue.app.id, queue.processor, isArtifact, queue.route));
       queues.release(queue.index);
     }
     this.#wait(row, waitMs, appendMs);

@@ -175,10 +175,10 @@ export class Gates {
   }
 
   /**
-   * Counts a lease against the run's gate. `appendMs` is undefined if the lease isn't new, and so doesn't count for the
+   * Counts a lease against the run's gate. Omit `appendMs` if the lease isn't new, and so doesn't count for the
    * rate again: it is restored from a checkpoint, or the run's limits have changed.
    */
-  leased(row: number, appendMs: number | undefined): void {
+  leased(row: number, appendMs?: number): void {
     const { runs } = this.#state;
     const gate = this.#of(row);
     if (gate === undefined) return;

@@ -21,7 +21,7 @@ export function hurry(state: ShardState, waiting: RunWaiting, run: number, appen
   if (runs.due.get(row) <= appendMs) return 'it is due already';
   runs.due.set(row, appendMs);
   if (runs.cause.get(row) >= 0) pastAttempts.retries(row, appendMs);
-  else if (runs.started.get(row) === 0) deadlines.begin(row, appendMs, false);
+  else if (runs.started.get(row) === 0) deadlines.begin(row, appendMs, 'log');
   if (runs.state.get(row) !== RunState.READY && !runs.hasFlag(row, Flag.PARKED) && !runs.hasPlace(row, Place.HELD)) {
     waiting.stopWaiting(row);
     waiting.due(row);

@@ -1,3 +1,4 @@
+import { doubledMs } from '../../../../base/doubling.js';
 import { attemptsDefault, ladderDefaultMs } from '../../../../model/retry-defaults.js';
 import { taskd } from '../../../../net/wire/generated/messages.js';
 import { tryDecode } from '../hot-records.js';
@@ -80,5 +81,5 @@ export function retryDelayMs(spec: RunSpec, run: number, attempts: number, isExa
  * After the second loss, the wait is 1 s. It doubles with each further loss, up to 30 s.
  */
 export function lostDelayMs(lost: number): number {
-  return lost <= 1 ? 0 : Math.min(lostDelayMsMax, second * 2 ** (lost - 2));
+  return lost <= 1 ? 0 : doubledMs(second, lostDelayMsMax, lost - 2);
 }

@@ -69,7 +69,7 @@ export class RunCreator {
     const row = tryDecode(taskd.OutboxRow, value.subarray(outboxRow.start, outboxRow.end));
     const keys = (this.#state.queues.app(appId).outboxKeys ??= new OutboxKeys());
     if (row === undefined || !keys.take(row, record.offset)) return false;
-    this.#submitted(record, true, appendMs, '', row.lateMs);
+    this.#submitted(record, isRead, appendMs, '', row.lateMs);
     const problem = this.#state.bad.get(record.offset);
     if (problem !== undefined) keys.refuse(row.key, record.offset, problem);
     return true;
@@ -134,7 +134,7 @@ export class RunCreator {
       const dueMs = runs.due.get(row);
       // A row of an outbox may have become due while it waited in its table.
       const firstDueMs = Math.min(dueMs, Math.max(0, fields.runAtMs, dueMs - lateMs));
-      this.#state.deadlines.begin(row, firstDueMs, fields.runAtMs > appendMs);
+      this.#state.deadlines.begin(row, firstDueMs, fields.runAtMs > appendMs ? 'wall' : 'log');
     }
     return true;
   }
@@ -166,7 +166,7 @@ export class RunCreator {
     const row = this.#createOf(job, job.queue, id, appendMs);
     if (this.#state.hasPolicies) this.#state.relations.fireMs.set(row, fireMs);
     job.preempted = this.#startOf(job, row, fireMs, appendMs) ? job.preempted + 1 : 0;
-    if (job.runPolicy !== 0) this.#state.deadlines.begin(row, job.dueMsOf(fireMs), true);
+    if (job.runPolicy !== 0) this.#state.deadlines.begin(row, job.dueMsOf(fireMs), 'wall');
   }
 
   /**
@@ -182,7 +182,7 @@ export class RunCreator {
     const row = this.#createOf(job, queues.internName(job.appId, job.put!.processor, isArtifact), id, appendMs);
     queues.at(job.queue).app.submittedTotal++;
     this.#state.continueTrace(id, message.traceparent);
-    if (hasArguments) runs.arguments.set(row, -id - 1);
+    if (hasArguments) runs.setArgumentsAt(row, id);
     runs.due.set(row, appendMs);
     if (problem !== '') {
       this.#machine.end(row, RunState.REFUSED, id, appendMs);
@@ -190,7 +190,7 @@ export class RunCreator {
     }
     if (fireMs != null) this.#makeBackfill(job, row, fireMs);
     this.#startOf(job, row, appendMs, appendMs);
-    this.#state.deadlines.begin(row, appendMs, false);
+    this.#state.deadlines.begin(row, appendMs, 'log');
     return true;
   }
 
@@ -301,7 +301,7 @@ export class RunCreator {
       // A parent can expire before it is split.
       runs.setTrait(row, Trait.PARENT, hasParts(runs.policyOf(row)!));
     }
-    this.#state.deadlines.begin(row, appendMs, false);
+    this.#state.deadlines.begin(row, appendMs, 'log');
     this.#waiting.startSoon(row, appendMs);
   }
 
@@ -329,7 +329,7 @@ export class RunCreator {
     this.#waiting.proceed(parent);
     this.#waiting.hold(parent);
     const row = this.#createPart(parent, part, id, appendMs);
-    if (part.argumentsAt >= 0) this.#state.runs.arguments.set(row, -part.argumentsAt - 1);
+    if (part.argumentsAt >= 0) this.#state.runs.setArgumentsAt(row, part.argumentsAt);
     const former = this.#state.relations.takeFormer(part);
     if (former !== 0) handOver(this.#state, this.#machine.children, former, row);
     this.#waiting.startSoon(row, this.#state.runs.due.get(parent));
@@ -368,7 +368,7 @@ export class RunCreator {
       return true;
     }
     this.#waiting.proceed(row);
-    runs.setTrait(row, Trait.PARENT, false);
+    runs.clearTrait(row, Trait.PARENT);
     relations.undecided.delete(row);
     group.isProvisional = this.#state.keepsDecisions && group.failed > 0;
     this.#route(row, summary);
@@ -432,7 +432,8 @@ export class RunCreator {
     const { start, end } = this.#submit.arguments;
     if (!isArtifact && end === start) return;
     const position = isArtifact ? 0 : this.#state.arguments.add(value, start, end);
-    this.#state.runs.arguments.set(row, position === 0 ? -offset - 1 : position);
+    if (position === 0) this.#state.runs.setArgumentsAt(row, offset);
+    else this.#state.runs.arguments.set(row, position);
   }
 
   #create(id: number, queue: number, spec: number, priority: number, appendMs: number): number {
@@ -457,7 +458,7 @@ export class RunCreator {
     const { runs, specs } = this.#state;
     specs.retain(job.spec);
     const row = this.#create(id, queue, job.spec, Math.min(job.put!.priority, 9), appendMs);
-    runs.arguments.set(row, -job.version - 1);
+    runs.setArgumentsAt(row, job.version);
     this.#link(row, job);
     return row;
   }
@@ -500,7 +501,7 @@ export class RunCreator {
     const { runs, specs, jobs, relations } = this.#state;
     specs.retain(runs.spec.get(model));
     const row = this.#create(id, queue, runs.spec.get(model), runs.priority.get(model), appendMs);
-    runs.arguments.set(row, runs.arguments.get(model) === 0 ? 0 : -runs.argumentsAt(model) - 1);
+    if (runs.arguments.get(model) !== 0) runs.setArgumentsAt(row, runs.argumentsAt(model));
     if (runs.job.get(model) !== 0) this.#link(row, jobs.at(runs.job.get(model)));
     runs.policy.set(row, runs.policy.get(model));
     if (runs.policy.get(row) !== 0) runs.policies.retain(runs.policy.get(row));

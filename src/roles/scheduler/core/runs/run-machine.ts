@@ -102,7 +102,7 @@ export class RunMachine {
       this.#endLease(row);
       gates.refund(row);
     }
-    this.end(row, RunState.TIMED_OUT, offset, appendMs, true);
+    this.end(row, RunState.TIMED_OUT, offset, appendMs, { isExpired: true });
     return true;
   }
 
@@ -257,7 +257,7 @@ export class RunMachine {
       if (runs.policy.get(row) !== 0)
         this.#state.deadlines.failed(row, record.value!.subarray(fields.error.start, fields.error.end));
       if (this.#state.hasResumptions) this.#state.traces.add(fields.run, record.value!, fields.traceparent);
-      this.#fail(row, fields.nonRetryable, fields.retryAfterMs, record.offset, appendMs);
+      this.#fail(row, record.offset, appendMs, fields);
       const journal = this.#state.journals.of(row);
       if (journal !== undefined && runs.isDeadLetter(row)) journal.redoSteps = fields.redoSteps;
     }
@@ -296,7 +296,7 @@ export class RunMachine {
     const row = runs.find(run);
     if (hasSteps && row !== 0 && runs.isLive(row)) {
       runs.setTrait(row, Trait.FINAL_CANCEL);
-      if (runs.isCancelledByCaller(row)) this.#state.observer.cancelling(row, true);
+      if (runs.isCancelledByCaller(row)) this.#state.observer.cancelling(row, { isAgain: true });
     }
     this.cancelled(run, offset, appendMs);
   }
@@ -511,12 +511,15 @@ export class RunMachine {
     this.end(row, RunState.SUCCEEDED, offset, appendMs);
   }
 
-  #fail(row: number, isFinal: boolean, retryAfterMs: number, offset: number, appendMs: number): void {
+  /** `report` is absent if the attempt timed out without one. */
+  #fail(row: number, offset: number, appendMs: number, report?: ReportFields): void {
+    const isFinal = report?.nonRetryable ?? false;
+    const retryAfterMs = report?.retryAfterMs ?? -1;
     const { runs, queues, specs, rules } = this.#state;
     const spec = specs.at(runs.spec.get(row));
     const attempts = runs.attempts.get(row) + 1;
     const isTimedOut = runs.hasFlag(row, Flag.TIMED_OUT);
-    this.#notePast(row, false, offset, appendMs);
+    this.#notePast(row, 'failed', offset, appendMs);
     runs.attempts.set(row, attempts);
     runs.clearFlag(row, Flag.TIMED_OUT);
     runs.cause.set(row, offset);
@@ -535,9 +538,9 @@ export class RunMachine {
     this.#waitForTry(row, waitMs, appendMs);
   }
 
-  #notePast(row: number, isLost: boolean, offset: number, appendMs: number): void {
+  #notePast(row: number, how: 'failed' | 'lost', offset: number, appendMs: number): void {
     const { pastAttempts, journals, hasSteps } = this.#state;
-    if (hasSteps) pastAttempts.add(row, isLost, offset, journals.startedMs(row), appendMs);
+    if (hasSteps) pastAttempts.add(row, how === 'lost', offset, journals.startedMs(row), appendMs);
   }
 
   #waitForTry(row: number, waitMs: number, appendMs: number): void {
@@ -560,10 +563,10 @@ export class RunMachine {
     }
     this.#state.deadlines.failed(row, runs.hasFlag(row, Flag.TIMED_OUT) ? 'it timed out' : 'its worker was lost');
     if (runs.hasFlag(row, Flag.TIMED_OUT)) {
-      this.#fail(row, false, -1, offset, appendMs);
+      this.#fail(row, offset, appendMs);
       return;
     }
-    this.#notePast(row, true, offset, appendMs);
+    this.#notePast(row, 'lost', offset, appendMs);
     const lost = runs.lost.get(row) + 1;
     runs.lost.set(row, lost);
     runs.cause.set(row, offset);
@@ -580,7 +583,7 @@ export class RunMachine {
    * Moves a run to a final state. `cause` is the offset of the record that ends the run. The caller must first end the
    * run's wait or lease.
    */
-  end(row: number, state: taskd.RunState, cause: number, appendMs: number, isExpired = false): void {
+  end(row: number, state: taskd.RunState, cause: number, appendMs: number, how?: { isExpired: boolean }): void {
     const { runs, queues, deadLetters, observer } = this.#state;
     this.waiting.setState(row, state);
     runs.cause.set(row, cause);
@@ -590,7 +593,7 @@ export class RunMachine {
     this.steps.runEnded(row);
     if (runs.hasTrait(row, Trait.COMPENSATES)) this.#state.compensations.ended(row);
     const { app } = queues.of(row);
-    this.#state.stats.ended(row, isExpired);
+    this.#state.stats.ended(row, how?.isExpired ?? false);
     if (this.#state.rules >= replayRulesTiming) app.endedTotal++;
     if (runs.policy.get(row) !== 0 || runs.job.get(row) !== 0) this.#tellRelations(row, state, cause, appendMs);
     this.waiting.scheduleNext(this.#turns.leave(row));
@@ -616,7 +619,7 @@ export class RunMachine {
   #tellRelations(row: number, state: taskd.RunState, cause: number, appendMs: number): void {
     const { runs, jobs, gates, relations } = this.#state;
     gates.release(row);
-    runs.setTrait(row, Trait.PARENT, false);
+    runs.clearTrait(row, Trait.PARENT);
     this.#state.deadlines.remove(row);
     relations.undecided.delete(row);
     relations.pinned.delete(row);
@@ -711,7 +714,7 @@ export class RunMachine {
     traces.ended(runs.id.get(row));
     const position = runs.arguments.get(row);
     if (position <= 0) return;
-    runs.arguments.set(row, -runs.argumentsAt(row) - 1);
+    runs.setArgumentsAt(row, runs.argumentsAt(row));
     cache.release(position);
   }
 

@@ -53,7 +53,7 @@ export class JobStats {
   /** Number of runs that ended because of their `startWithinMs`. `ended` has them too, as TIMED_OUT. */
   expired = 0;
 
-  constructor(app: App, job: Job | undefined) {
+  constructor(app: App, job?: Job) {
     this.app = app;
     this.job = job;
   }
@@ -144,7 +144,7 @@ export class RunStats {
     }
     const { app } = this.#queues.of(row);
     let stats = this.#byApp.get(app);
-    if (stats === undefined) this.#byApp.set(app, (stats = new JobStats(app, undefined)));
+    if (stats === undefined) this.#byApp.set(app, (stats = new JobStats(app)));
     return stats;
   }
 

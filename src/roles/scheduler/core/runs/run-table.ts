@@ -266,6 +266,11 @@ export class RunTable {
     return position < 0 ? -position - 1 : this.id.get(row);
   }
 
+  /** Makes the run's arguments those in the log record at `offset`. */
+  setArgumentsAt(row: number, offset: number): void {
+    this.arguments.set(row, -offset - 1);
+  }
+
   hasFlag(row: number, flag: number): boolean {
     return (this.flags.get(row) & flag) !== 0;
   }
@@ -306,6 +311,10 @@ export class RunTable {
 
   setTrait(row: number, trait: number, isSet = true): void {
     this.traits.set(row, isSet ? this.traits.get(row) | trait : this.traits.get(row) & ~trait);
+  }
+
+  clearTrait(row: number, trait: number): void {
+    this.traits.set(row, this.traits.get(row) & ~trait);
   }
 
   hasPlace(row: number, place: number): boolean {

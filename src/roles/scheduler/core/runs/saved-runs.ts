@@ -134,7 +134,7 @@ function link(state: ShardState, row: number): void {
   if (!runs.isLeased(row)) return;
   if (state.detached.has(row)) state.detached.add(row);
   else workers.at(worker).unclaimed.push(runs, row);
-  if (runs.policy.get(row) !== 0) state.gates.leased(row, undefined);
+  if (runs.policy.get(row) !== 0) state.gates.leased(row);
 }
 
 /**

@@ -95,8 +95,9 @@ export class StartDeadlines {
 
   // Replay.
 
-  /** Sets the run's deadline, if its policy asks for one. `isFixed`: the owner's wall clock decides when it is due. */
-  begin(row: number, dueMs: number, isFixed: boolean): void {
+  /** Sets the run's deadline, if its policy asks for one. `clock` is the one that decides when the run is due. */
+  begin(row: number, dueMs: number, clock: 'wall' | 'log'): void {
+    const isFixed = clock === 'wall';
     const withinMs = this.#state.runs.policyOf(row)?.startWithinMs ?? 0;
     if (withinMs > 0) this.#set(row, { withinMs, untilMs: dueMs + withinMs, sinceMs: this.#state.appendMs, isFixed });
   }
