@@ -12,7 +12,7 @@ export const debounceMutants: MutantList = {
     {
       name: 'an update replaces the arguments',
       edits: [
-        [debouncer, 'runs.arguments.set(row, -offset - 1);', 'runs.arguments.set(row, -runs.argumentsAt(row) - 1);'],
+        [debouncer, 'runs.setArgumentsAt(row, offset);', 'runs.arguments.set(row, -runs.argumentsAt(row) - 1);'],
       ],
     },
     {

@@ -58,7 +58,7 @@ export const splitMutants: MutantList = {
     },
     {
       name: 'a checkpoint has the number of ended runs',
-      edits: [['roles/scheduler/core/saved-apps.js', "'replayed', 'ended'", "'replayed'"]],
+      edits: [['roles/scheduler/core/saved-apps.js', "'ended',", '']],
     },
     {
       name: 'a reader of events notices runs that the scheduler has forgotten',
