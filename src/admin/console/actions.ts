@@ -1,5 +1,6 @@
+import type { Job, Run } from './generated/api.js';
 import { pathOf, send } from './api.js';
-import { canCancel, isDead, type Job, type Run } from './model.js';
+import { canCancel, isDead } from './run-states.js';
 import { attempt, notify } from './notices.js';
 import { may } from './rights.js';
 import { type TextKey, text } from './texts.js';

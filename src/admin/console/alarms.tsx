@@ -1,3 +1,4 @@
+import type { Alarm, AlarmList, AlarmReceiver } from './generated/api.js';
 import type { VNode } from 'preact';
 import type { Action } from './actions.js';
 import { get, pathOf, send } from './api.js';
@@ -26,32 +27,6 @@ const titles = {
   unregistered: 'alarmUnregistered',
 } as const;
 
-interface Alarm {
-  readonly kind: keyof typeof titles;
-  readonly server?: string;
-  readonly worker?: string;
-  readonly app: string;
-  readonly job: string | null;
-  readonly processor: string | null;
-  readonly run: string | null;
-  readonly since: string;
-  readonly error: string | null;
-  readonly limit: number | null;
-  readonly ready: number | null;
-}
-
-interface Receiver {
-  readonly name: string;
-  readonly waiting: number;
-  readonly error: string | null;
-}
-
-interface AlarmList {
-  readonly alarms: readonly Alarm[];
-  readonly more: number;
-  readonly receivers: readonly Receiver[];
-}
-
 const replay: Action<Alarm> = {
   name: 'replay',
   isAllowed: ({ app }) => may('submit', app),
@@ -59,7 +34,7 @@ const replay: Action<Alarm> = {
   perform: ({ run }) => send('POST', pathOf(['runs', run!, 'replay'])),
 };
 
-const sendTrial: Action<Receiver> = {
+const sendTrial: Action<AlarmReceiver> = {
   name: 'sendTrial',
   isAllowed: isAdmin,
   applies: () => true,

@@ -1,3 +1,4 @@
+import type { Job } from './generated/api.js';
 import type { VNode } from 'preact';
 import { useState } from 'preact/hooks';
 import { get, pathOf, send } from './api.js';
@@ -5,7 +6,6 @@ import { Calendars } from './calendars.js';
 import { Dialog } from './dialog.js';
 import { Answer } from './list.js';
 import { useLoaded } from './loading.js';
-import type { Job } from './model.js';
 import { attempt, notify } from './notices.js';
 import { Pauses } from './pauses.js';
 import { may } from './rights.js';

@@ -1,3 +1,4 @@
+import type { AppList, AppStats } from './generated/api.js';
 import type { VNode } from 'preact';
 import { useState } from 'preact/hooks';
 import { NewestAlarms } from './alarms.js';
@@ -7,7 +8,6 @@ import { workerColumns } from './cluster.js';
 import { recentFailuresLink } from './history.js';
 import { Answer, List } from './list.js';
 import { type Loaded, useLoaded } from './loading.js';
-import type { AppStats } from './model.js';
 import { PauseButton, PauseMark } from './pauses.js';
 import { may } from './rights.js';
 import { linkTo } from './router.js';
@@ -32,7 +32,7 @@ interface FoundApps {
 function useApps(): [Loaded<FoundApps>, VNode] {
   const [filter, setFilter] = useState('');
   const loaded = useLoaded(filter, refreshMs, async (signal) => {
-    const { apps } = await get<{ apps: { name: string }[] }>('/apps', signal);
+    const { apps } = await get<AppList>('/apps', signal);
     const found = apps.filter(({ name }) => name.toLowerCase().includes(filter.toLowerCase()));
     const load = async ({ name }: { name: string }): Promise<Row> => ({
       name,

@@ -1,4 +1,5 @@
 /** The columns that the audit trail and the versions of a job share. */
+import type { FieldChange , AuditEntry, AuditPage } from './generated/api.js';
 import type { VNode } from 'preact';
 import { jsonText } from './json.js';
 import type { Column } from './list.js';
@@ -8,34 +9,6 @@ import { type Setting, settings } from './settings.js';
 import { type TextKey, text } from './texts.js';
 import { durationText, ShortTime } from './times.js';
 
-interface Change {
-  readonly field: string;
-  readonly before: unknown;
-  readonly after: unknown;
-}
-
-export interface Entry {
-  readonly id: string;
-  /** Null for a version that is older than the trail. */
-  readonly time: string | null;
-  readonly who: string | null;
-  readonly via: string | null;
-  readonly action: TextKey;
-  readonly app: string | null;
-  readonly name: string | null;
-  readonly run: string | null;
-  readonly before: { readonly version?: number } | null;
-  readonly after: { readonly version?: number } | null;
-  readonly changes: readonly Change[];
-  readonly valuesDropped: boolean;
-}
-
-export interface AuditPage {
-  readonly entries: readonly Entry[];
-  readonly next: string | null;
-  readonly warning: string | null;
-}
-
 export function Gaps({ warning }: Pick<AuditPage, 'warning'>): VNode | null {
   return warning === null ? null : <p class="why">{text('auditIncomplete', warning)}</p>;
 }
@@ -43,7 +16,7 @@ export function Gaps({ warning }: Pick<AuditPage, 'warning'>): VNode | null {
 /** A longer value is cut, and opens on a click. */
 const shownLengthMax = 80;
 
-export const authorColumns: readonly Column<Entry>[] = [
+export const authorColumns: readonly Column<AuditEntry>[] = [
   { title: 'period', cell: ({ time }) => time && <ShortTime at={time} /> },
   {
     title: 'auditWho',
@@ -57,12 +30,12 @@ export const authorColumns: readonly Column<Entry>[] = [
   { title: 'action', cell: ({ action }) => text(action) },
 ];
 
-export const changesColumn: Column<Entry> = { title: 'auditChange', cell: (entry) => <Changes of={entry} /> };
+export const changesColumn: Column<AuditEntry> = { title: 'auditChange', cell: (entry) => <Changes of={entry} /> };
 
 /** The action says all about the field `paused` of these. */
 const pauses: readonly TextKey[] = ['job.pause', 'job.resume', 'app.pause', 'app.resume'];
 
-function Changes({ of: { action, changes, valuesDropped } }: { of: Entry }): VNode {
+function Changes({ of: { action, changes, valuesDropped } }: { of: AuditEntry }): VNode {
   if (valuesDropped) return <span class="quiet">{text('auditDropped')}</span>;
   const shown = changes.filter(({ field }) => field !== 'paused' || !pauses.includes(action));
   if (shown.length === 0) return <span class="quiet">–</span>;

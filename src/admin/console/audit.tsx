@@ -1,6 +1,7 @@
+import type { AuditEntry, AuditPage } from './generated/api.js';
 import type { VNode } from 'preact';
 import { get, pathOf } from './api.js';
-import { type AuditPage, authorColumns, changesColumn, type Entry, Gaps } from './audit-entries.js';
+import { authorColumns, changesColumn, Gaps } from './audit-entries.js';
 import { Answer, type Column, List, Pages } from './list.js';
 import { useLoaded } from './loading.js';
 import { isAdmin } from './rights.js';
@@ -99,9 +100,9 @@ function Filters({ place: { parts, query } }: { place: Place }): VNode {
   );
 }
 
-const subjectColumn: Column<Entry> = { title: 'auditSubject', cell: (entry) => <Subject of={entry} /> };
+const subjectColumn: Column<AuditEntry> = { title: 'auditSubject', cell: (entry) => <Subject of={entry} /> };
 
-function Subject({ of: { action, app, name, run } }: { of: Entry }): VNode {
+function Subject({ of: { action, app, name, run } }: { of: AuditEntry }): VNode {
   if (app === null) return <span>{name}</span>;
   const isJob = name !== null && !action.startsWith('calendar.');
   const label = name === null ? app : `${app} / ${name}`;

@@ -1,8 +1,8 @@
+import type { FirePage, Job } from './generated/api.js';
 import type { VNode } from 'preact';
 import { useState } from 'preact/hooks';
 import { get, pathOf, send } from './api.js';
 import { Dialog } from './dialog.js';
-import type { Job } from './model.js';
 import { notify } from './notices.js';
 import { count } from './quantities.js';
 import { text } from './texts.js';
@@ -24,7 +24,7 @@ export function BackfillDialog({ of: { app, name }, onClose }: { of: Job; onClos
   const times = () => ({ from: parseLocalTime(period.from), to: parseLocalTime(period.to) });
   const countFires = async (): Promise<void> => {
     const path = pathOf([...jobPath, 'fires'], { ...times(), limit: String(firesMax) });
-    const page = await get<{ fires: string[]; next: string | null }>(path);
+    const page = await get<FirePage>(path);
     if (page.next !== null) throw new Error(text('tooManyFires', count(firesMax)));
     setFires(page.fires.filter((fire) => Date.parse(fire) <= Date.now()));
   };

@@ -1,8 +1,9 @@
+import type { BulkRunsResult } from './generated/api.js';
 import type { VNode } from 'preact';
 import { useEffect, useRef, useState } from 'preact/hooks';
 import { pathOf, send } from './api.js';
 import { Dialog } from './dialog.js';
-import { deadStates, waitingStates } from './model.js';
+import { deadStates, waitingStates } from './run-states.js';
 import { count } from './quantities.js';
 import { may } from './rights.js';
 import { type TextKey, text } from './texts.js';
@@ -27,17 +28,6 @@ const isTime = (name: string): boolean => name === 'since' || name === 'until';
 
 /** The form's raw input. An empty field matches everything. */
 export type BulkFields = Readonly<Record<string, string>> & { readonly action: string };
-
-/** The server's answer to one *step*. A bulk action takes one or more steps, each of which is one request. */
-interface Step {
-  readonly matched: number;
-  readonly sample: readonly string[];
-  readonly done: number;
-  readonly skipped: number;
-  readonly remaining: number;
-  /** The body of the request for the next step, or null if nothing remains to be changed. */
-  readonly next: object | null;
-}
 
 interface BulkProps {
   readonly app: string;
@@ -76,8 +66,8 @@ interface BulkDialogProps extends BulkProps {
 
 export function BulkDialog({ app, kind, initial, fixed, onChanged, onClose }: BulkDialogProps): VNode {
   const [fields, setFields] = useState(initial);
-  const [counted, setCounted] = useState<Step>();
-  const [progress, setProgress] = useState<Pick<Step, 'done' | 'skipped' | 'remaining'>>();
+  const [counted, setCounted] = useState<BulkRunsResult>();
+  const [progress, setProgress] = useState<Pick<BulkRunsResult, 'done' | 'skipped' | 'remaining'>>();
   const [problem, setProblem] = useState('');
   const [isBusy, setBusy] = useState(false);
   const isStopped = useRef(false);
@@ -90,15 +80,15 @@ export function BulkDialog({ app, kind, initial, fixed, onChanged, onClose }: Bu
 
   const countMatches = async (): Promise<void> => {
     setProgress(undefined);
-    setCounted(await send<Step>('POST', path, { ...bodyOf(fields), dryRun: true }));
+    setCounted(await send<BulkRunsResult>('POST', path, { ...bodyOf(fields), dryRun: true }));
   };
-  const apply = async (first: Step): Promise<void> => {
+  const apply = async (first: BulkRunsResult): Promise<void> => {
     isStopped.current = false;
     setCounted(undefined);
     let [step, done, skipped] = [first, 0, 0];
     setProgress({ done, skipped, remaining: step.remaining });
     while (step.next !== null && !isStopped.current) {
-      step = await send<Step>('POST', path, step.next).finally(onChanged);
+      step = await send<BulkRunsResult>('POST', path, step.next).finally(onChanged);
       done += step.done;
       skipped += step.skipped;
       setProgress({ done, skipped, remaining: step.remaining });
@@ -189,7 +179,7 @@ export function BulkDialog({ app, kind, initial, fixed, onChanged, onClose }: Bu
   );
 }
 
-function Matches({ of: { matched, sample } }: { of: Step }): VNode {
+function Matches({ of: { matched, sample } }: { of: BulkRunsResult }): VNode {
   return (
     <p role="status">
       <strong>{text('matches', count(matched))}</strong>{' '}
@@ -198,7 +188,7 @@ function Matches({ of: { matched, sample } }: { of: Step }): VNode {
   );
 }
 
-function Progress({ done, skipped, remaining }: Pick<Step, 'done' | 'skipped' | 'remaining'>): VNode {
+function Progress({ done, skipped, remaining }: Pick<BulkRunsResult, 'done' | 'skipped' | 'remaining'>): VNode {
   return (
     <p role="status">
       <progress aria-label={text('progress')} max={done + skipped + remaining} value={done + skipped} />

@@ -1,3 +1,4 @@
+import type { CalendarList } from './generated/api.js';
 import type { VNode } from 'preact';
 import { useState } from 'preact/hooks';
 import { withoutLookAlikes } from '../../base/look-alikes.js';
@@ -28,7 +29,7 @@ export function Calendars({ app }: { app: string }): VNode {
   const loaded = useLoaded(
     path,
     refreshMs,
-    async (signal) => (await get<{ calendars: string[] }>(path, signal)).calendars,
+    async (signal) => (await get<CalendarList>(path, signal)).calendars,
   );
   const remove: Action<string> = {
     name: 'remove',

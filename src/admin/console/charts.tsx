@@ -1,10 +1,10 @@
+import type { Chart, ChartPoint } from './generated/api.js';
 import type { VNode } from 'preact';
 import { useMemo, useState } from 'preact/hooks';
 import { get, pathOf } from './api.js';
 import { Plot } from './chart-plot.js';
 import { Answer, List } from './list.js';
 import { useLoaded } from './loading.js';
-import type { Chart, ChartPoint } from './model.js';
 import { count } from './quantities.js';
 import { linkTo } from './router.js';
 import { type TextKey, text } from './texts.js';

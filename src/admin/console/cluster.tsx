@@ -1,14 +1,14 @@
+import type { AppStats, ServerList, Worker } from './generated/api.js';
 import type { VNode } from 'preact';
 import { get, pathOf } from './api.js';
 import { Answer, type Column, List } from './list.js';
 import { useLoaded } from './loading.js';
-import type { AppStats, AppWorker, Server } from './model.js';
 import { count } from './quantities.js';
 import { text } from './texts.js';
 
 const refreshMs = 5_000;
 
-export const workerColumns: readonly Column<AppWorker>[] = [
+export const workerColumns: readonly Column<Worker>[] = [
   { title: 'worker', cell: ({ workerId }) => workerId },
   { title: 'load', cell: ({ busy, slots }) => <Load used={busy} of={slots} /> },
   { title: 'processors', cell: (worker) => <Processors worker={worker} /> },
@@ -31,7 +31,7 @@ export function Workers({ app }: { app: string }): VNode {
   );
 }
 
-function Processors({ worker: { processors, anyProcessor, lacks, heldBack = [] } }: { worker: AppWorker }): VNode {
+function Processors({ worker: { processors, anyProcessor, lacks, heldBack = [] } }: { worker: Worker }): VNode {
   return (
     <>
       {[...processors, ...(anyProcessor ? [text('anyProcessor')] : [])].join(', ')}
@@ -55,7 +55,7 @@ function Load({ used, of }: { used: number; of: number }): VNode {
 
 /** The servers of the cluster, and all other registered instances. */
 export function Servers(): VNode {
-  const loaded = useLoaded('', refreshMs, (signal) => get<{ servers: Server[] }>('/servers', signal));
+  const loaded = useLoaded('', refreshMs, (signal) => get<ServerList>('/servers', signal));
   return (
     <Answer
       of={loaded}

@@ -1,7 +1,7 @@
+import type { Job } from './generated/api.js';
 import cronstrue from 'cronstrue';
 import 'cronstrue/locales/zh_CN';
 import { simplifiedCron } from './cron-simplify.js';
-import type { Job } from './model.js';
 import { languageTag } from './texts.js';
 
 /** Describes a cron expression in the console's language. Returns `cron` itself if words could be wrong or too long. */

@@ -1,3 +1,4 @@
+import type { FailureGroup, FailureList } from './generated/api.js';
 import type { VNode } from 'preact';
 import { useState } from 'preact/hooks';
 import { get, pathOf } from './api.js';
@@ -15,29 +16,9 @@ import { Ago } from './times.js';
 
 const refreshMs = 3_000;
 
-interface Group {
-  readonly id: string;
-  readonly app: string;
-  readonly job: string | null;
-  readonly processor: string;
-  readonly error: string | null;
-  readonly lastRun: string;
-  readonly count: number;
-  readonly partial: boolean;
-  readonly first: string;
-  readonly last: string;
-}
+const errorOf = ({ error }: FailureGroup): string => (error === null ? text('noErrorText') : plainText(error));
 
-interface GroupList {
-  readonly groups: readonly Group[];
-  readonly total: number;
-  readonly unread: number;
-  readonly problems: readonly string[];
-}
-
-const errorOf = ({ error }: Group): string => (error === null ? text('noErrorText') : plainText(error));
-
-const columns: readonly Column<Group>[] = [
+const columns: readonly Column<FailureGroup>[] = [
   {
     title: 'error',
     cell: (group) => (
@@ -92,9 +73,9 @@ export function Failures({ place: { parts, query } }: { place: Place }): VNode {
 }
 
 function Groups({ path }: { path: string }): VNode {
-  const loaded = useLoaded(path, refreshMs, (signal) => get<GroupList>(path, signal));
+  const loaded = useLoaded(path, refreshMs, (signal) => get<FailureList>(path, signal));
   // The dialog is not in the group's row, because that row disappears during the replay.
-  const [replayed, setReplayed] = useState<Group>();
+  const [replayed, setReplayed] = useState<FailureGroup>();
   return (
     <>
       <Answer

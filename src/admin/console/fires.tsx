@@ -1,3 +1,4 @@
+import type { FireList } from './generated/api.js';
 import type { VNode } from 'preact';
 import { useEffect, useState } from 'preact/hooks';
 import { get, pathOf } from './api.js';
@@ -22,7 +23,7 @@ export function Fires({ cron, zone, dialect }: { cron: string; zone: string; dia
     const ask = async (): Promise<void> => {
       const path = pathOf(['fires'], { cron, zone, dialect });
       try {
-        const { fires } = await get<{ fires: string[] }>(path, controller.signal);
+        const { fires } = await get<FireList>(path, controller.signal);
         setAnswer({ fires, zone: zone || 'UTC', cron });
       } catch (error) {
         if (!controller.signal.aborted) setAnswer({ problem: (error as Error).message });

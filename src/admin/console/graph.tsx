@@ -1,3 +1,4 @@
+import type { JobGraph, JobGraphNode, JobReference, Run, RunPage } from './generated/api.js';
 import type { VNode } from 'preact';
 import { useLayoutEffect, useRef, useState } from 'preact/hooks';
 import { replayRun } from './actions.js';
@@ -5,7 +6,7 @@ import { get, pathOf } from './api.js';
 import { boxHeight, boxWidth, type Edges, layOut, readableScale, separate } from './graph-layout.js';
 import { ActionButton, Answer } from './list.js';
 import { useLoaded } from './loading.js';
-import { isDead, type Run, type RunList } from './model.js';
+import { isDead } from './run-states.js';
 import { linkTo } from './router.js';
 import { State } from './runs.js';
 import { text } from './texts.js';
@@ -14,34 +15,18 @@ import { text } from './texts.js';
 const jobsRefreshMs = 60_000;
 const runsRefreshMs = 5_000;
 
-interface Reference {
-  readonly app: string;
-  readonly job: string;
-}
-
-interface GraphJob extends Reference {
-  readonly after: readonly Reference[];
-  readonly afterAny?: boolean;
-  readonly problem: string | null;
-}
-
-interface Graph {
-  readonly jobs: readonly GraphJob[];
-  readonly isCut: boolean;
-}
-
 interface Focus {
   readonly app: string;
   /** If set, this job is highlighted, and only the jobs connected to it are shown with it. */
   readonly job?: string | undefined;
 }
 
-const keyOf = ({ app, job }: Reference): string => JSON.stringify([app, job]);
+const keyOf = ({ app, job }: JobReference): string => JSON.stringify([app, job]);
 
 /** Draws the dependency graph of jobs, with the state of each job's latest run. */
 export function JobGraph({ app, job }: Focus): VNode {
   const path = pathOf(['apps', app, 'graph'], { job });
-  const loaded = useLoaded(path, jobsRefreshMs, (signal) => get<Graph>(path, signal));
+  const loaded = useLoaded(path, jobsRefreshMs, (signal) => get<JobGraph>(path, signal));
   return (
     <Answer
       of={loaded}
@@ -60,14 +45,14 @@ export function JobGraph({ app, job }: Focus): VNode {
 }
 
 /** Loads a job's newest run. If that run is a part of another run, returns the parent run instead. */
-async function latestRun({ app, job }: Reference, signal: AbortSignal): Promise<Run | null> {
-  const [run] = (await get<RunList>(pathOf(['apps', app, 'runs'], { job, limit: '1' }), signal)).runs;
+async function latestRun({ app, job }: JobReference, signal: AbortSignal): Promise<Run | null> {
+  const [run] = (await get<RunPage>(pathOf(['apps', app, 'runs'], { job, limit: '1' }), signal)).runs;
   return run?.part === undefined
     ? (run ?? null)
     : get<Run>(`${pathOf(['runs', run.part.parent])}?truncate=true`, signal);
 }
 
-function Pictures({ jobs, focus }: { jobs: readonly GraphJob[]; focus: Focus }): VNode {
+function Pictures({ jobs, focus }: { jobs: readonly JobGraphNode[]; focus: Focus }): VNode {
   const readable = jobs.filter(({ problem }) => problem === null);
   const runs = useLoaded(readable.map(keyOf).join(), runsRefreshMs, async (signal) => {
     const found = await Promise.all(readable.map((job) => latestRun(job, signal)));
@@ -145,7 +130,7 @@ function Picture({ edges, box, isAny }: PictureProps): VNode {
 }
 
 interface BoxProps {
-  readonly of: GraphJob;
+  readonly of: JobGraphNode;
   /** The job's latest run. Null if the job has no run, and undefined while loading. */
   readonly run: Run | null | undefined;
   readonly focus: Focus;

@@ -1,3 +1,4 @@
+import type { DeadRecord, DeadRecordList, Group, GroupList } from './generated/api.js';
 import type { VNode } from 'preact';
 import type { Action } from './actions.js';
 import { get, pathOf, send } from './api.js';
@@ -13,40 +14,9 @@ import { Ago } from './times.js';
 
 const refreshMs = 5_000;
 
-interface Group {
-  readonly name: string;
-  readonly state: string;
-  readonly lag: number;
-  readonly members: readonly {
-    readonly memberId: string;
-    readonly host: string;
-    readonly partitions: readonly unknown[];
-    readonly heardAgoMs: number;
-  }[];
-  readonly partitions: readonly {
-    readonly topic: string;
-    readonly partition: number;
-    readonly committed: number | null;
-    readonly logEnd: number;
-    readonly lag: number;
-    readonly memberId: string;
-  }[];
-}
-
-interface DeadRecord {
-  readonly id: string;
-  readonly topic: string;
-  readonly partition: number;
-  readonly offset: number;
-  readonly attempts: number;
-  readonly lastError: string;
-  readonly lastFailedAt: string | null;
-  readonly value: unknown;
-}
-
 export function Groups(): VNode {
   const loaded = useLoaded('groups', refreshMs, (signal) =>
-    get<{ groups: { name: string; state: string; members: number }[] }>('/groups', signal),
+    get<GroupList>('/groups', signal),
   );
   return (
     <Answer
@@ -115,7 +85,7 @@ export function GroupPage({ name }: { name: string }): VNode {
 
 function DeadRecords({ group }: { group: string }): VNode {
   const path = pathOf(['groups', group, 'dead']);
-  const loaded = useLoaded(path, refreshMs, (signal) => get<{ dead: DeadRecord[] }>(path, signal));
+  const loaded = useLoaded(path, refreshMs, (signal) => get<DeadRecordList>(path, signal));
   const action = (name: 'replay' | 'remove', way: string): Action<DeadRecord> => ({
     name,
     applies: () => true,

@@ -1,5 +1,5 @@
+import type { Run, RunPage } from './generated/api.js';
 import { get, pathOf } from './api.js';
-import type { Run, RunList } from './model.js';
 
 /** The parameters of `GET /history`. */
 export type HistoryQuery = Readonly<Record<string, string | undefined>>;
@@ -15,11 +15,11 @@ export async function searchHistory(
   count: number,
   signal: AbortSignal,
   onFound?: (runs: readonly Run[]) => void,
-): Promise<RunList> {
+): Promise<RunPage> {
   let runs: Run[] = [];
   for (let { before } = query; ; ) {
     const limit = String(Math.min(pageMax, count - runs.length));
-    const page = await get<RunList>(pathOf(['history'], { ...query, before, limit }), signal);
+    const page = await get<RunPage>(pathOf(['history'], { ...query, before, limit }), signal);
     runs = [...runs, ...page.runs];
     if (page.next === null || runs.length >= count) return { runs, next: page.next };
     onFound?.(runs);

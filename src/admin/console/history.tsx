@@ -1,3 +1,4 @@
+import type { Run } from './generated/api.js';
 import type { VNode } from 'preact';
 import { useState } from 'preact/hooks';
 import { replayRun } from './actions.js';
@@ -5,7 +6,7 @@ import { csvText, ExportButton } from './export.js';
 import { type HistoryQuery, searchHistory } from './history-search.js';
 import { ActionButton, Answer, List, Pages } from './list.js';
 import { useLoaded } from './loading.js';
-import { deadStates, finalStates, type Run } from './model.js';
+import { deadStates, finalStates } from './run-states.js';
 import { notify } from './notices.js';
 import { count } from './quantities.js';
 import { linkTo, type Place, refine } from './router.js';

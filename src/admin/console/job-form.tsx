@@ -1,3 +1,4 @@
+import type { Job } from './generated/api.js';
 import type { ComponentChildren, VNode } from 'preact';
 import { useState } from 'preact/hooks';
 import { catalogue, jobStrategies } from '../../model/setting-catalogue.js';
@@ -6,7 +7,6 @@ import { CronPresets } from './cron-presets.js';
 import { Fires } from './fires.js';
 import { Answer } from './list.js';
 import { useLoaded } from './loading.js';
-import type { Job } from './model.js';
 import { attempt, dismissNotice } from './notices.js';
 import { goIfStillHere, linkTo } from './router.js';
 import { SettingField } from './setting-field.js';

@@ -1,6 +1,6 @@
+import type { Job, SkipReason } from './generated/api.js';
 import type { ComponentChildren, VNode } from 'preact';
 import { List } from './list.js';
-import type { Job, SkipReason } from './model.js';
 import { plainText } from './plain-text.js';
 import { count } from './quantities.js';
 import { Pair } from './run.js';

@@ -1,3 +1,4 @@
+import type { Job, RunPage } from './generated/api.js';
 import type { VNode } from 'preact';
 import { useState } from 'preact/hooks';
 import { pauseJob, removeJob, resumeJob } from './actions.js';
@@ -11,7 +12,6 @@ import { JobVersions } from './job-versions.js';
 import { NextFire, Schedule } from './jobs.js';
 import { ActionButton, Answer } from './list.js';
 import { useLoaded } from './loading.js';
-import type { Job, RunList } from './model.js';
 import { plainText } from './plain-text.js';
 import { LastResult, RunStrip } from './recent-runs.js';
 import { may } from './rights.js';
@@ -50,7 +50,7 @@ export function JobPage({ app, name, place }: { app: string; name: string; place
 /** Opens a job's latest run. Prefers runs that have started, because a run has no log before it starts. */
 export function LatestRun({ app, job }: { app: string; job: string }): VNode {
   const open = async (signal: AbortSignal): Promise<boolean> => {
-    const { runs } = await get<RunList>(pathOf(['apps', app, 'runs'], { job, limit: '10' }), signal);
+    const { runs } = await get<RunPage>(pathOf(['apps', app, 'runs'], { job, limit: '10' }), signal);
     const run =
       runs.find(({ started }) => started !== null) ?? (await searchHistory({ app, job }, 1, signal)).runs[0] ?? runs[0];
     if (run !== undefined) refine(['runs', run.id], {});

@@ -1,3 +1,4 @@
+import type { Job, JobPage } from './generated/api.js';
 import type { VNode } from 'preact';
 import { useState } from 'preact/hooks';
 import { pauseJob, removeJob, resumeJob, runJob } from './actions.js';
@@ -6,7 +7,6 @@ import { BulkButton } from './bulk-dialog.js';
 import { cronInWords } from './cron-words.js';
 import { ActionButton, Answer, List, Pages } from './list.js';
 import { useLoaded } from './loading.js';
-import type { Job } from './model.js';
 import { plainText } from './plain-text.js';
 import { LastResult, RunStrip } from './recent-runs.js';
 import { may } from './rights.js';
@@ -17,11 +17,6 @@ import { Ago, durationText } from './times.js';
 
 const refreshMs = 10_000;
 const rowsMax = '100';
-
-interface JobPage {
-  readonly jobs: readonly Job[];
-  readonly next: string | null;
-}
 
 function Name({ of: { app, name, description, owner }, withApp }: { of: Job; withApp: boolean }): VNode {
   return (

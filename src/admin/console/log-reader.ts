@@ -1,17 +1,10 @@
 /** Reads the log of a run for the console. It keeps no lines, only the places from which a part can be read again. */
+import type { LogLine, LogPage } from './generated/api.js';
 import { get, pathOf } from './api.js';
 import { plainText } from './plain-text.js';
 
-interface StoredLine {
-  readonly time: string;
-  readonly attempt: number;
-  readonly source: 'log' | 'stdout' | 'stderr' | 'progress' | 'cut';
-  readonly text: string;
-  readonly progress: number | null;
-}
-
 /** A line whose `text` is safe to show. */
-export interface Line extends StoredLine {
+export interface Line extends LogLine {
   /** The position in the whole log, from 0. */
   readonly index: number;
 }
@@ -41,7 +34,7 @@ export const beginning: Place = { after: undefined, lines: 0, matches: 0 };
 const placeLines = 1_000;
 const waitMs = '20000';
 
-function textOf({ text, progress }: StoredLine): string {
+function textOf({ text, progress }: LogLine): string {
   const shown = plainText(text);
   return progress === null ? shown : `${Math.round(progress * 100)} % ${shown}`;
 }
@@ -60,7 +53,7 @@ export class LogReader {
   /** Reads the page that begins at `from`. With `isWaiting`, waits a while for new lines if there are none. */
   async page(from: Place, signal: AbortSignal, isWaiting = false): Promise<Page> {
     const path = pathOf(['runs', this.#id, 'logs'], { after: from.after, waitMs: isWaiting ? waitMs : undefined });
-    const { lines, next: after } = await get<{ lines: StoredLine[]; next: string | null }>(path, signal);
+    const { lines, next: after } = await get<LogPage>(path, signal);
     const matches = lines
       .map((line, i) => ({ ...line, text: textOf(line), index: from.lines + i }))
       .filter(({ text }) => this.pattern?.test(text) ?? true);

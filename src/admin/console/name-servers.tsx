@@ -1,3 +1,4 @@
+import type { NameServer, NameServerList } from './generated/api.js';
 import type { VNode } from 'preact';
 import { get } from './api.js';
 import { Answer, List } from './list.js';
@@ -6,23 +7,6 @@ import { count } from './quantities.js';
 import { text } from './texts.js';
 
 const refreshMs = 5_000;
-
-interface NameServer {
-  readonly address: string;
-  readonly error: null;
-  readonly nodeId: string;
-  readonly isReady: boolean;
-  readonly isFrozen: boolean;
-  readonly sessions: number;
-  readonly instances: number;
-  readonly watchers: number;
-  readonly peers: readonly { readonly isConnected: boolean }[];
-}
-
-interface NameServerList {
-  readonly nodes: readonly (NameServer | { readonly address: string; readonly error: { readonly message: string } })[];
-  readonly differences: readonly { readonly owner: string; readonly what: string; readonly values: object }[];
-}
 
 /**
  * Lists the state of each name server. Above the list, shows an error for each name server that couldn't be queried,
@@ -44,7 +28,7 @@ export function NameServers(): VNode {
             </p>
           ))}
           <List
-            rows={nodes.filter((node) => node.error === null)}
+            rows={nodes.filter((node): node is Required<NameServer> => node.error === null)}
             nameOf={({ address }) => address}
             empty="none"
             columns={[

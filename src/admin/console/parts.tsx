@@ -1,9 +1,9 @@
+import type { Part, PartCounts, PartPage } from './generated/api.js';
 import type { VNode } from 'preact';
 import { get, pathOf } from './api.js';
 import { jsonText } from './json.js';
 import { Answer, type Column, List, Pages } from './list.js';
 import { useLoaded } from './loading.js';
-import type { PartCounts, RunState } from './model.js';
 import { firstLine } from './plain-text.js';
 import { count } from './quantities.js';
 import { linkTo, type Place } from './router.js';
@@ -12,15 +12,6 @@ import { text } from './texts.js';
 
 const refreshMs = 3_000;
 const rowsMax = '20';
-
-interface Part {
-  readonly index: number;
-  readonly id: string | null;
-  readonly state: RunState | null;
-  readonly result: unknown;
-  readonly error: string | null;
-  readonly worker: string | null;
-}
 
 function outcomeOf({ result, error }: Part): string {
   return firstLine(error ?? (result === null ? '' : jsonText(result)));
@@ -55,7 +46,7 @@ export function Parts({ id, counts: { total, succeeded, failed }, isOver, place 
   const loaded = useLoaded(
     `${path} ${isOver}`,
     refreshMs,
-    (signal) => get<{ parts: Part[]; next: number | null }>(path, signal),
+    (signal) => get<PartPage>(path, signal),
     () => isOver,
   );
   return (

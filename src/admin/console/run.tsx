@@ -1,3 +1,4 @@
+import type { Run } from './generated/api.js';
 import type { ComponentChildren, VNode } from 'preact';
 import { useState } from 'preact/hooks';
 import { cancelRun, purgeRun, retryNow } from './actions.js';
@@ -5,7 +6,7 @@ import { get, pathOf, send } from './api.js';
 import { jsonText } from './json.js';
 import { ActionButton, Answer } from './list.js';
 import { useLoaded } from './loading.js';
-import { isDead, isOver, type Run } from './model.js';
+import { isDead, isOver } from './run-states.js';
 import { attempt } from './notices.js';
 import { Parts } from './parts.js';
 import { plainText } from './plain-text.js';

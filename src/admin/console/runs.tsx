@@ -1,10 +1,11 @@
+import type { Run, RunPage } from './generated/api.js';
 import type { VNode } from 'preact';
 import { cancelRun, purgeRun, replayRun } from './actions.js';
 import { get, pathOf } from './api.js';
 import { BulkButton, type BulkFields } from './bulk-dialog.js';
 import { ActionButton, Answer, type Column, List, Pages } from './list.js';
 import { useLoaded } from './loading.js';
-import { activeStates, deadStates, type Run, type RunList, runStates, waitingStates } from './model.js';
+import { activeStates, deadStates, runStates, waitingStates } from './run-states.js';
 import { firstLine } from './plain-text.js';
 import { go, linkTo, type Place } from './router.js';
 import { reasonText, type TextKey, text } from './texts.js';
@@ -38,7 +39,7 @@ export function Runs({ app, place, job }: { app: string; place: Place; job?: str
     failure,
     before: from,
   });
-  const loaded = useLoaded(path, refreshMs, (signal) => get<RunList>(path, signal));
+  const loaded = useLoaded(path, refreshMs, (signal) => get<RunPage>(path, signal));
   const filterBy = (change: Record<string, string>): void => {
     go(place.parts, { ...place.query, from: undefined, failure: undefined, ...change });
   };

@@ -1,20 +1,15 @@
 /** Who is signed in. The session itself is a cookie that scripts can't read, and that all tabs share. */
+import type { Identity } from './generated/api.js';
 import { useEffect, useState } from 'preact/hooks';
 import { ApiError, get, send, whenSignInNeeded } from './api.js';
 import { setRights } from './rights.js';
-
-export interface Person {
-  /** Absent if security is off. */
-  readonly name?: string;
-  readonly rights: readonly string[];
-}
 
 export type Session =
   /** The first answer has not arrived. */
   | { readonly state: 'loading' }
   /** The server can't tell. The pages are shown, so that they report what is wrong. */
   | { readonly state: 'unknown' }
-  | { readonly state: 'in'; readonly person: Person }
+  | { readonly state: 'in'; readonly person: Identity }
   /** `problem` says why a sign-in failed. `hasEnded` is true if the person did not sign out in this browser. */
   | { readonly state: 'out'; readonly problem?: string; readonly hasEnded?: boolean };
 
@@ -58,7 +53,7 @@ async function start(): Promise<void> {
 
 async function load(wasRefused: boolean): Promise<void> {
   const before = changes;
-  const answer = await get<Person>('/session').catch((error: Error) => error);
+  const answer = await get<Identity>('/session').catch((error: Error) => error);
   if (changes !== before) return;
   if (!(answer instanceof Error)) change({ state: 'in', person: answer });
   else if (answer instanceof ApiError && answer.needsSignIn) {
@@ -70,7 +65,7 @@ async function load(wasRefused: boolean): Promise<void> {
 }
 
 export async function signIn(proof: { token: string } | { link: string } | { answer: string }): Promise<void> {
-  change({ state: 'in', person: await send<Person>('POST', '/session', proof) });
+  change({ state: 'in', person: await send<Identity>('POST', '/session', proof) });
   otherTabs.postMessage('');
 }
 

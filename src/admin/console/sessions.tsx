@@ -1,3 +1,4 @@
+import type { Session, SessionList } from './generated/api.js';
 import type { VNode } from 'preact';
 import type { Action } from './actions.js';
 import { get, pathOf, send } from './api.js';
@@ -7,15 +8,7 @@ import { Ago } from './times.js';
 
 const refreshMs = 10_000;
 
-interface SessionRow {
-  readonly id: string;
-  readonly name: string;
-  readonly rights: readonly string[];
-  readonly began: string;
-  readonly expires: string;
-}
-
-const end: Action<SessionRow> = {
+const end: Action<Session> = {
   name: 'endSession',
   question: 'endSessionSure',
   applies: () => true,
@@ -24,7 +17,7 @@ const end: Action<SessionRow> = {
 
 /** The page on which an administrator sees who is signed in, and ends sessions. */
 export function Sessions(): VNode {
-  const loaded = useLoaded('sessions', refreshMs, (signal) => get<{ sessions: SessionRow[] }>('/sessions', signal));
+  const loaded = useLoaded('sessions', refreshMs, (signal) => get<SessionList>('/sessions', signal));
   return (
     <Answer
       of={loaded}

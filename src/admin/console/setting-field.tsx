@@ -1,6 +1,6 @@
+import type { UpstreamJob } from './generated/api.js';
 import type { VNode } from 'preact';
 import { ArgumentsField } from './arguments-field.js';
-import type { JobReference } from './model.js';
 import { type SettingName, settings } from './settings.js';
 import { text } from './texts.js';
 
@@ -64,7 +64,7 @@ export function SettingField({ name, value, onChange, more }: SettingFieldProps)
  * `app/job` input would be ambiguous, because both names can contain a slash.
  */
 function JobRows({ value, onChange }: FieldProps): VNode {
-  const references = JSON.parse(value || '[""]') as JobReference[];
+  const references = JSON.parse(value || '[""]') as UpstreamJob[];
   const rows = references.map((each) => (typeof each === 'string' ? { app: '', job: each } : each));
   const change = (changed: typeof rows): void =>
     onChange(JSON.stringify(changed.map((row) => (row.app === '' ? row.job : row))));

@@ -1,9 +1,9 @@
 /** The settings of a job: how forms show them, and how their text becomes a value of the HTTP API. */
+import type { Job, Rate, UpstreamJob } from './generated/api.js';
 import type { SettingName as CatalogueName } from '../../model/generated/settings.js';
 import { allSettings, jsonName, type NamedSetting } from '../../model/setting-catalogue.js';
 import { argumentsText, readArguments } from './arguments.js';
 import { english } from './english.js';
-import type { Job, JobReference, Rate } from './model.js';
 import { type TextKey, text } from './texts.js';
 import { durationText, localTimeText, parseDuration, parseLocalTime } from './times.js';
 
@@ -48,8 +48,8 @@ function parseRate(given: string): Rate {
 }
 
 /** Parses the list of job dependencies. Skips rows whose job name is empty. */
-function parseReferences(given: string): JobReference[] {
-  const references = JSON.parse(given) as JobReference[];
+function parseReferences(given: string): UpstreamJob[] {
+  const references = JSON.parse(given) as UpstreamJob[];
   return references.filter((each) => (typeof each === 'string' ? each : each.job) !== '');
 }
 

@@ -1,9 +1,10 @@
+import type { SignInProvider , Identity } from './generated/api.js';
 import type { VNode } from 'preact';
 import { useState } from 'preact/hooks';
 import { ApiError, get } from './api.js';
 import { useLoaded } from './loading.js';
 import { attempt } from './notices.js';
-import { goToProvider, type Person, signIn, signOut } from './session.js';
+import { goToProvider, signIn, signOut } from './session.js';
 import { text } from './texts.js';
 import { mayLeave } from './unsaved.js';
 
@@ -21,7 +22,7 @@ export function SignIn({ link, problem: firstProblem, hasEnded }: SignInProps): 
   const [problem, setProblem] = useState(firstProblem);
   const [isBusy, setBusy] = useState(false);
   const [isLinkRefused, setLinkRefused] = useState(false);
-  const load = (signal: AbortSignal) => get<{ provider: string | null }>('/sign-in', signal);
+  const load = (signal: AbortSignal) => get<SignInProvider>('/sign-in', signal);
   const provider = useLoaded('provider', retryMs, load, () => true).value?.provider;
   const hasLink = link !== undefined && !isLinkRefused;
   const perform = async (work: () => Promise<void>): Promise<void> => {
@@ -90,7 +91,7 @@ export function SignIn({ link, problem: firstProblem, hasEnded }: SignInProps): 
 }
 
 /** The part of the top bar that shows who is signed in. */
-export function SignedIn({ person: { name, rights } }: { person: Person }): VNode | null {
+export function SignedIn({ person: { name, rights } }: { person: Identity }): VNode | null {
   if (name === undefined) return null;
   return (
     <>

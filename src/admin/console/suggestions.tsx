@@ -1,7 +1,7 @@
+import type { AppList, AppStats, JobPage } from './generated/api.js';
 import type { VNode } from 'preact';
 import { get, pathOf } from './api.js';
 import { useLoaded } from './loading.js';
-import type { AppStats, Job } from './model.js';
 
 const retryMs = 10_000;
 
@@ -17,7 +17,7 @@ export function Suggestions({ id, values }: { id: string; values: readonly strin
 
 /** The lists `apps`, with all apps, and `processors`, with those of `app`. */
 export function NameSuggestions({ app }: { app: string }): VNode {
-  const load = (signal: AbortSignal) => get<{ apps: { name: string }[] }>('/apps', signal);
+  const load = (signal: AbortSignal) => get<AppList>('/apps', signal);
   const apps = useLoaded('', retryMs, load, () => true).value?.apps.map(({ name }) => name) ?? [];
   return (
     <>
@@ -32,7 +32,7 @@ function Processors({ app }: { app: string }): VNode {
   const load = async (signal: AbortSignal): Promise<string[]> => {
     const [{ workers }, { jobs }] = await Promise.all([
       get<AppStats>(pathOf(['apps', app]), signal),
-      get<{ jobs: Job[] }>(pathOf(['apps', app, 'jobs']), signal),
+      get<JobPage>(pathOf(['apps', app, 'jobs']), signal),
     ]);
     return [...workers.flatMap(({ processors }) => processors), ...jobs.map(({ processor }) => processor)];
   };

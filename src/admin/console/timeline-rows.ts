@@ -1,11 +1,12 @@
 /** Turns a run and its stored steps, signals and attempts into the rows of its timeline. */
-import { isOver, type Run, type Step, type Timeline } from './model.js';
+import type { Run, Timeline, TimelineStep } from './generated/api.js';
+import { isOver } from './run-states.js';
 
 /** A span of time. It has no `endMs` while it lasts. */
 export type Row = { readonly id: string; readonly startMs: number; readonly endMs: number | undefined } & (
   | { readonly kind: 'scheduled' | 'queued' | 'backOff'; readonly dueMs?: number }
   | { readonly kind: 'attempt'; readonly attempt: number; readonly past?: Timeline['attempts'][number] }
-  | { readonly kind: 'step'; readonly step: Step }
+  | { readonly kind: 'step'; readonly step: TimelineStep }
   | { readonly kind: 'inbox'; readonly name: string }
 );
 
@@ -14,7 +15,7 @@ const msOf = (at: string | null): number | undefined => (at === null ? undefined
 /** Returns the rows in the order of their starts. */
 export function timelineRows(run: Run, { steps, inbox, attempts }: Timeline): Row[] {
   // A dead letter that was replayed gets the timeline of its replay.
-  const isOwn = ({ started }: Pick<Step, 'started'>): boolean => run.ended === null || started! <= run.ended;
+  const isOwn = ({ started }: Pick<TimelineStep, 'started'>): boolean => run.ended === null || started! <= run.ended;
   const stepRows = steps.filter(isOwn).map((step, index): Row => {
     const endMs = msOf(step.ended ?? run.ended);
     return { id: `step ${index}`, kind: 'step', step, startMs: Date.parse(step.started!), endMs };

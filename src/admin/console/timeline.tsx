@@ -1,10 +1,11 @@
+import type { Run, Timeline, TimelineStep } from './generated/api.js';
 import type { ComponentChildren, VNode } from 'preact';
 import { useRef, useState } from 'preact/hooks';
 import { endRun } from './actions.js';
 import { ApiError, get, pathOf, send } from './api.js';
 import { ActionButton, Answer, type Column, List } from './list.js';
 import { useLoaded } from './loading.js';
-import { isDead, isOver, type Run, type Step, type Timeline } from './model.js';
+import { isDead, isOver } from './run-states.js';
 import { attempt } from './notices.js';
 import { firstLine, plainText } from './plain-text.js';
 import { count } from './quantities.js';
@@ -83,7 +84,7 @@ function Rows({ run, rows }: { run: Run; rows: readonly Row[] }): VNode {
   const lastPage = Math.max(0, Math.ceil(matching.length / rowsMax) - 1);
   const page = Math.min(wantedPage, lastPage);
   const shown = matching.slice(page * rowsMax, (page + 1) * rowsMax);
-  const replay = async ({ name }: Step): Promise<void> => {
+  const replay = async ({ name }: TimelineStep): Promise<void> => {
     if (!confirm(text('replayFromSure', plainText(name)))) return;
     const made = await attempt(() =>
       send<{ id: string }>('POST', pathOf(['runs', run.id, 'replay']), { fromStep: name }),
@@ -139,7 +140,7 @@ function Rows({ run, rows }: { run: Run; rows: readonly Row[] }): VNode {
   );
 }
 
-const stepStates: Readonly<Record<Step['state'], readonly [TextKey, colour: string]>> = {
+const stepStates: Readonly<Record<TimelineStep['state'], readonly [TextKey, colour: string]>> = {
   waiting: ['waiting', 'waiting'],
   succeeded: ['succeeded', 'good'],
   failed: ['failedStates', 'dead'],

@@ -1,3 +1,4 @@
+import type { Token, TokenList } from './generated/api.js';
 import type { VNode } from 'preact';
 import { useState } from 'preact/hooks';
 import type { Action } from './actions.js';
@@ -11,15 +12,6 @@ import { Ago, parseDuration } from './times.js';
 
 const refreshMs = 10_000;
 
-interface Token {
-  readonly id: string;
-  readonly name: string;
-  readonly rights: readonly string[];
-  readonly issued: string | null;
-  readonly expires: string | null;
-  readonly revoked: string | null;
-}
-
 const revoke: Action<Token> = {
   name: 'revoke',
   question: 'revokeSure',
@@ -30,7 +22,7 @@ const revoke: Action<Token> = {
 /** The page for listing, issuing and revoking the cluster's access tokens. */
 export function Tokens(): VNode {
   const [isAsking, setAsking] = useState(false);
-  const loaded = useLoaded('tokens', refreshMs, (signal) => get<{ tokens: Token[] }>('/tokens', signal));
+  const loaded = useLoaded('tokens', refreshMs, (signal) => get<TokenList>('/tokens', signal));
   return (
     <>
       <div class="filters">

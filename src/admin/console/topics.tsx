@@ -1,3 +1,4 @@
+import type { Topic, TopicDetails, TopicList } from './generated/api.js';
 import type { VNode } from 'preact';
 import { get, pathOf } from './api.js';
 import { Heading } from './heading.js';
@@ -10,24 +11,8 @@ import { durationText } from './times.js';
 
 const refreshMs = 5_000;
 
-interface Topic {
-  readonly name: string;
-  readonly partitions: number;
-  readonly internal: boolean;
-  readonly config: { readonly retentionMs: number; readonly retentionBytes: number };
-}
-
-interface PartitionState {
-  readonly partition: number;
-  readonly leader: string | null;
-  readonly logStart: number;
-  readonly highWatermark: number;
-  readonly bytes: number;
-  readonly problem: string | null;
-}
-
 export function Topics(): VNode {
-  const loaded = useLoaded('topics', refreshMs, (signal) => get<{ topics: Topic[] }>('/topics', signal));
+  const loaded = useLoaded('topics', refreshMs, (signal) => get<TopicList>('/topics', signal));
   return (
     <Answer
       of={loaded}
@@ -55,7 +40,7 @@ function Retention({ of: { retentionMs, retentionBytes } }: { of: Topic['config'
 
 export function TopicPage({ name }: { name: string }): VNode {
   const path = pathOf(['topics', name]);
-  const loaded = useLoaded(path, refreshMs, (signal) => get<{ states: PartitionState[] }>(path, signal));
+  const loaded = useLoaded(path, refreshMs, (signal) => get<TopicDetails>(path, signal));
   return (
     <>
       <Heading list="topics" name={name} />

@@ -1,15 +1,4 @@
-/** The types of the HTTP API, which `npm run typecheck` generates from its OpenAPI description, and the states of runs. */
-
 import type { Run, RunState } from './generated/api.js';
-
-export type * from './generated/api.js';
-export type {
-  Pauses as Paused,
-  RunPage as RunList,
-  TimelineStep as Step,
-  UpstreamJob as JobReference,
-  Worker as AppWorker,
-} from './generated/api.js';
 
 export const waitingStates = ['SCHEDULED', 'READY', 'RETRY_WAIT'] as const;
 export const activeStates = ['RUNNING', 'CANCELLING'] as const;
