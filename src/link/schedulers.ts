@@ -177,12 +177,6 @@ export class Schedulers {
     }, deadline);
   }
 
-  /** The positional form of `queryApp` and `changeApp`. */
-  using<T>(name: string, create: boolean, verb: Verb | undefined, use: AppUse<T>, deadline?: Deadline): Promise<T> {
-    if (verb === undefined) return this.queryApp(name, use, deadline);
-    return this.changeApp(name, { verb, create, deadline }, use);
-  }
-
   /**
    * Calls `use()`, and calls it again if the cached app locations turn out to be stale.
    *
@@ -208,8 +202,7 @@ export class Schedulers {
   }
 
   /** Returns the app's location, from the cache if possible. */
-  async app(name: string, given: AppLookup | boolean = {}, verb?: Verb, deadline?: Deadline): Promise<App> {
-    const lookup = typeof given === 'boolean' ? { create: given, verb, deadline } : given;
+  async app(name: string, lookup?: AppLookup): Promise<App> {
     return this.#apps.get(name) ?? (await this.locate(name, lookup)).app;
   }
 

@@ -1,5 +1,5 @@
 import type { taskd } from '../net/wire/generated/messages.js';
-import { referenceName } from '../net/wire/policy-rules.js';
+import { referenceName } from './policy-rules.js';
 import { formatRunId } from './run-id.js';
 
 /** Identifies a part: its parent run, and its index among the parent's parts. */

@@ -1,13 +1,14 @@
 /** Loads the files of `--plugin`. */
-import { failAfter } from '../runtime/waiting.js';
+
 import { statSync } from 'node:fs';
 import { pathToFileURL } from 'node:url';
 import { shown } from '../base/options.js';
 import { thrownLine, wrongReturn } from '../base/user-code.js';
 import { type PickerFactory, registerPicker } from '../discovery/pickers/picker-names.js';
 import type { PluginApi, WorkerPickerFactory } from '../discovery/plugin.js';
-import { pluginPrefix } from '../net/wire/policy-rules.js';
+import { pluginPrefix } from '../model/policy-rules.js';
 import type { Runtime } from '../runtime/runtime.js';
+import { failAfter } from '../runtime/waiting.js';
 
 const loadMsMax = 30_000;
 

@@ -2,7 +2,7 @@ import { invalid } from '../base/errors.js';
 import { checkInteger } from '../base/option-values.js';
 import { shown } from '../base/options.js';
 import { checkName } from '../model/job-definition.js';
-import { tagsMax } from '../net/wire/policy-rules.js';
+import { tagsMax } from '../model/policy-rules.js';
 
 const weightMax = 10_000;
 

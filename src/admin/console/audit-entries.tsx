@@ -1,5 +1,5 @@
 /** The columns that the audit trail and the versions of a job share. */
-import type { FieldChange , AuditEntry, AuditPage } from './generated/api.js';
+import type { AuditEntry, AuditPage } from './generated/api.js';
 import type { VNode } from 'preact';
 import { jsonText } from './json.js';
 import type { Column } from './list.js';
@@ -9,6 +9,9 @@ import { type Setting, settings } from './settings.js';
 import { type TextKey, text } from './texts.js';
 import { durationText, ShortTime } from './times.js';
 
+/** An entry, or a job's version that is older than the trail, and so has no time. */
+export type AuditRow = Omit<AuditEntry, 'time' | 'action'> & { time: string | null; action: TextKey };
+
 export function Gaps({ warning }: Pick<AuditPage, 'warning'>): VNode | null {
   return warning === null ? null : <p class="why">{text('auditIncomplete', warning)}</p>;
 }
@@ -16,7 +19,7 @@ export function Gaps({ warning }: Pick<AuditPage, 'warning'>): VNode | null {
 /** A longer value is cut, and opens on a click. */
 const shownLengthMax = 80;
 
-export const authorColumns: readonly Column<AuditEntry>[] = [
+export const authorColumns: readonly Column<AuditRow>[] = [
   { title: 'period', cell: ({ time }) => time && <ShortTime at={time} /> },
   {
     title: 'auditWho',
@@ -30,12 +33,12 @@ export const authorColumns: readonly Column<AuditEntry>[] = [
   { title: 'action', cell: ({ action }) => text(action) },
 ];
 
-export const changesColumn: Column<AuditEntry> = { title: 'auditChange', cell: (entry) => <Changes of={entry} /> };
+export const changesColumn: Column<AuditRow> = { title: 'auditChange', cell: (entry) => <Changes of={entry} /> };
 
 /** The action says all about the field `paused` of these. */
 const pauses: readonly TextKey[] = ['job.pause', 'job.resume', 'app.pause', 'app.resume'];
 
-function Changes({ of: { action, changes, valuesDropped } }: { of: AuditEntry }): VNode {
+function Changes({ of: { action, changes, valuesDropped } }: { of: AuditRow }): VNode {
   if (valuesDropped) return <span class="quiet">{text('auditDropped')}</span>;
   const shown = changes.filter(({ field }) => field !== 'paused' || !pauses.includes(action));
   if (shown.length === 0) return <span class="quiet">–</span>;

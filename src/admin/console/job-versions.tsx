@@ -1,9 +1,9 @@
-import type { AuditEntry, AuditPage } from './generated/api.js';
+import type { AuditPage } from './generated/api.js';
 import type { VNode } from 'preact';
 import { useState } from 'preact/hooks';
 import type { Action } from './actions.js';
 import { get, pathOf, send } from './api.js';
-import { authorColumns, changesColumn, Gaps } from './audit-entries.js';
+import { authorColumns, changesColumn, Gaps, type AuditRow } from './audit-entries.js';
 import { ActionButton, Answer, List } from './list.js';
 import { useLoaded } from './loading.js';
 import { may } from './rights.js';
@@ -22,7 +22,7 @@ interface VersionsProps {
   readonly onRestored: () => void;
 }
 
-const versionOf = ({ before, after }: AuditEntry): number | undefined => (after ?? before)?.version;
+const versionOf = ({ before, after }: AuditRow): number | undefined => (after ?? before)?.['version'] as number | undefined;
 
 /** A job's latest changes. A deleted job has them too. */
 export function JobVersions({ app, name, stamp, onRestored }: VersionsProps): VNode {
@@ -70,22 +70,22 @@ export function JobVersions({ app, name, stamp, onRestored }: VersionsProps): VN
 }
 
 /** If the trail begins with a change, adds the version that this change has replaced. */
-function withEarlier(entries: readonly AuditEntry[]): readonly AuditEntry[] {
+function withEarlier(entries: readonly AuditRow[]): readonly AuditRow[] {
   const first = entries.findLast((entry) => !isPause(entry));
   if (first?.action !== 'job.change' || first.valuesDropped) return entries;
   const unknown = { time: null, who: null, via: null, changes: [] };
   return [...entries, { ...first, ...unknown, id: '', action: 'earlierVersion', before: null, after: first.before }];
 }
 
-const isPause = ({ action }: AuditEntry): boolean => action === 'job.pause' || action === 'job.resume';
+const isPause = ({ action }: AuditRow): boolean => action === 'job.pause' || action === 'job.resume';
 
 /** The entry that has made the job's settings what they are. */
-function currentIn(entries: readonly AuditEntry[]): AuditEntry | undefined {
+function currentIn(entries: readonly AuditRow[]): AuditRow | undefined {
   const latest = entries.find((entry) => !isPause(entry));
   return latest?.action === 'job.delete' ? undefined : latest;
 }
 
-const restore: Action<AuditEntry> = {
+const restore: Action<AuditRow> = {
   name: 'restoreVersion',
   question: 'restoreSure',
   applies: (entry) => !isPause(entry) && !entry.valuesDropped,

@@ -2,9 +2,9 @@ import { ErrorCode, invalid, TaskdError } from '../../base/errors.js';
 import { shown } from '../../base/options.js';
 import { appFields, type Schedulers } from '../../link/schedulers.js';
 import { checkName } from '../../model/job-definition.js';
+import { calendarProblem } from '../../model/policy-rules.js';
 import { taskd } from '../../net/wire/generated/messages.js';
 import { appSettings } from '../../net/wire/methods.js';
-import { calendarProblem } from '../../net/wire/policy-rules.js';
 import { daysInMonth } from '../../timer/civil-date.js';
 import type { ShardLog } from './shard-log.js';
 

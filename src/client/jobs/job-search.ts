@@ -6,9 +6,9 @@ import { checkBoolean, countLimit } from '../../base/option-values.js';
 import { checkOptions, type OptionNames, shown } from '../../base/options.js';
 import { anyShard, type Schedulers } from '../../link/schedulers.js';
 import { type Job, jobOf } from '../../model/job.js';
+import { catalogue } from '../../model/setting-catalogue.js';
 import type { taskd } from '../../net/wire/generated/messages.js';
 import { listApps, searchJobs } from '../../net/wire/methods.js';
-import { labelBytesMax } from '../../net/wire/policy-rules.js';
 
 /** Which jobs `jobs.search` returns. A job must match all that is given. */
 export interface JobSearch extends AbortOptions {
@@ -91,8 +91,8 @@ function checkSearch(search: JobSearch): void {
   const { text = '', failing, after } = search;
   checkBoolean(failing, 'failing');
   if (typeof text !== 'string') throw invalid(`text is ${shown(text)}: give a string`);
-  if (text.length > labelBytesMax.description)
-    throw invalid(`text has ${text.length} characters; at most ${labelBytesMax.description} are allowed`);
+  if (text.length > catalogue.description.max!)
+    throw invalid(`text has ${text.length} characters; at most ${catalogue.description.max} are allowed`);
   if (after !== undefined && (typeof after?.app !== 'string' || typeof after.name !== 'string'))
     throw invalid(`after is ${shown(after)}: give the last job of the previous page, or { app, name }`);
 }

@@ -22,6 +22,8 @@ import { restoringPut } from './job-restore.js';
 import { type JobPage, type JobSearch, searchPage } from './job-search.js';
 import type { ShardLog } from './shard-log.js';
 
+type FiresOptions = { readonly forBackfill?: boolean; readonly deadline?: Deadline | undefined };
+
 const pageMax = 1_000;
 /** Maximum attempts of `update` while other clients keep changing the same job. */
 const updateTriesMax = 10;
@@ -102,7 +104,9 @@ export class Jobs<T extends TaskMap<T> = AnyTasks> {
   ): Promise<Job> {
     checkNotMisplaced(misplaced, 'jobs.put', 'three', 'put all settings into the third argument, beside processor');
     const record = jobPut(0, name, definition, this.#codec);
-    return this.#schedulers.using(appName, true, 'manage', (app, deadline) => this.#put(app, name, record, deadline));
+    return this.#schedulers.changeApp(appName, { verb: 'manage', create: true }, (app, deadline) =>
+      this.#put(app, name, record, deadline),
+    );
   }
 
   /**
@@ -120,28 +124,22 @@ export class Jobs<T extends TaskMap<T> = AnyTasks> {
     const { definition, paused, expectedVersion } = jobChange(change as JobChange, this.#codec);
     checkName(name, 'the job');
     const deadline = this.#schedulers.changeDeadline();
-    const updated = await this.#schedulers.using(
-      appName,
-      false,
-      'manage',
-      async (app) => {
-        for (let tries = 1; ; tries++) {
-          const job = await this.#find(appName, name, deadline);
-          if (expectedVersion !== undefined && expectedVersion !== job.version) {
-            const message = `job ${name} is at version ${job.version}, not ${expectedVersion}: read it again`;
-            throw new TaskdError(ErrorCode.CONFLICT, message);
-          }
-          if (definition === undefined) return job;
-          try {
-            const record = jobPut(0, name, changedJob(job, definition), this.#codec);
-            return await this.#put(app, name, { ...record, isPausedCopied: true }, deadline);
-          } catch (error) {
-            if (!isTaskdError(error, ErrorCode.CONFLICT) || tries === updateTriesMax) throw error;
-          }
+    const updated = await this.#schedulers.changeApp(appName, { verb: 'manage', deadline }, async (app) => {
+      for (let tries = 1; ; tries++) {
+        const job = await this.#find(appName, name, deadline);
+        if (expectedVersion !== undefined && expectedVersion !== job.version) {
+          const message = `job ${name} is at version ${job.version}, not ${expectedVersion}: read it again`;
+          throw new TaskdError(ErrorCode.CONFLICT, message);
         }
-      },
-      deadline,
-    );
+        if (definition === undefined) return job;
+        try {
+          const record = jobPut(0, name, changedJob(job, definition), this.#codec);
+          return await this.#put(app, name, { ...record, isPausedCopied: true }, deadline);
+        } catch (error) {
+          if (!isTaskdError(error, ErrorCode.CONFLICT) || tries === updateTriesMax) throw error;
+        }
+      }
+    });
     if (paused === undefined) return updated;
     return this.#setPaused(appName, name, { paused }, deadline);
   }
@@ -157,7 +155,7 @@ export class Jobs<T extends TaskMap<T> = AnyTasks> {
   async restore(appName: string, name: string, version: number): Promise<Job> {
     checkName(name, 'the job');
     checkInteger(version ?? null, 'version', 1, Number.MAX_SAFE_INTEGER);
-    return this.#schedulers.using(appName, false, 'manage', async (app, deadline) => {
+    return this.#schedulers.changeApp(appName, { verb: 'manage' }, async (app, deadline) => {
       const current = await this.#find(appName, name, deadline).catch((error: unknown) => {
         if (!isTaskdError(error, ErrorCode.NOT_FOUND)) throw error;
         return undefined;
@@ -190,10 +188,9 @@ export class Jobs<T extends TaskMap<T> = AnyTasks> {
     const given =
       options.arguments === undefined ? null : encodePayload(options.arguments, 'the arguments', this.#codec);
     const deadline = this.#schedulers.changeDeadline();
-    const { shard, stored, jobsTopicId } = await this.#schedulers.using(
+    const { shard, stored, jobsTopicId } = await this.#schedulers.changeApp(
       appName,
-      false,
-      'submit',
+      { verb: 'submit', deadline },
       async (app) => {
         await this.#schedulers.requireRules(app, replayRulesDialects, 'jobs.run', deadline);
         const record = { appId: app.appId, name, arguments: given, traceparent };
@@ -202,7 +199,6 @@ export class Jobs<T extends TaskMap<T> = AnyTasks> {
         ).finish();
         return { ...app, stored: await this.#log.append(app, taskd.RecordType.JOB_RUN, value, deadline) };
       },
-      deadline,
     );
     const run = stored.offset;
     let view: taskd.RunView;
@@ -225,7 +221,7 @@ export class Jobs<T extends TaskMap<T> = AnyTasks> {
    */
   async fires(appName: string, name: string, period: Period & { readonly limit?: number }): Promise<number[]> {
     checkOptions(period, 'the period', { ...periodNames, limit: true });
-    return this.#fires(appName, name, period, { limit: countLimit(period.limit ?? pageMax, 'limit') });
+    return this.#fires(appName, name, period, countLimit(period.limit ?? pageMax, 'limit'));
   }
 
   /**
@@ -234,7 +230,7 @@ export class Jobs<T extends TaskMap<T> = AnyTasks> {
    */
   async backfillFires(appName: string, name: string, period: Period, deadline?: Deadline): Promise<number[]> {
     checkOptions(period, 'the period', periodNames);
-    const fires = await this.#fires(appName, name, period, { limit: backfillMax + 1, forBackfill: true }, deadline);
+    const fires = await this.#fires(appName, name, period, backfillMax + 1, { forBackfill: true, deadline });
     if (fires.length <= backfillMax) return fires;
     const message = `the period has more than ${backfillMax} fires, which is the limit: give a shorter one`;
     throw new TaskdError(ErrorCode.TOO_LARGE, message);
@@ -244,17 +240,15 @@ export class Jobs<T extends TaskMap<T> = AnyTasks> {
     appName: string,
     name: string,
     period: Period,
-    { limit, forBackfill = false }: { readonly limit: number; readonly forBackfill?: boolean },
-    deadline: Deadline = this.#schedulers.queryDeadline(),
+    limit: number,
+    { forBackfill = false, deadline = this.#schedulers.queryDeadline() }: FiresOptions = {},
   ): Promise<number[]> {
     checkName(name, 'the job');
     const toMs = Math.floor(instantMs(period.toMs, 'toMs'));
     const firstMs = Math.ceil(instantMs(period.fromMs, 'fromMs'));
     if (toMs < firstMs) throw invalid('the period ends before it begins: swap the two times');
-    return this.#schedulers.using(
+    return this.#schedulers.queryApp(
       appName,
-      false,
-      undefined,
       async (app) => {
         const fires: number[] = [];
         while (fires.length < limit) {
@@ -296,33 +290,27 @@ export class Jobs<T extends TaskMap<T> = AnyTasks> {
     const traceparent = checkedTraceparent(options.traceparent) || null;
     const deadline = this.#schedulers.changeDeadline();
     const fires = await needing('submit', this.backfillFires(appName, name, period, deadline));
-    return this.#schedulers.using(
-      appName,
-      false,
-      'submit',
-      async (app) => {
-        await this.#schedulers.awaitRules(app, replayRulesPolicies, 'jobs.backfill', deadline);
-        const stored = await Promise.all(
-          fires.map((fireMs) =>
-            this.#log.append(
-              app,
-              taskd.RecordType.JOB_RUN,
-              taskd.JobRun.encode({ appId: app.appId, name, fireMs, traceparent }).finish(),
-              deadline,
-            ),
+    return this.#schedulers.changeApp(appName, { verb: 'submit', deadline }, async (app) => {
+      await this.#schedulers.awaitRules(app, replayRulesPolicies, 'jobs.backfill', deadline);
+      const stored = await Promise.all(
+        fires.map((fireMs) =>
+          this.#log.append(
+            app,
+            taskd.RecordType.JOB_RUN,
+            taskd.JobRun.encode({ appId: app.appId, name, fireMs, traceparent }).finish(),
+            deadline,
           ),
-        );
-        const runs = [];
-        for (const [i, { offset: atLeast }] of stored.entries()) {
-          const request = { ...appFields(app), atLeast };
-          const found = await this.#schedulers.confirm('the backfill', app, stored.at(-1)!, findRun, request, deadline);
-          runs.push({ id: formatRunId(app.shard, found.run), fireMs: fires[i]! });
-          deadline.renew();
-        }
-        return runs;
-      },
-      deadline,
-    );
+        ),
+      );
+      const runs = [];
+      for (const [i, { offset: atLeast }] of stored.entries()) {
+        const request = { ...appFields(app), atLeast };
+        const found = await this.#schedulers.confirm('the backfill', app, stored.at(-1)!, findRun, request, deadline);
+        runs.push({ id: formatRunId(app.shard, found.run), fireMs: fires[i]! });
+        deadline.renew();
+      }
+      return runs;
+    });
   }
 
   /** Returns a job. Rejects with NOT_FOUND if there is no such job. */
@@ -332,10 +320,8 @@ export class Jobs<T extends TaskMap<T> = AnyTasks> {
 
   async #find(appName: string, name: string, deadline: Deadline): Promise<Job> {
     checkName(name, 'the job');
-    return this.#schedulers.using(
+    return this.#schedulers.queryApp(
       appName,
-      false,
-      undefined,
       async (app) => {
         const { job } = await this.#schedulers.ask(app.shard, getJob, { ...appFields(app), name }, deadline);
         return jobOf(job as taskd.JobView);
@@ -358,7 +344,7 @@ export class Jobs<T extends TaskMap<T> = AnyTasks> {
     const limit = countLimit(options.limit ?? Number.POSITIVE_INFINITY, 'limit');
     const first = options.after ?? '';
     const { signal } = options;
-    return this.#schedulers.using(appName, false, undefined, async (app, deadline) => {
+    return this.#schedulers.queryApp(appName, async (app, deadline) => {
       const jobs: Job[] = [];
       let after = first;
       let bytes = 0;
@@ -432,17 +418,11 @@ export class Jobs<T extends TaskMap<T> = AnyTasks> {
     deadline: Deadline = this.#schedulers.changeDeadline(),
   ): Promise<StoredChange> {
     checkName(name, 'the job');
-    return this.#schedulers.using(
-      appName,
-      false,
-      'manage',
-      async (app) => {
-        await this.#find(appName, name, deadline);
-        const value = codec.encode({ appId: app.appId, name }).finish();
-        return { app, deadline, ...(await this.#log.append(app, type, value, deadline)) };
-      },
-      deadline,
-    );
+    return this.#schedulers.changeApp(appName, { verb: 'manage', deadline }, async (app) => {
+      await this.#find(appName, name, deadline);
+      const value = codec.encode({ appId: app.appId, name }).finish();
+      return { app, deadline, ...(await this.#log.append(app, type, value, deadline)) };
+    });
   }
 
   async #put(app: App, name: string, record: taskd.JobPut.$Properties, deadline: Deadline): Promise<Job> {

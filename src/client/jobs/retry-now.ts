@@ -1,12 +1,11 @@
 import { ErrorCode, isTaskdError, notReady, TaskdError } from '../../base/errors.js';
 import type { Deadline } from '../../link/deadline.js';
-import { appFields, type Schedulers } from '../../link/schedulers.js';
+import type { Schedulers } from '../../link/schedulers.js';
 import { replayRulesTiming } from '../../model/replay-rules.js';
 import { deadStates, finalStates, type Run } from '../../model/run.js';
 import { parseRunId } from '../../model/run-id.js';
 import { needing } from '../../net/rpc/access.js';
 import { taskd } from '../../net/wire/generated/messages.js';
-import { appSettings } from '../../net/wire/methods.js';
 import type { ShardLog } from './shard-log.js';
 
 /** Implements `runs.retryNow`. `find` looks the run up. */
@@ -21,7 +20,7 @@ export async function retryNow(
   const storing = schedulers.current(async () => {
     const before = await needing('submit', find(deadline));
     if (finalStates.has(before.state)) throw refusal(before, 'it has ended');
-    const home = await schedulers.app(before.app, false, undefined, deadline);
+    const home = await schedulers.app(before.app, { deadline });
     await schedulers.awaitRules(home, replayRulesTiming, 'runs.retryNow', deadline);
     const app = { ...home, shard };
     const value = taskd.RunHurry.encode({ run }).finish();
@@ -29,8 +28,7 @@ export async function retryNow(
   }, deadline);
   const { before, app, stored } = await schedulers.command(storing);
   try {
-    const request = { ...appFields(app), atLeast: stored.offset };
-    await schedulers.confirm(`the retry of run ${id}`, app, stored, appSettings, request, deadline);
+    await log.applied(app, `the retry of run ${id}`, stored, deadline);
   } catch (error) {
     throw isTaskdError(error, ErrorCode.CONFLICT) ? refusal(await find(deadline), error.message) : error;
   }

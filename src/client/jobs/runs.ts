@@ -8,6 +8,7 @@ import { callersAwaitedRuns, waitsForSlot } from '../../model/awaited-runs.js';
 import { checkName, runSubmit, type Submission, submissionNames, type WorkFor } from '../../model/job-definition.js';
 import { encodePayload, itemsDigest, type Payload } from '../../model/payload.js';
 import { checkedText } from '../../model/policy.js';
+import { mapItemsMax } from '../../model/policy-rules.js';
 import {
   deadStates,
   finalStates,
@@ -27,7 +28,6 @@ import type { AnyTasks, ProcessorName, RunId, TaskMap, ValueOf } from '../../mod
 import { needing } from '../../net/rpc/access.js';
 import { taskd } from '../../net/wire/generated/messages.js';
 import { findRun, getRun, listParts } from '../../net/wire/methods.js';
-import { mapItemsMax } from '../../net/wire/policy-rules.js';
 import { parseFailureId } from './failures.js';
 import { OwnResults } from './own-results.js';
 import { retryNow } from './retry-now.js';

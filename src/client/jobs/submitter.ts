@@ -65,7 +65,7 @@ export class Submitter {
         const stored = await this.#log.send(target, taskd.RecordType.RUN_SUBMIT, encodeSubmit(record, known), sinceMs);
         return this.#created(target, record, stored);
       } catch (error) {
-        // Forget the app, so that the `using` call below looks it up again and repeats the submission.
+        // Forget the app, so that `submitWithin` looks it up again and repeats the submission.
         if (!isAppStale(error)) throw error;
         this.#schedulers.forget(appName);
       }
@@ -75,12 +75,8 @@ export class Submitter {
 
   submitWithin(appName: string, record: taskd.RunSubmit.$Properties, deadline: Deadline): Promise<Submitted> {
     const turn = this.#turnOf(appName, record, deadline);
-    const submitting = this.#schedulers.using(
-      appName,
-      true,
-      'submit',
-      (app) => this.#submit(app, record, deadline, turn),
-      deadline,
+    const submitting = this.#schedulers.changeApp(appName, { verb: 'submit', create: true, deadline }, (app) =>
+      this.#submit(app, record, deadline, turn),
     );
     return turn === undefined ? submitting : submitting.finally(turn.end);
   }
@@ -112,7 +108,7 @@ export class Submitter {
     const queue = async (record: taskd.RunSubmit.$Properties, deadline: Deadline, turn?: Turn): Promise<Queued> => {
       const app =
         this.#schedulers.known(appName) ??
-        (await (located ??= this.#schedulers.app(appName, true, 'submit', deadline)));
+        (await (located ??= this.#schedulers.app(appName, { verb: 'submit', create: true, deadline })));
       const rules = rulesNeeded(record);
       if (rules === 0 && !needsArtifact(record)) return { submitted: this.submit(appName, record, sinceMs) };
       if (!ruleChecks.has(rules)) ruleChecks.set(rules, this.#awaitRules(app, record, deadline));
@@ -180,7 +176,7 @@ export class Submitter {
    * has not ended, all items are submitted again. The scheduler ignores the items that it already has.
    */
   map(appName: string, record: taskd.RunSubmit.$Properties, items: readonly Uint8Array[]): Promise<Submitted> {
-    return this.#schedulers.using(appName, true, 'submit', async (app, deadline) => {
+    return this.#schedulers.changeApp(appName, { verb: 'submit', create: true }, async (app, deadline) => {
       const submitted = await this.#submit(app, record, deadline);
       const { run: parent } = parseRunId(submitted.id);
       if (submitted.isDuplicate && !(await this.#lacksItems(app, parent, record, items.length, deadline)))

@@ -46,16 +46,11 @@ export class OutboxLink {
   }
 
   position(appName: string): Promise<Position> {
-    return this.#schedulers.using(
-      appName,
-      true,
-      'submit',
-      async (app) => {
-        await this.#schedulers.awaitRules(app, replayRulesTiming, 'an outbox');
-        return { app, readAt: (await this.#schedulers.ask(app.shard, outboxRows, appFields(app))).readAt };
-      },
-      this.#schedulers.queryDeadline(),
-    );
+    const deadline = this.#schedulers.queryDeadline();
+    return this.#schedulers.changeApp(appName, { verb: 'submit', create: true, deadline }, async (app) => {
+      await this.#schedulers.awaitRules(app, replayRulesTiming, 'an outbox');
+      return { app, readAt: (await this.#schedulers.ask(app.shard, outboxRows, appFields(app))).readAt };
+    });
   }
 
   /** Submits rows that were read after `position` was called, in their order. Returns an outcome for each. */

@@ -1,6 +1,6 @@
 /** Reads the items of `taskctl runs map`. Each item's text is copied verbatim, so numbers are never rounded. */
 
-import { mapItemsMax } from '../../net/wire/policy-rules.js';
+import { mapItemsMax } from '../../model/policy-rules.js';
 import { refuseTextFormat } from '../../text/file-formats.js';
 import { InputError } from '../../text/input-error.js';
 import { checkedJson } from '../../text/json.js';

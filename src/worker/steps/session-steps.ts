@@ -9,8 +9,9 @@
 import { ErrorCode, invalid, isTaskdError, mayRepeat } from '../../base/errors.js';
 import { runArgumentsBytesMax } from '../../base/limits.js';
 import { thrownMessage } from '../../base/thrown.js';
+import { settingBeyond } from '../../model/needed-rules.js';
 import { CheckedJson, type PayloadCodec } from '../../model/payload.js';
-import { replayRulesResumptions, replayRulesTiming } from '../../model/replay-rules.js';
+import { replayRulesNewest, replayRulesResumptions } from '../../model/replay-rules.js';
 import type { taskd } from '../../net/wire/generated/messages.js';
 import { readSteps, storeSteps } from '../../net/wire/methods.js';
 import type { Clock, Timer } from '../../runtime/clock.js';
@@ -226,12 +227,11 @@ export class SessionSteps implements StepHost<Attempt> {
     let bytes = 0;
     for (let step of given) {
       // An older scheduler would ignore the option.
-      if (
-        step.child?.policy?.startWithinMs &&
-        (this.#session().location?.rules ?? replayRulesTiming) < replayRulesTiming
-      ) {
+      const newer =
+        step.child && settingBeyond(step.child.policy, this.#session().location?.rules ?? replayRulesNewest);
+      if (newer) {
         if (steps.length > 0) break;
-        const problem = invalid('startWithinMs needs newer schedulers: update the scheduler of an older release first');
+        const problem = invalid(`${newer.name} needs newer schedulers: update the scheduler of an older release first`);
         return { indexes: [], ids: [], length: 0, refusal: refusalOf(problem, `the call "${step.name}" is refused`) };
       }
       if (Math.max(step.value?.length ?? 0, step.child?.arguments?.length ?? 0) > runArgumentsBytesMax) {

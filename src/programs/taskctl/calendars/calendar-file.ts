@@ -1,7 +1,7 @@
 /** Reads the files of `taskctl calendars put`: a list of dates, or iCalendar. */
 
 import { calendarDay, dayWords } from '../../../base/typed-dates.js';
-import { calendarDaysMax } from '../../../net/wire/policy-rules.js';
+import { calendarDaysMax } from '../../../model/policy-rules.js';
 import { refuseTextFormat } from '../../../text/file-formats.js';
 import { InputError } from '../../../text/input-error.js';
 import { cut } from '../../../text/output.js';

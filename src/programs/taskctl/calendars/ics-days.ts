@@ -1,6 +1,6 @@
 /** Converts the all-day events of an iCalendar file (RFC 5545) to a list of days for a taskd calendar. */
 
-import { calendarDaysMax } from '../../../net/wire/policy-rules.js';
+import { calendarDaysMax } from '../../../model/policy-rules.js';
 import { InputError } from '../../../text/input-error.js';
 import { wallTime } from '../../../text/shown-instants.js';
 import { civilFromDays, daysFromCivil } from '../../../timer/civil-date.js';

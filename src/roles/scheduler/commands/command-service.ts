@@ -7,21 +7,19 @@
 import { digestOf } from '../../../base/digest.js';
 import { ErrorCode, invalid, notReady, TaskdError } from '../../../base/errors.js';
 import type { Reason } from '../../../base/reason.js';
+import { needsOf } from '../../../model/needed-rules.js';
 import { createsRun, type RunAdmission } from '../../../model/new-work.js';
 import {
   replayRulesArtifacts,
   replayRulesBackfills,
-  replayRulesGateway,
   replayRulesPolicies,
   replayRulesRequests,
   replayRulesSteps,
-  replayRulesTeam,
   replayRulesTiming,
 } from '../../../model/replay-rules.js';
 import { formatRunId, parseRunId } from '../../../model/run-id.js';
 import type { ServerCall } from '../../../net/rpc/service.js';
 import { taskd } from '../../../net/wire/generated/messages.js';
-import { gatewaySettingOf } from '../../../net/wire/policy-rules.js';
 import { BatchClass } from '../../../storage/batch/header.js';
 import type { NewRecord } from '../../../storage/batch/record.js';
 import type { AppDirectory } from '../apps/app-directory.js';
@@ -104,13 +102,8 @@ export class CommandService {
     if (work?.argumentsArtifact) checkRules(driver, replayRulesArtifacts, 'artifacts as arguments');
     if (usesPolicies(request)) checkRules(driver, replayRulesPolicies, 'policies, idempotency keys and backfills');
     if (request.submit?.debounce != null) checkRules(driver, replayRulesTiming, 'debounced runs');
-    if ((request.submit ?? request.putJob)?.policy?.startWithinMs)
-      checkRules(driver, replayRulesTiming, 'deadlines to start');
-    if (request.putJob?.description || request.putJob?.owner)
-      checkRules(driver, replayRulesTeam, 'descriptions and owners of jobs');
-    if (request.putJob?.externalId) checkRules(driver, replayRulesGateway, 'external ids of jobs');
-    const setting = request.putJob == null ? '' : gatewaySettingOf(request.putJob);
-    if (setting !== '') checkRules(driver, replayRulesGateway, `jobs with ${setting}`);
+    const needs = needsOf(request.submit ?? request.putJob ?? {}).sort((a, b) => a.rules - b.rules);
+    for (const { rules, scheduler } of needs) checkRules(driver, rules, scheduler);
     if (request.command === 'signal') checkRules(driver, replayRulesSteps, 'signals');
     this.#memory?.admit(() => Number(createsRun(record.type)));
     const key = requestId === '' ? '' : await commandKey(driver, record, requestId);

@@ -1,8 +1,8 @@
 import { ErrorCode } from '../../../base/errors.js';
 import { nameLengthMax } from '../../../base/limits.js';
+import { calendarProblem, calendarsMax, limitsProblem } from '../../../model/policy-rules.js';
 import { replayRulesResumptions } from '../../../model/replay-rules.js';
 import { taskd } from '../../../net/wire/generated/messages.js';
-import { calendarProblem, calendarsMax, limitsProblem } from '../../../net/wire/policy-rules.js';
 import { isStricter } from './dispatch/control.js';
 import { Pauses, pausedProcessorsMax, wholeApp } from './dispatch/pauses.js';
 import type { JobMachine } from './jobs/job-machine.js';

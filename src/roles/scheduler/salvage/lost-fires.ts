@@ -2,8 +2,9 @@
  * If the record of a job's latest fire is lost, the job still has that fire planned, and would run for it again. The
  * history knows the fires whose runs have ended. For the others, a repair can only warn.
  */
+
+import { referenceName } from '../../../model/policy-rules.js';
 import type { taskd } from '../../../net/wire/generated/messages.js';
-import { referenceName } from '../../../net/wire/policy-rules.js';
 import { JobPlanner, planJob } from '../core/jobs/job-planner.js';
 import type { Job } from '../core/jobs/job-table.js';
 import type { ShardState } from '../core/shard-state.js';

@@ -1,11 +1,11 @@
 import { ErrorCode, notReady, Retry, TaskdError } from '../../../base/errors.js';
 import { nameLengthMax } from '../../../base/limits.js';
 import { adoptionRulesMissing } from '../../../model/adoption.js';
+import { tagsMax } from '../../../model/policy-rules.js';
 import { replayRulesGateway } from '../../../model/replay-rules.js';
 import { formatRunId } from '../../../model/run-id.js';
 import type { Peer, ServerCall, ServerStream } from '../../../net/rpc/service.js';
 import type { taskd } from '../../../net/wire/generated/messages.js';
-import { tagsMax } from '../../../net/wire/policy-rules.js';
 import { formatAddress } from '../../../runtime/net.js';
 import type { Runtime } from '../../../runtime/runtime.js';
 import type { NewRecord } from '../../../storage/batch/record.js';

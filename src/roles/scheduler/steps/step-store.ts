@@ -8,7 +8,7 @@
  */
 
 import { busy, ErrorCode, invalid, isTaskdError, notReady, type TaskdError } from '../../../base/errors.js';
-import { replayRulesTiming } from '../../../model/replay-rules.js';
+import { settingBeyond } from '../../../model/needed-rules.js';
 import type { Principal } from '../../../net/rpc/access.js';
 import type { ServerCall } from '../../../net/rpc/service.js';
 import { taskd } from '../../../net/wire/generated/messages.js';
@@ -192,8 +192,9 @@ function prepareCalls(
     if (step.kind !== StepKind.STEP_KIND_CALL) continue;
     try {
       if (step.child?.parent != null) throw invalid("a child can't be an item of a map: omit parent");
-      if (step.child?.policy?.startWithinMs && rules < replayRulesTiming) {
-        throw invalid('startWithinMs is unavailable while a scheduler of an older release is running: update it first');
+      const newer = settingBeyond(step.child?.policy, rules);
+      if (newer !== undefined) {
+        throw invalid(`${newer.name} is unavailable while a scheduler of an older release is running: update it first`);
       }
       if (step.app === apps.directory.nameOf(ownAppId)) step.app = '';
       if (step.app !== '') principal?.demand('submit', step.app);

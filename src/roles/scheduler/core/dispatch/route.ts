@@ -1,6 +1,6 @@
 import { keyPartition } from '../../../../base/murmur2.js';
+import { pluginPrefix } from '../../../../model/policy-rules.js';
 import type { taskd } from '../../../../net/wire/generated/messages.js';
-import { pluginPrefix } from '../../../../net/wire/policy-rules.js';
 import type { Journal } from '../steps/journal.js';
 
 /**

@@ -2,7 +2,7 @@ import { murmur2 } from '../../../../base/murmur2.js';
 import { describeThrown } from '../../../../base/thrown.js';
 import type { Picker } from '../../../../discovery/picker.js';
 import type { WorkerCandidate } from '../../../../discovery/plugin.js';
-import { pluginPrefix } from '../../../../net/wire/policy-rules.js';
+import { pluginPrefix } from '../../../../model/policy-rules.js';
 import type { ShardState } from '../shard-state.js';
 import type { ReadyQueue } from './ready-queue.js';
 import type { Route } from './route.js';

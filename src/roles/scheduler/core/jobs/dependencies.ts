@@ -12,9 +12,9 @@
  */
 
 import { inEnglish, type OwnReason } from '../../../../base/reason-sentences.js';
+import { referenceName } from '../../../../model/policy-rules.js';
 import { formatRunId } from '../../../../model/run-id.js';
 import { taskd } from '../../../../net/wire/generated/messages.js';
-import { referenceName } from '../../../../net/wire/policy-rules.js';
 import { jobPolicyOf } from './job-schedule.js';
 import type { Job } from './job-table.js';
 import type { Origin, Success } from './success.js';

@@ -7,9 +7,9 @@
  * - The rest stays: retries, timeout and priority. So do the arguments, unless the processor changes.
  */
 
+import { hasParts } from '../../../../model/policy-rules.js';
 import { replayRulesJobChanges, replayRulesResumptions } from '../../../../model/replay-rules.js';
 import { taskd } from '../../../../net/wire/generated/messages.js';
-import { hasParts } from '../../../../net/wire/policy-rules.js';
 import { isStricter } from '../dispatch/control.js';
 import { routeOf, stepsRouteOf, withSteps } from '../dispatch/route.js';
 import { Flag, Mark, Place, Trait } from '../runs/run-table.js';

@@ -2,8 +2,8 @@ import { ErrorCode, isTaskdError, TaskdError } from '../../../../base/errors.js'
 import { nameLengthMax, runArgumentsBytesMax } from '../../../../base/limits.js';
 import { mergedMax } from '../../../../model/job.js';
 import { newNameProblem } from '../../../../model/name-rules.js';
+import { jobPolicyProblem, labelsProblem, runPolicyProblem } from '../../../../model/policy-rules.js';
 import { taskd } from '../../../../net/wire/generated/messages.js';
-import { jobPolicyProblem, labelsProblem, runPolicyProblem } from '../../../../net/wire/policy-rules.js';
 import { type CronDialect as DialectName, planCron } from '../../../../timer/cron-plan.js';
 import { priorityMax } from '../dispatch/ready-queue.js';
 import { runSpec } from '../runs/retry-policy.js';

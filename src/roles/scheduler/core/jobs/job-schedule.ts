@@ -1,7 +1,7 @@
 /** Builds a job's schedule from its cron expression or interval, its start and end, and its calendars. */
 
+import { lastDateMs } from '../../../../model/policy-rules.js';
 import { taskd } from '../../../../net/wire/generated/messages.js';
-import { lastDateMs } from '../../../../net/wire/policy-rules.js';
 import { civilFromDays } from '../../../../timer/civil-date.js';
 import { readZone } from '../../../../timer/zone-names.js';
 import type { Zone } from '../../../../timer/zone-offsets.js';

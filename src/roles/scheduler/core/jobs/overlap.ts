@@ -1,8 +1,8 @@
 /** The overlap rule: whether a job has room for another run. Replay uses it too, so it reads only replayed state. */
 
+import { queueMaxDefault } from '../../../../model/policy-rules.js';
 import { replayRulesJobChanges } from '../../../../model/replay-rules.js';
 import { taskd } from '../../../../net/wire/generated/messages.js';
-import { queueMaxDefault } from '../../../../net/wire/policy-rules.js';
 import { Flag } from '../runs/run-table.js';
 import type { ShardState } from '../shard-state.js';
 import type { Job } from './job-table.js';

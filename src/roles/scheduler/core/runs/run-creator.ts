@@ -1,9 +1,9 @@
 import { ErrorCode } from '../../../../base/errors.js';
 import { nameLengthMax, runArgumentsBytesMax } from '../../../../base/limits.js';
 import { inEnglish } from '../../../../base/reason-sentences.js';
+import { hasParts } from '../../../../model/policy-rules.js';
 import { replayRulesBackfills, replayRulesJobChanges, replayRulesTiming } from '../../../../model/replay-rules.js';
 import { taskd } from '../../../../net/wire/generated/messages.js';
-import { hasParts } from '../../../../net/wire/policy-rules.js';
 import type { StoredRecord } from '../../../../storage/batch/record.js';
 import { routeOf } from '../dispatch/route.js';
 import { newSubmitFields, noBytes, readSubmit, type SubmitFields, tryDecode } from '../hot-records.js';

@@ -1,6 +1,6 @@
 import { ByteInterner } from '../../../../base/byte-interner.js';
+import { type CheckedPolicy, checkedPolicy } from '../../../../model/policy-rules.js';
 import { taskd } from '../../../../net/wire/generated/messages.js';
-import { type CheckedPolicy, checkedPolicy } from '../../../../net/wire/policy-rules.js';
 import { ByteColumn, chunkRows, DoubleColumn, minusOnes, WordColumn } from './columns.js';
 import { OffsetIndex } from './offset-index.js';
 

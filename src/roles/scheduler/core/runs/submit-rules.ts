@@ -1,6 +1,6 @@
 import { nameLengthMax, runArgumentsBytesMax } from '../../../../base/limits.js';
+import { checkedPolicy, debounceProblem, idempotencyMsMax, runKeyBytesMax } from '../../../../model/policy-rules.js';
 import { taskd } from '../../../../net/wire/generated/messages.js';
-import { checkedPolicy, debounceProblem, idempotencyMsMax, runKeyBytesMax } from '../../../../net/wire/policy-rules.js';
 import { priorityMax } from '../dispatch/ready-queue.js';
 import { type SubmitFields, tryDecode } from '../hot-records.js';
 import { type RunSpec, retryBytesMax } from './retry-policy.js';

@@ -5,9 +5,9 @@
 import { digestTextLength } from '../../../../base/digest.js';
 import { ErrorCode } from '../../../../base/errors.js';
 import { runArgumentsBytesMax } from '../../../../base/limits.js';
+import { runKeyBytesMax } from '../../../../model/policy-rules.js';
 import { inboxSignalsMax, stepBytesMax, stepNameLengthMax } from '../../../../model/steps.js';
 import { taskd } from '../../../../net/wire/generated/messages.js';
-import { runKeyBytesMax } from '../../../../net/wire/policy-rules.js';
 import type { ShardState } from '../shard-state.js';
 import type { Journal, Wait } from './journal.js';
 import type { StepMachine } from './step-machine.js';
