@@ -11,9 +11,7 @@ export const debounceMutants: MutantList = {
   mutants: [
     {
       name: 'an update replaces the arguments',
-      edits: [
-        [debouncer, 'runs.setArgumentsAt(row, offset);', 'runs.arguments.set(row, -runs.argumentsAt(row) - 1);'],
-      ],
+      edits: [[debouncer, 'runs.setArgumentsAt(row, offset);', 'runs.arguments.set(row, -runs.argumentsAt(row) - 1);']],
     },
     {
       name: 'a run that has had an attempt takes no update',

@@ -1,8 +1,8 @@
-import { replayRulesDetached } from '../model/replay-rules.js';
 import { ErrorCode, isTaskdError, TaskdError } from '../base/errors.js';
 import { ClusterNetwork } from '../client/client-network.js';
 import type { ClusterEntry } from '../discovery/connection-string.js';
 import { Schedulers } from '../link/schedulers.js';
+import { replayRulesDetached } from '../model/replay-rules.js';
 import { taskd } from '../net/wire/generated/messages.js';
 import { getRun } from '../net/wire/methods.js';
 import type { Runtime } from '../runtime/runtime.js';

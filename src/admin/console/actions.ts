@@ -1,8 +1,8 @@
-import type { Job, Run } from './generated/api.js';
 import { pathOf, send } from './api.js';
-import { canCancel, isDead } from './run-states.js';
+import type { Job, Run } from './generated/api.js';
 import { attempt, notify } from './notices.js';
 import { may } from './rights.js';
+import { canCancel, isDead } from './run-states.js';
 import { type TextKey, text } from './texts.js';
 
 /** An operation on one or more rows of a list. */

@@ -1,7 +1,7 @@
-import type { Alarm, AlarmList, AlarmReceiver } from './generated/api.js';
 import type { VNode } from 'preact';
 import type { Action } from './actions.js';
 import { get, pathOf, send } from './api.js';
+import type { Alarm, AlarmList, AlarmReceiver } from './generated/api.js';
 import { ActionButton, Answer, List } from './list.js';
 import { type Loaded, useLoaded } from './loading.js';
 import { firstLine } from './plain-text.js';

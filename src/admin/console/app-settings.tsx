@@ -1,9 +1,9 @@
-import type { Job } from './generated/api.js';
 import type { VNode } from 'preact';
 import { useState } from 'preact/hooks';
 import { get, pathOf, send } from './api.js';
 import { Calendars } from './calendars.js';
 import { Dialog } from './dialog.js';
+import type { Job } from './generated/api.js';
 import { Answer } from './list.js';
 import { useLoaded } from './loading.js';
 import { attempt, notify } from './notices.js';

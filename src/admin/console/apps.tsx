@@ -1,10 +1,10 @@
-import type { AppList, AppStats } from './generated/api.js';
 import type { VNode } from 'preact';
 import { useState } from 'preact/hooks';
 import { NewestAlarms } from './alarms.js';
 import { get, pathOf } from './api.js';
 import { Charts } from './charts.js';
 import { workerColumns } from './cluster.js';
+import type { AppList, AppStats } from './generated/api.js';
 import { recentFailuresLink } from './history.js';
 import { Answer, List } from './list.js';
 import { type Loaded, useLoaded } from './loading.js';

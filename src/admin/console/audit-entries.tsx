@@ -1,6 +1,7 @@
 /** The columns that the audit trail and the versions of a job share. */
-import type { AuditEntry, AuditPage } from './generated/api.js';
+
 import type { VNode } from 'preact';
+import type { AuditEntry, AuditPage } from './generated/api.js';
 import { jsonText } from './json.js';
 import type { Column } from './list.js';
 import { size } from './quantities.js';

@@ -1,7 +1,7 @@
-import type { AuditEntry, AuditPage } from './generated/api.js';
 import type { VNode } from 'preact';
 import { get, pathOf } from './api.js';
 import { authorColumns, changesColumn, Gaps } from './audit-entries.js';
+import type { AuditEntry, AuditPage } from './generated/api.js';
 import { Answer, type Column, List, Pages } from './list.js';
 import { useLoaded } from './loading.js';
 import { isAdmin } from './rights.js';

@@ -1,8 +1,8 @@
-import type { FirePage, Job } from './generated/api.js';
 import type { VNode } from 'preact';
 import { useState } from 'preact/hooks';
 import { get, pathOf, send } from './api.js';
 import { Dialog } from './dialog.js';
+import type { FirePage, Job } from './generated/api.js';
 import { notify } from './notices.js';
 import { count } from './quantities.js';
 import { text } from './texts.js';

@@ -1,11 +1,11 @@
-import type { BulkRunsResult } from './generated/api.js';
 import type { VNode } from 'preact';
 import { useEffect, useRef, useState } from 'preact/hooks';
 import { pathOf, send } from './api.js';
 import { Dialog } from './dialog.js';
-import { deadStates, waitingStates } from './run-states.js';
+import type { BulkRunsResult } from './generated/api.js';
 import { count } from './quantities.js';
 import { may } from './rights.js';
+import { deadStates, waitingStates } from './run-states.js';
 import { type TextKey, text } from './texts.js';
 import { parseLocalTime } from './times.js';
 

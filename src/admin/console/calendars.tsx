@@ -1,4 +1,3 @@
-import type { CalendarList } from './generated/api.js';
 import type { VNode } from 'preact';
 import { useState } from 'preact/hooks';
 import { withoutLookAlikes } from '../../base/look-alikes.js';
@@ -6,6 +5,7 @@ import { calendarDay, dayWords } from '../../base/typed-dates.js';
 import type { Action } from './actions.js';
 import { get, pathOf, send } from './api.js';
 import { Dialog } from './dialog.js';
+import type { CalendarList } from './generated/api.js';
 import { ActionButton, Answer, List } from './list.js';
 import { useLoaded } from './loading.js';
 import { attempt } from './notices.js';
@@ -26,11 +26,7 @@ const calendarPath = (app: string, name: string): string => pathOf(['apps', app,
 export function Calendars({ app }: { app: string }): VNode {
   const [edited, setEdited] = useState<Calendar>();
   const path = pathOf(['apps', app, 'calendars']);
-  const loaded = useLoaded(
-    path,
-    refreshMs,
-    async (signal) => (await get<CalendarList>(path, signal)).calendars,
-  );
+  const loaded = useLoaded(path, refreshMs, async (signal) => (await get<CalendarList>(path, signal)).calendars);
   const remove: Action<string> = {
     name: 'remove',
     question: 'removeCalendarSure',

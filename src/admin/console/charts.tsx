@@ -1,8 +1,8 @@
-import type { Chart, ChartPoint } from './generated/api.js';
 import type { VNode } from 'preact';
 import { useMemo, useState } from 'preact/hooks';
 import { get, pathOf } from './api.js';
 import { Plot } from './chart-plot.js';
+import type { Chart, ChartPoint } from './generated/api.js';
 import { Answer, List } from './list.js';
 import { useLoaded } from './loading.js';
 import { count } from './quantities.js';

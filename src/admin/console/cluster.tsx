@@ -1,6 +1,6 @@
-import type { AppStats, ServerList, Worker } from './generated/api.js';
 import type { VNode } from 'preact';
 import { get, pathOf } from './api.js';
+import type { AppStats, ServerList, Worker } from './generated/api.js';
 import { Answer, type Column, List } from './list.js';
 import { useLoaded } from './loading.js';
 import { count } from './quantities.js';

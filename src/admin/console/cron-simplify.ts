@@ -2,8 +2,9 @@
  * Rewrites a cron expression with the simplest syntax, so that its description needs no knowledge of taskd's dialects.
  * Steps that don't divide their unit and ranges that wrap become lists, and weekdays become names.
  */
-import type { Job } from './generated/api.js';
+
 import { splitCron } from '../../timer/cron-text.js';
+import type { Job } from './generated/api.js';
 
 interface Field {
   readonly min: number;

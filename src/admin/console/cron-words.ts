@@ -1,5 +1,5 @@
-import type { Job } from './generated/api.js';
 import cronstrue from 'cronstrue';
+import type { Job } from './generated/api.js';
 import 'cronstrue/locales/zh_CN';
 import { simplifiedCron } from './cron-simplify.js';
 import { languageTag } from './texts.js';

@@ -1,8 +1,8 @@
-import type { FailureGroup, FailureList } from './generated/api.js';
 import type { VNode } from 'preact';
 import { useState } from 'preact/hooks';
 import { get, pathOf } from './api.js';
 import { BulkDialog } from './bulk-dialog.js';
+import type { FailureGroup, FailureList } from './generated/api.js';
 import { recentFailuresLink } from './history.js';
 import { Answer, type Column, List } from './list.js';
 import { useLoaded } from './loading.js';

@@ -1,8 +1,8 @@
-import type { FireList } from './generated/api.js';
 import type { VNode } from 'preact';
 import { useEffect, useState } from 'preact/hooks';
 import { get, pathOf } from './api.js';
 import { cronInWords } from './cron-words.js';
+import type { FireList } from './generated/api.js';
 import { text } from './texts.js';
 import { Ago, browserZone, wallTime } from './times.js';
 

@@ -1,13 +1,13 @@
-import type { JobGraph, JobGraphNode, JobReference, Run, RunPage } from './generated/api.js';
 import type { VNode } from 'preact';
 import { useLayoutEffect, useRef, useState } from 'preact/hooks';
 import { replayRun } from './actions.js';
 import { get, pathOf } from './api.js';
+import type { JobGraph, JobGraphNode, JobReference, Run, RunPage } from './generated/api.js';
 import { boxHeight, boxWidth, type Edges, layOut, readableScale, separate } from './graph-layout.js';
 import { ActionButton, Answer } from './list.js';
 import { useLoaded } from './loading.js';
-import { isDead } from './run-states.js';
 import { linkTo } from './router.js';
+import { isDead } from './run-states.js';
 import { State } from './runs.js';
 import { text } from './texts.js';
 

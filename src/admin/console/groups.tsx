@@ -1,7 +1,7 @@
-import type { DeadRecord, DeadRecordList, Group, GroupList } from './generated/api.js';
 import type { VNode } from 'preact';
 import type { Action } from './actions.js';
 import { get, pathOf, send } from './api.js';
+import type { DeadRecord, DeadRecordList, Group, GroupList } from './generated/api.js';
 import { Heading } from './heading.js';
 import { jsonText } from './json.js';
 import { ActionButton, Answer, List } from './list.js';
@@ -15,9 +15,7 @@ import { Ago } from './times.js';
 const refreshMs = 5_000;
 
 export function Groups(): VNode {
-  const loaded = useLoaded('groups', refreshMs, (signal) =>
-    get<GroupList>('/groups', signal),
-  );
+  const loaded = useLoaded('groups', refreshMs, (signal) => get<GroupList>('/groups', signal));
   return (
     <Answer
       of={loaded}

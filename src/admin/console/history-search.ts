@@ -1,5 +1,5 @@
-import type { Run, RunPage } from './generated/api.js';
 import { get, pathOf } from './api.js';
+import type { Run, RunPage } from './generated/api.js';
 
 /** The parameters of `GET /history`. */
 export type HistoryQuery = Readonly<Record<string, string | undefined>>;

@@ -1,15 +1,15 @@
-import type { Run } from './generated/api.js';
 import type { VNode } from 'preact';
 import { useState } from 'preact/hooks';
 import { replayRun } from './actions.js';
 import { csvText, ExportButton } from './export.js';
+import type { Run } from './generated/api.js';
 import { type HistoryQuery, searchHistory } from './history-search.js';
 import { ActionButton, Answer, List, Pages } from './list.js';
 import { useLoaded } from './loading.js';
-import { deadStates, finalStates } from './run-states.js';
 import { notify } from './notices.js';
 import { count } from './quantities.js';
 import { linkTo, type Place, refine } from './router.js';
+import { deadStates, finalStates } from './run-states.js';
 import { lastError, ofWhat, State, Took } from './runs.js';
 import { type TextKey, text } from './texts.js';
 import { ShortTime } from './times.js';

@@ -1,10 +1,10 @@
-import type { Job } from './generated/api.js';
 import type { ComponentChildren, VNode } from 'preact';
 import { useState } from 'preact/hooks';
 import { catalogue, jobStrategies } from '../../model/setting-catalogue.js';
 import { ApiError, get, pathOf, send } from './api.js';
 import { CronPresets } from './cron-presets.js';
 import { Fires } from './fires.js';
+import type { Job } from './generated/api.js';
 import { Answer } from './list.js';
 import { useLoaded } from './loading.js';
 import { attempt, dismissNotice } from './notices.js';

@@ -1,5 +1,5 @@
-import type { Job, SkipReason } from './generated/api.js';
 import type { ComponentChildren, VNode } from 'preact';
+import type { Job, SkipReason } from './generated/api.js';
 import { List } from './list.js';
 import { plainText } from './plain-text.js';
 import { count } from './quantities.js';

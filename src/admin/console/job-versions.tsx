@@ -1,9 +1,9 @@
-import type { AuditPage } from './generated/api.js';
 import type { VNode } from 'preact';
 import { useState } from 'preact/hooks';
 import type { Action } from './actions.js';
 import { get, pathOf, send } from './api.js';
-import { authorColumns, changesColumn, Gaps, type AuditRow } from './audit-entries.js';
+import { type AuditRow, authorColumns, changesColumn, Gaps } from './audit-entries.js';
+import type { AuditPage } from './generated/api.js';
 import { ActionButton, Answer, List } from './list.js';
 import { useLoaded } from './loading.js';
 import { may } from './rights.js';
@@ -22,7 +22,8 @@ interface VersionsProps {
   readonly onRestored: () => void;
 }
 
-const versionOf = ({ before, after }: AuditRow): number | undefined => (after ?? before)?.['version'] as number | undefined;
+const versionOf = ({ before, after }: AuditRow): number | undefined =>
+  (after ?? before)?.['version'] as number | undefined;
 
 /** A job's latest changes. A deleted job has them too. */
 export function JobVersions({ app, name, stamp, onRestored }: VersionsProps): VNode {

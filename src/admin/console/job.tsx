@@ -1,10 +1,10 @@
-import type { Job, RunPage } from './generated/api.js';
 import type { VNode } from 'preact';
 import { useState } from 'preact/hooks';
 import { pauseJob, removeJob, resumeJob } from './actions.js';
 import { get, pathOf } from './api.js';
 import { BackfillDialog } from './backfill-dialog.js';
 import { Charts } from './charts.js';
+import type { Job, RunPage } from './generated/api.js';
 import { JobGraph } from './graph.js';
 import { searchHistory } from './history-search.js';
 import { Policies, Skips } from './job-policies.js';

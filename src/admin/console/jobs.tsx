@@ -1,10 +1,10 @@
-import type { Job, JobPage } from './generated/api.js';
 import type { VNode } from 'preact';
 import { useState } from 'preact/hooks';
 import { pauseJob, removeJob, resumeJob, runJob } from './actions.js';
 import { get, pathOf } from './api.js';
 import { BulkButton } from './bulk-dialog.js';
 import { cronInWords } from './cron-words.js';
+import type { Job, JobPage } from './generated/api.js';
 import { ActionButton, Answer, List, Pages } from './list.js';
 import { useLoaded } from './loading.js';
 import { plainText } from './plain-text.js';

@@ -1,6 +1,7 @@
 /** Reads the log of a run for the console. It keeps no lines, only the places from which a part can be read again. */
-import type { LogLine, LogPage } from './generated/api.js';
+
 import { get, pathOf } from './api.js';
+import type { LogLine, LogPage } from './generated/api.js';
 import { plainText } from './plain-text.js';
 
 /** A line whose `text` is safe to show. */

@@ -1,6 +1,6 @@
-import type { NameServer, NameServerList } from './generated/api.js';
 import type { VNode } from 'preact';
 import { get } from './api.js';
+import type { NameServer, NameServerList } from './generated/api.js';
 import { Answer, List } from './list.js';
 import { useLoaded } from './loading.js';
 import { count } from './quantities.js';

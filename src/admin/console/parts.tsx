@@ -1,6 +1,6 @@
-import type { Part, PartCounts, PartPage } from './generated/api.js';
 import type { VNode } from 'preact';
 import { get, pathOf } from './api.js';
+import type { Part, PartCounts, PartPage } from './generated/api.js';
 import { jsonText } from './json.js';
 import { Answer, type Column, List, Pages } from './list.js';
 import { useLoaded } from './loading.js';

@@ -1,7 +1,7 @@
-import type { AppStats, Pauses } from './generated/api.js';
 import type { VNode } from 'preact';
 import { useState } from 'preact/hooks';
 import { get, pathOf, send } from './api.js';
+import type { AppStats } from './generated/api.js';
 import { Answer, List } from './list.js';
 import { useLoaded } from './loading.js';
 import { attempt, notify } from './notices.js';
@@ -11,7 +11,7 @@ import { text } from './texts.js';
 const refreshMs = 5_000;
 
 /** Says what is paused in an app. */
-export function PauseMark({ of }: { of: Pauses | undefined }): VNode | null {
+export function PauseMark({ of }: { of: NonNullable<AppStats['paused']> | undefined }): VNode | null {
   if (of === undefined) return null;
   const shown = of.app ? text('paused') : text('pausedProcessors', of.processors.join(', '));
   return <span class="state waiting">{shown}</span>;

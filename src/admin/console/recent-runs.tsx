@@ -1,5 +1,5 @@
-import type { Job, RunState } from './generated/api.js';
 import type { VNode } from 'preact';
+import type { Job, RunState } from './generated/api.js';
 import { linkTo } from './router.js';
 import { State } from './runs.js';
 import { text } from './texts.js';

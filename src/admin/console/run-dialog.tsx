@@ -1,4 +1,3 @@
-import type { Job } from './generated/api.js';
 import type { VNode } from 'preact';
 import { useState } from 'preact/hooks';
 import { type Startable, startRun } from './actions.js';
@@ -6,6 +5,7 @@ import { get, pathOf } from './api.js';
 import { argumentsText } from './arguments.js';
 import { ArgumentsField } from './arguments-field.js';
 import { Dialog } from './dialog.js';
+import type { Job } from './generated/api.js';
 import { attempt } from './notices.js';
 import { goIfStillHere } from './router.js';
 import { parseArguments } from './settings.js';

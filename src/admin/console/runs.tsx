@@ -1,13 +1,13 @@
-import type { Run, RunPage } from './generated/api.js';
 import type { VNode } from 'preact';
 import { cancelRun, purgeRun, replayRun } from './actions.js';
 import { get, pathOf } from './api.js';
 import { BulkButton, type BulkFields } from './bulk-dialog.js';
+import type { Run, RunPage } from './generated/api.js';
 import { ActionButton, Answer, type Column, List, Pages } from './list.js';
 import { useLoaded } from './loading.js';
-import { activeStates, deadStates, runStates, waitingStates } from './run-states.js';
 import { firstLine } from './plain-text.js';
 import { go, linkTo, type Place } from './router.js';
+import { activeStates, deadStates, runStates, waitingStates } from './run-states.js';
 import { reasonText, type TextKey, text } from './texts.js';
 import { Ago, shownDuration } from './times.js';
 

@@ -1,7 +1,8 @@
 /** Who is signed in. The session itself is a cookie that scripts can't read, and that all tabs share. */
-import type { Identity } from './generated/api.js';
+
 import { useEffect, useState } from 'preact/hooks';
 import { ApiError, get, send, whenSignInNeeded } from './api.js';
+import type { Identity } from './generated/api.js';
 import { setRights } from './rights.js';
 
 export type Session =

@@ -1,7 +1,7 @@
-import type { Session, SessionList } from './generated/api.js';
 import type { VNode } from 'preact';
 import type { Action } from './actions.js';
 import { get, pathOf, send } from './api.js';
+import type { Session, SessionList } from './generated/api.js';
 import { ActionButton, Answer, List } from './list.js';
 import { useLoaded } from './loading.js';
 import { Ago } from './times.js';

@@ -1,6 +1,6 @@
-import type { UpstreamJob } from './generated/api.js';
 import type { VNode } from 'preact';
 import { ArgumentsField } from './arguments-field.js';
+import type { UpstreamJob } from './generated/api.js';
 import { type SettingName, settings } from './settings.js';
 import { text } from './texts.js';
 

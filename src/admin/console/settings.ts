@@ -1,9 +1,10 @@
 /** The settings of a job: how forms show them, and how their text becomes a value of the HTTP API. */
-import type { Job, Rate, UpstreamJob } from './generated/api.js';
+
 import type { SettingName as CatalogueName } from '../../model/generated/settings.js';
 import { allSettings, jsonName, type NamedSetting } from '../../model/setting-catalogue.js';
 import { argumentsText, readArguments } from './arguments.js';
 import { english } from './english.js';
+import type { Job, Rate, UpstreamJob } from './generated/api.js';
 import { type TextKey, text } from './texts.js';
 import { durationText, localTimeText, parseDuration, parseLocalTime } from './times.js';
 

@@ -1,7 +1,7 @@
-import type { SignInProvider , Identity } from './generated/api.js';
 import type { VNode } from 'preact';
 import { useState } from 'preact/hooks';
 import { ApiError, get } from './api.js';
+import type { Identity, SignInProvider } from './generated/api.js';
 import { useLoaded } from './loading.js';
 import { attempt } from './notices.js';
 import { goToProvider, signIn, signOut } from './session.js';

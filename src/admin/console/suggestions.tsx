@@ -1,6 +1,6 @@
-import type { AppList, AppStats, JobPage } from './generated/api.js';
 import type { VNode } from 'preact';
 import { get, pathOf } from './api.js';
+import type { AppList, AppStats, JobPage } from './generated/api.js';
 import { useLoaded } from './loading.js';
 
 const retryMs = 10_000;

@@ -1,8 +1,8 @@
-import type { Reason } from './generated/api.js';
 import { sentenceOf } from '../../base/reason.js';
 import { chinese } from './chinese.js';
 import { chineseReasons } from './chinese-reasons.js';
 import { english, type TextKey } from './english.js';
+import type { Reason } from './generated/api.js';
 import { plainText } from './plain-text.js';
 
 export type { TextKey };

@@ -1,16 +1,16 @@
-import type { Run, Timeline, TimelineStep } from './generated/api.js';
 import type { ComponentChildren, VNode } from 'preact';
 import { useRef, useState } from 'preact/hooks';
 import { endRun } from './actions.js';
 import { ApiError, get, pathOf, send } from './api.js';
+import type { Run, Timeline, TimelineStep } from './generated/api.js';
 import { ActionButton, Answer, type Column, List } from './list.js';
 import { useLoaded } from './loading.js';
-import { isDead, isOver } from './run-states.js';
 import { attempt } from './notices.js';
 import { firstLine, plainText } from './plain-text.js';
 import { count } from './quantities.js';
 import { may } from './rights.js';
 import { goIfStillHere, linkTo } from './router.js';
+import { isDead, isOver } from './run-states.js';
 import { State } from './runs.js';
 import { SignalDialog } from './signal-dialog.js';
 import { type TextKey, text } from './texts.js';

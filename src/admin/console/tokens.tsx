@@ -1,9 +1,9 @@
-import type { Token, TokenList } from './generated/api.js';
 import type { VNode } from 'preact';
 import { useState } from 'preact/hooks';
 import type { Action } from './actions.js';
 import { get, pathOf, send } from './api.js';
 import { Dialog } from './dialog.js';
+import type { Token, TokenList } from './generated/api.js';
 import { ActionButton, Answer, List } from './list.js';
 import { useLoaded } from './loading.js';
 import { attempt } from './notices.js';

@@ -1,6 +1,6 @@
-import type { Topic, TopicDetails, TopicList } from './generated/api.js';
 import type { VNode } from 'preact';
 import { get, pathOf } from './api.js';
+import type { Topic, TopicDetails, TopicList } from './generated/api.js';
 import { Heading } from './heading.js';
 import { Answer, List } from './list.js';
 import { useLoaded } from './loading.js';

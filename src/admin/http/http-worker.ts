@@ -1,7 +1,7 @@
-import { NodeClock } from '../../runtime/node/node-clock.js';
-import { failAfter } from '../../runtime/waiting.js';
 import { ErrorCode, invalid, TaskdError } from '../../base/errors.js';
 import { taskd } from '../../net/wire/generated/messages.js';
+import { NodeClock } from '../../runtime/node/node-clock.js';
+import { failAfter } from '../../runtime/waiting.js';
 import { type Attempt, AttemptContext } from '../../worker/attempts/attempt.js';
 import { handBackReport, type Report, ReportedFailure } from '../../worker/attempts/report.js';
 import { errorTextMax } from '../../worker/attempts/run-error.js';

@@ -1,9 +1,9 @@
-import { NodeClock } from '../../runtime/node/node-clock.js';
-import { failAfter } from '../../runtime/waiting.js';
 import { randomBytes } from 'node:crypto';
 import { ErrorCode, TaskdError } from '../../base/errors.js';
 import { nameLengthMax } from '../../base/limits.js';
 import { checkName } from '../../model/job-definition.js';
+import { NodeClock } from '../../runtime/node/node-clock.js';
+import { failAfter } from '../../runtime/waiting.js';
 import type { Placement } from '../../worker/placement.js';
 import type { StandInDriver } from '../../worker/stand-in-driver.js';
 import { HttpWorker, type StepUse } from './http-worker.js';

@@ -1,6 +1,6 @@
-import { orAfter } from '../../runtime/waiting.js';
 import { type AwaitedRuns, callersAwaitedRuns, type Look } from '../../model/awaited-runs.js';
 import type { Clock } from '../../runtime/clock.js';
+import { orAfter } from '../../runtime/waiting.js';
 
 /** After this long, `result` finds out whether a processor awaits it. That is too slow to do for each call. */
 const longWaitMs = 1_000;

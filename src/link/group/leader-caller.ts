@@ -1,4 +1,3 @@
-import { wokenWithin } from '../../runtime/waiting.js';
 import { ErrorCode, isTaskdError, mayRepeat, Retry, TaskdError } from '../../base/errors.js';
 import { groupPartition, groupsTopic } from '../../model/group-partition.js';
 import { Backoff } from '../../net/rpc/backoff.js';
@@ -6,6 +5,7 @@ import type { Caller } from '../../net/rpc/caller.js';
 import type { Method } from '../../net/wire/methods.js';
 import type { Clock } from '../../runtime/clock.js';
 import type { Address } from '../../runtime/net.js';
+import { wokenWithin } from '../../runtime/waiting.js';
 import { Deadline, type Limit } from '../deadline.js';
 import type { BrokerNetwork, TopicMetadata } from '../topic-directory.js';
 

@@ -1,10 +1,10 @@
-import { wokenWithin } from '../../runtime/waiting.js';
 import { ErrorCode, isTaskdError, Retry, TaskdError } from '../../base/errors.js';
 import { partitionKey } from '../../base/partition-key.js';
 import type { Caller } from '../../net/rpc/caller.js';
 import type { taskd } from '../../net/wire/generated/messages.js';
 import { initProducer, produce } from '../../net/wire/methods.js';
 import type { Runtime } from '../../runtime/runtime.js';
+import { wokenWithin } from '../../runtime/waiting.js';
 import { BatchMemory } from '../../storage/batch/batch-memory.js';
 import { Compression } from '../../storage/batch/body.js';
 import type { BatchClass } from '../../storage/batch/header.js';

@@ -6,11 +6,12 @@
  * The name is always tried first. A detour counts only if the server that answers there advertises the wanted name.
  * Code that checks whether an address works must use the plain `dial`.
  */
-import { orAfter } from '../../runtime/waiting.js';
+
 import { ErrorCode, isTaskdError } from '../../base/errors.js';
 import { isUnverifiedServer } from '../../base/unverified.js';
 import { type Address, plainAddress } from '../../runtime/net.js';
 import type { Runtime } from '../../runtime/runtime.js';
+import { orAfter } from '../../runtime/waiting.js';
 import { type ClientIdentity, type DialShare, dial, type RpcConnection } from './connection.js';
 
 /** How long the name is tried alone. An old address usually doesn't refuse connections, but drops their packets. */

@@ -7,14 +7,14 @@
  * ```
  */
 
-import { NodeClock } from '../../runtime/node/node-clock.js';
-import { orAfter } from '../../runtime/waiting.js';
 import { type ChildProcess, spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { accessSync, closeSync, constants, openSync, readSync, statSync } from 'node:fs';
 import { Socket } from 'node:net';
 import type { Readable } from 'node:stream';
 import { setTimeout as delay } from 'node:timers/promises';
+import { NodeClock } from '../../runtime/node/node-clock.js';
+import { orAfter } from '../../runtime/waiting.js';
 import { CommandOutput, type LastOutput, type OutputLines } from './command-output.js';
 import { openStreams } from './command-streams.js';
 import { awaitEmpty, endGroup, listed } from './process-group.js';

@@ -1,9 +1,10 @@
 /** The functions that a processor has passed to `context.defer`. */
-import { orAfter } from '../../runtime/waiting.js';
+
 import { invalid } from '../../base/errors.js';
 import { shown } from '../../base/options.js';
 import { thrownMessage } from '../../base/thrown.js';
 import type { Clock } from '../../runtime/clock.js';
+import { orAfter } from '../../runtime/waiting.js';
 import { isAwaitedBy } from '../steps/step-function.js';
 
 /** How long one function may delay the next, and the attempt's report. */

@@ -1,7 +1,7 @@
-import { failAfter } from '../../runtime/waiting.js';
 import { ErrorCode, TaskdError } from '../../base/errors.js';
 import { thrownLine } from '../../base/user-code.js';
 import type { Clock } from '../../runtime/clock.js';
+import { failAfter } from '../../runtime/waiting.js';
 import type { ManagedProcessor } from './processor.js';
 
 /** How long a worker waits for the `close` of one processor. */

@@ -1,12 +1,13 @@
 /** Reads the free space of the data folder's file system, and measures how long a write takes to become durable. */
-import { NodeClock } from '../../../runtime/node/node-clock.js';
-import { orAfter } from '../../../runtime/waiting.js';
+
 import { randomBytes } from 'node:crypto';
 import * as fs from 'node:fs';
 import { dirname, join } from 'node:path';
 import { setTimeout as wait } from 'node:timers/promises';
 import { promisify } from 'node:util';
+import { NodeClock } from '../../../runtime/node/node-clock.js';
 import { blockBytes } from '../../../runtime/node/shared-folders.js';
+import { orAfter } from '../../../runtime/waiting.js';
 import type { DiskProblem, DiskReading, SyncReading } from './readings.js';
 
 /**

@@ -4,7 +4,7 @@
  *
  * This object lives as long as the process. Once the cut is taken, a backup continues even if the leader changes.
  */
-import { wokenWithin } from '../../../runtime/waiting.js';
+
 import { crc32 } from '../../../base/crc32.js';
 import { ErrorCode, TaskdError } from '../../../base/errors.js';
 import { loggedText } from '../../../base/logged-error.js';
@@ -13,6 +13,7 @@ import type { ServerStream } from '../../../net/rpc/service.js';
 import type { taskd } from '../../../net/wire/generated/messages.js';
 import { FileError } from '../../../runtime/files.js';
 import type { Runtime } from '../../../runtime/runtime.js';
+import { wokenWithin } from '../../../runtime/waiting.js';
 import { encodeMeta } from '../../../storage/log/meta-file.js';
 import { newJournalFiles } from '../../../storage/log/state-journal.js';
 import { type BackupSource, type CutFile, takeCut } from './cut.js';

@@ -1,6 +1,6 @@
-import { wokenWithin } from '../../../runtime/waiting.js';
 import type { Logger } from '../../../base/logger.js';
 import type { Clock } from '../../../runtime/clock.js';
+import { wokenWithin } from '../../../runtime/waiting.js';
 import type { Gap } from '../../../storage/log/gaps.js';
 import type { PartitionLog } from '../../../storage/log/partition-log.js';
 

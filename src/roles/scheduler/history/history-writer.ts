@@ -10,7 +10,6 @@
  * before they are written, the writer gets them from the shard's log (see history-backlog.ts).
  */
 
-import { failAfter } from '../../../runtime/waiting.js';
 import { ErrorCode, TaskdError } from '../../../base/errors.js';
 import { loggedText } from '../../../base/logged-error.js';
 import { historyTopicBytes } from '../../../model/history-limits.js';
@@ -18,6 +17,7 @@ import { historyTopicName } from '../../../model/system-topics.js';
 import { taskd } from '../../../net/wire/generated/messages.js';
 import { aligned, type Timer } from '../../../runtime/clock.js';
 import type { Runtime } from '../../../runtime/runtime.js';
+import { failAfter } from '../../../runtime/waiting.js';
 import { BatchClass } from '../../../storage/batch/header.js';
 import type { NewRecord } from '../../../storage/batch/record.js';
 import type { AppDirectory } from '../apps/app-directory.js';
