@@ -39,12 +39,8 @@ export async function within(clock: Clock, untilMs: number, work: Promise<unknow
 }
 
 /** Resolves after `ms`, or when the function that `listen` gets is called. `listen` may return what stops listening. */
-export function wokenWithin(
-  clock: Clock,
-  ms: number,
-  listen: (wake: () => void) => (() => void) | void,
-): Promise<void> {
-  let stop: (() => void) | void;
-  const woken = new Promise<void>((wake) => (stop = listen(wake)));
-  return orAfter(clock, ms, woken, () => {}).then(() => stop?.());
+export async function wokenWithin(clock: Clock, ms: number, listen: (wake: () => void) => unknown): Promise<void> {
+  let stop: unknown;
+  await orAfter(clock, ms, new Promise<void>((wake) => (stop = listen(wake))), () => {});
+  if (typeof stop === 'function') stop();
 }

@@ -2,7 +2,7 @@ import type { VNode } from 'preact';
 import { useLayoutEffect, useRef, useState } from 'preact/hooks';
 import { replayRun } from './actions.js';
 import { get, pathOf } from './api.js';
-import type { JobGraph, JobGraphNode, JobReference, Run, RunPage } from './generated/api.js';
+import type { JobGraph as Graph, JobGraphNode, JobReference, Run, RunPage } from './generated/api.js';
 import { boxHeight, boxWidth, type Edges, layOut, readableScale, separate } from './graph-layout.js';
 import { ActionButton, Answer } from './list.js';
 import { useLoaded } from './loading.js';
@@ -26,7 +26,7 @@ const keyOf = ({ app, job }: JobReference): string => JSON.stringify([app, job])
 /** Draws the dependency graph of jobs, with the state of each job's latest run. */
 export function JobGraph({ app, job }: Focus): VNode {
   const path = pathOf(['apps', app, 'graph'], { job });
-  const loaded = useLoaded(path, jobsRefreshMs, (signal) => get<JobGraph>(path, signal));
+  const loaded = useLoaded(path, jobsRefreshMs, (signal) => get<Graph>(path, signal));
   return (
     <Answer
       of={loaded}

@@ -11,7 +11,7 @@ import { text } from './texts.js';
 const refreshMs = 5_000;
 
 /** Says what is paused in an app. */
-export function PauseMark({ of }: { of: NonNullable<AppStats['paused']> | undefined }): VNode | null {
+export function PauseMark({ of }: { of: AppStats['paused'] }): VNode | null {
   if (of === undefined) return null;
   const shown = of.app ? text('paused') : text('pausedProcessors', of.processors.join(', '));
   return <span class="state waiting">{shown}</span>;
