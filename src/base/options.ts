@@ -138,3 +138,8 @@ export function copyOptions<V>(value: V, depth = 3): V {
   if (!isPlain) return value;
   return Object.fromEntries(Object.entries(value).map(([name, each]) => [name, copyOptions(each, depth - 1)])) as V;
 }
+
+/** Removes the fields that are undefined, because optional fields of options must be absent. */
+export function definedFields<T extends object>(fields: T): { [K in keyof T]: Exclude<T[K], undefined> } {
+  return Object.fromEntries(Object.entries(fields).filter(([, value]) => value !== undefined)) as never;
+}

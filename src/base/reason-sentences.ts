@@ -55,8 +55,7 @@ const ofRunsAndJobs = {
   otherSlot: 'a free slot at a worker other than {avoided|, and }[, and {more} more]',
 
   // Phrases in the sentences above.
-  needs: 'a processor {processor}{tags}[ and the id {worker}]',
-  tag: ' and the tag {tag}',
+  needs: 'a processor {processor}[ and the tag {tags| and the tag }][ and the id {worker}]',
   ownJob: 'its job',
   key: 'the key {"key"}',
   perSeconds: '{count} per {seconds} s',

@@ -4,7 +4,7 @@
  */
 export interface Reason {
   readonly code: string;
-  readonly [field: string]: string | number | Reason | readonly Reason[] | undefined;
+  readonly [field: string]: string | number | Reason | readonly Reason[] | readonly string[] | undefined;
 }
 
 const clauses = /\[([^\]{]*\{"?(\w+)[^\]]*)\]/g;
@@ -15,7 +15,7 @@ const placeholders = /\{("?)(\w+)"?\|?([^}]*)\}/g;
  * can have these marks:
  * - `{name}`: a field. If the field is a reason, its sentence.
  * - `{"name"}`: a text, quoted as in JSON.
- * - `{name|, }`: a list of reasons, with the text after the bar between them.
+ * - `{name|, }`: a list of reasons or texts, with the text after the bar between them.
  * - `[; {name} more]`: a clause that is left out if its first field is absent.
  *
  * @internal

@@ -1,5 +1,5 @@
 import { invalid } from '../base/errors.js';
-import { shown } from '../base/options.js';
+import { definedFields, shown } from '../base/options.js';
 import { checkInstance, defaultWeight, type InstanceFields } from '../model/instance-rules.js';
 import { defaultNamespace, type NewInstance } from './instance.js';
 
@@ -77,8 +77,7 @@ export class InstanceContent {
 }
 
 function changed(before: InstanceFields, changes: InstanceChanges): InstanceFields {
-  const given = Object.fromEntries(Object.entries(changes).filter(([, value]) => value !== undefined));
-  const after = fieldsOf({ ...before, ...given });
+  const after = fieldsOf({ ...before, ...definedFields(changes) });
   for (const name of ['namespace', 'group', 'service', 'instanceId'] as const) {
     if (after[name] === before[name]) continue;
     throw invalid(

@@ -28,7 +28,7 @@ import { catalogue } from './setting-catalogue.js';
 import type { ArgumentsOption, ProcessorName, TaskMap } from './tasks.js';
 import { checkedTraceparent } from './trace-option.js';
 
-// The limits below are copies of the scheduler's limits. A test checks that they are equal.
+// Replay checks these limits too, so a change needs new replay rules.
 export const priorityMax: number = catalogue.priority.max!;
 export const attemptsMax: number = catalogue.attemptsMax.max!;
 export const retryDelaysMax = 32;

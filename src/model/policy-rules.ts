@@ -128,6 +128,7 @@ export function runPolicyProblem(policy: taskd.RunPolicy, isOfJob: boolean): str
     tooLarge(policy, 'worker'),
     tooLarge(policy, 'workerZone'),
     tooLarge(policy, 'summary'),
+    // `laterProblem` checks this too, but release 0.2.0 has stored its problem before the next ones.
     tooLarge(policy, 'startWithinMs'),
     above(map ? 'the number of items' : 'parts', parts, map ? mapItemsMax : catalogue.parts.max!),
     broadcast && (parts > 0 || map) && 'a broadcast has one part for each worker: give parts or broadcast, not both',

@@ -12,13 +12,10 @@ export type FinalState = 'SUCCEEDED' | 'CANCELLED' | 'TIMED_OUT' | 'DEAD' | 'REF
 
 export type RunState = 'SCHEDULED' | 'READY' | 'RUNNING' | 'RETRY_WAIT' | 'CANCELLING' | FinalState;
 
-export const finalStates: ReadonlySet<RunState> = new Set<FinalState>([
-  'SUCCEEDED',
-  'CANCELLED',
-  'TIMED_OUT',
-  'DEAD',
-  'REFUSED',
-]);
+const liveStates: readonly RunState[] = ['SCHEDULED', 'READY', 'RUNNING', 'RETRY_WAIT', 'CANCELLING'];
+export const endedStates: readonly RunState[] = ['SUCCEEDED', 'CANCELLED', 'TIMED_OUT', 'DEAD', 'REFUSED'];
+export const runStates: readonly RunState[] = [...liveStates, ...endedStates];
+export const finalStates: ReadonlySet<RunState> = new Set(endedStates);
 
 /** Final states of runs that used up their attempts. */
 export const deadStates: readonly RunState[] = ['DEAD', 'TIMED_OUT'];
@@ -123,19 +120,10 @@ interface PartFields {
   readonly workerId: string;
 }
 
-const stateNumbers: Readonly<Record<RunState, taskd.RunState>> = {
-  SCHEDULED: taskd.RunState.SCHEDULED,
-  READY: taskd.RunState.READY,
-  RUNNING: taskd.RunState.RUNNING,
-  RETRY_WAIT: taskd.RunState.RETRY_WAIT,
-  CANCELLING: taskd.RunState.CANCELLING,
-  SUCCEEDED: taskd.RunState.SUCCEEDED,
-  CANCELLED: taskd.RunState.CANCELLED,
-  TIMED_OUT: taskd.RunState.TIMED_OUT,
-  DEAD: taskd.RunState.DEAD,
-  REFUSED: taskd.RunState.REFUSED,
-};
-const stateNames = new Map(Object.entries(stateNumbers).map(([name, number]) => [number, name as RunState]));
+const stateNames = new Map(runStates.map((name) => [taskd.RunState[name], name]));
+
+/** @internal */
+export const isFinal = (state: taskd.RunState): boolean => finalStates.has(stateNames.get(state)!);
 
 /** @internal */
 export function runOf(view: taskd.RunView): Run {
@@ -192,9 +180,8 @@ export function partOf(
 
 /** Returns the wire value of a state. Throws INVALID for an unknown name. @internal */
 export function stateNumber(state: RunState): taskd.RunState {
-  if (Object.hasOwn(stateNumbers, state)) return stateNumbers[state];
-  const names = Object.keys(stateNumbers).join(', ');
-  throw invalid(`"${state}" is not a run state: use one of ${names}`);
+  if (runStates.includes(state)) return taskd.RunState[state];
+  throw invalid(`"${state}" is not a run state: use one of ${runStates.join(', ')}`);
 }
 
 /** The result of a submission. */

@@ -3,20 +3,11 @@ import { ClusterNetwork } from '../client/client-network.js';
 import type { ClusterEntry } from '../discovery/connection-string.js';
 import { Schedulers } from '../link/schedulers.js';
 import { replayRulesDetached } from '../model/replay-rules.js';
-import { taskd } from '../net/wire/generated/messages.js';
+import { isFinal } from '../model/run.js';
 import { getRun } from '../net/wire/methods.js';
 import type { Runtime } from '../runtime/runtime.js';
 import { BatchClass } from '../storage/batch/header.js';
 import { type Report, reportRecord } from './attempts/report.js';
-
-const { RunState } = taskd;
-
-const finalStates: readonly taskd.RunState[] = [
-  RunState.SUCCEEDED,
-  RunState.CANCELLED,
-  RunState.TIMED_OUT,
-  RunState.DEAD,
-];
 
 /**
  * Identifies one attempt. The run id (`shard` and `run`) and the lease's `token` aren't enough: they can be reused
@@ -69,7 +60,7 @@ export class DetachedReports {
   async report({ jobsTopicId, createdMs, shard, run, token }: LeaseId, report: Report): Promise<boolean> {
     try {
       const before = await this.#schedulers.ask(shard, getRun, { shard, run, jobsTopicId });
-      if (before.run!.createdMs !== createdMs || finalStates.includes(before.run!.state!)) return false;
+      if (before.run!.createdMs !== createdMs || isFinal(before.run!.state!)) return false;
       const record = reportRecord({ ...report, run, token });
       const [offset] = await this.#network.sender.sendAll(jobsTopicId, shard, [record], BatchClass.WORKER);
       const after = await this.#schedulers.ask(shard, getRun, { shard, run, jobsTopicId, atLeast: offset! });

@@ -354,7 +354,7 @@ export class LeaseDriver {
     for (const dispatch of push.dispatches as taskd.Dispatch[]) {
       const processor =
         this.#options.processors.get(dispatch.processor) ?? this.#options.anyProcessor?.(dispatch.processor);
-      // An owner of release 0.2 doesn't say so itself.
+      // An owner of release 0.2 sends no journal, even if it can't store steps.
       if (this.session.lacksSteps) dispatch.journal ??= { originMs: 0 };
       const attempt = new Attempt(dispatch, shard, processor, this.logs, this.#options.codec);
       attempt.stepHost = this.#steps;
@@ -423,7 +423,7 @@ export class LeaseDriver {
     return driver.core.beginningCount + driver.#begun.length + driver.#runner.artifacts.count > 0;
   }
 
-  /** Plans to send and start what can be, at the end of this turn. */
+  /** Sends the reports and starts runs at the end of this turn. */
   wake(): void {
     if (this.#isPumpPlanned) return;
     this.#isPumpPlanned = true;

@@ -3,7 +3,7 @@ import { inEnglish, type OwnReason } from '../../src/base/reason-sentences.js';
 import { olderReason } from '../../src/model/older-reasons.js';
 import t from '../support/tap.js';
 
-const needs: OwnReason = { code: 'needs', processor: 'p', tags: [{ code: 'tag', tag: 'gpu' }], worker: 'w9' };
+const needs: OwnReason = { code: 'needs', processor: 'p', tags: ['gpu'], worker: 'w9' };
 const noWorker: OwnReason = { code: 'noWorker', processor: 'p' };
 const counts: OwnReason = { code: 'limitCounts', running: 0, waiting: 9 };
 const behind: OwnReason = { code: 'replicaBehind', partition: 3, topic: 7 };
@@ -38,7 +38,7 @@ t.test('the wording of reasons that consist of several parts', async (t) => {
       'a free slot at a worker other than a, where it has failed, and b, which is held back because it has failed 18 attempts in a row, and 2 more'],
     [{ code: 'anyUpstream', waits: [{ code: 'upstreamSuccess', job: 'x', failedRun: '0:5' }, { code: 'upstreamSuccess', job: 'y' }] },
       'x to succeed: its run 0:5 did not; or y to succeed'],
-    [{ code: 'formerSettings', wait: noWorker, needs: { code: 'needs', processor: 'new', tags: [] } },
+    [{ code: 'formerSettings', wait: noWorker, needs: { code: 'needs', processor: 'new' } },
       "an earlier run with the job's former settings waits for a worker with a processor p; none is connected: start a worker with a processor new"],
     [{ code: 'diskFull', replicas: { ...behind, more: 4 } },
       'its disk is almost full: partition 3 of topic 7 is catching up, and 4 more have problems'],

@@ -1,5 +1,5 @@
 import { pathOf, send } from './api.js';
-import type { Job, Run } from './generated/api.js';
+import type { Job, Run, Submission } from './generated/api.js';
 import { attempt, notify } from './notices.js';
 import { may } from './rights.js';
 import { canCancel, isDead } from './run-states.js';
@@ -128,16 +128,8 @@ export async function performAll<T>(
   return true;
 }
 
-export interface Startable {
-  readonly app: string;
-  readonly job: string | null;
-  readonly processor: string;
-  readonly attemptsMax: number | null;
-  readonly delaysMs?: readonly number[];
-  readonly timeoutMs?: number | null;
-  readonly priority: number;
-  readonly key?: string;
-}
+export type Startable = Pick<Run, 'app' | 'job' | 'processor' | 'priority' | 'key'> &
+  Pick<Submission, 'attemptsMax' | 'delaysMs' | 'timeoutMs'>;
 
 /**
  * Starts a run of `job`, or a one-off run of `processor` if `job` is null. Resolves with the new run's id. If the

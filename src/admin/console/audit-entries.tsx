@@ -5,7 +5,7 @@ import type { AuditEntry, AuditPage } from './generated/api.js';
 import { jsonText } from './json.js';
 import type { Column } from './list.js';
 import { size } from './quantities.js';
-import { linkTo } from './router.js';
+import { RunLink } from './run-link.js';
 import { type Setting, settings } from './settings.js';
 import { type TextKey, text } from './texts.js';
 import { durationText, ShortTime } from './times.js';
@@ -75,12 +75,7 @@ const states: Readonly<Record<string, TextKey>> = {
 
 function Value({ field, of, as: Tag }: { field: string; of: unknown; as: 'del' | 'ins' | 'span' }): VNode {
   const whole = valueText(field, of);
-  if (field === 'newRun')
-    return (
-      <a class="id" href={linkTo(['runs', whole])}>
-        {whole}
-      </a>
-    );
+  if (field === 'newRun') return <RunLink id={whole} />;
   if (whole.length <= shownLengthMax) return <Tag>{whole}</Tag>;
   return (
     <details>

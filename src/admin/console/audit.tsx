@@ -6,6 +6,7 @@ import { Answer, type Column, List, Pages } from './list.js';
 import { useLoaded } from './loading.js';
 import { isAdmin } from './rights.js';
 import { linkTo, type Place, refine } from './router.js';
+import { RunLink } from './run-link.js';
 import { type TextKey, text } from './texts.js';
 
 const refreshMs = 10_000;
@@ -111,11 +112,7 @@ function Subject({ of: { action, app, name, run } }: { of: AuditEntry }): VNode 
       <a href={linkTo(isJob ? ['apps', app, 'jobs', name] : ['apps', app, run === null ? 'settings' : 'runs'])}>
         {label}
       </a>{' '}
-      {run !== null && (
-        <a class="id" href={linkTo(['runs', run])}>
-          {run}
-        </a>
-      )}
+      {run !== null && <RunLink id={run} />}
     </span>
   );
 }

@@ -48,8 +48,7 @@ export const chineseReasons: Readonly<Record<ShownReasonCode, string>> = {
     '[执行器 {worker} ][{workers} 个执行器中任意一个]的空闲槽位；{processor} 有 {ready} 个运行已就绪[；执行器 {serialWorker} 对每个处理器一次只执行一个运行][；{deadlock}]',
   otherSlot: '其他执行器的空闲槽位，不使用 {avoided|、}[，以及另外 {more} 个]',
 
-  needs: '处理器 {processor}{tags}[、ID {worker}]',
-  tag: '、标签 {tag}',
+  needs: '处理器 {processor}[、标签 {tags|、}][、ID {worker}]',
   ownJob: '所属任务',
   key: '键 {"key"} ',
   perSeconds: '每 {seconds} 秒 {count} 个',

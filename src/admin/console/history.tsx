@@ -9,6 +9,7 @@ import { useLoaded } from './loading.js';
 import { notify } from './notices.js';
 import { count } from './quantities.js';
 import { linkTo, type Place, refine } from './router.js';
+import { RunLink } from './run-link.js';
 import { deadStates, finalStates } from './run-states.js';
 import { lastError, ofWhat, State, Took } from './runs.js';
 import { type TextKey, text } from './texts.js';
@@ -155,14 +156,7 @@ function EndedRuns({ runs, onChanged }: { runs: readonly Run[]; onChanged: () =>
       actions={[replayRun]}
       onChanged={onChanged}
       columns={[
-        {
-          title: 'run',
-          cell: ({ id }) => (
-            <a class="id" href={linkTo(['runs', id])}>
-              {id}
-            </a>
-          ),
-        },
+        { title: 'run', cell: ({ id }) => <RunLink id={id} /> },
         { title: 'state', cell: (run) => <State of={run} /> },
         { title: 'app', cell: ({ app }) => app },
         ofWhat,

@@ -6,7 +6,8 @@ import { Answer, type Column, List, Pages } from './list.js';
 import { useLoaded } from './loading.js';
 import { firstLine } from './plain-text.js';
 import { count } from './quantities.js';
-import { linkTo, type Place } from './router.js';
+import type { Place } from './router.js';
+import { RunLink } from './run-link.js';
 import { State } from './runs.js';
 import { text } from './texts.js';
 
@@ -19,15 +20,7 @@ function outcomeOf({ result, error }: Part): string {
 
 const columns: readonly Column<Part>[] = [
   { title: 'part', cell: ({ index }) => index },
-  {
-    title: 'run',
-    cell: ({ id }) =>
-      id && (
-        <a class="id" href={linkTo(['runs', id])}>
-          {id}
-        </a>
-      ),
-  },
+  { title: 'run', cell: ({ id }) => id && <RunLink id={id} /> },
   { title: 'state', cell: ({ state }) => (state === null ? <span class="quiet">–</span> : <State of={{ state }} />) },
   { title: 'outcome', cell: (part) => <span class="cut">{outcomeOf(part)}</span> },
 ];

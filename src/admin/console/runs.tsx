@@ -7,6 +7,7 @@ import { ActionButton, Answer, type Column, List, Pages } from './list.js';
 import { useLoaded } from './loading.js';
 import { firstLine } from './plain-text.js';
 import { go, linkTo, type Place } from './router.js';
+import { RunLink } from './run-link.js';
 import { activeStates, deadStates, runStates, waitingStates } from './run-states.js';
 import { reasonText, type TextKey, text } from './texts.js';
 import { Ago, shownDuration } from './times.js';
@@ -97,14 +98,7 @@ export function Runs({ app, place, job }: { app: string; place: Place; job?: str
               actions={[cancelRun, replayRun, purgeRun]}
               onChanged={loaded.reload}
               columns={[
-                {
-                  title: 'run',
-                  cell: ({ id }) => (
-                    <a class="id" href={linkTo(['runs', id])}>
-                      {id}
-                    </a>
-                  ),
-                },
+                { title: 'run', cell: ({ id }) => <RunLink id={id} /> },
                 { title: 'state', cell: (run) => <State of={run} /> },
                 ...(job === undefined ? [ofWhat] : []),
                 { title: 'due', cell: ({ due }) => <Ago at={due} /> },

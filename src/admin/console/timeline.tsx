@@ -9,7 +9,8 @@ import { attempt } from './notices.js';
 import { firstLine, plainText } from './plain-text.js';
 import { count } from './quantities.js';
 import { may } from './rights.js';
-import { goIfStillHere, linkTo } from './router.js';
+import { goIfStillHere } from './router.js';
+import { RunLink } from './run-link.js';
 import { isDead, isOver } from './run-states.js';
 import { State } from './runs.js';
 import { SignalDialog } from './signal-dialog.js';
@@ -224,12 +225,7 @@ function Outcome({ of: row }: { of: Row }): VNode | null {
     <>
       {child && (
         <div>
-          <span>{plainText(child.processor)}</span>{' '}
-          {child.id !== null && (
-            <a class="id" href={linkTo(['runs', child.id])}>
-              {child.id}
-            </a>
-          )}
+          <span>{plainText(child.processor)}</span> {child.id !== null && <RunLink id={child.id} />}
         </div>
       )}
       {tries > 1 && <div>{text('tries', tries)}</div>}

@@ -1,7 +1,7 @@
 import { ErrorCode, invalid, TaskdError } from '../../base/errors.js';
 import { taskd } from '../../net/wire/generated/messages.js';
 import { NodeClock } from '../../runtime/node/node-clock.js';
-import { failAfter } from '../../runtime/waiting.js';
+import { failAfter, wokenWithin } from '../../runtime/waiting.js';
 import { type Attempt, AttemptContext } from '../../worker/attempts/attempt.js';
 import { handBackReport, type Report, ReportedFailure } from '../../worker/attempts/report.js';
 import { errorTextMax } from '../../worker/attempts/run-error.js';
@@ -14,6 +14,7 @@ import type { ToldStep } from './http-steps.js';
 import { RunsAhead } from './runs-ahead.js';
 
 const storeMsMax = 20_000;
+const clock = new NodeClock();
 /** Limits a poll while a run is being dismissed, because only the next poll shows that the worker has given it up. */
 const dismissalPollMs = 500;
 /**
@@ -174,13 +175,9 @@ export class HttpWorker {
     this.#poll?.end();
     const poll = { isExchange, end: (): void => {} };
     this.#poll = poll;
-    await new Promise<void>((resolve) => {
-      const isDismissing = [...this.#runs.values()].some(({ execution }) => execution?.isDismissed);
-      const timer = setTimeout(resolve, isDismissing ? Math.min(waitMs, dismissalPollMs) : waitMs);
-      poll.end = () => {
-        clearTimeout(timer);
-        resolve();
-      };
+    const isDismissing = [...this.#runs.values()].some(({ execution }) => execution?.isDismissed);
+    await wokenWithin(clock, isDismissing ? Math.min(waitMs, dismissalPollMs) : waitMs, (wake) => {
+      poll.end = wake;
       gone.addEventListener('abort', poll.end, { once: true });
       if (gone.aborted || this.#lostWhy !== undefined || this.#deliverable().length > 0) poll.end();
       else this.#driver.wake();
@@ -252,7 +249,7 @@ export class HttpWorker {
     }
     const text = `the step is not on disk after ${storeMsMax} ms: give the run up, and take it again`;
     const late = (): Error => new TaskdError(ErrorCode.OUTCOME_UNKNOWN, text);
-    return failAfter(new NodeClock(), storeMsMax, work(execution), late).finally(() => {
+    return failAfter(clock, storeMsMax, work(execution), late).finally(() => {
       if (execution.isDismissed) this.#poll?.end();
     });
   }

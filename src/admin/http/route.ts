@@ -95,9 +95,3 @@ export function openRoute<B>(
 ): Route {
   return { ...definition, isOpen: true } as Route;
 }
-
-/** Removes the fields that are undefined, because taskd's client library expects them to be absent. */
-export function given<T extends object>(fields: T): { [K in keyof T]: Exclude<T[K], undefined> } {
-  const present = Object.entries(fields).filter(([, value]) => value !== undefined);
-  return Object.fromEntries(present) as { [K in keyof T]: Exclude<T[K], undefined> };
-}

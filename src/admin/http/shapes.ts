@@ -3,7 +3,7 @@
 import { z } from 'zod';
 import type { Debounce } from '../../model/debounce.js';
 import type { RunPolicy } from '../../model/policy.js';
-import { runStates } from '../operations/runs.js';
+import { runStates } from '../../model/run.js';
 import { stepKinds, stepStates } from '../operations/steps.js';
 import { instant } from './instant-shape.js';
 import { namedEnum, namedObject } from './named-shapes.js';

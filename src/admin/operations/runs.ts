@@ -8,20 +8,6 @@ import { isClear } from '../../text/job-views.js';
 import { rawPayload } from '../../text/raw-json.js';
 import { isoInstant } from '../../text/shown-instants.js';
 
-export const runStates: readonly RunState[] = [
-  'SCHEDULED',
-  'READY',
-  'RUNNING',
-  'RETRY_WAIT',
-  'CANCELLING',
-  'SUCCEEDED',
-  'CANCELLED',
-  'TIMED_OUT',
-  'DEAD',
-  'REFUSED',
-];
-export const endedStates: readonly RunState[] = runStates.slice(runStates.indexOf('SUCCEEDED'));
-
 /** A run in JSON output. */
 export function runJson(run: Run): Record<string, unknown> {
   return {

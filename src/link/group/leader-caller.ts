@@ -3,7 +3,6 @@ import { groupPartition, groupsTopic } from '../../model/group-partition.js';
 import { Backoff } from '../../net/rpc/backoff.js';
 import type { Caller } from '../../net/rpc/caller.js';
 import type { Method } from '../../net/wire/methods.js';
-import type { Clock } from '../../runtime/clock.js';
 import type { Address } from '../../runtime/net.js';
 import { wokenWithin } from '../../runtime/waiting.js';
 import { Deadline, type Limit } from '../deadline.js';
@@ -40,7 +39,7 @@ export class LeaderCaller {
     const known = topics.known(topicId);
     if (known !== undefined || this.#isClosed) return known;
     topics.stale(topicId);
-    await change(topics, runtime.clock);
+    await wokenWithin(runtime.clock, lookMs, (wake) => topics.onChange(wake));
     return topics.known(topicId);
   }
 
@@ -68,7 +67,8 @@ export class LeaderCaller {
         const message = `partition ${partition} of topic ${topics.known(topicId)?.name ?? topicId} has no leader now`;
         throw new TaskdError(ErrorCode.NOT_READY, message, { retry: Retry.AFTER, retryAfterMs: retryMaxMs });
       }
-      await change(topics, runtime.clock, Math.min(lookMs, untilMs - runtime.clock.monotonicMs()));
+      const waitMs = Math.min(lookMs, untilMs - runtime.clock.monotonicMs());
+      await wokenWithin(runtime.clock, waitMs, (wake) => topics.onChange(wake));
     }
   }
 
@@ -163,9 +163,4 @@ export class LeaderCaller {
   #throwIfClosed(): void {
     if (this.#isClosed) throw new TaskdError(ErrorCode.CANCELLED, 'the consumer was closed');
   }
-}
-
-/** Resolves when the topic directory has changed, or after `waitMs`. */
-function change(topics: BrokerNetwork['topics'], clock: Clock, waitMs: number = lookMs): Promise<void> {
-  return wokenWithin(clock, waitMs, (wake) => topics.onChange(wake));
 }

@@ -9,15 +9,18 @@ export function reasonMessage({ code, ...given }: Reason): Message {
     if (typeof value === 'string') return { name, text: value };
     if (typeof value === 'number') return { name, number: value };
     if (value === undefined) return [];
-    return 'code' in value ? { name, reason: reasonMessage(value) } : { name, list: value.map(reasonMessage) };
+    if ('code' in value) return { name, reason: reasonMessage(value) };
+    return typeof value[0] === 'string'
+      ? { name, texts: value as string[] }
+      : { name, list: (value as Reason[]).map(reasonMessage) };
   });
   return { code, fields };
 }
 
 export function reasonIn({ code, fields }: Message): Reason {
-  const entries = (fields ?? []).map(({ name, text, number, reason, list }) => [
+  const entries = (fields ?? []).map(({ name, text, number, reason, list, texts }) => [
     name,
-    text ?? number ?? (reason ? reasonIn(reason) : (list ?? []).map(reasonIn)),
+    text ?? number ?? (reason ? reasonIn(reason) : texts?.length ? texts : (list ?? []).map(reasonIn)),
   ]);
   return { code, ...Object.fromEntries(entries) };
 }

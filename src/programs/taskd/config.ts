@@ -2,7 +2,9 @@
  * Reads the settings of taskd from flags and environment variables. Reports all errors at the same time, not only the
  * first one.
  */
+
 import { resolve } from 'node:path';
+import { definedFields } from '../../base/options.js';
 import { withoutTokens } from '../../base/secrets.js';
 import { artifactDefaults } from '../../roles/broker/artifacts/artifact-store.js';
 import { noQuota } from '../../roles/broker/client-quota.js';
@@ -65,7 +67,7 @@ function pathsOf(values: Partial<Values>, { roles, looksUp }: Setup, workingDire
     dataFolder: resolve(workingDirectory, data),
     hasFolder,
     staticInstancesFile: absolute(values.staticInstances),
-    ...present({
+    ...definedFields({
       certificateFiles: certificate && key ? { certificate, key } : undefined,
       keysFolder: absolute(values.keys),
       discoveryCacheFile: looksUp ? absolute(cache) : undefined,
@@ -91,7 +93,7 @@ function fieldsOf(values: Partial<Values>, { command, roles, listen, adminListen
     produceQuota: values.produceQuota ?? noQuota,
     fetchQuota: values.fetchQuota ?? noQuota,
     zeroCopy: values.zeroCopy ?? 'auto',
-    space: { reserveBytesMax: serverDefaults.reserveBytesMax, ...present({ minFreeBytes }) },
+    space: { reserveBytesMax: serverDefaults.reserveBytesMax, ...definedFields({ minFreeBytes }) },
     scrubBytesPerSecond: values.scrubRate ?? serverDefaults.scrubBytesPerSecond,
     writesHistory: values.history ?? true,
     history: {
@@ -104,7 +106,7 @@ function fieldsOf(values: Partial<Values>, { command, roles, listen, adminListen
     },
     logLevel: values.logLevel ?? 'info',
     logFormat: values.logFormat ?? 'auto',
-    ...present({
+    ...definedFields({
       advertise: values.advertise,
       invites: values.printTokens,
       join: values.join,
@@ -116,9 +118,4 @@ function fieldsOf(values: Partial<Values>, { command, roles, listen, adminListen
       publicUrl: values.publicUrl,
     }),
   };
-}
-
-/** Removes the fields that are undefined, because the optional fields of a config must be absent. */
-function present<T extends object>(fields: T): { [K in keyof T]?: NonNullable<T[K]> } {
-  return Object.fromEntries(Object.entries(fields).filter(([, value]) => value !== undefined)) as object;
 }

@@ -7,8 +7,6 @@ import { unknownVariables, withoutServiceLinks } from './variables.js';
 export type Flags = Readonly<Partial<Record<SettingName, string>>>;
 
 const names = Object.keys(settings) as SettingName[];
-/** Invalid values are reported in the order of the help, except that --discovery-cache precedes --static-instances. */
-const parseOrder = new Set([...names.slice(0, names.indexOf('staticInstances')), 'discoveryCache' as const, ...names]);
 
 /** The settings that flags and environment variables give, each parsed on its own. A flag overrides its variable. */
 export class GivenSettings {
@@ -24,7 +22,7 @@ export class GivenSettings {
     this.#keepOne('port', 'listen', flags);
     this.#keepOne('adminPort', 'adminListen', flags);
     this.faults.push(...unknownVariables(environment));
-    for (const name of parseOrder) if (this.has(name)) this.#parse(name);
+    for (const name of names) if (this.has(name)) this.#parse(name);
   }
 
   /** True if the setting is given and not empty, even if it is invalid. */

@@ -22,6 +22,7 @@ export interface Setup {
 
 export function setupOf(command: Command, given: GivenSettings): Setup {
   const { values } = given;
+  // On Kafka, `standalone` runs the role `artifacts` instead of a broker.
   const roles = allRoleNames.filter((role) =>
     command === 'standalone' ? role !== (given.has('log') ? 'broker' : 'artifacts') : values.role?.includes(role),
   );

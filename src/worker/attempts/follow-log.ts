@@ -4,6 +4,7 @@ import { shown } from '../../base/options.js';
 import { Follower } from '../../follow/follower.js';
 import { absolutePath } from '../../runtime/node/local-files.js';
 import { nodeRuntime } from '../../runtime/node/node-runtime.js';
+import { wokenWithin } from '../../runtime/waiting.js';
 import { parentOf } from '../../runtime/whole-file.js';
 import type { RunContext } from '../processors/processor.js';
 
@@ -62,10 +63,7 @@ export async function followLog<T>(context: Pick<RunContext, 'log'>, path: strin
       const endsMs = untilMs;
       const hasMore = await read(endsMs !== undefined);
       if (endsMs !== undefined && (!hasMore || clock.monotonicMs() > endsMs)) return;
-      await new Promise<void>((resolve) => {
-        wake = resolve;
-        clock.timer(hasMore || untilMs !== undefined ? 1 : pollMs, resolve);
-      });
+      await wokenWithin(clock, hasMore || untilMs !== undefined ? 1 : pollMs, (resolve) => void (wake = resolve));
     }
   })().catch((error: unknown) => context.log(`${file} can't be followed: ${error}`));
   try {

@@ -1,11 +1,7 @@
 import { ErrorCode } from '../../../src/base/errors.js';
-import * as client from '../../../src/model/job-definition.js';
-import { attemptsMax, priorityMax, retryDelayMsMax, retryDelaysMax } from '../../../src/model/job-definition.js';
 import { taskd } from '../../../src/net/wire/generated/messages.js';
 import { AppDirectory } from '../../../src/roles/scheduler/apps/app-directory.js';
 import { AppTable, appBind } from '../../../src/roles/scheduler/apps/app-table.js';
-import * as policy from '../../../src/roles/scheduler/core/runs/retry-policy.js';
-import * as rules from '../../../src/roles/scheduler/core/runs/submit-rules.js';
 import { BatchClass } from '../../../src/storage/batch/header.js';
 import type { StoredRecord } from '../../../src/storage/batch/record.js';
 import { ManualClock } from '../../support/manual-clock.js';
@@ -96,13 +92,4 @@ t.test('a name with outer white space creates no app, but a stored app with such
     code: ErrorCode.INVALID,
     message: 'the app is " mail", with leading or trailing whitespace: remove the whitespace',
   });
-});
-
-t.test('the client and the scheduler have the same limits', async (t) => {
-  t.equal(attemptsMax, policy.attemptsMax);
-  t.equal(retryDelaysMax, policy.ladderLevelsMax);
-  t.equal(retryDelayMsMax, policy.delayMsMax);
-  t.equal(client.timeoutMsMax, policy.timeoutMsMax);
-  t.equal(client.aheadMsMax, rules.aheadMsMax);
-  t.equal(priorityMax, 9);
 });

@@ -1,11 +1,12 @@
 import { z } from 'zod';
+import { definedFields } from '../../../base/options.js';
 import { auditPageMax } from '../../../model/audit.js';
 import { auditActions, auditKinds } from '../../../model/audit-actions.js';
 import { jobJson } from '../../../text/job-views.js';
 import { auditJson } from '../../operations/audit.js';
 import { instant } from '../instant-shape.js';
 import { namedEnum, namedObject } from '../named-shapes.js';
-import { given, type Route, route } from '../route.js';
+import { type Route, route } from '../route.js';
 import { job } from '../shapes.js';
 
 const text = z.string();
@@ -56,7 +57,7 @@ export const auditRoutes: readonly Route[] = [
       warning: text.nullable().describe('Which entries may be missing, and why. Null if the page is complete'),
     }),
     handle: async ({ client, query: { since, until, ...others } }) => {
-      const page = await client.audit.list(given({ ...others, sinceMs: since, untilMs: until }));
+      const page = await client.audit.list(definedFields({ ...others, sinceMs: since, untilMs: until }));
       return { entries: page.entries.map(auditJson), next: page.next ?? null, warning: page.warning ?? null };
     },
   }),

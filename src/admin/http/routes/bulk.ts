@@ -2,12 +2,14 @@
  * Bulk actions, split into steps of one request each. The server keeps no state between steps, so any server can handle
  * the next one. Each step repeats the search, and the items that were already changed no longer match.
  */
+
 import { z } from 'zod';
+import { definedFields } from '../../../base/options.js';
 import { jobActions, runActions, type Selection, verbFor } from '../../../client/jobs/bulk.js';
 import { needing } from '../../../net/rpc/access.js';
 import { instant } from '../instant-shape.js';
 import { namedEnum, namedObject } from '../named-shapes.js';
-import { type ApiCall, given, type Route, route } from '../route.js';
+import { type ApiCall, type Route, route } from '../route.js';
 import { runState, waitMsMax } from '../shapes.js';
 
 const sampleMax = 20;
@@ -82,7 +84,7 @@ async function step(
     signal,
     onProgress,
     traceparent,
-    ...given({ perSecond: next.perSecond }),
+    ...definedFields({ perSecond: next.perSecond }),
   });
   const remaining = total - done - skipped;
   const sample = ids.slice(0, sampleMax);
@@ -100,7 +102,7 @@ export const bulkRoutes: readonly Route[] = [
     answer: answerFor('BulkJobsResult', jobsBody),
     handle: ({ client, path, body, ...call }) => {
       const { action, name, processor } = body;
-      return step(body, call, () => client.bulk.jobs(path['app']!, action, given({ name, processor })));
+      return step(body, call, () => client.bulk.jobs(path['app']!, action, definedFields({ name, processor })));
     },
   }),
   route({
@@ -125,7 +127,7 @@ export const bulkRoutes: readonly Route[] = [
       const sinceMs = since === undefined ? undefined : Date.parse(since);
       const pinned = { ...body, until: new Date(untilMs).toISOString() };
       const diedUntilMs = body.diedUntil === undefined ? undefined : Date.parse(body.diedUntil);
-      const filter = given({
+      const filter = definedFields({
         states: states ?? undefined,
         job,
         processor,

@@ -1,7 +1,8 @@
 import { z } from 'zod';
+import { definedFields } from '../../../base/options.js';
 import { chartJson } from '../../operations/chart.js';
 import { namedObject } from '../named-shapes.js';
-import { given, type Route, route } from '../route.js';
+import { type Route, route } from '../route.js';
 
 const number = (meaning: string): z.ZodType => z.number().nullable().describe(meaning);
 const count = (meaning: string): z.ZodType => z.int().nullable().describe(meaning);
@@ -39,6 +40,7 @@ export const chartRoutes: readonly Route[] = [
       historyOff: z.boolean().describe('True if a scheduler runs with --history off'),
       backlogProblem: z.string().nullable().describe('Why the backlog is unknown; null if it is known'),
     }),
-    handle: async ({ client, query, gone }) => chartJson(await client.runs.chart(given({ ...query, signal: gone }))),
+    handle: async ({ client, query, gone }) =>
+      chartJson(await client.runs.chart(definedFields({ ...query, signal: gone }))),
   }),
 ];

@@ -1,7 +1,8 @@
 import { z } from 'zod';
+import { definedFields } from '../../../base/options.js';
 import { failureJson } from '../../operations/failures.js';
 import { namedObject } from '../named-shapes.js';
-import { given, type Route, route } from '../route.js';
+import { type Route, route } from '../route.js';
 
 const text = z.string();
 
@@ -33,7 +34,7 @@ export const failureRoutes: readonly Route[] = [
       problems: z.array(text).describe('For each shard that has not answered, the reason'),
     }),
     handle: async ({ client, query }) => {
-      const { groups, ...counts } = await client.dead.failures(given(query));
+      const { groups, ...counts } = await client.dead.failures(definedFields(query));
       return { groups: groups.map(failureJson), ...counts };
     },
   }),

@@ -1,10 +1,11 @@
 import { z } from 'zod';
+import { definedFields } from '../../../base/options.js';
 import type { Position } from '../../../client/consumer/positions.js';
 import type { DeadFilter } from '../../../client/dead-records/dead-topic.js';
 import { changeJson, deadJson, groupJson } from '../../operations/groups.js';
 import { instant } from '../instant-shape.js';
 import { namedEnum, namedObject } from '../named-shapes.js';
-import { given, type Route, route } from '../route.js';
+import { type Route, route } from '../route.js';
 import { bytes } from '../shapes.js';
 
 const deadMax = 1_000;
@@ -63,7 +64,7 @@ interface Filter {
 const msOf = (text: string | undefined): number | undefined => (text === undefined ? undefined : Date.parse(text));
 
 const filterOf = ({ ids, topic, error, since, before }: Filter): DeadFilter =>
-  given({ ids: ids ?? undefined, topic, error, sinceMs: msOf(since), beforeMs: msOf(before) });
+  definedFields({ ids: ids ?? undefined, topic, error, sinceMs: msOf(since), beforeMs: msOf(before) });
 
 const position = z
   .union([
@@ -115,7 +116,7 @@ export const groupRoutes: readonly Route[] = [
       changes: z.array(namedObject('OffsetChange', { partition: count, from: count.nullable(), to: count })),
     }),
     handle: async ({ client, path, body }) => {
-      const reset = given({ ...body, partitions: body.partitions ?? undefined, to: positionOf(body.to) });
+      const reset = definedFields({ ...body, partitions: body.partitions ?? undefined, to: positionOf(body.to) });
       return { changes: (await client.groups.reset(path['group']!, reset)).map(changeJson) };
     },
   }),

@@ -1,12 +1,13 @@
 import { z } from 'zod';
 import { jobEndMs } from '../../../base/option-values.js';
+import { definedFields } from '../../../base/options.js';
 import type { Job } from '../../../model/job.js';
 import { jobJson } from '../../../text/job-views.js';
 import { rawPayload } from '../../../text/raw-json.js';
 import { planCron } from '../../../timer/cron-plan.js';
 import { instant } from '../instant-shape.js';
 import { namedObject } from '../named-shapes.js';
-import { given, type Route, route } from '../route.js';
+import { type Route, route } from '../route.js';
 import { cronDialect, type JobChangeBody, job, jobChange, jobDefinition, newRun } from '../shapes.js';
 import { jsonBytes, workOf } from '../work-body.js';
 
@@ -43,9 +44,9 @@ const jobAnswer = (job: Job): object => ({ ...jobJson(job), arguments: rawPayloa
 
 /** Converts a PATCH body to a job change. Null values, which reset a setting, are passed through. */
 function changeOf({ arguments: args, attemptsMax, delaysMs, start, end, ...rest }: JobChangeBody) {
-  const retry = given({ attemptsMax, delaysMs: delaysMs?.length === 0 ? null : delaysMs });
+  const retry = definedFields({ attemptsMax, delaysMs: delaysMs?.length === 0 ? null : delaysMs });
   return {
-    ...given({ ...rest, startMs: msOf(start), endMs: endMsOf(end) }),
+    ...definedFields({ ...rest, startMs: msOf(start), endMs: endMsOf(end) }),
     ...(args === undefined ? {} : { arguments: args === null ? null : jsonBytes(args) }),
     ...(Object.keys(retry).length === 0 ? {} : { retry }),
   };
@@ -67,7 +68,7 @@ export const jobRoutes: readonly Route[] = [
     status: 200,
     answer: page,
     handle: async ({ client, query: { failing, after, ...rest } }) => {
-      const search = given({
+      const search = definedFields({
         ...rest,
         failing: failing === 'true',
         after: after === undefined ? after : parsePosition(after),

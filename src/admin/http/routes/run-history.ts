@@ -1,10 +1,12 @@
 import { z } from 'zod';
+import { definedFields } from '../../../base/options.js';
 import { historyPageMax } from '../../../model/history-limits.js';
 import type { RunState } from '../../../model/run.js';
-import { endedStates, runJson } from '../../operations/runs.js';
+import { endedStates } from '../../../model/run.js';
+import { runJson } from '../../operations/runs.js';
 import { instant } from '../instant-shape.js';
 import { namedObject } from '../named-shapes.js';
-import { given, type Route, route } from '../route.js';
+import { type Route, route } from '../route.js';
 import { run } from '../shapes.js';
 
 const instantMs = instant.transform((text) => Date.parse(text));
@@ -38,7 +40,9 @@ export const runHistoryRoutes: readonly Route[] = [
     }),
     handle: async ({ client, query }) => {
       const { state, since, until, ...others } = query;
-      const page = await client.runs.historyPage(given({ ...others, states: state, sinceMs: since, untilMs: until }));
+      const page = await client.runs.historyPage(
+        definedFields({ ...others, states: state, sinceMs: since, untilMs: until }),
+      );
       return { runs: page.runs.map(runJson), next: page.next ?? null };
     },
   }),

@@ -1,7 +1,8 @@
 import { z } from 'zod';
+import { definedFields } from '../../../base/options.js';
 import { logLineJson, runEventJson } from '../../operations/runs.js';
 import { namedEnum, namedObject } from '../named-shapes.js';
-import { given, type Route, route } from '../route.js';
+import { type Route, route } from '../route.js';
 import { run, waitMs } from '../shapes.js';
 
 const line = namedObject('LogLine', {
@@ -30,7 +31,7 @@ export const runLogRoutes: readonly Route[] = [
       next: z.string().nullable().describe('Value of "after" for the next page; null if the log is complete'),
     }),
     handle: async ({ client, path, query, gone }) => {
-      const page = await client.runs.logPage(path['id']!, { ...given(query), signal: gone });
+      const page = await client.runs.logPage(path['id']!, { ...definedFields(query), signal: gone });
       return { lines: page.lines.map(logLineJson), next: page.isComplete ? null : page.next };
     },
   }),

@@ -1,12 +1,13 @@
 import { z } from 'zod';
 import { ErrorCode, isTaskdError } from '../../../base/errors.js';
-import { deadStates, finalStates, type Run, type RunState } from '../../../model/run.js';
+import { definedFields } from '../../../base/options.js';
+import { deadStates, finalStates, type Run, type RunState, runStates } from '../../../model/run.js';
 import { needing } from '../../../net/rpc/access.js';
 import type { ControlClient } from '../../operations/control-client.js';
-import { runJson, runStates } from '../../operations/runs.js';
+import { runJson } from '../../operations/runs.js';
 import { namedObject } from '../named-shapes.js';
 import { HttpProblem } from '../problems.js';
-import { given, type Route, route } from '../route.js';
+import { type Route, route } from '../route.js';
 import { errorDetail, newRun, run, singleSubmission, submission, submitted, waitMs } from '../shapes.js';
 import { withStandIns } from '../stand-ins.js';
 import { submissionOf, submitEach } from '../submissions.js';
@@ -108,7 +109,7 @@ export const runRoutes: readonly Route[] = [
       const { state, job, failure, before, limit } = query;
       const runs = await client.runs.list(path['app']!, {
         limit,
-        ...given({ states: state, job, failure, before }),
+        ...definedFields({ states: state, job, failure, before }),
       });
       return { runs: runs.map(runJson), next: runs.length < limit ? null : runs.at(-1)!.id };
     },

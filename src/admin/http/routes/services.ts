@@ -1,9 +1,10 @@
 import { z } from 'zod';
 import { ErrorCode, isTaskdError } from '../../../base/errors.js';
+import { definedFields } from '../../../base/options.js';
 import { defaultNamespace } from '../../../discovery/instance.js';
 import { instancesOf, overrideInstance, overrideJson, registeredJson } from '../../operations/services.js';
 import { namedEnum, namedObject } from '../named-shapes.js';
-import { given, type Route, route } from '../route.js';
+import { type Route, route } from '../route.js';
 
 const text = z.string();
 const count = z.int().min(0);
@@ -99,7 +100,7 @@ export const serviceRoutes: readonly Route[] = [
     answer: override,
     handle: async ({ names, path, query, body }) => {
       const weight = body.weight === null ? 0 : body.weight;
-      const word = given({
+      const word = definedFields({
         ...query,
         service: path['service']!,
         instanceId: path['instance']!,

@@ -1,11 +1,12 @@
 import { z } from 'zod';
+import { definedFields } from '../../../base/options.js';
 import { stepsMax } from '../../../model/steps.js';
 import { jsonText } from '../../../text/json.js';
 import { isoInstant } from '../../../text/shown-instants.js';
 import { stepHeadJson, stepJson, stepOutcome } from '../../operations/steps.js';
 import { instant } from '../instant-shape.js';
 import { namedObject } from '../named-shapes.js';
-import { type ApiCall, given, type Route, route } from '../route.js';
+import { type ApiCall, type Route, route } from '../route.js';
 import { payload, signalSubmission, stepKind, stepState } from '../shapes.js';
 import { submissionOf } from '../submissions.js';
 import { jsonBytes } from '../work-body.js';
@@ -55,7 +56,7 @@ async function send(
     run,
     name,
     value === undefined ? undefined : jsonBytes(value),
-    given({ idempotencyKey, submit, traceparent }),
+    definedFields({ idempotencyKey, submit, traceparent }),
   );
 }
 

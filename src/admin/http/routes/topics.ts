@@ -1,13 +1,14 @@
 import { z } from 'zod';
 import { ErrorCode, isTaskdError, TaskdError } from '../../../base/errors.js';
 import { httpDeliveryTimeoutMs } from '../../../base/limits.js';
+import { definedFields } from '../../../base/options.js';
 import type { OutgoingRecord } from '../../../client/topics/outgoing-record.js';
 import type { Delivered } from '../../../link/producer/producer.js';
 import type { ControlClient } from '../../operations/control-client.js';
 import { stateJson, topicJson } from '../../operations/topics.js';
 import { instant } from '../instant-shape.js';
 import { namedObject } from '../named-shapes.js';
-import { given, type Route, route } from '../route.js';
+import { type Route, route } from '../route.js';
 import { bytes } from '../shapes.js';
 
 const recordsMax = 1_000;
@@ -66,7 +67,7 @@ const bytesOf = (sent: z.infer<typeof bytes>): string | Uint8Array =>
 
 function recordOf({ key, value, headers, deliverAt, ...rest }: z.infer<typeof newRecord>): OutgoingRecord {
   const named = Object.entries(headers ?? {}).map(([name, each]) => [name, bytesOf(each)]);
-  return given({
+  return definedFields({
     ...rest,
     key: key === undefined ? undefined : bytesOf(key),
     value: value === undefined ? undefined : bytesOf(value),
@@ -121,7 +122,10 @@ export const topicRoutes: readonly Route[] = [
     answer: topic,
     handle: async ({ client, path, body }) =>
       topicJson(
-        await client.topics.create(path['topic']!, given({ ...body, retryDelaysMs: body.retryDelaysMs ?? undefined })),
+        await client.topics.create(
+          path['topic']!,
+          definedFields({ ...body, retryDelaysMs: body.retryDelaysMs ?? undefined }),
+        ),
       ),
   }),
   route({
@@ -144,7 +148,7 @@ export const topicRoutes: readonly Route[] = [
     body: change,
     status: 200,
     answer: topic,
-    handle: async ({ client, path, body }) => topicJson(await client.topics.alter(path['topic']!, given(body))),
+    handle: async ({ client, path, body }) => topicJson(await client.topics.alter(path['topic']!, definedFields(body))),
   }),
   route({
     method: 'DELETE',

@@ -1,6 +1,7 @@
 /** The operations with which an HTTP worker stores the steps of its runs. */
 
 import { z } from 'zod';
+import { definedFields } from '../../../base/options.js';
 import { traceparentFormat, traceparentLength } from '../../../base/traceparent.js';
 import type { ListedStep } from '../../../client/jobs/step-list.js';
 import { checkName, retryDelayMsMax, runSubmit } from '../../../model/job-definition.js';
@@ -16,7 +17,7 @@ import type { ToldStep } from '../http-steps.js';
 import { instant } from '../instant-shape.js';
 import { namedObject } from '../named-shapes.js';
 import { HttpProblem } from '../problems.js';
-import { type ApiCall, given, type Route, route } from '../route.js';
+import { type ApiCall, type Route, route } from '../route.js';
 import { childSubmission, payload, stepKind, stepState } from '../shapes.js';
 import { jsonBytes, workOf } from '../work-body.js';
 
@@ -87,7 +88,7 @@ export function storedStepJson({ step, outcome, wait, failure, retry, isSeen }: 
     state,
     value,
     error,
-    ...given({ child: child?.runId, errorFields: failure && errorFieldsOf(failure) }),
+    ...definedFields({ child: child?.runId, errorFields: failure && errorFieldsOf(failure) }),
     ...wait,
     ...retry,
     ...((kind === 'sleep' || kind === 'waitFor') && state !== 'waiting' && spanJson({ step, outcome })),
@@ -98,7 +99,7 @@ export function storedStepJson({ step, outcome, wait, failure, retry, isSeen }: 
 /** What a worker needs for the span of a wait. An entry that this server has just stored has the time 0. */
 function spanJson({ step, outcome }: ListedStep): Pick<StoredStepJson, 'started' | 'ended' | 'traceparent'> {
   const [started, ended] = [step.startedMs, step.endedMs].map((ms) => (ms ? new Date(ms).toISOString() : undefined));
-  return given({ started, ended, traceparent: outcome?.traceparent || undefined });
+  return definedFields({ started, ended, traceparent: outcome?.traceparent || undefined });
 }
 
 function withExecution<T>(
@@ -195,7 +196,7 @@ export const workerStepRoutes: readonly Route[] = [
       if ((delayMs === undefined) === (until === undefined)) throw invalidBody('send either delayMs or until');
       const untilMs = until === undefined ? undefined : Math.max(0, Date.parse(until));
       if ((untilMs ?? 0) > Date.now() + waitMsMax) throw invalidBody('until may be at most 10 years ahead');
-      return add(call, 'sleep', { kind: StepKind.STEP_KIND_SLEEP, ...given({ delayMs, untilMs }) });
+      return add(call, 'sleep', { kind: StepKind.STEP_KIND_SLEEP, ...definedFields({ delayMs, untilMs }) });
     },
   }),
   route({
@@ -222,7 +223,7 @@ export const workerStepRoutes: readonly Route[] = [
     handle: (call) => {
       const { name, number, timeoutMs: delayMs } = call.body;
       const names = number === 1 ? {} : { name: waitName(name, number), signalName: name };
-      return add(call, 'waitFor', { kind: StepKind.STEP_KIND_WAIT, ...names, ...given({ delayMs }) }, number);
+      return add(call, 'waitFor', { kind: StepKind.STEP_KIND_WAIT, ...names, ...definedFields({ delayMs }) }, number);
     },
   }),
   route({
@@ -239,7 +240,7 @@ export const workerStepRoutes: readonly Route[] = [
       const runAtMs = runAt === undefined ? undefined : Date.parse(runAt);
       const traceparent = call.body.traceparent ?? call.traceparent;
       const child = runSubmit(0, { ...workOf({ ...settings, runAtMs, traceparent }), processor });
-      return add(call, 'call', { kind: StepKind.STEP_KIND_CALL, child, ...given({ app }) });
+      return add(call, 'call', { kind: StepKind.STEP_KIND_CALL, child, ...definedFields({ app }) });
     },
   }),
   route({

@@ -1,4 +1,5 @@
 import { z } from 'zod';
+import { definedFields } from '../../../base/options.js';
 import { aheadMsMax } from '../../../model/job-definition.js';
 import { rawPayload } from '../../../text/raw-json.js';
 import { isoInstant } from '../../../text/shown-instants.js';
@@ -13,7 +14,7 @@ import { namedObject } from '../named-shapes.js';
 import { partCounts, partOf } from '../policy-shapes.js';
 import { HttpProblem } from '../problems.js';
 import { isResumed } from '../resumed-log.js';
-import { given, type Route, route } from '../route.js';
+import { type Route, route } from '../route.js';
 import { beginWithinMs } from '../runs-ahead.js';
 import { waitMsMax } from '../shapes.js';
 import { jsonBytes } from '../work-body.js';
@@ -107,9 +108,9 @@ function takenJson({
     ...{ id: runId, leaseToken, processor, arguments: rawPayload(bytes), job: job === '' ? null : job, attempt },
     ...{ app: context.app!, created: isoInstant(context.createdMs) },
     ...{ due: isoInstant(dueMs), deadline: isoInstant(deadline), traceparent: traceparent || null },
-    ...given({ key, fire: fireMs === undefined ? undefined : isoInstant(fireMs), part, parts, caller }),
+    ...definedFields({ key, fire: fireMs === undefined ? undefined : isoInstant(fireMs), part, parts, caller }),
     ...(isAhead && { beginWithinMs }),
-    ...given({ after: afterJson(context) }),
+    ...definedFields({ after: afterJson(context) }),
     ...(stored && AttemptContext.attemptOf(context).journalStart.originMs === 0 && { stepsError: schedulerTooOld }),
     ...(stored && { steps: stored.map(storedStepJson), ...journalJson(context) }),
   };
@@ -225,7 +226,7 @@ export const workerRoutes: readonly Route[] = [
       silentMsMax: z.int().describe('The worker is considered lost if it sends no request for this long'),
     }),
     handle: async ({ workers, token, path, body: { tags, zone, weight, ...profile } }) => {
-      const placement = placementOf(given({ tags: tags ?? undefined, zone, weight }), profile.slots);
+      const placement = placementOf(definedFields({ tags: tags ?? undefined, zone, weight }), profile.slots);
       const { id, running } = await workers.open(token, { app: path['app']!, ...profile, placement });
       return { id, silentMsMax: profile.silentMsMax ?? silentMsMax, ...(profile.resumes && { running }) };
     },

@@ -1,5 +1,6 @@
 import type { Command } from 'commander';
 import { ErrorCode, isTaskdError, TaskdError } from '../../../base/errors.js';
+import { definedFields } from '../../../base/options.js';
 import type { JobChange } from '../../../client/jobs/job-change.js';
 import type { Job } from '../../../model/job.js';
 import type { JobDefinition } from '../../../model/job-definition.js';
@@ -184,14 +185,13 @@ async function noteUnknownUpstream({ client, output }: CommandContext, job: Job,
 /** Returns the settings that the user has given. */
 function changeOf(flags: PutFlags): JobChange {
   const { processor, args, paused, ifVersion } = flags;
-  const change = {
+  return definedFields({
     processor,
     arguments: args === 'none' ? null : args,
     ...changedOptions(flags, names),
     paused,
     expectedVersion: ifVersion,
-  };
-  return Object.fromEntries(Object.entries(change).filter(([, value]) => value !== undefined));
+  });
 }
 
 function definitionOf(processor: string, flags: PutFlags): JobDefinition {

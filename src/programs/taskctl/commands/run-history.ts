@@ -1,6 +1,7 @@
 import type { Command } from 'commander';
-import { endedStates, runJson } from '../../../admin/operations/runs.js';
+import { runJson } from '../../../admin/operations/runs.js';
 import type { Run, RunState } from '../../../model/run.js';
+import { endedStates } from '../../../model/run.js';
 import { parseInstant } from '../../../text/instants.js';
 import { parseCount } from '../../../text/quantities.js';
 import { pastDistance } from '../../../text/shown-instants.js';

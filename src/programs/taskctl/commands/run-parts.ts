@@ -1,8 +1,10 @@
 /** The commands `taskctl runs map` and `taskctl runs parts`. A *part* is a run that belongs to a parent run. */
+
 import type { Command } from 'commander';
-import { partJson, runStates } from '../../../admin/operations/runs.js';
+import { partJson } from '../../../admin/operations/runs.js';
 import { mapItemsMax } from '../../../model/policy-rules.js';
 import type { Part, RunState } from '../../../model/run.js';
+import { runStates } from '../../../model/run.js';
 import { clientOptions, settingNames } from '../../../text/job-settings.js';
 import { jsonText, parseArguments, payloadValue } from '../../../text/json.js';
 import { type Column, cut } from '../../../text/output.js';

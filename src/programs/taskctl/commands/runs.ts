@@ -1,10 +1,11 @@
 import { Argument, type Command } from 'commander';
-import { runJson, runStates } from '../../../admin/operations/runs.js';
+import { runJson } from '../../../admin/operations/runs.js';
 import { ErrorCode, TaskdError } from '../../../base/errors.js';
 import type { Debounce } from '../../../model/debounce.js';
 import { aheadMsMax } from '../../../model/job-definition.js';
 import { debounceMsMax } from '../../../model/policy-rules.js';
 import type { Run, RunState, Submitted } from '../../../model/run.js';
+import { runStates } from '../../../model/run.js';
 import { InputError } from '../../../text/input-error.js';
 import { parseInstant } from '../../../text/instants.js';
 import { clientOptions, parseKey, settingNames } from '../../../text/job-settings.js';

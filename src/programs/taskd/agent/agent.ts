@@ -23,7 +23,7 @@ import type { Beginning } from '../../../follow/scanner.js';
 import type { TopicDirectory, TopicMetadata } from '../../../link/topic-directory.js';
 import { initProducer, produce } from '../../../net/wire/methods.js';
 import type { Runtime } from '../../../runtime/runtime.js';
-import { elapse } from '../../../runtime/waiting.js';
+import { elapse, wokenWithin } from '../../../runtime/waiting.js';
 import { BatchClass, readBatch, sequenceBatch } from '../../../storage/batch/header.js';
 import type { AgentState, OutgoingBatch } from './agent-state.js';
 import { Round } from './log-records.js';
@@ -114,7 +114,8 @@ export class Agent {
       if (this.#state.beginning === undefined) await this.#save([]);
       await this.#persistently(() => this.#topic(), mayRepeat);
       await this.#send(this.#state.batches, { wasSent: true });
-      while (this.#stopByMs === Number.POSITIVE_INFINITY) if (!(await this.#round())) await this.#pause(pollMs);
+      while (this.#stopByMs === Number.POSITIVE_INFINITY)
+        if (!(await this.#round())) await elapse(this.#runtime.clock, pollMs);
       if (this.#state.batches.length > 0) {
         await this.#persistently(() => this.#state.save(this.#beginning, new Map(), []));
       }
@@ -190,7 +191,7 @@ export class Agent {
     }
     this.#producer = undefined;
     this.#topics.forgetNamed(this.#options.topic);
-    await this.#pause(pollMs);
+    await elapse(this.#runtime.clock, pollMs);
     const [{ topicId, partitions }, producer] = await this.#persistently(() => this.#target());
     const moved = [...unsent].map(({ partition, bytes }) => ({
       topicId,
@@ -230,7 +231,7 @@ export class Agent {
           logger.warn({ error: loggedText(error) }, "lines can't be stored now: they wait in their files");
           this.#warnedMs = clock.monotonicMs();
         }
-        await this.#scanningUntil(this.#pause(retryMs));
+        await this.#scanningUntil(elapse(this.#runtime.clock, retryMs));
       }
     }
   }
@@ -246,17 +247,11 @@ export class Agent {
     };
     work.then(over, over);
     for (;;) {
-      const timer = clock.timer(pollMs, () => wake());
-      if (!isOver) await new Promise<void>((resolve) => (wake = resolve));
-      timer.cancel();
+      if (!isOver) await wokenWithin(clock, pollMs, (resolve) => void (wake = resolve));
       if (isOver) return work;
       if (clock.monotonicMs() >= this.#stopByMs) throw new Stopped();
       if (this.#follower.isScanDue) await this.#follower.scan();
     }
-  }
-
-  #pause(ms: number): Promise<void> {
-    return elapse(this.#runtime.clock, ms);
   }
 }
 

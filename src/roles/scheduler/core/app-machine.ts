@@ -38,11 +38,8 @@ export class AppMachine {
 
   paused({ appId, processor, pause }: taskd.AppPause, offset: number, appendMs: number): boolean {
     if (processor.length > nameLengthMax) {
-      return this.#state.refuse(
-        offset,
-        ErrorCode.INVALID,
-        `a processor's name has at most ${nameLengthMax} characters`,
-      );
+      const text = `a processor's name has at most ${nameLengthMax} characters`;
+      return this.#state.refuse(offset, ErrorCode.INVALID, text);
     }
     const app = this.#state.queues.app(appId);
     const pauses = app.pauses ?? new Pauses();
@@ -50,11 +47,8 @@ export class AppMachine {
     if (!pause) {
       if (processor !== wholeApp && names.has(wholeApp)) {
         const remedy = 'resume the app, or pause the other processors by name instead of the app';
-        return this.#state.refuse(
-          offset,
-          ErrorCode.CONFLICT,
-          `the whole app is paused, not just ${processor}: ${remedy}`,
-        );
+        const text = `the whole app is paused, not just ${processor}: ${remedy}`;
+        return this.#state.refuse(offset, ErrorCode.CONFLICT, text);
       }
       const ended = [...names].filter((name) => processor === wholeApp || name === processor);
       if (ended.length === 0) return false;
@@ -95,11 +89,8 @@ export class AppMachine {
     else if (!calendars.delete(name))
       return this.#state.refuse(offset, ErrorCode.NOT_FOUND, `there is no calendar ${name}`);
     else if (users.length > 0) {
-      return this.#state.refuse(
-        offset,
-        ErrorCode.CONFLICT,
-        `the job ${users[0]!.name} uses ${name}: change the job first`,
-      );
+      const text = `the job ${users[0]!.name} uses ${name}: change the job first`;
+      return this.#state.refuse(offset, ErrorCode.CONFLICT, text);
     }
     if (calendars.size > calendarsMax) {
       const text = `an app can have at most ${calendarsMax} calendars: remove one first`;

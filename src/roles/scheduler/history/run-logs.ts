@@ -5,7 +5,9 @@
  * before the run's start to a minute after its end. The cost of a read therefore depends on how much all runs logged to
  * that partition in that period.
  */
+
 import { busy, ErrorCode, TaskdError } from '../../../base/errors.js';
+import { isFinal } from '../../../model/run.js';
 import { formatRunId } from '../../../model/run-id.js';
 import {
   logMoreMs,
@@ -25,7 +27,7 @@ import { BatchClass } from '../../../storage/batch/header.js';
 import type { NewRecord } from '../../../storage/batch/record.js';
 import type { AppDirectory } from '../apps/app-directory.js';
 import type { RunSnapshot } from '../core/queries/snapshots.js';
-import { isFinal, type QueryService } from '../queries/query-service.js';
+import type { QueryService } from '../queries/query-service.js';
 import { checkMayViewApp, checkMayWork } from '../rights.js';
 import type { SchedulerDeps, TopicInfo } from '../scheduler-deps.js';
 import type { ShardDriver } from '../shard/shard-driver.js';

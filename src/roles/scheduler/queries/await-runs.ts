@@ -1,6 +1,8 @@
 /** Answers `scheduler.awaitRuns`: waits until one of several runs has ended, and returns all that have. */
+
 import { ErrorCode, TaskdError } from '../../../base/errors.js';
 import { awaitedRunsMax, metaBytesMax } from '../../../base/limits.js';
+import { isFinal } from '../../../model/run.js';
 import type { ServerCall } from '../../../net/rpc/service.js';
 import type { taskd } from '../../../net/wire/generated/messages.js';
 import type { Clock } from '../../../runtime/clock.js';
@@ -9,7 +11,7 @@ import type { AppDirectory } from '../apps/app-directory.js';
 import type { RunSnapshot } from '../core/queries/snapshots.js';
 import { mayViewApp } from '../rights.js';
 import type { ShardDriver } from '../shard/shard-driver.js';
-import { forgetOnCancel, isFinal, type QueryService, waiterOf } from './query-service.js';
+import { forgetOnCancel, type QueryService, waiterOf } from './query-service.js';
 import { endedRunView } from './run-view.js';
 
 type Call = ServerCall<taskd.IAwaitRunsResponse>;

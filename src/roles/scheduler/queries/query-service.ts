@@ -1,9 +1,9 @@
 import { ErrorCode, notReady, TaskdError } from '../../../base/errors.js';
 import { metaBytesMax } from '../../../base/limits.js';
-import { endedParts } from '../../../model/run.js';
+import { endedParts, isFinal } from '../../../model/run.js';
 import { formatRunId, restoreGapMin } from '../../../model/run-id.js';
 import type { Peer, ServerCall } from '../../../net/rpc/service.js';
-import { taskd } from '../../../net/wire/generated/messages.js';
+import type { taskd } from '../../../net/wire/generated/messages.js';
 import type { Clock } from '../../../runtime/clock.js';
 import type { StoredRecord } from '../../../storage/batch/record.js';
 import type { AppDirectory } from '../apps/app-directory.js';
@@ -19,18 +19,6 @@ const pageMax = 1_000;
 const pageOutcomeBytesMax = metaBytesMax / 2;
 /** Limit on the total length of the error texts in one page of runs, so that the page fits into a frame. */
 const pageErrorLengthMax = 128 * 1024;
-
-const finalStates: ReadonlySet<taskd.RunState> = new Set([
-  taskd.RunState.SUCCEEDED,
-  taskd.RunState.CANCELLED,
-  taskd.RunState.TIMED_OUT,
-  taskd.RunState.DEAD,
-  taskd.RunState.REFUSED,
-]);
-
-export function isFinal(state: taskd.RunState): boolean {
-  return finalStates.has(state);
-}
 
 /**
  * Answers clients' queries about a shard, using the state in its `ShardCore`. Most answers contain the offset up to

@@ -1,5 +1,6 @@
 import { ByteInterner } from '../../../../base/byte-interner.js';
 import { SortedSet } from '../../../../base/sorted-set.js';
+import { priorityMax } from '../../../../model/job-definition.js';
 import { taskd } from '../../../../net/wire/generated/messages.js';
 import type { IdempotencyKeys } from '../runs/idempotency-keys.js';
 import type { OutboxKeys } from '../runs/outbox-keys.js';
@@ -10,7 +11,6 @@ import type { Pauses } from './pauses.js';
 import { type Route, withSteps } from './route.js';
 
 const { RunState } = taskd;
-export const priorityMax = 9;
 /** The highest value of RunState. */
 const statesMax = RunState.REFUSED;
 const noCalendars: App['calendars'] = new Map();

@@ -71,11 +71,8 @@ export class JobMachine {
     const { jobs } = this.#state;
     const job = jobs.ensure(appId, name);
     if (job.proposals.length >= proposalsMax) {
-      return this.#state.refuse(
-        proposal.offset,
-        ErrorCode.BUSY,
-        `${proposalsMax} changes to this job are already waiting`,
-      );
+      const text = `${proposalsMax} changes to this job are already waiting`;
+      return this.#state.refuse(proposal.offset, ErrorCode.BUSY, text);
     }
     jobs.propose(job, proposal);
     return true;

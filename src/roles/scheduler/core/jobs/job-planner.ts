@@ -1,11 +1,11 @@
 import { ErrorCode, isTaskdError, TaskdError } from '../../../../base/errors.js';
 import { nameLengthMax, runArgumentsBytesMax } from '../../../../base/limits.js';
 import { mergedMax } from '../../../../model/job.js';
+import { priorityMax } from '../../../../model/job-definition.js';
 import { newNameProblem } from '../../../../model/name-rules.js';
 import { jobPolicyProblem, labelsProblem, runPolicyProblem } from '../../../../model/policy-rules.js';
 import { taskd } from '../../../../net/wire/generated/messages.js';
 import { type CronDialect as DialectName, planCron } from '../../../../timer/cron-plan.js';
-import { priorityMax } from '../dispatch/ready-queue.js';
 import { runSpec } from '../runs/retry-policy.js';
 import type { ShardState } from '../shard-state.js';
 import { isSameSchedule, jobPolicyOf, remembering, type Schedule, scheduleOf } from './job-schedule.js';

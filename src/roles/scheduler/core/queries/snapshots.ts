@@ -49,48 +49,27 @@ export interface RunSnapshot {
   readonly lacksItems: boolean;
 }
 
-export interface JobSnapshot {
+/** The fields of `JobView` that `jobView` adds or converts. */
+type Converted = 'shard' | 'app' | 'retry' | 'warning' | 'problem' | 'waitsFor' | keyof JobFacts;
+
+/** The other fields of `JobView` are described in scheduler.proto. */
+export type JobSnapshot = JobFacts & Readonly<Omit<taskd.JobView, Converted>>;
+
+interface JobFacts {
   readonly appId: number;
-  readonly name: string;
-  readonly description: string;
-  readonly externalId: string;
-  readonly owner: string;
-  /** Offset of the JobPut that created the job. */
-  readonly generation: number;
-  /** Offset of the JobPut that has the job's current definition. */
-  readonly version: number;
-  readonly processor: string;
-  readonly arguments: Uint8Array;
-  /** The digest of the artifact that contains the arguments, or empty. */
-  readonly argumentsArtifact: string;
-  readonly cron: string;
-  readonly zone: string;
-  readonly dialect: taskd.CronDialect;
   /** Why this process can't fire the job, or why the job makes no progress. */
   readonly problemReason: OwnReason | undefined;
+  /** For a job that runs after other jobs (`after`): what its next fire waits for. */
+  readonly waitReason: OwnReason | undefined;
   readonly attemptsMax: number;
   readonly delaysMs: readonly number[];
-  readonly timeoutMs: number;
-  readonly priority: number;
-  readonly paused: boolean;
   readonly nextFireMs: number | undefined;
-  readonly fires: number;
-  /** Total number of fires that created no run. `skippedByReason` has the count for each `SkipReason`. */
-  readonly skipped: number;
-  /** The reason for the most recent refusal of a change to the job, or empty. Cleared when a JobPut is accepted. */
-  readonly refusal: string;
   readonly refusedVersion: number | undefined;
   readonly policy: taskd.RunPolicy.$Properties | null;
   readonly jobPolicy: taskd.JobPolicy.$Properties | null;
+  readonly currentRun: taskd.RecentRun.$Properties | null;
   readonly skips: readonly taskd.Skip.$Properties[];
   readonly skippedByReason: readonly number[];
-  /** This field and the next three are those of `JobView`. */
-  readonly recentRuns: taskd.RecentRun.$Properties[];
-  readonly lastEndedMs: number;
-  readonly failing: boolean;
-  readonly currentRun: taskd.RecentRun.$Properties | null;
-  /** For a job that runs after other jobs (`after`): what its next fire waits for. */
-  readonly waitReason: OwnReason | undefined;
 }
 
 /** Says whether a client's change was accepted or refused. Examples of changes: JobPut, JobDelete, AppLimits. */
@@ -143,22 +122,10 @@ export interface WorkerSnapshot {
   readonly heldBack: taskd.HeldBack.$Properties[];
 }
 
-export interface AppSnapshot {
+export interface AppSnapshot extends Omit<taskd.AppStatsResponse, 'workers' | 'applied' | 'extraShards'> {
   /** Due time of the oldest run waiting for a worker. Undefined if there is none. */
   readonly earliestDueMs: number | undefined;
   /** Null if nothing is paused. */
   readonly paused: taskd.Paused.$Properties | null;
-  readonly scheduled: number;
-  readonly ready: number;
-  readonly running: number;
-  readonly retryWait: number;
-  readonly dead: number;
-  readonly submittedTotal: number;
-  readonly succeededTotal: number;
-  readonly failedAttemptsTotal: number;
-  readonly lostTotal: number;
-  readonly cancelledTotal: number;
-  readonly expiredTotal: number;
-  readonly replayedTotal: number;
   readonly workers: readonly WorkerSnapshot[];
 }

@@ -1,4 +1,5 @@
 import type { OwnReason } from '../../../../base/reason-sentences.js';
+import { ladderDefaultMs } from '../../../../model/retry-defaults.js';
 import { taskd } from '../../../../net/wire/generated/messages.js';
 import type { Control } from '../dispatch/control.js';
 import type { App } from '../dispatch/ready-queue.js';
@@ -11,7 +12,6 @@ import type { Job } from '../jobs/job-table.js';
 import { originOf } from '../jobs/successes.js';
 import type { Owner } from '../owner.js';
 import type { PartGroup } from '../runs/part-group.js';
-import { ladderDefaultMs } from '../runs/retry-policy.js';
 import type { JobStats } from '../runs/run-stats.js';
 import { Flag, Trait } from '../runs/run-table.js';
 import type { ShardState } from '../shard-state.js';

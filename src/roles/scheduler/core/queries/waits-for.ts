@@ -184,6 +184,6 @@ export function jobProblem(state: ShardState, owner: Owner, job: Job): OwnReason
 
 /** What a worker needs to serve a queue. */
 function needsOf({ processor, route }: ReadyQueue): OwnReason {
-  const tags = route?.tags.map((tag): OwnReason => ({ code: 'tag', tag })) ?? [];
+  const tags = route?.tags.length ? route.tags : undefined;
   return { code: 'needs', processor, tags, worker: route?.worker || undefined };
 }

@@ -1,18 +1,12 @@
 import { doubledMs } from '../../../../base/doubling.js';
+import { attemptsMax, retryDelayMsMax, retryDelaysMax, timeoutMsMax } from '../../../../model/job-definition.js';
 import { attemptsDefault, ladderDefaultMs } from '../../../../model/retry-defaults.js';
 import { taskd } from '../../../../net/wire/generated/messages.js';
 import { tryDecode } from '../hot-records.js';
 
-export { ladderDefaultMs };
-
 const second = 1_000;
-const hour = 3_600 * second;
-export const attemptsMax = 100;
-export const ladderLevelsMax = 32;
-/** Maximum size of an encoded RetryPolicy. Even a policy with `ladderLevelsMax` delays is much smaller than this. */
+/** Maximum size of an encoded RetryPolicy. Even a policy with `retryDelaysMax` delays is much smaller than this. */
 export const retryBytesMax = 1_024;
-export const delayMsMax: number = 7 * 24 * hour;
-export const timeoutMsMax: number = 7 * 24 * hour;
 /** Maximum number of retries after lost leases. One more loss makes the run a dead letter. */
 export const lostMax = 5;
 
@@ -48,10 +42,10 @@ export function runSpec(retry: Uint8Array, timeoutMs: number): RunSpec {
   let problem = '';
   if (attempts > attemptsMax) {
     problem = `the retry policy has ${attempts} attempts; at most ${attemptsMax} are allowed`;
-  } else if (delaysMs.length > ladderLevelsMax) {
-    problem = `the retry ladder has ${delaysMs.length} levels; at most ${ladderLevelsMax} are allowed`;
-  } else if (longest > delayMsMax) {
-    problem = `a retry delay is ${longest} ms; at most ${delayMsMax} (7 days) are allowed`;
+  } else if (delaysMs.length > retryDelaysMax) {
+    problem = `the retry ladder has ${delaysMs.length} levels; at most ${retryDelaysMax} are allowed`;
+  } else if (longest > retryDelayMsMax) {
+    problem = `a retry delay is ${longest} ms; at most ${retryDelayMsMax} (7 days) are allowed`;
   } else if (timeoutMs > timeoutMsMax) {
     problem = `the timeout is ${timeoutMs} ms; at most ${timeoutMsMax} (7 days) are allowed`;
   }

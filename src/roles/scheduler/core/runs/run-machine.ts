@@ -25,6 +25,7 @@
  * leaves a final state.
  */
 
+import { retryDelayMsMax } from '../../../../model/job-definition.js';
 import {
   replayRulesDetached,
   replayRulesFirst,
@@ -51,7 +52,7 @@ import { Children } from '../steps/children.js';
 import { StepMachine } from '../steps/step-machine.js';
 import { Debouncer } from './debouncer.js';
 import type { Part } from './part-group.js';
-import { delayMsMax, lostDelayMs, lostMax, retryDelayMs, stopsMax } from './retry-policy.js';
+import { lostDelayMs, lostMax, retryDelayMs, stopsMax } from './retry-policy.js';
 import { Flag, Place, Trait } from './run-table.js';
 import { RunWaiting } from './run-waiting.js';
 
@@ -533,7 +534,7 @@ export class RunMachine {
     const level = attempts - runs.ownDelays.get(row);
     const waitMs =
       retryAfterMs >= 0
-        ? Math.min(retryAfterMs, delayMsMax)
+        ? Math.min(retryAfterMs, retryDelayMsMax)
         : retryDelayMs(spec, runs.id.get(row), level, this.#state.skipsTime);
     this.#waitForTry(row, waitMs, appendMs);
   }

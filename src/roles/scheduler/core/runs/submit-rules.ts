@@ -1,12 +1,9 @@
 import { nameLengthMax, runArgumentsBytesMax } from '../../../../base/limits.js';
+import { aheadMsMax, priorityMax } from '../../../../model/job-definition.js';
 import { checkedPolicy, debounceProblem, idempotencyMsMax, runKeyBytesMax } from '../../../../model/policy-rules.js';
 import { taskd } from '../../../../net/wire/generated/messages.js';
-import { priorityMax } from '../dispatch/ready-queue.js';
 import { type SubmitFields, tryDecode } from '../hot-records.js';
 import { type RunSpec, retryBytesMax } from './retry-policy.js';
-
-/** A run can be scheduled at most this far ahead. */
-export const aheadMsMax: number = 10 * 366 * 24 * 60 * 60 * 1_000;
 
 /** Returns the reason for refusing a submitted run, or an empty string if the run is valid. */
 export function submitProblem(fields: SubmitFields, spec: RunSpec, appendMs: number): string {
