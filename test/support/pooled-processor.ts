@@ -1,4 +1,4 @@
-/** Processors for test/worker/processor-pool.test.ts. They run in their own thread or process. */
+/** Processors for test/worker/processor-pool.long.test.ts. They run in their own thread or process. */
 import { rmSync } from 'node:fs';
 import { parentPort } from 'node:worker_threads';
 import { NonRetryable, type RunContext } from '../../src/worker/worker.js';

@@ -3,7 +3,7 @@
  * leases a worker may hold). This state is dropped when this process loses the shard or acquires it again.
  *
  * When the shard gets a new owner, the old owner may not know it yet. The following rules ensure that a run never
- * executes under both owners at the same time. test/roles/scheduler/core/simulation.test.ts tests each rule.
+ * executes under both owners at the same time. test/roles/scheduler/core/simulation.long.test.ts tests each rule.
  * - A worker's ping is answered only after a check of the log has shown that no other process has acquired the shard.
  *   The check must have begun after the ping arrived.
  * - A lease expires 10 s after the last answered ping of any session that held it. After this process has acquired the
