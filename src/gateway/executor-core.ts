@@ -289,7 +289,8 @@ export class ExecutorCore<K> {
     this.#beatAtMs = this.#beatSentMs! + this.#waits.probeMs;
     this.#beatSentMs = undefined;
     // An unclear beat may have been sent on the connection that has ended.
-    if (this.#doubtedBeats !== undefined && outcome !== 'unclear' && ++this.#doubtedBeats > 1) this.#heardMs = undefined;
+    if (this.#doubtedBeats !== undefined && outcome !== 'unclear' && ++this.#doubtedBeats > 1)
+      this.#heardMs = undefined;
     if (outcome === 'yes') this.#hasListened = true;
     else if (this.#hasListened && (outcome === 'refused' || outcome === 'unsent')) this.disconnected();
     if (outcome === 'refused') for (const entry of this.#entries.values()) entry.mayExecute = false;
