@@ -37,8 +37,11 @@ t.test('a cluster has one bucket, and a bucket has one cluster', async (t) => {
 
 t.test('of two servers that start with different buckets, one is refused', async (t) => {
   const cluster = newCluster('one');
-  const started = ['s3://aaa', 's3://bbb'].map((name) => adopt(new MemoryBucket(new Map(), name), cluster));
-  t.match(await Promise.allSettled(started), [{ status: 'fulfilled' }, { reason: { message: /are in s3:\/\/aaa/ } }]);
+  const names = ['s3://aaa', 's3://bbb'];
+  const ends = await Promise.allSettled(names.map((name) => adopt(new MemoryBucket(new Map(), name), cluster)));
+  // Either may come first, because both look at a real folder.
+  const winner = ends.findIndex(({ status }) => status === 'fulfilled');
+  t.match(ends[1 - winner], { reason: { message: new RegExp(`are in ${names[winner]}`) } });
 });
 
 t.test("a bucket with a stranger's objects, a damaged label or no right to write is refused", async (t) => {
