@@ -54,6 +54,8 @@ export const replayRulesTeam = 17;
 export const replayRulesGateway = 18;
 /** A suspended run remembers how far its attempt has come, and its worker can wake it. */
 export const replayRulesResumptions = 19;
+/** Adds labels, the erasure of runs, and the retention of an app. */
+export const replayRulesErasure = 20;
 
 /** The newest rules that this program knows. */
-export const replayRulesNewest: number = replayRulesResumptions;
+export const replayRulesNewest: number = replayRulesErasure;

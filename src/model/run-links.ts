@@ -2,6 +2,9 @@ import type { taskd } from '../net/wire/generated/messages.js';
 import { referenceName } from './policy-rules.js';
 import { formatRunId } from './run-id.js';
 
+/** Names with values that describe a run, such as `{ tenant: 'acme' }`. `runs.search` finds runs by them. */
+export type Labels = Readonly<Record<string, string>>;
+
 /** Identifies a part: its parent run, and its index among the parent's parts. */
 export interface PartOf {
   /** The id of the parent. */
@@ -19,9 +22,10 @@ export interface PartCounts {
   readonly failed: number;
 }
 
-/** A run's key, scheduled time and related runs. Each property is absent if it doesn't apply. */
+/** A run's key, labels, scheduled time and related runs. Each property is absent if it doesn't apply. */
 export interface RunLinks {
   readonly key?: string | undefined;
+  readonly labels?: Labels | undefined;
   /**
    * The planned time of the fire, if a job's schedule created the run or the run is a backfill. Retries and replays of
    * such a run keep this time.
@@ -43,6 +47,7 @@ export function linksOf(shard: number, message: taskd.RunLinks.$Properties | nul
   // Assign the fields, because object spread is much slower.
   const links: { -readonly [K in keyof RunLinks]: RunLinks[K] } = {};
   if (key) links.key = key;
+  if (message.labels?.length) links.labels = Object.fromEntries(message.labels.map(({ name, value }) => [name, value]));
   if (fireMs != null) links.fireMs = fireMs;
   if (parent != null) links.part = { parent: formatRunId(shard, parent), index, total: parts?.total ?? 0 };
   else if (parts != null) links.parts = { total: parts.total, succeeded: parts.succeeded, failed: parts.failed };

@@ -77,6 +77,8 @@ export interface Run extends RunLinks {
   readonly argumentsBytes?: number;
   /** The full size of the result. Set only if the history truncated it to 8 KiB. */
   readonly resultBytes?: number;
+  /** Set if the run was erased. It then has no arguments, result, error, key, labels, steps or log. */
+  readonly isErased?: true;
   /** A message for the user. Set if `arguments` or `result` is empty because its artifact is no longer stored. */
   readonly warning?: string;
 }
@@ -154,6 +156,7 @@ export function runOf(view: taskd.RunView): Run {
     ...(view.argumentsArtifact ? { argumentsArtifact: view.argumentsArtifact } : {}),
     ...(view.resultArtifact ? { resultArtifact: view.resultArtifact } : {}),
     ...(view.replayOf == null ? {} : { replayOf: formatRunId(view.shard, view.replayOf) }),
+    ...(view.isErased ? { isErased: true as const } : undefined),
     ...linksOf(view.shard, view.links),
     ...(view.links?.inputs?.length ? { after: byInput(view.links, (id) => id) } : {}),
   };

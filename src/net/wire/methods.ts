@@ -565,6 +565,34 @@ export const shardBacklog: MethodOf<typeof taskd.ShardBacklogRequest, typeof tas
   taskd.ShardBacklogResponse,
   { role: 'observer', idempotent: true },
 );
+export const searchRuns: MethodOf<typeof taskd.SearchRunsRequest, typeof taskd.SearchRunsResponse> = method(
+  0x0480,
+  'scheduler.searchRuns',
+  taskd.SearchRunsRequest,
+  taskd.SearchRunsResponse,
+  { role: 'observer', idempotent: true, size: 'data' },
+);
+export const awaitErasure: MethodOf<typeof taskd.AwaitErasureRequest, typeof taskd.Empty> = method(
+  0x0481,
+  'scheduler.awaitErasure',
+  taskd.AwaitErasureRequest,
+  taskd.Empty,
+  { role: 'observer', idempotent: true, deadlineMs: 60_000 },
+);
+export const wipeShard: MethodOf<typeof taskd.WipeShardRequest, typeof taskd.Empty> = method(
+  0x0482,
+  'scheduler.wipeShard',
+  taskd.WipeShardRequest,
+  taskd.Empty,
+  { role: 'observer', idempotent: true, deadlineMs: 600_000 },
+);
+export const keptRuns: MethodOf<typeof taskd.KeptRunsRequest, typeof taskd.KeptRunsResponse> = method(
+  0x0483,
+  'scheduler.keptRuns',
+  taskd.KeptRunsRequest,
+  taskd.KeptRunsResponse,
+  { role: 'node', idempotent: true },
+);
 
 // 5: the scheduler, for workers
 export const attach: MethodOf<typeof taskd.AttachRequest, typeof taskd.SessionPush> = method(
@@ -785,6 +813,27 @@ export const chartHistory: MethodOf<typeof taskd.ChartHistoryRequest, typeof tas
   taskd.ChartHistoryRequest,
   taskd.ChartHistoryResponse,
   { role: 'observer', idempotent: true },
+);
+export const searchEndedRuns: MethodOf<typeof taskd.SearchRunsRequest, typeof taskd.SearchRunsResponse> = method(
+  0x0810,
+  'history.searchRuns',
+  taskd.SearchRunsRequest,
+  taskd.SearchRunsResponse,
+  { role: 'observer', idempotent: true, size: 'data' },
+);
+export const readRunDetail: MethodOf<typeof taskd.ReadRunDetailRequest, typeof taskd.ReadRunDetailResponse> = method(
+  0x0811,
+  'history.readDetail',
+  taskd.ReadRunDetailRequest,
+  taskd.ReadRunDetailResponse,
+  { role: 'observer', idempotent: true, size: 'data' },
+);
+export const wipeBrokers: MethodOf<typeof taskd.WipeRequest, typeof taskd.WipeResponse> = method(
+  0x0812,
+  'history.wipe',
+  taskd.WipeRequest,
+  taskd.WipeResponse,
+  { role: 'observer', idempotent: true, deadlineMs: 600_000 },
 );
 
 // 9: artifacts, served by the broker

@@ -68,7 +68,7 @@ const attemptOptions: OptionNames<AttemptOptions> = {
   signals: true,
   children: true,
   stepRetry: true,
-  ...{ key: true, fireMs: true, part: true, parts: true, caller: true, after: true },
+  ...{ key: true, labels: true, fireMs: true, part: true, parts: true, caller: true, after: true },
 };
 
 const signalNames: OptionNames<TestSignal> = { name: true, value: true, afterMs: true };
