@@ -15,6 +15,7 @@ const types = {
   start: 'Time',
   end: 'Time',
   jobs: 'readonly JobReference[]',
+  labels: 'Labels',
   rate: 'Rate',
   strategy: 'Strategy',
 };
@@ -53,7 +54,7 @@ function buildSettings(catalogue, folder) {
     return `${comments.get(name) ?? commentFrom(setting)}  readonly ${name}?: ${type};\n`;
   };
   const text = `// Generated from ${catalogue}.
-import type { JobReference, Rate, Strategy } from '../setting-catalogue.js';
+import type { JobReference, Labels, Rate, Strategy } from '../setting-catalogue.js';
 
 export type SettingName = ${union(allSettings.map(({ name }) => name))};
 

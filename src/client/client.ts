@@ -41,7 +41,8 @@ export type { AuditAction, AuditKind } from '../model/audit-actions.js';
 export type { Debounce } from '../model/debounce.js';
 export type { Job, JobDialect, RecentRun, Skip, SkipReason } from '../model/job.js';
 export type { Dialect, JobDefinition, Submission, Work } from '../model/job-definition.js';
-export type { JobLabels } from '../model/job-labels.js';
+export type { JobAbout, JobLabels } from '../model/job-about.js';
+export type { Labels } from '../model/labels.js';
 export type { Payload, PayloadCodec } from '../model/payload.js';
 export type { AppLimits, JobPolicy, JobReference, Rate, RunPolicy, Strategy } from '../model/policy.js';
 export type {

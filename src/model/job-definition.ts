@@ -11,7 +11,7 @@ import { checkOptions, type OptionNames, shown } from '../base/options.js';
 import { taskd } from '../net/wire/generated/messages.js';
 import type { Clock } from '../runtime/clock.js';
 import { addDebounce, type Debounce } from './debounce.js';
-import { checkedLabels, type JobLabels } from './job-labels.js';
+import { checkedAbout, type JobAbout } from './job-about.js';
 import { newNameProblem } from './name-rules.js';
 import { encodePayload, type Payload, type PayloadCodec } from './payload.js';
 import {
@@ -69,7 +69,7 @@ export interface Work extends RunPolicy {
 export type Dialect = 'cron' | 'quartz';
 
 /** The settings of a job, for `jobs.put`. */
-export interface JobDefinition extends Work, JobLabels, JobPolicy<number | DateLike> {
+export interface JobDefinition extends Work, JobAbout, JobPolicy<number | DateLike> {
   /** A cron expression of 5 or 6 fields. A job without any schedule runs only when `jobs.run` is called. */
   readonly cron?: string;
   /** Syntax of `cron`. Default 'cron'. */
@@ -307,7 +307,7 @@ export function jobPut(
     appId,
     name,
     ...workFields(job, codec),
-    ...checkedLabels(job),
+    ...checkedAbout(job),
     cron,
     zone,
     dialect: format1 in job ? taskd.CronDialect.CRON_DIALECT_FORMAT_1 : dialects[dialect]!,

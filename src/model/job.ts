@@ -1,7 +1,7 @@
 import type { Reason } from '../base/reason.js';
 import { taskd } from '../net/wire/generated/messages.js';
 import { reasonIn } from '../net/wire/reason-codec.js';
-import { type JobLabels, labelsOf } from './job-labels.js';
+import { type JobAbout, aboutOf } from './job-about.js';
 import { type JobPolicy, policyIn, type RunPolicy } from './policy.js';
 import type { RunState } from './run.js';
 import { formatRunId } from './run-id.js';
@@ -37,8 +37,8 @@ export interface RecentRun {
   readonly state: RunState;
 }
 
-/** A snapshot of a job, as reported by the scheduler. Empty labels and default policies are omitted. */
-export interface Job extends JobLabels, RunPolicy, JobPolicy {
+/** A snapshot of a job, as reported by the scheduler. Empty texts and default policies are omitted. */
+export interface Job extends JobAbout, RunPolicy, JobPolicy {
   readonly app: string;
   readonly name: string;
   readonly shard: number;
@@ -112,7 +112,7 @@ export function jobOf(view: taskd.JobView): Job {
   return {
     app: view.app,
     name: view.name,
-    ...labelsOf(view),
+    ...aboutOf(view),
     shard: view.shard,
     generation: view.generation,
     version: view.version,

@@ -16,7 +16,7 @@ export interface Need {
 const hasRules = ({ rules }: NamedSetting): boolean => rules !== undefined;
 const ofRuns = settingsOf('RunPolicy').filter(hasRules);
 const ofJobs = settingsOf('JobPolicy').filter(hasRules);
-const ofLabels = settingsOf('JobLabels').filter(hasRules);
+const ofAbout = settingsOf('JobAbout').filter(hasRules);
 
 /** False for a field that stands for the default. */
 export const isSet = (field: unknown): boolean => (Array.isArray(field) ? field.length > 0 : Boolean(field));
@@ -53,5 +53,5 @@ export function needsOf(record: taskd.JobPut.$Properties): Need[] {
     const client = "the strategy 'failover-last'";
     needs.push({ rules: replayRulesGateway, client, scheduler: `jobs with ${client}` });
   }
-  return [...needs, ...given(ofLabels, record)];
+  return [...needs, ...given(ofAbout, record)];
 }

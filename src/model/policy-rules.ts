@@ -16,6 +16,9 @@ const dayMs = 86_400_000;
 export const rateCountMax = 1_000_000;
 export const ratePerMsMax: number = 31 * dayMs;
 export const tagsMax: number = catalogue.tags.max!;
+export const labelsMax: number = catalogue.labels.max!;
+const labelNameBytesMax = 64;
+const labelValueBytesMax = 128;
 export const mapItemsMax = 1_000_000;
 /** Maximum size of a run's key (`RunPolicy.key`), and of an idempotency key. */
 export const runKeyBytesMax: number = catalogue.key.max!;
@@ -44,7 +47,8 @@ export function lengthProblem(what: string, text: string, bytesMax: number = nam
 /** Checks one field of `message` against the maximum that the catalogue has for it. */
 function tooLarge(message: object, name: SettingName): string {
   const value: unknown = Reflect.get(message, name);
-  const { max, choices } = catalogue[name];
+  const { kind, max, choices } = catalogue[name];
+  if (kind === 'labels') return labelsProblem(value as taskd.Label[]);
   if (typeof value === 'number') return above(name, value, choices === undefined ? max! : choices.length - 1);
   if (typeof value === 'string') return lengthProblem(name, value, max);
   return Array.isArray(value) ? namesProblem(name, value, max!) : '';
@@ -63,11 +67,11 @@ function laterProblem(message: object, settings: readonly NamedSetting[]): strin
 const runSettings = settingsOf('RunPolicy');
 const jobSettings = settingsOf('JobPolicy');
 
-/** Checks a job's labels. */
-export function labelsProblem(put: taskd.JobPut.$Properties): string {
+/** Checks the texts about a job. */
+export function aboutProblem(put: taskd.JobPut.$Properties): string {
   const { description, owner, externalId } = put;
   return firstOf(
-    laterProblem(put, settingsOf('JobLabels')),
+    laterProblem(put, settingsOf('JobAbout')),
     /(?![\t\r\n])\p{Cc}/u.test(description ?? '') && 'description has a control character: use printable ones',
     /\p{Cc}/u.test(owner ?? '') && 'owner has a line break or a control character: write one line',
     /\p{Cc}/u.test(externalId ?? '') && 'externalId has a line break or a control character: write one line',
@@ -94,6 +98,36 @@ function namesProblem(what: string, names: readonly string[], countMax: number):
   if (names.length > countMax) return `${what} has ${names.length} entries; at most ${countMax} are allowed`;
   if (names.includes('')) return `${what} has an empty entry: remove it`;
   return firstOf(...names.map((name) => lengthProblem(`an entry of ${what}`, name)));
+}
+
+/** Control characters, and lone surrogates, which UTF-8 can't encode. */
+const unprintable = /[\p{Cc}\p{Cs}]/u;
+/** A UTF-16 code unit takes at most three bytes, so most texts need no count. */
+const fits = (text: string, bytesMax: number): boolean =>
+  text.length * 3 <= bytesMax || Buffer.byteLength(text) <= bytesMax;
+
+function labelProblem(name: string, value: string): string {
+  if (name === '') return 'a label has no name: give it one';
+  if (!fits(name, labelNameBytesMax)) return lengthProblem("a label's name", name, labelNameBytesMax);
+  if (unprintable.test(name)) return "a label's name has a control character or a lone surrogate: use printable text";
+  if (name.includes('=') || name.includes(',')) return `the label "${name}" has = or , in its name: leave them out`;
+  if (value === '') return `the label "${name}" is empty: give it a value, or leave it out`;
+  if (!fits(value, labelValueBytesMax)) return lengthProblem(`the label "${name}"`, value, labelValueBytesMax);
+  if (!unprintable.test(value)) return '';
+  return `the label "${name}" has a control character or a lone surrogate: use printable text`;
+}
+
+/** Checks the labels of a run, a job or a search. The messages quote no value, because values may have to be erased. */
+export function labelsProblem(labels: readonly taskd.Label.$Properties[]): string {
+  if (labels.length > labelsMax) return `there are ${labels.length} labels; at most ${labelsMax} are allowed`;
+  let before = '';
+  for (const { name, value } of labels as readonly taskd.Label[]) {
+    const problem = labelProblem(name, value);
+    if (problem !== '') return problem;
+    if (name <= before) return 'the labels are not in order: sort them by name, and give each name once';
+    before = name;
+  }
+  return '';
 }
 
 export function limitsProblem(concurrency: number, rate: taskd.Rate.$Properties | null | undefined): string {

@@ -5,6 +5,7 @@ import { checkBoolean, checkInteger, instantMs, jobEndMs } from '../base/option-
 import { checkOptions, type OptionNames, shown } from '../base/options.js';
 import { taskd } from '../net/wire/generated/messages.js';
 import type { JobPolicy, RunPolicy } from './generated/settings.js';
+import { checkedLabels, labelsIn } from './labels.js';
 import { isSet } from './needed-rules.js';
 import { jobPolicyProblem, rateCountMax, ratePerMsMax, runPolicyProblem } from './policy-rules.js';
 import { type JobReference, type Rate, type Setting, type Strategy, settingsOf } from './setting-catalogue.js';
@@ -89,12 +90,14 @@ const reference: Codec = {
   decode: ({ app, job }: taskd.JobReference) => (app === '' ? job : { app, job }),
 };
 
+const labels: Codec = { encode: checkedLabels, decode: labelsIn };
+
 function codecOf(setting: Setting): Codec {
   const { kind } = setting;
   if (kind === 'count' || kind === 'duration') return integer(setting.min, setting.max);
   if (kind === 'choice') return choice(setting.choices);
   if (kind === 'texts' || kind === 'names') return listOf(text);
-  const others: Record<string, Codec> = { flag, rate, start: instant, end, jobs: listOf(reference) };
+  const others: Record<string, Codec> = { flag, rate, labels, start: instant, end, jobs: listOf(reference) };
   return others[kind] ?? text;
 }
 

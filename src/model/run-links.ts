@@ -1,9 +1,7 @@
 import type { taskd } from '../net/wire/generated/messages.js';
+import { type Labels, labelsIn } from './labels.js';
 import { referenceName } from './policy-rules.js';
 import { formatRunId } from './run-id.js';
-
-/** Names with values that describe a run, such as `{ tenant: 'acme' }`. `runs.search` finds runs by them. */
-export type Labels = Readonly<Record<string, string>>;
 
 /** Identifies a part: its parent run, and its index among the parent's parts. */
 export interface PartOf {
@@ -47,7 +45,7 @@ export function linksOf(shard: number, message: taskd.RunLinks.$Properties | nul
   // Assign the fields, because object spread is much slower.
   const links: { -readonly [K in keyof RunLinks]: RunLinks[K] } = {};
   if (key) links.key = key;
-  if (message.labels?.length) links.labels = Object.fromEntries(message.labels.map(({ name, value }) => [name, value]));
+  if (message.labels?.length) links.labels = labelsIn(message.labels);
   if (fireMs != null) links.fireMs = fireMs;
   if (parent != null) links.part = { parent: formatRunId(shard, parent), index, total: parts?.total ?? 0 };
   else if (parts != null) links.parts = { total: parts.total, succeeded: parts.succeeded, failed: parts.failed };

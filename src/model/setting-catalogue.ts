@@ -7,7 +7,7 @@
  */
 
 import type { SettingName } from './generated/settings.js';
-import { replayRulesGateway, replayRulesTeam, replayRulesTiming } from './replay-rules.js';
+import { replayRulesErasure, replayRulesGateway, replayRulesTeam, replayRulesTiming } from './replay-rules.js';
 
 /** A rate limit: at most `count` runs start in any window of `perMs`. */
 export interface Rate {
@@ -28,13 +28,17 @@ export type Strategy =
   | 'failover-last'
   | `plugin:${string}`;
 
+/** Names with values that describe a run, such as `{ tenant: 'acme' }`. `runs.search` finds runs by them. */
+export type Labels = Readonly<Record<string, string>>;
+
 /** A job's name, for a job of the same app, or `{ app, job }` for a job of another app. */
 export type JobReference = string | { readonly app: string; readonly job: string };
 
 /** A group decides where a setting is listed. Help texts and HTTP schemas of jobs list the groups in this order. */
-// biome-ignore format: an order reads as one line
+// biome-ignore format: an order reads best in a row
 const groups = [
-  'about', 'schedule', 'after', 'sharing', 'period', 'overlap', 'attempts', 'idempotency', 'limits', 'worker', 'parts',
+  'about', 'schedule', 'after', 'sharing', 'period', 'overlap', 'attempts', 'idempotency', 'labels', 'limits', 'worker',
+  'parts',
 ] as const;
 
 /** The kinds of values. In a policy, 0, false and empty stand for the default, and are not stored. */
@@ -47,16 +51,16 @@ type Values =
   /** A string of at most `max` bytes, by default as many as a name has. taskctl composes the accents of a name. */
   | { readonly kind: 'text' | 'name' }
   /** A list of at most `max` of these. */
-  | { readonly kind: 'texts' | 'names'; readonly max: number }
+  | { readonly kind: 'texts' | 'names' | 'labels'; readonly max: number }
   /** These kinds are made for particular settings. */
-  | { readonly kind: 'label' | 'cron' | 'zone' | 'start' | 'end' | 'jobs' | 'rate' | 'strategy' | 'delays' };
+  | { readonly kind: 'about' | 'cron' | 'zone' | 'start' | 'end' | 'jobs' | 'rate' | 'strategy' | 'delays' };
 
 export type Setting = Values & {
   /**
    * The library's interface that has the setting. The build generates `RunPolicy` (runs and jobs) and `JobPolicy` (only
    * jobs). The settings of the others have their own fields in the records, with types and HTTP schemas written by hand.
    */
-  readonly of: 'RunPolicy' | 'JobPolicy' | 'JobLabels' | 'JobDefinition' | 'Work' | 'Retry' | 'Submission';
+  readonly of: 'RunPolicy' | 'JobPolicy' | 'JobAbout' | 'JobDefinition' | 'Work' | 'Retry' | 'Submission';
   readonly group: (typeof groups)[number];
   readonly min?: number;
   readonly max?: number;
@@ -88,15 +92,15 @@ export const strategies = ['least-dispatched', 'round-robin', 'random', 'consist
 /** The strategies of jobs. Replay checks the strategy of a single run, so that list can't grow without new rules. */
 export const jobStrategies: readonly string[] = [...strategies, 'failover-last'];
 
-const teamLabels = { client: 'a description or an owner', scheduler: 'descriptions and owners of jobs' };
+const teamRefusal = { client: 'a description or an owner', scheduler: 'descriptions and owners of jobs' };
 
 // biome-ignore format: the facts of a setting stand in one row, and its texts below
 export const catalogue: Readonly<Record<SettingName, Setting>> = {
-  description: { of: 'JobLabels', group: 'about', kind: 'label', max: 1_024, rules: replayRulesTeam, refusedAs: teamLabels,
+  description: { of: 'JobAbout', group: 'about', kind: 'about', max: 1_024, rules: replayRulesTeam, refusedAs: teamRefusal,
     help: 'what the job does, for people' },
-  owner: { of: 'JobLabels', group: 'about', kind: 'label', max: 256, rules: replayRulesTeam, refusedAs: teamLabels,
+  owner: { of: 'JobAbout', group: 'about', kind: 'about', max: 256, rules: replayRulesTeam, refusedAs: teamRefusal,
     help: 'the person or team to ask about the job' },
-  externalId: { of: 'JobLabels', group: 'about', kind: 'label', max: 64, rules: replayRulesGateway,
+  externalId: { of: 'JobAbout', group: 'about', kind: 'about', max: 64, rules: replayRulesGateway,
     refusedAs: { client: 'an externalId', scheduler: 'external ids of jobs' },
     help: 'its id in the system from which it was imported' },
   cron: { of: 'JobDefinition', group: 'schedule', kind: 'cron', help: 'when to run, in 5 or 6 fields' },
@@ -193,6 +197,18 @@ export const catalogue: Readonly<Record<SettingName, Setting>> = {
     help: 'other apps whose jobs may run after this job',
     httpHelp: 'Other apps whose jobs may run after this job and read its results' },
 
+  /**
+   * Names with values, such as `{ tenant: 'acme' }`, by which `runs.search` and `bulk.runs` find runs. They don't affect
+   * when or where a run executes. At most 8. A name has 1 to 64 bytes, without `=` or `,`, and a value has 1 to 128
+   * bytes. Neither may have control characters.
+   *
+   * A job's runs, a run's parts and a dead letter's replay have the same labels. A child has its caller's labels, and
+   * its own, which win. A run's labels never change: a change of a job's labels applies to the runs created after it.
+   */
+  labels: { of: 'RunPolicy', group: 'labels', kind: 'labels', max: 8, rules: replayRulesErasure,
+    refusedAs: { scheduler: 'labels' },
+    help: 'a label to find runs by, such as tenant=acme; may be repeated',
+    httpHelp: 'Up to 8 names with values, to find runs by. Children, parts and replays inherit them' },
   /**
    * Groups related runs, for example by customer. The scheduler starts runs from the different keys in round-robin
    * order, and applies `concurrency` and `rate` to each key separately.

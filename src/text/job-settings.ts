@@ -5,6 +5,7 @@
  */
 
 import { jobEndMs } from '../base/option-values.js';
+import type { Labels } from '../model/labels.js';
 import { newNameProblem } from '../model/name-rules.js';
 import type { JobReference, Rate } from '../model/policy.js';
 import { pluginPrefix, rateCountMax, ratePerMsMax } from '../model/policy-rules.js';
@@ -36,6 +37,8 @@ export interface Form {
    * prints.
    */
   parseFlag?(text: string): unknown;
+  /** Only for a flag that may be repeated: its name, which is in the singular, and how it adds to the earlier values. */
+  readonly repeated?: { readonly flag: string; parse(text: string, before: never): unknown };
   /** Only for lists: parses one entry of a YAML list. */
   parseEntry?(text: string): unknown;
   /** Builds the value, or an entry of the list, from a mapping in a job file. */
@@ -186,6 +189,27 @@ const rate: Form = {
   show: (value: Rate) => `${value.count}/${exactDuration(value.perMs)}`,
 };
 
+/** Parses `name=value`, and adds it to the labels of the flags before it. The client library checks the limits. */
+export function parseLabel(text: string, before: Labels = {}): Labels {
+  const [, name, value] = /^([^=]+)=(.*)$/s.exec(parseKey(text)) ?? [];
+  if (name === undefined) throw new InputError('write a label as name=value, such as tenant=acme.');
+  if (Object.hasOwn(before, name) && before[name] !== value) {
+    throw new InputError(`the label ${name} is given twice: give it one value.`);
+  }
+  return { ...before, [name]: parseText(value!) };
+}
+
+const labels: Form = {
+  placeholder: '<name=value>',
+  parse: parseLabel,
+  repeated: { flag: 'label', parse: parseLabel },
+  fromFields: (fields) => fields,
+  show: (all: Labels) =>
+    Object.entries(all)
+      .map(([name, value]) => `${name}=${value}`)
+      .join(', '),
+};
+
 const strategy: Form = {
   placeholder: '<name>',
   parse: (text) =>
@@ -206,8 +230,9 @@ const forms: Readonly<Record<NamedSetting['kind'], (setting: Required<NamedSetti
   name: ({ placeholder = '<name>' }) => freeText(placeholder, parseName),
   texts: () => names(parseText),
   names: () => names(parseName),
-  // A label may be empty.
-  label: () => ({ placeholder: '<text>', isFreeText: true, parse: (text) => text, parseFlag: undamaged }),
+  labels: () => labels,
+  // These texts may be empty.
+  about: () => ({ placeholder: '<text>', isFreeText: true, parse: (text) => text, parseFlag: undamaged }),
   cron: () => ({ placeholder: '<expression>', parse: parseCronText }),
   zone: () => ({ placeholder: '<name>', parse: parseZone }),
   start: () => instant,
@@ -230,6 +255,7 @@ const headings: Readonly<Record<NamedSetting['group'], string>> = {
   overlap: 'Overlap and missed fires:',
   attempts: 'Attempts:',
   idempotency: 'Idempotency:',
+  labels: 'Labels:',
   limits: 'Keys and limits:',
   worker: 'Choosing the worker:',
   parts: 'Parts:',
@@ -253,7 +279,7 @@ export const scheduleNames: readonly string[] = ['cron', 'every', 'afterEnd', 'a
 
 /** Returns the keys of the settings that apply to `kind`: a job, or a single run. */
 export function settingNames(kind: 'job' | 'run'): string[] {
-  const foreign = kind === 'job' ? ['Submission'] : ['JobPolicy', 'JobLabels', 'JobDefinition'];
+  const foreign = kind === 'job' ? ['Submission'] : ['JobPolicy', 'JobAbout', 'JobDefinition'];
   return Object.keys(jobSettings).filter((name) => !foreign.includes(jobSettings[name]!.of));
 }
 

@@ -1,6 +1,6 @@
 import type { Job, Skip, SkipReason } from '../model/job.js';
 import { mergedMax } from '../model/job.js';
-import { labelsOf } from '../model/job-labels.js';
+import { aboutOf } from '../model/job-about.js';
 import { policyOf } from '../model/policy.js';
 import { shownSettings } from './job-settings.js';
 import { losslessValue, parsedBytesMax, payloadValue, utf8Text } from './json.js';
@@ -98,7 +98,7 @@ function basicJson(job: Job): Record<string, unknown> {
   return {
     app: job.app,
     name: job.name,
-    ...labelsOf(job),
+    ...aboutOf(job),
     version: job.version,
     processor: job.processor,
     arguments: payloadValue(job.arguments),

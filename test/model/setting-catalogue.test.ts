@@ -67,14 +67,14 @@ t.test("Python's options are those of the catalogue", async (t) => {
   const types: Partial<Record<NamedSetting['kind'], string>> = {
     ...{ count: 'int', duration: 'Duration', flag: 'bool', start: 'datetime', end: 'datetime' },
     ...{ texts: 'Sequence[str]', names: 'Sequence[str]', jobs: 'Sequence[str]' },
-    ...{ delays: 'Sequence[Duration]', rate: 'tuple[int, Duration]' },
+    ...{ delays: 'Sequence[Duration]', rate: 'tuple[int, Duration]', labels: 'Mapping[str, str]' },
   };
   const snakeName = ({ name }: NamedSetting): string => name.replace(/Ms$/, '').replace(/[A-Z]/g, '_$&').toLowerCase();
   const expected = (...interfaces: NamedSetting['of'][]): object =>
     Object.fromEntries(interfaces.flatMap(settingsOf).map((each) => [snakeName(each), types[each.kind] ?? 'str']));
   t.same(optionsOf('WorkOptions'), expected('RunPolicy', 'Work', 'Retry'));
   const { arguments: _, paused, expected_version, ...ofJobs } = optionsOf('JobOptions');
-  t.same(ofJobs, expected('JobPolicy', 'JobLabels', 'JobDefinition'));
+  t.same(ofJobs, expected('JobPolicy', 'JobAbout', 'JobDefinition'));
 
   const converted = /^DURATIONS = \(([^)]*)\)/m.exec(source)![1]!.match(/\w+/g)!;
   const durations = allSettings.filter(({ kind, of }) => kind === 'duration' && of !== 'Submission').map(snakeName);

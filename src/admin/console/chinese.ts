@@ -389,6 +389,7 @@ export const chinese: Readonly<Record<TextKey, string>> = {
   missedSkip: '跳过',
   startWithinMs: '最迟开始时限',
   missedWithinMs: '超过此延迟则跳过',
+  labels: '标记',
   groupLimits: '键与限流',
   groupLimitsNote: '限制适用于具有此键的所有运行。没有键时，适用于此任务的运行。',
   key: '键',

@@ -391,6 +391,7 @@ export const english = {
   missedSkip: 'Skip them',
   startWithinMs: 'Start each attempt within',
   missedWithinMs: 'Skip fires that are late by more than',
+  labels: 'Labels',
   groupLimits: 'Key and limits',
   groupLimitsNote: 'The limits apply to all runs with the key. Without a key, they apply to the runs of this job.',
   key: 'Key',

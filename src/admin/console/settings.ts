@@ -1,7 +1,7 @@
 /** The settings of a job: how forms show them, and how their text becomes a value of the HTTP API. */
 
 import type { SettingName as CatalogueName } from '../../model/generated/settings.js';
-import { allSettings, jsonName, type NamedSetting } from '../../model/setting-catalogue.js';
+import { allSettings, jsonName, type Labels, type NamedSetting } from '../../model/setting-catalogue.js';
 import { argumentsText, readArguments } from './arguments.js';
 import { english } from './english.js';
 import type { Job, Rate, UpstreamJob } from './generated/api.js';
@@ -64,6 +64,11 @@ function parseNames(line: string): string[] {
   return line.split(commas).flatMap((name) => name.trim() || []);
 }
 
+function parseLabel(line: string): [string, string] {
+  const [name, ...value] = line.split('=');
+  return [name!.trim(), value.join('=').trim()];
+}
+
 const exact: Kind = { control: 'text', format: String, parse: (given) => given };
 const trimmed: Kind = { ...exact, parse: (given) => given.trim() };
 const prose: Kind = { ...trimmed, control: 'lines' };
@@ -96,9 +101,24 @@ const names: Kind = {
   parse: (given) => given.split('\n').flatMap((line) => parseNames(line.trim())),
 };
 
+const labels: Kind = {
+  control: 'lines',
+  format: (all: Labels) =>
+    Object.entries(all)
+      .map(([name, value]) => `${name}=${value}`)
+      .join('\n'),
+  parse: (given) =>
+    Object.fromEntries(
+      given
+        .split('\n')
+        .filter((line) => line.trim() !== '')
+        .map(parseLabel),
+    ),
+};
+
 const kinds: Readonly<Record<NamedSetting['kind'], Kind>> = {
   ...{ count: number, duration, flag, choice: exact, text: exact, name: exact, texts: names, names },
-  ...{ label: trimmed, cron: trimmed, zone: trimmed, strategy: trimmed },
+  ...{ labels, about: trimmed, cron: trimmed, zone: trimmed, strategy: trimmed },
   ...{ start: time, end: time, jobs, rate, delays: durations },
 };
 
@@ -148,6 +168,7 @@ const extras: Readonly<Partial<Record<SettingName, Partial<Setting>>>> = {
   },
   missedWithinMs: { hint: 'noLimit' },
   startWithinMs: { hint: 'noLimit' },
+  labels: { example: 'tenant=acme' },
   key: { hint: 'none' },
   concurrency: { hint: 'noLimit' },
   rate: { hint: 'rateNote' },
@@ -200,7 +221,7 @@ function section(title: TextKey, note: TextKey, members: readonly NamedSetting['
 export const groups: readonly Section[] = [
   section('groupPeriod', 'groupPeriodNote', ['period', 'schedule', 'after']),
   section('groupOverlap', 'groupOverlapNote', ['overlap', 'attempts']),
-  section('groupLimits', 'groupLimitsNote', ['limits', 'idempotency']),
+  section('groupLimits', 'groupLimitsNote', ['labels', 'limits', 'idempotency']),
   section('groupWorker', 'groupWorkerNote', ['worker']),
   section('groupParts', 'groupPartsNote', ['parts']),
   section('groupSharing', 'groupSharingNote', ['sharing', 'about']),

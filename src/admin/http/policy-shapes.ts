@@ -31,6 +31,7 @@ function schemaOf({ name, kind, choices }: NamedSetting): z.ZodType {
   if (kind === 'flag') return z.boolean();
   if (kind === 'choice') return namedEnum(`${capitalized(name)}Policy`, choices);
   if (kind === 'texts' || kind === 'names') return z.array(text);
+  if (kind === 'labels') return z.record(text, text);
   if (kind === 'start' || kind === 'end') return instant;
   if (kind !== 'jobs') return kind === 'rate' ? rate : text;
   return z.array(

@@ -9,7 +9,7 @@ import {
   type Retry,
   withFormat1,
 } from '../../model/job-definition.js';
-import { type JobLabels, labelsOf } from '../../model/job-labels.js';
+import { type JobAbout, aboutOf } from '../../model/job-about.js';
 import { encodePayload, type Payload, type PayloadCodec } from '../../model/payload.js';
 import { type JobPolicy, jobPolicyNames, policyOf, type RunPolicy, runPolicyNames } from '../../model/policy.js';
 import type { ProcessorName, TaskMap } from '../../model/tasks.js';
@@ -17,7 +17,7 @@ import type { ProcessorName, TaskMap } from '../../model/tasks.js';
 type Resettable<T> = { readonly [K in keyof T]?: T[K] | null };
 
 /** New settings for a job. Omitted settings stay as they are; null resets a setting to its default. */
-export interface JobChange extends Resettable<JobLabels & RunPolicy & JobPolicy<number | DateLike>> {
+export interface JobChange extends Resettable<JobAbout & RunPolicy & JobPolicy<number | DateLike>> {
   readonly processor?: string;
   readonly arguments?: Payload | null;
   readonly argumentsArtifact?: string;
@@ -100,7 +100,7 @@ export function argumentsOf(job: Job): Pick<JobDefinition, 'arguments' | 'argume
 export function changedJob(job: Job, change: DefinitionChange): JobDefinition {
   const { attemptsMax, delaysMs } = job;
   const now: JobDefinition = {
-    ...labelsOf(job),
+    ...aboutOf(job),
     ...policyOf(job),
     processor: job.processor,
     ...(change.arguments === undefined && change.argumentsArtifact === undefined ? argumentsOf(job) : {}),

@@ -6,7 +6,7 @@ import { ErrorCode, isTaskdError, TaskdError } from '../../base/errors.js';
 import { argumentsOf } from '../../client/jobs/job-change.js';
 import type { Job } from '../../model/job.js';
 import { type JobDefinition, jobPut, withFormat1 } from '../../model/job-definition.js';
-import { labelsOf } from '../../model/job-labels.js';
+import { aboutOf } from '../../model/job-about.js';
 import { policyOf } from '../../model/policy.js';
 import { needing } from '../../net/rpc/access.js';
 import { planCron } from '../../timer/cron-plan.js';
@@ -81,7 +81,7 @@ async function check(client: ControlClient, entry: JobFileEntry): Promise<Step> 
         `a new or changed schedule can't use the cron rules of the first release: ${remedy}`,
       );
     }
-    const resets = Object.keys({ ...labelsOf(before), ...policyOf(before) }).map((setting) => [setting, null]);
+    const resets = Object.keys({ ...aboutOf(before), ...policyOf(before) }).map((setting) => [setting, null]);
     const defaults = { arguments: null, retry: null, timeoutMs: null, priority: 0, ...Object.fromEntries(resets) };
     const apply = () => client.jobs.update(app, name, { ...defaults, ...others, processor });
     return { ...step, apply };
@@ -173,7 +173,7 @@ export function definitionOf(job: Job): JobDefinition {
   const definition = {
     ...{ processor, priority, paused, timeoutMs, retry: { ...(attemptsMax === 0 ? {} : { attemptsMax }), delaysMs } },
     ...argumentsOf(job),
-    ...labelsOf(job),
+    ...aboutOf(job),
     ...policyOf(job),
     ...(cron === '' ? {} : { cron }),
     ...(zone === '' ? {} : { zone }),

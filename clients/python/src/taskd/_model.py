@@ -32,6 +32,7 @@ class WorkOptions(TypedDict, total=False):
     timeout: Duration | None
     start_within: Duration | None
     priority: int
+    labels: Mapping[str, str] | None
     key: str | None
     concurrency: int | None
     rate: tuple[int, Duration] | None
@@ -169,6 +170,8 @@ def fields_of(options: Mapping[str, Any]) -> Json:
             fields[f"{name}Ms"] = None if value is None else milliseconds(value)
         elif option == "delays":
             fields["delaysMs"] = [milliseconds(each) for each in value]
+        elif option == "labels" and isinstance(value, Mapping):
+            fields[name] = dict(value)
         elif option == "rate" and value is not None:
             fields[name] = {"count": value[0], "perMs": milliseconds(value[1])}
         elif isinstance(value, datetime) and option != "arguments":

@@ -3,9 +3,10 @@ import { type Command, Option } from 'commander';
 import { ErrorCode, isTaskdError, TaskdError } from '../../../base/errors.js';
 import { clientOptions, jobSettings, optionName } from '../../../text/job-settings.js';
 import { orNone } from '../../../text/typed-text.js';
+import { gathering } from '../../flag-rules.js';
 
 export function flagOf(name: string): string {
-  return `--${name.replace(/[A-Z]/g, (letter) => `-${letter.toLowerCase()}`)}`;
+  return `--${jobSettings[name]?.repeated?.flag ?? name.replace(/[A-Z]/g, (letter) => `-${letter.toLowerCase()}`)}`;
 }
 
 /** Adds a flag for each of the settings. If `isResettable`, each flag also accepts `none`. */
@@ -16,11 +17,18 @@ export function addSettingFlags(
 ): Command {
   for (const name of names) {
     const setting = jobSettings[name]!;
-    const { placeholder, help, heading } = setting;
+    const { placeholder, help, heading, repeated } = setting;
     const parse = setting.parseFlag ?? setting.parse;
     const option = new Option(`${flagOf(name)} ${placeholder}`, help).argParser(
       isResettable ? orNone(parse, setting.isFreeText) : parse,
     );
+    if (repeated !== undefined) {
+      const add = (text: string, before: unknown): unknown =>
+        isResettable && text === 'none'
+          ? text
+          : repeated.parse(text, (before === 'none' ? undefined : before) as never);
+      option.argParser(gathering(add)).attributeName = () => name;
+    }
     command.addOption(option.helpGroup(heading));
   }
   return command;

@@ -201,8 +201,8 @@ function setCommand({ crontab, draft, entry, line }: Item, options: CrontabOptio
   const name = scriptNameOf(draft.name);
   const path = join(folder, name);
   Object.assign(draft.job, { processor: 'exec', arguments: { command: path, user }, worker });
-  draft.setLabel('description', line.comment);
-  draft.setLabel('owner', line.variables.get('MAILTO') || user);
+  draft.setAbout('description', line.comment);
+  draft.setAbout('owner', line.variables.get('MAILTO') || user);
   const { text, waits } = scriptFor(entry!, user, line.variables);
   if (waits) {
     draft.differs(

@@ -1,7 +1,7 @@
 /** Turns jobs into the lines of a crontab, and lists what cron can't do. */
 import { isTaskdError } from '../../../base/errors.js';
 import type { Job } from '../../../model/job.js';
-import { type JobLabels, labelsOf } from '../../../model/job-labels.js';
+import { type JobAbout, aboutOf } from '../../../model/job-about.js';
 import { printable } from '../../../text/output.js';
 import type { Finding } from '../import/draft.js';
 import { Refusal } from '../import/row.js';
@@ -30,7 +30,7 @@ interface Line {
   readonly differences: readonly Finding[];
 }
 
-export type Exported = { readonly name: string } & JobLabels & (Line | { readonly refusal: Finding });
+export type Exported = { readonly name: string } & JobAbout & (Line | { readonly refusal: Finding });
 
 /**
  * Job settings that a crontab line can't express. If `has(job)` is truthy, the job is still exported, and the reason
@@ -58,7 +58,7 @@ function hasOwnQueueMax(job: Job): boolean {
 export function exportJob(job: Job, options: ExportOptions): Exported {
   const { name } = job;
   try {
-    return { name, ...labelsOf(job), ...lineOf(job, options) };
+    return { name, ...aboutOf(job), ...lineOf(job, options) };
   } catch (error) {
     if (error instanceof Refusal) return { name, refusal: { reason: error.message, remedy: error.remedy } };
     if (!isTaskdError(error)) throw error;

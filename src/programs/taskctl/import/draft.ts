@@ -5,7 +5,7 @@
 
 import { isTaskdError } from '../../../base/errors.js';
 import { attemptsMax, type JobDefinition, timeoutMsMax } from '../../../model/job-definition.js';
-import type { JobLabels } from '../../../model/job-labels.js';
+import type { JobAbout } from '../../../model/job-about.js';
 import { newNameProblem } from '../../../model/name-rules.js';
 import { catalogue } from '../../../model/setting-catalogue.js';
 import { InputError } from '../../../text/input-error.js';
@@ -143,7 +143,7 @@ export class Draft {
   }
 
   /** Sets the description or the owner, unless `text` is empty. Shortens a text that is too long. */
-  setLabel(name: keyof JobLabels, text: string): void {
+  setAbout(name: keyof JobAbout, text: string): void {
     const controls = name === 'owner' ? /\p{Cc}+/gu : /(?![\t\n])\p{Cc}/gu;
     const plain = text.replaceAll('\r\n', '\n').replace(controls, ' ').trim();
     const { read } = new TextEncoder().encodeInto(plain, new Uint8Array(catalogue[name].max!));

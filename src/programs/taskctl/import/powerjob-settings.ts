@@ -33,7 +33,7 @@ export function setWork(draft: Draft, id: string, row: Row): void {
   const { job } = draft;
   // Called only for validation: throws if the name is not UTF-8.
   row.text('job_name');
-  draft.setLabel('description', row.word('job_description'));
+  draft.setAbout('description', row.word('job_description'));
   const type = choice(row, 'processor_type', processorTypes);
   if (type === 'SHELL' || type === 'PYTHON') draft.setScript(`script-${id}`, type);
   // An external processor is written as `containerId#className`. Keep only the class name.

@@ -89,7 +89,7 @@ function stepOf({ jobs, row }: Workflow, whole: Draft, id: string, node: Row): D
   const name = `${whole.name}.${node.word('node_name') || job.word('job_name')}`;
   const step = new Draft(`${whole.source}, node ${id}`, whole.app, name);
   setWork(step, jobId, job);
-  if (step.job.description === undefined) step.setLabel('description', row.word('wf_description'));
+  if (step.job.description === undefined) step.setAbout('description', row.word('wf_description'));
   if (node.word('node_params') !== '') setArguments(step, node, 'node_params');
   if (node.flag('skip_when_failed')) {
     step.differs('if it fails, the jobs after it wait instead of continuing', 'catch the error in the processor');

@@ -66,7 +66,7 @@ function setWork(draft: Draft, { row, data }: Stored, trigger: Trigger | undefin
   // Called only for validation: throws if the name is not UTF-8.
   row.text('job_name');
   const descriptions = new Set([row.word('description'), trigger?.row.word('description') ?? '']);
-  draft.setLabel('description', [...descriptions].join('\n'));
+  draft.setAbout('description', [...descriptions].join('\n'));
   job.processor = row.text('job_class_name').trim();
   job.priority ??= defaultPriority;
   const merged = new Map([...(data ?? []), ...(trigger?.data ?? [])]);

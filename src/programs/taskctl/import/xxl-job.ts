@@ -43,8 +43,8 @@ export function convertXxlJob(files: readonly InputFile[], options: ImportOption
     return draft.attempt(() => {
       // Called only for validation: throws if the name is not UTF-8.
       row.text(title);
-      draft.setLabel('description', row.word(title));
-      draft.setLabel('owner', row.word('author'));
+      draft.setAbout('description', row.word(title));
+      draft.setAbout('owner', row.word('author'));
       if (row.word('id') !== '') draft.job.externalId = id;
       setWork(draft, id, row);
       setRoute(draft, row.word('executor_route_strategy'));

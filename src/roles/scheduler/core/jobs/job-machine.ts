@@ -38,13 +38,13 @@ export function jobRunProblem(message: taskd.JobRun, isOverlapping: boolean): st
   return 'the job has as many unfinished runs as its overlap setting allows (by default, one running and one waiting): try again later';
 }
 
-/** True if `put` changes a label of a job that is in force, and not its schedule. */
-function isRelabelling(job: Job, put: taskd.JobPut, dialect: taskd.CronDialect): boolean {
-  const hasSameLabels =
+/** True if `put` changes a text about a job that is in force, and not its schedule. */
+function changesAbout(job: Job, put: taskd.JobPut, dialect: taskd.CronDialect): boolean {
+  const isSameAbout =
     (put.description ?? job.description) === job.description &&
     (put.owner ?? job.owner) === job.owner &&
     (put.externalId ?? job.externalId) === job.externalId;
-  if (hasSameLabels || !job.isInForce) return false;
+  if (isSameAbout || !job.isInForce) return false;
   return dialect === job.dialect && (put.paused || job.isHeld) === job.paused && isSameSchedule(put, job.put!);
 }
 
@@ -104,7 +104,7 @@ export class JobMachine {
     if (job === undefined) return false;
     const proposal = this.#state.jobs.takeProposal(job);
     const wasPaused = job.isInForce && job.paused;
-    const keepsFire = proposal.put !== undefined && isRelabelling(job, proposal.put, message.dialect);
+    const keepsFire = proposal.put !== undefined && changesAbout(job, proposal.put, message.dialect);
     if (proposal.put !== undefined) {
       const before = job.put;
       this.#putInForce(job, proposal.put, proposal.offset);

@@ -3,7 +3,7 @@ import { nameLengthMax, runArgumentsBytesMax } from '../../../../base/limits.js'
 import { mergedMax } from '../../../../model/job.js';
 import { priorityMax } from '../../../../model/job-definition.js';
 import { newNameProblem } from '../../../../model/name-rules.js';
-import { jobPolicyProblem, labelsProblem, runPolicyProblem } from '../../../../model/policy-rules.js';
+import { jobPolicyProblem, aboutProblem, runPolicyProblem } from '../../../../model/policy-rules.js';
 import { taskd } from '../../../../net/wire/generated/messages.js';
 import { type CronDialect as DialectName, planCron } from '../../../../timer/cron-plan.js';
 import { runSpec } from '../runs/retry-policy.js';
@@ -201,7 +201,7 @@ export class JobPlanner {
     }
     if (put.isPausedCopied && put.paused !== job.paused)
       return refuse(ErrorCode.CONFLICT, 'the job was paused or resumed in the meantime: read it again');
-    const problem = putProblem(put) || labelsProblem(put) || newNames(job, put) || this.#policyProblem(job, put);
+    const problem = putProblem(put) || aboutProblem(put) || newNames(job, put) || this.#policyProblem(job, put);
     if (problem !== '') return refuse(ErrorCode.INVALID, problem);
     const plan = hasDialects ? this.#firstOf(job, put, wallMs) : this.#firstByOldRules(job, put, wallMs);
     return plan.accepted && (put.paused || (hasDialects && job.isHeld)) ? { ...plan, nextFireMs: undefined } : plan;

@@ -40,7 +40,7 @@ export class Job {
   /** Offset of the JobPut in force, which is the latest one that was accepted. -1 if there is none. */
   version: number;
   /**
-   * The JobPut in force, without app, name, arguments, labels and expected version. Jobs with equal settings can share
+   * The JobPut in force, without app, name, arguments, `JobAbout` and expected version. Jobs with equal settings can share
    * this object.
    */
   put: taskd.JobPut | undefined;
@@ -166,7 +166,7 @@ export class Job {
     return this.#arguments.length;
   }
 
-  /** `put` with the job's arguments and labels. */
+  /** `put` with the job's arguments and the texts about it. */
   get wholePut(): taskd.JobPut.$Properties {
     const { put, description, owner, externalId } = this;
     return {

@@ -1,11 +1,10 @@
-// A job's *labels* are its description, its owner and its external id. They don't change when its runs are due.
-
 import { invalid } from '../base/errors.js';
 import { shown } from '../base/options.js';
 import { checkedText } from './policy.js';
-import { labelsProblem } from './policy-rules.js';
+import { aboutProblem } from './policy-rules.js';
 
-export interface JobLabels {
+/** The texts about a job: its description, its owner and its external id. They don't change when its runs are due. */
+export interface JobAbout {
   /** What the job does, for people. At most 1,024 bytes; it may have several lines. */
   readonly description?: string;
   /** The person or team to ask about the job. One line of at most 256 bytes. It grants no rights. */
@@ -17,8 +16,11 @@ export interface JobLabels {
   readonly externalId?: string;
 }
 
-/** Returns only the labels of `job`, without empty ones. */
-export function labelsOf({ description, owner, externalId }: JobLabels): JobLabels {
+/** @deprecated Use `JobAbout`. This type has nothing to do with the setting `labels`. */
+export type JobLabels = JobAbout;
+
+/** Returns only the texts about `job`, without empty ones. */
+export function aboutOf({ description, owner, externalId }: JobAbout): JobAbout {
   return {
     ...(description ? { description } : {}),
     ...(owner ? { owner } : {}),
@@ -26,14 +28,14 @@ export function labelsOf({ description, owner, externalId }: JobLabels): JobLabe
   };
 }
 
-/** Returns all labels, empty where they are omitted. Throws INVALID. @internal */
-export function checkedLabels({ description = '', owner = '', externalId = '' }: JobLabels): Required<JobLabels> {
-  const labels = { description, owner, externalId };
-  for (const [name, value] of Object.entries(labels)) {
+/** Returns all the texts, empty where they are omitted. Throws INVALID. @internal */
+export function checkedAbout({ description = '', owner = '', externalId = '' }: JobAbout): Required<JobAbout> {
+  const about = { description, owner, externalId };
+  for (const [name, value] of Object.entries(about)) {
     if (typeof value !== 'string') throw invalid(`${name} is ${shown(value)}: give a string`);
     if (value !== '') checkedText(value, name);
   }
-  const problem = labelsProblem(labels);
+  const problem = aboutProblem(about);
   if (problem !== '') throw invalid(problem);
-  return labels;
+  return about;
 }
