@@ -80,8 +80,10 @@ function addClusterRoutes(services: ServiceRegistry, deps: SchedulerDeps, schedu
   });
   services.onCall(methods.listApps, (_request, call) => {
     const { apps, splits } = current(scheduler);
-    const visible = apps.list().filter(({ name }) => mayViewApp(name, call.peer));
-    call.reply({ apps: visible.flatMap((app) => splits.listed(app) ?? []) });
+    const all = apps.list();
+    const visible = all.filter(({ name }) => mayViewApp(name, call.peer));
+    const usedShards = [...new Set(all.flatMap(({ shard, appId }) => [shard, ...apps.extraShards(appId)]))];
+    call.reply({ apps: visible.flatMap((app) => splits.listed(app) ?? []), usedShards });
   });
   services.onCall(methods.command, (request, call) => {
     opened(scheduler).commands.command(request, call, (shard) => driverFor(current(scheduler), { shard }));
