@@ -3,11 +3,15 @@
 import { ErrorCode, isTaskdError, mayRepeat, TaskdError } from '../base/errors.js';
 import { type Run, runOf } from '../model/run.js';
 import type { taskd } from '../net/wire/generated/messages.js';
-import { searchHistory } from '../net/wire/methods.js';
+import { readRunDetail, searchHistory } from '../net/wire/methods.js';
 import type { Deadline } from './deadline.js';
 import type { TopicDirectory } from './topic-directory.js';
 
 export type Ask = Pick<TopicDirectory, 'ask'>;
+
+/** Ends a message about steps or large values that the history lacks. @internal */
+export const detailsRemedy =
+  'steps and large values are removed first when the history is full, so raise --history-size to keep them longer';
 
 /** Returns one page of results. */
 export async function askHistory(
@@ -30,7 +34,11 @@ export async function askHistory(
  * CANCELLED are thrown.
  * @internal
  */
-export async function runFromHistory(brokers: Ask, id: string, deadline?: Deadline): Promise<Run | undefined> {
+export async function entryFromHistory(
+  brokers: Ask,
+  id: string,
+  deadline?: Deadline,
+): Promise<taskd.EndedRun | undefined> {
   let before: number | null = null;
   do {
     let answer: taskd.SearchHistoryResponse;
@@ -40,14 +48,59 @@ export async function runFromHistory(brokers: Ask, id: string, deadline?: Deadli
       if (mayRepeat(error) || isTaskdError(error, ErrorCode.DATA_LOSS, ErrorCode.CANCELLED)) throw error;
       return undefined;
     }
-    const [found] = answer.runs;
-    if (found !== undefined) {
-      const { run, argumentsBytes, resultBytes } = found as taskd.EndedRun;
-      const cut = { ...(argumentsBytes > 0 ? { argumentsBytes } : {}), ...(resultBytes > 0 ? { resultBytes } : {}) };
-      return { ...runOf(run as taskd.RunView), ...cut };
-    }
+    if (answer.runs.length > 0) return answer.runs[0] as taskd.EndedRun;
     deadline?.renew();
     before = answer.next ?? null;
   } while (before !== null);
   return undefined;
+}
+
+/** Like `entryFromHistory`, but returns the run as `wholeRun` does. @internal */
+export async function runFromHistory(brokers: Ask, id: string, deadline?: Deadline): Promise<Run | undefined> {
+  const entry = await entryFromHistory(brokers, id, deadline);
+  return entry && wholeRun(brokers, entry, deadline);
+}
+
+/**
+ * Returns the run of an entry with its whole arguments and result. If the history has only the start of one of them,
+ * the run has its full size and a `warning`.
+ * @internal
+ */
+export async function wholeRun(
+  brokers: Ask,
+  entry: Pick<taskd.EndedRun, 'run' | 'argumentsBytes' | 'resultBytes'>,
+  deadline?: Deadline,
+): Promise<Run> {
+  const { argumentsBytes, resultBytes } = entry;
+  const view = entry.run as taskd.RunView;
+  const run = runOf(view);
+  if (argumentsBytes === 0 && resultBytes === 0) return run;
+  const piece = await readPiece(brokers, view, 0, deadline);
+  if (piece === undefined) {
+    const what = [argumentsBytes > 0 ? 'the arguments' : [], resultBytes > 0 ? 'the result' : []].flat().join(' and ');
+    const warning = `the history has only the first 8 KiB of ${what}: ${detailsRemedy}`;
+    return { ...run, ...(argumentsBytes > 0 && { argumentsBytes }), ...(resultBytes > 0 && { resultBytes }), warning };
+  }
+  return {
+    ...run,
+    ...(argumentsBytes > 0 && { arguments: new Uint8Array(piece.arguments) }),
+    ...(resultBytes > 0 && { result: new Uint8Array(piece.result) }),
+  };
+}
+
+/** Returns a piece of a run's details, or undefined if the history doesn't have it. @internal */
+export async function readPiece(
+  brokers: Ask,
+  { shard, run }: Pick<taskd.RunView, 'shard' | 'run'>,
+  index: number,
+  deadline?: Deadline,
+): Promise<taskd.RunDetail | undefined> {
+  try {
+    const { detail } = await brokers.ask(readRunDetail, { shard, run, index }, deadline);
+    return (detail as taskd.RunDetail | null) ?? undefined;
+  } catch (error) {
+    // An older broker stores no details.
+    if (isTaskdError(error, ErrorCode.UNKNOWN_METHOD)) return undefined;
+    throw error;
+  }
 }

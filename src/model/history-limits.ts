@@ -5,8 +5,12 @@ import { metaBytesMax } from '../base/limits.js';
 const KIB = 1024;
 const MIB = 1024 * KIB;
 
-/** The history truncates a run's arguments and its result to this size each. */
+/** A run's entry in the history has this much of its arguments and of its result. Larger ones are in its details. */
 export const historyPayloadBytesMax: number = 8 * KIB;
+/** A piece of a run's details has at most this size. One entry of a journal always fits. */
+export const historyPieceBytes: number = 256 * KIB;
+/** Once the details of a run have this size, the values of its further steps are left out. */
+export const historyValuesBytesMax: number = 32 * MIB;
 /** Text search looks at this many leading bytes of each field: arguments, result and error. */
 export const historyTextBytesMax: number = 1 * KIB;
 /**

@@ -5,6 +5,7 @@
 import { checkSignal, onAbort } from '../../base/abortable.js';
 import { ErrorCode, isTaskdError, mayRepeat, TaskdError } from '../../base/errors.js';
 import { checkOptions, type OptionNames } from '../../base/options.js';
+import { wholeRun } from '../../link/history-search.js';
 import type { App } from '../../link/schedulers.js';
 import { checkName } from '../../model/job-definition.js';
 import { type PayloadCodec, resultValue } from '../../model/payload.js';
@@ -98,15 +99,17 @@ export class EventIterator implements AppEvents {
     await this.#until(() => (shard = this.#app && this.#oldest(this.#app)) !== undefined);
     let run: Run | undefined;
     if (!this.#isOver()) {
-      const stored = runOf(shard!.first!.run as taskd.RunView);
-      if (stored.resultArtifact === undefined) run = stored;
+      const entry = shard!.first!;
+      const view = entry.run as taskd.RunView;
+      if (view.resultArtifact === '' && entry.argumentsBytes === 0 && entry.resultBytes === 0) run = runOf(view);
       else {
-        this.#inBackground(this.#patiently(async () => (run = await this.#deps.payloads.run(stored))));
+        const { brokers, payloads } = this.#deps;
+        this.#inBackground(this.#patiently(async () => (run = await payloads.run(await wholeRun(brokers, entry)))));
         await this.#until(() => run !== undefined);
       }
     }
     if (this.#end === undefined) {
-      const ended = withValue(run!, shard!.first!, this.#deps.codec);
+      const ended = withValue(run!, this.#deps.codec);
       shard!.take();
       return { done: false, value: { cursor: formatCursor(this.#app!, this.#shards.values()), run: ended } };
     }
@@ -167,12 +170,7 @@ export class EventIterator implements AppEvents {
   }
 }
 
-function withValue(run: Run, entry: taskd.EndedRun, codec: PayloadCodec | undefined): AppEvent['run'] {
-  const { argumentsBytes, resultBytes } = entry;
-  const cut = {
-    ...(argumentsBytes > 0 && { argumentsBytes }),
-    ...(resultBytes > 0 && { resultBytes, warning: 'the history has only the first 8 KiB of the result' }),
-  };
-  const hasValue = run.state === 'SUCCEEDED' && resultBytes === 0 && run.resultBytes === undefined;
-  return Object.assign(run, cut, { value: hasValue ? resultValue(run.result, codec) : undefined }) as AppEvent['run'];
+function withValue(run: Run, codec: PayloadCodec | undefined): AppEvent['run'] {
+  const hasValue = run.state === 'SUCCEEDED' && run.resultBytes === undefined;
+  return Object.assign(run, { value: hasValue ? resultValue(run.result, codec) : undefined }) as AppEvent['run'];
 }

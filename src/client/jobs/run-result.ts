@@ -1,6 +1,7 @@
 import { ErrorCode, invalid, isTaskdError, mayRepeat, TaskdError } from '../../base/errors.js';
 import { shown } from '../../base/options.js';
 import { Deadline } from '../../link/deadline.js';
+import { detailsRemedy } from '../../link/history-search.js';
 import { dataReplaced } from '../../link/log-mark.js';
 import { callDeadlineMs } from '../../link/schedulers.js';
 import { type PayloadCodec, resultValue } from '../../model/payload.js';
@@ -32,7 +33,7 @@ export async function runResult<V>(
   const endMs = beganMs + timeoutMs;
   const batched = timeoutMs > 2 * batchMsMax ? own.await(id) : undefined;
   const ended = batched && (await batched);
-  if (ended?.resultArtifact === '') return withValue(runOf(ended), codec);
+  if (ended?.resultArtifact === '' && !ended.isErased) return withValue(runOf(ended), codec);
   const lookup = new RunLookup(sources, id);
   const processor = new AwaitingProcessor(clock, beganMs, () =>
     new RunLookup(sources, id).find(schedulers.queryDeadline()),
@@ -81,12 +82,13 @@ export async function runResult<V>(
   throw dataReplaced();
 }
 
-function checkResultIsWhole(id: string, { result, resultArtifact, resultBytes }: Run): void {
+function checkResultIsWhole(id: string, { result, resultArtifact, resultBytes, isErased }: Run): void {
+  if (isErased) throw new TaskdError(ErrorCode.NOT_FOUND, `run ${id} was erased, so it has no result`);
   if (resultArtifact !== undefined && result.length === 0) {
     throw new TaskdError(ErrorCode.NOT_FOUND, `the result of run ${id} is no longer stored: ${resultArtifact}`);
   }
   if (resultBytes !== undefined) {
-    const message = `the full result of run ${id} is no longer stored: runs.get returns its first 8 KiB`;
+    const message = `the full result of run ${id} is no longer stored, and runs.get returns its first 8 KiB: ${detailsRemedy}`;
     throw new TaskdError(ErrorCode.NOT_FOUND, message);
   }
 }

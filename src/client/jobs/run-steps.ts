@@ -1,13 +1,13 @@
 import { ErrorCode, invalid, isTaskdError, notReady, TaskdError } from '../../base/errors.js';
 import { checkOptions, type OptionNames, shown } from '../../base/options.js';
 import type { Deadline } from '../../link/deadline.js';
-import { runFromHistory } from '../../link/history-search.js';
+import { detailsRemedy, entryFromHistory, readPiece } from '../../link/history-search.js';
 import { appFields, type Schedulers } from '../../link/schedulers.js';
 import { type Submission, submissionNames } from '../../model/job-definition.js';
 import { encodePayload, type Payload, resultValue } from '../../model/payload.js';
 import { checkedText } from '../../model/policy.js';
 import { replayRulesSteps } from '../../model/replay-rules.js';
-import type { Submitted } from '../../model/run.js';
+import { runOf, type Submitted } from '../../model/run.js';
 import { formatRunId, parseRunId } from '../../model/run-id.js';
 import { type PastAttempt, type RunStep, type RunTimeline, stepNameLengthMax } from '../../model/steps.js';
 import { checkedTraceparent } from '../../model/trace-option.js';
@@ -64,6 +64,10 @@ export interface StoredStep extends Omit<RunStep, 'value'> {
 /** @internal */
 export interface StoredTimeline extends Omit<RunTimeline, 'steps'> {
   readonly steps: readonly StoredStep[];
+}
+
+interface Journal extends Pick<taskd.ReadStepsResponse, 'app' | 'inbox' | 'attempts' | 'isOver'> {
+  readonly entries: readonly taskd.StepEntry[];
 }
 
 const noBytes = new Uint8Array(0);
@@ -136,9 +140,7 @@ export class RunSteps {
           ? await needing('submit', this.#withKey(target, deadline))
           : target;
       const { shard, run } = parseRunId(id);
-      const hasEnded = (state: string): TaskdError =>
-        new TaskdError(ErrorCode.CONFLICT, `run ${id} is already ${state}: only an unfinished run takes signals`);
-      const head = await needing('submit', this.#page(id, noEntry, hasEnded, deadline));
+      const head = await needing('submit', this.#head(id, deadline));
       if (head.rules < replayRulesSteps) {
         throw notReady('signals are unavailable while a scheduler of an older release is running: update it', 1_000);
       }
@@ -167,11 +169,11 @@ export class RunSteps {
   }
 
   async storedTimeline(id: string): Promise<StoredTimeline> {
-    const { first, entries, isOver } = await this.#journal(id);
+    const { app, entries, inbox, attempts, isOver } = await this.#journal(id);
     return {
-      steps: stepList(entries, isOver).map((listed) => this.#stored(first.app, listed)),
-      inbox: first.inbox.map(({ step, appendMs }) => ({ name: step!.name!, sentMs: appendMs! })),
-      attempts: (first.attempts as taskd.PastAttempt[]).map(pastAttemptOf),
+      steps: stepList(entries, isOver).map((listed) => this.#stored(app, listed)),
+      inbox: inbox.map(({ step, appendMs }) => ({ name: step!.name!, sentMs: appendMs! })),
+      attempts: (attempts as taskd.PastAttempt[]).map(pastAttemptOf),
     };
   }
 
@@ -201,43 +203,65 @@ export class RunSteps {
     }
   }
 
-  async #journal(
-    id: string,
-    deadline: Deadline = this.#schedulers.queryDeadline(),
-  ): Promise<{ first: taskd.ReadStepsResponse; entries: taskd.StepEntry[]; isOver: boolean }> {
-    const inHistory = (state: string): TaskdError => {
-      const message = `run ${id} is ${state}, and is only in the history, which keeps no steps: runs.get has its result`;
-      return new TaskdError(ErrorCode.NOT_FOUND, message);
-    };
-    const first = await this.#page(id, 0, inHistory, deadline);
+  /** Reads a run's journal from its shard. If the shard has forgotten the run or the journal, reads the history. */
+  async #journal(id: string, deadline: Deadline = this.#schedulers.queryDeadline()): Promise<Journal> {
     const entries: taskd.StepEntry[] = [];
-    for (let page = first; ; page = await this.#page(id, entries.length, inHistory, deadline)) {
+    for (let first: taskd.ReadStepsResponse | undefined; ; deadline.renew()) {
+      const page = await this.#page(id, entries.length, deadline).catch(notFound);
+      if (page instanceof Error) return this.#pastJournal(id, page, deadline);
       if (page.isForgotten) {
-        const message = `run ${id} has ended, and its steps have made room for those of later runs: runs.get has its result`;
-        throw new TaskdError(ErrorCode.NOT_FOUND, message);
+        const problem = `run ${id} has ended, and its steps have made room for those of later runs`;
+        const remedy = 'the history has them a moment after the end, unless it is turned off';
+        return this.#pastJournal(id, new TaskdError(ErrorCode.NOT_FOUND, `${problem}: ${remedy}`), deadline);
       }
+      first ??= page;
       for (const entry of page.entries) entries.push(entry as taskd.StepEntry);
-      if (entries.length >= page.length) return { first, entries, isOver: page.isOver };
-      deadline.renew();
+      const { app, inbox, attempts } = first;
+      if (entries.length >= page.length) return { app, entries, inbox, attempts, isOver: page.isOver };
     }
   }
 
-  /** `inHistory` returns the error for a run that the scheduler has forgotten, but the history has. */
-  async #page(
-    id: string,
-    from: number,
-    inHistory: (state: string) => TaskdError,
-    deadline: Deadline,
-  ): Promise<taskd.ReadStepsResponse> {
-    const { shard, fields } = new RunLookup(this.#sources, id);
-    try {
-      return await this.#schedulers.ask(shard, readSteps, { ...fields, from, withTimeline: from === 0 }, deadline);
-    } catch (cause) {
-      const past = isTaskdError(cause, ErrorCode.NOT_FOUND)
-        ? await runFromHistory(this.#sources.brokers, id, deadline)
-        : undefined;
-      throw past === undefined ? cause : inHistory(past.state);
+  /** Rejects with `missing` if the history doesn't have the run. */
+  async #pastJournal(id: string, missing: Error, deadline: Deadline): Promise<Journal> {
+    const { brokers } = this.#sources;
+    const ended = await entryFromHistory(brokers, id, deadline);
+    if (ended === undefined) throw missing;
+    const run = ended.run as taskd.RunView;
+    const count = run.isErased ? 0 : ended.detailPieces;
+    if (count == null) {
+      const problem = `run ${id} is only in the history, and an older release has written it without its steps`;
+      throw new TaskdError(ErrorCode.NOT_FOUND, `${problem}: runs.get has its result`);
     }
+    const pieces: taskd.RunDetail[] = [];
+    for (; pieces.length < count; deadline.renew()) {
+      const piece = await readPiece(brokers, run, pieces.length, deadline);
+      if (piece === undefined) {
+        throw new TaskdError(ErrorCode.NOT_FOUND, `the steps of run ${id} are no longer stored: ${detailsRemedy}`);
+      }
+      pieces.push(piece);
+    }
+    return {
+      app: run.app,
+      entries: pieces.flatMap(({ entries }) => entries as taskd.StepEntry[]),
+      inbox: pieces.flatMap(({ inbox }) => inbox),
+      attempts: pieces.flatMap(({ attempts }) => attempts),
+      isOver: true,
+    };
+  }
+
+  #page(id: string, from: number, deadline: Deadline): Promise<taskd.ReadStepsResponse> {
+    const { shard, fields } = new RunLookup(this.#sources, id);
+    return this.#schedulers.ask(shard, readSteps, { ...fields, from, withTimeline: from === 0 }, deadline);
+  }
+
+  /** Returns a page without entries. Rejects with CONFLICT if only the history has the run. */
+  async #head(id: string, deadline: Deadline): Promise<taskd.ReadStepsResponse> {
+    const head = await this.#page(id, noEntry, deadline).catch(notFound);
+    if (!(head instanceof Error)) return head;
+    const ended = await entryFromHistory(this.#sources.brokers, id, deadline);
+    if (ended === undefined) throw head;
+    const { state } = runOf(ended.run as taskd.RunView);
+    throw new TaskdError(ErrorCode.CONFLICT, `run ${id} is already ${state}: only an unfinished run takes signals`);
   }
 
   #stored(app: string, { step, outcome }: ListedStep): StoredStep {
@@ -247,6 +271,12 @@ export class RunSteps {
       artifact === undefined ? { bytes } : this.#sources.payloads.load(outcome!.app || app, artifact);
     return { ...step, bytes, artifact, load };
   }
+}
+
+/** Returns a NOT_FOUND, and throws any other error. */
+function notFound(error: unknown): TaskdError {
+  if (isTaskdError(error, ErrorCode.NOT_FOUND)) return error;
+  throw error;
 }
 
 function checkKeyedRun(target: KeyedRun): void {

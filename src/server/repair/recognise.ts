@@ -47,12 +47,15 @@ function ownTopic(
   partitions: number,
 ): Pick<TopicInfo, 'name' | 'config'> {
   if (type >= taskd.RecordType.RUN_REPORT) return { name: jobsTopicName, config: {} };
+  const history = { name: historyTopicName, config: { retentionBytes: historyTopicBytes } };
+  // The records of taskd.apps begin with field 1. A RunDetail or an Erasure doesn't have that field.
+  if (type !== 0 && partitions === 1 && value[0]! >> 3 > 1) return history;
   if (type !== 0) return { name: partitions === 1 ? appsTopicName : groupsTopic, config: {} };
   if (key !== undefined) {
     return { name: runLogsTopicName, config: { retentionMs: logRetentionMs, retentionBytes: logRetentionBytes } };
   }
   const ended = tryDecode(taskd.EndedRun, value)?.run;
-  if (ended?.state && ended.endedMs) return { name: historyTopicName, config: { retentionBytes: historyTopicBytes } };
+  if (ended?.state && ended.endedMs) return history;
   const change = tryDecode(taskd.ArtifactChange, value);
   const count = (change?.digests.length ?? 0) / digestBytes;
   if (count >= 1 && (change!.removed || change!.numbers.length === count)) return { name: artifactsTopic, config: {} };

@@ -40,8 +40,8 @@ t.test('empty pages do not end the list', async (t) => {
 });
 
 t.test('a single run is found on any page, with the full size of what was cut', async (t) => {
-  const found = await runFromHistory(brokers({ next: 70 }, { runs: [entry(9, { resultBytes: 9_000 })] }), '3:9');
-  t.match(found, { id: '3:9', resultBytes: 9_000, argumentsBytes: undefined });
+  const found = await runFromHistory(brokers({ next: 70 }, { runs: [entry(9, { resultBytes: 9_000 })] }, {}), '3:9');
+  t.match(found, { id: '3:9', resultBytes: 9_000, argumentsBytes: undefined, warning: /first 8 KiB of the result/ });
   t.equal(await runFromHistory(brokers({}), '3:9'), undefined);
   t.equal(await runFromHistory(brokers(new TaskdError(ErrorCode.UNKNOWN_METHOD, 'old')), '3:9'), undefined);
   const busy = new TaskdError(ErrorCode.BUSY, 'later', { retry: Retry.AFTER });
@@ -66,7 +66,7 @@ t.test('wrong options are refused, and an older broker is named as the cause', a
 t.test('result falls back to the history, but never returns a truncated value', async (t) => {
   const schedulers = { ask: () => Promise.reject(new TaskdError(ErrorCode.NOT_FOUND, 'forgotten')) };
   const run = { shard: 3, run: 9, state: taskd.RunState.SUCCEEDED, result: Buffer.from('42') };
-  const history = brokers({ runs: [{ run }] }, { runs: [{ run, resultBytes: 9_000 }] }, {});
+  const history = brokers({ runs: [{ run }] }, { runs: [{ run, resultBytes: 9_000 }] }, {}, {});
   const runs = new Runs({ clock: new ManualClock(), schedulers, brokers: history } as never, {} as never);
   t.match(await runs.result('3:9'), { value: 42 });
   await t.rejects(runs.result('3:9'), { code: ErrorCode.NOT_FOUND, message: /first 8 KiB/ });

@@ -126,7 +126,8 @@ t.test('record.ts and record-walk.ts read and write Record', async (t) => {
 t.test('history-entry.ts writes EndedRun and RunView', async (t) => {
   const ended = sample('EndedRun');
   const view = ended.run;
-  const entryOf = (details: Fields) => historyEntry(view.shard, view.app, { ...view, causeAt: ended.cause }, details);
+  const entryOf = (details: Fields) =>
+    historyEntry(view.shard, view.app, { ...view, causeAt: ended.cause }, details, ended.detailPieces);
   const { run }: Fields = typeOf('EndedRun').decode(entryOf(view));
   t.strictSame(
     notWritten('RunView', encode('RunView', run)),

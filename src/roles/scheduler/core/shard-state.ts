@@ -40,6 +40,7 @@ import { Traces } from './runs/traces.js';
 import { Calls } from './steps/calls.js';
 import { Compensations } from './steps/compensations.js';
 import { Journals } from './steps/journal.js';
+import { timelineOf } from './steps/journal-view.js';
 import { WaitTimers } from './steps/wait-timers.js';
 
 /**
@@ -163,13 +164,13 @@ export class ShardState {
   /** Wall-clock timers for jobs and for runs with a fixed start time. Only the owner advances this wheel. */
   readonly wheel: TimingWheel;
   readonly waits: RunWaits = new RunWaits(this.runs);
-  readonly journals: Journals = new Journals(this.runs);
+  readonly journals: Journals = new Journals(this.runs, (row) => this.#keepTimeline(row));
   readonly debounces: Debounces = new Debounces(this.runs, this.journals);
   readonly compensations: Compensations = new Compensations(this);
   readonly waitTimers: WaitTimers = new WaitTimers();
   readonly deadlines: StartDeadlines = new StartDeadlines(this);
   readonly traces: Traces = new Traces();
-  readonly pastAttempts: PastAttempts = new PastAttempts(this.runs);
+  readonly pastAttempts: PastAttempts = new PastAttempts(this.runs, (row) => this.#keepTimeline(row));
   readonly logClock: LogClock = new LogClock();
   /** True on a test server, from before its first run. No other server ever replays its log. */
   skipsTime = false;
@@ -205,6 +206,10 @@ export class ShardState {
     this.ended = new EndedRuns(this.runs, this.deadLetters, this.relations, endedRunsMax);
     this.arguments = new ArgumentsCache(argumentsBytesMax);
     this.wheel = new TimingWheel(wallMs);
+  }
+
+  #keepTimeline(row: number): void {
+    this.ended.keepTimeline(row, () => timelineOf(this, row));
   }
 
   /** The offset after the last record that has been replayed and is on disk. */

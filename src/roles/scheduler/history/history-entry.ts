@@ -10,9 +10,15 @@ const fields = new FieldWriter();
 
 /**
  * Encodes an `EndedRun` (proto/history.proto). Writes the fields directly, because the generated codec is several times
- * slower.
+ * slower. `pieces` is its `detail_pieces`.
  */
-export function historyEntry(shard: number, app: string, run: RunSnapshot, details: RunDetails): Uint8Array {
+export function historyEntry(
+  shard: number,
+  app: string,
+  run: RunSnapshot,
+  details: RunDetails,
+  pieces = 0,
+): Uint8Array {
   const { arguments: given, result, error, replayOf, argumentsArtifact = '', resultArtifact = '' } = details;
   const givenBytes = Math.min(given.length, historyPayloadBytesMax);
   const resultBytes = Math.min(result.length, historyPayloadBytesMax);
@@ -22,7 +28,7 @@ export function historyEntry(shard: number, app: string, run: RunSnapshot, detai
   const digests = digestsIfCut(given) + digestsIfCut(result);
   const links = run.links == null ? noBytes : taskd.RunLinks.encode(run.links).finish();
   const payloadBytes = givenBytes + resultBytes + textBytesMax(digests) + links.length;
-  fields.begin((29 + run.delaysMs.length) * fieldBytesMax + nameBytes + payloadBytes + textBytes);
+  fields.begin((31 + run.delaysMs.length) * fieldBytesMax + nameBytes + payloadBytes + textBytes);
   const view = fields.open(0x0a);
   fields.number(0x08, shard);
   fields.number(0x10, run.run);
@@ -49,11 +55,13 @@ export function historyEntry(shard: number, app: string, run: RunSnapshot, detai
   fields.text(0xc2, resultArtifact);
   fields.bytes(0xca, links);
   fields.number(0xd8, run.stops);
+  if (run.isErased) fields.number(0xe8, 1);
   fields.close(view);
   fields.number(0x10, run.causeAt);
   if (givenBytes < given.length) fields.number(0x18, given.length);
   if (resultBytes < result.length) fields.number(0x20, result.length);
   fields.text(0x2a, digests);
+  fields.optional(0x30, pieces);
   return fields.finish();
 }
 

@@ -6,35 +6,32 @@
  * written for each shard, and a shard's new owner resumes after that run. So no run is skipped if a scheduler crashes.
  * If two schedulers write the same run, the broker ignores the second copy.
  *
- * A shard keeps only a limited number of ended runs in memory (see `UnwrittenRuns.keepAfter`). If it forgets runs
- * before they are written, the writer gets them from the shard's log (see history-backlog.ts).
+ * A shard keeps only a limited number of ended runs and timelines in memory (see `UnwrittenRuns.keepAfter`). If it
+ * forgets some before they are written, the writer gets them from the shard's log (see history-backlog.ts).
  */
 
 import { ErrorCode, TaskdError } from '../../../base/errors.js';
 import { loggedText } from '../../../base/logged-error.js';
 import { historyTopicBytes } from '../../../model/history-limits.js';
 import { historyTopicName } from '../../../model/system-topics.js';
-import { taskd } from '../../../net/wire/generated/messages.js';
 import { aligned, type Timer } from '../../../runtime/clock.js';
 import type { Runtime } from '../../../runtime/runtime.js';
-import { failAfter } from '../../../runtime/waiting.js';
+import { elapse, failAfter } from '../../../runtime/waiting.js';
 import { BatchClass } from '../../../storage/batch/header.js';
-import type { NewRecord } from '../../../storage/batch/record.js';
 import type { AppDirectory } from '../apps/app-directory.js';
 import type { RunSnapshot } from '../core/queries/snapshots.js';
 import { type EndPosition, isAfter } from '../core/runs/ended-runs.js';
 import type { ShardCore } from '../core/shard-core.js';
-import { type RunDetails, runDetails } from '../queries/run-view.js';
 import type { SchedulerDeps } from '../scheduler-deps.js';
 import type { ShardDriver } from '../shard/shard-driver.js';
 import { HistoryBacklog } from './history-backlog.js';
-import { historyEntry } from './history-entry.js';
+import { HistoryBatch } from './history-batch.js';
 
 const roundMs = 250;
 const retryMs = 1_000;
 const readMsMax = 30_000;
-/** Maximum number of runs per batch. Each run holds up to 128 KiB of arguments and result in memory. */
-const batchMax = 1_000;
+/** After writing pieces of this size, the writer waits until the history has read them. */
+const unreadBytesMax = historyTopicBytes / 16;
 /** A batch is appended in parts of this size, so that a small disk can take a part of it. */
 const appendBytes = 256 * 1024;
 /** When a shard has this many runs to write, `#dispatched` starts the next round early. */
@@ -60,24 +57,8 @@ interface Queue {
   ids: readonly number[];
   /** Index in `ids` of the run after `head`. */
   next: number;
-  /** The next run to write, or undefined if it hasn't been looked up yet. */
+  /** The next run to write. Set only within `#take`, because the run may be erased before the next round. */
   head: RunSnapshot | undefined;
-}
-
-/**
- * The runs of one shard in a `Batch` whose details, such as arguments and result, must be read from the shard's log.
- *
- * `indexes[i]` is the position of `runs[i]` in `Batch.records`.
- */
-interface BatchPart {
-  readonly runs: RunSnapshot[];
-  readonly indexes: number[];
-}
-
-interface Batch {
-  /** One record per run. A run listed in `parts` has an empty placeholder here until `#fill` has read its details. */
-  readonly records: NewRecord[];
-  readonly parts: Map<ShardDriver, BatchPart>;
 }
 
 export class HistoryWriter {
@@ -92,6 +73,8 @@ export class HistoryWriter {
   #isStopped = false;
   #hasFailed = false;
   #topicId: number | undefined;
+  /** The size of the pieces that were written since the last `#awaitReader`. */
+  #unreadBytes = 0;
 
   constructor(runtime: Runtime, deps: SchedulerDeps, apps: AppDirectory, drivers: readonly ShardDriver[]) {
     this.#runtime = runtime;
@@ -112,10 +95,10 @@ export class HistoryWriter {
     this.#timer?.cancel();
   }
 
-  /** True if every run that this shard has evicted from memory is in the history. */
+  /** True if the history has every run and every timeline that this shard has removed from its state. */
   hasAllEvictedRuns(driver: ShardDriver): boolean {
     const queue = this.#queues.get(driver);
-    return queue !== undefined && !isAfter(driver.core.unwritten.evicted, queue.written);
+    return queue !== undefined && !isAfter(driver.core.unwritten.incomplete, queue.written);
   }
 
   /** True if the writer is far behind this shard, and is working on it. A failure or a low disk stops the writer. */
@@ -199,12 +182,8 @@ export class HistoryWriter {
       if (this.#isStopped) return false;
     }
     const batch = this.#take(active);
-    if (batch.records.length === 0) return false;
-    const { records, parts } = batch;
-    if (parts.size > 0)
-      await this.#withReadTimeout(
-        Promise.all(Array.from(parts, ([driver, part]) => this.#fill(records, driver, part))),
-      );
+    if (batch.isEmpty) return false;
+    const records = await batch.records((driver, offsets) => this.#withReadTimeout(driver.records.all(offsets)));
     const topicId = await this.#needTopic();
     if (this.#isStopped) return false;
     const sources = active.map(({ log }) => log);
@@ -212,11 +191,14 @@ export class HistoryWriter {
       for (let bytes = 0; to < records.length && bytes < appendBytes; to++) bytes += records[to]!.value!.length;
       await this.#deps.taskLog(topicId, 0).append(records.slice(from, to), BatchClass.OWNER, sources);
     }
+    const moved = [...this.#queues.values()].filter(({ taken, written }) => taken !== written);
     for (const queue of this.#queues.values()) {
       queue.written = queue.taken;
       queue.driver.core.unwritten.keepAfter(queue.taken.cause);
     }
-    return records.length === batchMax || active.some((driver) => this.#queues.get(driver)?.backlog !== undefined);
+    this.#unreadBytes += batch.pieceBytes;
+    if (this.#unreadBytes >= unreadBytesMax) await this.#awaitReader(moved);
+    return batch.isFull || active.some((driver) => this.#queues.get(driver)?.backlog !== undefined);
   }
 
   /**
@@ -265,7 +247,6 @@ export class HistoryWriter {
       if (hasGap !== (queue.backlog !== undefined)) {
         queue.backlog = hasGap ? new HistoryBacklog(driver, this.#runtime.clock) : undefined;
         queue.ids = [];
-        queue.head = undefined;
         const text = hasGap
           ? 'copying older runs of a shard to the history'
           : 'finished copying older runs of a shard to the history';
@@ -287,7 +268,7 @@ export class HistoryWriter {
   }
 
   /** Builds the next batch by merging the queues of all shards in order of end time. */
-  #take(active: readonly ShardDriver[]): Batch {
+  #take(active: readonly ShardDriver[]): HistoryBatch {
     const queues = active.flatMap((driver) => this.#queues.get(driver) ?? []);
     for (const queue of queues) {
       if (!isEmpty(queue)) continue;
@@ -295,8 +276,8 @@ export class HistoryWriter {
       queue.next = 0;
     }
     const waiting = queues.filter((queue) => !isEmpty(queue));
-    const batch: Batch = { records: [], parts: new Map() };
-    while (batch.records.length < batchMax) {
+    const batch = new HistoryBatch(this.#apps);
+    while (!batch.isFull) {
       let first: Queue | undefined;
       for (const queue of waiting) {
         while (queue.head === undefined && queue.next < queue.ids.length) {
@@ -308,12 +289,16 @@ export class HistoryWriter {
       }
       if (first?.head === undefined) break;
       const run = first.head;
-      this.#add(batch, first, run);
+      batch.add(first.driver, coreOf(first), run);
       first.taken = { cause: run.causeAt, run: run.run };
       first.head = undefined;
       // This queue must be refilled from its backlog, so end the batch. Continuing with the other shards could break
       // the order of end times, because the backlog's next runs may have ended before the next runs of those shards.
       if (first.backlog !== undefined && isEmpty(first)) break;
+    }
+    for (const queue of waiting) {
+      if (queue.head !== undefined) queue.next--;
+      queue.head = undefined;
     }
     return batch;
   }
@@ -338,42 +323,20 @@ export class HistoryWriter {
     return this.#topicId;
   }
 
-  #add({ records, parts }: Batch, queue: Queue, run: RunSnapshot): void {
-    const { driver } = queue;
-    // The report of a caller that succeeds also cancels its open children. Its payloads are not theirs.
-    const cached =
-      run.state === taskd.RunState.SUCCEEDED ? coreOf(queue).unwritten.payloads.take(run.causeAt) : undefined;
-    if (cached !== undefined && !run.isReplay) {
-      const details = { arguments: cached.arguments, result: cached.result, error: '', replayOf: null };
-      records.push(this.#record(driver, run, details));
-      return;
+  /**
+   * Waits until the history has read the topic up to the last run of each of these queues, or for `readMsMax`. The topic
+   * has a size limit, so pieces that are written faster than they are read would push out unread runs.
+   */
+  async #awaitReader(queues: readonly Queue[]): Promise<void> {
+    const { clock } = this.#runtime;
+    for (const endMs = clock.monotonicMs() + readMsMax; clock.monotonicMs() < endMs && !this.#isStopped; ) {
+      const ends = await this.#deps.historyEnds();
+      const isRead = ({ driver, taken }: Queue): boolean =>
+        ends.some((end) => end.shard === driver.shard && !isAfter(taken, end));
+      if (queues.every(isRead)) break;
+      await elapse(clock, roundMs);
     }
-    const part = parts.get(driver) ?? { runs: [], indexes: [] };
-    parts.set(driver, part);
-    part.runs.push(run);
-    part.indexes.push(records.length);
-    records.push({ type: 0, value: undefined });
-  }
-
-  #record({ shard }: ShardDriver, run: RunSnapshot, details: RunDetails): NewRecord {
-    return { type: 0, value: historyEntry(shard, this.#apps.nameOf(run.appId), run, details) };
-  }
-
-  async #fill(records: NewRecord[], driver: ShardDriver, { runs, indexes }: BatchPart): Promise<void> {
-    const offsets: number[] = [];
-    // If a run uses the arguments of its job's current version, take them from memory instead of reading the log.
-    const jobArguments = runs.map((run) => {
-      const job = run.job === '' ? undefined : driver.core.views.job(run.appId, run.job);
-      const known = job?.version === run.argumentsAt && job.argumentsArtifact === '' ? job.arguments : undefined;
-      offsets.push(run.isReplay ? run.run : -1, known === undefined ? run.argumentsAt : -1, run.causeAt);
-      return known;
-    });
-    const read = await driver.records.all(offsets);
-    runs.forEach((run, i) => {
-      const details = runDetails(run, read[3 * i], read[3 * i + 1], read[3 * i + 2]);
-      details.arguments = jobArguments[i] ?? details.arguments;
-      records[indexes[i]!] = this.#record(driver, run, details);
-    });
+    this.#unreadBytes = 0;
   }
 }
 

@@ -7,7 +7,7 @@ import { taskd } from '../../../net/wire/generated/messages.js';
 import type { StoredRecord } from '../../../storage/batch/record.js';
 import { noBytes } from '../core/hot-records.js';
 import type { FailedAttempt } from '../core/runs/past-attempts.js';
-import type { Entry } from '../core/steps/journal.js';
+import type { Entry, Signal } from '../core/steps/journal.js';
 import { childOutcome, runOutcome } from '../queries/run-view.js';
 import type { ShardDriver } from '../shard/shard-driver.js';
 
@@ -30,9 +30,7 @@ export async function readEntries(driver: ShardDriver, run: number, entries: rea
     for (const [i, entry] of next.entries()) {
       const record = records[i];
       if (record === undefined) throw unreadable(driver.shard, run, entry);
-      const read = stepEntryOf(driver.shard, entry, record);
-      const call = read.id ? driver.core.calls.open.get(read.id) : undefined;
-      if (call !== undefined && call.shard >= 0 && call.child >= 0) read.childRun = formatRunId(call.shard, call.child);
+      const read = shownEntry(driver, entry, record);
       bytes += taskd.StepEntry.encode(read).len + 4;
       if (bytes > pageBytesMax && page.length > 0) return page;
       page.push(read);
@@ -41,6 +39,19 @@ export async function readEntries(driver: ShardDriver, run: number, entries: rea
     if (count <= 0) break;
   }
   return page;
+}
+
+/** Like `stepEntryOf`, but an open call also names its child in another shard. */
+export function shownEntry({ shard, core }: ShardDriver, entry: Entry, record: StoredRecord): StepEntry {
+  const read = stepEntryOf(shard, entry, record);
+  const call = read.id ? core.calls.open.get(read.id) : undefined;
+  if (call !== undefined && call.shard >= 0 && call.child >= 0) read.childRun = formatRunId(call.shard, call.child);
+  return read;
+}
+
+/** A signal as an inbox lists it: without its value. */
+export function inboxEntry({ name, appendMs }: Signal): StepEntry {
+  return { appendMs, step: { kind: StepKind.STEP_KIND_SIGNAL, name } };
 }
 
 /** `record` is the record at `entry.at` in the log of `shard`. */
@@ -97,9 +108,12 @@ export async function readAttempts(
   attempts: readonly FailedAttempt[],
 ): Promise<taskd.PastAttempt.$Properties[]> {
   const causes = await records.all(attempts.map(({ cause }) => cause));
-  return attempts.map(({ attempt, startedMs, endedMs, retryMs, isLost }, i) => {
-    const end = { state: RunState.RETRY_WAIT, attempt, lost: Number(isLost) };
-    const { error } = runOutcome(end, causes[i]);
-    return { attempt, startedMs, endedMs, retryMs: retryMs || null, isLost, error };
-  });
+  return attempts.map((attempt, i) => pastAttemptOf(attempt, causes[i]));
+}
+
+/** `cause` is the record that ended the attempt. */
+export function pastAttemptOf(failed: FailedAttempt, cause: StoredRecord | undefined): taskd.PastAttempt.$Properties {
+  const { attempt, startedMs, endedMs, retryMs, isLost } = failed;
+  const { error } = runOutcome({ state: RunState.RETRY_WAIT, attempt, lost: Number(isLost) }, cause);
+  return { attempt, startedMs, endedMs, retryMs: retryMs || null, isLost, error };
 }

@@ -1,6 +1,6 @@
 import type { TaskdError } from '../../../base/errors.js';
 import type { ServerCall } from '../../../net/rpc/service.js';
-import { taskd } from '../../../net/wire/generated/messages.js';
+import type { taskd } from '../../../net/wire/generated/messages.js';
 import type { Clock } from '../../../runtime/clock.js';
 import type { AppDirectory } from '../apps/app-directory.js';
 import type { Signal } from '../core/steps/journal.js';
@@ -8,7 +8,7 @@ import type { JournalView } from '../core/steps/journal-view.js';
 import { forgetOnCancel, noRun, type QueryService, waiterOf } from '../queries/query-service.js';
 import type { ShardDriver } from '../shard/shard-driver.js';
 import type { AppPlaces } from './app-places.js';
-import { readAttempts, readEntries } from './step-entries.js';
+import { inboxEntry, readAttempts, readEntries } from './step-entries.js';
 
 type ReadCall = ServerCall<taskd.IReadStepsResponse>;
 
@@ -97,7 +97,5 @@ export class StepReader {
 
 function listed(inbox: readonly Signal[]): taskd.StepEntry.$Properties[] {
   let bytes = 0;
-  return inbox
-    .filter(({ name }) => (bytes += signalBytes + Buffer.byteLength(name)) <= inboxBytesMax)
-    .map(({ name, appendMs }) => ({ appendMs, step: { kind: taskd.StepKind.STEP_KIND_SIGNAL, name } }));
+  return inbox.filter(({ name }) => (bytes += signalBytes + Buffer.byteLength(name)) <= inboxBytesMax).map(inboxEntry);
 }

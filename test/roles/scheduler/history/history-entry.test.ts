@@ -27,7 +27,7 @@ t.test('entries have the same bytes as with the generated codec, and the broker 
     fc.property(small, text, runs, details, (shard, app, run, more) => {
       const value = Buffer.from(historyEntry(shard, app, run, more));
       const view = { ...runView(shard, app, run), ...more };
-      assert.deepEqual(value, taskd.EndedRun.encode({ run: view, cause: run.causeAt }).finish());
+      assert.deepEqual(value, taskd.EndedRun.encode({ run: view, cause: run.causeAt, detailPieces: 0 }).finish());
 
       assert.ok(entry.read(value));
       assert.deepEqual(

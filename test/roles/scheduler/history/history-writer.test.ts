@@ -1,19 +1,21 @@
-import { historyPayloadBytesMax } from '../../../../src/model/history-limits.js';
+import { historyPayloadBytesMax, historyPieceBytes } from '../../../../src/model/history-limits.js';
 import { formatRunId } from '../../../../src/model/run-id.js';
 import { taskd } from '../../../../src/net/wire/generated/messages.js';
+import { readLog } from '../../../../src/roles/scheduler/shard/shard-loader.js';
+import type { StoredRecord } from '../../../../src/storage/batch/record.js';
 import type { TaskLog } from '../../../../src/storage/state-machine/task-log.js';
 import t from '../../../support/tap.js';
 import { Rig } from '../rig.js';
 
 type Entry = taskd.EndedRun & { readonly run: taskd.RunView };
 
-/** Resolves with the first `count` records of the topic. */
+/** Resolves with the first `count` entries of the topic. */
 function entries(log: TaskLog, count: number): Promise<Entry[]> {
   const found: Entry[] = [];
   return new Promise((resolve, reject) => {
     const subscription = log.read(0, {
       batch: ({ records }) => {
-        for (const { value } of records) found.push(taskd.EndedRun.decode(value!) as Entry);
+        for (const { type, value } of records) if (type === 0) found.push(taskd.EndedRun.decode(value!) as Entry);
         if (found.length < count) return;
         subscription.close();
         resolve(found);
@@ -69,6 +71,42 @@ t.test('each ended run is written once, with everything that can be shown of it'
     all.slice(3).map(({ run }) => formatRunId(run.shard, run.run)),
     ids.slice(1),
   );
+  await client.close();
+  await rig.close();
+});
+
+t.test('a long journal is written in pieces, directly before its run', async (t) => {
+  const rig = new Rig();
+  await rig.startScheduler();
+  const client = rig.client();
+  const worker = rig.worker('shop', {
+    async flow(_, context) {
+      for (let i = 0; i < 9; i++) await context.step(`step ${i}`, () => 'x'.repeat(60_000));
+      return 'y'.repeat(9_000);
+    },
+    plain: () => 1,
+  });
+  await worker.start();
+  for (const processor of ['flow', 'plain'])
+    await client.runs.result((await client.runs.submit('shop', { processor })).id);
+  t.match(await entries(rig.logs.history, 2), [{ detailPieces: 3, resultBytes: 9_002 }, { detailPieces: 0 }]);
+  const records: StoredRecord[] = [];
+  await readLog(rig.logs.history, 0, 5, (batch) => records.push(...batch.records));
+  t.same(
+    records.map(({ type }) => type),
+    [1, 1, 1, 0, 0],
+  );
+  t.ok(records.every(({ value }) => value!.length < historyPieceBytes + 100));
+  const pieces = records.slice(0, 3).map(({ value }) => taskd.RunDetail.decode(value!));
+  t.same(
+    pieces.map(({ index, result, entries }) => [index, result.length, entries.length]),
+    [
+      [0, 9_002, 4],
+      [1, 0, 4],
+      [2, 0, 1],
+    ],
+  );
+  await worker.stop();
   await client.close();
   await rig.close();
 });

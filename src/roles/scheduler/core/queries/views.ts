@@ -15,7 +15,7 @@ import type { PartGroup } from '../runs/part-group.js';
 import type { JobStats } from '../runs/run-stats.js';
 import { Flag, Trait } from '../runs/run-table.js';
 import type { ShardState } from '../shard-state.js';
-import { type JournalView, journalView } from '../steps/journal-view.js';
+import { type JournalView, journalView, type Timeline, timelineOf } from '../steps/journal-view.js';
 import { demands } from './demand.js';
 import type {
   AppSnapshot,
@@ -118,6 +118,12 @@ export class Views {
 
   journal(id: number, from: number, max: number): JournalView | undefined {
     return journalView(this.#state, id, from, max);
+  }
+
+  /** Returns the timeline of an ended run that the history lacks, or undefined if it is empty. */
+  timeline(id: number): Timeline | undefined {
+    const { runs, ended } = this.#state;
+    return ended.keptTimeline(id) ?? timelineOf(this.#state, runs.find(id));
   }
 
   /** Returns matching runs, newest first. Each call checks a limited number of runs: see `RunPage`. */

@@ -1,5 +1,6 @@
 import type { Range } from '../../../../net/wire/fields.js';
 import { noBytes } from '../hot-records.js';
+import type { Timeline } from '../steps/journal-view.js';
 import type { DeadLetters } from './dead-letters.js';
 import type { RunRelations } from './part-group.js';
 
@@ -18,6 +19,12 @@ export interface EndPosition {
 
 export const isAfter = (a: EndPosition, b: EndPosition): boolean =>
   a.cause > b.cause || (a.cause === b.cause && a.run > b.run);
+
+const later = (a: EndPosition, b: EndPosition): EndPosition => (isAfter(a, b) ? a : b);
+
+/** No further timeline is copied once the copies have this many entries, signals and attempts. */
+const timelinesSizeMax = 200_000;
+const sizeOf = ({ entries, inbox, attempts }: Timeline): number => entries.length + inbox.length + attempts.length;
 
 const countMax = 4_096;
 /** A run isn't cached if its arguments and its result together are larger than this. */
@@ -72,7 +79,7 @@ class RecentPayloads {
 /** The history writer's access to `EndedRuns`. */
 export type UnwrittenRuns = Pick<
   EndedRuns,
-  'payloads' | 'keepAfter' | 'keepAll' | 'evicted' | 'release' | 'after' | 'hasAfter'
+  'payloads' | 'keepAfter' | 'keepAll' | 'evicted' | 'incomplete' | 'release' | 'after' | 'hasAfter'
 >;
 
 /**
@@ -95,6 +102,11 @@ export class EndedRuns {
   #keptAfter = Number.POSITIVE_INFINITY;
   #keepsAll = false;
   readonly #evicted = { cause: -1, run: -1 };
+  /** The copies that `keepTimeline` has made, by run. */
+  readonly #timelines = new Map<number, { readonly cause: number; readonly timeline: Timeline }>();
+  #timelinesSize = 0;
+  /** The highest end position of any run whose timeline was copied. */
+  #copied: EndPosition = { cause: -1, run: -1 };
 
   /** `max`: how many runs to remember. `add` doesn't enforce this: the caller evicts what `takeExcess` returns. */
   constructor(runs: RunTable, deadLetters: DeadLetters, relations: RunRelations, max: number) {
@@ -180,6 +192,31 @@ export class EndedRuns {
    */
   keepAfter(cause: number): void {
     this.#keptAfter = cause;
+    for (const [run, kept] of this.#timelines) {
+      if (kept.cause >= cause) continue;
+      this.#timelines.delete(run);
+      this.#timelinesSize -= sizeOf(kept.timeline);
+    }
+  }
+
+  /**
+   * Call this before an ended run loses its journal or its attempts. Replay decides that, so it can't wait for the
+   * history. If the run may be unwritten, this method keeps a copy. Without a copy, the run counts as evicted.
+   */
+  keepTimeline(row: number, copy: () => Timeline | undefined): void {
+    const end = { cause: this.#runs.cause.get(row), run: this.#runs.id.get(row) };
+    if (this.#timelines.has(end.run)) return;
+    const isKept = end.cause >= this.#keptAfter && (this.#keepsAll || this.#timelinesSize < timelinesSizeMax);
+    if (!isKept) return void Object.assign(this.#evicted, later(end, this.#evicted));
+    const timeline = copy();
+    if (timeline === undefined) return;
+    this.#timelines.set(end.run, { cause: end.cause, timeline });
+    this.#timelinesSize += sizeOf(timeline);
+    this.#copied = later(end, this.#copied);
+  }
+
+  keptTimeline(run: number): Timeline | undefined {
+    return this.#timelines.size === 0 ? undefined : this.#timelines.get(run)?.timeline;
   }
 
   /** From now on, the runs that `keepAfter` keeps in memory are never evicted, however many there are. */
@@ -192,9 +229,15 @@ export class EndedRuns {
     return { ...this.#evicted };
   }
 
+  /** The highest end position of any run that a checkpoint would lack, or would have without its timeline. */
+  get incomplete(): EndPosition {
+    return later(this.evicted, this.#copied);
+  }
+
   /** Stops keeping unwritten runs. Call this when another process writes the shard's history. */
   release(): void {
-    this.#keptAfter = Number.POSITIVE_INFINITY;
+    Object.assign(this.#evicted, this.incomplete);
+    this.keepAfter(Number.POSITIVE_INFINITY);
     this.payloads.take(Number.POSITIVE_INFINITY);
   }
 

@@ -21,10 +21,13 @@ export interface FailedAttempt {
 /** The latest failed and lost attempts of runs, for their timelines. No decision depends on them. */
 export class PastAttempts {
   readonly #runs: RunTable;
+  readonly #willLose: (row: number) => void;
   readonly #byRow = new Map<number, FailedAttempt[]>();
 
-  constructor(runs: RunTable) {
+  /** `willLose` is called before an ended run loses its attempts to make room. */
+  constructor(runs: RunTable, willLose: (row: number) => void) {
     this.#runs = runs;
+    this.#willLose = willLose;
   }
 
   /** Oldest first. */
@@ -38,7 +41,10 @@ export class PastAttempts {
     const kept = this.of(row).slice(1 - pastAttemptsMax);
     this.#byRow.delete(row);
     this.#byRow.set(row, kept.concat(added));
-    if (this.#byRow.size > runsMax) this.#byRow.delete(this.#byRow.keys().next().value!);
+    if (this.#byRow.size <= runsMax) return;
+    const oldest = this.#byRow.keys().next().value!;
+    if (!this.#runs.isLive(oldest)) this.#willLose(oldest);
+    this.#byRow.delete(oldest);
   }
 
   /** Notes when the attempt after the last added one is due. */

@@ -187,14 +187,17 @@ export class Journals {
   /** By each of `Journal.formerRuns`. */
   readonly byFormerRun: Map<number, Journal> = new Map<number, Journal>();
   readonly #runs: RunTable;
+  readonly #willLose: (row: number) => void;
   /** The size of each retired journal by its row, oldest first. */
   readonly #retired = new Map<number, number>();
   #retiredSize = 0;
   /** The rows of the ended runs whose journals were removed to make room. */
   readonly forgotten: Set<number> = new Set<number>();
 
-  constructor(runs: RunTable) {
+  /** `willLose` is called before an ended run loses its journal to its replay, or to make room. */
+  constructor(runs: RunTable, willLose: (row: number) => void) {
     this.#runs = runs;
+    this.#willLose = willLose;
   }
 
   of(row: number): Journal | undefined {
@@ -213,6 +216,7 @@ export class Journals {
 
   /** Moves the journal of a dead letter to its replay. Creates it if there is none. */
   move(dead: number, row: number): Journal {
+    if (this.byRow.has(dead)) this.#willLose(dead);
     const journal = this.ensure(dead);
     const former = (journal.formerRuns ??= []);
     this.byFormerRun.set(journal.run, journal);
@@ -247,6 +251,7 @@ export class Journals {
     // Make room for many, because a new iterator must skip what was deleted at the front of the map.
     for (const oldest of this.#retired.keys()) {
       if (this.#retiredSize <= 0.9 * retiredSizeMax) break;
+      this.#willLose(oldest);
       this.remove(oldest);
       this.forgotten.add(oldest);
     }

@@ -124,7 +124,17 @@ t.test('a journal that has made room is not mistaken for an empty one', (t) => {
   const signals = Array<NewRecord>(retiredSizeMax / 64).fill({ type: taskd.RecordType.RUN_SIGNAL, value: large });
   h.append(signals, BatchClass.CLIENT);
   t.notOk(view().isForgotten);
+  h.core.unwritten.keepAfter(-1);
   h.report(worker, { run, token, outcome: Outcome.OUTCOME_SUCCEEDED });
   for (const core of [h.core, restored(h)]) t.match(view(core), { isForgotten: true, inbox: [] });
+
+  // The history's writer still gets it, and no checkpoint may be taken until then.
+  const { unwritten, views } = h.core;
+  const end = { cause: views.run(run)!.causeAt, run };
+  t.equal(views.timeline(run)!.inbox.length, signals.length);
+  t.same([unwritten.evicted, unwritten.incomplete], [{ cause: -1, run: -1 }, end]);
+  unwritten.release();
+  t.match(views.timeline(run), { isForgotten: true, inbox: [] });
+  t.same(unwritten.evicted, end, 'without the copy, the writer must replay the log');
   t.end();
 });

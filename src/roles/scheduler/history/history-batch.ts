@@ -1,0 +1,124 @@
+import { taskd } from '../../../net/wire/generated/messages.js';
+import type { NewRecord, StoredRecord } from '../../../storage/batch/record.js';
+import type { AppDirectory } from '../apps/app-directory.js';
+import type { RunSnapshot } from '../core/queries/snapshots.js';
+import type { ShardCore } from '../core/shard-core.js';
+import type { Timeline } from '../core/steps/journal-view.js';
+import { type RunDetails, runDetails } from '../queries/run-view.js';
+import type { ShardDriver } from '../shard/shard-driver.js';
+import { historyEntry } from './history-entry.js';
+import { isCut, offsetsOf, RunPieces } from './run-pieces.js';
+
+const { HistoryRecordType } = taskd;
+
+/** Maximum number of runs. Each run holds up to 128 KiB of arguments and result in memory. */
+const runsMax = 1_000;
+/**
+ * A batch is full once its timelines have this many items, each of up to 64 KiB. Their records are read this many at a
+ * time, so a long journal adds only its pieces: see `historyValuesBytesMax`.
+ */
+const itemsMax = 1_000;
+
+/** Reads the records at these offsets from a shard's log, as `RecordReader.all` does. */
+export type ReadRecords = (driver: ShardDriver, offsets: readonly number[]) => Promise<(StoredRecord | undefined)[]>;
+
+/** A run whose records must be read from its shard's log. */
+interface Unread {
+  readonly run: RunSnapshot;
+  readonly timeline: Timeline | undefined;
+  /** Its place in `HistoryBatch.#records`. */
+  readonly index: number;
+}
+
+/** Turns ended runs into the records of taskd.history: for each run its pieces, if it has any, and then its entry. */
+export class HistoryBatch {
+  /** The size of all pieces, once `records` has resolved. */
+  pieceBytes = 0;
+  readonly #apps: Pick<AppDirectory, 'nameOf'>;
+  /** The record or the records of each run. Those of an unread run are missing. */
+  readonly #records: (NewRecord | NewRecord[])[] = [];
+  readonly #unread = new Map<ShardDriver, Unread[]>();
+  #items = 0;
+
+  constructor(apps: Pick<AppDirectory, 'nameOf'>) {
+    this.#apps = apps;
+  }
+
+  get isEmpty(): boolean {
+    return this.#records.length === 0;
+  }
+
+  get isFull(): boolean {
+    return this.#records.length >= runsMax || this.#items >= itemsMax;
+  }
+
+  /** `core` has the run: it is the driver's core, or that of its backlog. */
+  add(driver: ShardDriver, core: ShardCore, ended: RunSnapshot): void {
+    // A backlog may not have reached the erasure yet.
+    const current = core === driver.core ? ended : driver.core.views.run(ended.run);
+    const run = current?.isErased ? current : ended;
+    const timeline = run.isErased ? undefined : core.views.timeline(run.run);
+    // The report of a caller that succeeds also cancels its open children. Its payloads are not theirs.
+    const cached = run.state === taskd.RunState.SUCCEEDED ? core.unwritten.payloads.take(run.causeAt) : undefined;
+    if (cached !== undefined && !run.isReplay && !run.isErased && timeline === undefined) {
+      const details = { arguments: cached.arguments, result: cached.result, error: '', replayOf: null };
+      this.#records.push(this.#entry(driver, run, details));
+      return;
+    }
+    if (timeline !== undefined)
+      this.#items += timeline.entries.length + timeline.inbox.length + timeline.attempts.length;
+    const unread = this.#unread.get(driver) ?? [];
+    this.#unread.set(driver, unread);
+    unread.push({ run, timeline, index: this.#records.length });
+    this.#records.push([]);
+  }
+
+  /** Resolves with all records, in the order of their runs. */
+  async records(read: ReadRecords): Promise<NewRecord[]> {
+    if (this.#unread.size === 0) return this.#records as NewRecord[];
+    await Promise.all(Array.from(this.#unread, ([driver, unread]) => this.#fill(driver, unread, read)));
+    return this.#records.flat();
+  }
+
+  async #fill(driver: ShardDriver, unread: readonly Unread[], read: ReadRecords): Promise<void> {
+    const offsets: number[] = [];
+    // If a run uses the arguments of its job's current version, take them from memory instead of reading the log.
+    const jobArguments = unread.map(({ run }) => {
+      if (run.isErased) {
+        offsets.push(run.isReplay ? run.run : -1, -1, -1);
+        return undefined;
+      }
+      const job = run.job === '' ? undefined : driver.core.views.job(run.appId, run.job);
+      const known = job?.version === run.argumentsAt && job.argumentsArtifact === '' ? job.arguments : undefined;
+      offsets.push(run.isReplay ? run.run : -1, known === undefined ? run.argumentsAt : -1, run.causeAt);
+      return known;
+    });
+    const records = await read(driver, offsets);
+    const itemOffsets = unread.flatMap(({ timeline }) => (timeline === undefined ? [] : offsetsOf(timeline)));
+    let items: (StoredRecord | undefined)[] = [];
+    let next = 0;
+    const nextRecord = async (): Promise<StoredRecord | undefined> => {
+      if (next % itemsMax === 0) items = await read(driver, itemOffsets.slice(next, next + itemsMax));
+      return items[next++ % itemsMax];
+    };
+    for (const [i, { run, timeline, index }] of unread.entries()) {
+      const details = runDetails(run, records[3 * i], records[3 * i + 1], records[3 * i + 2]);
+      details.arguments = jobArguments[i] ?? details.arguments;
+      if (timeline === undefined && !isCut(details)) {
+        this.#records[index] = this.#entry(driver, run, details);
+        continue;
+      }
+      const builder = new RunPieces(driver, run.run, details);
+      if (timeline !== undefined) await builder.addTimeline(timeline, nextRecord);
+      const { pieces, count } = builder.finish();
+      for (const { length } of pieces) this.pieceBytes += length;
+      const first = pieces.map((value) => ({ type: HistoryRecordType.HISTORY_RUN_DETAIL, value }));
+      this.#records[index] = [...first, this.#entry(driver, run, details, count)];
+    }
+  }
+
+  #entry({ shard }: ShardDriver, run: RunSnapshot, details: RunDetails, pieces?: number): NewRecord {
+    const value = historyEntry(shard, this.#apps.nameOf(run.appId), run, details, pieces);
+    return { type: HistoryRecordType.HISTORY_ENDED_RUN, value };
+  }
+}
