@@ -108,8 +108,10 @@ export interface Submission extends Work {
   readonly idempotencyMs?: number;
   /**
    * Merges the submissions with one key into one run, which starts when the key has been quiet. Until a worker gets the
-   * run, a submission replaces its arguments and returns its id; the last one that is stored wins. The run keeps the
-   * other settings of its first submission. After that, the next submission creates one successor, which starts only
+   * run, a submission replaces its arguments and returns its id; the last one that is stored wins. If it has labels,
+   * they replace the run's. The run keeps the other settings of its first submission.
+   *
+   * After that, the next submission creates one successor, which starts only
    * when the run has ended. A run that has a successor is cancelled instead of waiting for a retry, unless it has
    * stored steps.
    *

@@ -3,7 +3,8 @@
 import { invalid } from '../base/errors.js';
 import { shown } from '../base/options.js';
 import type { taskd } from '../net/wire/generated/messages.js';
-import { labelsProblem } from './policy-rules.js';
+import { isSet } from './needed-rules.js';
+import { labelsMax, labelsProblem } from './policy-rules.js';
 import type { Labels } from './setting-catalogue.js';
 
 export type { Labels };
@@ -27,6 +28,24 @@ export function checkedLabels(labels: unknown): taskd.Label.$Properties[] {
   const problem = labelsProblem(list.sort(byName));
   if (problem !== '') throw invalid(problem);
   return list;
+}
+
+/** Returns the labels of a child: its caller's, overridden by its own. Throws INVALID if they are too many. @internal */
+export function childLabels(inherited: LabelList, own: LabelList): taskd.Label.$Properties[] {
+  const all = [...inherited.filter(({ name }) => !own.some((each) => each.name === name)), ...own];
+  if (all.length <= labelsMax) return all.sort(byName);
+  const count = `the child would have ${all.length} labels with the ${inherited.length} of its caller`;
+  throw invalid(`${count}; at most ${labelsMax} are allowed: give it fewer of its own`);
+}
+
+/** True if a policy says nothing about when and where its run executes. @internal */
+export function hasOnlyLabels(policy: taskd.RunPolicy.$Properties | null | undefined): boolean {
+  return policy == null || Object.keys(policy).every((name) => name === 'labels' || !isSet(Reflect.get(policy, name)));
+}
+
+/** In a message, the labels take at most three times this many bytes. @internal */
+export function labelsLength(labels: LabelList | null | undefined): number {
+  return labels?.reduce((sum, { name, value }) => sum + name!.length + value!.length + 3, 0) ?? 0;
 }
 
 /** Every name becomes an own property, even `__proto__`. @internal */

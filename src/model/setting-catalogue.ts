@@ -203,7 +203,8 @@ export const catalogue: Readonly<Record<SettingName, Setting>> = {
    * bytes. Neither may have control characters.
    *
    * A job's runs, a run's parts and a dead letter's replay have the same labels. A child has its caller's labels, and
-   * its own, which win. A run's labels never change: a change of a job's labels applies to the runs created after it.
+   * its own, which win; a call is refused if these are more than 8 together. A change of a job's labels applies only to
+   * the runs created after it.
    */
   labels: { of: 'RunPolicy', group: 'labels', kind: 'labels', max: 8, rules: replayRulesErasure,
     refusedAs: { scheduler: 'labels' },

@@ -37,6 +37,7 @@ import { runUntilStopped, type WorkerRunOptions } from './worker-process.js';
 export { ErrorCode, isTaskdError, Retry, TaskdError } from '../base/errors.js';
 export type { AnyLogger } from '../client/logger-option.js';
 export type { Servers } from '../discovery/name-servers.js';
+export type { Labels } from '../model/labels.js';
 export type { PayloadCodec } from '../model/payload.js';
 export type { StandardSchema, TaskOf } from '../model/standard-schema.js';
 export type { AnyTasks, Json, Task, TaskMap, WithCodec } from '../model/tasks.js';

@@ -1,5 +1,6 @@
 import type { LogMark } from '../../link/log-mark.js';
 import { type App, appFields, type Schedulers } from '../../link/schedulers.js';
+import { hasOnlyLabels } from '../../model/labels.js';
 import type { taskd } from '../../net/wire/generated/messages.js';
 import { submitTargets } from '../../net/wire/methods.js';
 import type { Clock } from '../../runtime/clock.js';
@@ -53,7 +54,7 @@ export class Spreader {
    * Call this only for runs that have no idempotency key, no debounce key and no artifact.
    */
   target(app: App, record: taskd.RunSubmit.$Properties): App {
-    if (record.policy != null || record.runAtMs != null || record.delayMs) return app;
+    if (!hasOnlyLabels(record.policy) || record.runAtMs != null || record.delayMs) return app;
     let spread = this.#spreads.get(app);
     if (spread === undefined) this.#spreads.set(app, (spread = new Spread()));
     const { targets } = spread;

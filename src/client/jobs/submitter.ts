@@ -1,6 +1,7 @@
 import { ErrorCode, isTaskdError, TaskdError } from '../../base/errors.js';
 import type { Deadline } from '../../link/deadline.js';
 import type { App, Schedulers, Stored } from '../../link/schedulers.js';
+import { hasOnlyLabels } from '../../model/labels.js';
 import { rulesFor } from '../../model/needed-rules.js';
 import { replayRulesTiming } from '../../model/replay-rules.js';
 import type { Submitted } from '../../model/run.js';
@@ -118,8 +119,10 @@ export class Submitter {
     return {
       targetOf: (record) => {
         const app = this.#schedulers.known(appName);
-        const isPlain = record.policy == null && !mayJoinRun(record) && !needsArtifact(record);
-        return app !== undefined && isPlain ? this.#spreader.target(app, record) : undefined;
+        const isPlain = hasOnlyLabels(record.policy) && !mayJoinRun(record) && !needsArtifact(record);
+        return app !== undefined && isPlain && app.rules >= rulesNeeded(record)
+          ? this.#spreader.target(app, record)
+          : undefined;
       },
       addSeries: (target, records) => this.#submitSeries(appName, target, records, sinceMs).finally(progressed),
       add: async (record) => {

@@ -3,6 +3,7 @@ import type { Logger } from '../../base/logger.js';
 import { copyable, copyTraps, SignalContext } from '../../base/signal-context.js';
 import { describeThrown } from '../../base/thrown.js';
 import type { Retry } from '../../model/job-definition.js';
+import type { Labels } from '../../model/labels.js';
 import { type PayloadCodec, payloadText, resultValue } from '../../model/payload.js';
 import { byInput, linksOf } from '../../model/run-links.js';
 import { logLineBytesMax } from '../../model/run-log-limits.js';
@@ -35,6 +36,7 @@ const repeatedLinesMax = 100;
 const noBytes = new Uint8Array(0);
 
 const unrelated: Related = {};
+const noLabels: Labels = Object.freeze({});
 
 /**
  * Converts a dispatch's links (the run's key, fire and related runs) to fields of the processor's context. If
@@ -481,6 +483,7 @@ export class AttemptContext extends SignalContext implements ProcessorContext {
   declare readonly deadline: number | undefined;
   declare readonly traceparent: string;
   declare readonly key: RunContext['key'];
+  declare readonly labels: Labels;
   declare readonly fireMs: RunContext['fireMs'];
   declare readonly part: RunContext['part'];
   declare readonly parts: RunContext['parts'];
@@ -504,6 +507,7 @@ export class AttemptContext extends SignalContext implements ProcessorContext {
     this.deadline = source.deadline;
     this.traceparent = source.traceparent;
     this.key = related.key;
+    this.labels = related.labels ?? noLabels;
     this.fireMs = related.fireMs;
     this.part = related.part;
     this.parts = related.parts;

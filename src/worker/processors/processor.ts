@@ -1,6 +1,7 @@
 import { invalid } from '../../base/errors.js';
 import { isGeneratorFunction, shown } from '../../base/options.js';
 import type { Retry } from '../../model/job-definition.js';
+import type { Labels } from '../../model/labels.js';
 import { decodePayload, type PayloadCodec } from '../../model/payload.js';
 import type { RunLinks } from '../../model/run-links.js';
 import type { StandardSchema } from '../../model/standard-schema.js';
@@ -65,6 +66,8 @@ export interface ProcessorContext<T extends TaskMap<T> = AnyTasks> extends RunCo
   readonly createdMs: number;
   readonly processor: string;
   readonly app: string;
+  /** The run's labels. Empty if it has none. */
+  readonly labels: Labels;
   /**
    * Calls `fn` when this execution ends: when the processor has returned or thrown, when the worker stops waiting for
    * it, and when a run with steps is suspended, where `finally` doesn't run. Use it to release connections and timers.
@@ -93,7 +96,7 @@ export interface FlowProcessor<A = any, R = unknown, C = ProcessorContext> exten
   readonly schema?: undefined;
 }
 
-/** The context's fields for the run's key, its scheduled time, its parent or parts, and its upstream runs. */
+/** The context's fields for the run's key, its labels, its scheduled time, its parent or parts, and its upstream runs. */
 export type Related = Pick<RunContext, keyof RunLinks | 'after'>;
 
 /**

@@ -7,6 +7,7 @@ import { invalid } from '../../base/errors.js';
 import { checkInteger } from '../../base/option-values.js';
 import { checkOptions, type OptionNames, shown } from '../../base/options.js';
 import { stepList } from '../../client/jobs/step-list.js';
+import { checkedLabels } from '../../model/labels.js';
 import { checkCodecOption, encodePayload, type PayloadCodec, resultValue } from '../../model/payload.js';
 import type { RunStep } from '../../model/steps.js';
 import type { ResultValue } from '../../model/tasks.js';
@@ -109,6 +110,7 @@ export async function runProcessor(
   checkCodecOption(options.codec);
   checkMiddleware(options.middleware);
   checkStepOptions(options);
+  checkedLabels(options.labels ?? {});
   if (typeof processor === 'object' && processor !== null && 'file' in processor && !isManaged(processor)) {
     throw invalid("runProcessor doesn't load files: import the processor, and pass it");
   }

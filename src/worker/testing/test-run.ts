@@ -1,6 +1,7 @@
 /** Executes a run of a unit test until it ends: the worker's part, with a `MemoryJournal` as its scheduler. */
 import { invalid } from '../../base/errors.js';
 import { codecOf } from '../../client/logger-option.js';
+import { checkedLabels, childLabels, labelsIn } from '../../model/labels.js';
 import type { PayloadCodec } from '../../model/payload.js';
 import { formatRunId, parseRunId } from '../../model/run-id.js';
 import { taskd } from '../../net/wire/generated/messages.js';
@@ -221,6 +222,7 @@ export class TestRun {
       middleware,
       timeoutMs: child.timeoutMs ?? 0,
       key: child.policy?.key || undefined,
+      labels: labelsIn(childLabels(checkedLabels(this.#options.labels ?? {}), child.policy?.labels ?? [])),
       ...(codec && { codec }),
       ...(stepRetry && { stepRetry }),
     };

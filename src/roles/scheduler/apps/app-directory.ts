@@ -65,7 +65,7 @@ export class AppDirectory {
    * read to its end once.
    */
   extraShards(appId: number): number[] {
-    this.#assertReady();
+    this.assertReady();
     return [...(this.splits.of(appId)?.used ?? [])];
   }
 
@@ -88,13 +88,13 @@ export class AppDirectory {
    * NOT_READY for an unknown app.
    */
   createdMs(appId: number): number {
-    if (!this.#createdMs.has(appId)) this.#assertReady();
+    if (!this.#createdMs.has(appId)) this.assertReady();
     return this.#createdMs.get(appId) ?? 0;
   }
 
   /** Returns all apps, sorted by name. Throws NOT_READY until the topic has been read to its end once. */
   list(): readonly BoundApp[] {
-    this.#assertReady();
+    this.assertReady();
     return this.#table.all().sort((a, b) => (a.name < b.name ? -1 : 1));
   }
 
@@ -102,7 +102,7 @@ export class AppDirectory {
   async resolve(name: string, create: boolean): Promise<BoundApp> {
     const known = this.#table.app(name);
     if (known !== undefined) return known;
-    this.#assertReady();
+    this.assertReady();
     if (!isAppName(name)) {
       const limit = `the app's name has ${Buffer.byteLength(name, 'utf8')} bytes; 1 to ${nameLengthMax} are allowed`;
       throw new TaskdError(ErrorCode.INVALID, limit);
@@ -128,7 +128,8 @@ export class AppDirectory {
     }
   }
 
-  #assertReady(): void {
+  /** Throws NOT_READY until the topic has been read to its end once. */
+  assertReady(): void {
     if (this.#runtime.isCaughtUp) return;
     throw notReady('the scheduler is starting and is still reading the list of apps', 100);
   }

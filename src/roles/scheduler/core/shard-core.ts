@@ -1,4 +1,5 @@
 import { sameBytes } from '../../../base/bytes.js';
+import type { LabelList } from '../../../model/labels.js';
 import { taskd } from '../../../net/wire/generated/messages.js';
 import { BatchClass } from '../../../storage/batch/header.js';
 import type { NewRecord, StoredRecord } from '../../../storage/batch/record.js';
@@ -23,6 +24,7 @@ import { Owner } from './owner.js';
 import { AlarmFacts } from './queries/alarm-facts.js';
 import { AppEnds } from './queries/app-ends.js';
 import { FailureGroups } from './queries/failure-groups.js';
+import { RunSearch } from './queries/run-search.js';
 import { SlotFacts } from './queries/slot-facts.js';
 import { Views } from './queries/views.js';
 import { Replayer } from './replayer.js';
@@ -89,6 +91,7 @@ export class ShardCore {
   readonly #jobs: JobDecider;
   /** Read-only queries. The answers are correct as of `nextOffset`. */
   readonly views: Views;
+  readonly search: RunSearch;
   /** Read-only queries for alarms. */
   readonly facts: AlarmFacts;
   readonly slots: SlotFacts;
@@ -137,6 +140,7 @@ export class ShardCore {
     this.checkpoints = new Checkpoints(this.#state, waiting);
     this.views = new Views(this.#state, this.#owner, planner, dependencies);
     this.slots = new SlotFacts(this.#state, this.#owner);
+    this.search = new RunSearch(this.#state, this.views);
     this.facts = new AlarmFacts(this.#state, this.#owner, dependencies);
   }
 
@@ -421,6 +425,13 @@ export class ShardCore {
     for (let i = 0; i < checked.records.length; i++)
       this.#owner.avoidance.tried(row, lease.steps[from + i] as taskd.Step);
     return checked;
+  }
+
+  /** The labels that the children of a run inherit. Empty if the run is unknown. */
+  labelsOf(run: number): LabelList {
+    const { runs } = this.#state;
+    const row = runs.find(run);
+    return row === 0 ? [] : runs.terms.labelsOf(row);
   }
 
   /** Returns the answer for the worker. `refusal` is that of `checkSteps`. */

@@ -40,7 +40,7 @@ export class ShardMemory {
     return {
       backlog: unfinished + dead + keys + jobUnits,
       unfinished,
-      spareBytes: runs.shrink() * rowBytes + spareKeyBytes,
+      spareBytes: runs.shrink() * rowBytes + spareKeyBytes + runs.terms.spareBytes,
     };
   }
 

@@ -1,5 +1,6 @@
 import { ErrorCode, notReady, TaskdError } from '../../../base/errors.js';
 import { metaBytesMax } from '../../../base/limits.js';
+import { labelsLength } from '../../../model/labels.js';
 import { endedParts, isFinal } from '../../../model/run.js';
 import { formatRunId, restoreGapMin } from '../../../model/run-id.js';
 import type { Peer, ServerCall } from '../../../net/rpc/service.js';
@@ -17,8 +18,8 @@ import { jobView, listedRunView, runOutcome, wholeRunView } from './run-view.js'
 const pageMax = 1_000;
 /** Limit on the results and errors in one page of parts, so that the page fits into the meta section of a frame. */
 const pageOutcomeBytesMax = metaBytesMax / 2;
-/** Limit on the total length of the error texts in one page of runs, so that the page fits into a frame. */
-const pageErrorLengthMax = 128 * 1024;
+/** Limit on the total length of the errors and labels in one page of runs, so that the page fits into a frame. */
+const pageTextLengthMax = 128 * 1024;
 
 /**
  * Answers clients' queries about a shard, using the state in its `ShardCore`. Most answers contain the offset up to
@@ -134,7 +135,9 @@ export class QueryService {
       const app = this.#apps.nameOf(request.appId);
       const reply = (views: taskd.IRunView[]): void => {
         let length = 0;
-        const page = views.filter(({ error }) => (length += error?.length ?? 0) <= pageErrorLengthMax);
+        const page = views.filter(
+          ({ error, links }) => (length += (error?.length ?? 0) + labelsLength(links?.labels)) <= pageTextLengthMax,
+        );
         const next = page.length < views.length ? page.at(-1)!.run! : (nextBefore ?? null);
         call.reply({ runs: page, nextBefore: next, extraShards: this.extraShards(request.appId) });
       };

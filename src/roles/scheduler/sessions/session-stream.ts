@@ -1,5 +1,6 @@
 import { busy, ErrorCode, TaskdError } from '../../../base/errors.js';
 import { nameLengthMax } from '../../../base/limits.js';
+import { labelsLength } from '../../../model/labels.js';
 import type { Peer, ServerCall, ServerStream } from '../../../net/rpc/service.js';
 import type { taskd } from '../../../net/wire/generated/messages.js';
 import type { Effect } from '../core/effects.js';
@@ -249,7 +250,7 @@ export class SessionStream {
   }
 }
 
-function linksBytes({ key, inputs }: taskd.RunLinks.$Properties): number {
+function linksBytes({ key, labels, inputs }: taskd.RunLinks.$Properties): number {
   const inputBytes = (inputs ?? []).reduce((sum, { result }) => sum + 3 * nameLengthMax + (result?.length ?? 0), 0);
-  return dispatchBytes + 3 * (key?.length ?? 0) + inputBytes;
+  return dispatchBytes + 3 * ((key?.length ?? 0) + labelsLength(labels)) + inputBytes;
 }

@@ -1,3 +1,4 @@
+import { hasOnlyLabels } from '../../../model/labels.js';
 import type { taskd } from '../../../net/wire/generated/messages.js';
 import type { AppDirectory } from '../apps/app-directory.js';
 import type { ShardDriver } from '../shard/shard-driver.js';
@@ -30,7 +31,7 @@ export function childShard(
   }
   if (shard === home) return null;
   const { policy, runAtMs, delayMs, idempotencyKey, argumentsArtifact, processor } = child;
-  const isPlain = policy == null && runAtMs == null && !delayMs && !idempotencyKey && !argumentsArtifact;
+  const isPlain = hasOnlyLabels(policy) && runAtMs == null && !delayMs && !idempotencyKey && !argumentsArtifact;
   const isOpen =
     apps.splits.of(appId)?.open.includes(shard) && drivers[home]!.core.views.app(appId)?.limits === undefined;
   return isPlain && isOpen && processors.includes(processor!) ? null : home;

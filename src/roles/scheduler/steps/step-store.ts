@@ -8,6 +8,7 @@
  */
 
 import { busy, ErrorCode, invalid, isTaskdError, notReady, type TaskdError } from '../../../base/errors.js';
+import { childLabels } from '../../../model/labels.js';
 import { settingBeyond } from '../../../model/needed-rules.js';
 import type { Principal } from '../../../net/rpc/access.js';
 import type { ServerCall } from '../../../net/rpc/service.js';
@@ -127,7 +128,7 @@ export class StepStore {
     const records: NewRecord[] = [];
     const tokens: number[] = [];
     const refusals = leases.map((lease) => {
-      const refusedCall = prepareCalls(lease, appId, apps, call.peer.principal, problems, core.rules);
+      const refusedCall = prepareCalls(lease, appId, apps, call.peer.principal, problems, core);
       const steps = refusedCall && lease.steps.slice(0, refusedCall.index);
       const checked = core.checkSteps(appId, steps === undefined ? lease : new taskd.LeaseSteps({ ...lease, steps }));
       if (checked.records.length > 0) tokens.push(lease.token);
@@ -178,21 +179,21 @@ async function createApps(names: ReadonlySet<string>, apps: Apps): Promise<Map<s
   return problems;
 }
 
-/** Checks the children of a lease's calls, and fills in their app, shard and defaults. Stops at the first bad one. */
+/** Checks the children of a lease's calls, and fills in their app, shard, labels and defaults. Stops at the first bad one. */
 function prepareCalls(
   { run, steps }: taskd.LeaseSteps,
   ownAppId: number,
   apps: Apps,
   principal: Principal | undefined,
   problems: ReadonlyMap<string, TaskdError> | undefined,
-  rules: number,
+  core: Pick<ShardCore, 'rules' | 'labelsOf'>,
 ): { index: number; refusal: Refusal } | undefined {
   for (let index = 0; index < steps.length; index++) {
     const step = steps[index] as taskd.Step;
     if (step.kind !== StepKind.STEP_KIND_CALL) continue;
     try {
       if (step.child?.parent != null) throw invalid("a child can't be an item of a map: omit parent");
-      const newer = settingBeyond(step.child?.policy, rules);
+      const newer = settingBeyond(step.child?.policy, core.rules);
       if (newer !== undefined) {
         throw invalid(`${newer.name} is unavailable while a scheduler of an older release is running: update it first`);
       }
@@ -201,6 +202,10 @@ function prepareCalls(
       const appId = step.app === '' ? ownAppId : apps.directory.find(step.app)?.appId;
       if (appId === undefined) throw problems?.get(step.app);
       step.child = { ...checkedSubmit(step.child ?? {}), appId };
+      const inherited = core.labelsOf(run);
+      if (inherited.length > 0) {
+        step.child.policy = { ...step.child.policy, labels: childLabels(inherited, step.child.policy?.labels ?? []) };
+      }
       step.childShard = apps.childShard(run, step);
     } catch (error) {
       if (!isTaskdError(error)) throw error;

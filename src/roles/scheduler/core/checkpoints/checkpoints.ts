@@ -45,6 +45,7 @@ function sectionsOf(state: ShardState, waiting: RunWaiting): { [F in Field]: Sec
     jobs: jobSection(state),
     stats: state.stats,
     runs: runSection(state),
+    labels: state.runs.terms.section(),
     journals: journalSection(state),
     debounces: state.debounces,
     debounceUpdates: state.debounces.updates,

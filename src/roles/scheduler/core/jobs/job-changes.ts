@@ -4,7 +4,7 @@
  * - When it may start: key, concurrency, rate, share and overlap. These follow the job at once.
  * - Who executes it: the processor and the choice of worker. These follow only if no worker can take the run as it is.
  *   The owner finds such runs (see stranded-runs.ts), and writes a RunRevised for each.
- * - The rest stays: retries, timeout and priority. So do the arguments, unless the processor changes.
+ * - The rest stays: labels, retries, timeout and priority. So do the arguments, unless the processor changes.
  */
 
 import { hasParts } from '../../../../model/policy-rules.js';
@@ -157,7 +157,7 @@ export class JobChanges {
     const { runs } = this.#state;
     const before = runs.policy.get(row);
     const bytes = taskd.RunPolicy.encode(policy).finish();
-    runs.policy.set(row, runs.policies.intern(bytes, 0, bytes.length, 1));
+    runs.setPolicy(row, runs.policies.intern(bytes, 0, bytes.length, 1));
     if (before !== 0) runs.policies.release(before);
   }
 }

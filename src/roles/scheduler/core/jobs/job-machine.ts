@@ -12,6 +12,7 @@ import { runArgumentsBytesMax } from '../../../../base/limits.js';
 import { replayRulesFirst, replayRulesJobChanges } from '../../../../model/replay-rules.js';
 import { taskd } from '../../../../net/wire/generated/messages.js';
 import { noBytes } from '../hot-records.js';
+import { encodedWithoutLabels } from '../runs/policy-labels.js';
 import type { RunCreator } from '../runs/run-creator.js';
 import type { RunMachine } from '../runs/run-machine.js';
 import { jobPayload, type ShardState } from '../shard-state.js';
@@ -234,7 +235,7 @@ export class JobMachine {
 
   #putInForce(job: Job, put: taskd.JobPut, version: number): void {
     const { jobs, queues, specs, runs } = this.#state;
-    const policy = put.policy == null ? noBytes : taskd.RunPolicy.encode(put.policy).finish();
+    const policy = put.policy == null ? noBytes : encodedWithoutLabels(put.policy);
     const runPolicy = policy.length === 0 ? 0 : runs.policies.intern(policy, 0, policy.length, 1);
     const queue = queues.internName(job.appId, put.processor, put.argumentsArtifact !== '');
     const retry = put.retry == null ? new Uint8Array(0) : taskd.RetryPolicy.encode(put.retry).finish();

@@ -6,6 +6,7 @@ const cellBytes = 4 * cellWords;
 const scopeBytes = 4;
 /** Fills the rest of a key's last cell. UTF-8 never contains this byte. */
 const padding = 0xff;
+const lineBreak = 0x0a;
 
 /**
  * Interns keys outside the heap. A key is a text without lone surrogates, in a *scope*, which is an unsigned 32-bit
@@ -78,8 +79,12 @@ export class KeyTable {
   intern(scope: number, text: string): number {
     if (text.length > this.#longest) this.#growProbe(text.length);
     const slot = this.find(scope, text) || this.#addProbe();
-    this.#references.set(slot, this.#references.get(slot) + 1);
+    this.retain(slot);
     return slot;
+  }
+
+  retain(slot: number): void {
+    this.#references.set(slot, this.#references.get(slot) + 1);
   }
 
   release(slot: number): void {
@@ -97,6 +102,23 @@ export class KeyTable {
   }
 
   text(slot: number): string {
+    return this.#probeBytes.toString('utf8', scopeBytes, this.#load(slot));
+  }
+
+  /** Returns the keys in UTF-8, each followed by a line break. This is several times faster than `text` for each. */
+  lines(slots: readonly number[]): Uint8Array {
+    const probe = this.#probeBytes;
+    const bytes = new Uint8Array(slots.reduce((sum, slot) => sum + this.#load(slot) - scopeBytes + 1, 0));
+    let at = 0;
+    for (const slot of slots) {
+      for (let i = scopeBytes, end = this.#load(slot); i < end; i++) bytes[at++] = probe[i]!;
+      bytes[at++] = lineBreak;
+    }
+    return bytes;
+  }
+
+  /** Copies a key into the probe, and returns where its bytes end. */
+  #load(slot: number): number {
     this.#probeText = undefined;
     let words = 0;
     for (let cell = this.#firstCell.get(slot); cell !== 0; cell = this.#cells.get(cell)) {
@@ -104,7 +126,7 @@ export class KeyTable {
     }
     let end = 4 * words;
     while (end > scopeBytes && this.#probeBytes[end - 1] === padding) end--;
-    return this.#probeBytes.toString('utf8', scopeBytes, end);
+    return end;
   }
 
   #growProbe(length: number): void {

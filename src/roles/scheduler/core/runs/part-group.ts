@@ -230,6 +230,7 @@ export class RunRelations {
   /** Makes the run in `row` a child. */
   setCaller(runs: RunTable, row: number, caller: taskd.Caller): void {
     this.callers.set(row, caller);
+    runs.terms.setCaller(row, caller);
     // A refused run must not hide the child before it.
     if (runs.hasTrait(row, Trait.PART) || runs.hasFlag(row, Flag.INVALID)) return;
     const latest = this.latestChildren.get(caller.originRun);
@@ -246,18 +247,20 @@ export class RunRelations {
     if (caller !== undefined) this.callers.set(to, caller);
   }
 
-  /** Returns what users and workers see of a run's relations; null if it has none. */
+  /** Returns what users and workers see of a run's key, labels and relations; null if it has none. */
   links(runs: RunTable, row: number): taskd.RunLinks.$Properties | null {
     const policy = runs.policyOf(row);
     const caller = this.callers.size === 0 ? undefined : this.callers.get(row);
-    if (policy === undefined && runs.job.get(row) === 0 && caller === undefined) return null;
+    const hasTerms = runs.firstLink.get(row) !== 0;
+    if (policy === undefined && runs.job.get(row) === 0 && !hasTerms) return null;
     const inputs = this.inputs.get(row);
     const part = this.parts.get(row);
     const parts = part === undefined ? this.groups.get(row)?.counts : { total: part.group.total };
     const fireMs = this.fireMs.get(row) ?? null;
-    if (!policy?.key && inputs === undefined && parts === undefined && fireMs === null && !caller) return null;
+    if (!hasTerms && inputs === undefined && parts === undefined && fireMs === null) return null;
     return {
       key: policy?.key ?? '',
+      labels: runs.terms.labelsOf(row),
       parent: part?.group.parent ?? null,
       part: part?.index ?? 0,
       parts: parts ?? null,

@@ -18,6 +18,7 @@ import { scopeOf } from './debounces.js';
 import { idempotencyKeysMax } from './idempotency-keys.js';
 import { OutboxKeys } from './outbox-keys.js';
 import { type Part, PartGroup } from './part-group.js';
+import { type LabelledPolicy, labelledPolicy } from './policy-labels.js';
 import { retryBytesMax } from './retry-policy.js';
 import type { RunMachine } from './run-machine.js';
 import { Flag, Trait } from './run-table.js';
@@ -122,7 +123,11 @@ export class RunCreator {
     if (isRead) this.#storeArguments(row, record, isArtifact);
     this.#state.traces.add(record.offset, value, fields.traceparent);
     queues.at(queue).app.submittedTotal++;
-    if (hasKeys) problem ||= keysProblem(fields) || this.#applyKeys(row, value, key, appendMs);
+    if (hasKeys) {
+      // A refused run has its labels too, because an erasure must find its arguments.
+      const labelled = this.#applyLabels(row, value);
+      problem ||= keysProblem(fields) || this.#applyKeys(row, value, labelled?.rest, key, appendMs);
+    }
     if (problem !== '') {
       runs.setFlag(row, Flag.INVALID);
       this.#state.bad.set(record.offset, problem);
@@ -154,6 +159,7 @@ export class RunCreator {
       const keys = this.#state.idempotencyKeysOf(queues.of(row).app);
       if (!keys.add(key, id, appendMs, this.#submit.idempotencyMs)) return tooManyKeys;
     }
+    this.#applyLabels(row, record.value!);
     traces.ended(id);
     traces.add(id, record.value!, this.#submit.traceparent);
     this.#machine.debouncer.update(row, record.offset, isArtifact, delayMs, appendMs);
@@ -274,6 +280,7 @@ export class RunCreator {
     if (part !== undefined) {
       part.group.reopen(part);
       relations.start(part, row, id);
+      runs.terms.setParent(row, part.group.parent);
       if (runs.job.get(row) !== 0) (jobs.at(runs.job.get(row)).replayedParts ??= new Set()).add(id);
     } else if (runs.job.get(dead) !== 0) {
       const job = jobs.at(runs.job.get(dead));
@@ -387,12 +394,26 @@ export class RunCreator {
     return earlier !== undefined;
   }
 
-  /** Gives a submitted run its policy and its idempotency key. Returns the reason for refusing the run, or ''. */
-  #applyKeys(row: number, value: Uint8Array, key: string, appendMs: number): string {
+  /**
+   * Gives the run the labels of a submission, if that has any. This needs no replay rules: labels decide nothing, and a
+   * run with labels may reach an extra shard, or a child's shard, a moment before that has the new rules.
+   */
+  #applyLabels(row: number, value: Uint8Array): LabelledPolicy | undefined {
+    const labelled = labelledPolicy(value, this.#submit.policy);
+    if (labelled !== undefined) this.#state.runs.terms.setLabels(row, labelled.labels);
+    return labelled;
+  }
+
+  /**
+   * Gives a submitted run its policy and its idempotency key. `rest` replaces a policy that has labels. Returns the
+   * reason for refusing the run, or ''.
+   */
+  #applyKeys(row: number, value: Uint8Array, rest: Uint8Array | undefined, key: string, appendMs: number): string {
     const { runs, queues } = this.#state;
     const { policy, idempotencyMs } = this.#submit;
     const { app, processor } = queues.of(row);
-    const index = policy.end === policy.start ? 0 : runs.policies.intern(value, policy.start, policy.end, 0);
+    const { start, end } = rest === undefined ? policy : { start: 0, end: rest.length };
+    const index = end === start ? 0 : runs.policies.intern(rest ?? value, start, end, 0);
     let problem = index === 0 ? '' : runs.policies.at(index).problem;
     if (problem === '' && key !== '') {
       if (!this.#state.idempotencyKeysOf(app).add(key, runs.id.get(row), appendMs, idempotencyMs)) {
@@ -440,6 +461,7 @@ export class RunCreator {
     const { runs } = this.#state;
     const row = runs.add(id);
     runs.created.set(row, appendMs);
+    runs.zones.add(id, appendMs);
     runs.queue.set(row, queue);
     runs.spec.set(row, spec);
     runs.priority.set(row, priority);
@@ -459,6 +481,7 @@ export class RunCreator {
     specs.retain(job.spec);
     const row = this.#create(id, queue, job.spec, Math.min(job.put!.priority, 9), appendMs);
     runs.setArgumentsAt(row, job.version);
+    if (job.put!.policy != null) runs.terms.setLabels(row, job.put!.policy.labels!);
     this.#link(row, job);
     return row;
   }
@@ -503,7 +526,8 @@ export class RunCreator {
     const row = this.#create(id, queue, runs.spec.get(model), runs.priority.get(model), appendMs);
     if (runs.arguments.get(model) !== 0) runs.setArgumentsAt(row, runs.argumentsAt(model));
     if (runs.job.get(model) !== 0) this.#link(row, jobs.at(runs.job.get(model)));
-    runs.policy.set(row, runs.policy.get(model));
+    runs.terms.inherit(row, model);
+    runs.setPolicy(row, runs.policy.get(model));
     if (runs.policy.get(row) !== 0) runs.policies.retain(runs.policy.get(row));
     relations.copy(model, row);
     return row;
@@ -524,6 +548,7 @@ export class RunCreator {
     this.#state.continueTrace(id, this.#state.traces.of(runs.id.get(parent)));
     this.#state.deadlines.inherit(row, parent);
     relations.start(part, row, id);
+    runs.terms.setParent(row, group.parent);
     app.submittedTotal++;
     return row;
   }
@@ -531,7 +556,7 @@ export class RunCreator {
   #setPolicy(row: number, index: number): void {
     const { runs, queues } = this.#state;
     runs.policies.retain(index);
-    runs.policy.set(row, index);
+    runs.setPolicy(row, index);
     runs.setTrait(row, Trait.PARENT, hasParts(runs.policyOf(row)!));
     this.#route(row, queues.of(row).processor);
   }
@@ -570,6 +595,7 @@ export class RunCreator {
    */
   #resume(group: PartGroup, row: number, appendMs: number): void {
     const { runs, journals, relations, keepsDecisions, hasSteps } = this.#state;
+    runs.terms.moveParts(group.parent, runs.id.get(row));
     this.#adopt(group, row, appendMs);
     for (const part of group.parts as Part[]) {
       if (part.state === 0 || part.state === RunState.SUCCEEDED) continue;

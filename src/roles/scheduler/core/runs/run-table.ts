@@ -3,6 +3,8 @@ import { type CheckedPolicy, checkedPolicy } from '../../../../model/policy-rule
 import { taskd } from '../../../../net/wire/generated/messages.js';
 import { ByteColumn, chunkRows, DoubleColumn, minusOnes, WordColumn } from './columns.js';
 import { OffsetIndex } from './offset-index.js';
+import { RunZones } from './run-order.js';
+import { RunTerms } from './run-terms.js';
 
 const { RunState } = taskd;
 
@@ -126,7 +128,7 @@ export class RunTable {
   readonly queue: WordColumn = new WordColumn();
   /** Index of the run's retry policy and timeout in `ShardState.specs`. */
   readonly spec: WordColumn = new WordColumn();
-  /** Index of the run's policy in `policies`, or 0. */
+  /** Index of the run's policy in `policies`, or 0. Change it with `setPolicy`. The labels are in `terms` instead. */
   readonly policy: WordColumn = new WordColumn();
   /** Index of the run's job, or 0. */
   readonly job: WordColumn = new WordColumn();
@@ -134,6 +136,8 @@ export class RunTable {
   readonly worker: WordColumn = new WordColumn();
   /** Index of the session that holds the lease, or 0. */
   readonly holder: WordColumn = new WordColumn();
+  /** The first link to the run's terms, or 0. Only `RunTerms` uses it. */
+  readonly firstLink: WordColumn = new WordColumn();
   readonly next: WordColumn = new WordColumn();
   readonly previous: WordColumn = new WordColumn();
   readonly state: ByteColumn = new ByteColumn();
@@ -157,6 +161,8 @@ export class RunTable {
   /** Bits of `Place`. */
   readonly places: ByteColumn = new ByteColumn();
   readonly policies: ByteInterner<CheckedPolicy> = new ByteInterner(checkedPolicy);
+  readonly terms: RunTerms = new RunTerms(this);
+  readonly zones: RunZones = new RunZones(this);
   readonly #index: OffsetIndex = new OffsetIndex();
   #rows = 0;
   #used = 1;
@@ -212,6 +218,8 @@ export class RunTable {
   }
 
   remove(row: number): void {
+    if (this.firstLink.get(row) !== 0) this.terms.remove(row);
+    this.zones.remove(this.id.get(row));
     this.#index.delete(this.id.get(row));
     this.id.set(row, -1);
     this.state.set(row, 0);
@@ -237,6 +245,12 @@ export class RunTable {
   policyOf(row: number): taskd.RunPolicy | undefined {
     const index = this.policy.get(row);
     return index === 0 ? undefined : this.policies.at(index).policy;
+  }
+
+  /** The caller retains the new policy, and releases the old one. */
+  setPolicy(row: number, index: number): void {
+    this.policy.set(row, index);
+    this.terms.setKey(row, this.policyOf(row)?.key ?? '');
   }
 
   /** True if the run has failed permanently and is still a dead letter. Replayed or dropped runs don't count. */

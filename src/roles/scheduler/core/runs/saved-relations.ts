@@ -89,6 +89,7 @@ function restoreGroup({ runs, relations, journals }: ShardState, saved: taskd.Sa
   unpackNumbers(saved.members).forEach((id, i) => {
     const row = runs.find(id);
     relations.parts.set(row, group.parts[memberIndexes![i]!]!);
+    runs.terms.setParent(row, group.parent);
     if (group.workers.length > 0 && runs.isLive(row)) relations.pinned.add(row);
     if (runs.isDeadLetter(row)) group.deadLetters++;
     if (journals.awaitsReplay(row)) relations.keepFormer(row);

@@ -127,7 +127,11 @@ function link(state: ShardState, row: number): void {
   queues.retain(runs.queue.get(row));
   specs.retain(runs.spec.get(row));
   if (worker !== 0) workers.retain(worker);
-  if (runs.policy.get(row) !== 0) runs.policies.retain(runs.policy.get(row));
+  runs.zones.add(runs.id.get(row), runs.created.get(row));
+  if (runs.policy.get(row) !== 0) {
+    runs.policies.retain(runs.policy.get(row));
+    runs.terms.setKey(row, runs.policyOf(row)!.key);
+  }
   if (runs.job.get(row) !== 0) linkJob(state, row, jobs.at(runs.job.get(row)));
   if (!runs.hasFlag(row, Flag.UNLISTED)) queues.of(row).app.counts[runs.state.get(row)]!++;
   if (runs.hasTrait(row, Trait.COMPENSATES) && runs.isLive(row)) state.compensations.add(row);

@@ -1,0 +1,276 @@
+/**
+ * The index of a shard's runs. A *term* is something by which a search finds runs: a label, a key, a parent or a caller.
+ * Each run has a chain of *links* to its terms, and each term has its runs in the order of a search. Texts and links are
+ * outside the heap, and a run without terms takes no memory here.
+ *
+ * Labels are stored nowhere else. In a run's policy, a unique label would cost each run a decoded policy of its own. So
+ * checkpoints save the labels, and the other terms are added again when their sources are restored.
+ */
+import type { LabelList } from '../../../../model/labels.js';
+import type { taskd } from '../../../../net/wire/generated/messages.js';
+import { packNumbers, unpackNumbers } from '../checkpoints/packed-numbers.js';
+import type { Section } from '../checkpoints/section.js';
+import { ByteColumn, chunkRows, WordColumn } from './columns.js';
+import { KeyTable } from './key-table.js';
+import { comparePositions, OrderedRows, type Position, type PositionColumns, positionOf } from './run-order.js';
+
+/** The kinds of terms. Each is a scope of the key table. */
+const Kind = { LABEL: 1, KEY: 2, PARENT: 3, CALLER: 4 } as const;
+
+const linkBytes = 8;
+/** A part of a checkpoint ends with the first run that makes it have this many labels. */
+const partLabelsMax = 32_768;
+const aboveAll: Position = { createdMs: Number.POSITIVE_INFINITY, run: 0 };
+
+/** What `RunTerms` uses of `RunTable`. */
+interface TermColumns extends PositionColumns {
+  readonly firstLink: WordColumn;
+  find(id: number): number;
+}
+
+/** A name has no `=`, and neither a name nor a value has a line break. */
+const labelText = ({ name, value }: taskd.Label.$Properties): string => `${name}=${value}`;
+/** `shard` is absent for a caller that names no shard, and so is in this one. */
+const callerText = (run: number, shard?: number | null): string => `${shard ?? ''}:${run}`;
+
+/** A term is its slot in the key table. 0 stands for a term that no run has. */
+export class RunTerms {
+  readonly #runs: TermColumns;
+  #table = new KeyTable(0);
+  readonly #kind = new ByteColumn();
+  /** The row of a term's only run, or 0 if the term has a list. */
+  readonly #only = new WordColumn();
+  readonly #lists = new Map<number, OrderedRows>();
+
+  readonly #linkTerm = new WordColumn();
+  /** The next link of the same run, or the next free link. */
+  readonly #linkNext = new WordColumn();
+  #links = 0;
+  #freeLinks = 0;
+  #freeLink = 0;
+
+  constructor(runs: TermColumns) {
+    this.#runs = runs;
+  }
+
+  /** About how much memory has become free, and is kept for new terms. */
+  get spareBytes(): number {
+    const { slots, size, bytes } = this.#table;
+    return slots === 0 ? 0 : bytes * (1 - size / slots) + this.#freeLinks * linkBytes;
+  }
+
+  // The terms of a run. Its id and its creation time must be set.
+
+  labelsOf(row: number): taskd.Label.$Properties[] {
+    return this.#termsOf(row, Kind.LABEL).map((term) => {
+      const text = this.#table.text(term);
+      const at = text.indexOf('=');
+      return { name: text.slice(0, at), value: text.slice(at + 1) };
+    });
+  }
+
+  /** Replaces the run's labels. They must be valid. */
+  setLabels(row: number, labels: LabelList): void {
+    this.#unlink(row, Kind.LABEL);
+    for (let i = labels.length - 1; i >= 0; i--) this.#link(row, this.#intern(row, Kind.LABEL, labelText(labels[i]!)));
+  }
+
+  /** An empty key is no term. */
+  setKey(row: number, key: string): void {
+    this.#unlink(row, Kind.KEY);
+    if (key !== '') this.#link(row, this.#intern(row, Kind.KEY, key));
+  }
+
+  setParent(row: number, parent: number): void {
+    this.#unlink(row, Kind.PARENT);
+    this.#link(row, this.#intern(row, Kind.PARENT, String(parent)));
+  }
+
+  setCaller(row: number, { run, shard }: taskd.Caller): void {
+    this.#unlink(row, Kind.CALLER);
+    this.#link(row, this.#intern(row, Kind.CALLER, callerText(run, shard)));
+  }
+
+  /** Gives a new run the labels and the caller of the run in the row `model`. */
+  inherit(row: number, model: number): void {
+    if (this.#runs.firstLink.get(model) === 0) return;
+    for (const term of [...this.#termsOf(model, Kind.LABEL), ...this.#termsOf(model, Kind.CALLER)].reverse()) {
+      this.#table.retain(term);
+      this.#link(row, term);
+    }
+  }
+
+  /** Gives the parts of the run `from` to the run `to`. */
+  moveParts(from: number, to: number): void {
+    const rows = [...this.below(this.#table.find(Kind.PARENT, String(from)), aboveAll)];
+    for (const row of rows.reverse()) this.setParent(row, to);
+  }
+
+  remove(row: number): void {
+    this.#unlink(row);
+  }
+
+  // Searching.
+
+  findLabel(label: taskd.Label.$Properties): number {
+    return this.#table.find(Kind.LABEL, labelText(label));
+  }
+
+  findKey(key: string): number {
+    return this.#table.find(Kind.KEY, key);
+  }
+
+  /** Returns the terms that the parts and the children of a run have. `ownShard` is the shard of this index. */
+  findParent({ shard, run }: taskd.RunName, ownShard: number): number[] {
+    const table = this.#table;
+    const terms = [table.find(Kind.CALLER, callerText(run, shard))];
+    if (shard === ownShard) terms.push(table.find(Kind.CALLER, callerText(run)), table.find(Kind.PARENT, String(run)));
+    return terms.filter((term) => term !== 0);
+  }
+
+  /** The number of runs that have the term. */
+  count(term: number): number {
+    return term === 0 ? 0 : (this.#lists.get(term)?.size ?? 1);
+  }
+
+  hasAny(row: number, terms: ReadonlySet<number>): boolean {
+    for (let link = this.#runs.firstLink.get(row); link !== 0; link = this.#linkNext.get(link)) {
+      if (terms.has(this.#linkTerm.get(link))) return true;
+    }
+    return false;
+  }
+
+  /** Yields the rows of the term's runs below `bound`, highest first. */
+  below(term: number, bound: Position): IterableIterator<number, undefined> {
+    const list = this.#lists.get(term);
+    if (list !== undefined) return list.below(bound);
+    const rows = term === 0 ? [] : [this.#only.get(term)];
+    return rows.filter((row) => comparePositions(positionOf(this.#runs, row), bound) < 0).values();
+  }
+
+  // Checkpoints.
+
+  section(): Section<taskd.SavedLabels.$Properties> {
+    /** The term of each label that has been restored, by its number. */
+    let terms = [0];
+    return {
+      partEntriesMax: 1,
+      saved: (rows) => this.#saved(rows),
+      restore: (saved: taskd.SavedLabels) => this.#restore(saved, terms),
+      loaded() {
+        terms = [0];
+      },
+      weight: () => this.#table.size,
+    };
+  }
+
+  *#saved(rows: Uint32Array): Generator<taskd.SavedLabels.$Properties> {
+    if (this.#table.size === 0) return;
+    const { id, firstLink } = this.#runs;
+    const numbers = new Uint32Array(this.#table.slots + 1);
+    let count = 0;
+    for (let at = 0; at < rows.length; ) {
+      const [runs, labels, fresh]: [number[], number[], number[]] = [[], [], []];
+      for (; at < rows.length && runs.length < partLabelsMax; at++) {
+        for (let link = firstLink.get(rows[at]!); link !== 0; link = this.#linkNext.get(link)) {
+          const term = this.#linkTerm.get(link);
+          if (this.#kind.get(term) !== Kind.LABEL) continue;
+          runs.push(id.get(rows[at]!));
+          labels.push(numbers[term]!);
+          if (numbers[term] !== 0) continue;
+          numbers[term] = ++count;
+          fresh.push(term);
+        }
+      }
+      if (runs.length > 0) {
+        yield { runs: packNumbers(runs), labels: packNumbers(labels), texts: this.#table.lines(fresh) };
+      }
+    }
+  }
+
+  #restore(saved: taskd.SavedLabels, terms: number[]): void {
+    const texts = Buffer.from(saved.texts).toString().split('\n').values();
+    const rows = unpackNumbers(saved.runs).map((run) => this.#runs.find(run));
+    const labels = unpackNumbers(saved.labels);
+    const ofRun: number[] = [];
+    rows.forEach((row, i) => {
+      if (labels[i] === 0) terms.push(this.#intern(row, Kind.LABEL, texts.next().value!));
+      else this.#table.retain(terms[labels[i]!]!);
+      ofRun.push(terms[labels[i] || terms.length - 1]!);
+      if (rows[i + 1] !== row) while (ofRun.length > 0) this.#link(row, ofRun.pop()!);
+    });
+  }
+
+  // Links.
+
+  #termsOf(row: number, kind: number): number[] {
+    const terms: number[] = [];
+    for (let link = this.#runs.firstLink.get(row); link !== 0; link = this.#linkNext.get(link)) {
+      const term = this.#linkTerm.get(link);
+      if (this.#kind.get(term) === kind) terms.push(term);
+    }
+    return terms;
+  }
+
+  #intern(row: number, kind: number, text: string): number {
+    // The first run's time is a seed that the authors of labels don't choose.
+    if (this.#table.slots === 0) this.#table = new KeyTable(this.#runs.created.get(row), [this.#kind, this.#only]);
+    const term = this.#table.intern(kind, text);
+    this.#kind.set(term, kind);
+    return term;
+  }
+
+  /** Makes `term` the first of the run's terms. The link takes over a reference to the term. */
+  #link(row: number, term: number): void {
+    const { firstLink } = this.#runs;
+    const link = this.#takeLink();
+    this.#linkTerm.set(link, term);
+    this.#linkNext.set(link, firstLink.get(row));
+    firstLink.set(row, link);
+    const only = this.#only.get(term);
+    if (only !== 0) this.#lists.set(term, new OrderedRows(this.#runs, only));
+    const list = this.#lists.get(term);
+    list?.add(row);
+    this.#only.set(term, list === undefined ? row : 0);
+  }
+
+  /** Removes the run's terms of one kind, or all. */
+  #unlink(row: number, kind?: number): void {
+    const { firstLink } = this.#runs;
+    let kept = 0;
+    for (let link = firstLink.get(row), next = 0; link !== 0; link = next) {
+      next = this.#linkNext.get(link);
+      const term = this.#linkTerm.get(link);
+      if (kind !== undefined && this.#kind.get(term) !== kind) {
+        kept = link;
+        continue;
+      }
+      if (kept === 0) firstLink.set(row, next);
+      else this.#linkNext.set(kept, next);
+      this.#linkNext.set(link, this.#freeLink);
+      this.#freeLink = link;
+      this.#freeLinks++;
+      this.#leave(term, row);
+    }
+  }
+
+  #leave(term: number, row: number): void {
+    const list = this.#lists.get(term);
+    list?.delete(row);
+    this.#only.set(term, list?.size === 1 ? list.lowest : 0);
+    if (list?.size === 1) this.#lists.delete(term);
+    this.#table.release(term);
+  }
+
+  #takeLink(): number {
+    const link = this.#freeLink || ++this.#links;
+    if (link === this.#freeLink) {
+      this.#freeLink = this.#linkNext.get(link);
+      this.#freeLinks--;
+    } else if (link === 1 || link % chunkRows === 0) {
+      this.#linkTerm.grow();
+      this.#linkNext.grow();
+    }
+    return link;
+  }
+}
