@@ -51,6 +51,7 @@ export type {
   Part,
   Run,
   RunState,
+  RunWithValue,
   Submitted,
   SucceededRun,
   UnsuccessfulRun,
@@ -90,7 +91,16 @@ export type { DeadFilter } from './dead-records/dead-topic.js';
 export type { AppEvent, AppEvents, AppEventsOptions } from './events/app-events.js';
 export type { Alarm, AlarmList, AlarmReceiver } from './jobs/alarms.js';
 export type { Paused, PauseOptions, PauseResult } from './jobs/app-pauses.js';
-export type { AppPlacement, AppSplit, AppStats, AttachedWorker, HeldBack } from './jobs/apps.js';
+export type {
+  AppPlacement,
+  AppSplit,
+  AppStats,
+  AttachedWorker,
+  HeldBack,
+  RemoveAppOptions,
+  Retention,
+  Wiped,
+} from './jobs/apps.js';
 export type {
   ApplyOptions,
   BulkProgress,
@@ -108,6 +118,7 @@ export type { Period } from './jobs/jobs.js';
 export type { Chart, ChartOptions, ChartPoint } from './jobs/run-chart.js';
 export type { HistoryFilter, HistoryPage, HistoryPageOptions } from './jobs/run-history.js';
 export type { RunLogLine, RunLogOptions, RunLogPage, RunLogPageOptions, RunLogSource } from './jobs/run-logs.js';
+export type { FoundRun, RunSearch, RunSearchPage, RunSearchPageOptions } from './jobs/run-search.js';
 export type { KeyedRun, SignalOptions } from './jobs/run-steps.js';
 export type { RunEvent } from './jobs/run-watch.js';
 export type { MapOptions, PartsOptions, ResultOptions, RunFilter, SubmissionFor } from './jobs/runs.js';
@@ -189,7 +200,7 @@ export class TaskdClient<T extends TaskMap<T> = AnyTasks> {
     const sources = { clock: network.clock, schedulers, brokers: network.topics, payloads: this.payloads };
     this.runs = new Runs({ ...sources, codec: this.#codec }, log);
     this.dead = new DeadLetters(schedulers, log, this.runs);
-    this.apps = new Apps(schedulers, log, controls, { ...sources, codec: options.codec });
+    this.apps = new Apps(schedulers, log, controls, { ...sources, codec: options.codec }, this.runs);
     this.calendars = new Calendars(schedulers, log);
     this.bulk = new Bulk(network.clock, this.jobs, this.runs, this.dead);
     this.alarms = new Alarms(schedulers);

@@ -6,7 +6,9 @@ import {
   readRunLogs,
   readSteps,
   searchJobs,
+  searchRuns,
   splitApp,
+  wipeShard,
 } from '../net/wire/methods.js';
 
 const { NOT_READY, UNKNOWN_METHOD } = ErrorCode;
@@ -23,6 +25,8 @@ const errors = new Map<object, readonly [ErrorCode, string]>([
   [splitApp, [NOT_READY, "the app's scheduler is of an older release, which cannot split apps: update it first"]],
   [readRunLogs, [UNKNOWN_METHOD, 'the scheduler runs an older release, which does not store run logs: update it']],
   [readSteps, [UNKNOWN_METHOD, 'the scheduler runs an older release, which has no steps or signals: update it']],
+  [searchRuns, [UNKNOWN_METHOD, "a scheduler of an older release can't search or erase runs: update it"]],
+  [wipeShard, [UNKNOWN_METHOD, "a scheduler of an older release can't wipe: update it"]],
   [
     searchJobs,
     [UNKNOWN_METHOD, "a scheduler of an older release can't search jobs: update it, or list the jobs of one app"],

@@ -6,7 +6,7 @@ import type { Verb } from '../net/rpc/access.js';
 import { pauseLimitMs } from '../net/rpc/backoff.js';
 import type { Caller } from '../net/rpc/caller.js';
 import type { taskd } from '../net/wire/generated/messages.js';
-import { checkShardMarks, type Method, resolveApp } from '../net/wire/methods.js';
+import { checkShardMarks, listApps, type Method, resolveApp } from '../net/wire/methods.js';
 import type { Clock } from '../runtime/clock.js';
 import { type Address, formatAddress, parseAddress } from '../runtime/net.js';
 import { elapse, wokenWithin } from '../runtime/waiting.js';
@@ -212,7 +212,7 @@ export class Schedulers {
    * feature in the error message.
    */
   async requireRules(app: App, rules: number, what: string, deadline?: Deadline): Promise<void> {
-    if (app.rules >= rules || (await this.locate(app.name, { deadline })).app.rules >= rules) return;
+    if (app.rules >= rules || (await this.#again(app, deadline)).rules >= rules) return;
     throw new TaskdError(
       ErrorCode.NOT_READY,
       `${what} needs newer schedulers, but a scheduler from an older release is still running: update it first`,
@@ -226,10 +226,24 @@ export class Schedulers {
       const endMs = this.#lastTryMs(rulesMsMax, pauseMaxMs, deadline);
       app.rules < rules && app.rules > 0 && clock.monotonicMs() < endMs;
     ) {
-      app = (await this.locate(app.name, { deadline })).app;
+      app = await this.#again(app, deadline);
       if (app.rules < rules) await elapse(clock, pauseMaxMs);
     }
     await this.requireRules(app, rules, what, deadline);
+  }
+
+  /** Looks the app up again in the same shard. An extra shard can get new rules later than the home shard. */
+  async #again({ name, shard }: App, deadline: Deadline | undefined): Promise<App> {
+    const { app } = await this.locate(name, { deadline });
+    return app.shard === shard ? app : (await this.locateIn(name, shard, { deadline })).app;
+  }
+
+  /** Returns the shards that any app has ever used. `what` names the feature in the error for an older scheduler. */
+  async usedShards(what: string, deadline: Deadline): Promise<readonly number[]> {
+    const { apps, usedShards } = await this.ask(anyShard, listApps, {}, deadline);
+    if (usedShards.length > 0 || apps.length === 0) return usedShards;
+    const message = `${what} needs newer schedulers, but a scheduler from an older release is still running: update it`;
+    throw new TaskdError(ErrorCode.UNKNOWN_METHOD, message);
   }
 
   /** When to stop polling: after `waitMs`, or earlier so that a pause and one more answer fit into `deadline`. */
@@ -264,8 +278,8 @@ export class Schedulers {
   }
 
   /** Like `locate`, but for an extra shard of a split app. Doesn't update the cache of apps. */
-  async locateIn(name: string, shard: number): Promise<Location> {
-    const location = await this.#resolve({ app: name, verb: 'work', shard });
+  async locateIn(name: string, shard: number, { verb, deadline }: AppLookup = { verb: 'work' }): Promise<Location> {
+    const location = await this.#resolve({ app: name, verb: verb ?? '', shard }, deadline);
     // An older scheduler ignores `shard` and returns the home shard. The extra shard's owner is then unknown.
     return location.app.shard === shard ? location : { app: { ...location.app, shard }, owner: undefined };
   }

@@ -63,11 +63,11 @@ export interface Run extends RunLinks {
   /** `waitsFor` as data. Absent if the run waits for nothing, or if the scheduler is 0.2.0 or older. */
   readonly waitReason?: Reason;
   /**
-   * The run's arguments. Empty in lists: only `runs.get` and `runs.result` return them. If they are stored as an
-   * artifact, only `runs.get` loads them.
+   * The run's arguments. Empty in lists: only `runs.get`, `runs.result` and `runs.search` return them. If they are
+   * stored as an artifact, only `runs.get` loads them.
    */
   readonly arguments: Uint8Array;
-  /** The processor's result. Empty in lists: only `runs.get` and `runs.result` return it. */
+  /** The processor's result. Empty in lists: only `runs.get`, `runs.result` and `runs.search` return it. */
   readonly result: Uint8Array;
   /** Digest of the artifact that holds the arguments. Absent if they are not stored as an artifact. */
   readonly argumentsArtifact?: string;
@@ -81,6 +81,20 @@ export interface Run extends RunLinks {
   readonly isErased?: true;
   /** A message for the user. Set if `arguments` or `result` is empty because its artifact is no longer stored. */
   readonly warning?: string;
+}
+
+/** A run in any state, with its decoded result. */
+export interface RunWithValue<R = unknown> extends Run {
+  /**
+   * The processor's result, decoded from JSON or by the codec. A result in another format is left as bytes. Undefined
+   * unless the run has succeeded and its whole result is still stored.
+   */
+  readonly value: R | undefined;
+}
+
+/** Adds `value` to `run`. @internal */
+export function withValue(run: Run, codec: PayloadCodec | undefined): RunWithValue {
+  return Object.assign(run, { value: run.resultBytes === undefined ? resultValue(run.result, codec) : undefined });
 }
 
 /** A run in a final state, successful or not. */

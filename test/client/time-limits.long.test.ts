@@ -42,6 +42,7 @@ const chosen: Calls = {
   'runs.submitMany': (c) => c.runs.submitMany(app, [work, work]).then(last),
   'runs.map': (c) => c.runs.map(app, { ...work, items: [1, 2] }),
   'runs.cancel': (c, { id }) => c.runs.cancel(id),
+  'runs.erase': (c, { id }) => c.runs.erase(id),
   'runs.retryNow': (c, { id }) => c.runs.retryNow(id),
   'runs.signal': (c, { id }) => c.runs.signal(id, 'go'),
   'runs.signal submitting': (c) => c.runs.signal({ app, idempotencyKey: 'k' }, 'go', 1, { submit: work }),
@@ -60,6 +61,8 @@ const chosen: Calls = {
   'apps.resume': (c) => c.apps.resume(app),
   'apps.setLimits': (c) => c.apps.setLimits(app, {}),
   'apps.remove': (c) => c.apps.remove(app),
+  'apps.remove erasing': (c) => c.apps.remove(app, { erase: true }),
+  'apps.setRetention': (c) => c.apps.setRetention(app, {}),
   'apps.split': (c) => c.apps.split(app, 1),
   'apps.merge': (c) => c.apps.merge(app),
   'calendars.put': (c) => c.calendars.put(app, 'days', ['12-31']),
@@ -76,6 +79,8 @@ const fixed: Record<number, Calls> = {
     'runs.get': (c, { id }) => c.runs.get(id),
     'runs.withKey': (c) => c.runs.withKey(app, 'k'),
     'runs.list': (c) => c.runs.list(app),
+    'runs.search': (c) => first(c.runs.search()),
+    'runs.searchPage': (c) => c.runs.searchPage({ app }),
     'runs.parts': (c, { id }) => first(c.runs.parts(id)),
     'runs.steps': (c, { id }) => c.runs.steps(id),
     'runs.timeline': (c, { id }) => c.runs.timeline(id),
@@ -91,6 +96,8 @@ const fixed: Record<number, Calls> = {
     'apps.events': (c) => first(c.apps.events(app)),
     'apps.list': (c) => c.apps.list(),
     'apps.limits': (c) => c.apps.limits(app),
+    'apps.retention': (c) => c.apps.retention(app),
+    'apps.wipe': (c) => c.apps.wipe(app),
     'apps.stats': (c) => c.apps.stats(app),
     'calendars.list': (c) => c.calendars.list(app),
     'calendars.get': (c) => c.calendars.get(app, 'days'),
@@ -142,7 +149,8 @@ const others = {
   'send nothing': 'client.decode client.producer client.consumer consumer.pause consumer.resume',
   'have their own test below': 'client.nodes client.close producer.close consumer.close consumer.commit',
   'reads real files, and then uploads like putBytes': 'artifacts.put',
-  internal: `runs.find runs.cancelIn runs.storedTimeline runs.stepId jobs.page jobs.searchPage jobs.backfillFires
+  internal: `runs.matching runs.erasing
+    runs.find runs.cancelIn runs.storedTimeline runs.stepId jobs.page jobs.searchPage jobs.backfillFires
     groups.close groups.removeAndListKept consumer.closeAll consumer.waitForOthers`,
 };
 

@@ -1,21 +1,51 @@
+import { type AbortOptions, abortable } from '../../base/abortable.js';
+import { ErrorCode, isTaskdError, TaskdError } from '../../base/errors.js';
 import { appShardsMax } from '../../base/limits.js';
-import { checkInteger } from '../../base/option-values.js';
+import { checkBoolean, checkInteger } from '../../base/option-values.js';
+import { checkOptions, type OptionNames } from '../../base/options.js';
 import type { Deadline } from '../../link/deadline.js';
 import { type App, anyShard, appFields, type Schedulers } from '../../link/schedulers.js';
 import { type AppLimits, limitFields, limitsIn } from '../../model/policy.js';
-import { replayRulesPolicies } from '../../model/replay-rules.js';
+import { replayRulesErasure, replayRulesPolicies } from '../../model/replay-rules.js';
 import type { AnyTasks, TaskMap } from '../../model/tasks.js';
 import { taskd } from '../../net/wire/generated/messages.js';
-import { appSettings, appStats, listApps, splitApp } from '../../net/wire/methods.js';
+import { appSettings, appStats, listApps, splitApp, wipeBrokers, wipeShard } from '../../net/wire/methods.js';
 import type { AppEvents, AppEventsOptions } from '../events/app-events.js';
 import { EventIterator } from '../events/event-iterator.js';
 import type { EventSources } from '../events/shard-events.js';
 import { AppPauses, type Paused, type PauseOptions, type PauseResult, pausedIn } from './app-pauses.js';
 import type { Controls } from './controls.js';
+import type { Runs } from './runs.js';
 import type { ShardLog } from './shard-log.js';
 
 /** As the number of an app's shards: the scheduler chooses it. */
 const automaticGroups = 0;
+/** A caller that waits for a result needs some time to read it. */
+const retentionMsMin = 60_000;
+const retentionMsMax = 3_650 * 86_400_000;
+/** How long each of the two steps of a wipe may take. */
+const wipeMsMax = 600_000;
+
+/** How long an app's runs are kept after their end. Each time is from a minute to 10 years. */
+export interface Retention {
+  /** For runs that are SUCCEEDED or CANCELLED. Default: the server's limits for the history. */
+  readonly succeededMs?: number | undefined;
+  /** For runs that are DEAD, TIMED_OUT or REFUSED, also dead letters. Default: the server's limits for the history. */
+  readonly failedMs?: number | undefined;
+}
+
+export interface RemoveAppOptions {
+  /** Also erases all runs of the app and their children, as `runs.erase` does. Default: false. */
+  readonly erase?: boolean | undefined;
+}
+
+export interface Wiped {
+  /** What taskd could not remove, such as the records that Kafka keeps, as sentences for people. */
+  readonly left: readonly string[];
+}
+
+const retentionNames: OptionNames<Retention> = { succeededMs: true, failedMs: true };
+const removeNames: OptionNames<RemoveAppOptions> = { erase: true };
 
 export interface AppPlacement {
   readonly name: string;
@@ -106,16 +136,24 @@ export interface AppStats {
   readonly paused?: Paused;
 }
 
-/** Lists, pauses, limits, splits and deletes the apps of the cluster. */
+/** Lists, pauses, limits, splits, deletes and wipes the apps of the cluster. */
 export class Apps<T extends TaskMap<T> = AnyTasks> {
   readonly #events: EventSources;
   readonly #schedulers: Schedulers;
   readonly #log: ShardLog;
   readonly #controls: Controls;
   readonly #pauses: AppPauses;
+  readonly #runs: Pick<Runs, 'erasing'>;
 
   /** @internal */
-  constructor(schedulers: Schedulers, log: ShardLog, controls: Controls, events: EventSources) {
+  constructor(
+    schedulers: Schedulers,
+    log: ShardLog,
+    controls: Controls,
+    events: EventSources,
+    runs: Pick<Runs, 'erasing'>,
+  ) {
+    this.#runs = runs;
     this.#events = events;
     this.#controls = controls;
     this.#pauses = new AppPauses(controls, schedulers, log);
@@ -178,20 +216,93 @@ export class Apps<T extends TaskMap<T> = AnyTasks> {
     });
   }
 
+  /** Returns what `setRetention` has set. */
+  async retention(appName: string): Promise<Retention> {
+    const { retention } = await this.#schedulers.queryApp(appName, (app, deadline) =>
+      this.#schedulers.ask(app.shard, appSettings, appFields(app), deadline),
+    );
+    const { succeededMs, failedMs } = retention ?? {};
+    return { ...(succeededMs ? { succeededMs } : {}), ...(failedMs ? { failedMs } : {}) };
+  }
+
+  /**
+   * Sets how long the app's ended runs are kept, with their steps, logs and artifacts. Replaces both times; `{}` returns
+   * to the server's limits. It also applies to the runs that have already ended: when the call resolves, older runs are
+   * gone, and a longer time doesn't bring them back. The app need not exist yet.
+   */
+  async setRetention(appName: string, retention: Retention): Promise<void> {
+    checkOptions(retention, 'the retention', retentionNames);
+    const { succeededMs, failedMs } = retention;
+    checkInteger(succeededMs, 'succeededMs', retentionMsMin, retentionMsMax);
+    checkInteger(failedMs, 'failedMs', retentionMsMin, retentionMsMax);
+    const what = 'the change of the retention';
+    const fields = { succeededMs: succeededMs ?? 0, failedMs: failedMs ?? 0 };
+    await this.#schedulers.changeApp(appName, { verb: 'manage', create: true }, async (app, deadline) => {
+      await this.#schedulers.awaitRules(app, replayRulesErasure, what, deadline);
+      const value = taskd.AppRetention.encode({ appId: app.appId, retention: fields }).finish();
+      const stored = await this.#log.append(app, taskd.RecordType.APP_RETENTION, value, deadline);
+      await this.#log.obeyed(app, what, stored, deadline);
+    });
+  }
+
   /**
    * Cancels all runs of the app, and deletes its jobs, dead letters, calendars, limits, pauses and idempotency keys.
    * The app is no longer listed until something is stored under its name again. Its history expires as usual.
+   *
+   * With `erase`, its runs are erased instead, and don't compensate. That also works for an app that was removed before.
+   * If the call fails, repeat it.
    */
-  async remove(appName: string): Promise<void> {
-    const what = 'the deletion of the app';
+  async remove(appName: string, options: RemoveAppOptions = {}): Promise<void> {
+    // As a callback of `map` or `forEach`, this method gets an index instead of options.
+    if (typeof options !== 'number') checkOptions(options, 'apps.remove', removeNames);
+    const { erase = false } = options;
+    checkBoolean(erase, 'erase');
+    const what = erase ? 'the erasure of the app' : 'the deletion of the app';
+    const rules = erase ? replayRulesErasure : replayRulesPolicies;
     await this.#schedulers.changeApp(appName, { verb: 'manage' }, async (app, deadline) => {
-      const value = taskd.AppDelete.encode({ appId: app.appId }).finish();
-      await this.#schedulers.awaitRules(app, replayRulesPolicies, what, deadline);
+      const value = taskd.AppDelete.encode({ appId: app.appId, ...(erase && { erase }) }).finish();
+      await this.#schedulers.awaitRules(app, rules, what, deadline);
       const { extraShards } = await this.#schedulers.ask(app.shard, appSettings, appFields(app), deadline);
+      for (const shard of erase ? extraShards : []) {
+        const extra = await this.#schedulers.locateIn(appName, shard, { deadline });
+        await this.#schedulers.awaitRules(extra.app, rules, what, deadline);
+      }
       await this.#setGroups(appName, automaticGroups, deadline);
       // Delete in the home shard last, so that the app keeps its jobs and limits if an earlier step fails.
       for (const shard of [...extraShards, app.shard]) {
-        await this.#log.command({ ...app, shard }, what, taskd.RecordType.APP_DELETE, value, deadline);
+        const place = { ...app, shard };
+        const { stored } = await this.#log.command(place, what, taskd.RecordType.APP_DELETE, value, deadline);
+        if (erase) await this.#log.obeyed(place, what, stored, deadline);
+      }
+    });
+    if (erase) await this.#runs.erasing((eraser) => eraser.eraseChildrenOf(appName));
+  }
+
+  /**
+   * Removes the bytes of erased and expired runs from the disks of all brokers, which otherwise happens within a day. It
+   * rewrites files and can take minutes, so call it once after many erasures. Rejects with NOT_READY, and names the
+   * broker, if one is down: repeat the call when it is back. An abort ends only the wait.
+   */
+  async wipe(appName: string, options: AbortOptions = {}): Promise<Wiped> {
+    checkOptions(options, 'apps.wipe', { signal: true });
+    const { signal } = options;
+    return abortable(signal, async () => {
+      const deadline = this.#schedulers.queryDeadline();
+      const { appId, jobsTopicId } = (await this.#schedulers.locate(appName, { verb: 'manage', deadline })).app;
+      // Callers and children in other apps hold values of the app too, so any shard can have some.
+      const shards = await this.#schedulers.usedShards('a wipe', deadline);
+      const patiently = { tryMs: wipeMsMax, signal };
+      await Promise.all(
+        shards.map((shard) =>
+          this.#schedulers.ask(shard, wipeShard, { shard, appId, jobsTopicId }, wipeMsMax, patiently),
+        ),
+      );
+      try {
+        const { left } = await this.#events.brokers.ask(wipeBrokers, { app: appName }, wipeMsMax);
+        return { left };
+      } catch (cause) {
+        if (!isTaskdError(cause, ErrorCode.UNKNOWN_METHOD)) throw cause;
+        throw new TaskdError(ErrorCode.UNKNOWN_METHOD, "a broker of an older release can't wipe: update it", { cause });
       }
     });
   }

@@ -1,26 +1,31 @@
 import { ErrorCode, invalid, isTaskdError } from '../../base/errors.js';
-import { checkFunction, checkInteger, type DateLike, instantMs } from '../../base/option-values.js';
+import { checkFunction, checkInteger, type DateLike } from '../../base/option-values.js';
 import { checkOptions, copyOptions, type OptionNames, shown } from '../../base/options.js';
+import type { Labels } from '../../model/labels.js';
 import { checkedText } from '../../model/policy.js';
-import { deadStates, type RunState } from '../../model/run.js';
+import { deadStates, type Run, type RunState, runStates } from '../../model/run.js';
 import { needing } from '../../net/rpc/access.js';
+import type { taskd } from '../../net/wire/generated/messages.js';
 import type { Clock } from '../../runtime/clock.js';
 import { elapse } from '../../runtime/waiting.js';
 import type { DeadLetters } from './dead-letters.js';
 import type { Jobs } from './jobs.js';
-import type { Runs } from './runs.js';
+import { erasedRunsMax, isUnfinished, type Target, targetOf } from './run-eraser.js';
+import { runFilterOf } from './run-search.js';
+import type { RunFilter, Runs } from './runs.js';
 
 /** Maximum number of concurrent changes. */
 const parallelMax = 200;
 const pageRuns = 10_000;
 
 export const jobActions = ['pause', 'resume', 'remove'] as const;
-export const runActions = ['cancel', 'replay', 'purge'] as const;
+export const runActions = ['cancel', 'replay', 'purge', 'erase'] as const;
 export type JobAction = (typeof jobActions)[number];
 export type RunAction = (typeof runActions)[number];
 
 /** The verb of the right that an action needs. @internal */
-export const verbFor = (action: RunAction): 'manage' | 'submit' => (action === 'purge' ? 'manage' : 'submit');
+export const verbFor = (action: RunAction): 'manage' | 'submit' =>
+  action === 'purge' || action === 'erase' ? 'manage' : 'submit';
 
 export interface JobSelector {
   /** A pattern for the job's name, in which `*` matches any text. */
@@ -34,6 +39,8 @@ export interface RunSelector {
   readonly job?: string;
   readonly processor?: string;
   readonly key?: string;
+  /** Only runs that have all of these labels. */
+  readonly labels?: Labels;
   /** Only the dead letters of this group: the `id` of one of `dead.failures`. */
   readonly failure?: string;
   /** Only runs that were created at this time or later. */
@@ -52,7 +59,7 @@ export interface BulkProgress {
 }
 
 export interface ApplyOptions {
-  /** `apply` makes its changes in steps of up to 200, and calls this after each step. */
+  /** `apply` makes its changes in steps of up to 200, or 1,000 for an erasure, and calls this after each step. */
   readonly onProgress?: (progress: BulkProgress) => unknown;
   /** Maximum number of changes per second. Default: no limit. */
   readonly perSecond?: number;
@@ -71,7 +78,16 @@ export interface Selection {
   apply(options?: ApplyOptions): Promise<BulkProgress>;
 }
 
-type Change = (id: string, options: ApplyOptions) => Promise<unknown>;
+/** Changes the jobs or runs of a selection from index `from` up to `to`, and returns the errors of those that failed. */
+type Step = (from: number, to: number, options: ApplyOptions) => Promise<readonly unknown[]>;
+
+interface Selected {
+  readonly target: Target;
+  readonly createdMs: number;
+  readonly isPart: boolean;
+}
+
+type RunSource = Pick<Runs, 'list' | 'matching' | 'cancelIn' | 'erasing'>;
 
 const jobSelectorNames: OptionNames<JobSelector> = { name: true, processor: true };
 const runSelectorNames: OptionNames<RunSelector> = {
@@ -79,6 +95,7 @@ const runSelectorNames: OptionNames<RunSelector> = {
   job: true,
   processor: true,
   key: true,
+  labels: true,
   failure: true,
   sinceMs: true,
   untilMs: true,
@@ -86,19 +103,25 @@ const runSelectorNames: OptionNames<RunSelector> = {
 };
 const applyNames: OptionNames<ApplyOptions> = { onProgress: true, perSecond: true, signal: true, traceparent: true };
 const cancellable: readonly RunState[] = ['SCHEDULED', 'READY', 'RUNNING', 'RETRY_WAIT'];
+const statesFor: Readonly<Record<RunAction, readonly RunState[]>> = {
+  cancel: cancellable,
+  replay: deadStates,
+  purge: deadStates,
+  erase: runStates,
+};
 
 /** Applies one action to all jobs or runs of an app that match a filter. */
 export class Bulk {
   readonly #clock: Clock;
   readonly #jobs: Pick<Jobs, JobAction | 'list'>;
-  readonly #runs: Pick<Runs, 'list' | 'cancelIn'>;
+  readonly #runs: RunSource;
   readonly #dead: Pick<DeadLetters, 'replay' | 'purge'>;
 
   /** @internal */
   constructor(
     clock: Clock,
     jobs: Pick<Jobs, JobAction | 'list'>,
-    runs: Pick<Runs, 'list' | 'cancelIn'>,
+    runs: RunSource,
     dead: Pick<DeadLetters, 'replay' | 'purge'>,
   ) {
     this.#clock = clock;
@@ -118,85 +141,127 @@ export class Bulk {
         (processor ?? job.processor) === job.processor &&
         (action === 'remove' || job.paused === (action === 'resume')),
     );
-    return this.#selection(
+    return this.#oneByOne(
       jobs.map((job) => job.name),
       (each) => this.#jobs[action](app, each),
     );
   }
 
-  async runs(app: string, action: RunAction, filter: RunSelector = {}): Promise<Selection> {
+  /**
+   * Selects runs for an action. `cancel` selects only unfinished runs, and `replay` and `purge` only dead letters.
+   *
+   * `erase` selects runs in any state, also in the history, and needs at least one condition. It erases them as
+   * `runs.erase` does, so it also reaches their children and parts, which `ids` lists only if they match. If `apply`
+   * fails, select and apply again.
+   */
+  async runs(app: string, action: RunAction, selector: RunSelector = {}): Promise<Selection> {
     checkAction(action, runActions);
-    checkFilter(filter, runSelectorNames);
-    const allowed = action === 'cancel' ? cancellable : deadStates;
-    const {
-      states = allowed,
-      job = '',
-      processor,
-      key,
-      failure,
-      diedUntilMs = Number.POSITIVE_INFINITY,
-    } = copyOptions(filter);
+    checkFilter(selector, runSelectorNames);
+    const given = copyOptions(selector);
+    const allowed = statesFor[given.failure !== undefined && action === 'erase' ? 'purge' : action];
+    const { states = allowed, failure, diedUntilMs = Number.POSITIVE_INFINITY, ...conditions } = given;
     if (!Array.isArray(states) || states.length === 0 || states.some((state) => !allowed.includes(state))) {
       throw invalid(
         `${action} applies to runs in the states ${allowed.join(', ')}: give an array with one or more of these states`,
       );
     }
-    const sinceMs = filter.sinceMs === undefined ? 0 : instantMs(filter.sinceMs, 'sinceMs');
-    const untilMs = filter.untilMs === undefined ? Number.POSITIVE_INFINITY : instantMs(filter.untilMs, 'untilMs');
-    /** Maps the id of each matching run to its parent's id, or to '' if it has no parent. */
-    const found = new Map<string, string>();
+    const filter = runFilterOf({ ...conditions, app, states });
+    if (action === 'erase') checkErasable(selector);
+    // Older servers have no search, and only the list knows the groups of failures.
+    const pages =
+      failure === undefined && (action === 'erase' || filter.labels !== undefined)
+        ? this.#runs.matching({ ...filter, onlyDeadLetters: allowed === deadStates })
+        : this.#listed(app, { states, job: filter.job ?? '', ...(failure === undefined ? {} : { failure }) });
+    const found: Selected[] = [];
     let lastDiedMs = 0;
-    for (let before: string | undefined; ; ) {
-      const listing = this.#runs.list(app, {
-        states,
-        job,
-        limit: pageRuns,
-        ...(failure === undefined ? {} : { failure }),
-        ...(before === undefined ? {} : { before }),
-      });
-      const page = await needing(verbFor(action), listing);
-      for (const run of page) {
-        const isInTime = run.createdMs >= sinceMs && run.createdMs < untilMs && run.endedMs < diedUntilMs;
-        if (isInTime && (processor ?? run.processor) === run.processor && (key ?? run.key) === run.key) {
-          found.set(run.id, run.part?.parent ?? '');
+    const collect = async (): Promise<void> => {
+      for await (const page of pages) {
+        for (const run of page) {
+          if (run.isErased || run.endedMs >= diedUntilMs || !meets(run, filter)) continue;
+          found.push({ target: targetOf(run), createdMs: run.createdMs, isPart: run.part !== undefined });
           lastDiedMs = Math.max(lastDiedMs, run.endedMs);
         }
       }
-      if (page.length < pageRuns) break;
-      before = page.at(-1)!.id;
-    }
+    };
+    await needing(verbFor(action), collect());
+    found.reverse();
+    if (action === 'erase') return { ...this.#erasure(found, filter), lastDiedMs };
+
     // Skip parts whose parent is selected, because cancelling or replaying a parent includes its parts.
-    const ids = [...found.keys()].filter((id) => action === 'purge' || !found.has(found.get(id)!));
+    const all = new Set(found.map(({ target }) => target.id));
+    const ids = found
+      .filter(({ target, isPart }) => action === 'purge' || !isPart || !all.has(target.parent!))
+      .map(({ target }) => target.id);
     // A run whose time has come since the selection still waits, so it still qualifies.
     const qualifying = states.some((state) => state !== 'RUNNING') ? [...states, 'READY' as const] : states;
-    const selection = this.#selection(ids.reverse(), (id, { traceparent }) => {
+    const selection = this.#oneByOne(ids, (id, { traceparent }) => {
       if (action === 'replay') return this.#dead.replay(id, { traceparent });
       return action === 'cancel' ? this.#runs.cancelIn(id, qualifying) : this.#dead.purge(id);
     });
     return { ...selection, lastDiedMs };
   }
 
-  #selection(ids: readonly string[], change: Change): Selection {
-    return { ids, apply: (options = {}) => this.#apply(ids, change, options) };
+  async *#listed(app: string, filter: RunFilter): AsyncGenerator<readonly Run[], void, undefined> {
+    for (let rest = filter; ; ) {
+      const page = await this.#runs.list(app, { ...rest, limit: pageRuns });
+      yield page;
+      if (page.length < pageRuns) return;
+      rest = { ...filter, before: page.at(-1)!.id };
+    }
   }
 
-  async #apply(ids: readonly string[], change: Change, options: ApplyOptions): Promise<BulkProgress> {
+  #erasure(found: readonly Selected[], filter: taskd.RunFilter.$Properties): Selection {
+    const ids = found.map(({ target }) => target.id);
+    return this.#selection(ids, erasedRunsMax, async (from, to) => {
+      const step = found.slice(from, to);
+      await this.#runs.erasing((eraser) => eraser.erase(() => this.#current(step, filter)));
+      return [];
+    });
+  }
+
+  /** Returns the selected runs in their current state. One search finds them all, because they are neighbours in time. */
+  async #current(selected: readonly Selected[], filter: taskd.RunFilter.$Properties): Promise<Target[]> {
+    const targets = new Map(selected.map(({ target }) => [target.id, target]));
+    const unfinished = selected.filter(({ target }) => isUnfinished(target));
+    if (unfinished.length === 0) return [...targets.values()];
+    // An erased run no longer matches, and there is nothing to wait for. Keep it, because it leads to its children.
+    for (const { target } of unfinished) targets.set(target.id, { ...target, state: 'CANCELLED' });
+    const ids = new Set(unfinished.map(({ target }) => target.id));
+    const period = { sinceMs: unfinished[0]!.createdMs, untilMs: unfinished.at(-1)!.createdMs + 1 };
+    for await (const page of this.#runs.matching({ ...filter, ...period, states: [] })) {
+      for (const run of page) if (ids.has(run.id)) targets.set(run.id, targetOf(run));
+    }
+    return [...targets.values()];
+  }
+
+  #oneByOne(ids: readonly string[], change: (id: string, options: ApplyOptions) => Promise<unknown>): Selection {
+    return this.#selection(ids, parallelMax, async (from, to, options) => {
+      const outcomes = await Promise.allSettled(ids.slice(from, to).map((id) => change(id, options)));
+      return outcomes.flatMap((outcome) => (outcome.status === 'rejected' ? [outcome.reason] : []));
+    });
+  }
+
+  #selection(ids: readonly string[], stepMax: number, change: Step): Selection {
+    return { ids, apply: (options = {}) => this.#apply(ids.length, stepMax, change, options) };
+  }
+
+  async #apply(total: number, stepMax: number, change: Step, options: ApplyOptions): Promise<BulkProgress> {
     checkOptions(options, 'apply', applyNames);
     checkFunction(options.onProgress, 'onProgress');
     checkInteger(options.perSecond, 'perSecond', 1, Number.MAX_SAFE_INTEGER);
     const { onProgress, signal, perSecond = Number.POSITIVE_INFINITY } = options;
-    const progress = { total: ids.length, done: 0, skipped: 0 };
-    const step = Math.min(parallelMax, perSecond);
+    const progress = { total, done: 0, skipped: 0 };
+    const step = Math.min(stepMax, perSecond);
     let nextMs = 0;
-    for (let from = 0; from < ids.length; from += step) {
+    for (let from = 0; from < total; from += step) {
       const waitMs = nextMs - this.#clock.monotonicMs();
       if (waitMs > 0) await elapse(this.#clock, waitMs);
       if (signal?.aborted) break;
       nextMs = this.#clock.monotonicMs() + (1_000 * step) / perSecond;
-      const outcomes = await Promise.allSettled(ids.slice(from, from + step).map((id) => change(id, options)));
-      const errors: unknown[] = outcomes.flatMap((outcome) => (outcome.status === 'rejected' ? [outcome.reason] : []));
+      const to = Math.min(from + step, total);
+      const errors = await change(from, to, options);
       const failures = errors.filter((error) => !isTaskdError(error, ErrorCode.CONFLICT, ErrorCode.NOT_FOUND));
-      progress.done += outcomes.length - errors.length;
+      progress.done += to - from - errors.length;
       progress.skipped += errors.length - failures.length;
       await onProgress?.({ ...progress });
       if (failures.length > 0) throw failures[0];
@@ -217,8 +282,27 @@ function checkFilter(filter: object, names: Readonly<Record<string, true>>): voi
   checkOptions(filter, 'the filter', names);
   for (const [name, value] of Object.entries(filter)) {
     if (value == null) throw invalid(`${name} is ${value}: give a value, or omit it to match all`);
-    if (name !== 'states' && !name.endsWith('Ms')) checkedText(value, name);
+    if (name !== 'states' && name !== 'labels' && !name.endsWith('Ms')) checkedText(value, name);
   }
+}
+
+/** Throws INVALID unless the selector has a condition that can leave some run out. @internal */
+export function checkErasable({ states = runStates, sinceMs = 0, diedUntilMs: _, ...others }: RunSelector): void {
+  const isNarrow = Object.keys(others).length > 0 || Number(sinceMs) !== 0;
+  if (isNarrow || runStates.some((state) => !states.includes(state))) return;
+  const remedy = "give a condition, such as labels: { tenant: 'acme' }; to erase all runs, remove the app with erase";
+  throw invalid(`the selector matches every run of the app: ${remedy}`);
+}
+
+/** Checks the conditions that a list of runs doesn't. */
+function meets(run: Run, { sinceMs, untilMs, processor, key, labels }: taskd.RunFilter.$Properties): boolean {
+  return (
+    run.createdMs >= (sinceMs ?? 0) &&
+    run.createdMs < (untilMs ?? Number.POSITIVE_INFINITY) &&
+    (processor ?? run.processor) === run.processor &&
+    (key ?? run.key) === run.key &&
+    (labels ?? []).every(({ name, value }) => run.labels?.[name!] === value)
+  );
 }
 
 function matches(name: string, pattern: string): boolean {

@@ -75,9 +75,14 @@ export class OwnResults {
       });
       return;
     }
+    this.clear();
+    this.#isKeeping = false;
+  }
+
+  /** Forgets all kept arguments. */
+  clear(): void {
     this.#kept.clear();
     this.#keptBytes = 0;
-    this.#isKeeping = false;
   }
 
   /**
@@ -115,8 +120,8 @@ export class OwnResults {
     const settle = (run: number, view?: taskd.RunView): void => {
       const { own, resolve } = waiting.get(run)!;
       waiting.delete(run);
-      // After the broker was restored from a copy, the id can belong to another run.
-      const isOwn = view?.createdMs === own.createdMs;
+      // After the broker was restored from a copy, the id can belong to another run. An erased run has no arguments.
+      const isOwn = view?.createdMs === own.createdMs && !view.isErased;
       if (isOwn) view.arguments = own.arguments;
       resolve(isOwn ? view : undefined);
     };

@@ -16,11 +16,13 @@ import {
   partOf,
   type Run,
   type RunState,
+  type RunWithValue,
   runOf,
   type Submitted,
   type SucceededRun,
   stateNumber,
   type UnsuccessfulRun,
+  withValue,
 } from '../../model/run.js';
 import { formatRunId, parseRunId } from '../../model/run-id.js';
 import type { RunStep, RunTimeline } from '../../model/steps.js';
@@ -32,6 +34,7 @@ import { parseFailureId } from './failures.js';
 import { OwnResults } from './own-results.js';
 import { retryNow } from './retry-now.js';
 import { type Chart, type ChartOptions, runChart } from './run-chart.js';
+import { RunEraser, targetOf } from './run-eraser.js';
 import { RunFolders } from './run-folders.js';
 import {
   type HistoryFilter,
@@ -51,8 +54,17 @@ import {
 } from './run-logs.js';
 import { RunLookup, type RunSources } from './run-lookup.js';
 import { runResult } from './run-result.js';
+import {
+  type FoundRun,
+  foundPage,
+  foundRuns,
+  type RunSearch,
+  type RunSearchPage,
+  type RunSearchPageOptions,
+} from './run-search.js';
 import { type KeyedRun, RunSteps, type SignalOptions, type StoredTimeline } from './run-steps.js';
 import { type RunEvent, RunWatch } from './run-watch.js';
+import { foundRunOf, searchPages } from './search-pages.js';
 import type { ShardLog } from './shard-log.js';
 import { manyRunsMax, submitMany } from './submit-many.js';
 import { Submitter } from './submitter.js';
@@ -138,7 +150,7 @@ export type SubmissionFor<T extends TaskMap<T>, P extends ProcessorName<T>> = P 
   ? WorkFor<Submission, T, P>
   : never;
 
-/** Submits, lists and cancels runs, and waits for their results. */
+/** Submits, finds, cancels and erases runs, and waits for their results. */
 export class Runs<T extends TaskMap<T> = AnyTasks> {
   readonly #sources: RunSources;
   readonly #schedulers: Schedulers;
@@ -305,27 +317,54 @@ export class Runs<T extends TaskMap<T> = AnyTasks> {
   }
 
   /**
-   * Returns a run with its arguments and result. For a run loaded from the history, both are truncated to 8 KiB.
+   * Returns a run with its arguments, its result, and the result's decoded `value`. If the history has had to drop the
+   * rest of large arguments or of a large result, only their first 8 KiB are returned.
    *
    * Rejects with NOT_FOUND if the run doesn't exist, ended too long ago, or was lost in the restore of a backup. If this
    * client submitted the run, rejects with DATA_REPLACED in two cases:
    * - The broker now uses a different data folder.
    * - A plain copy of the broker's folder was put back, and the id now belongs to a different run.
    */
-  get(id: string): Promise<Run> {
-    return this.#get(id);
+  async get<P extends ProcessorName<T> = never>(id: RunId<P>): Promise<RunWithValue<ValueOf<T, P>>> {
+    return this.#get(id) as Promise<RunWithValue<ValueOf<T, P>>>;
   }
 
-  async #get(id: string, deadline?: Deadline): Promise<Run> {
+  async #get(id: string, deadline?: Deadline): Promise<RunWithValue> {
     const run = await this.find(id, deadline);
     if (waitsForSlot(run)) callersAwaitedRuns()?.asked(id, () => this.find(id));
-    if ((run.argumentsArtifact ?? run.resultArtifact) === undefined) return run;
-    return this.#sources.payloads.run(run, { withArguments: true });
+    const { payloads, codec } = this.#sources;
+    const hasArtifact = (run.argumentsArtifact ?? run.resultArtifact) !== undefined;
+    return withValue(hasArtifact ? await payloads.run(run, { withArguments: true }) : run, codec);
   }
 
   /** Like `get`, but doesn't load artifacts. @internal */
   async find(id: string, deadline: Deadline = this.#schedulers.queryDeadline()): Promise<Run> {
     return new RunLookup(this.#sources, id).find(deadline);
+  }
+
+  /**
+   * Yields the waiting, running and ended runs that match, newest first. Each run comes once, also if it ends during the
+   * search. A search by `labels`, `key` or `parent` uses an index. Rejects with NOT_FOUND if `app` has never been used.
+   */
+  search<P extends ProcessorName<T> = never>(search: RunSearch<P> = {}): AsyncIterable<FoundRun<ValueOf<T, P>>> {
+    const found = abortableIterator(search, (stop) => foundRuns(this.#sources, search, stop));
+    return found as AsyncIterable<FoundRun<ValueOf<T, P>>>;
+  }
+
+  /**
+   * Like `search`, but returns a single page. It has fewer than `limit` runs if there are no more, if the search has
+   * taken 2 s, or if their results have 32 MiB.
+   */
+  searchPage<P extends ProcessorName<T> = never>(
+    options: RunSearchPageOptions<P> = {},
+  ): Promise<RunSearchPage<ValueOf<T, P>>> {
+    const page = abortable(options?.signal, () => foundPage(this.#sources, options));
+    return page as Promise<RunSearchPage<ValueOf<T, P>>>;
+  }
+
+  /** Like `search`, for a checked filter. Yields pages of runs without values. @internal */
+  async *matching(filter: taskd.RunFilter.$Properties): AsyncGenerator<readonly Run[], void, undefined> {
+    for await (const { runs } of searchPages(this.#sources, { filter })) yield runs.map(foundRunOf);
   }
 
   /** Finds ended runs of all apps in the history, newest first, without arguments and results. */
@@ -400,6 +439,26 @@ export class Runs<T extends TaskMap<T> = AnyTasks> {
     const what = `the cancellation of run ${id}`;
     const answer = await this.#schedulers.confirm(what, request, stored, getRun, request, deadline);
     return runOf(answer.run as taskd.RunView);
+  }
+
+  /**
+   * Erases a run with its children and parts, in any app. When the call resolves, no call returns their arguments,
+   * result, error, steps, signals, log, key or labels. Their ids, times and states stay. The bytes leave the disks within
+   * a day, or with `apps.wipe`.
+   *
+   * An unfinished run is cancelled first, and has 10 s to compensate. The token needs `manage` for the app of the run and
+   * for those of its children. If the call fails, repeat it. Rejects with NOT_FOUND if the run is unknown.
+   */
+  async erase(id: string): Promise<void> {
+    await this.erasing((eraser) =>
+      eraser.erase(async () => [targetOf(await needing('manage', this.find(id, eraser.deadline)))]),
+    );
+  }
+
+  /** Calls `use` with a new eraser, as a command of this client. @internal */
+  erasing(use: (eraser: RunEraser) => Promise<void>): Promise<void> {
+    const eraser = new RunEraser(this.#sources, this.#log, this.#results);
+    return this.#schedulers.command(use(eraser).catch((error) => Promise.reject(eraser.deadline.outcomeOf(error))));
   }
 
   /**

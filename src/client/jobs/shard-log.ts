@@ -5,7 +5,7 @@ import { type App, appFields, type Schedulers, type Stored } from '../../link/sc
 import { authorHeaders } from '../../model/audit.js';
 import { replayRulesPolicies } from '../../model/replay-rules.js';
 import { taskd } from '../../net/wire/generated/messages.js';
-import { appSettings } from '../../net/wire/methods.js';
+import { appSettings, awaitErasure } from '../../net/wire/methods.js';
 import { BatchClass } from '../../storage/batch/header.js';
 import type { NewRecord } from '../../storage/batch/record.js';
 
@@ -103,5 +103,12 @@ export class ShardLog {
   applied(app: App, what: string, stored: Stored, deadline: Deadline): Promise<taskd.AppSettingsResponse> {
     const request = { ...appFields(app), atLeast: stored.offset };
     return this.#schedulers.confirm(what, app, stored, appSettings, request, deadline);
+  }
+
+  /** Like `applied`, for an erasure or a retention. Also waits until the history obeys it. */
+  async obeyed(app: App, what: string, stored: Stored, deadline: Deadline): Promise<void> {
+    const request = { shard: app.shard, appId: app.appId, jobsTopicId: app.jobsTopicId, atLeast: stored.offset };
+    await this.#schedulers.confirm(what, app, stored, awaitErasure, request, deadline);
+    deadline.renew();
   }
 }

@@ -1,0 +1,196 @@
+/**
+ * Erases runs with their *descendants*: their children and parts, and those of these, in any app. The order:
+ *
+ * 1. Find the descendants, and check the right and the replay rules in all their apps and shards. Nothing has changed yet.
+ * 2. Cancel the runs that have begun, and wait a limited time while they compensate. Find the descendants again.
+ * 3. Erase the descendants, then the runs. If that is interrupted, the same selector still leads to what is left.
+ * 4. Erase the children that unfinished runs have created since they were last looked for.
+ */
+import { doubledMs } from '../../base/doubling.js';
+import { ErrorCode, isTaskdError, TaskdError } from '../../base/errors.js';
+import type { Deadline } from '../../link/deadline.js';
+import type { App } from '../../link/schedulers.js';
+import { replayRulesErasure } from '../../model/replay-rules.js';
+import { finalStates, type Run, type RunState } from '../../model/run.js';
+import { parseRunId } from '../../model/run-id.js';
+import { taskd } from '../../net/wire/generated/messages.js';
+import { elapse } from '../../runtime/waiting.js';
+import type { OwnResults } from './own-results.js';
+import { RunLookup, type RunSources } from './run-lookup.js';
+import { foundRunOf, searchPageMax, searchPages } from './search-pages.js';
+import type { ShardLog } from './shard-log.js';
+
+/** The most runs in one `RunErase`. @internal */
+export const erasedRunsMax = 1_000;
+/** How long cancelled runs may compensate. */
+const compensationMsMax = 10_000;
+const pollMsMin = 20;
+const pollMsMax = 1_000;
+
+/** What an erasure needs to know of a run. It may hold a million of these. @internal */
+export interface Target {
+  readonly id: string;
+  readonly app: string;
+  readonly state: RunState;
+  readonly parent: string | undefined;
+  readonly replayOf: string | undefined;
+  /** The run may have done something that it would undo if it were cancelled. */
+  readonly hasBegun: boolean;
+  readonly isErased: boolean;
+}
+
+/** @internal */
+export function targetOf({ id, app, state, part, parts, caller, replayOf, startedMs, isErased }: Run): Target {
+  const isWaiting = state === 'SCHEDULED' || state === 'READY';
+  const hasBegun = !isWaiting || startedMs > 0 || parts !== undefined || replayOf !== undefined;
+  return { id, app, state, parent: part?.parent ?? caller, replayOf, hasBegun, isErased: isErased === true };
+}
+
+/** @internal */
+export const isUnfinished = ({ state }: Pick<Run, 'state'>): boolean => !finalStates.has(state);
+
+/** One erasure, for the length of one call or one step of a bulk action. @internal */
+export class RunEraser {
+  readonly deadline: Deadline;
+  readonly #sources: RunSources;
+  readonly #log: ShardLog;
+  readonly #own: OwnResults;
+  /** The shards in which this erasure may write, by shard and app. */
+  readonly #places = new Map<string, App>();
+
+  constructor(sources: RunSources, log: ShardLog, own: OwnResults) {
+    this.deadline = sources.schedulers.changeDeadline();
+    this.#sources = sources;
+    this.#log = log;
+    this.#own = own;
+  }
+
+  /** `read` returns the runs to erase, in their current state. It is called again while they compensate. */
+  async erase(read: () => Promise<readonly Target[]>): Promise<void> {
+    const { clock } = this.#sources;
+    let runs = await read();
+    let descendants = await this.#descendants(runs);
+    for (const run of runs.concat(descendants)) await this.#placeOf(run);
+
+    const unfinished = runs.concat(descendants).filter(isUnfinished);
+    const begun = new Set(unfinished.filter((run) => run.hasBegun).map((run) => run.id));
+    if (begun.size > 0) {
+      // These have nothing to undo, and must not start during the wait.
+      await this.#write(runs.filter((run) => !run.hasBegun));
+      // A parent cancels its own children, except those with which it compensates.
+      await this.#cancel(unfinished.filter(({ id, parent = '' }) => begun.has(id) && !begun.has(parent)));
+      const endMs = clock.monotonicMs() + compensationMsMax;
+      for (let polls = 0, isBusy = true; isBusy && clock.monotonicMs() < endMs; polls++) {
+        await elapse(clock, Math.min(doubledMs(pollMsMin, pollMsMax, polls), endMs - clock.monotonicMs()));
+        this.deadline.renew();
+        runs = await read();
+        descendants = await this.#descendants(runs);
+        isBusy = runs.concat(descendants).some((run) => begun.has(run.id) && isUnfinished(run));
+      }
+    }
+
+    await this.#write(descendants);
+    await this.#write(runs);
+
+    const erased = new Set(runs.concat(descendants).map((run) => run.id));
+    for (let parents = unfinished.concat(descendants.filter(isUnfinished)); parents.length > 0; ) {
+      const late = (await this.#descendants(parents)).filter((run) => !erased.has(run.id));
+      await this.#write(late);
+      for (const run of late) erased.add(run.id);
+      parents = late.filter(isUnfinished);
+    }
+  }
+
+  /** Call this after an `AppDelete` has erased the runs of an app. Erases their children in other apps. */
+  async eraseChildrenOf(app: string): Promise<void> {
+    this.#own.clear();
+    for await (const page of searchPages(this.#sources, { filter: { app } }, this.deadline)) {
+      // The others were submitted after the deletion.
+      const erased = page.runs.map(foundRunOf).flatMap((run) => (run.isErased ? run.id : []));
+      await this.erase(async () => (await this.#children(erased)).filter((run) => run.app !== app || !run.isErased));
+    }
+  }
+
+  /** Checks that the token may erase in the run's app, and that its shard's replay knows how. */
+  async #placeOf({ id, app: name }: Target): Promise<App> {
+    const { schedulers } = this.#sources;
+    const { shard } = parseRunId(id);
+    const key = `${shard} ${name}`;
+    if (!this.#places.has(key)) {
+      const { app } = await schedulers.locateIn(name, shard, { verb: 'manage', deadline: this.deadline });
+      await schedulers.awaitRules(app, replayRulesErasure, 'the erasure of runs', this.deadline);
+      this.#places.set(key, app);
+    }
+    return this.#places.get(key)!;
+  }
+
+  async #descendants(runs: readonly Target[]): Promise<Target[]> {
+    const seen = new Set(runs.map((run) => run.id));
+    let found: Target[] = [];
+    for (let level = runs; level.length > 0; found = found.concat(level)) {
+      const originals = await Promise.all(level.flatMap((run) => (run.replayOf ? this.#originals(run, seen) : [])));
+      const children = await this.#children(level.map((run) => run.id).concat(originals.flat()));
+      level = children.filter((child) => !seen.has(child.id) && seen.add(child.id));
+    }
+    return found;
+  }
+
+  /** A replay takes over the children of the runs before it, but these children still name those runs. */
+  async #originals({ replayOf }: Target, seen: ReadonlySet<string>): Promise<string[]> {
+    const ids: string[] = [];
+    try {
+      for (let id = replayOf; id !== undefined && !seen.has(id); ) {
+        ids.push(id);
+        id = (await new RunLookup(this.#sources, id).find(this.deadline)).replayOf;
+      }
+    } catch (error) {
+      if (!isTaskdError(error, ErrorCode.NOT_FOUND)) throw error;
+    }
+    return ids;
+  }
+
+  async #children(ids: readonly string[]): Promise<Target[]> {
+    const children: Target[] = [];
+    for (let from = 0; from < ids.length; from += searchPageMax) {
+      const filter = { parents: ids.slice(from, from + searchPageMax).map(parseRunId) };
+      for await (const { runs, hasHidden } of searchPages(this.#sources, { filter }, this.deadline)) {
+        if (hasHidden) throw hiddenChild();
+        for (const found of runs) children.push(targetOf(foundRunOf(found)));
+      }
+    }
+    return children;
+  }
+
+  /** The record changes nothing for a run that has ended meanwhile, or that is already compensating. */
+  async #cancel(runs: readonly Target[]): Promise<void> {
+    const storing = runs.map(async (target) => {
+      const value = taskd.RunCancel.encode({ run: parseRunId(target.id).run }).finish();
+      await this.#log.append(await this.#placeOf(target), taskd.RecordType.RUN_CANCEL, value, this.deadline);
+    });
+    await Promise.all(storing);
+  }
+
+  /** Resolves once no call returns the values of these runs. */
+  async #write(targets: readonly Target[]): Promise<void> {
+    const byPlace = new Map<App, number[]>();
+    for (const target of targets) {
+      const app = await this.#placeOf(target);
+      if (!byPlace.has(app)) byPlace.set(app, []);
+      byPlace.get(app)!.push(parseRunId(target.id).run);
+    }
+    this.#own.clear();
+    const writing = [...byPlace].map(async ([app, ids]) => {
+      for (let from = 0; from < ids.length; from += erasedRunsMax) {
+        const value = taskd.RunErase.encode({ appId: app.appId, runs: ids.slice(from, from + erasedRunsMax) }).finish();
+        const stored = await this.#log.append(app, taskd.RecordType.RUN_ERASE, value, this.deadline);
+        await this.#log.obeyed(app, 'the erasure', stored, this.deadline);
+      }
+    });
+    await Promise.all(writing);
+  }
+}
+
+function hiddenChild(): TaskdError {
+  const problem = 'a run has a child in an app that the token may not see, so the erasure is not complete';
+  return new TaskdError(ErrorCode.FORBIDDEN, `${problem}: repeat it with a token that has "manage" for that app too`);
+}

@@ -1,0 +1,99 @@
+/** Drives `SearchMerge`: finds the shards of a search, and asks them and the history. */
+import { ErrorCode, isTaskdError, TaskdError } from '../../base/errors.js';
+import type { Deadline } from '../../link/deadline.js';
+import { finalStates, type Run, runOf, stateNumber } from '../../model/run.js';
+import type { taskd } from '../../net/wire/generated/messages.js';
+import { searchEndedRuns, searchRuns } from '../../net/wire/methods.js';
+import type { RunSources } from './run-lookup.js';
+import { type RunPosition, SearchMerge, type SourcePage } from './search-merge.js';
+
+/** The most runs in one answer, and the most `parents` in one filter. @internal */
+export const searchPageMax = 1_000;
+
+const endedNumbers: ReadonlySet<taskd.RunState> = new Set([...finalStates].map(stateNumber));
+
+/** @internal */
+export interface SearchQuery {
+  readonly filter: taskd.RunFilter.$Properties;
+  readonly before?: RunPosition | undefined;
+  /** How many runs to ask each source for. */
+  readonly countMax?: number;
+  readonly withPayloads?: boolean;
+  readonly signal?: AbortSignal | undefined;
+}
+
+/** @internal */
+export interface MergedPage extends SourcePage<taskd.FoundRun> {
+  /** As in `SearchRunsResponse`, for all answers so far. */
+  readonly hasHidden: boolean;
+}
+
+/** @internal */
+export const positionOf = ({ run }: taskd.FoundRun): RunPosition => run as taskd.RunView;
+
+/** @internal */
+export function foundRunOf({ run, argumentsBytes, resultBytes }: taskd.FoundRun): Run {
+  const cut = { ...(argumentsBytes > 0 && { argumentsBytes }), ...(resultBytes > 0 && { resultBytes }) };
+  return Object.assign(runOf(run as taskd.RunView), cut);
+}
+
+/** Yields the matching runs, highest position first. A page can be empty. The last one has no `next`. @internal */
+export async function* searchPages(
+  { schedulers, brokers }: Pick<RunSources, 'schedulers' | 'brokers'>,
+  { filter, before: start, countMax = searchPageMax, withPayloads = false, signal }: SearchQuery,
+  deadline: Deadline = schedulers.queryDeadline(),
+): AsyncGenerator<MergedPage, void, undefined> {
+  const merge = new SearchMerge(positionOf, start);
+  const states = filter.states ?? [];
+  const needsHistory = !filter.onlyDeadLetters && (states.length === 0 || states.some((s) => endedNumbers.has(s)));
+  let jobsTopicId = 0;
+  let hasHidden = false;
+
+  const pageOf = (answer: taskd.SearchRunsResponse): SourcePage<taskd.FoundRun> => {
+    hasHidden ||= answer.hasHidden;
+    return { runs: answer.runs as taskd.FoundRun[], next: (answer.next as taskd.RunPosition | null) ?? undefined };
+  };
+  const askShard = async (shard: number, before: RunPosition | undefined): Promise<void> => {
+    const request = { shard, jobsTopicId, filter, before: before ?? null, countMax, withPayloads };
+    const answer = await schedulers.ask(shard, searchRuns, request, deadline, { signal });
+    merge.shardAnswered(shard, pageOf(answer));
+    for (const extra of answer.extraShards) merge.addShard(extra);
+  };
+  const askHistory = async (before: RunPosition | undefined, sinceMs: number): Promise<SourcePage<taskd.FoundRun>> => {
+    if (!needsHistory) return { runs: [], next: undefined };
+    const narrowed = sinceMs > (filter.sinceMs ?? 0) ? { ...filter, sinceMs } : filter;
+    const request = { filter: narrowed, before: before ?? null, countMax, withPayloads };
+    try {
+      return pageOf(await brokers.ask(searchEndedRuns, request, deadline));
+    } catch (cause) {
+      if (!isTaskdError(cause, ErrorCode.UNKNOWN_METHOD)) throw cause;
+      const message = "the server that has the history runs an older release, which can't search runs: update it";
+      throw new TaskdError(ErrorCode.UNKNOWN_METHOD, message, { cause });
+    }
+  };
+
+  if (filter.app) {
+    await schedulers.queryApp(
+      filter.app,
+      (app) => {
+        ({ jobsTopicId } = app);
+        return askShard(app.shard, start);
+      },
+      deadline,
+    );
+  } else {
+    for (const shard of await schedulers.usedShards('a search of runs', deadline)) merge.addShard(shard);
+  }
+  for (;;) {
+    signal?.throwIfAborted();
+    const question = merge.question();
+    if (question.to === 'shards') {
+      await Promise.all(question.shards.map(({ shard, before }) => askShard(shard, before)));
+      continue;
+    }
+    const page = merge.historyAnswered(await askHistory(question.before, question.sinceMs));
+    yield { ...page, hasHidden };
+    deadline.renew();
+    if (page.next === undefined) return;
+  }
+}
