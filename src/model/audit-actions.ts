@@ -7,8 +7,8 @@ export type AuditKind = (typeof auditKinds)[number];
 // biome-ignore format: one line for each kind
 export const auditActions = [
   'job.create', 'job.change', 'job.pause', 'job.resume', 'job.delete',
-  'run.start', 'run.backfill', 'run.cancel', 'run.signal', 'run.hurry', 'run.replay', 'run.purge',
-  'app.pause', 'app.resume', 'app.split', 'app.merge', 'app.delete',
+  'run.start', 'run.backfill', 'run.cancel', 'run.signal', 'run.hurry', 'run.replay', 'run.purge', 'run.erase',
+  'app.pause', 'app.resume', 'app.split', 'app.merge', 'app.delete', 'app.erase', 'app.retention',
   'calendar.create', 'calendar.change', 'calendar.delete',
   'limits.change',
   'token.issue', 'token.revoke',

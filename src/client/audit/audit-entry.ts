@@ -34,6 +34,9 @@ export interface AuditValue {
   readonly signal?: string;
   /** The id of the run that a replay has created. */
   readonly newRun?: string;
+  /** The number of runs that were erased together, if they are too many for an entry each. */
+  readonly count?: number;
+  readonly retention?: { readonly succeededMs?: number; readonly failedMs?: number };
   readonly token?: {
     readonly id: string;
     readonly rights: readonly string[];
@@ -65,7 +68,7 @@ export interface AuditEntry {
   readonly before?: AuditValue;
   /** Absent if the thing was deleted, cancelled or purged. */
   readonly after?: AuditValue;
-  /** Set if the trail has dropped `before` and `after` to make room. */
+  /** Set if the trail has dropped `before` and `after` to make room, or because the run was erased or has expired. */
   readonly valuesDropped?: true;
 }
 
@@ -94,7 +97,8 @@ export function placedEntry({ source, app, entry }: taskd.ListedAuditEntry): Pla
 
 function auditValue(value: taskd.AuditValue, shard: number, app: string, name: string): AuditValue {
   const { job, payload, omittedBytes, limits, calendar, shards, state, processor, signal } = value;
-  const { dueMs, fireMs, newRun } = value;
+  const { dueMs, fireMs, newRun, count, retention } = value;
+  const { succeededMs, failedMs } = retention ?? {};
   const sha256 = Buffer.from(value.omittedDigest).toString('hex');
   return {
     ...(job ? { job: jobVersion(value, app, name) } : payload.length > 0 && { payload: new Uint8Array(payload) }),
@@ -109,6 +113,8 @@ function auditValue(value: taskd.AuditValue, shard: number, app: string, name: s
     ...(fireMs != null && { fireMs }),
     ...(signal !== '' && { signal }),
     ...(newRun != null && { newRun: formatRunId(shard, newRun) }),
+    ...(count > 0 && { count }),
+    ...(retention && { retention: { ...(succeededMs ? { succeededMs } : {}), ...(failedMs ? { failedMs } : {}) } }),
   };
 }
 

@@ -70,6 +70,8 @@ const clientRules: ReadonlyMap<number, Rule> = new Map<number, Rule>([
   [RecordType.CALENDAR_PUT, { verb: 'manage', codec: taskd.CalendarPut }],
   [RecordType.APP_DELETE, { verb: 'manage', codec: taskd.AppDelete }],
   [RecordType.RUN_DISCARD, { verb: 'manage', codec: taskd.RunDiscard }],
+  [RecordType.RUN_ERASE, { verb: 'manage', codec: taskd.RunErase }],
+  [RecordType.APP_RETENTION, { verb: 'manage', codec: taskd.AppRetention }],
 ]);
 const workerRules: ReadonlyMap<number, Rule> = new Map<number, Rule>([
   [RecordType.RUN_REPORT, { verb: 'work', codec: taskd.RunReport }],

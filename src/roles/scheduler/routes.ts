@@ -133,6 +133,9 @@ function addShardRoutes(services: ServiceRegistry, deps: SchedulerDeps, schedule
     const app = shards.apps.nameOf(request.appId);
     answerNamedArtifacts(driver, request, call, shards, () => deps.historyArtifacts?.(app));
   });
+  on(methods.awaitErasure, ({ erasures }, driver, request, call) => erasures.awaitErasure(driver, request, call));
+  on(methods.wipeShard, ({ erasures }, driver, request, call) => erasures.wipeShard(driver, request, call));
+  on(methods.keptRuns, ({ erasures }, driver, request, call) => erasures.keptRuns(driver, request, call));
   on(methods.checkPause, ({ controls }, driver, request, call) => controls.check(driver, request, call));
   on(methods.splitApp, ({ splits }, driver, request, call) => splits.splitApp(driver, request, call));
   on(methods.submitTargets, ({ splits }, driver, request, call) => splits.submitTargets(driver, request, call));

@@ -7,6 +7,9 @@ import { AuditService } from './audit/audit-service.js';
 import { logEntries } from './audit/entry-log.js';
 import { CommandService } from './commands/command-service.js';
 import { argumentsBytesDefault } from './core/shard-core.js';
+import { ErasureRelay } from './erasure/erasure-relay.js';
+import { ErasureService } from './erasure/erasure-service.js';
+import { Expirer } from './erasure/expirer.js';
 import { HistoryWriter } from './history/history-writer.js';
 import { RunLogs } from './history/run-logs.js';
 import { Forgetter } from './memory/forgetter.js';
@@ -70,6 +73,7 @@ export class ShardSet {
   readonly steps: StepReader;
   readonly deadlocks: CallDeadlocks;
   readonly events: EventService;
+  readonly erasures: ErasureService;
   readonly splits: Splits;
   readonly controls: SharedControls;
   readonly alarms: Alarms | undefined;
@@ -95,13 +99,14 @@ export class ShardSet {
     const disk = new DiskLimits(runtime.logger, () => this.drivers);
     this.relay = new CallRelay(runtime, apps, () => this.drivers);
     const { memory } = options;
+    const jobs = new ClusterJobs(apps, () => this.drivers);
     const scheduler: SchedulerProcess = {
       ...host,
       memory,
       argumentsBytesMax: memory && Math.min(argumentsBytesDefault, (2 * memory.cacheBytes) / partitions),
       endedRunsMax: options.endedRunsMax,
       assignment: this.assignment,
-      jobs: new ClusterJobs(apps, () => this.drivers),
+      jobs,
       relay: this.relay,
       allowance: (shard, appId) => limits.allowance(shard, appId),
       shortage: (driver) => {
@@ -138,9 +143,12 @@ export class ShardSet {
     this.isHistoryOff = options.writesHistory === false;
     const history = this.isHistoryOff ? undefined : new HistoryWriter(runtime, deps, apps, drivers);
     this.events = new EventService(runtime, deps, { jobsTopicId, apps, queries: this.queries, history });
-    const cleaner = new Cleaner(runtime, drivers, history, options.cleanerPace ?? cleanerPace);
+    const cleaner = new Cleaner(runtime, drivers, history, jobs, options.cleanerPace ?? cleanerPace);
+    const relay = new ErasureRelay(runtime, deps, apps, drivers);
+    const expirer = new Expirer(runtime.clock, apps, drivers, history);
+    this.erasures = new ErasureService({ apps, queries: this.queries, relay, expirer, cleaner, history });
     const forgetter = memory && new Forgetter(runtime.clock, drivers, history, memory);
-    this.#tasks = [this.alarms, this.controls, autoSplit, history, cleaner, forgetter].filter(
+    this.#tasks = [this.alarms, this.controls, autoSplit, history, cleaner, forgetter, relay, expirer].filter(
       (task) => task !== undefined,
     );
   }

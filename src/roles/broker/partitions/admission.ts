@@ -7,6 +7,7 @@
 import { smallReportBytes } from '../../../base/disk-pressure.js';
 import { createsRun, type RunAdmission } from '../../../model/new-work.js';
 import { historyTopicName, jobsTopicName, runLogsTopicName } from '../../../model/system-topics.js';
+import { taskd } from '../../../net/wire/generated/messages.js';
 import { BatchClass, type BatchHeader, batchClass, headerBytes, readHeader } from '../../../storage/batch/header.js';
 import { readRecords } from '../../../storage/batch/record.js';
 import type { DiskSpace } from '../../../storage/log/disk-space.js';
@@ -40,9 +41,14 @@ const admitLines: Admission = (batch, space) => {
   if (!hasRoom(batch, space)) throw workRefused('the log lines of runs', space);
 };
 
-/** The history gives way earlier, so that a burst of it is never what makes the disk low. */
+/** The history gives way earlier, so that a burst of it is never what makes the disk low. Erasures always pass. */
 const admitHistory: Admission = (batch, space) => {
   if (!space.refusesWork && space.leftBytes - historyFactor * batch.length >= space.minFreeBytes) return;
+  let hasEntries = false;
+  readRecords(batch.subarray(headerBytes), 0, (readHeader(batch, 0) as BatchHeader).recordCount, ({ type }) => {
+    hasEntries ||= type !== taskd.HistoryRecordType.HISTORY_ERASURE;
+  });
+  if (!hasEntries) return;
   space.noteLow();
   throw workRefused('entries of the history', space);
 };

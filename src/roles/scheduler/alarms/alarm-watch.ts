@@ -256,13 +256,16 @@ export class AlarmWatch {
   }
 
   #findBadWorkers({ facts, nameOf }: ShardView, rules: AlarmRules, found: Map<string, Found>): void {
-    for (const { appId, worker, processor, error, sinceMs, lastedMs } of facts.heldBackWorkers()) {
+    for (const { appId, worker, processor, error, errorRun, sinceMs, lastedMs } of facts.heldBackWorkers()) {
       const app = nameOf(appId);
       const rule = rules.find('badWorker', app);
       if (rule === undefined) continue;
       const alarm = this.#alarm('badWorker', JSON.stringify([appId, worker, processor]), rule, app, sinceMs);
       const limit = rule.limits.badWorker!;
-      found.set(alarm.key!, { alarm: { ...alarm, worker, processor, error, limit }, isDue: lastedMs >= limit });
+      found.set(alarm.key!, {
+        alarm: { ...alarm, worker, processor, error, errorRun, limit },
+        isDue: lastedMs >= limit,
+      });
     }
   }
 

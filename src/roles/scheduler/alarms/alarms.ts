@@ -103,7 +103,10 @@ export class Alarms {
   list(call: ServerCall<taskd.IListAlarmsResponse>, direct: readonly ListedAlarm[]): void {
     const { principal } = call.peer;
     this.#assertReady();
-    const all = this.#table.lasting().filter(({ app }) => mayViewApp(app, call.peer));
+    const all = this.#table
+      .lasting()
+      .filter(({ app }) => mayViewApp(app, call.peer))
+      .map((alarm) => this.#shown(alarm));
     const alarms: taskd.Alarm[] = [];
     let bytes = 0;
     for (const alarm of all) {
@@ -159,7 +162,29 @@ export class Alarms {
   }
 
   #newSender(): AlarmSender {
-    return new AlarmSender(this.#runtime, this.#options.outlet, this.#table, (change) => this.#write([change]));
+    const { outlet } = this.#options;
+    const hiding: AlarmOutlet = {
+      get settings() {
+        return outlet.settings;
+      },
+      send: (receiver, message) => {
+        const alarms = message.alarms.map((change) => ({ ...change, alarm: this.#shown(change.alarm) }));
+        return outlet.send(receiver, { ...message, alarms });
+      },
+    };
+    return new AlarmSender(this.#runtime, hiding, this.#table, (change) => this.#write([change]));
+  }
+
+  /**
+   * An alarm quotes the error of a run only while the run's shard has that run, and has not erased it. Every alarm that is
+   * listed, sent or written passes here, so an erasure needs no record in taskd.alarms.
+   */
+  #shown<A extends taskd.Alarm.$Properties>(alarm: A): A | taskd.Alarm {
+    const run = alarm.errorRun ?? alarm.run;
+    if (run == null || !alarm.error) return alarm;
+    const driver = this.#drivers[alarm.shard ?? 0];
+    const isShown = driver?.state !== 'reading' && driver?.core.views.hasValuesOf(run);
+    return isShown ? alarm : new taskd.Alarm({ ...alarm, error: '' });
   }
 
   async #open(): Promise<void> {
@@ -243,7 +268,8 @@ export class Alarms {
   }
 
   async #write(changes: readonly taskd.AlarmRecord.$Properties[]): Promise<void> {
-    const records = changes.flatMap((change) => {
+    const records = changes.flatMap(({ began, kept, ...others }) => {
+      const change = { ...others, began: began ? this.#shown(began) : null, kept: kept ? this.#shown(kept) : null };
       try {
         return [{ value: taskd.AlarmRecord.encode(change).finish() }];
       } catch (error) {

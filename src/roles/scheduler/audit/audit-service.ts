@@ -14,6 +14,8 @@ import { gapsIn, hasGap } from './gaps.js';
 
 /** A page ends early at this size. */
 const pageBytesMax = 512 * 1024;
+/** A split app is deleted and erased in each of its shards, and each has a copy of its limits. */
+const inEachShard = ['app.delete', 'app.erase', 'limits.change'];
 
 interface Found extends AuditPosition {
   readonly app: string;
@@ -76,8 +78,7 @@ export class AuditService {
           const { timeMs, sequence, action } = entry;
           if (timeMs < oldestMs || !action.startsWith(prefix) || (name !== '' && entry.name !== name)) continue;
           if (run !== undefined && entry.run !== run.run) continue;
-          // A split app is deleted in each of its shards, and each has a copy of its limits.
-          if ((action === 'app.delete' || action === 'limits.change') && shard !== app.shard) continue;
+          if (inEachShard.includes(action) && shard !== app.shard) continue;
           const candidate = { timeMs, source, sequence, app: app.name, entry };
           if (before != null && newestFirst(before, candidate) >= 0) continue;
           if (found.push(candidate) < 4 * count) continue;

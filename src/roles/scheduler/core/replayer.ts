@@ -4,6 +4,7 @@ import { nameLengthMax } from '../../../base/limits.js';
 import {
   replayRulesCheckpoints,
   replayRulesDecisions,
+  replayRulesErasure,
   replayRulesFirst,
   replayRulesFullDisk,
   replayRulesGateway,
@@ -20,6 +21,7 @@ import type { StoredRecord } from '../../../storage/batch/record.js';
 import type { CommittedBatch } from '../../../storage/state-machine/task-log.js';
 import { AppMachine } from './app-machine.js';
 import { applyAudited, isAudited } from './audit/audit-recorder.js';
+import { Eraser } from './erasure/eraser.js';
 import { noBytes, tryDecode } from './hot-records.js';
 import { JobMachine } from './jobs/job-machine.js';
 import type { Job } from './jobs/job-table.js';
@@ -56,6 +58,8 @@ const recordTypes: readonly (readonly [type: taskd.RecordType, writers: number, 
   [RecordType.APP_DELETE, byClient, replayRulesPolicies],
   [RecordType.RUN_DISCARD, byClient, replayRulesPolicies],
   [RecordType.RUN_SIGNAL, byClient, replayRulesSteps],
+  [RecordType.RUN_ERASE, byClient, replayRulesErasure],
+  [RecordType.APP_RETENTION, byClient, replayRulesErasure],
   [RecordType.RUN_REPORT, byWorker | byOwner],
   [RecordType.WORKER_ALIVE, byWorker],
   [RecordType.ACQUIRE, byOwner],
@@ -92,6 +96,8 @@ const recordTypes: readonly (readonly [type: taskd.RecordType, writers: number, 
   [RecordType.CALL_ANSWERED, byOwner, replayRulesSteps],
   [RecordType.CALL_DROPPED, byOwner, replayRulesSteps],
   [RecordType.COMPENSATION_EXPIRED, byOwner],
+  [RecordType.RUNS_EXPIRED, byOwner, replayRulesErasure],
+  [RecordType.ERASURES_DONE, byOwner, replayRulesErasure],
 ];
 const writers: Uint8Array = new Uint8Array(128);
 const firstRules: Uint8Array = new Uint8Array(128);
@@ -125,6 +131,7 @@ export class Replayer {
   readonly #jobs: JobMachine;
   readonly #apps: AppMachine;
   readonly #calls: CallMachine;
+  readonly #eraser: Eraser;
   readonly target: DecisionTarget = { decidedRun: -1, decidedJob: undefined };
 
   constructor(state: ShardState) {
@@ -134,6 +141,7 @@ export class Replayer {
     this.#jobs = new JobMachine(state, this.runs, this.#creator);
     this.#apps = new AppMachine(state, this.runs, this.#jobs);
     this.#calls = new CallMachine(state, this.runs, this.#creator);
+    this.#eraser = new Eraser(state, this.runs);
   }
 
   /** Returns true if the record took effect. */
@@ -345,7 +353,10 @@ export class Replayer {
       }
       case RecordType.APP_DELETE: {
         const message = this.#command(taskd.AppDelete, value, offset);
-        return message !== undefined && this.#apps.deleted(message.appId, offset, appendMs);
+        if (message === undefined) return false;
+        const erases = message.erase && state.rules >= replayRulesErasure;
+        if (erases && !this.#eraser.appErased(message.appId, offset, appendMs)) return false;
+        return this.#apps.deleted(message.appId, offset, appendMs);
       }
       case RecordType.APP_PAUSE: {
         const message = this.#command(taskd.AppPause, value, offset);
@@ -358,6 +369,25 @@ export class Replayer {
       case RecordType.OUTBOX_RELEASE: {
         const message = tryDecode(taskd.OutboxRelease, value);
         return message !== undefined && this.#apps.outboxReleased(message, offset);
+      }
+      // Erasure and retention.
+      case RecordType.RUN_ERASE: {
+        const message = this.#command(taskd.RunErase, value, offset);
+        return message !== undefined && this.#eraser.erased(message, offset, appendMs);
+      }
+      case RecordType.APP_RETENTION: {
+        const message = this.#command(taskd.AppRetention, value, offset);
+        return message !== undefined && this.#eraser.retained(message, offset, appendMs);
+      }
+      case RecordType.RUNS_EXPIRED: {
+        const message = this.#decision(taskd.RunsExpired, value);
+        if (message !== undefined) this.#eraser.expired(message, offset, appendMs);
+        return message !== undefined;
+      }
+      case RecordType.ERASURES_DONE: {
+        const message = this.#decision(taskd.ErasuresDone, value);
+        if (message !== undefined) state.erasures.done(message, appendMs);
+        return message !== undefined;
       }
       // The shard and its log.
       case RecordType.WORKER_ALIVE:

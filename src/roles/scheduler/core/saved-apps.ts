@@ -48,6 +48,7 @@ function savedApp(app: App): taskd.SavedApp.$Properties {
     outbox: app.outboxKeys?.saved() ?? null,
     calendars: Array.from(app.calendars, ([name, days]) => ({ name, days: [...days] })),
     isDeleted: app.isDeleted,
+    retention: app.retention ?? null,
   };
 }
 
@@ -61,4 +62,5 @@ function restoreApp(app: App, saved: taskd.SavedApp): void {
   if (saved.calendars.length > 0)
     app.calendars = new Map(saved.calendars.map(({ name, days }) => [name!, new Set(days)]));
   app.isDeleted = saved.isDeleted;
+  app.retention = (saved.retention as taskd.Retention | null) ?? undefined;
 }

@@ -15,6 +15,7 @@ import type { PickerSource } from './dispatch/router.js';
 import type { Claim, Report, SessionInfo } from './dispatch/session.js';
 import type { StallReport } from './dispatch/stall.js';
 import { type Effect, EffectQueue } from './effects.js';
+import type { Erasures } from './erasure/erasures.js';
 import { HotWriter, newSubmitFields, noBytes, readSubmit, tryDecode } from './hot-records.js';
 import type { JobDirectory } from './jobs/dependencies.js';
 import { Dependencies } from './jobs/dependencies.js';
@@ -109,6 +110,8 @@ export class ShardCore {
   readonly checkpoints: Checkpoints;
   /** For the relay of remote calls. Only replay changes them. */
   readonly calls: Calls;
+  /** For the relay of erasures and the cleaner. Only replay changes them. */
+  readonly erasures: Erasures;
   readonly memory: ShardMemory;
   /** For a test server. */
   readonly skips: TimeSkips;
@@ -131,6 +134,7 @@ export class ShardCore {
     this.#jobs = jobs;
     this.#decider = new Decider(this.#state, this.#owner, waiting, jobs, allowance);
     this.calls = this.#state.calls;
+    this.erasures = this.#state.erasures;
     this.memory = new ShardMemory(this.#state);
     this.skips = new TimeSkips(this.#state, this.#owner);
     this.failures = new FailureGroups(this.#state);

@@ -1,4 +1,5 @@
 import { ByteInterner } from '../../../base/byte-interner.js';
+import { ErrorCode } from '../../../base/errors.js';
 import {
   replayRulesArtifacts,
   replayRulesDecisions,
@@ -17,6 +18,7 @@ import type { Control } from './dispatch/control.js';
 import { DetachedLeases } from './dispatch/detached-leases.js';
 import { LeaseNotes } from './dispatch/lease-notes.js';
 import { type App, ReadyQueues } from './dispatch/ready-queue.js';
+import { Erasures } from './erasure/erasures.js';
 import { noBytes } from './hot-records.js';
 import { JobTable } from './jobs/job-table.js';
 import type { Verdict } from './queries/snapshots.js';
@@ -127,6 +129,14 @@ class Verdicts {
     if (this.#verdicts.size > verdictsMax) this.#verdicts.delete(this.#verdicts.keys().next().value!);
   }
 
+  /** Removes the keys that refused replays quote. A verdict doesn't say which run its key belongs to. */
+  dropKeys(): void {
+    for (const [offset, verdict] of this.#verdicts) {
+      if (verdict.code !== ErrorCode.CONFLICT) continue;
+      this.#verdicts.set(offset, { ...verdict, message: verdict.message.replace(/ key ".*"/s, ' key') });
+    }
+  }
+
   *saved(): Generator<taskd.SavedVerdict.$Properties> {
     for (const [offset, verdict] of this.#verdicts) yield { offset, ...verdict };
   }
@@ -156,6 +166,7 @@ export class ShardState {
   readonly notes: LeaseNotes = new LeaseNotes(this.runs);
   readonly verdicts: Verdicts = new Verdicts();
   readonly audit: AuditTrail = new AuditTrail();
+  readonly erasures: Erasures = new Erasures();
   readonly requests: RequestIds = new RequestIds();
   readonly ended: EndedRuns;
   readonly space: LogSpace = new LogSpace();
@@ -250,6 +261,18 @@ export class ShardState {
   /** How long ago the log got a record with this append time. */
   ageMs(appendMs: number): number {
     return Math.max(0, Math.round(this.logClock.nowMs - appendMs));
+  }
+
+  /** True if the run is unfinished, or a replay may go on with its arguments, inputs and parts. `row` may be 0. */
+  mayRun(row: number): boolean {
+    const { runs, relations } = this;
+    return row !== 0 && (runs.isLive(row) || runs.isDeadLetter(row) || relations.mayRepeat(runs, row));
+  }
+
+  /** False if the run is erased or forgotten. Copies of its error outside the log must then be hidden too. */
+  hasValuesOf(run: number): boolean {
+    const row = this.runs.find(run);
+    return row !== 0 && !this.runs.isErased(row);
   }
 
   /** True if an ended run is of no further use to anyone: see `RunsForgotten.deleted_before`. */

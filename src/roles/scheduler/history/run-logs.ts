@@ -40,7 +40,9 @@ import { readPage } from './run-log-page.js';
 const lateMs = 60_000;
 
 /** The fields needed to find a run's lines. */
-type LoggedRun = Pick<RunSnapshot, 'run' | 'attempt' | 'lost' | 'stops' | 'createdMs' | 'startedMs' | 'endedMs'>;
+type LoggedRun = Pick<RunSnapshot, 'run' | 'attempt' | 'lost' | 'stops' | 'createdMs' | 'startedMs' | 'endedMs'> & {
+  readonly isErased?: boolean;
+};
 
 export class RunLogs {
   readonly #deps: SchedulerDeps;
@@ -62,7 +64,7 @@ export class RunLogs {
     this.#queries = queries;
   }
 
-  /** Stores a worker's log lines, and answers once they are on disk. Ignores lines of runs that don't exist. */
+  /** Stores a worker's log lines, and answers once they are on disk. Ignores lines of runs that don't exist or are erased. */
   store(
     driver: ShardDriver,
     { parts }: taskd.StoreRunLogsRequest,
@@ -72,7 +74,7 @@ export class RunLogs {
     let bytes = 0;
     for (const part of parts as taskd.RunLogPart[]) {
       const run = driver.core.views.run(part.run);
-      if (run === undefined) continue;
+      if (run === undefined || run.isErased) continue;
       checkMayWork(this.#apps.nameOf(run.appId), call.peer);
       this.#noteMore(driver.shard, part);
       if (part.lines.length === 0) continue;
@@ -160,6 +162,7 @@ export class RunLogs {
     request: taskd.ReadRunLogsRequest,
     call: ServerCall<unknown>,
   ): Promise<taskd.ReadRunLogsResponse.$Properties> {
+    if (run.isErased) return { next: request.after ?? 0, complete: true };
     // First check whether all of the run's lines have arrived, and then wait for the appends in flight. In the opposite
     // order, the last lines could arrive between the two steps. The answer would then be marked complete, although
     // those lines weren't in the log yet.

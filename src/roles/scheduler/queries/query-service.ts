@@ -256,6 +256,7 @@ export class QueryService {
       const days = app?.calendars.get(name);
       call.reply({
         limits: app?.limits ?? null,
+        retention: app?.retention ?? null,
         mayRecall: (app?.limitedAt ?? 0) > 0,
         calendarNames: [...(app?.calendars.keys() ?? [])].sort(),
         calendar: days === undefined ? null : { name, days: [...days] },
@@ -371,7 +372,8 @@ async function withOutcomes(
     const { result, resultArtifact = '', error } = runOutcome({ state: part.state!, attempt: 0 }, record);
     bytes += result.length + 3 * error.length;
     if (bytes > pageOutcomeBytesMax && i > 0) break;
-    page.push({ ...part, result, resultArtifact, error });
+    const isErased = part.cause < 0 && isFinal(part.state!);
+    page.push({ ...part, result, resultArtifact, error: isErased ? 'the run was erased or has expired' : error });
   }
   return page;
 }

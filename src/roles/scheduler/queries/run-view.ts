@@ -40,6 +40,7 @@ export function runView(shard: number, app: string, run: RunSnapshot): RunView {
     timeoutMs: run.timeoutMs,
     delaysMs: [...run.delaysMs],
     links: run.links,
+    isErased: run.isErased || null,
   };
 }
 
@@ -96,7 +97,7 @@ export interface RunDetails {
 }
 
 type RunEnd = Pick<RunSnapshot, 'state' | 'attempt'> &
-  Partial<Pick<RunSnapshot, 'lost' | 'run' | 'links' | 'isReplaced'>>;
+  Partial<Pick<RunSnapshot, 'lost' | 'run' | 'links' | 'isReplaced' | 'isErased'>>;
 
 const report = newReportFields();
 const fromUtf8 = new TextDecoder('utf-8', { ignoreBOM: true });
@@ -124,7 +125,7 @@ export function runDetails(
 /** Like `runDetails`, but fills in only the result and the error. */
 export function runOutcome(run: RunEnd, cause: StoredRecord | undefined): RunDetails {
   const details: RunDetails = { arguments: noBytes, result: noBytes, error: '', replayOf: null };
-  if (cause === undefined) return details;
+  if (cause === undefined || run.isErased) return details;
   const { type, value = noBytes } = cause;
   if (isCancelledByItsCaller(run, type, value))
     details.error = 'cancelled because its caller has stopped waiting for it';
@@ -201,6 +202,13 @@ function errorWithoutReport({ state, attempt, lost }: RunEnd, type: number, valu
       return '';
   }
 }
+
+/** The step that closes the call of a guest that was erased. */
+export const erasedChild: taskd.Step.$Properties = {
+  kind: taskd.StepKind.STEP_KIND_FAILURE,
+  error: 'the child was erased',
+  errorName: childCancelled,
+};
 
 /** Returns the step with which a child closes its call. `cause` is the record that ended the child in this `state`. */
 export function childOutcome(state: taskd.RunState, cause: StoredRecord | undefined): taskd.Step.$Properties {

@@ -22,7 +22,7 @@ interface Shard {
 
 export interface InputReader {
   /** Returns a copy of `links` in which each input (an upstream run) includes its result, read from the log. */
-  withResults(links: DispatchEffect['links']): Promise<DispatchEffect['links']>;
+  withResults(links: DispatchEffect['links'], appId: number): Promise<DispatchEffect['links']>;
 }
 
 type Complete = DispatchEffect & { readonly arguments: Uint8Array };
@@ -103,7 +103,7 @@ export class DispatchSender {
       effect.arguments === undefined
         ? records.at(effect.argumentsAt).then((record) => record && argumentsOf(record))
         : { arguments: effect.arguments };
-    Promise.all([given, this.#jobs.withResults(effect.links)]).then(
+    Promise.all([given, this.#jobs.withResults(effect.links, session.appId)]).then(
       ([found, links]) => {
         if (found !== undefined) done({ ...effect, ...found, links });
         else if (sessions.find(session.id) === session && core.leaseOf(effect.run, effect.token) !== 'ended') {

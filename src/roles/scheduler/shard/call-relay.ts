@@ -21,7 +21,7 @@ import type { NewRecord } from '../../../storage/batch/record.js';
 import type { AppDirectory } from '../apps/app-directory.js';
 import { childIn } from '../core/runs/arguments-cache.js';
 import { type Call, type CallId, callKey, type Guest } from '../core/steps/calls.js';
-import { childOutcome } from '../queries/run-view.js';
+import { childOutcome, erasedChild } from '../queries/run-view.js';
 import type { ShardDriver } from './shard-driver.js';
 
 const { RecordType } = taskd;
@@ -222,11 +222,13 @@ export class CallRelay {
     if (own !== from || call === undefined || guest === undefined) return undefined;
     if (guest.state === 0 && guest.child === call.child) return undefined;
     const isForeign = guest.appId !== from.core.calls.callerOf(call.journal).appId;
+    const { state } = guest;
+    const cause = guest.cause === 0 ? undefined : await to.records.undamagedAt(guest.cause);
     const outcome =
-      guest.state === 0
+      state === 0
         ? null
         : {
-            ...childOutcome(guest.state, await to.records.undamagedAt(guest.cause)),
+            ...(guest.cause === 0 ? erasedChild : childOutcome(state, cause)),
             app: isForeign ? this.#apps.nameOf(guest.appId) : '',
           };
     const answer = { epoch, call: id.id, childShard, child: guest.child, outcome };

@@ -22,15 +22,23 @@
  * from the history could no longer be added to it.
  *
  * While the broker's disk is short of space, the passes of reclaimer.ts replace the rounds.
+ *
+ * A *sweep* removes the values of erased and expired runs from the log, whatever that costs. It writes a checkpoint, does a
+ * round whose base is that checkpoint, trims the log, and writes an ErasuresDone. One sweep serves all erasures that were
+ * relayed before it began. It is due when a client asks for it, and after `sweepMs` at the latest.
  */
 
 import { doubledMs } from '../../../base/doubling.js';
 import { loggedText } from '../../../base/logged-error.js';
 import { replayRulesCheckpoints, replayRulesFullDisk } from '../../../model/replay-rules.js';
+import { taskd } from '../../../net/wire/generated/messages.js';
 import { aligned, type Timer } from '../../../runtime/clock.js';
 import type { Runtime } from '../../../runtime/runtime.js';
+import { elapse } from '../../../runtime/waiting.js';
 import { lastAtMost } from '../core/checkpoints/log-space.js';
+import { unsweptRunsMax } from '../core/erasure/erasures.js';
 import type { HistoryWriter } from '../history/history-writer.js';
+import type { ClusterJobs } from './cluster-jobs.js';
 import { LogRewrite } from './log-rewrite.js';
 import { Reclaimer } from './reclaimer.js';
 import type { ShardDriver } from './shard-driver.js';
@@ -88,6 +96,13 @@ const shortCheckMs = 1_000;
 /** A pass blocks the event loop for up to this long for each unit of the state's weight. Ten times that is left free. */
 const passMsPerWeight = 0.001;
 
+/** A sweep begins at most this long after an erasure or an expiry. */
+const sweepMs = 6 * 3_600_000;
+/** A sweep that was asked for waits at least this long after the last one, and at least as long as that one took. */
+const sweepPauseMs = 1_000;
+/** Other schedulers get this long to read up to a sweep's base before it is trimmed. Otherwise they load the shard again. */
+const followMs = 200;
+
 /** Thrown when the disk gets short during a round, whose copies might not fit. */
 const interrupted = new Error('the disk is short of space');
 
@@ -109,6 +124,12 @@ interface Progress {
   isOwed: boolean;
   /** Failures since the last complete round or trim. */
   failures: number;
+  /** The next sweep begins no earlier than this. */
+  sweepAtMs: number;
+  /** A caller waits until the erasures up to this offset are swept. -1 if none has. */
+  wantedAt: number;
+  /** Why the last attempt to clean the log has failed, or empty. */
+  problem: string;
 }
 
 type History = Pick<HistoryWriter, 'hasAllEvictedRuns' | 'writtenBefore'>;
@@ -117,17 +138,25 @@ export class Cleaner {
   readonly #runtime: Runtime;
   readonly #drivers: readonly ShardDriver[];
   readonly #history: History | undefined;
+  readonly #jobs: Pick<ClusterJobs, 'isErased'>;
   readonly #pace: CleanerPace;
   readonly #progress = new Map<ShardDriver, Progress>();
   /** The shards that are in a round or a trim. */
   readonly #busy = new Set<ShardDriver>();
   #timer: Timer | undefined;
   #checks = 0;
-  /** Shards take turns, because each pass counts on the same free space. */
+  /** Shards take turns, because each pass or sweep counts on the same free space. */
   #isReclaiming = false;
 
   /** `history` is undefined if the history is turned off. */
-  constructor(runtime: Runtime, drivers: readonly ShardDriver[], history: History | undefined, pace: CleanerPace) {
+  constructor(
+    runtime: Runtime,
+    drivers: readonly ShardDriver[],
+    history: History | undefined,
+    jobs: Pick<ClusterJobs, 'isErased'>,
+    pace: CleanerPace,
+  ) {
+    this.#jobs = jobs;
     this.#runtime = runtime;
     this.#drivers = drivers;
     this.#history = history;
@@ -150,6 +179,18 @@ export class Cleaner {
     this.#timer?.cancel();
   }
 
+  /** Asks for a sweep of the relayed erasures up to `offset`. Call it until they are swept. Returns what they wait for. */
+  sweepSoon(driver: ShardDriver, offset: number): string {
+    const progress = this.#progressOf(driver);
+    progress.wantedAt = Math.max(progress.wantedAt, offset);
+    if (driver.state === 'active' && !this.#busy.has(driver) && this.#isSweepDue(driver, progress))
+      void this.#check(driver);
+    if (progress.problem !== '') return `its log could not be cleaned: ${progress.problem}`;
+    if (!this.#hasHistory(driver)) return 'the history lacks some of its ended runs';
+    const behind = this.#drivers.find(({ isCurrent, isDamaged }) => !isCurrent && !isDamaged);
+    return behind === undefined ? 'its log is being cleaned' : `the log of shard ${behind.shard} is being read`;
+  }
+
   async #check(driver: ShardDriver): Promise<void> {
     const progress = this.#progressOf(driver);
     const { base } = driver.core.checkpoints.space;
@@ -159,10 +200,12 @@ export class Cleaner {
       if (base > progress.trimmedTo) {
         await driver.log.trimBefore(base);
         progress.trimmedTo = base;
-      } else if (isShort(driver)) await this.#reclaim(driver, progress);
+      } else if (this.#isSweepDue(driver, progress)) await this.#sweep(driver, progress);
+      else if (isShort(driver)) await this.#reclaim(driver, progress);
       else if (this.#isDue(driver, progress)) await this.#round(driver, progress);
       else return;
       progress.failures = 0;
+      progress.problem = '';
     } catch (error) {
       if (error === interrupted) return;
       if (progress.rewrite.isOwner && progress.failures === 0) {
@@ -171,7 +214,8 @@ export class Cleaner {
       }
       // Back off, because each failed round may add another checkpoint to the log.
       const waitMs = doubledMs(this.#pace.roundMs, backoffRoundsMax * this.#pace.roundMs, progress.failures++);
-      progress.roundAtMs = this.#runtime.clock.monotonicMs() + waitMs;
+      progress.problem = loggedText(error);
+      progress.sweepAtMs = progress.roundAtMs = this.#runtime.clock.monotonicMs() + waitMs;
       progress.passAtMs = this.#runtime.clock.monotonicMs() + this.#pace.checkMs;
     } finally {
       this.#busy.delete(driver);
@@ -196,6 +240,9 @@ export class Cleaner {
       decisions: 0,
       isOwed,
       failures: 0,
+      sweepAtMs: 0,
+      wantedAt: -1,
+      problem: '',
     };
     this.#progress.set(driver, progress);
     return progress;
@@ -204,17 +251,11 @@ export class Cleaner {
   async #reclaim(driver: ShardDriver, progress: Progress): Promise<void> {
     const { clock } = this.#runtime;
     if (clock.monotonicMs() < progress.passAtMs || !this.#mayRewrite(driver, progress)) return;
-    progress.reclaimer ??= new Reclaimer(this.#runtime, driver, progress.rewrite, {
-      logBytes: () => this.#drivers.reduce((sum, { core }) => sum + core.checkpoints.space.keptBytes, 0),
-      needed: () => this.#needed(driver),
-      historyEnd: () => this.#history?.writtenBefore(driver) ?? Number.POSITIVE_INFINITY,
-      hasHistory: () => this.#history?.hasAllEvictedRuns(driver) ?? true,
-    });
     const { space } = driver.core.checkpoints;
     const { base } = space;
     this.#isReclaiming = true;
     try {
-      await progress.reclaimer.pass(driver.log.pressure!);
+      await this.#reclaimerOf(driver, progress).pass(driver.log.pressure!);
     } finally {
       this.#isReclaiming = false;
       // A sweep leaves a single checkpoint. Write the second one when there is room.
@@ -223,8 +264,77 @@ export class Cleaner {
     progress.passAtMs = clock.monotonicMs() + 10 * passMsPerWeight * driver.core.checkpoints.weight;
   }
 
+  #reclaimerOf(driver: ShardDriver, progress: Progress): Reclaimer {
+    return (progress.reclaimer ??= new Reclaimer(this.#runtime, driver, progress.rewrite, {
+      logBytes: () => this.#drivers.reduce((sum, { core }) => sum + core.checkpoints.space.keptBytes, 0),
+      needed: () => this.#needed(driver),
+      historyEnd: () => this.#history?.writtenBefore(driver) ?? Number.POSITIVE_INFINITY,
+      hasHistory: () => this.#history?.hasAllEvictedRuns(driver) ?? true,
+    }));
+  }
+
+  /** True if a checkpoint loses no run for the history. A low disk takes no history, so waiting for it would never end. */
+  #hasHistory(driver: ShardDriver): boolean {
+    return driver.log.pressure?.wasLow === true || (this.#history?.hasAllEvictedRuns(driver) ?? true);
+  }
+
+  #isSweepDue(driver: ShardDriver, progress: Progress): boolean {
+    const { erasures, views } = driver.core;
+    const { sweptBefore, unsweptRuns, unsweptSinceMs } = erasures;
+    const monoMs = this.#runtime.clock.monotonicMs();
+    if (!erasures.needsSweep || monoMs < progress.sweepAtMs || this.#isReclaiming) return false;
+    // The relay still needs the records of its erasures.
+    if (!erasures.isRelayed(Math.max(sweptBefore, progress.wantedAt))) return false;
+    // A clock that was set back must not postpone the sweep.
+    const isOld = Math.abs(views.logTimeMs(monoMs) - unsweptSinceMs) >= sweepMs;
+    const isDue =
+      progress.wantedAt >= sweptBefore ||
+      ((isOld || unsweptRuns >= unsweptRunsMax / 2) && erasures.unrelayed.length === 0);
+    return isDue && this.#hasHistory(driver) && this.#mayRewrite(driver, progress);
+  }
+
+  async #sweep(driver: ShardDriver, progress: Progress): Promise<void> {
+    const { clock, logger } = this.#runtime;
+    const { erasures, nextOffset } = driver.core;
+    const { rewrite } = progress;
+    const sweptBefore = erasures.unrelayed[0]?.cause ?? nextOffset;
+    const beganMs = clock.monotonicMs();
+    this.#isReclaiming = true;
+    try {
+      if (isShort(driver)) {
+        const hadRoom = await this.#reclaimerOf(driver, progress).sweep(driver.log.pressure!);
+        progress.isOwed = true;
+        if (!hadRoom) throw new Error('the disk has no room for a checkpoint and the copies: free some space');
+      } else await this.#sweepAtOnce(driver, progress);
+    } finally {
+      this.#isReclaiming = false;
+      progress.sweepAtMs = clock.monotonicMs() + Math.max(sweepPauseMs, clock.monotonicMs() - beganMs);
+    }
+    const value = taskd.ErasuresDone.encode({ epoch: rewrite.epoch, sweptBefore }).finish();
+    await rewrite.append([{ type: taskd.RecordType.ERASURES_DONE, value }]);
+    logger.info({ shard: driver.shard }, 'erased and expired runs were removed from the log of a shard');
+  }
+
+  async #sweepAtOnce(driver: ShardDriver, progress: Progress): Promise<void> {
+    const { clock } = this.#runtime;
+    const { rewrite } = progress;
+    const taken = rewrite.takeCheckpoint();
+    const base = taken.about.asOf;
+    await rewrite.writeCheckpoint(taken);
+    await rewrite.replayed(clock);
+    if (!this.#hasHistory(driver)) throw new Error('the history lacks some of its ended runs');
+    await this.#round(driver, progress, base);
+    await rewrite.replayed(clock);
+    if (driver.core.checkpoints.space.base !== base)
+      throw new Error(`the new start ${base} of the log has not taken effect`);
+    await elapse(clock, followMs);
+    await driver.log.trimBefore(base);
+    progress.trimmedTo = base;
+  }
+
   #needed({ shard, core }: ShardDriver): Float64Array {
-    return core.checkpoints.needed(this.#drivers.flatMap((each) => each.core.checkpoints.inputsFrom(shard)));
+    const isErased = (input: taskd.Input, appId: number): boolean => this.#jobs.isErased(input, appId);
+    return core.checkpoints.needed(this.#drivers.flatMap((each) => each.core.checkpoints.inputsFrom(shard, isErased)));
   }
 
   #mayRewrite(driver: ShardDriver, { rewrite }: Progress): boolean {
@@ -250,7 +360,8 @@ export class Cleaner {
     return isDue && (!isBusy || ++progress.postponed > postponedMax);
   }
 
-  async #round(driver: ShardDriver, progress: Progress): Promise<void> {
+  /** `sweptBase` is the base that a sweep needs. Without it, the round chooses one. */
+  async #round(driver: ShardDriver, progress: Progress, sweptBase?: number): Promise<void> {
     const { clock, logger } = this.#runtime;
     const { checkpoints } = driver.core;
     const { space, asOf } = checkpoints;
@@ -277,8 +388,8 @@ export class Cleaner {
     try {
       await rewrite.writeCheckpoint(taken);
       logger.debug({ shard: driver.shard, asOf, bytes, pauseMs }, 'checkpoint written');
-      if (isWorthwhile)
-        await rewrite.moveBase(cut.base, needed.subarray(0, lastAtMost(needed, cut.base - 1) + 1), false);
+      const base = sweptBase ?? (isWorthwhile ? cut.base : undefined);
+      if (base !== undefined) await rewrite.moveBase(base, needed.subarray(0, lastAtMost(needed, base - 1) + 1), false);
     } finally {
       rewrite.beforeAppend = () => {};
     }

@@ -1,3 +1,5 @@
+import { ErrorCode, TaskdError } from '../../../base/errors.js';
+import { formatRunId } from '../../../model/run-id.js';
 import { taskd } from '../../../net/wire/generated/messages.js';
 import type { AppDirectory } from '../apps/app-directory.js';
 import type { DispatchEffect } from '../core/effects.js';
@@ -44,10 +46,21 @@ export class ClusterJobs implements JobDirectory, InputReader {
     }
   }
 
-  async withResults(links: DispatchEffect['links']): Promise<DispatchEffect['links']> {
+  /** True if the run of an input of the app `appId` is erased. After a sweep, its record is missing instead. */
+  isErased({ of, shard, run }: taskd.Input.$Properties, appId: number): boolean {
+    const upstream = of?.app ? this.#apps.find(of.app)?.appId : appId;
+    return upstream !== undefined && this.#drivers()[shard ?? 0]?.core.erasures.covers(upstream, run ?? 0) === true;
+  }
+
+  async withResults(links: DispatchEffect['links'], appId: number): Promise<DispatchEffect['links']> {
     if (!links?.inputs?.length) return links;
     const inputs = links.inputs.map(async (input) => {
       const record = await this.#drivers()[input.shard ?? 0]?.records.undamagedAt(input.cause ?? 0);
+      if (record === undefined || this.isErased(input, appId)) {
+        const id = formatRunId(input.shard ?? 0, input.run ?? 0);
+        const text = `run ${id} of the job ${input.of?.job} was erased or has expired: run that job again`;
+        throw new TaskdError(ErrorCode.NOT_FOUND, text);
+      }
       return { ...input, result: runOutcome(succeeded, record).result };
     });
     return { ...links, inputs: await Promise.all(inputs) };

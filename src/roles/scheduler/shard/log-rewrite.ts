@@ -2,6 +2,8 @@
 
 import { recordBytesMax } from '../../../base/limits.js';
 import { taskd } from '../../../net/wire/generated/messages.js';
+import type { Clock } from '../../../runtime/clock.js';
+import { elapse } from '../../../runtime/waiting.js';
 import { BatchClass } from '../../../storage/batch/header.js';
 import type { NewRecord, StoredRecord } from '../../../storage/batch/record.js';
 import { carryOf, lastAtMost } from '../core/checkpoints/log-space.js';
@@ -20,6 +22,8 @@ const checkpointBytesMax = 512 * MIB - 1;
  * belong to a refused run or a refused job.
  */
 export const copyBytesMax: number = recordBytesMax - MIB;
+
+const replayWaitMs = 10;
 
 /** A shard's state, ready to be written. */
 export interface TakenCheckpoint {
@@ -90,6 +94,14 @@ export class LogRewrite {
     const offsets = await this.#driver.log.append(records, BatchClass.OWNER);
     this.writtenTo = offsets.at(-1)! + 1;
     return offsets;
+  }
+
+  /** Resolves when the shard's state includes all records that were written. */
+  async replayed(clock: Clock): Promise<void> {
+    while (this.#driver.core.nextOffset < this.writtenTo) {
+      if (!this.isOwner) throw this.#driver.notOwner();
+      await elapse(clock, replayWaitMs);
+    }
   }
 
   /**

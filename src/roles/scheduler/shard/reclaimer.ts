@@ -17,7 +17,6 @@
 import type { DiskPressure } from '../../../base/disk-pressure.js';
 import { taskd } from '../../../net/wire/generated/messages.js';
 import type { Runtime } from '../../../runtime/runtime.js';
-import { elapse } from '../../../runtime/waiting.js';
 import { lastAtMost } from '../core/checkpoints/log-space.js';
 import type { LogRewrite } from './log-rewrite.js';
 import { RecordSizes } from './record-sizes.js';
@@ -32,7 +31,6 @@ const stepShare = 1 / 3;
 const stepBytesMax = 256 * MIB;
 /** About what a run takes in a checkpoint, and in the records that the state doesn't refer to. */
 const runBytes = 32;
-const replayWaitMs = 10;
 
 export interface ReclaimerHost {
   /** The size of the logs of all shards. */
@@ -97,7 +95,7 @@ export class Reclaimer {
     const isEarly = (): boolean =>
       this.#sizes.sum(core.checkpoints.forgettable(Number.POSITIVE_INFINITY).deleted.offsets) >
       Math.max(copiedBytes / 2, garbageBytes());
-    if (garbageBytes() < worthBytes || isEarly() || !(await this.#sweep())) this.#idleAt = basis;
+    if (garbageBytes() < worthBytes || isEarly() || !(await this.sweep(pressure))) this.#idleAt = basis;
   }
 
   /** Resolves with true if runs were forgotten. */
@@ -124,7 +122,7 @@ export class Reclaimer {
       deletedBefore: endedBefore,
     }).finish();
     await this.#rewrite.append([{ type: taskd.RecordType.RUNS_FORGOTTEN, value }]);
-    await this.#replayed();
+    await this.#rewrite.replayed(this.#runtime.clock);
     const isInHistory = Math.max(before, deleted.count > 0 ? endedBefore : 0) <= this.#host.historyEnd();
     const text = 'the disk is short of space: a shard has forgotten ended runs';
     if (isInHistory) this.#runtime.logger.info({ shard }, text);
@@ -132,14 +130,15 @@ export class Reclaimer {
     return true;
   }
 
-  /** Resolves with false if the room didn't suffice. */
-  async #sweep(): Promise<boolean> {
+  /** Step 3. Resolves with false if the room didn't suffice. */
+  async sweep(pressure: DiskPressure): Promise<boolean> {
+    this.#room ??= pressure;
     // Moving up to the checkpoint that the log already has may make room for the new one.
     if (!(await this.#moveToCheckpoint())) return false;
     const taken = this.#rewrite.takeCheckpoint();
     if (taken.about.bytes > this.#usableBytes) return false;
     await this.#rewrite.writeCheckpoint(taken);
-    await this.#replayed();
+    await this.#rewrite.replayed(this.#runtime.clock);
     return this.#moveToCheckpoint();
   }
 
@@ -156,7 +155,7 @@ export class Reclaimer {
       const moved = needed.filter((offset) => space.placeOf(offset) < base);
       // A later sweep must move each batch in one step, perhaps with nothing but the kept room.
       await this.#rewrite.moveBase(base, moved, true, this.#room!.keptBytes / 4);
-      await this.#replayed();
+      await this.#rewrite.replayed(this.#runtime.clock);
       if (space.base !== base) throw new Error(`the new start ${base} of the log has not taken effect`);
       await log.trimBefore(base);
     }
@@ -188,13 +187,5 @@ export class Reclaimer {
     const { roomBytes, keptBytes, missingBytes } = this.#room!;
     // If the shortage has ended, at least `missingBytes` were freed.
     return Math.max(0, roomBytes - keptBytes / 2 + (pressure === undefined ? missingBytes : 0));
-  }
-
-  /** Resolves when the shard's state includes all records that were written. */
-  async #replayed(): Promise<void> {
-    while (this.#driver.core.nextOffset < this.#rewrite.writtenTo) {
-      if (!this.#rewrite.isOwner) throw this.#driver.notOwner();
-      await elapse(this.#runtime.clock, replayWaitMs);
-    }
   }
 }

@@ -6,6 +6,7 @@
 import { digestOf } from '../../../../base/digest.js';
 import { authorIn } from '../../../../model/audit.js';
 import type { AuditAction } from '../../../../model/audit-actions.js';
+import { replayRulesErasure } from '../../../../model/replay-rules.js';
 import { attemptsDefault } from '../../../../model/retry-defaults.js';
 import { taskd } from '../../../../net/wire/generated/messages.js';
 import type { StoredRecord } from '../../../../storage/batch/record.js';
@@ -23,6 +24,8 @@ type Change = Omit<NewEntry, 'timeMs'>;
 type Changes = () => readonly Change[];
 
 const payloadBytesMax = 16 * 1024;
+/** A record that erases more runs gets a single entry, so that a large erasure doesn't displace the rest of the trail. */
+const namedRunsMax = 20;
 
 /** True if the trail can get an entry from a client's record of this type, even if the record has no author. */
 export function isAuditedCommand(type: number): boolean {
@@ -152,15 +155,26 @@ function calendarChanged({ queues }: ShardState, appId: number, name: string): C
   });
 }
 
-/** Each job, calendar and limit of the app gets its own entry, which has its last value. */
-function appDeleted(state: ShardState, { appId }: taskd.AppDelete): Changes | undefined {
+function retained({ queues }: ShardState, { appId }: taskd.AppRetention): Changes {
+  const read = (): Value => {
+    const { succeededMs, failedMs } = queues.apps.get(appId)?.retention ?? {};
+    return { retention: { succeededMs: succeededMs || null, failedMs: failedMs || null } };
+  };
+  return compared(read, () => ({ action: 'app.retention', appId }));
+}
+
+/** Each job, calendar and limit of the app gets its own entry, which has its last value. Erased jobs have none. */
+function appDeleted(state: ShardState, { appId, erase }: taskd.AppDelete): Changes {
   const app = state.queues.apps.get(appId);
-  if (app?.isDeleted) return undefined;
+  const erasure: Change[] = erase && state.rules >= replayRulesErasure ? [{ action: 'app.erase', appId }] : [];
+  if (app?.isDeleted) return () => erasure;
   const jobs = state.jobs.ofApp(appId).sort((a, b) => a.generation - b.generation);
-  const deletions = jobs.flatMap(deletionOf);
+  const deletions = jobs
+    .flatMap(deletionOf)
+    .map((each) => (erasure.length > 0 ? { ...each, before: null, valuesDropped: true } : each));
   const calendars = [...(app?.calendars.keys() ?? [])].map((name) => calendarChanged(state, appId, name));
   const others = [...calendars, limited(state, { appId })];
-  return () => [...deletions, ...others.flatMap((changes) => changes()), { action: 'app.delete', appId }];
+  return () => [...deletions, ...others.flatMap((changes) => changes()), { action: 'app.delete', appId }, ...erasure];
 }
 
 // Runs.
@@ -231,6 +245,14 @@ function signalled(state: ShardState, { run, name, value }: taskd.RunSignal): Ch
   return () => [{ action: 'run.signal', ...about, after: { signal: name, ...payloadValue(value) } }];
 }
 
+/** Looks at no run, because schedulers differ in which ended runs they remember. */
+function erased({ erasures }: ShardState, { appId, runs }: taskd.RunErase, { offset }: StoredRecord): Changes {
+  const ids = [...new Set(runs)].filter((run) => run < offset && !erasures.covers(appId, run));
+  const about = { action: 'run.erase', appId } as const;
+  return () =>
+    ids.length > namedRunsMax ? [{ ...about, after: { count: ids.length } }] : ids.map((run) => ({ ...about, run }));
+}
+
 const watchers: ReadonlyMap<number, Watcher> = new Map([
   [RecordType.JOB_PUT, watcher<taskd.JobPause>(taskd.JobPause, proposed)],
   [RecordType.JOB_PAUSE, watcher<taskd.JobPause>(taskd.JobPause, proposed)],
@@ -246,6 +268,8 @@ const watchers: ReadonlyMap<number, Watcher> = new Map([
       calendarChanged(state, appId, calendar?.name ?? ''),
     ),
   ],
+  [RecordType.APP_RETENTION, watcher<taskd.AppRetention>(taskd.AppRetention, retained)],
+  [RecordType.RUN_ERASE, watcher<taskd.RunErase>(taskd.RunErase, erased)],
   [RecordType.RUN_SUBMIT, watcher<taskd.RunSubmit>(taskd.RunSubmit, submitted)],
   [RecordType.JOB_RUN, watcher<taskd.JobRun>(taskd.JobRun, jobRun)],
   [RecordType.RUN_CANCEL, watcher<taskd.RunCancel>(taskd.RunCancel, cancelled)],

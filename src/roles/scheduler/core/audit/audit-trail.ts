@@ -95,6 +95,20 @@ export class AuditTrail {
     this.onAdded(numbered);
   }
 
+  /** Makes the app's chosen entries bare. */
+  dropValues(appId: number, isChosen: (entry: KeptEntry) => boolean): void {
+    const grown = new Set<Series>();
+    for (const series of [...this.#series.values()]) {
+      if (series.appId !== appId || series.isBare || !series.entries.some(isChosen)) continue;
+      for (const entry of series.entries.splice(0)) {
+        if (isChosen(entry)) grown.add(this.#dropped(series, entry)!);
+        else series.entries.push(entry);
+      }
+      if (series.entries.length === 0) this.#series.delete(series.key);
+    }
+    for (const { entries } of grown) entries.sort((a, b) => a.sequence - b.sequence);
+  }
+
   /** Oldest first. */
   entries(): KeptEntry[] {
     return oldestFirst([...this.#series.values()]);
@@ -122,7 +136,12 @@ export class AuditTrail {
       who: author?.name || author?.via || '',
       encoded: Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length).toString('latin1'),
     };
-    const topic = kept.run >= 0 ? 'runs' : kept.action.endsWith('.delete') ? 'deletions' : 'settings';
+    const topic =
+      kept.run >= 0 || kept.action === 'run.erase'
+        ? 'runs'
+        : kept.action.endsWith('.delete')
+          ? 'deletions'
+          : 'settings';
     const isBare = entry.valuesDropped === true;
     const key = `${appId} ${topic} ${isBare} ${kept.who}`;
     const series: Series = this.#series.get(key) ?? { key, topic, isBare, appId, entries: [], bytes: 0 };
@@ -154,17 +173,23 @@ export class AuditTrail {
     return keptFrom > 0;
   }
 
-  /** Whole entries move to their bare series. */
   #dropBefore(series: Series, sequence: number): void {
     const count = series.entries.findIndex((entry) => entry.sequence >= sequence);
-    for (const entry of series.entries.splice(0, count < 0 ? series.entries.length : count)) {
-      series.bytes -= sizeOf(entry);
-      this.#bytes[series.topic] -= sizeOf(entry);
-      this.#size--;
-      if (series.isBare) continue;
-      const bare = { ...taskd.AuditEntry.decode(bytesOf(entry)), before: null, after: null, valuesDropped: true };
-      this.#keep(bare, taskd.AuditEntry.encode(bare).finish());
-    }
+    let bare: Series | undefined;
+    for (const entry of series.entries.splice(0, count < 0 ? series.entries.length : count))
+      bare = this.#dropped(series, entry);
+    // `dropValues` may have made younger entries bare.
+    bare?.entries.sort((a, b) => a.sequence - b.sequence);
     if (series.entries.length === 0) this.#series.delete(series.key);
+  }
+
+  /** Call this for an entry that has left its series. A whole entry moves to the end of its bare series, which is returned. */
+  #dropped(series: Series, entry: KeptEntry): Series | undefined {
+    series.bytes -= sizeOf(entry);
+    this.#bytes[series.topic] -= sizeOf(entry);
+    this.#size--;
+    if (series.isBare) return undefined;
+    const bare = { ...taskd.AuditEntry.decode(bytesOf(entry)), before: null, after: null, valuesDropped: true };
+    return this.#keep(bare, taskd.AuditEntry.encode(bare).finish());
   }
 }

@@ -61,6 +61,7 @@ function sectionsOf(state: ShardState, waiting: RunWaiting): { [F in Field]: Sec
     requestIds: state.requests,
     audit: state.audit,
     verdicts: state.verdicts,
+    erasures: state.erasures,
     // Keep this one last. It queues the due runs, and where a run waits depends on the other sections.
     order: orderSection(state, waiting),
   };
@@ -142,13 +143,14 @@ export class Checkpoints {
 
   /**
    * Finds the run results that this state's jobs and runs use as inputs, and returns the offsets of those that are in
-   * the log of `shard`. `shard` can be this state's own shard or another one.
+   * the log of `shard`. `shard` can be this state's own shard or another one. `isErased` gets the id of the app that
+   * uses the input.
    */
-  inputsFrom(shard: number): number[] {
+  inputsFrom(shard: number, isErased?: (input: taskd.Input, appId: number) => boolean): number[] {
     const offsets: number[] = [];
     for (const section of this.#sections.values()) {
-      for (const inputs of section.inputs?.() ?? []) {
-        for (const input of inputs) if (input.shard === shard) offsets.push(input.cause);
+      for (const { appId, inputs } of section.inputs?.() ?? []) {
+        for (const input of inputs) if (input.shard === shard && !isErased?.(input, appId)) offsets.push(input.cause);
       }
     }
     return offsets;

@@ -13,8 +13,8 @@ export interface Section<Entry> {
   loaded?(loading: Loading): void;
   /** Adds the offsets of the log records that the state refers to. The cleaner keeps only these. -1 is ignored. */
   addNeeded?(offsets: number[]): void;
-  /** The results of runs, in any shard, that the state uses as inputs. The cleaner keeps them too. */
-  inputs?(): Iterable<readonly taskd.Input[]>;
+  /** The results of runs, in any shard, that an app's jobs and runs use as inputs. The cleaner keeps them too. */
+  inputs?(): Iterable<{ readonly appId: number; readonly inputs: readonly taskd.Input[] }>;
   /** Restoring takes about as long as replaying this many records. Default: 0. */
   weight?(): number;
   /** Maximum number of entries in one part, for sections with large entries. */

@@ -80,6 +80,10 @@ export class App {
   outboxKeys: OutboxKeys | undefined;
   /** True from an AppDelete until the app's next job, run or setting. */
   isDeleted = false;
+  /** See AppRetention. Undefined if the app has none, and in its extra shards. */
+  retention: Pick<taskd.Retention, 'succeededMs' | 'failedMs'> | undefined;
+  /** True if this process has forgotten a run that wasn't erased, since the last RunsExpired. Replay must not read it. */
+  hasForgotten = false;
 
   constructor(id: number) {
     this.id = id;

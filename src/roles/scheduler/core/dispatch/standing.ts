@@ -17,6 +17,8 @@ export class Standing {
   failuresInRow = 0;
   /** The first line of the last failure's error. */
   error = '';
+  /** The run that had that failure. */
+  errorRun = 0;
   /** When the worker was held back. Log time. */
   heldSinceMs = 0;
   /** True if the last failure was a `NonRetryable`. That blames the run, so it causes no doubt. */

@@ -104,6 +104,7 @@ export class WorkerHealth {
       standing.queue = queue;
     standing.isFinal = report.nonRetryable === true && report.unfit !== true;
     standing.error = (report.error ?? '').slice(0, errorLengthMax).split('\n', 1)[0]!;
+    standing.errorRun = report.run ?? 0;
   }
 
   #isShared(queue: ReadyQueue, session: Session): boolean {

@@ -337,6 +337,17 @@ export class JobTable {
     }
   }
 
+  /** Drops the arguments, key and labels of a job that is deleted, or is about to be. */
+  dropValues(job: Job): void {
+    job.arguments = noBytes;
+    if (job.put !== undefined) job.put = new taskd.JobPut({ ...job.put, policy: null, argumentsArtifact: '' });
+  }
+
+  /** True if a job runs after a job with this name, in any app. */
+  hasDownstream(name: string): boolean {
+    return this.#downstream.has(name);
+  }
+
   /** Wakes the jobs that run after a job with this name, in any app. Returns true if there are any. */
   wakeAfter(name: string): boolean {
     for (const job of this.#downstream.get(name) ?? []) this.woken.add(job);

@@ -5,6 +5,7 @@ import { Flag, Trait } from '../runs/run-table.js';
 import { jobPayload, type ShardState } from '../shard-state.js';
 import type { Job } from './job-table.js';
 import { RecentRuns } from './recent-runs.js';
+import type { Success } from './success.js';
 import { restoredSuccess } from './successes.js';
 
 /** Loading one job takes about as long as replaying this many records. */
@@ -31,16 +32,18 @@ export function jobSection(state: ShardState): Section<taskd.SavedJob.$Propertie
     },
     addNeeded(offsets) {
       for (const job of jobs.all()) {
-        if (job.isInForce) offsets.push(job.version, job.success?.cause ?? -1, job.success?.newer?.cause ?? -1);
+        if (job.isInForce) offsets.push(job.version, resultAt(job.success), resultAt(job.success?.newer));
         for (const { offset } of job.proposals) offsets.push(offset);
       }
     },
     *inputs() {
-      for (const job of jobs.all()) yield job.inputs;
+      for (const job of jobs.all()) if (!job.isDeleted) yield job;
     },
     weight: () => jobs.size * jobWeight,
   };
 }
+
+const resultAt = (success: Success | null | undefined): number => (success?.isErased === false ? success.cause : -1);
 
 function savedJob({ jobs }: ShardState, job: Job): taskd.SavedJob.$Properties {
   const saved: taskd.SavedJob.$Properties = {

@@ -14,6 +14,8 @@ export interface Success extends Origin {
   readonly cause: number;
   readonly endedMs: number;
   readonly isReplay: boolean;
+  /** True if the run was erased or has expired. The log then no longer keeps the record at `cause`. */
+  readonly isErased: boolean;
   /** True if the run was a replay, and its job has consumed newer upstream successes than the run had. */
   readonly isOutdated: boolean;
   /** The `cause` of the job's success before this one. 0 if there is none, or if a checkpoint lacked it. */

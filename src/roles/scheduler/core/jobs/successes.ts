@@ -37,6 +37,7 @@ export function successOf(state: ShardState, row: number): Success {
     cause: runs.cause.get(row),
     endedMs: runs.timer.get(row),
     isReplay,
+    isErased: false,
     isOutdated: isReplay && !hasAll(relations.inputs.get(row) ?? noInputs, latestInputs(job)),
     previousCause: previous?.cause ?? 0,
     fireMs,
@@ -54,7 +55,21 @@ export function successOf(state: ShardState, row: number): Success {
 export function restoredSuccess(saved: taskd.SavedSuccess): Success {
   const { run, cause, endedMs, isReplay, isOutdated, previousCause, fireMs = null, isBackfill, askedMs, count } = saved;
   const newer = saved.newer == null ? null : restoredSuccess(saved.newer as taskd.SavedSuccess);
-  return { run, cause, endedMs, isReplay, isOutdated, previousCause, fireMs, isBackfill, askedMs, count, newer };
+  const { isErased } = saved;
+  return {
+    run,
+    cause,
+    endedMs,
+    isReplay,
+    isErased,
+    isOutdated,
+    previousCause,
+    fireMs,
+    isBackfill,
+    askedMs,
+    count,
+    newer,
+  };
 }
 
 /**

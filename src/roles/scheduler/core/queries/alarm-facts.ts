@@ -54,6 +54,8 @@ export interface WorkerFact {
   readonly worker: string;
   readonly processor: string;
   readonly error: string;
+  /** The run that has failed with `error`. */
+  readonly errorRun: number;
   readonly sinceMs: number;
   /** For how long its failures have stood out, by the monotonic clock. */
   readonly lastedMs: number;
@@ -158,8 +160,16 @@ export class AlarmFacts {
   *heldBackWorkers(): IterableIterator<WorkerFact> {
     for (const session of this.#owner.sessions.attached()) {
       const { appId, workerId: worker } = session.info;
-      for (const [processor, { error, heldSinceMs, doubtedMs }] of heldBack(session)) {
-        yield { appId, worker, processor, error, sinceMs: heldSinceMs, lastedMs: this.#owner.monoMs - doubtedMs! };
+      for (const [processor, { error, errorRun, heldSinceMs, doubtedMs }] of heldBack(session)) {
+        yield {
+          appId,
+          worker,
+          processor,
+          error,
+          errorRun,
+          sinceMs: heldSinceMs,
+          lastedMs: this.#owner.monoMs - doubtedMs!,
+        };
       }
     }
   }

@@ -36,7 +36,9 @@ export interface RunSnapshot {
   readonly isReplay: boolean;
   /** A debounced successor has cancelled the run. */
   readonly isReplaced: boolean;
-  /** Offset of the record that contains the arguments. `argumentsOf` extracts them. */
+  /** The run shows no values, and the log may no longer have the record at `causeAt`. */
+  readonly isErased: boolean;
+  /** Offset of the record that contains the arguments, or -1 if the run is erased. `argumentsOf` extracts them. */
   readonly argumentsAt: number;
   /**
    * Offset of the record that ended the run or its last attempt (RunReport, LeaseLost, RunRefused …), or -1. The run's

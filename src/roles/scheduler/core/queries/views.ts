@@ -5,6 +5,7 @@ import type { Control } from '../dispatch/control.js';
 import type { App } from '../dispatch/ready-queue.js';
 import type { Unconfirmed } from '../dispatch/recalls.js';
 import { heldBack } from '../dispatch/worker-health.js';
+import { type ExpiryQuery, expiredRuns } from '../erasure/expiry.js';
 import { backfillEndMs } from '../jobs/backfills.js';
 import type { Dependencies, FoundSuccess } from '../jobs/dependencies.js';
 import type { JobPlanner } from '../jobs/job-planner.js';
@@ -116,6 +117,24 @@ export class Views {
     return row === 0 || id >= this.#state.uncommittedFrom ? undefined : this.#state.queues.of(row).app.id;
   }
 
+  /** See `ShardState.hasValuesOf`. */
+  hasValuesOf(id: number): boolean {
+    return this.#state.hasValuesOf(id);
+  }
+
+  expiredRuns(query: ExpiryQuery): Map<number, number[]> {
+    return expiredRuns(this.#state, query);
+  }
+
+  appIds(): Iterable<number> {
+    return this.#state.queues.apps.keys();
+  }
+
+  /** See `JobTable.hasDownstream`. */
+  hasDownstream(job: string): boolean {
+    return this.#state.jobs.hasDownstream(job);
+  }
+
   journal(id: number, from: number, max: number): JournalView | undefined {
     return journalView(this.#state, id, from, max);
   }
@@ -183,14 +202,13 @@ export class Views {
       for (const { offset } of job.proposals) offsets.push(offset);
     }
     runs.each((row) => {
-      if (queues.of(row).app.id !== appId) return;
-      const isAlive = runs.isLive(row) || runs.isDeadLetter(row) || this.#state.relations.mayRepeat(runs, row);
-      if (!isAlive && runs.timer.get(row) < endedSinceMs) return;
+      if (queues.of(row).app.id !== appId || runs.isErased(row)) return;
+      if (!this.#state.mayRun(row) && runs.timer.get(row) < endedSinceMs) return;
       if (runs.arguments.get(row) !== 0) offsets.push(runs.argumentsAt(row));
       this.#state.journals.of(row)?.addRecords(offsets);
       this.#state.relations.groups.get(row)?.parts.forEach((part) => {
         if (part!.argumentsAt >= 0) offsets.push(part!.argumentsAt);
-        if (part!.state === RunState.SUCCEEDED) offsets.push(part!.cause);
+        if (part!.state === RunState.SUCCEEDED && part!.cause >= 0) offsets.push(part!.cause);
       });
       if (runs.state.get(row) === RunState.SUCCEEDED) offsets.push(runs.cause.get(row));
     });
@@ -198,7 +216,11 @@ export class Views {
   }
 
   /** Returns an app's settings, or undefined if this shard doesn't know the app yet. */
-  app(appId: number): Pick<App, 'limits' | 'limitedAt' | 'pauses' | 'calendars' | 'isDeleted'> | undefined {
+  app(
+    appId: number,
+  ):
+    | Pick<App, 'limits' | 'limitedAt' | 'pauses' | 'calendars' | 'isDeleted' | 'retention' | 'hasForgotten'>
+    | undefined {
     return this.#state.queues.apps.get(appId);
   }
 
@@ -424,11 +446,11 @@ export class Views {
         lacks: session.lacks?.names(this.#owner.monoMs) ?? [],
         tags,
         zone,
-        heldBack: heldBack(session).map(([processor, { failuresInRow, heldSinceMs, error }]) => ({
+        heldBack: heldBack(session).map(([processor, { failuresInRow, heldSinceMs, error, errorRun }]) => ({
           processor,
           failures: failuresInRow,
           sinceMs: heldSinceMs,
-          error,
+          error: this.hasValuesOf(errorRun) ? error : '',
         })),
       });
     }
@@ -498,6 +520,8 @@ export class Views {
     const queue = queues.of(row);
     const worker = runs.worker.get(row);
     const isLive = runs.isLive(row);
+    const isErased = runs.isErased(row);
+    const links = this.#state.relations.links(runs, row);
     const { attemptsMax, delaysMs, timeoutMs } = specs.at(runs.spec.get(row));
     return {
       run: runs.id.get(row),
@@ -520,10 +544,11 @@ export class Views {
       priority: runs.priority.get(row),
       isReplay: runs.hasFlag(row, Flag.IS_REPLAY),
       isReplaced: runs.hasTrait(row, Trait.REPLACED) && runs.job.get(row) === 0,
-      argumentsAt: runs.argumentsAt(row),
+      isErased,
+      argumentsAt: isErased ? -1 : runs.argumentsAt(row),
       causeAt: runs.cause.get(row),
-      waitReason: isLive ? waitReason(this.#state, this.#owner, row) : undefined,
-      links: this.#state.relations.links(runs, row),
+      waitReason: isLive && !isErased ? waitReason(this.#state, this.#owner, row) : undefined,
+      links: isErased && links !== null ? { ...links, key: '', labels: [] } : links,
       lacksItems: isLive && (this.#state.relations.groups.get(row)?.missing ?? 0) > 0,
     };
   }

@@ -175,6 +175,9 @@ export class EndedRuns {
       else rows[(this.#first + kept++) % rows.length] = row;
     }
     this.#size = kept;
+    for (const row of this.#parents.splice(0)) {
+      (isTaken(row) && !this.#relations.mayRepeat(this.#runs, row) ? taken : this.#parents).push(row);
+    }
     return taken;
   }
 

@@ -11,9 +11,11 @@
  */
 
 import type { OwnReason } from '../../../../base/reason-sentences.js';
+import { replayRulesErasure } from '../../../../model/replay-rules.js';
 import type { taskd } from '../../../../net/wire/generated/messages.js';
 import { TimingWheel } from '../../../../timer/timing-wheel.js';
 import type { ReadyQueues } from '../dispatch/ready-queue.js';
+import { isKeyHash, keyHash } from '../erasure/key-hash.js';
 import type { JobTable } from '../jobs/job-table.js';
 import type { Journals } from '../steps/journal.js';
 import { type LogClock, RateWindow, rateReason } from './rate-window.js';
@@ -27,12 +29,13 @@ interface GateState {
   readonly jobs: JobTable;
   readonly logClock: LogClock;
   readonly journals: Journals;
+  readonly rules: number;
 }
 
 const recentMax = 4_096;
 
 class Gate {
-  readonly name: string;
+  name: string;
   /** The app and key for which `Gates.#recent` may return this gate. `appId` is -1 if it must not. */
   appId = -1;
   key = '';
@@ -74,6 +77,8 @@ export class Gates {
   /** Maps a timer's payload to its gate. The *payload* is the number that `#wheel` passes back when the timer fires. */
   readonly #byPayload = new Map<number, Gate>();
   #payloads = 0;
+  /** Number of restored gates that no run has used yet, and whose name is still a hash. */
+  #hashed = 0;
 
   constructor(state: GateState) {
     this.#state = state;
@@ -284,9 +289,12 @@ export class Gates {
     return this.#byPayload.size === 0 ? undefined : this.#wheel!.nextDueMs();
   }
 
+  /** A gate outlasts the runs of its key, which may be erased. So only the hash of its name is saved. */
   *saved(): Generator<taskd.SavedWindow.$Properties> {
+    const hashes = this.#state.rules >= replayRulesErasure;
     for (const gate of this.#byName.values()) {
-      if (gate.usedWindow?.isEmpty === false) yield gate.window.saved(gate.name);
+      const { name, usedWindow } = gate;
+      if (usedWindow?.isEmpty === false) yield usedWindow.saved(hashes && !isKeyHash(name) ? keyHash(name) : name);
     }
   }
 
@@ -294,6 +302,7 @@ export class Gates {
     const gate = new Gate(saved.name);
     gate.window.restore(saved);
     this.#byName.set(saved.name, gate);
+    if (isKeyHash(saved.name)) this.#hashed++;
   }
 
   /** Returns the run's gate, or undefined if the run has no limits. */
@@ -306,7 +315,7 @@ export class Gates {
     const recent = (this.#recent ??= new Array(recentMax))[slot] as Gate | undefined;
     if (recent?.appId === app.id && recent.key === policy.key) return recent;
     const name = policy.key === '' ? `${app.id} job ${jobs.at(runs.job.get(row)).name}` : `${app.id} key ${policy.key}`;
-    let gate = this.#byName.get(name);
+    let gate = this.#byName.get(name) ?? this.#restored(name);
     if (gate === undefined) {
       this.#sweep();
       this.#byName.set(name, (gate = new Gate(name)));
@@ -319,6 +328,16 @@ export class Gates {
     return gate;
   }
 
+  /** Gives a restored gate its name back. */
+  #restored(name: string): Gate | undefined {
+    const gate = this.#hashed === 0 ? undefined : this.#byName.get(keyHash(name));
+    if (gate === undefined) return undefined;
+    this.#hashed--;
+    this.#byName.delete(gate.name);
+    this.#byName.set((gate.name = name), gate);
+    return gate;
+  }
+
   /** Checks the next few gates, and removes each one that has no runs and an empty rate window. */
   #sweep(): void {
     const { logClock } = this.#state;
@@ -327,6 +346,7 @@ export class Gates {
       if (done) this.#cursor = this.#byName.values();
       else if (gate.permits + gate.waiting.size === 0 && gate.usedWindow?.waitMs(logClock.nowMs) === undefined) {
         this.#byName.delete(gate.name);
+        if (isKeyHash(gate.name)) this.#hashed--;
         gate.appId = -1;
       }
     }

@@ -1,5 +1,6 @@
 import type { taskd } from '../../../../net/wire/generated/messages.js';
 import { packNumbers, unpackNumbers } from '../checkpoints/packed-numbers.js';
+import { isKeyHash, keyHash } from '../erasure/key-hash.js';
 import { DoubleColumn, minusOnes, OptionalColumn, WordColumn } from './columns.js';
 import { KeyTable } from './key-table.js';
 import type { RunTable } from './run-table.js';
@@ -81,6 +82,8 @@ export class IdempotencyKeys {
   #cursor = 0;
   /** Number of keys up to `#cursor`. A checkpoint saves this number to restore the cursor's position. */
   #passed = 0;
+  /** False if no key in the list is a hash, so that a search need not compute one. */
+  #mayHaveHashes = false;
 
   constructor(runs: RunTable, store: IdempotencyStore, appId: number) {
     this.#runs = runs;
@@ -133,6 +136,25 @@ export class IdempotencyKeys {
     return true;
   }
 
+  /** Replaces the keys of the chosen runs by their hashes. Such a key still holds, and keeps its place in the list. */
+  hash(isChosen: (run: number) => boolean): void {
+    const { table, run, untilMs } = this.#store;
+    for (let before = 0, slot = this.#head; slot !== 0; before = this.#after(before), slot = this.#after(before)) {
+      const key = isChosen(run.get(slot)) ? table.text(slot) : undefined;
+      // A client may have used the hash itself as a key.
+      if (key === undefined || isKeyHash(key) || this.#slotOf(keyHash(key)) !== 0) continue;
+      const hashed = table.intern(this.#scope, keyHash(key));
+      run.set(hashed, run.get(slot));
+      untilMs.set(hashed, untilMs.get(slot));
+      this.#link(hashed, this.#after(slot));
+      this.#link(before, hashed);
+      if (this.#cursor === slot) this.#cursor = hashed;
+      run.set(slot, -1);
+      table.release(slot);
+      this.#mayHaveHashes = true;
+    }
+  }
+
   /** Call this before dropping the list. Otherwise its keys stay in the store. */
   clear(): void {
     this.#cursor = this.#passed = 0;
@@ -157,12 +179,17 @@ export class IdempotencyKeys {
   restore(saved: taskd.SavedIdempotencyKeys): void {
     const runs = unpackNumbers(saved.runs);
     const untilMs = unpackNumbers(saved.untilMs);
+    this.#mayHaveHashes ||= saved.keys.some(isKeyHash);
     for (const [i, key] of saved.keys.entries()) this.#set(key, runs[i]!, untilMs[i]!);
     for (; this.#passed < saved.passed; this.#passed++) this.#cursor = this.#after(this.#cursor);
   }
 
-  /** Returns the key's slot if the key is in the list, otherwise 0. */
+  /** Returns the slot of the key or of its hash, if one is in the list. Otherwise returns 0. */
   #listed(key: string): number {
+    return this.#slotOf(key) || (this.#mayHaveHashes ? this.#slotOf(keyHash(key)) : 0);
+  }
+
+  #slotOf(key: string): number {
     const slot = this.#store.table.find(this.#scope, key);
     return slot !== 0 && this.#store.run.get(slot) >= 0 ? slot : 0;
   }

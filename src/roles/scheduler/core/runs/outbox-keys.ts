@@ -56,6 +56,13 @@ export class OutboxKeys {
     return this.#held.size < size;
   }
 
+  /** The reason for a refusal may quote the run's settings. */
+  dropRefusals(isChosen: (run: number) => boolean): void {
+    for (const [key, { offset, refusal }] of this.#past) {
+      if (refusal !== '' && isChosen(offset)) this.#past.set(key, { offset, refusal: 'the run was refused' });
+    }
+  }
+
   releaseAll(offset: number): void {
     this.release(this.#held.keys(), offset);
   }

@@ -29,14 +29,14 @@ export interface Part {
   run: number;
   /** The final state of the part's latest run, or 0 if it hasn't ended. */
   state: number;
-  /** Offset of the record that ended the part's latest run, or -1. */
+  /** Offset of the record that ended the part's latest run. -1 until then, and after that run was erased or has expired. */
   cause: number;
   /** True if a client has purged the part's dead letter. */
   isPurged: boolean;
   /** While the part waits for a new run: the row of the dead run whose journal that one will take. Otherwise 0. */
   formerRow: number;
   /** For an item of a map: the offset of the record with its arguments. Otherwise -1. */
-  readonly argumentsAt: number;
+  argumentsAt: number;
   readonly needsArtifacts: boolean;
 }
 
@@ -219,6 +219,14 @@ export class RunRelations {
     if (this.inputs.size > 0) this.inputs.delete(row);
     if (this.callers.size > 0) this.#evictChild(row);
     this.fireMs.delete(row);
+  }
+
+  /** Drops the keys of an erased run that has ended, and its claim to a replay. */
+  erase(row: number): void {
+    this.keys.delete(row);
+    const caller = this.callers.get(row);
+    if (caller?.heldKeys.length) this.callers.set(row, new taskd.Caller({ ...caller, heldKeys: [] }));
+    if (this.formerParts.has(row)) this.takeFormer(this.parts.get(row)!);
   }
 
   #evictChild(row: number): void {

@@ -14,6 +14,7 @@
  * waiting, or leased but not begun ─RunExpired─▶ TIMED_OUT (see start-deadlines.ts)
  * waiting ─PartOrphaned─▶ READY for another worker, or DEAD
  * CANCELLING by RunCancel ─the lease ends─▶ CANCELLED, or SUCCEEDED if the attempt succeeded after all
+ * unfinished ─RunErase─▶ as after a final cancel, but always CANCELLED (see erasure/eraser.ts)
  * with stored steps ─RunCancel─▶ READY instead of CANCELLED, to compensate (see steps/compensations.ts)
  * CANCELLING by AttemptTimedOut: as from RUNNING, but LeaseLost counts as a failed attempt
  * RUNNING ─RunReport: suspended─▶ SCHEDULED ─an entry, or RunWoken─▶ READY (no attempt used; see steps/)
@@ -181,7 +182,7 @@ export class RunMachine {
   force(row: number, state: taskd.RunState, cause: number, appendMs: number): void {
     if (this.#state.runs.isLeased(row)) this.#endLease(row);
     else this.waiting.stopWaiting(row);
-    this.end(row, state, cause, appendMs);
+    this.end(row, this.#state.runs.isErased(row) ? RunState.CANCELLED : state, cause, appendMs);
   }
 
   /** Puts a run that was handed back where it was before its lease. */
@@ -222,7 +223,8 @@ export class RunMachine {
     if (!readReport(record.value ?? noBytes, fields)) return false;
     const row = runs.find(fields.run);
     if (row === 0 || runs.lease.get(row) !== fields.token) return false;
-    const isSuccess = fields.outcome === Outcome.OUTCOME_SUCCEEDED;
+    // The result of an erased run must reach no caller, parent or job.
+    const isSuccess = fields.outcome === Outcome.OUTCOME_SUCCEEDED && !runs.isErased(row);
     if (runs.isWaiting(row)) {
       // The lease of this attempt has ended already, and the run waits for its next try. A late success still counts,
       // but a late failure doesn't. Nor does anything after a suspension, which was this lease's report.
@@ -601,6 +603,7 @@ export class RunMachine {
     this.debouncer.ended(row, appendMs);
     observer.ended(row);
     this.children.runEnded(row, cause, appendMs);
+    if (runs.isErased(row)) this.strip(row, cause, appendMs);
     if (state !== RunState.DEAD && state !== RunState.TIMED_OUT) {
       this.#rememberEnded(row);
       return;
@@ -608,6 +611,30 @@ export class RunMachine {
     app.addDead(runs, row);
     const oldest = deadLetters.add(row);
     if (oldest !== 0) this.#drop(oldest, cause, appendMs);
+  }
+
+  /** Drops the values in the row of an erased run that has ended. `offset` is the record that is being replayed. */
+  strip(row: number, offset: number, appendMs: number): void {
+    const { runs, queues, journals, pastAttempts, relations, erasures } = this.#state;
+    const { records } = erasures.entry(queues.of(row).app.id, offset, appendMs);
+    const journal = journals.of(row);
+    if (runs.arguments.get(row) !== 0) records.push(runs.argumentsAt(row));
+    if (runs.cause.get(row) >= 0) records.push(runs.cause.get(row));
+    journal?.addRecords(records);
+    erasures.unfinished.delete(runs.id.get(row));
+    runs.arguments.set(row, 0);
+    journals.remove(row);
+    pastAttempts.evict(row);
+    relations.erase(row);
+    runs.terms.setLabels(row, []);
+    const policy = runs.policy.get(row);
+    if (policy !== 0) {
+      // An empty policy, because a run without one has no links to its parent or its parts.
+      runs.setPolicy(row, runs.policies.intern(noBytes, 0, 0, 0));
+      runs.policies.release(policy);
+    }
+    // Last, because the end of a child can evict this run.
+    this.children.cancelOpen(journal, offset, appendMs);
   }
 
   /** A dead letter will never be replayed, so its children work for nobody. */
@@ -721,10 +748,13 @@ export class RunMachine {
 
   /** RunsForgotten: evicts ended runs early, even if the history lacks them. */
   forgotten({ before, deletedBefore }: taskd.RunsForgotten): void {
-    const { runs, ended } = this.#state;
-    const isForgotten = (row: number): boolean =>
-      runs.cause.get(row) < (this.#state.isDeleted(row) ? Math.max(before, deletedBefore) : before);
-    for (const row of ended.takeAll(isForgotten)) this.#evict(row);
+    const { runs } = this.#state;
+    this.forget((row) => runs.cause.get(row) < (this.#state.isDeleted(row) ? Math.max(before, deletedBefore) : before));
+  }
+
+  /** Evicts the ended runs whose rows `isForgotten` selects. Dead letters stay. */
+  forget(isForgotten: (row: number) => boolean): void {
+    for (const row of this.#state.ended.takeAll(isForgotten)) this.#evict(row);
   }
 
   #rememberEnded(row: number): void {
@@ -742,6 +772,7 @@ export class RunMachine {
   #evict(row: number): void {
     const { runs, queues, specs, workers, jobs, relations } = this.#state;
     if (!runs.hasFlag(row, Flag.UNLISTED)) queues.of(row).app.counts[runs.state.get(row)]!--;
+    if (!runs.isErased(row)) queues.of(row).app.hasForgotten = true;
     queues.release(runs.queue.get(row));
     specs.release(runs.spec.get(row));
     if (runs.worker.get(row) !== 0) workers.release(runs.worker.get(row));

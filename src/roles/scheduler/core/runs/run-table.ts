@@ -151,6 +151,8 @@ export class RunTable {
   readonly stops: ByteColumn = new ByteColumn();
   /** Number of failed attempts that set their own delay, and so used no level of the ladder. */
   readonly ownDelays: ByteColumn = new ByteColumn();
+  /** 1 if the run is erased, otherwise 0. See erasure/eraser.ts. */
+  readonly erased: ByteColumn = new ByteColumn();
   /** Bits of `Flag`. */
   readonly flags: ByteColumn = new ByteColumn();
   /** Bits of `Mark`. */
@@ -208,6 +210,7 @@ export class RunTable {
     this.abandoned.set(row, 0);
     this.stops.set(row, 0);
     this.ownDelays.set(row, 0);
+    this.erased.set(row, 0);
     this.flags.set(row, 0);
     this.marks.set(row, 0);
     this.policy.set(row, 0);
@@ -240,6 +243,10 @@ export class RunTable {
 
   isLive(row: number): boolean {
     return this.isWaiting(row) || this.isLeased(row);
+  }
+
+  isErased(row: number): boolean {
+    return this.erased.get(row) !== 0;
   }
 
   policyOf(row: number): taskd.RunPolicy | undefined {

@@ -5,13 +5,17 @@ import type { Section } from '../checkpoints/section.js';
 import type { ShardState } from '../shard-state.js';
 import { type Part, PartGroup } from './part-group.js';
 
-export function inputSection({ runs, relations }: ShardState): Section<taskd.SavedInputs.$Properties> {
+export function inputSection(state: ShardState): Section<taskd.SavedInputs.$Properties> {
+  const { runs, queues, relations } = state;
   return {
     *saved() {
       for (const [row, inputs] of relations.inputs) yield { run: runs.id.get(row), inputs: [...inputs] };
     },
     restore: ({ run, inputs }: taskd.SavedInputs) => relations.inputs.set(runs.find(run), inputs as taskd.Input[]),
-    inputs: () => relations.inputs.values(),
+    *inputs() {
+      for (const [row, inputs] of relations.inputs)
+        if (state.mayRun(row)) yield { appId: queues.of(row).app.id, inputs };
+    },
   };
 }
 
@@ -38,7 +42,7 @@ export function groupSection(state: ShardState): Section<taskd.SavedGroup.$Prope
     addNeeded(offsets) {
       for (const { parts, parent, missing } of new Set(state.relations.groups.values())) {
         // The RunSubmit of a map has the digest of its items.
-        if (missing > 0) offsets.push(parent);
+        if (missing > 0 && state.mayRun(state.runs.find(parent))) offsets.push(parent);
         for (const part of parts) if (part !== undefined) offsets.push(part.argumentsAt, part.cause);
       }
     },

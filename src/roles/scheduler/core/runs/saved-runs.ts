@@ -23,7 +23,7 @@ const plainColumns = [
 /** These columns contain indexes into other tables. `restoreRuns` translates them: see `Loading.indexes`. */
 const indexColumns = ['queue', 'spec', 'policy', 'worker', 'job'] as const;
 /** Like `plainColumns`, but older checkpoints lack them. */
-const laterColumns = ['stops', 'ownDelays'] as const;
+const laterColumns = ['stops', 'ownDelays', 'erased'] as const;
 /** The columns of `SavedState.runs`. Their order is part of the format: add new ones at the end. */
 const savedColumns = [
   'id',
@@ -130,11 +130,12 @@ function link(state: ShardState, row: number): void {
   runs.zones.add(runs.id.get(row), runs.created.get(row));
   if (runs.policy.get(row) !== 0) {
     runs.policies.retain(runs.policy.get(row));
-    runs.terms.setKey(row, runs.policyOf(row)!.key);
+    if (!runs.isErased(row)) runs.terms.setKey(row, runs.policyOf(row)!.key);
   }
   if (runs.job.get(row) !== 0) linkJob(state, row, jobs.at(runs.job.get(row)));
   if (!runs.hasFlag(row, Flag.UNLISTED)) queues.of(row).app.counts[runs.state.get(row)]!++;
   if (runs.hasTrait(row, Trait.COMPENSATES) && runs.isLive(row)) state.compensations.add(row);
+  if (runs.isErased(row) && runs.isLive(row)) state.erasures.unfinished.add(runs.id.get(row));
   if (!runs.isLeased(row)) return;
   if (state.detached.has(row)) state.detached.add(row);
   else workers.at(worker).unclaimed.push(runs, row);
@@ -204,11 +205,23 @@ function restoreOrder(state: ShardState, waiting: RunWaiting, order: taskd.Saved
 }
 
 /** Adds the offsets of the records that a run refers to. */
-function addRecords({ runs, journals }: ShardState, row: number, offsets: number[]): void {
+function addRecords(state: ShardState, row: number, offsets: number[]): void {
+  const { runs, journals } = state;
+  // The record that has created a replay has only ids, unless it is a call.
+  if (runs.hasFlag(row, Flag.IS_REPLAY) && !(runs.isErased(row) && state.relations.callers.has(row))) {
+    offsets.push(runs.id.get(row));
+  }
+  if (runs.isErased(row) && !runs.isLive(row)) return;
   journals.of(row)?.addRecords(offsets);
   if (runs.arguments.get(row) !== 0) offsets.push(runs.argumentsAt(row));
-  if (runs.cause.get(row) >= 0) offsets.push(runs.cause.get(row));
-  if (runs.hasFlag(row, Flag.IS_REPLAY)) offsets.push(runs.id.get(row));
+  if (runs.cause.get(row) >= 0 && !isReplacedByErased(state, row)) offsets.push(runs.cause.get(row));
+}
+
+/** True if the record that has cancelled the run has the arguments of a newer run, which is erased. */
+function isReplacedByErased({ runs, queues, debounces, erasures }: ShardState, row: number): boolean {
+  if (runs.state.get(row) !== RunState.CANCELLED || erasures.unsweptRuns === 0) return false;
+  const cause = runs.cause.get(row);
+  return erasures.covers(queues.of(row).app.id, debounces.updates.find(cause) ?? cause);
 }
 
 /** A number of runs, and the sorted offsets of the records that they refer to. */

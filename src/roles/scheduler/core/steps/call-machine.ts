@@ -70,7 +70,8 @@ export class CallMachine {
     child: taskd.RunSubmit.$Properties,
     appendMs: number,
   ): boolean {
-    const { runs, calls, relations } = this.#state;
+    const { runs, calls, relations, erasures } = this.#state;
+    if (erasures.covers(guest.appId, run)) return false;
     if (state !== 0) {
       calls.addGuest({ ...guest, child: run, state, cause });
       return true;

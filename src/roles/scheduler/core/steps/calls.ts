@@ -32,7 +32,7 @@ export interface Guest {
   readonly call: CallId;
   readonly appId: number;
   readonly child: number;
-  /** The child's final state, and the offset of the record that ended it. Both are 0 until then. */
+  /** The child's final state, and the offset of the record that ended it. Both are 0 until then. See also `erase`. */
   state: taskd.RunState | 0;
   cause: number;
 }
@@ -108,6 +108,13 @@ export class Calls {
     return guest;
   }
 
+  /** Ends the app's chosen guests as CANCELLED with the cause 0, also those that have ended in another way. */
+  erase(appId: number, isChosen: (run: number) => boolean): void {
+    for (const guest of this.guests.values()) {
+      if (guest.appId === appId && isChosen(guest.child)) this.endGuest(guest, taskd.RunState.CANCELLED, 0);
+    }
+  }
+
   addLoan(journal: Journal, appId: number, at: number): void {
     const loans = this.#loans.get(journal) ?? [];
     this.#loans.set(journal, loans);
@@ -147,6 +154,7 @@ export class Calls {
     const row = relations.latestChildren.get(originRun);
     if (row === undefined || relations.callers.get(row)!.originMs !== originMs) return undefined;
     if (queues.of(row).app.id !== appId || runs.hasFlag(row, Flag.REPLAYED | Flag.DROPPED)) return undefined;
+    if (runs.isErased(row)) return undefined;
     const run = runs.id.get(row);
     if (runs.isLive(row) || runs.isDeadLetter(row)) return { run };
     const state = runs.state.get(row);
@@ -155,14 +163,14 @@ export class Calls {
 
   /** Adds the offsets of the records that guests refer to. */
   addNeeded(offsets: number[]): void {
-    for (const { state, cause } of this.guests.values()) if (state !== 0) offsets.push(cause);
+    for (const { cause } of this.guests.values()) if (cause !== 0) offsets.push(cause);
   }
 
   /** The offsets of the records in this shard that may name an artifact of the app, which remote calls still need. */
   payloadOffsets(appId: number): number[] {
     const offsets: number[] = [];
     for (const call of this.open.values()) if (call.shard >= 0 && call.appId === appId) offsets.push(call.id);
-    for (const guest of this.guests.values()) if (guest.state !== 0 && guest.appId === appId) offsets.push(guest.cause);
+    for (const guest of this.guests.values()) if (guest.cause !== 0 && guest.appId === appId) offsets.push(guest.cause);
     for (const loan of this.#allLoans()) if (loan.appId === appId) offsets.push(loan.at);
     return offsets;
   }

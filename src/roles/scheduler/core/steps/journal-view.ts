@@ -26,7 +26,9 @@ export function journalView(state: ShardState, id: number, from: number, max: nu
   const { runs, queues, journals, pastAttempts } = state;
   const row = journals.rowFor(id);
   if (row === 0 || id >= state.uncommittedFrom) return undefined;
-  const journal = journals.of(row);
+  // An erased run keeps its journal and its attempts until it has ended.
+  const isErased = runs.isErased(row);
+  const journal = isErased ? undefined : journals.of(row);
   const length = journal?.length ?? 0;
   const entries: Entry[] = [];
   for (let index = from; index < length && entries.length < max; index++) {
@@ -43,7 +45,7 @@ export function journalView(state: ShardState, id: number, from: number, max: nu
     length,
     entries,
     inbox: journal?.inbox ?? [],
-    attempts: pastAttempts.of(runs.find(id) || row),
+    attempts: isErased ? [] : pastAttempts.of(runs.find(id) || row),
     isForgotten: journals.forgotten.has(row),
   };
 }

@@ -232,6 +232,15 @@ export class Journals {
     return this.#runs.find(this.byFormerRun.get(id)?.run ?? id);
   }
 
+  /** Makes the ids of the chosen dead letters stop leading to their replays. `isChosen` also gets the row of the replay. */
+  dropFormerRuns(isChosen: (run: number, row: number) => boolean): void {
+    for (const [id, journal] of this.byFormerRun) {
+      if (!isChosen(id, this.#runs.find(journal.run))) continue;
+      this.byFormerRun.delete(id);
+      journal.formerRuns = journal.formerRuns!.filter((each) => each !== id);
+    }
+  }
+
   /** True for a dead part whose parent was replayed, until the part's new run takes its journal. */
   awaitsReplay(row: number): boolean {
     return this.#runs.hasFlag(row, Flag.REPLAYED) && this.byRow.has(row);

@@ -48,6 +48,7 @@ export function applySignal(
   if (refusal !== undefined) return refusal;
   const row = journals.rowFor(signal.run);
   if (row === 0) return { code: ErrorCode.NOT_FOUND, message: 'there is no such run, or it has ended: check its id' };
+  if (runs.isErased(row)) return { code: ErrorCode.CONFLICT, message: 'the run was erased, and takes no signals' };
   const before = journals.of(row);
   if (before?.signalKeys?.has(idempotencyKey)) return false;
   if (!runs.isLive(row) && !runs.isDeadLetter(row) && !journals.awaitsReplay(row)) {

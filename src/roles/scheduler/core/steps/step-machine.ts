@@ -24,6 +24,7 @@ export class StepMachine {
     const step = message.step as taskd.Step | null;
     const row = runs.find(message.run);
     if (step == null || row === 0 || !runs.isLeased(row) || runs.lease.get(row) !== message.token) return false;
+    if (runs.isErased(row)) return false;
     const before = journals.of(row);
     if (message.sequence !== (before?.stored?.length ?? 0) + 1) return false;
     if (stepRefusal(step, usageOf(before)) !== undefined) return false;

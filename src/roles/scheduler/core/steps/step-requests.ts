@@ -93,8 +93,9 @@ export function storedSteps(
   return { ...stored, ...(stepRefusal(missing, usageOf(journal)) ?? refusal ?? unknown) };
 }
 
-/** The row of the lease's run, or 0 if the lease has ended. */
+/** The row of the lease's run, or 0 if the lease has ended or the run is erased. */
 export function leasedRow({ runs, queues }: ShardState, appId: number, { run, token }: taskd.LeaseSteps): number {
   const row = runs.find(run);
-  return row !== 0 && runs.isLeased(row) && runs.lease.get(row) === token && queues.of(row).app.id === appId ? row : 0;
+  if (row === 0 || runs.isErased(row)) return 0;
+  return runs.isLeased(row) && runs.lease.get(row) === token && queues.of(row).app.id === appId ? row : 0;
 }

@@ -1,0 +1,207 @@
+/**
+ * Applies RunErase, `AppDelete.erase`, RunsExpired and AppRetention. See proto/erasure.proto.
+ *
+ * The state holds the values of a run in two kinds of places:
+ * - In the run's row. `RunMachine.strip` clears it when an erased run has ended. Until then the views hide it.
+ * - In state that outlasts the row, such as idempotency keys, part groups and the audit trail. Schedulers differ in which
+ *   ended runs they remember, so this state is searched by the runs' ids, and never through their rows.
+ */
+import { ErrorCode } from '../../../../base/errors.js';
+import { erasedRunsMax, retentionProblem } from '../../../../model/erasure.js';
+import { taskd } from '../../../../net/wire/generated/messages.js';
+import type { App } from '../dispatch/ready-queue.js';
+import type { Success } from '../jobs/success.js';
+import type { Part, PartGroup } from '../runs/part-group.js';
+import type { RunMachine } from '../runs/run-machine.js';
+import type { ShardState } from '../shard-state.js';
+import { type Unrelayed, unrelayedMax, unsweptRunsMax } from './erasures.js';
+
+const { RunState } = taskd;
+
+/** Selects runs of one app by their ids. */
+type IsChosen = (run: number) => boolean;
+
+export class Eraser {
+  readonly #state: ShardState;
+  readonly #runs: RunMachine;
+
+  constructor(state: ShardState, runs: RunMachine) {
+    this.#state = state;
+    this.#runs = runs;
+  }
+
+  /** RunErase. */
+  erased({ appId, runs: given }: taskd.RunErase, offset: number, appendMs: number): boolean {
+    const { erasures } = this.#state;
+    if (given.length > erasedRunsMax) {
+      const text = `the record erases ${given.length} runs, and at most ${erasedRunsMax} are allowed: write several`;
+      return this.#state.refuse(offset, ErrorCode.TOO_LARGE, text);
+    }
+    if (!this.#admits(offset)) return false;
+    // A later run must not be born erased in the history.
+    const ids = new Set(given.filter((run) => run < offset));
+    for (const run of ids) for (const part of this.#openParts(appId, run)) ids.add(part);
+    const entry = erasures.entry(appId, offset, appendMs);
+    entry.runs = [...ids].sort((a, b) => a - b);
+    for (const run of entry.runs) erasures.coverRun(appId, run, offset);
+    this.#erase(entry, entry.runs, (run) => ids.has(run));
+    this.#state.accept(offset);
+    return true;
+  }
+
+  /** What `AppDelete.erase` does before the app is deleted. Returns false if the record is refused. */
+  appErased(appId: number, offset: number, appendMs: number): boolean {
+    const { runs, queues, jobs, erasures, audit } = this.#state;
+    if (!this.#admits(offset)) return false;
+    const entry = erasures.entry(appId, offset, appendMs);
+    entry.isWholeApp = true;
+    erasures.coverApp(appId, offset);
+    const ids: number[] = [];
+    runs.each((row) => {
+      if (queues.of(row).app.id === appId) ids.push(runs.id.get(row));
+    });
+    for (const job of jobs.ofApp(appId)) entry.records.push(job.version);
+    ids.sort((a, b) => a - b);
+    this.#erase(entry, ids, (run) => run < offset);
+    // The arguments and labels of a job are those of its runs. A deleted job stays as long as the shard has one of them.
+    for (const job of jobs.all()) if (job.appId === appId) jobs.dropValues(job);
+    audit.dropValues(appId, ({ action }) => action.startsWith('job.'));
+    return true;
+  }
+
+  /** RunsExpired: like an erasure, but nothing is cancelled, the history isn't told, and the shard forgets the runs. */
+  expired({ appId, runs: given }: taskd.RunsExpired, offset: number, appendMs: number): void {
+    const { runs, queues, relations, erasures } = this.#state;
+    const isSpared = (row: number): boolean => row !== 0 && (runs.isLive(row) || relations.mayRepeat(runs, row));
+    const ids = new Set(given.filter((run) => !isSpared(runs.find(run))));
+    const entry = erasures.entry(appId, offset, appendMs);
+    const app = queues.app(appId);
+    app.hasForgotten = false;
+    if (ids.size === 0) return;
+    const isChosen: IsChosen = (run) => ids.has(run);
+    for (const run of ids) this.#eraseRow(entry, run);
+    this.#dropValues(app, entry, isChosen);
+    // A replay of their parent may have begun since the owner chose the runs.
+    for (const group of this.#groupsOf(app)) if (!this.#isOpen(group)) this.#dropParts(group, entry, isChosen);
+    this.#runs.forget((row) => runs.isErased(row) && ids.has(runs.id.get(row)) && queues.of(row).app === app);
+  }
+
+  /** AppRetention. The owner of each of the app's shards reads it from the home shard. */
+  retained({ appId, retention }: taskd.AppRetention, offset: number, appendMs: number): boolean {
+    const { succeededMs, failedMs } = (retention ?? new taskd.Retention()) as taskd.Retention;
+    const problem = retentionProblem({ succeededMs, failedMs });
+    if (problem !== '') return this.#state.refuse(offset, ErrorCode.INVALID, problem);
+    if (!this.#admits(offset)) return false;
+    const app = this.#state.queues.app(appId);
+    app.retention = succeededMs + failedMs === 0 ? undefined : { succeededMs, failedMs };
+    app.isDeleted = false;
+    this.#state.erasures.entry(appId, offset, appendMs).retention = { succeededMs, failedMs };
+    this.#state.accept(offset);
+    return true;
+  }
+
+  /** Refuses the record at `offset` and returns false if too much work is left from earlier erasures. */
+  #admits(offset: number): boolean {
+    const { unrelayed, unsweptRuns } = this.#state.erasures;
+    if (unrelayed.length < unrelayedMax && unsweptRuns < unsweptRunsMax) return true;
+    const backlog =
+      unrelayed.length < unrelayedMax
+        ? `${unsweptRunsMax} erased runs are still in the shard's log`
+        : `${unrelayedMax} erasures have not reached the history yet`;
+    const text = `${backlog}, which is the limit: try again later, and check the server's log if this lasts`;
+    return this.#state.refuse(offset, ErrorCode.BUSY, text);
+  }
+
+  /** The parts of a parent that is unfinished or a dead letter. They can't go on without it. */
+  #openParts(appId: number, parent: number): number[] {
+    const { runs, queues, relations } = this.#state;
+    const row = runs.find(parent);
+    const group = relations.groups.get(row);
+    if (group?.parent !== parent || queues.of(row).app.id !== appId || !this.#isOpen(group)) return [];
+    return group.parts.flatMap((part) => (part !== undefined && part.run >= 0 ? [part.run] : []));
+  }
+
+  /** `ids` is sorted, and includes all runs in memory that `isChosen` selects. */
+  #erase(entry: Unrelayed, ids: readonly number[], isChosen: IsChosen): void {
+    const { queues, journals, calls, verdicts, ended } = this.#state;
+    const app = queues.app(entry.appId);
+    // Before the runs end, so that no guest refers to a late report.
+    calls.erase(app.id, isChosen);
+    // Newest first, so that a parent doesn't make its parts compensate, and a cancel doesn't start the next run.
+    for (const run of ids.toReversed()) this.#eraseRow(entry, run);
+    this.#dropValues(app, entry, isChosen);
+    for (const group of this.#groupsOf(app)) this.#dropParts(group, entry, isChosen);
+    journals.dropFormerRuns((run, row) => isChosen(run) && queues.of(row).app === app);
+    verdicts.dropKeys();
+    ended.payloads.take(Number.POSITIVE_INFINITY);
+  }
+
+  #eraseRow({ appId, cause, appendMs }: Unrelayed, run: number): void {
+    const { runs, queues, erasures } = this.#state;
+    const row = runs.find(run);
+    if (row === 0 || queues.of(row).app.id !== appId || runs.isErased(row)) return;
+    runs.erased.set(row, 1);
+    if (runs.isLive(row)) {
+      erasures.unfinished.add(run);
+      runs.terms.setLabels(row, []);
+      runs.terms.setKey(row, '');
+      this.#runs.cancelFinally(run, cause, appendMs);
+      return;
+    }
+    this.#runs.strip(row, cause, appendMs);
+    this.#runs.discarded(run, cause, appendMs);
+  }
+
+  /** Clears the app's state that outlasts the rows of runs. */
+  #dropValues(app: App, { records }: Unrelayed, isChosen: IsChosen): void {
+    const { jobs, audit } = this.#state;
+    app.idempotencyKeys?.hash(isChosen);
+    app.outboxKeys?.dropRefusals(isChosen);
+    audit.dropValues(app.id, ({ run, action }) => run >= 0 && action !== 'run.erase' && isChosen(run));
+    const without = (success: Success): Success => {
+      const isNew = !success.isErased && isChosen(success.run);
+      if (isNew) records.push(success.cause);
+      return { ...success, isErased: success.isErased || isNew, newer: success.newer && without(success.newer) };
+    };
+    for (const job of jobs.ofApp(app.id)) if (job.success !== undefined) job.success = without(job.success);
+  }
+
+  #groupsOf(app: App): Set<PartGroup> {
+    const { queues, relations } = this.#state;
+    const groups = new Set<PartGroup>();
+    for (const [row, group] of relations.groups) if (queues.of(row).app === app) groups.add(group);
+    for (const [row, { group }] of relations.parts)
+      if (!groups.has(group) && queues.of(row).app === app) groups.add(group);
+    return groups;
+  }
+
+  /** True if the group's parent may still read the outcomes of its parts. */
+  #isOpen(group: PartGroup): boolean {
+    return this.#state.mayRun(this.#state.runs.find(group.parent));
+  }
+
+  #dropParts(group: PartGroup, { records }: Unrelayed, isChosen: IsChosen): void {
+    const { runs } = this.#state;
+    const isWhole = isChosen(group.parent);
+    if (isWhole) {
+      group.idempotencyKey = '';
+      group.isProvisional = false;
+    }
+    const awaitsSummary = !isWhole && this.#isOpen(group) && runs.policyOf(runs.find(group.parent))!.summary !== '';
+    for (const part of group.parts) {
+      if (part === undefined || !(isWhole || (part.run >= 0 && isChosen(part.run)))) continue;
+      records.push(part.argumentsAt, part.cause);
+      part.argumentsAt = part.cause = -1;
+      if (part.state !== 0) withoutOutcome(part, { awaitsSummary });
+    }
+  }
+}
+
+/** A summary must not take the part for a success without a result, and a replay of the parent must not repeat it. */
+function withoutOutcome(part: Part, { awaitsSummary }: { readonly awaitsSummary: boolean }): void {
+  if (part.state !== RunState.SUCCEEDED) part.isPurged = true;
+  else if (awaitsSummary) {
+    part.group.succeeded--;
+    part.group.ended(part, RunState.CANCELLED, -1);
+  }
+}
