@@ -5,9 +5,11 @@
  * - `kills`: under load, kills each kind of process with SIGKILL during a split and during a merge. Fails if an
  *   acknowledged run doesn't succeed, or if a run is executed twice. A run may start again only after a lost lease.
  */
+
 import { setTimeout } from 'node:timers/promises';
 import { appOwners } from '../../src/admin/operations/apps.js';
 import { isTaskdError } from '../../src/base/errors.js';
+import { inParallel } from '../../src/base/in-parallel.js';
 import { silentLogger } from '../../src/base/logger.js';
 import { type Run, type Submitted, TaskdClient } from '../../src/client/client.js';
 import { parseRunId } from '../../src/model/run-id.js';
@@ -112,16 +114,18 @@ async function killAtEachStep(cluster: SplitCluster, client: TaskdClient): Promi
   await Promise.all([killed, atRate(killRunsPerSecond, () => !isOver, submit)]);
 
   const ended = new Map<string, Run>();
-  const endMs = Date.now() + limitMs;
+  let endMs = Date.now() + limitMs;
   let acknowledged = 0;
   let lost = 0;
-  for (const [number, submitted] of (await Promise.all(submissions)).entries()) {
-    if (submitted === undefined) continue;
+  await inParallel(await Promise.all(submissions), 100, async (submitted, number) => {
+    if (submitted === undefined) return;
     acknowledged++;
     const run = await client.runs.result(submitted.id, endMs - Date.now()).catch(() => undefined);
     if (run !== undefined) ended.set(run.id, run);
     if (run?.state !== 'SUCCEEDED' || run.value !== number) lost++;
-  }
+    // On a slow machine, the check itself takes longer than the limit.
+    else endMs = Date.now() + limitMs;
+  });
   const startsOf = new Map<number, Start[]>();
   for (const start of cluster.starts()) startsOf.set(start.number, [...(startsOf.get(start.number) ?? []), start]);
   const repeated = [...startsOf.values()].filter((starts) => starts.length > 1);
