@@ -4,8 +4,9 @@
  *   --concurrency N      runs in flight; default 256. With 1, the percentiles are those of a run that is alone
  *   --seconds S          length of the warm-up, and of the measured phase; default 5
  *   --keys               each run has an idempotency key, and one of 1,000 concurrency keys
+ *   --labels             each run has two labels: one of 100 tenants, and a unique one. Also measures runs without them
  *   --replicas 3         three brokers, each with a scheduler, instead of one server
- *   --base BUILT_CLONE   also puts the same load on the server and the library of that clone
+ *   --base BUILT_CLONE   also puts the same load, without labels, on the server and the library of that clone
  *   --peer bullmq,restate  also measures these, without keys and on one server
  */
 import { join, resolve } from 'node:path';
@@ -20,15 +21,16 @@ interface Shape {
   readonly concurrency: number;
   readonly seconds: number;
   readonly keys: 'keys' | 'plain';
+  readonly labels: 'labels' | 'none';
   readonly replicas: number;
 }
 
 const loadScript = join(root, 'build', 'scripts', 'bench', 'awaited-load.js');
 
-function measure(clone: string, { concurrency, seconds, keys, replicas }: Shape): Promise<AwaitedFigures> {
+function measure(clone: string, { concurrency, seconds, keys, labels, replicas }: Shape): Promise<AwaitedFigures> {
   const script = join(clone, 'bin', 'taskd.cjs');
   const load = (server: string, pids: readonly number[]): Promise<AwaitedFigures> =>
-    figuresOf('awaited-load', loadScript, [clone, server, concurrency, seconds, keys, ...pids]);
+    figuresOf('awaited-load', loadScript, [clone, server, concurrency, seconds, keys, labels, ...pids]);
   return inFolder(async (folder) => {
     if (replicas === 3) {
       return withThreeBrokers(
@@ -53,6 +55,7 @@ export async function run(args: BenchArguments): Promise<BenchResult> {
     concurrency: Number(args['concurrency'] ?? 256),
     seconds: Number(args['seconds'] ?? 5),
     keys: args['keys'] === undefined ? 'plain' : 'keys',
+    labels: args['labels'] === undefined ? 'none' : 'labels',
     replicas: Number(args['replicas'] ?? 1),
   };
   if (shape.replicas !== 1 && shape.replicas !== 3) throw new Error('--replicas takes 1 or 3');
@@ -63,13 +66,15 @@ export async function run(args: BenchArguments): Promise<BenchResult> {
   }
   const mine = await measure(root, shape);
   const metrics: Record<string, number> = { ...mine };
-  if (args['base'] !== undefined) {
-    const base = await measure(resolve(String(args['base'])), shape);
-    for (const [name, value] of Object.entries(base)) metrics[`base.${name}`] = value;
+  const compareWith = async (side: string, clone: string): Promise<void> => {
+    const other = await measure(clone, { ...shape, labels: 'none' });
+    Object.assign(metrics, metricsOf(side, other));
     for (const name of ['runsPerSec', 'p50ms', 'cpuUsPerRun'] as const) {
-      metrics[`ratios.base.${name}`] = mine[name] / base[name];
+      metrics[`ratios.${side}.${name}`] = mine[name] / other[name];
     }
-  }
+  };
+  if (shape.labels === 'labels') await compareWith('unlabelled', root);
+  if (args['base'] !== undefined) await compareWith('base', resolve(String(args['base'])));
   for (const name of peers) {
     const argv = [0, 0, shape.concurrency, shape.seconds, 1, 'awaited'];
     const theirs = await measurePeer<AwaitedFigures>(name === 'bullmq' ? 'bullmq-awaited' : name, argv);

@@ -50,5 +50,11 @@ export function labelsLength(labels: LabelList | null | undefined): number {
 
 /** Every name becomes an own property, even `__proto__`. @internal */
 export function labelsIn(list: LabelList): Labels {
-  return Object.fromEntries(list.map(({ name, value }) => [name, value!]));
+  let labels: Record<string, string> = {};
+  // `Object.fromEntries` would take several times as long.
+  for (const { name, value } of list as readonly taskd.Label[]) {
+    if (name in labels) labels = { ...labels, [name]: value };
+    else labels[name] = value;
+  }
+  return labels;
 }

@@ -5,7 +5,7 @@ import { checkBoolean, checkInteger, instantMs, jobEndMs } from '../base/option-
 import { checkOptions, type OptionNames, shown } from '../base/options.js';
 import { taskd } from '../net/wire/generated/messages.js';
 import type { JobPolicy, RunPolicy } from './generated/settings.js';
-import { checkedLabels, labelsIn } from './labels.js';
+import { checkedLabels, hasOnlyLabels, labelsIn } from './labels.js';
 import { isSet } from './needed-rules.js';
 import { jobPolicyProblem, rateCountMax, ratePerMsMax, runPolicyProblem } from './policy-rules.js';
 import { type JobReference, type Rate, type Setting, type Strategy, settingsOf } from './setting-catalogue.js';
@@ -152,7 +152,8 @@ export function runPolicyOf(options: RunPolicy, user: 'run' | 'job', items?: num
   const fields = encoded(options, runSettings);
   if (fields === undefined && items === undefined) return null;
   const policy = new taskd.RunPolicy(items === undefined ? fields : { ...fields, map: true, parts: items });
-  refuse(runPolicyProblem(policy, user === 'job'));
+  // The codec of labels has checked them.
+  if (!hasOnlyLabels(policy)) refuse(runPolicyProblem(policy, user === 'job'));
   return policy;
 }
 

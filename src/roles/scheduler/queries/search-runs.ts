@@ -44,6 +44,8 @@ export function answerSearchRuns(
   const filter = checkedFilter(request);
   if (filter.app !== '') checkMayViewApp(filter.app, peer);
   const answer = async (): Promise<void> => {
+    // A search must find a run whose submission has resolved, or an erasure by label could miss it.
+    await new Promise<void>((resolve) => driver.staleGuard.whenChecked(resolve));
     if (filter.app === '') apps.assertReady();
     const appId = filter.app === '' ? undefined : (await apps.resolve(filter.app, false)).appId;
     const mayView = (id: number): boolean => peer.principal === undefined || mayViewApp(apps.nameOf(id), peer);

@@ -37,6 +37,8 @@ export class StaleGuard {
   #answeredMs: number = Number.POSITIVE_INFINITY;
   #isLogAway = false;
   readonly #waiting = new Map<Timer, () => void>();
+  /** The callers of `whenChecked`. */
+  readonly #checking = new Map<Timer, { readonly sinceMs: number; answer(): void }>();
 
   constructor(clock: Clock, checkLog: () => void) {
     this.#clock = clock;
@@ -74,10 +76,28 @@ export class StaleGuard {
     if (this.#waiting.size === 1) this.#checkLog();
   }
 
+  /**
+   * Calls `answer` after a check that begins from now on, so that the state has each record that is stored now. While
+   * the broker seems down, or after `waitMs`, the last known state must do.
+   */
+  whenChecked(answer: () => void): void {
+    if (this.#isLogAway) {
+      answer();
+      return;
+    }
+    const timer = this.#clock.timer(waitMs, () => {
+      this.#checking.delete(timer);
+      answer();
+    });
+    this.#checking.set(timer, { sinceMs: this.#clock.monotonicMs(), answer });
+    this.#checkLog();
+  }
+
   /** Call this when a read that began at `beganMs` has reached the end of the log. */
   logChecked(beganMs: number): void {
     this.#checkedMs = Math.max(this.#checkedMs, beganMs);
     this.#answeredMs = this.#clock.monotonicMs();
+    if (this.#checking.size > 0) this.#answerChecked(beganMs);
     if (!this.#isFresh()) return;
     this.#isLogAway = false;
     this.release();
@@ -97,6 +117,16 @@ export class StaleGuard {
       timer.cancel();
       answer();
     }
+  }
+
+  #answerChecked(beganMs: number): void {
+    for (const [timer, { sinceMs, answer }] of [...this.#checking]) {
+      if (sinceMs > beganMs) continue;
+      timer.cancel();
+      this.#checking.delete(timer);
+      answer();
+    }
+    if (this.#checking.size > 0) this.#checkLog();
   }
 
   #isFresh(): boolean {
