@@ -7,10 +7,12 @@
  * - `delayedBytes`: runs that wait for their time.
  * - `sharedKeysBytes`: ready runs with 1,000 keys and a concurrency of 1.
  * - `ownKeyBytes`: the same, but each run has its own key, a UUID.
+ * - `labelledBytes`: ready runs with two labels: one of 100 tenants, and a UUID.
  * - `idempotentBytes`: ready runs, each with a UUID as its idempotency key.
  * - `debouncedBytes`: runs that wait for their delay, each with a UUID as its debounce key.
  * - `sleepingBytes`: runs that have stored one step, and sleep for a month. Measured with a tenth of the runs.
  */
+import { checkedLabels } from '../../src/model/labels.js';
 import { taskd } from '../../src/net/wire/generated/messages.js';
 import type { ShardCore } from '../../src/roles/scheduler/core/shard-core.js';
 import { BatchClass } from '../../src/storage/batch/header.js';
@@ -66,6 +68,7 @@ export async function run(args: BenchArguments): Promise<BenchResult> {
       delayedBytes: await measure((index) => ({ delayMs: 3_600_000 + index })),
       sharedKeysBytes: await measure((index) => keyed(index % 1_000)),
       ownKeyBytes: await measure(keyed),
+      labelledBytes: await measure((index) => ({ policy: { labels: checkedLabels({ tenant: `tenant-${index % 100}`, document: uuid(index) }) } })),
       idempotentBytes: await measure((index) => ({ idempotencyKey: uuid(index), idempotencyMs: 86_400_000 })),
       debouncedBytes: await measure((index) => ({ debounce: { key: uuid(index), delayMs: 3_600_000 } })),
       sleepingBytes: await measure(() => ({}), true),

@@ -13,6 +13,7 @@ export async function pooled({ way, sign }: Order, context: RunContext): Promise
   if (way === 'return') return { way, job: context.job, attempt: context.attempt, runId: context.runId };
   if (way === 'bytes') return Buffer.from('1.10');
   if (way === 'names') return [context.app, context.processor, context.createdMs];
+  if (way === 'labels') return context.labels;
   if (way === 'throw') throw new NonRetryable('no such customer', { cause: new Error('the row is gone') });
   if (way === 'log') {
     context.log('by context');

@@ -21,8 +21,9 @@ const { LogSource } = taskd;
 const file = new URL('../support/pooled-processor.js', import.meta.url);
 const attemptOf = (processor: ProcessorPool, way: string, sign?: string, sink?: LogSink): Attempt => {
   const dispatch = { run: 5, token: 9, attempt: 2, job: 'nightly', processor: 'pooled', createdMs: 7 };
+  const links = { labels: [{ name: '__proto__', value: 'acme' }] };
   const args = Buffer.from(JSON.stringify({ way, sign }));
-  const attempt = new Attempt(taskd.Dispatch.create({ ...dispatch, arguments: args }), 3, processor, sink);
+  const attempt = new Attempt(taskd.Dispatch.create({ ...dispatch, links, arguments: args }), 3, processor, sink);
   return Object.assign(attempt, { app: 'shop' });
 };
 
@@ -39,6 +40,7 @@ for (const runIn of ['thread', 'process'] as const) {
       runId: '3:5',
     });
     t.equal(Buffer.from(await run('names')).toString(), '["shop","pooled",7]');
+    t.equal(Buffer.from(await run('labels')).toString(), '{"__proto__":"acme"}');
     t.equal(Buffer.from(await run('bytes')).toString(), '1.10');
 
     t.equal(

@@ -9,7 +9,7 @@ const labels = { document: 'd7', tenant: 'acme' };
 const echo = (_: unknown, context: ProcessorContext): Labels => context.labels;
 
 t.test("fires, backfills, runs by hand, parts, items, summaries and replays have their source's labels", (t) =>
-  onStage(async ({ client: { jobs, runs, deadLetters }, worker, elapse, now }) => {
+  onStage(async ({ client: { jobs, runs, dead: letters }, worker, elapse, now }) => {
     const seen: Record<string, Labels[]> = {};
     const note = (_: unknown, context: ProcessorContext): void => {
       (seen[context.processor] ??= []).push(context.labels);
@@ -25,7 +25,7 @@ t.test("fires, backfills, runs by hand, parts, items, summaries and replays have
     await runs.result((await runs.submit('a', { processor: 'part', parts: 2, summary: 'sum', labels })).id);
     await runs.result((await runs.map('a', { processor: 'item', labels, items: [1, 2] })).id);
     const dead = await runs.result((await runs.submit('a', { processor: 'dies', retry: { attemptsMax: 1 }, labels })).id);
-    t.same((await runs.result((await deadLetters.replay(dead.id)).id)).labels, labels);
+    t.same((await runs.result((await letters.replay(dead.id)).id)).labels, labels);
     t.notOk('labels' in (await runs.result((await runs.submit('a', { processor: 'plain' })).id)));
     const times = (count: number): Labels[] => range(count).map(() => labels);
     t.same(seen, { job: times(3), part: times(2), sum: times(1), item: times(2), dies: times(2), plain: [{}] });

@@ -83,9 +83,11 @@ export class RunSearch {
 
   #matches(row: number, filter: taskd.RunFilter, conditions: readonly Set<number>[]): boolean {
     const { runs, queues, jobs } = this.#state;
-    const { processor, job, states, onlyDeadLetters } = filter;
+    const { key, processor, job, states, onlyDeadLetters } = filter;
     if (processor !== '' && queues.of(row).processor !== processor) return false;
     if (job !== '' && jobs.nameAt(runs.job.get(row)) !== job) return false;
+    // An erased run has its policy until its lease ends, so a checkpoint can bring its key back into the index.
+    if (key !== '' && runs.isErased(row)) return false;
     if (onlyDeadLetters && !runs.isDeadLetter(row)) return false;
     if (states.length > 0 && !states.includes(this.#views.stateOf(runs.id.get(row)))) return false;
     return conditions.every((terms) => runs.terms.hasAny(row, terms));
