@@ -68,7 +68,9 @@ export async function run(args: BenchArguments): Promise<BenchResult> {
       delayedBytes: await measure((index) => ({ delayMs: 3_600_000 + index })),
       sharedKeysBytes: await measure((index) => keyed(index % 1_000)),
       ownKeyBytes: await measure(keyed),
-      labelledBytes: await measure((index) => ({ policy: { labels: checkedLabels({ tenant: `tenant-${index % 100}`, document: uuid(index) }) } })),
+      labelledBytes: await measure((index) => ({
+        policy: { labels: checkedLabels({ tenant: `tenant-${index % 100}`, document: uuid(index) }) },
+      })),
       idempotentBytes: await measure((index) => ({ idempotencyKey: uuid(index), idempotencyMs: 86_400_000 })),
       debouncedBytes: await measure((index) => ({ debounce: { key: uuid(index), delayMs: 3_600_000 } })),
       sleepingBytes: await measure(() => ({}), true),

@@ -1,7 +1,7 @@
 import type { Reason } from '../base/reason.js';
 import { taskd } from '../net/wire/generated/messages.js';
 import { reasonIn } from '../net/wire/reason-codec.js';
-import { type JobAbout, aboutOf } from './job-about.js';
+import { aboutOf, type JobAbout } from './job-about.js';
 import { type JobPolicy, policyIn, type RunPolicy } from './policy.js';
 import type { RunState } from './run.js';
 import { formatRunId } from './run-id.js';

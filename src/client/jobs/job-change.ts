@@ -1,6 +1,7 @@
 import { checkBoolean, type DateLike } from '../../base/option-values.js';
 import { checkOptions, copyOptions, type OptionNames } from '../../base/options.js';
 import type { Job } from '../../model/job.js';
+import { aboutOf, type JobAbout } from '../../model/job-about.js';
 import {
   checkNewProcessor,
   type Dialect,
@@ -9,7 +10,6 @@ import {
   type Retry,
   withFormat1,
 } from '../../model/job-definition.js';
-import { type JobAbout, aboutOf } from '../../model/job-about.js';
 import { encodePayload, type Payload, type PayloadCodec } from '../../model/payload.js';
 import { type JobPolicy, jobPolicyNames, policyOf, type RunPolicy, runPolicyNames } from '../../model/policy.js';
 import type { ProcessorName, TaskMap } from '../../model/tasks.js';

@@ -24,7 +24,9 @@ t.test("fires, backfills, runs by hand, parts, items, summaries and replays have
     await runs.result((await jobs.run('a', 'j')).id);
     await runs.result((await runs.submit('a', { processor: 'part', parts: 2, summary: 'sum', labels })).id);
     await runs.result((await runs.map('a', { processor: 'item', labels, items: [1, 2] })).id);
-    const dead = await runs.result((await runs.submit('a', { processor: 'dies', retry: { attemptsMax: 1 }, labels })).id);
+    const dead = await runs.result(
+      (await runs.submit('a', { processor: 'dies', retry: { attemptsMax: 1 }, labels })).id,
+    );
     t.same((await runs.result((await letters.replay(dead.id)).id)).labels, labels);
     t.notOk('labels' in (await runs.result((await runs.submit('a', { processor: 'plain' })).id)));
     const times = (count: number): Labels[] => range(count).map(() => labels);
@@ -35,7 +37,10 @@ t.test("fires, backfills, runs by hand, parts, items, summaries and replays have
 t.test("children in any app add their labels to their caller's, up to the limit", (t) =>
   onStage(async ({ client, worker }) => {
     const many = Object.fromEntries(range(7).map((i) => [`n${i}`, 'v']));
-    await worker({ middle: (_: unknown, { call }: ProcessorContext) => call('c', { processor: 'echo', app: 'a' }) }, { app: 'b' });
+    await worker(
+      { middle: (_: unknown, { call }: ProcessorContext) => call('c', { processor: 'echo', app: 'a' }) },
+      { app: 'b' },
+    );
     await worker({
       echo,
       flow: async (_: unknown, { call }: ProcessorContext) => [
@@ -55,7 +60,11 @@ t.test("children in any app add their labels to their caller's, up to the limit"
 t.test('a split app spreads runs that have only labels, and keeps their children with them', (t) =>
   onSplitStage(async (stage) => {
     const flow = (_: unknown, { call }: ProcessorContext) => call('c', { processor: 'where' });
-    await stage.worker({ noop: () => {}, flow, where: (_: unknown, context: ProcessorContext) => [context.runId, context.labels] });
+    await stage.worker({
+      noop: () => {},
+      flow,
+      where: (_: unknown, context: ProcessorContext) => [context.runId, context.labels],
+    });
     await stage.split(2);
     const ids = await stage.submit(4, { processor: 'flow', labels });
     t.equal(new Set(ids.map(shardOf)).size, 2);
@@ -69,7 +78,8 @@ t.test('a split app spreads runs that have only labels, and keeps their children
 
 t.test('runProcessor passes labels on as a scheduler does', async (t) => {
   const flow = (_: unknown, { call }: ProcessorContext) => call('c', { processor: 'echo', labels: { document: 'd8' } });
-  t.same((await runProcessor(flow, undefined, { labels, children: { echo } })).value, { ...labels, document: 'd8' });
-  t.same((await runProcessor(echo)).value, {});
+  const value = { ...labels, document: 'd8' };
+  t.has(await runProcessor(flow, undefined, { labels, children: { echo } }), { value });
+  t.has(await runProcessor((_, context) => JSON.stringify(context.labels)), { value: '{}' });
   await t.rejects(runProcessor(echo, undefined, { labels: { tenant: '' } }), { message: /is empty/ });
 });

@@ -32,7 +32,8 @@ async function start(t: { teardown(close: () => unknown): void }) {
   return { rig, runs, shard, first, ask };
 }
 
-const idsOf = ({ runs }: taskd.SearchRunsResponse): string[] => runs.map(({ run }) => formatRunId(run!.shard!, run!.run!));
+const idsOf = ({ runs }: taskd.SearchRunsResponse): string[] =>
+  runs.map(({ run }) => formatRunId(run!.shard!, run!.run!));
 
 async function pagesOf(ask: Ask, request: taskd.ISearchRunsRequest): Promise<string[][]> {
   const pages = [await ask(request)];
@@ -42,8 +43,13 @@ async function pagesOf(ask: Ask, request: taskd.ISearchRunsRequest): Promise<str
 
 t.test('text is found in the first KiB of a field, and payloads come only on request', async (t) => {
   const { runs, ask, first } = await start(t);
-  const submit = async (given: string): Promise<string> => (await runs.submit('books', { processor: 'p', arguments: given })).id;
-  const [early, , cancelled] = [await submit('Invoice É7'), await submit(`${'x'.repeat(1_024)}invoice`), await submit('')];
+  const submit = async (given: string): Promise<string> =>
+    (await runs.submit('books', { processor: 'p', arguments: given })).id;
+  const [early, , cancelled] = [
+    await submit('Invoice É7'),
+    await submit(`${'x'.repeat(1_024)}invoice`),
+    await submit(''),
+  ];
   await runs.cancel(cancelled);
   await runs.result(cancelled);
   const found = (text: string): Promise<string[]> => ask({ filter: { text } }).then(idsOf);
@@ -58,7 +64,9 @@ t.test('text is found in the first KiB of a field, and payloads come only on req
 t.test('pages and lists stay within a frame, and lose no run', async (t) => {
   const { runs, ask } = await start(t);
   const labels: Labels = Object.fromEntries(range(8).map((i) => [String(i).repeat(64), 'v'.repeat(128)]));
-  const submitted = await Promise.all(range(700).map((i) => runs.submit('books', { processor: 'p', labels, arguments: i })));
+  const submitted = await Promise.all(
+    range(700).map((i) => runs.submit('books', { processor: 'p', labels, arguments: i })),
+  );
   const expected = submitted.map(({ id }) => id).reverse();
   const pages = await pagesOf(ask, { filter: { labels: checkedLabels(labels) } });
   t.ok(pages.length >= 3);

@@ -3,7 +3,7 @@ import { nameLengthMax, runArgumentsBytesMax } from '../../../../base/limits.js'
 import { mergedMax } from '../../../../model/job.js';
 import { priorityMax } from '../../../../model/job-definition.js';
 import { newNameProblem } from '../../../../model/name-rules.js';
-import { jobPolicyProblem, aboutProblem, runPolicyProblem } from '../../../../model/policy-rules.js';
+import { aboutProblem, jobPolicyProblem, runPolicyProblem } from '../../../../model/policy-rules.js';
 import { taskd } from '../../../../net/wire/generated/messages.js';
 import { type CronDialect as DialectName, planCron } from '../../../../timer/cron-plan.js';
 import { runSpec } from '../runs/retry-policy.js';
