@@ -22,7 +22,7 @@ export const splitMutants: MutantList = {
     },
     {
       name: 'runs with a key stay in the home shard',
-      edits: [['client/jobs/spreader.js', 'record.policy != null || ', '']],
+      edits: [['client/jobs/spreader.js', '!hasOnlyLabels(record.policy) || ', '']],
     },
     {
       name: "a run's id names the shard that has the run",

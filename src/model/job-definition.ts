@@ -317,6 +317,7 @@ export function jobPut(
     expectedVersion: job.expectedVersion ?? null,
     policy: runPolicyOf(job, 'job'),
     jobPolicy: jobPolicyFor(job, cron, name),
+    knowsLabels: true,
   };
 }
 

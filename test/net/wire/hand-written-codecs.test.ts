@@ -20,6 +20,7 @@ import {
   readReport,
   readSubmit,
 } from '../../../src/roles/scheduler/core/hot-records.js';
+import { labelledPolicy } from '../../../src/roles/scheduler/core/runs/policy-labels.js';
 import { historyEntry } from '../../../src/roles/scheduler/history/history-entry.js';
 import { readRecords, recordLength, writeRecord } from '../../../src/storage/batch/record.js';
 import { walkRecords } from '../../../src/storage/batch/record-walk.js';
@@ -69,6 +70,13 @@ function notRead(name: string, bytes: Uint8Array, read: Fields): string[] {
     .fieldsArray.filter((field) => !isRead(field))
     .map((field) => field.name);
 }
+
+t.test('policy-labels.ts takes only the labels out of a RunPolicy', async (t) => {
+  const bytes = encode('RunPolicy', sample('RunPolicy'));
+  const { labels, rest } = labelledPolicy(bytes, { start: 0, end: bytes.length })!;
+  t.match(labels, [sample('Label')]);
+  t.strictSame(notWritten('RunPolicy', rest), ['labels']);
+});
 
 t.test('hot-records.ts reads RunSubmit, RunLeased and RunReport', async (t) => {
   const [submit, leased, report] = [newSubmitFields(), newLeasedFields(), newReportFields()];

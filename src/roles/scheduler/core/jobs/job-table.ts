@@ -329,6 +329,10 @@ export class JobTable {
     job.owner = put.owner ?? job.owner;
     job.externalId = put.externalId ?? job.externalId;
     job.searched = [job.name, job.description, job.owner].filter(Boolean).map(searchText).join('\n');
+    const labels = job.put?.policy?.labels;
+    if (labels?.length && !put.knowsLabels && !put.policy?.labels?.length) {
+      put.policy = new taskd.RunPolicy({ ...put.policy, labels });
+    }
     job.put = this.#shared(put);
     job.policy = jobPolicyOf(job.put);
     job.version = version;
@@ -455,6 +459,7 @@ export class JobTable {
     description: _description,
     owner: _owner,
     externalId: _externalId,
+    knowsLabels: _knowsLabels,
     expectedVersion: _version,
     isPausedCopied: _copied,
     ...settings

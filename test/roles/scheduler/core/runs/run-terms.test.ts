@@ -101,6 +101,19 @@ t.test("a job's change leaves the labels of its runs, and moves their key", asyn
   }
 });
 
+t.test("a client that doesn't know labels can't drop those of a job", async (t) => {
+  const h = start();
+  const labelsAfter = (put: taskd.IJobPut): Labels => {
+    h.client(encode.put({ jobPolicy: { overlap: 1 }, ...put }));
+    return labelsOf(h.core, h.client(encode.run()));
+  };
+  labelsAfter({ policy: policy({ a: 'b' }) });
+  t.same([labelsAfter({ policy: { key: 'k' } }), labelsAfter({ knowsLabels: true })], [{ a: 'b' }, {}]);
+  labelsAfter({ policy: policy({ a: 'b' }) });
+  h.client(encode.remove());
+  t.same(labelsAfter({}), {}, 'a new job with the same name');
+});
+
 t.test('a refused run keeps its labels, and bad labels refuse a run', async (t) => {
   const h = start();
   const refused = h.client(encode.submit({ priority: 99, policy: policy({ tenant: 'a' }) }));
