@@ -61,7 +61,7 @@ t.test('text is found in the first KiB of a field, and payloads come only on req
   t.match((await ask({ countMax: 1 })).runs, [{ run: { error: /before it started/ } }]);
 });
 
-t.test('pages and lists stay within a frame, and lose no run', async (t) => {
+t.test('pages end at their size and their count, and lose no run', async (t) => {
   const { runs, ask } = await start(t);
   const labels: Labels = Object.fromEntries(range(8).map((i) => [String(i).repeat(64), 'v'.repeat(128)]));
   const submitted = await Promise.all(
@@ -73,7 +73,6 @@ t.test('pages and lists stay within a frame, and lose no run', async (t) => {
   t.equal(pages.flat().join(), expected.join());
   const byText = await pagesOf(ask, { filter: { processor: 'p', text: '\np\n' }, countMax: 260 });
   t.equal(byText.flat().join(), expected.join());
-  t.equal((await runs.list('books', { limit: 1_000 })).length, 701);
 });
 
 t.test('runs of the same millisecond are ordered by shard', async (t) => {

@@ -86,7 +86,7 @@ export class RunSearch {
     const { key, processor, job, states, onlyDeadLetters } = filter;
     if (processor !== '' && queues.of(row).processor !== processor) return false;
     if (job !== '' && jobs.nameAt(runs.job.get(row)) !== job) return false;
-    // An erased run has its policy until its lease ends, so a checkpoint can bring its key back into the index.
+    // An erased run has its policy until its lease ends, so a change of its job can give it a key again.
     if (key !== '' && runs.isErased(row)) return false;
     if (onlyDeadLetters && !runs.isDeadLetter(row)) return false;
     if (states.length > 0 && !states.includes(this.#views.stateOf(runs.id.get(row)))) return false;

@@ -155,8 +155,10 @@ t.test('parts follow the replay of their parent, and replayed dead letters are s
 t.test('an erased run that still holds a lease matches no label and no key', async (t) => {
   const h = start();
   h.worker();
-  const run = h.client(encode.submit({ policy: policy({ a: 'b' }, { key: 'k' }) }));
+  h.client(encode.put({ policy: policy({ a: 'b' }, { key: 'k' }) }));
+  const run = h.client(encode.run());
   h.client({ type: taskd.RecordType.RUN_ERASE, value: taskd.RunErase.encode({ appId, runs: [run] }).finish() });
+  h.client(encode.put({ policy: { key: 'k', concurrency: 2 } }));
   t.equal(h.state(run), RunState.CANCELLING);
   for (const core of [h.core, restored(h)]) {
     t.same([search(core, {}), search(core, { key: 'k' }), search(core, policy({ a: 'b' }))], [[run], [], []]);
