@@ -99,6 +99,7 @@ function fieldsOf(values: Partial<Values>, { command, roles, listen, adminListen
     history: {
       retentionMs: values.historyTime ?? historyDefaults.retentionMs,
       retentionBytes: values.historySize ?? historyDefaults.retentionBytes,
+      detailBytes: values.historyDetailSize ?? historyDefaults.detailBytes,
     },
     artifacts: {
       leaseMs: values.artifactTime ?? artifactDefaults.leaseMs,

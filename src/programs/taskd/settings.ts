@@ -110,6 +110,7 @@ export interface Values {
   history: boolean;
   historyTime: number;
   historySize: number;
+  historyDetailSize: number;
   artifactTime: number;
   artifactQuota: ArtifactQuotas;
   artifactBucket: BucketUrl;
@@ -245,6 +246,9 @@ export const settings: { readonly [Name in SettingName]: Setting<Values[Name]> }
   }),
   historySize: setting('--history-size <size>', parseBytes, {
     help: 'maximum size of the run history per app; the oldest runs are deleted first (default: 1GiB)',
+  }),
+  historyDetailSize: setting('--history-detail-size <size>', parseBytes, {
+    help: "maximum size of the steps, attempts and large values in an app's history; the oldest go first, and their runs stay (default: 1GiB)",
   }),
   artifactTime: setting('--artifact-time <duration>', keepTime, {
     help: 'how long a broker keeps an artifact after its last use, if no job or run refers to it (default: 48h)',

@@ -24,6 +24,8 @@ import {
   type Method,
   openDelayLevel,
   produce,
+  readRunDetail,
+  searchEndedRuns,
   searchHistory,
   sendBackup,
   trimLog,
@@ -201,8 +203,10 @@ export abstract class Broker {
     this.#answer(cancelDelayed, async ({ delay }, request, { principal }) => ({
       cancelled: await delay.cancel(request, principal),
     }));
-    this.#answer(historyEnds, async ({ history }) => ({ ends: await history.ends() }));
+    this.#answer(historyEnds, async ({ history }) => ({ ends: await history.ends(), obeysErasures: true }));
     this.handle(searchHistory, (parts, request, call) => parts.history.search(request, call));
+    this.handle(searchEndedRuns, (parts, request, call) => parts.history.searchRuns(request, call));
+    this.handle(readRunDetail, (parts, request, call) => parts.history.readDetail(request, call));
     this.handle(chartHistory, (parts, request, call) => parts.history.chart(request, call));
     this.handle(initProducer, (parts, _request, call) => parts.topics.initProducer(call));
     const { backups } = this.options;

@@ -94,6 +94,8 @@ export class Gateway {
       return {};
     });
     services.onCall(methods.searchHistory, (request, call) => this.#parts.history.search(request, call));
+    services.onCall(methods.searchEndedRuns, (request, call) => this.#parts.history.searchRuns(request, call));
+    services.onCall(methods.readRunDetail, (request, call) => this.#parts.history.readDetail(request, call));
     services.onCall(methods.chartHistory, (request, call) => this.#parts.history.chart(request, call));
     services.onCall(methods.produce, (request, call) => this.produce(forServers(call.peer, request), call));
   }

@@ -74,7 +74,7 @@ export async function openKafkaLogs(
     },
   };
   const history = new HistoryService(runtime.clock, (stopping) =>
-    HistoryStore.open(runtime, `${folder}/${uuid}`, withoutTrouble(logs[0]!), kept, { stopping }),
+    HistoryStore.open(runtime, `${folder}/${uuid}`, withoutTrouble(logs[0]!), kept, { stopping, topic: logs[0]! }),
   );
   let assignment: BeatAssignment | undefined;
   let checked: Promise<void> | undefined;

@@ -154,11 +154,16 @@ t.test('entry.ts reads the fields of EndedRun and RunView that the index needs',
   const bytes = encode('EndedRun', sample('EndedRun'));
   const entry = new Entry();
   t.ok(entry.read(bytes));
-  t.strictSame(notRead('EndedRun', bytes, { cause: entry.cause }), ['run', 'argumentsBytes', 'resultBytes', 'digests']);
+  t.strictSame(notRead('EndedRun', bytes, { cause: entry.cause, detailPieces: entry.detailPieces }), [
+    'run',
+    'argumentsBytes',
+    'resultBytes',
+    'digests',
+  ]);
   // biome-ignore format: one line for each field would hide the test
   t.strictSame(notRead('RunView', bytes, { ...entry, workerId: entry.worker }), [
-    'attempt', 'attemptsMax', 'lost', 'dueMs', 'createdMs', 'startedMs', 'priority', 'waitsFor', 'timeoutMs',
-    'delaysMs', 'argumentsArtifact', 'resultArtifact', 'links', 'itemsDigest', 'stops', 'waitReason',
+    'attempt', 'attemptsMax', 'lost', 'dueMs', 'startedMs', 'priority', 'waitsFor', 'timeoutMs',
+    'delaysMs', 'argumentsArtifact', 'resultArtifact', 'itemsDigest', 'stops', 'waitReason',
   ]);
 });
 

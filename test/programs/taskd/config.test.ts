@@ -65,9 +65,10 @@ t.test('a quota is a rate for every client, and rates for single clients', async
 });
 
 t.test('the history has limits for the age of runs and for the size of an app', async (t) => {
-  const { history } = readConfig('standalone', { historyTime: '90d', historySize: '512MiB' }, {}, '/');
+  const flags = { historyTime: '90d', historySize: '512MiB', historyDetailSize: '2KiB' };
+  const { history } = readConfig('standalone', flags, {}, '/');
   t.equal(readConfig('standalone', { history: 'off' }, {}, '/').writesHistory, false);
-  t.same(history, { retentionMs: 90 * 24 * 3_600_000, retentionBytes: 512 * 1024 * 1024 });
+  t.same(history, { retentionMs: 90 * 24 * 3_600_000, retentionBytes: 512 * 1024 * 1024, detailBytes: 2_048 });
 });
 
 t.test('a flag has precedence over the environment, and the environment over the default', async (t) => {

@@ -3,7 +3,9 @@
 import { createHash } from 'node:crypto';
 import { ErrorCode, TaskdError } from '../../../base/errors.js';
 import { batchRecordsMax } from '../../../base/limits.js';
-import { BlockFile, parseBlockName } from '../../../roles/broker/history/block-file.js';
+import { BlockFile } from '../../../roles/broker/history/block-file.js';
+import { blockName, parseBlockName, uncovered } from '../../../roles/broker/history/block-ranges.js';
+import { erasureRecords, type HistoryRecord, recordsOf } from '../../../roles/broker/history/block-records.js';
 import { planJob } from '../../../roles/scheduler/core/jobs/job-planner.js';
 import { ShardCore } from '../../../roles/scheduler/core/shard-core.js';
 import { loadCheckpoint } from '../../../roles/scheduler/shard/shard-loader.js';
@@ -94,17 +96,27 @@ export async function unusedIn(source: LogSource): Promise<Unused[]> {
  */
 export async function historySource(runtime: Runtime, folder: string, topic: LogSource): Promise<LogSource> {
   const { files } = runtime;
-  const names = (await files.exists(folder)) ? (await files.list(folder)).map(({ name }) => name).sort() : [];
+  const listed = (await files.exists(folder)) ? await files.list(folder) : [];
+  const ranges = uncovered(
+    listed.flatMap(({ name }) => parseBlockName(name) ?? []),
+    (range) => range,
+  );
   async function* all(): AsyncGenerator<Omit<CommittedBatch, 'baseOffset'>> {
-    let end = 0;
-    for (const name of names) {
-      // After a crash, two files may contain the same runs. That is harmless: readers of the history skip duplicates.
-      const range = parseBlockName(name);
-      if (range === undefined) continue;
-      end = Math.max(end, range.end);
-      yield* blockBatches(runtime, `${folder}/${name}`);
+    let stateful: BlockFile | undefined;
+    // Two files may contain the same runs. That is harmless: readers of the history skip duplicates.
+    for (const range of ranges) {
+      const path = `${folder}/${blockName(range)}`;
+      const block = await BlockFile.open(files, path).catch(damaged(path));
+      yield* batchesOf(await recordsOf(block).catch(damaged(path)), block.head.storedMs);
+      if (block.head.state !== undefined) stateful = block;
     }
-    for await (const batches of topic.read(Math.max(end, topic.start))) yield* batches;
+    let readFrom = ranges.at(-1)?.end ?? 0;
+    if (stateful !== undefined) {
+      const erasures = await erasureRecords(stateful).catch(damaged(stateful.path));
+      yield* batchesOf(erasures.records, stateful.head.storedMs);
+      readFrom = erasures.readFrom;
+    }
+    for await (const batches of topic.read(Math.max(readFrom, topic.start))) yield* batches;
   }
   return {
     start: 0,
@@ -118,34 +130,32 @@ export async function historySource(runtime: Runtime, folder: string, topic: Log
   };
 }
 
-async function* blockBatches({ files }: Runtime, path: string): AsyncGenerator<Omit<CommittedBatch, 'baseOffset'>> {
-  const [block, { positions, count }] = await BlockFile.open(files, path)
-    .then(async (file) => [file, await file.readIndex()] as const)
-    .catch((error: Error) => {
-      throw new TaskdError(
-        ErrorCode.DATA_LOSS,
-        `${path} is damaged (${error.message}): remove the file to complete the move without the runs in it`,
-      );
-    });
-  const reader = await block.openEntries();
-  const bytes = await reader.read(0, block.head.entryBytes).finally(() => reader.close());
+const damaged =
+  (path: string) =>
+  (error: Error): never => {
+    throw new TaskdError(
+      ErrorCode.DATA_LOSS,
+      `${path} is damaged (${error.message}): remove the file to complete the move without the runs in it`,
+    );
+  };
+
+function* batchesOf(all: readonly HistoryRecord[], storedMs: number): Generator<Omit<CommittedBatch, 'baseOffset'>> {
   const empty = {
     offset: 0,
     key: undefined,
     headers: [],
     timestampDelta: 0,
-    type: 0,
     deliverAtMs: 0,
     origin: 0,
     targetTopicId: 0,
     targetPartition: 0,
   };
-  for (let from = 0, to = 0; from < count; from = to) {
+  for (let to = 0; to < all.length; ) {
     const records: StoredRecord[] = [];
-    for (; to < count && positions[to]! - positions[from]! < stretchBytes; to++) {
-      records.push({ ...empty, value: bytes.subarray(positions[to], positions[to + 1]) });
+    for (let bytes = 0; to < all.length && bytes < stretchBytes; bytes += all[to++]!.value.length) {
+      records.push({ ...empty, ...all[to]! });
     }
-    yield { batchClass: BatchClass.OWNER, appendTimestampMs: block.head.storedMs, records };
+    yield { batchClass: BatchClass.OWNER, appendTimestampMs: storedMs, records };
   }
 }
 

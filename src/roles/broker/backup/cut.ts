@@ -25,7 +25,7 @@ import { type ReplicaState, replicaFolder } from '../../../storage/log/replica-s
 import { segmentName } from '../../../storage/log/segment.js';
 import { snapshotName } from '../../../storage/log/snapshot-file.js';
 import type { ArtifactStore } from '../artifacts/artifact-store.js';
-import { blockName, gapsIn, parseBlockName, uncovered } from '../history/block-file.js';
+import { blockName, gapsIn, parseBlockName, uncovered } from '../history/block-ranges.js';
 import type { Partition } from '../partitions/partition.js';
 import type { Partitions } from '../partitions/partitions.js';
 import { type ClusterShard, clusterTopic } from '../topics/cluster-shard.js';

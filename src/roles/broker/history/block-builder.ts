@@ -5,12 +5,16 @@ import type { Range } from '../../../net/wire/fields.js';
 import { taskd } from '../../../net/wire/generated/messages.js';
 import { type BlockHead, type EncodedBlock, type Ends, encodeBlock } from './block-file.js';
 import { type BlockIndex, blockRunsMax, type GrowingIndex, newIndex } from './block-index.js';
+import { type BlockLookup, type BlockSummary, LookupBuilder } from './block-lookup.js';
 import { type BlockTimes, decodeTimes, encodeTimes } from './block-times.js';
-import type { Entry } from './entry.js';
+import { Entry } from './entry.js';
 import { foldSignatures, groupRuns, Signer, signatureBytesMax } from './run-text.js';
+import { noPieces } from './waiting-pieces.js';
 
 /** A *block* is one file of the history, with one entry per run. A block is full at this many entry bytes. */
 const entryBytesMax = 4 * 1024 * 1024;
+/** A block is also full at this many bytes of details. Its last run's details may be much larger. */
+export const detailBytesMax: number = 16 * 1024 * 1024;
 /** A block is also full at this many runs, provided that their end times span at least `spanMsMin`. */
 const runsUsual = 4_096;
 /**
@@ -32,7 +36,13 @@ export class BlockBuilder {
   fromMs: number = Number.POSITIVE_INFINITY;
   untilMs = 0;
   storedMs = 0;
+  /** See `BlockHead.removed`. */
+  removed = 0;
+  detailBytes = 0;
   readonly #index: GrowingIndex;
+  readonly #lookup: LookupBuilder;
+  /** The pieces of the details, each with the index of its app. */
+  readonly #pieces: { readonly app: number; readonly value: Uint8Array }[] = [];
   readonly #waitsMs: Float32Array;
   readonly #durationsMs: Float32Array;
   /** Three tables that map names to indexes: one each for apps, jobs and workers. */
@@ -53,6 +63,7 @@ export class BlockBuilder {
     this.base = base;
     this.end = base;
     this.#index = newIndex(spare === undefined ? undefined : spare.#index);
+    this.#lookup = new LookupBuilder(spare === undefined ? undefined : spare.#lookup);
     this.#waitsMs = spare === undefined ? new Float32Array(blockRunsMax) : spare.#waitsMs;
     this.#durationsMs = spare === undefined ? new Float32Array(blockRunsMax) : spare.#durationsMs;
     this.#entries = spare === undefined ? Buffer.allocUnsafeSlow(entryBytesMax / 2) : spare.#entries;
@@ -66,18 +77,26 @@ export class BlockBuilder {
     return this.#index.count;
   }
 
-  /** The size of the entries. */
+  /** The size of the entries and the details. */
   get bytes(): number {
-    return this.#bytes;
+    return this.#bytes + this.detailBytes;
+  }
+
+  get apps(): BlockHead['apps'] {
+    return this.#index.names[0].map((name, i) => [name, this.#appBytes[i]!]);
+  }
+
+  get summary(): BlockSummary {
+    return { createdFromMs: this.#lookup.createdFromMs, createdUntilMs: this.#lookup.createdUntilMs };
   }
 
   get isFull(): boolean {
     if (this.count >= runsUsual && this.untilMs - this.fromMs >= spanMsMin) return true;
-    return this.count === blockRunsMax || this.#bytes >= entryBytesMax;
+    return this.count === blockRunsMax || this.#bytes >= entryBytesMax || this.detailBytes >= detailBytesMax;
   }
 
-  /** Adds a run. `entry` is the record at `offset`, and `storedMs` is its append time. */
-  add(offset: number, entry: Entry, storedMs: number): void {
+  /** Adds a run. `entry` is the record at `offset`, and `storedMs` is its append time. Keeps `pieces`. */
+  add(offset: number, entry: Entry, storedMs: number, pieces: readonly Uint8Array[] = noPieces): void {
     const { value } = entry;
     const index = this.#index;
     const at = index.count;
@@ -101,7 +120,13 @@ export class BlockBuilder {
     this.untilMs = Math.max(this.untilMs, entry.endedMs);
     this.storedMs = Math.max(this.storedMs, storedMs);
     this.#appBytes[app] = (this.#appBytes[app] ?? 0) + value.length;
-    if (isDead(entry.state)) this.#dead++;
+    this.#lookup.add(entry);
+    for (let i = 0; i < pieces.length; i++) {
+      this.#pieces.push({ app, value: pieces[i]! });
+      this.#lookup.addPiece(pieces[i]!.length);
+      this.detailBytes += pieces[i]!.length;
+    }
+    if (isDead(entry.state) && !entry.isErased) this.#dead++;
     if (entry.replayOf >= 0) this.#replays.push(formatRunId(entry.shard, entry.replayOf));
   }
 
@@ -112,11 +137,12 @@ export class BlockBuilder {
     // Most blocks contain no artifact digest. So search the whole buffer once first, which is much faster than
     // searching each entry separately.
     const hasDigests = !digestsIn(this.#entries.subarray(0, this.#bytes)).next().done;
-    for (let at = 0; at < count && hasDigests; at++) {
-      for (const hex of digestsIn(this.#entries.subarray(positions[at], positions[at + 1]))) {
-        byApp.set(apps[at]!, (byApp.get(apps[at]!) ?? new Set<string>()).add(hex));
-      }
-    }
+    const note = (app: number, value: Uint8Array): void => {
+      for (const hex of digestsIn(value)) byApp.set(app, (byApp.get(app) ?? new Set<string>()).add(hex));
+    };
+    for (let at = 0; at < count && hasDigests; at++)
+      note(apps[at]!, this.#entries.subarray(positions[at], positions[at + 1]));
+    for (const { app, value } of this.#pieces) note(app, value);
     return Array.from(byApp, ([app, digests]) => [
       this.#index.names[0][app]!,
       Buffer.from([...digests].join(''), 'hex').toString('base64'),
@@ -126,6 +152,10 @@ export class BlockBuilder {
   index(): Promise<BlockIndex> {
     this.#signOpenGroup();
     return Promise.resolve({ ...this.#index });
+  }
+
+  lookup(): Promise<BlockLookup> {
+    return Promise.resolve(this.#lookup.lookup);
   }
 
   times(): Promise<BlockTimes> {
@@ -140,25 +170,59 @@ export class BlockBuilder {
     return Promise.resolve(this.#entries.subarray(from, to));
   }
 
+  /** The range must consist of whole pieces. */
+  readDetails(from: number, to: number): Promise<Buffer> {
+    const { pieceEnds } = this.#lookup.lookup;
+    const pieces = this.#pieces.filter((_, i) => pieceEnds[i]! > from && pieceEnds[i]! <= to);
+    return Promise.resolve(Buffer.concat(pieces.map(({ value }) => value)));
+  }
+
   close(): void {}
+
+  /** Returns a copy of this block without its details. */
+  withoutDetails(): BlockBuilder {
+    const copy = new BlockBuilder(this.base);
+    const { count, offsets, positions } = this.#index;
+    const entry = new Entry();
+    for (let row = 0; row < count; row++) {
+      entry.read(this.#entries.subarray(positions[row], positions[row + 1]));
+      copy.add(offsets[row]!, entry, this.storedMs);
+    }
+    copy.end = this.end;
+    copy.removed = this.removed;
+    return copy;
+  }
 
   /**
    * Returns the content of the block's file. `ends` must give the latest run of each shard in the whole history so far,
    * that is, in this block and all earlier blocks together.
    */
-  finish(ends: Ends): EncodedBlock {
+  finish(
+    ends: Ends,
+    { state, revision = 0 }: { readonly state?: Uint8Array | undefined; readonly revision?: number } = {},
+  ): EncodedBlock {
     this.#signOpenGroup();
     const { bytes: signatures, size } = foldSignatures(this.#index.signatures, Math.ceil(this.count / groupRuns));
-    const apps = this.#index.names[0].map((name, i) => [name, this.#appBytes[i]!] as const);
+    const details = new Map<string, number>();
+    for (const { app, value } of this.#pieces) {
+      const name = this.#index.names[0][app]!;
+      details.set(name, (details.get(name) ?? 0) + value.length);
+    }
     // In an empty block, `fromMs` is still Infinity. The file's head is JSON, which can't store that value.
     const fromMs = this.count === 0 ? 0 : this.fromMs;
     return encodeBlock(
-      this.#entries.subarray(0, this.#bytes),
-      { ...this.#index, signatures, signatureBytes: size },
-      encodeTimes(this.#index, this.#waitsMs, this.#durationsMs),
+      {
+        entries: this.#entries.subarray(0, this.#bytes),
+        index: { ...this.#index, signatures, signatureBytes: size },
+        times: encodeTimes(this.#index, this.#waitsMs, this.#durationsMs),
+        lookup: this.#lookup,
+        details: this.#pieces.map(({ value }) => value),
+        state,
+      },
       {
         ...{ base: this.base, end: this.end, fromMs, untilMs: this.untilMs, storedMs: this.storedMs },
-        ...{ apps, dead: this.#dead, replays: this.#replays, artifacts: this.artifacts, ends },
+        ...{ apps: this.apps, dead: this.#dead, replays: this.#replays, artifacts: this.artifacts, ends },
+        ...{ details: [...details], removed: this.removed, revision },
       },
     );
   }

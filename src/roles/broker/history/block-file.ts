@@ -6,6 +6,9 @@
  * entries     the values of the records in taskd.history, one after another
  * index       see block-index.ts
  * times       see block-times.ts; not in files of 0.1.0, which ignores them
+ * lookup      see block-lookup.ts; this and the next two are not in files of 0.2.0, which ignores them
+ * details     the values of the runs' `RunDetail` records, one after another
+ * state       a `HistoryState`: the erasures that were known when the block was closed
  * head        JSON: see `BlockHead`
  * u32 length  of the head
  * u32 crc     CRC-32 of the head
@@ -16,13 +19,21 @@ import { readU32, writeU32 } from '../../../base/bytes.js';
 import { crc32 } from '../../../base/crc32.js';
 import type { FileHandle, Files } from '../../../runtime/files.js';
 import { type BlockIndex, decodeIndex, encodeIndex } from './block-index.js';
+import {
+  type BlockLookup,
+  type BlockSummary,
+  decodeLookup,
+  LookupBuilder,
+  type LookupCounts,
+  lookupBytes,
+} from './block-lookup.js';
+import type { BlockRange } from './block-ranges.js';
 import { type BlockTimes, decodeTimes, timesOfEntries } from './block-times.js';
 
 const magic = 0x544b_4831;
 const tailBytes = 12;
 /** Size of the first read from the end of the file. This read usually covers the whole head. */
 const headBytesUsual = 16 * 1024;
-const namePattern = /^(\d{16})-(\d{16})-(\d+)\.runs$/;
 
 /**
  * For each shard, its latest run in the history. `run` is the run's id. `cause` is the offset, in the shard's log, of
@@ -37,6 +48,13 @@ export interface BlockHead extends BlockRange {
   readonly indexCrc: number;
   readonly timesBytes?: number;
   readonly timesCrc?: number;
+  readonly lookup?: LookupCounts & { readonly crc: number };
+  readonly summary?: BlockSummary;
+  /** The size of the details of each app that has some. */
+  readonly details?: readonly (readonly [app: string, bytes: number])[];
+  readonly state?: { readonly bytes: number; readonly crc: number };
+  /** How many runs of the range were lost to the limits of the history. Use `removedRuns`. */
+  readonly removed?: number;
   /** The earliest and latest end times of the block's runs. */
   readonly fromMs: number;
   readonly untilMs: number;
@@ -61,89 +79,55 @@ export interface EncodedBlock {
   readonly parts: readonly Uint8Array[];
 }
 
-export function encodeBlock(
-  entries: Uint8Array,
-  index: BlockIndex,
-  times: Uint8Array,
-  fields: HeadFields,
-): EncodedBlock {
+export interface BlockContent {
+  readonly entries: Uint8Array;
+  readonly index: BlockIndex;
+  readonly times: Uint8Array;
+  readonly lookup: LookupBuilder;
+  readonly details: readonly Uint8Array[];
+  readonly state: Uint8Array | undefined;
+}
+
+export function encodeBlock(content: BlockContent, fields: HeadFields): EncodedBlock {
+  const { entries, index, times, details, state } = content;
   const indexed = encodeIndex(index);
+  const lookup = content.lookup.encode();
   const head: BlockHead = {
     ...fields,
     ...{ count: index.count, entryBytes: entries.length, indexBytes: indexed.length },
     ...{ signatureBytes: index.signatureBytes, indexCrc: crc32(indexed) },
     ...{ timesBytes: times.length, timesCrc: crc32(times) },
+    ...{ lookup: { ...content.lookup.counts, crc: crc32(lookup) }, summary: content.lookup.summarize() },
+    ...(state && { state: { bytes: state.length, crc: crc32(state) } }),
   };
   const json = Buffer.from(JSON.stringify(head));
   const tail = new Uint8Array(tailBytes);
   writeU32(tail, 0, json.length);
   writeU32(tail, 4, crc32(json));
   writeU32(tail, 8, magic);
-  return { head, parts: [entries, indexed, times, json, tail] };
+  const parts = [entries, indexed, times, lookup, Buffer.concat(details), state ?? new Uint8Array(0), json, tail];
+  return { head, parts };
 }
+
+const lookupAt = ({ entryBytes, indexBytes, timesBytes = 0 }: BlockHead): number =>
+  entryBytes + indexBytes + timesBytes;
+const detailsAt = (head: BlockHead): number =>
+  lookupAt(head) + (head.lookup === undefined ? 0 : lookupBytes(head.lookup));
+const detailBytes = ({ details = [] }: BlockHead): number => details.reduce((sum, [, bytes]) => sum + bytes, 0);
 
 /** The size of a block's file, without its head. */
-export function blockBytes({ entryBytes, indexBytes, timesBytes = 0 }: BlockHead): number {
-  return entryBytes + indexBytes + timesBytes;
+export function blockBytes(head: BlockHead): number {
+  return detailsAt(head) + detailBytes(head) + (head.state?.bytes ?? 0);
 }
 
-/**
- * A block's range of offsets in taskd.history: from `base` up to but excluding `end`. `count` is the number of runs in
- * the block. Retention may have removed other runs of that range.
- */
-export interface BlockRange {
-  readonly base: number;
-  readonly end: number;
-  readonly count: number;
-}
-
-/**
- * Returns a block's file name. The name consists of the block's range and its number of runs. When retention rewrites a
- * block, the new block spans more offsets or has fewer runs, so its name always differs from the old one.
- */
-export function blockName({ base, end, count }: BlockRange): string {
-  return `${String(base).padStart(16, '0')}-${String(end).padStart(16, '0')}-${count}.runs`;
-}
-
-/** Parses the name of a block's file. Returns undefined for other names. */
-export function parseBlockName(name: string): BlockRange | undefined {
-  const match = namePattern.exec(name);
-  return match === null ? undefined : { base: Number(match[1]), end: Number(match[2]), count: Number(match[3]) };
-}
-
-/**
- * Returns the blocks that no other block covers, oldest first. Block A *covers* block B if A's range includes B's
- * range. If two blocks have the same range, the one with fewer runs covers the other: it is the newer copy, from which
- * retention has removed runs.
- */
-export function uncovered<T>(blocks: readonly T[], rangeOf: (block: T) => BlockRange): T[] {
-  const sorted = blocks.map((block) => [block, rangeOf(block)] as const);
-  sorted.sort(([, a], [, b]) => a.base - b.base || b.end - a.end || a.count - b.count);
-  const kept: T[] = [];
-  let end = 0;
-  for (const [block, range] of sorted) {
-    if (range.end > end) kept.push(block);
-    end = Math.max(end, range.end);
-  }
-  return kept;
-}
-
-export type Gap = Omit<BlockRange, 'count'>;
-
-/** Returns the ranges of offsets below `end` that are in none of the `blocks`, which must be sorted oldest first. */
-export function gapsIn(blocks: readonly Gap[], end: number): Gap[] {
-  const gaps: Gap[] = [];
-  let base = 0;
-  for (const block of [...blocks.filter((each) => each.base < end), { base: end, end }]) {
-    if (block.base > base) gaps.push({ base, end: block.base });
-    base = Math.max(base, block.end);
-  }
-  return gaps;
+/** For a file of 0.2.0, this also counts the duplicates that were skipped. */
+export function removedRuns({ removed, base, end, count }: BlockHead): number {
+  return removed ?? end - base - count;
 }
 
 async function readAt(handle: FileHandle, position: number, length: number): Promise<Buffer> {
   const bytes = Buffer.allocUnsafeSlow(length);
-  const count = await handle.read(bytes, position);
+  const count = length === 0 ? 0 : await handle.read(bytes, position);
   if (count < length) throw new Error(`the file ends after ${position + count} bytes`);
   return bytes;
 }
@@ -152,18 +136,25 @@ async function readAt(handle: FileHandle, position: number, length: number): Pro
 export interface EntryReader {
   /** Reads a byte range of the file's entries. The block's index gives the position of each entry. */
   read(from: number, to: number): Promise<Buffer>;
+  /** Reads a byte range of the details. The block's lookup gives the position of each piece. */
+  readDetails(from: number, to: number): Promise<Buffer>;
   close(): void;
 }
 
 export class BlockFile {
   readonly head: BlockHead;
   readonly path: string;
+  readonly detailBytes: number;
+  /** For a file without a lookup, this says little until `readLookup` has computed one. */
+  summary: BlockSummary;
   readonly #files: Files;
 
   constructor(files: Files, path: string, head: BlockHead) {
     this.#files = files;
     this.path = path;
     this.head = head;
+    this.detailBytes = detailBytes(head);
+    this.summary = head.summary ?? { createdFromMs: 0, createdUntilMs: head.untilMs };
   }
 
   /** Reads the head of a file. Rejects if the file is damaged. */
@@ -188,34 +179,47 @@ export class BlockFile {
 
   async readIndex(): Promise<BlockIndex> {
     const { entryBytes, indexBytes, indexCrc, count, signatureBytes } = this.head;
-    const handle = await this.#files.open(this.path, 'read');
-    try {
-      const bytes = await readAt(handle, entryBytes, indexBytes);
-      if (crc32(bytes) !== indexCrc) throw new Error('its index is damaged');
-      return decodeIndex(bytes, count, signatureBytes);
-    } finally {
-      await handle.close();
-    }
+    const bytes = await this.#read(entryBytes, indexBytes);
+    if (crc32(bytes) !== indexCrc) throw new Error('its index is damaged');
+    return decodeIndex(bytes, count, signatureBytes);
   }
 
   /** If the file's times are missing or damaged, computes them from the entries, which is slower. */
   async readTimes(): Promise<BlockTimes> {
     const { entryBytes, indexBytes, timesBytes, timesCrc, count } = this.head;
-    const handle = await this.#files.open(this.path, 'read');
-    try {
-      const stored = timesBytes === undefined ? undefined : await readAt(handle, entryBytes + indexBytes, timesBytes);
-      if (stored !== undefined && crc32(stored) === timesCrc) return decodeTimes(stored, count);
-      return decodeTimes(timesOfEntries(await this.readIndex(), await readAt(handle, 0, entryBytes)), count);
-    } finally {
-      await handle.close();
-    }
+    const stored = timesBytes === undefined ? undefined : await this.#read(entryBytes + indexBytes, timesBytes);
+    if (stored !== undefined && crc32(stored) === timesCrc) return decodeTimes(stored, count);
+    return decodeTimes(timesOfEntries(await this.readIndex(), await this.#read(0, entryBytes)), count);
+  }
+
+  /** If the file's lookup is missing or damaged, computes it from the entries. The details can't be found then. */
+  async readLookup(): Promise<BlockLookup> {
+    const { lookup, entryBytes } = this.head;
+    const stored = lookup && (await this.#read(lookupAt(this.head), lookupBytes(lookup)));
+    if (lookup !== undefined && crc32(stored!) === lookup.crc) return decodeLookup(stored!, lookup);
+    const computed = LookupBuilder.ofEntries(await this.readIndex(), await this.#read(0, entryBytes));
+    this.summary = computed.summarize();
+    return computed.lookup;
+  }
+
+  /** Returns undefined if the file has no state, or a damaged one. */
+  async readState(): Promise<Buffer | undefined> {
+    const { state } = this.head;
+    const bytes = state && (await this.#read(detailsAt(this.head) + this.detailBytes, state.bytes));
+    return bytes !== undefined && crc32(bytes) === state?.crc ? bytes : undefined;
   }
 
   async openEntries(): Promise<EntryReader> {
     const handle = await this.#files.open(this.path, 'read');
     return {
       read: (from, to) => readAt(handle, from, to - from),
+      readDetails: (from, to) => readAt(handle, detailsAt(this.head) + from, to - from),
       close: () => void handle.close(),
     };
+  }
+
+  async #read(position: number, length: number): Promise<Buffer> {
+    const handle = await this.#files.open(this.path, 'read');
+    return readAt(handle, position, length).finally(() => handle.close());
   }
 }

@@ -10,19 +10,14 @@ import type { Clock } from '../../../runtime/clock.js';
 import { elapse } from '../../../runtime/waiting.js';
 import { isDead } from './block-builder.js';
 import { type BlockTimes, jobKey } from './block-times.js';
-import type { SearchedBlock } from './search.js';
+import { type Hidden, hasExpired } from './erasures.js';
+import type { HistoryView, SearchedBlock } from './search.js';
 
 const pageMsMax = 100;
 /** Counting yields to the event loop after this long, so that the broker can handle other requests. */
 const turnMs = 5;
 /** Number of blocks to prefetch. */
 const aheadMax = 8;
-
-export interface ChartedBlock extends SearchedBlock {
-  /** True if the block also has runs from `end` on. */
-  readonly overlaps?: boolean;
-  times(): Promise<BlockTimes>;
-}
 
 export interface ChartQuery {
   readonly span: ChartSpan;
@@ -42,17 +37,12 @@ export interface ChartPage {
   next: number | undefined;
 }
 
-/** `blocks` and `failed` are as in `searchBlocks`. */
-export async function chartBlocks(
-  clock: Clock,
-  blocks: readonly ChartedBlock[],
-  query: ChartQuery,
-  failed: (block: SearchedBlock, error: unknown) => boolean,
-): Promise<ChartPage> {
+/** Counts erased runs, but not expired ones. */
+export async function chartBlocks(clock: Clock, view: HistoryView, query: ChartQuery): Promise<ChartPage> {
   const { span, before } = query;
   const steps = Array.from({ length: span.steps }, () => new taskd.ChartStep(noRuns));
   const page: ChartPage = { steps, backlog: new Backlog(span), damagedUntilMs: 0, next: undefined };
-  const candidates = blocks.filter(({ base, untilMs }) => base < before && untilMs >= span.sinceMs);
+  const candidates = view.blocks.filter(({ base, untilMs }) => base < before && untilMs >= span.sinceMs);
   const startedMs = clock.monotonicMs();
   let turnedMs = startedMs;
   for (const [i, block] of candidates.entries()) {
@@ -62,9 +52,9 @@ export async function chartBlocks(
     try {
       const times = await block.times();
       const count = block.overlaps || before < block.end ? await runsBelow(block, end) : times.states.length;
-      countRuns(times, count, query, page);
+      countRuns(times, count, query, view.hidden, page);
     } catch (error) {
-      if (failed(block, error)) return { ...page, next: end };
+      if (view.failed(block, error)) break;
       page.damagedUntilMs = Math.max(page.damagedUntilMs, block.untilMs + 1);
     }
     if (clock.monotonicMs() - turnedMs > turnMs) {
@@ -83,15 +73,18 @@ async function runsBelow(block: SearchedBlock, end: number): Promise<number> {
 }
 
 /** Adds the block's first `count` runs to `page`. */
-function countRuns(times: BlockTimes, count: number, query: ChartQuery, { steps, backlog }: ChartPage): void {
+function countRuns(times: BlockTimes, count: number, query: ChartQuery, hidden: Hidden, page: ChartPage): void {
+  const { steps, backlog } = page;
   const { endedMs, waitsMs, durationsMs, jobs, apps, states } = times;
   const { sinceMs, stepMs } = query.span;
   const isWanted = times.appNames.map(query.isWanted);
+  const expiries = times.appNames.map((app) => hidden.expiryOf(app));
   const hasJob = query.job !== '';
   const job = hasJob ? jobKey(times, query.job) : 0;
   if (job < 0 || !isWanted.includes(true)) return;
   for (let i = 0; i < count; i++) {
     if ((hasJob && jobs[i] !== job) || !isWanted[apps[i]!] || endedMs[i]! < sinceMs) continue;
+    if (hasExpired(expiries[apps[i]!], states[i]!, endedMs[i]!)) continue;
     const waitMs = waitsMs[i]!;
     const durationMs = durationsMs[i]!;
     const waitEndMs = endedMs[i]! - Math.max(0, durationMs);

@@ -1,8 +1,8 @@
 /**
  * Finds out how far back the history is complete, so that a chart can tell "no runs" from "no longer known". Nothing
- * records what retention has removed, so this is inferred from the heads of the remaining files.
+ * records whose runs retention has removed, so this is inferred from the heads of the remaining files.
  */
-import type { BlockHead } from './block-file.js';
+import { type BlockHead, removedRuns } from './block-file.js';
 
 /**
  * Returns the end time of the oldest run from which on the files have all runs of the wanted apps, or infinity if there
@@ -22,11 +22,11 @@ export function completeSinceMs(
   for (const head of heads.toReversed()) {
     if (head.end < newerBase && !isOtherFull) break;
     newerBase = head.base;
-    // A whole block can also have fewer runs than offsets, because duplicates are skipped.
-    const offsets = head.end - head.base;
-    const hasExpired = head.count < offsets && head.count <= head.dead + head.replays.length;
-    if (!hasExpired) sinceMs = Math.min(sinceMs, head.fromMs);
-    if ((hasExpired || 2 * head.count < offsets) && !isOtherFull) break;
+    // A few removed runs may be no loss: see `removedRuns`.
+    const removed = removedRuns(head);
+    const hasExpired = removed > 0 && head.count <= head.dead + head.replays.length;
+    if (!hasExpired && head.count > 0) sinceMs = Math.min(sinceMs, head.fromMs);
+    if ((hasExpired || head.count < removed) && !isOtherFull) break;
     for (const [app, bytes] of head.apps) {
       const total = (appBytes.get(app) ?? 0) + bytes;
       appBytes.set(app, total);

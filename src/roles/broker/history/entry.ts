@@ -1,8 +1,12 @@
 import { clear, FieldReader, type Range, range } from '../../../net/wire/fields.js';
 import { taskd } from '../../../net/wire/generated/messages.js';
+import { keyTerm, labelTerm, parentTerm } from './terms.js';
 
 const reader = new FieldReader();
 const view = range();
+const labelReader = new FieldReader();
+const [field, labelName, labelValue] = [range(), range(), range()];
+const utf8 = new TextDecoder();
 
 /**
  * The fields of an encoded `EndedRun` that the history's index and times need. For speed, only these fields are decoded, and one
@@ -17,11 +21,13 @@ export class Entry {
   run = 0;
   state = 0;
   #dueMs = 0;
-  #createdMs = 0;
+  createdMs = 0;
   #startedMs = 0;
   endedMs = 0;
   /** If this run was created by replaying a dead letter, the id of the dead run. Otherwise -1. */
   replayOf = -1;
+  isErased = false;
+  detailPieces = 0;
   readonly app: Range = range();
   readonly job: Range = range();
   readonly processor: Range = range();
@@ -29,10 +35,15 @@ export class Entry {
   readonly arguments: Range = range();
   readonly result: Range = range();
   readonly error: Range = range();
+  readonly links: Range = range();
+
+  get appName(): string {
+    return utf8.decode(this.value.subarray(this.app.start, this.app.end));
+  }
 
   /** How long the run's last attempt was due until it started, or until the run ended without it. */
   get waitMs(): number {
-    return Math.max(0, this.endedMs - Math.max(0, this.durationMs) - Math.max(this.#dueMs, this.#createdMs));
+    return Math.max(0, this.endedMs - Math.max(0, this.durationMs) - Math.max(this.#dueMs, this.createdMs));
   }
 
   /** How long the run's last attempt took, or -1 if the run ended while it waited. */
@@ -45,22 +56,46 @@ export class Entry {
   /** Decodes `value` into this entry. Returns false if `value` is not a valid `EndedRun`, or lacks `EndedRun.run`. */
   read(value: Uint8Array): boolean {
     this.value = value;
-    this.cause = 0;
+    this.cause = this.detailPieces = 0;
     clear(view);
     reader.begin(value, 0, value.length);
     while (reader.hasMore) {
       const tag = reader.number();
       if (tag === 0x0a) reader.range(view);
       else if (tag === 0x10) this.cause = reader.number();
+      else if (tag === 0x30) this.detailPieces = reader.number();
       else reader.skip(tag);
     }
     return reader.isWhole && view.end > 0 && this.#readView();
   }
 
+  /** Appends the terms of the run's key, labels, parent and caller to `terms`. */
+  addTerms(terms: number[]): void {
+    const { value, links } = this;
+    if (links.start === links.end) return;
+    let caller = -1;
+    let callerShard = this.shard;
+    reader.begin(value, links.start, links.end);
+    while (reader.hasMore) {
+      const tag = reader.number();
+      if (tag === 0x0a || tag === 0x4a) {
+        reader.range(field);
+        // A malformed field ends far beyond the message.
+        if (field.end > links.end) return;
+        terms.push(tag === 0x0a ? keyTerm(value, field) : readLabelTerm(value, field));
+      } else if (tag === 0x10) terms.push(parentTerm(this.shard, reader.number()));
+      else if (tag === 0x38) caller = reader.number();
+      else if (tag === 0x40) callerShard = reader.number();
+      else reader.skip(tag);
+    }
+    if (caller >= 0) terms.push(parentTerm(callerShard, caller));
+  }
+
   #readView(): boolean {
     this.shard = this.run = this.state = this.endedMs = 0;
-    this.#dueMs = this.#createdMs = this.#startedMs = 0;
+    this.#dueMs = this.createdMs = this.#startedMs = 0;
     this.replayOf = -1;
+    this.isErased = false;
     clear(this.app);
     clear(this.job);
     clear(this.processor);
@@ -68,6 +103,7 @@ export class Entry {
     clear(this.arguments);
     clear(this.result);
     clear(this.error);
+    clear(this.links);
     reader.begin(this.value, view.start, view.end);
     while (reader.hasMore) {
       const tag = reader.number();
@@ -78,7 +114,7 @@ export class Entry {
       else if (tag === 0x2a) reader.range(this.processor);
       else if (tag === 0x30) this.state = reader.number();
       else if (tag === 0x50) this.#dueMs = reader.number();
-      else if (tag === 0x58) this.#createdMs = reader.number();
+      else if (tag === 0x58) this.createdMs = reader.number();
       else if (tag === 0x60) this.#startedMs = reader.number();
       else if (tag === 0x68) this.endedMs = reader.number();
       else if (tag === 0x72) reader.range(this.worker);
@@ -86,8 +122,37 @@ export class Entry {
       else if (tag === 0x82) reader.range(this.result);
       else if (tag === 0x8a) reader.range(this.error);
       else if (tag === 0x98) this.replayOf = reader.number();
+      else if (tag === 0xca) reader.range(this.links);
+      else if (tag === 0xe8) this.isErased = reader.number() !== 0;
       else reader.skip(tag);
     }
     return reader.isWhole;
   }
+}
+
+function readLabelTerm(value: Uint8Array, label: Range): number {
+  clear(labelName);
+  clear(labelValue);
+  labelReader.begin(value, label.start, label.end);
+  while (labelReader.hasMore) {
+    const tag = labelReader.number();
+    if (tag === 0x0a) labelReader.range(labelName);
+    else if (tag === 0x12) labelReader.range(labelValue);
+    else labelReader.skip(tag);
+  }
+  return labelReader.isWhole ? labelTerm(value, labelName, labelValue) : 0;
+}
+
+/** Tells which piece of which run an encoded `RunDetail` is. Returns undefined if it is malformed. */
+export function readPiece(value: Uint8Array): { shard: number; run: number; index: number } | undefined {
+  const piece = { shard: 0, run: 0, index: 0 };
+  reader.begin(value, 0, value.length);
+  while (reader.hasMore) {
+    const tag = reader.number();
+    if (tag === 0x10) piece.shard = reader.number();
+    else if (tag === 0x18) piece.run = reader.number();
+    else if (tag === 0x20) piece.index = reader.number();
+    else reader.skip(tag);
+  }
+  return reader.isWhole ? piece : undefined;
 }

@@ -1,20 +1,28 @@
-import { ErrorCode, Retry, TaskdError } from '../../../base/errors.js';
+import { ErrorCode, invalid, Retry, TaskdError } from '../../../base/errors.js';
 import { chartSpan } from '../../../model/chart.js';
-import { historyPageMax } from '../../../model/history-limits.js';
+import { historyPageMax, historyTextBytesMax } from '../../../model/history-limits.js';
 import { parseRunId } from '../../../model/run-id.js';
 import type { ServerCall } from '../../../net/rpc/service.js';
-import type { taskd } from '../../../net/wire/generated/messages.js';
+import { taskd } from '../../../net/wire/generated/messages.js';
 import type { Clock, Timer } from '../../../runtime/clock.js';
 import { type ChartQuery, chartBlocks } from './chart.js';
-import type { HistoryStore } from './history-store.js';
+import { Erasures } from './erasures.js';
+import type { HistoryStore, WipeOptions } from './history-store.js';
+import { readDetail } from './kept-runs.js';
+import { type RunQuery, searchRuns } from './run-search.js';
 import { foldCase, runBits, textBits } from './run-text.js';
-import { type HistoryQuery, searchBlocks } from './search.js';
+import { type Conditions, type HistoryQuery, type HistoryView, searchBlocks } from './search.js';
+import type { Release } from './sweeper.js';
 
 /** Maximum length of a search text. */
 const textLengthMax = 256;
+/** Maximum number of labels, and of parents, in a search. */
+const termsMax = 1_000;
 const searchesMax = 16;
 
 const retryMs = 10_000;
+
+const noHistory: HistoryView = { blocks: [], hidden: new Erasures().hidden(() => 0), failed: () => false };
 
 /**
  * Opens the store, and gives up if `stopping` is aborted. Returns undefined if there is no history yet. Throws
@@ -22,7 +30,7 @@ const retryMs = 10_000;
  */
 type OpenStore = (stopping: AbortSignal) => Promise<HistoryStore> | undefined;
 
-/** Serves searches and charts of the history. */
+/** Serves the reads of the history. Each of them obeys all erasures that were stored before it began. */
 export class HistoryService {
   readonly #clock: Clock;
   readonly #open: OpenStore;
@@ -68,9 +76,36 @@ export class HistoryService {
     return (await this.#opened())?.artifactsOf(app) ?? [];
   }
 
+  /** See `HistoryStore.keptRuns`. */
+  async keptRuns(shard: number, runs: readonly number[]): Promise<boolean[]> {
+    return (await this.#opened())?.keptRuns(shard, runs) ?? runs.map(() => false);
+  }
+
+  /** See `HistoryStore.erasures`. */
+  async erasures(): ReturnType<HistoryStore['erasures']> {
+    return (await this.#opened())?.erasures() ?? { lastOffset: undefined, hasRetention: false };
+  }
+
+  /** See `HistoryStore.wipe`. */
+  async wipe(release: Release, options?: WipeOptions): Promise<number> {
+    return (await this.#opened())?.wipe(release, options) ?? 0;
+  }
+
+  searchRuns(request: taskd.SearchRunsRequest, call: ServerCall<taskd.SearchRunsResponse.$Properties>): void {
+    const query = runQueryOf(request, call);
+    this.#answer(call, (view) => searchRuns(this.#clock, view, query));
+  }
+
+  readDetail(request: taskd.ReadRunDetailRequest, call: ServerCall<taskd.ReadRunDetailResponse.$Properties>): void {
+    this.#answer(call, (view) => readDetail(view, request, (app) => call.peer.principal?.maySee(app) !== false));
+  }
+
   search(request: taskd.SearchHistoryRequest, call: ServerCall<taskd.SearchHistoryResponse.$Properties>): void {
     const query = queryOf(request, call);
-    this.#answer(call, () => this.#search(query));
+    this.#answer(call, async (view) => {
+      const { runs, next } = await searchBlocks(this.#clock, view, query);
+      return { runs, next: next ?? null, ...(request.withPayloads && { hasPayloads: true }) };
+    });
   }
 
   chart(request: taskd.ChartHistoryRequest, call: ServerCall<taskd.ChartHistoryResponse.$Properties>): void {
@@ -84,17 +119,18 @@ export class HistoryService {
       job,
       before: request.before ?? Number.POSITIVE_INFINITY,
     };
-    this.#answer(call, async () => ({ nowMs, ...(await this.#chart(query)) }));
+    this.#answer(call, async (view) => ({ nowMs, ...(await this.#chart(view, query, app)) }));
   }
 
   /** Replies with the result of `read`, or throws BUSY if too many calls are reading the history. */
-  #answer<A>(call: ServerCall<A>, read: () => Promise<A>): void {
+  #answer<A>(call: ServerCall<A>, read: (view: HistoryView) => Promise<A>): void {
     if (this.#searches >= searchesMax) {
       const options = { retry: Retry.AFTER, retryAfterMs: 100 };
       throw new TaskdError(ErrorCode.BUSY, `${searchesMax} history searches are already running`, options);
     }
     this.#searches++;
-    read()
+    this.#opened()
+      .then((store) => store?.read(read) ?? read(noHistory))
       .then(
         (page) => call.reply(page),
         (error: unknown) => call.fail(error),
@@ -111,22 +147,13 @@ export class HistoryService {
     await store?.stop();
   }
 
-  async #search(query: HistoryQuery): Promise<taskd.SearchHistoryResponse.$Properties> {
-    const store = await this.#opened();
-    if (store === undefined) return {};
-    const { runs, next } = await searchBlocks(this.#clock, store.blocks(), query, (block, error) =>
-      store.failed(block, error),
-    );
-    return { runs, next: next ?? null, ...(query.withPayloads && { hasPayloads: true }) };
-  }
-
-  async #chart(query: ChartQuery): Promise<taskd.ChartHistoryResponse.$Properties> {
-    const store = await this.#opened();
-    const page = await chartBlocks(this.#clock, store?.blocks() ?? [], query, (block, error) =>
-      store!.failed(block, error),
-    );
+  async #chart(view: HistoryView, query: ChartQuery, app: string): Promise<taskd.ChartHistoryResponse.$Properties> {
+    const page = await chartBlocks(this.#clock, view, query);
     // Ask afterwards, because retention may remove blocks in the meantime.
-    const sinceMs = Math.max(store?.completeSinceMs(query.isWanted) ?? Number.POSITIVE_INFINITY, page.damagedUntilMs);
+    const keptMs = this.#openStore?.completeSinceMs(query.isWanted) ?? Number.POSITIVE_INFINITY;
+    // One app's short retention must not blank the chart of all apps.
+    const { succeededBeforeMs = 0, failedBeforeMs = 0 } = view.hidden.expiryOf(app) ?? {};
+    const sinceMs = Math.max(keptMs, page.damagedUntilMs, succeededBeforeMs, failedBeforeMs);
     const completeSinceMs = Number.isFinite(sinceMs) ? sinceMs : null;
     return { steps: page.steps, backlog: page.backlog.toMessage(), completeSinceMs, next: page.next ?? null };
   }
@@ -156,27 +183,47 @@ function checkMaySee(app: string, { peer: { principal } }: ServerCall<unknown>):
   }
 }
 
-function queryOf(request: taskd.SearchHistoryRequest, call: ServerCall<unknown>): HistoryQuery {
-  const { app, id, text } = request;
+function conditionsOf(
+  { app, job, states, text }: Pick<taskd.RunFilter, 'app' | 'job' | 'states' | 'text'>,
+  { countMax, withPayloads }: Pick<taskd.SearchRunsRequest, 'countMax' | 'withPayloads'>,
+  call: ServerCall<unknown>,
+): Conditions {
   const { principal } = call.peer;
   checkMaySee(app, call);
   if (text.length > textLengthMax) {
-    throw new TaskdError(
-      ErrorCode.INVALID,
-      `the text has ${text.length} characters: search for at most ${textLengthMax}`,
-    );
+    throw invalid(`the text has ${text.length} characters: search for at most ${textLengthMax}`);
   }
   const folded = foldCase(Buffer.from(text));
-  const key = id === '' ? undefined : parseRunId(id);
   return {
-    ...{ app, job: request.job, worker: request.worker, text: folded, id: key },
-    states: new Set(request.states),
-    withPayloads: request.withPayloads,
+    ...{ app, job, worker: '', text: folded, bits: textBits(folded), withPayloads },
+    states: new Set(states),
     maySee: (name) => principal?.maySee(name) !== false,
+    countMax: Math.min(countMax || historyPageMax, historyPageMax),
+  };
+}
+
+function queryOf(request: taskd.SearchHistoryRequest, call: ServerCall<unknown>): HistoryQuery {
+  const conditions = conditionsOf(request, request, call);
+  const id = request.id === '' ? undefined : parseRunId(request.id);
+  return {
+    ...conditions,
+    ...{ id, worker: request.worker, withPayloads: request.withPayloads || id !== undefined },
     sinceMs: request.sinceMs ?? 0,
     untilMs: request.untilMs ?? Number.POSITIVE_INFINITY,
-    bits: [...textBits(folded), ...(key === undefined ? [] : runBits(key.shard, key.run))],
-    countMax: Math.min(request.countMax || historyPageMax, historyPageMax),
+    bits: [...conditions.bits, ...(id === undefined ? [] : runBits(id.shard, id.run))],
     before: request.before ?? Number.POSITIVE_INFINITY,
   };
+}
+
+function runQueryOf(request: taskd.SearchRunsRequest, call: ServerCall<unknown>): RunQuery {
+  const filter = (request.filter ?? new taskd.RunFilter()) as taskd.RunFilter;
+  const conditions = conditionsOf(filter, request, call);
+  for (const name of ['labels', 'parents'] as const) {
+    const { length } = filter[name];
+    if (length > termsMax) throw invalid(`the search has ${length} ${name}: give at most ${termsMax}`);
+  }
+  // The processor is part of a run's text, so the signatures serve as its index.
+  const processor = foldCase(Buffer.from(filter.processor)).subarray(0, historyTextBytesMax);
+  const before = (request.before ?? undefined) as taskd.RunPosition | undefined;
+  return { ...conditions, bits: [...conditions.bits, ...textBits(processor)], filter, before };
 }

@@ -11,9 +11,12 @@
  *
  * With replicas, files also come from other brokers: see mirror/history-mirror.ts. These files may overlap, because
  * each leader chooses its own block boundaries. If a run is in two blocks, only the copy in the later block is used.
+ *
+ * The topic has two more kinds of record. The details of a run wait in waiting-pieces.ts, and then go into the block of
+ * its entry. Erasures go to erasures.ts.
  */
 
-import { ErrorCode, Retry, TaskdError } from '../../../base/errors.js';
+import { ErrorCode, notReady, TaskdError } from '../../../base/errors.js';
 import { loggedText } from '../../../base/logged-error.js';
 import { taskd } from '../../../net/wire/generated/messages.js';
 import { AgeClock } from '../../../runtime/age-clock.js';
@@ -21,47 +24,58 @@ import type { Timer } from '../../../runtime/clock.js';
 import { FileError } from '../../../runtime/files.js';
 import type { Runtime } from '../../../runtime/runtime.js';
 import { elapse } from '../../../runtime/waiting.js';
-import { makeSubfolder, replaceFile, syncParents } from '../../../runtime/whole-file.js';
+import { replaceFile } from '../../../runtime/whole-file.js';
+import { BatchClass } from '../../../storage/batch/header.js';
 import type { DiskSpace } from '../../../storage/log/disk-space.js';
 import type { CommittedBatch, LogSubscription, TaskLog } from '../../../storage/state-machine/task-log.js';
 import { HistoryMirror } from '../mirror/history-mirror.js';
 import type { MirrorTerm } from '../mirror/mirror-term.js';
 import { BlockBuilder } from './block-builder.js';
-import { BlockCache } from './block-cache.js';
-import {
-  BlockFile,
-  blockBytes,
-  blockName,
-  type Ends,
-  type Gap,
-  gapsIn,
-  parseBlockName,
-  uncovered,
-} from './block-file.js';
-import type { ChartedBlock } from './chart.js';
+import { BlockFile, blockBytes, type Ends } from './block-file.js';
+import { BlockFolder } from './block-folder.js';
+import { blockName, type Gap } from './block-ranges.js';
+import { CatchUp } from './catch-up.js';
 import { completeSinceMs } from './coverage.js';
 import { Entry } from './entry.js';
-import { HistoryRetention, type ReplaceBlocks } from './retention.js';
-import type { SearchedBlock } from './search.js';
+import { Erasures } from './erasures.js';
+import { artifactsOf, keptRuns } from './kept-runs.js';
+import { HistoryRetention } from './retention.js';
+import type { HistoryView, SearchedBlock } from './search.js';
+import { type Release, Sweeper, stillCopying } from './sweeper.js';
+import { WaitingPieces } from './waiting-pieces.js';
 
 export interface HistoryOptions {
-  /** How long to keep runs. */
+  /** How long to keep runs, unless their app has a retention of its own. */
   readonly retentionMs: number;
-  /** How many bytes to keep per app. */
+  /** How many bytes of entries to keep per app. */
   readonly retentionBytes: number;
+  /** How many bytes of details to keep per app. */
+  readonly detailBytes?: number;
   /** Limits the size of blocks on a small disk, and keeps them out of the reserve on a full one. */
   readonly space?: Pick<DiskSpace, 'segmentBytes' | 'fitsBesideReserve' | 'appended'>;
 }
 
-export const historyDefaults: HistoryOptions = {
+export const historyDefaults: Required<Omit<HistoryOptions, 'space'>> = {
   retentionMs: 30 * 24 * 3_600_000,
   retentionBytes: 1024 * 1024 * 1024,
+  detailBytes: 1024 * 1024 * 1024,
 };
 
-/** The indexes for a million runs need about 40 MiB. */
-const indexBytesMax = 64 * 1024 * 1024;
-/** The times for a million runs need 22 MiB, plus the names of their jobs. */
-const timesBytesMax = 64 * 1024 * 1024;
+export interface StoreLinks {
+  readonly mirrorTerm?: MirrorTerm | undefined;
+  readonly stopping?: AbortSignal;
+  /**
+   * Set if the files are only a cache, which may be rebuilt from the topic. The store then appends each app's retention
+   * again before the topic deletes it.
+   */
+  readonly topic?: Pick<TaskLog, 'append'>;
+}
+
+export interface WipeOptions {
+  /** True if no user has asked for the wipe. It then removes no expired run while the clock may be wrong. */
+  readonly isAutomatic?: boolean;
+}
+
 /** Stop reading the topic when more than this many full blocks are waiting to be written. */
 const fullBlocksMax = 4;
 /** Call `indexPending` when this many batches are pending. */
@@ -71,38 +85,41 @@ const pendingMsMax = 100;
 const smallBlockBytes = 1024 * 1024;
 const retryMs = 5_000;
 const retentionRoundMs = 600_000;
+/** How long a wipe waits for the entry of a run whose details have begun to arrive. */
+const piecesMsMax = 5_000;
+/** How long a wipe waits until the blocks in memory are written. */
+const flushMsMax = 60_000;
+const pollMs = 10;
+
+const { HISTORY_ENDED_RUN, HISTORY_RUN_DETAIL, HISTORY_ERASURE } = taskd.HistoryRecordType;
 
 interface FullBlock {
-  readonly builder: BlockBuilder;
+  builder: BlockBuilder;
   readonly ends: Ends;
+  readonly state: Uint8Array;
 }
 
 export class HistoryStore {
   readonly #runtime: Runtime;
-  readonly #folder: string;
   readonly #log: Pick<TaskLog, 'read'>;
+  readonly #options: HistoryOptions;
+  readonly #topic: StoreLinks['topic'];
+  readonly #ages: AgeClock;
+  readonly #erasures = new Erasures();
+  readonly #pieces = new WaitingPieces();
+  readonly #folder: BlockFolder;
   readonly #retention: HistoryRetention;
-  readonly #space: HistoryOptions['space'];
   readonly #mirror: HistoryMirror | undefined;
-  readonly #indexes = new BlockCache(
-    indexBytesMax,
-    (file) => file.readIndex(),
-    (head) => head.indexBytes,
-  );
-  /** Times that are computed from the entries are smaller than the index. */
-  readonly #times = new BlockCache(
-    timesBytesMax,
-    (file) => file.readTimes(),
-    (head) => head.timesBytes ?? head.indexBytes,
-  );
-  readonly #retentionBytes: number;
-  /** Block files, oldest first. */
-  #files: BlockFile[] = [];
+  readonly #sweeper: Sweeper;
+  readonly #catchUp: CatchUp;
+  readonly #stopping = new AbortController();
   /** Batches that were read from the topic, but are not in a block yet. */
   #pending: CommittedBatch[] = [];
   #pendingTimer: Timer | undefined;
   #full: FullBlock[] = [];
   #open = new BlockBuilder(0);
+  /** The next offset to index. After a start it can be below the open block: see `BlockFolder.open`. */
+  #nextOffset = 0;
   /** A block that has been written to its file. The next block can reuse its memory. */
   #spare: BlockBuilder | undefined;
   /** Blocks that were passed to a search. Their memory must not be reused, because the search could still read it. */
@@ -114,39 +131,48 @@ export class HistoryStore {
   readonly #ends = new Map<number, { cause: number; run: number }>();
   readonly #entry = new Entry();
   #subscription: LogSubscription | undefined;
+  /** True while the topic isn't indexed, because too many blocks or ids of erased runs are in memory. */
+  #isPaused = false;
+  /** Set if the topic has a damage that reading can't pass. */
+  #damage: TaskdError | undefined;
   #writing: Promise<void> | undefined;
   #timer: Timer | undefined;
-  /** Resolves when all calls of `#inTurn` so far have ended. */
-  #changing: Promise<unknown> = Promise.resolve();
-  #isStopped = false;
-  #caughtUp: () => void = () => {};
+  #opened: () => void = () => {};
 
   private constructor(
     runtime: Runtime,
-    folder: string,
+    path: string,
     log: Pick<TaskLog, 'read'>,
     options: HistoryOptions,
-    mirrorTerm: MirrorTerm | undefined,
+    { mirrorTerm, topic }: StoreLinks,
   ) {
     this.#runtime = runtime;
-    this.#folder = folder;
     this.#log = log;
-    this.#space = options.space;
-    this.#retentionBytes = options.retentionBytes;
-    const ages = new AgeClock(runtime.clock);
-    this.#retention = new HistoryRetention(runtime.files, folder, {
+    this.#options = options;
+    this.#topic = topic;
+    this.#ages = new AgeClock(runtime.clock);
+    this.#catchUp = new CatchUp(runtime.clock, () => this.#poke());
+    const folder = new BlockFolder(runtime, path, this.#erasures, mirrorTerm && (() => this.#mirror!.added()));
+    this.#folder = folder;
+    this.#retention = new HistoryRetention(folder.rewriter, {
       bytesMax: options.retentionBytes,
-      isOld: (storedMs) => ages.isOlder(storedMs, options.retentionMs),
+      detailBytesMax: options.detailBytes ?? historyDefaults.detailBytes,
+      hasOwnRetention: (app, state) => this.#erasures.retentionMs(app, state) > 0,
+      isOld: (storedMs) => this.#ages.isOlder(storedMs, options.retentionMs),
       leavesNoGaps: mirrorTerm !== undefined,
     });
     this.#mirror =
       mirrorTerm &&
       new HistoryMirror(mirrorTerm, {
-        count: () => this.#files.length,
+        count: () => folder.files.length,
         writtenEnd: () => this.writtenEnd,
-        adopt: () => this.#inTurn(() => this.#adopt()),
-        close: (gap) => this.#inTurn(() => this.#closeGap(gap)),
+        current: (blocks) => folder.current(blocks),
+        adopt: () => folder.inTurn(() => folder.adopt(this.writtenEnd)),
+        close: (gap) => folder.inTurn(() => this.#closeGap(gap)),
       });
+    const swept = { flush: () => this.#flush(), swept: () => this.#resume() };
+    const links = { mirror: this.#mirror, stopping: this.#stopping.signal };
+    this.#sweeper = new Sweeper(runtime, folder, this.#erasures, swept, links);
   }
 
   /**
@@ -158,12 +184,15 @@ export class HistoryStore {
     folder: string,
     log: Pick<TaskLog, 'read'>,
     options: HistoryOptions,
-    { mirrorTerm, stopping }: { readonly mirrorTerm?: MirrorTerm | undefined; readonly stopping?: AbortSignal } = {},
+    links: StoreLinks = {},
   ): Promise<HistoryStore> {
-    const store = new HistoryStore(runtime, folder, log, options, mirrorTerm);
-    await store.#openFiles();
+    const { stopping } = links;
+    const store = new HistoryStore(runtime, folder, log, options, links);
+    const { end, readFrom } = await store.#folder.open();
+    store.#continueAt(end, store.#folder.files.at(-1)?.head.ends ?? []);
+    store.#nextOffset = Math.min(end, readFrom);
     await new Promise<void>((resolve) => {
-      store.#caughtUp = resolve;
+      store.#opened = resolve;
       stopping?.addEventListener('abort', () => resolve());
       if (stopping?.aborted) resolve();
       else store.#read();
@@ -174,6 +203,7 @@ export class HistoryStore {
     }
     store.#planRetention();
     store.#mirror?.start();
+    void store.#sweeper.forgetIds();
     return store;
   }
 
@@ -195,64 +225,104 @@ export class HistoryStore {
     return Array.from(this.#ends, ([shard, { cause, run }]) => new taskd.HistoryEnd({ shard, cause, run }));
   }
 
-  /**
-   * Returns the artifact digests that an app's runs mention, as buffers of concatenated digests. Throws NOT_READY while
-   * blocks are missing.
-   */
-  artifactsOf(app: string): Uint8Array[] {
-    this.indexPending();
-    if (this.#gaps.length > 0) {
-      const message = 'this broker is still copying the history from the other brokers, so no artifact was deleted';
-      throw new TaskdError(ErrorCode.NOT_READY, message, { retry: Retry.AFTER, retryAfterMs: 1_000 });
+  /** Runs `read` on a view that obeys all erasures from before this call. Repeats it if that view became outdated. */
+  async read<T>(read: (view: HistoryView) => Promise<T>): Promise<T> {
+    const trouble = await this.#reachEnd();
+    // The files stay searchable while the topic is damaged, unless it may have erasures that couldn't be read.
+    if (trouble && (trouble.code === ErrorCode.NOT_READY || this.#erasures.lastOffset !== undefined)) throw trouble;
+    for (;;) {
+      const { generation } = this.#erasures;
+      const nowMs = Math.floor(this.#runtime.clock.wallMs());
+      this.#erasures.correctTimes(nowMs);
+      let isOutdated = false;
+      const failed = (block: SearchedBlock, error: unknown): boolean => {
+        isOutdated ||= this.#folder.failed(block, error);
+        return isOutdated;
+      };
+      const result = await read({ blocks: this.blocks(), hidden: this.#erasures.hidden(() => nowMs), failed });
+      if (!isOutdated && generation === this.#erasures.generation) return result;
+      this.#stopping.signal.throwIfAborted();
     }
-    const blocks = [...this.#files.map(({ head }) => head), ...this.#full.map(({ builder }) => builder), this.#open];
-    const lists = blocks.flatMap(({ artifacts = [] }) => artifacts.filter(([name]) => name === app));
-    return lists.map(([, digests]) => Buffer.from(digests, 'base64'));
+  }
+
+  /**
+   * Returns the artifact digests that an app's readable runs mention, as buffers of concatenated digests. Rejects with
+   * NOT_READY while blocks are missing.
+   */
+  artifactsOf(app: string): Promise<Uint8Array[]> {
+    return this.read((view) => {
+      if (this.#gaps.length === 0) return artifactsOf(view, app);
+      const message = 'this broker is still copying the history from the other brokers, so no artifact was deleted';
+      throw notReady(message, 1_000);
+    });
+  }
+
+  /** Tells for each of `runs` whether a read may return its values. Rejects with NOT_READY while blocks are missing. */
+  keptRuns(shard: number, runs: readonly number[]): Promise<boolean[]> {
+    return this.read((view) => {
+      if (this.#gaps.length > 0) throw stillCopying();
+      if (this.#isPaused || this.#damage !== undefined) throw this.#damage ?? unwritten();
+      return keptRuns(view, shard, runs);
+    });
+  }
+
+  /** A wipe has something to do if `lastOffset` has changed since the last one, or if an app has a retention. */
+  erasures(): Promise<{ lastOffset: number | undefined; hasRetention: boolean }> {
+    return this.read(async () => ({
+      lastOffset: this.#erasures.lastOffset,
+      hasRetention: this.#erasures.hasRetention,
+    }));
+  }
+
+  /**
+   * Removes the values of erased and expired runs from the files: see sweeper.ts. Resolves with the offset below which
+   * the topic may be trimmed. Brokers that are away delete their old files when they are back.
+   */
+  async wipe(release: Release, { isAutomatic = false }: WipeOptions = {}): Promise<number> {
+    const { clock } = this.#runtime;
+    do {
+      if (!(await this.#waitUntil(flushMsMax, () => !this.#isPaused))) throw unwritten();
+      const trouble = await this.#reachEnd();
+      if (trouble !== undefined) throw trouble;
+    } while (this.#isPaused);
+    const end = this.#open.end;
+    // After the trim, a restart can't read waiting pieces again. Those of an erased run must not keep the topic whole.
+    await this.#waitUntil(piecesMsMax, () => this.#pieces.firstOffset >= end);
+    this.#pieces.dropBelow(end);
+    const nowMs = Math.floor(clock.wallMs());
+    this.#erasures.correctTimes(nowMs);
+    const isTrusted = (ms: number): boolean => !isAutomatic || this.#ages.isOlder(0, ms);
+    await this.#sweeper.sweep(
+      this.#erasures.hidden((ms) => (isTrusted(ms) ? nowMs : 0)),
+      release,
+    );
+    return end;
   }
 
   /** Returns all blocks, newest first. */
-  blocks(): ChartedBlock[] {
+  blocks(): SearchedBlock[] {
     this.indexPending();
-    const files = this.#files.map((file, i) => ({
-      ...{ base: file.head.base, fromMs: file.head.fromMs, untilMs: file.head.untilMs },
-      end: Math.min(file.head.end, this.#files[i + 1]?.head.base ?? this.writtenEnd),
-      overlaps: file.head.end > (this.#files[i + 1]?.head.base ?? this.writtenEnd),
-      index: () => this.#indexes.get(file),
-      times: () => this.#times.get(file),
-      open: () => file.openEntries(),
-    }));
     const inMemory = [...this.#full.map(({ builder }) => builder), this.#open];
     for (const builder of inMemory) this.#searched.add(builder);
-    return [...files, ...inMemory].reverse();
+    return [...this.#folder.blocks(this.writtenEnd), ...inMemory].reverse();
   }
 
   /** The history has all runs of the wanted apps that ended at this time or later. Infinite if it has no runs. */
   completeSinceMs(isWanted: (app: string) => boolean): number {
-    const heads = this.#files.map(({ head }) => head);
+    const heads = this.#folder.files.map(({ head }) => head);
     const inMemory = [...this.#full.map(({ builder }) => builder.fromMs), this.#open.fromMs];
-    return Math.min(...inMemory, completeSinceMs(heads, this.writtenEnd, this.#retentionBytes, isWanted));
-  }
-
-  /**
-   * Handles a failed read of a block. Returns true if the read failed only because retention had replaced or removed
-   * the block's file.
-   */
-  failed({ base }: SearchedBlock, error: unknown): boolean {
-    const file = this.#files.find((each) => each.head.base === base);
-    const isGone = error instanceof FileError && error.code === 'ENOENT';
-    if (isGone && error.path !== file?.path) return true;
-    this.#runtime.logger.error({ file: file?.path, error: loggedText(error) }, damage);
-    if (isGone) this.#files = this.#files.filter((each) => each !== file);
-    return false;
+    return Math.min(...inMemory, completeSinceMs(heads, this.writtenEnd, this.#options.retentionBytes, isWanted));
   }
 
   async stop(): Promise<void> {
     this.indexPending();
-    this.#isStopped = true;
+    const stopping = new TaskdError(ErrorCode.DRAINING, 'this broker is stopping: ask another one');
+    this.#stopping.abort(stopping);
+    this.#catchUp.fail(stopping);
     this.#subscription?.close();
     this.#timer?.cancel();
-    this.#caughtUp();
-    await Promise.all([this.#writing, this.#changing]);
+    this.#opened();
+    await Promise.all([this.#writing, this.#folder.stop()]);
   }
 
   /** The offset at which the blocks in memory begin. */
@@ -260,58 +330,17 @@ export class HistoryStore {
     return (this.#full[0]?.builder ?? this.#open).base;
   }
 
+  get #isStopped(): boolean {
+    return this.#stopping.signal.aborted;
+  }
+
   /** A size at which a block is full, if the disk is too small for blocks of the usual size. */
   get #blockBytes(): number {
-    return this.#space?.segmentBytes ?? Number.POSITIVE_INFINITY;
+    return this.#options.space?.segmentBytes ?? Number.POSITIVE_INFINITY;
   }
 
-  /** Offset ranges that no local block covers. Another broker may have these blocks. Always empty without replicas. */
   get #gaps(): Gap[] {
-    const heads = this.#files.map(({ head }) => head);
-    return this.#mirror === undefined ? [] : gapsIn(heads, this.writtenEnd);
-  }
-
-  /** Runs `change` after all earlier changes to the files have finished, unless the store has stopped by then. */
-  #inTurn(change: () => Promise<void>): Promise<void> {
-    const result = this.#changing.then(() => (this.#isStopped ? undefined : change()));
-    this.#changing = result.catch(() => {});
-    return result;
-  }
-
-  async #openFiles(): Promise<void> {
-    const { files } = this.#runtime;
-    if (!(await files.exists(this.#folder))) {
-      await makeSubfolder(files, this.#folder);
-      await syncParents(files, this.#folder);
-    }
-    const names = (await files.list(this.#folder)).map(({ name }) => name);
-    for (const name of names) if (name.endsWith('.new')) await files.remove(`${this.#folder}/${name}`);
-    const ranges = names.flatMap((name) => parseBlockName(name) ?? []);
-    const kept = new Set(uncovered(ranges, (range) => range));
-    let end = 0;
-    for (const range of ranges) {
-      const path = `${this.#folder}/${blockName(range)}`;
-      // A file is not in `kept` if another file covers its range. Without replicas, this means that retention has
-      // replaced the file, but a crash prevented its deletion.
-      if (kept.has(range)) this.#files.push(...(await this.#openFile(path)));
-      else if (this.#mirror === undefined) await files.remove(path);
-      end = Math.max(end, range.end);
-    }
-    this.#files = uncovered(this.#files, ({ head }) => head);
-    this.#continueAt(end, this.#files.at(-1)?.head.ends ?? []);
-  }
-
-  /** Returns an array with the opened file, or an empty array if the file is damaged. */
-  async #openFile(path: string): Promise<BlockFile[]> {
-    const { files, logger } = this.#runtime;
-    try {
-      return [await BlockFile.open(files, path)];
-    } catch (error) {
-      logger.error({ file: path, error: loggedText(error) }, damage);
-      // Delete the damaged file, so that the mirror downloads it again.
-      if (this.#mirror !== undefined && !(error instanceof FileError)) await files.remove(path);
-      return [];
-    }
+    return this.#folder.gaps(this.writtenEnd);
   }
 
   /** Begins a new open block at `offset`. `ends` has each shard's latest run before this offset. */
@@ -320,62 +349,112 @@ export class HistoryStore {
     this.#open = new BlockBuilder(offset);
   }
 
-  /** Returns the paths of the block files that begin below `end`, oldest first. */
-  async #pathsBelow(end: number): Promise<string[]> {
-    const ranges = (await this.#runtime.files.list(this.#folder)).flatMap(({ name }) => parseBlockName(name) ?? []);
-    const below = uncovered(ranges, (range) => range).filter(({ base }) => base < end);
-    return below.map((range) => `${this.#folder}/${blockName(range)}`);
-  }
-
-  /** See `MirroredHistory.adopt`. */
-  async #adopt(): Promise<void> {
-    const paths = await this.#pathsBelow(this.writtenEnd);
-    const known = new Set(this.#files.map(({ path }) => path));
-    const fresh: BlockFile[] = [];
-    for (const path of paths) if (!known.has(path) && !this.#isStopped) fresh.push(...(await this.#openFile(path)));
-    // Drop the files that other files cover. Their indexes stay in the LRU cache until they are evicted.
-    this.#files = uncovered([...this.#files, ...fresh], ({ head }) => head);
-    await this.#mirror?.removeCovered();
-  }
-
   async #closeGap({ base, end }: Gap): Promise<void> {
     if (!this.#gaps.some((gap) => gap.base === base && gap.end === end)) return;
-    const empty = new BlockBuilder(base);
-    empty.end = end;
-    const { head, parts } = empty.finish(this.#files.findLast((file) => file.head.base < base)?.head.ends ?? []);
-    await replaceFile(this.#runtime.files, `${this.#folder}/${blockName(head)}`, ...parts);
-    await this.#adopt();
+    await this.#folder.closeGap({ base, end });
+    await this.#folder.adopt(this.writtenEnd);
     this.#mirror?.added();
   }
 
-  /** Reads the topic, starting where the open block ends. */
+  /** Resolves with false if `isDone` is still false after `ms`. */
+  async #waitUntil(ms: number, isDone: () => boolean): Promise<boolean> {
+    const { clock } = this.#runtime;
+    for (const endMs = clock.monotonicMs() + ms; !isDone(); this.indexPending()) {
+      if (clock.monotonicMs() >= endMs) return false;
+      await elapse(clock, pollMs, this.#stopping.signal);
+    }
+    return true;
+  }
+
+  /** Obeys all erasures that the topic has now. Returns an error if the topic can't be read. */
+  async #reachEnd(): Promise<TaskdError | undefined> {
+    this.#stopping.signal.throwIfAborted();
+    const trouble = this.#damage ?? (await this.#catchUp.wait());
+    this.#stopping.signal.throwIfAborted();
+    this.indexPending();
+    return trouble;
+  }
+
+  #poke(): void {
+    if (this.#subscription !== undefined) this.#subscription.poke();
+    else if (!this.#erasures.isFull) this.#readErasures();
+  }
+
+  /** Reads the topic, starting where the index ends. */
   #read(): void {
     this.#subscription?.close();
-    this.#subscription = this.#log.read(this.#open.end, {
+    this.#isPaused = false;
+    this.#subscription = this.#log.read(this.#nextOffset, {
       batch: (batch) => {
         // On a small disk, blocks that come late would take space that other records have counted on.
         if (this.#pending.push(batch) >= pendingMax || this.#blockBytes < smallBlockBytes) this.indexPending();
         else this.#pendingTimer ??= this.#runtime.clock.timer(pendingMsMax, () => this.indexPending());
       },
-      caughtUp: () => this.#caughtUp(),
-      // The topic is damaged. Finish opening anyway, so that the runs in files are searchable.
-      trouble: () => this.#caughtUp(),
+      caughtUp: (_end, beganMs) => {
+        this.#opened();
+        this.#catchUp.reached(beganMs);
+      },
+      trouble: (error) => this.#troubled(error),
       lost: (logStart, error) => this.#lost(logStart, error),
     });
   }
 
+  /** Reads only the erasures. So the files stay searchable while a full disk keeps the index paused. */
+  #readErasures(from = this.#nextOffset): void {
+    this.#subscription = this.#log.read(from, {
+      batch: ({ records, appendTimestampMs }) => {
+        for (const { type, offset, value } of records) {
+          if (type === HISTORY_ERASURE && value !== undefined) this.#obey(offset, value, appendTimestampMs);
+        }
+      },
+      caughtUp: (_end, beganMs) => this.#catchUp.reached(beganMs),
+      trouble: (error) => this.#catchUp.fail(error),
+      lost: (logStart, error) => {
+        this.#subscription?.close();
+        this.#subscription = undefined;
+        if (error.code === ErrorCode.OFFSET_OUT_OF_RANGE && logStart > from) this.#readErasures(logStart);
+        else this.#catchUp.fail(error);
+      },
+    });
+  }
+
+  #pause(): void {
+    this.#subscription?.close();
+    this.#subscription = undefined;
+    this.#isPaused = true;
+  }
+
+  #resume(): void {
+    if (this.#isPaused && !this.#isStopped && this.#full.length === 0 && !this.#erasures.isFull) this.#read();
+  }
+
+  /** The topic is damaged. Finishes opening anyway, so that the runs in files are searchable. */
+  #troubled(error: TaskdError): void {
+    this.#opened();
+    this.#catchUp.fail(error);
+  }
+
   #lost(logStart: number, error: TaskdError): void {
     this.indexPending();
-    const isTrimmed = error.code === ErrorCode.OFFSET_OUT_OF_RANGE && logStart > this.#open.end;
+    if (this.#isStopped || this.#isPaused) return;
+    const isTrimmed = error.code === ErrorCode.OFFSET_OUT_OF_RANGE && logStart > this.#nextOffset;
+    if (this.#nextOffset < this.#open.end) {
+      // The runs of these records are in files already.
+      this.#nextOffset = isTrimmed ? Math.min(logStart, this.#open.end) : this.#open.end;
+      return void this.#read();
+    }
     if (isTrimmed && this.#mirror !== undefined) return void this.#skipTo(logStart, this.#mirror);
     // Log that runs are missing. The exception is a new store whose topic was trimmed before the first read: that store
     // simply starts at the topic's first offset.
     if (!isTrimmed || this.#open.end > 0) {
       this.#runtime.logger.error({ reason: loggedText(error) }, 'some ended runs are missing from the history');
     }
-    if (this.#isStopped) return;
-    if (!isTrimmed) return void this.#caughtUp();
-    this.#open.end = logStart;
+    if (!isTrimmed) {
+      this.#damage = error;
+      return void this.#troubled(error);
+    }
+    this.#open.removed += logStart - this.#open.end;
+    this.#open.end = this.#nextOffset = logStart;
     this.#read();
   }
 
@@ -384,17 +463,21 @@ export class HistoryStore {
    * or at `logStart` if that is later. The skipped offsets become a gap, which the mirror fills.
    */
   async #skipTo(logStart: number, mirror: HistoryMirror): Promise<void> {
+    const folder = this.#folder;
     try {
-      await this.#inTurn(async () => {
+      await folder.inTurn(async () => {
         await mirror.fetchNewest(this.#open.end);
-        const path = (await this.#pathsBelow(Number.POSITIVE_INFINITY)).at(-1);
-        const [newest] = path === undefined ? [] : await this.#openFile(path);
+        const newest = await folder.newest();
         const { end = 0, ends = [] } = newest?.head ?? {};
-        if (this.#isStopped || Math.max(end, logStart) <= this.#open.end) return;
+        const next = Math.max(end, logStart);
+        if (this.#isStopped || next <= this.#open.end) return;
+        const state = await folder.learnState(newest === undefined ? [] : [newest]);
         if (this.#open.count > 0) this.#close();
-        this.#continueAt(Math.max(end, logStart), end > this.#open.end ? ends : []);
+        this.#continueAt(next, end > this.#open.end ? ends : []);
+        this.#nextOffset = Math.min(next, Math.max(state?.readFrom ?? 0, logStart));
+        if (end < logStart) folder.unknownBelow = logStart;
         mirror.added();
-        await this.#adopt();
+        await folder.adopt(this.writtenEnd);
       });
     } catch (error) {
       this.#runtime.logger.warn(
@@ -407,53 +490,89 @@ export class HistoryStore {
   }
 
   #index({ records, appendTimestampMs }: CommittedBatch): void {
-    for (const { offset, value } of records) {
-      if (offset < this.#open.end) continue;
-      this.#open.end = offset + 1;
-      if (value !== undefined) this.#add(offset, value, appendTimestampMs);
-      if (this.#open.isFull || this.#open.bytes >= this.#blockBytes) this.#close();
+    for (const { offset, type, value } of records) {
+      if (offset < this.#nextOffset) continue;
+      this.#nextOffset = offset + 1;
+      const isNew = offset >= this.#open.end;
+      if (isNew) this.#open.end = offset + 1;
+      if (value === undefined) continue;
+      if (type === HISTORY_RUN_DETAIL) this.#pieces.add(offset, value, appendTimestampMs);
+      else if (type === HISTORY_ERASURE) this.#obey(offset, value, appendTimestampMs);
+      else if (type === HISTORY_ENDED_RUN && this.#entry.read(value)) {
+        const pieces = this.#pieces.take(this.#entry, appendTimestampMs);
+        if (!isNew) continue;
+        const isDuplicate = !this.#advanceEnd(this.#entry);
+        this.#erasures.noteEntry(this.#entry, offset, isDuplicate);
+        if (!isDuplicate) this.#open.add(offset, this.#entry, appendTimestampMs, pieces);
+        if (this.#open.isFull || this.#open.bytes >= this.#blockBytes) this.#close();
+      }
     }
   }
 
-  #add(offset: number, value: Uint8Array, storedMs: number): void {
-    const entry = this.#entry;
-    if (!entry.read(value)) return;
-    const { shard, cause, run } = entry;
+  #obey(offset: number, value: Uint8Array, storedMs: number): void {
+    let erasure: taskd.Erasure;
+    try {
+      erasure = taskd.Erasure.decode(value);
+    } catch {
+      return void this.#runtime.logger.error({ offset }, 'an erasure in the history is malformed, and has no effect');
+    }
+    this.#erasures.take(erasure, offset, storedMs);
+    if (erasure.runs.length === 0 || !this.#erasures.needsSweep) return;
+    void this.#sweeper.forgetIds();
+    if (!this.#erasures.isFull) return;
+    this.#pause();
+    // The sweep may need the mirror, which starts only when the store is open.
+    if (this.#gaps.length > 0) this.#opened();
+  }
+
+  /** Returns false for a duplicate, which occurs when two schedulers write the same run. */
+  #advanceEnd({ shard, cause, run }: Entry): boolean {
     const last = this.#ends.get(shard);
     if (last === undefined) this.#ends.set(shard, { cause, run });
-    // Skip duplicates, which occur when two schedulers write the same run.
-    else if (cause < last.cause || (cause === last.cause && run <= last.run)) return;
+    else if (cause < last.cause || (cause === last.cause && run <= last.run)) return false;
     else {
       last.cause = cause;
       last.run = run;
     }
-    this.#open.add(offset, entry, storedMs);
+    return true;
+  }
+
+  /** See `SweptStore.flush`. */
+  async #flush(): Promise<number> {
+    this.indexPending();
+    const { base, end } = this.#open;
+    this.#erasures.beginSweep((shard) => this.#ends.get(shard)?.cause ?? -1);
+    if (end > base) this.#close();
+    if (!(await this.#waitUntil(flushMsMax, () => this.writtenEnd >= end))) throw unwritten();
+    return end;
   }
 
   /** Begins a new block, and writes the full one. */
   #close(): void {
     const ends = Array.from(this.#ends, ([shard, { cause, run }]) => [shard, cause, run] as const);
-    this.#full.push({ builder: this.#open, ends });
+    const state = this.#folder.encodeState(Math.min(this.#open.end, this.#pieces.firstOffset));
+    this.#full.push({ builder: this.#open, ends, state });
     this.#open = new BlockBuilder(this.#open.end, this.#spare);
     this.#spare = undefined;
-    if (this.#full.length > fullBlocksMax) {
-      this.#subscription?.close();
-      this.#subscription = undefined;
-    }
+    if (this.#full.length > fullBlocksMax) this.#pause();
     this.#writing ??= this.#write();
   }
 
   async #write(): Promise<void> {
+    const { space } = this.#options;
     for (let next = this.#full[0]; next !== undefined; next = this.#full[0]) {
-      const { head, parts } = next.builder.finish(next.ends);
-      const path = `${this.#folder}/${blockName(head)}`;
+      if (next.builder.detailBytes > 0 && space?.fitsBesideReserve(next.builder.bytes) === false) {
+        next.builder = next.builder.withoutDetails();
+      }
+      const { head, parts } = next.builder.finish(next.ends, { state: next.state });
+      const path = `${this.#folder.path}/${blockName(head)}`;
       const bytes = blockBytes(head);
       try {
         // A new leader may have many blocks to write. They must not take the room that the shards need for cleaning.
-        if (this.#space?.fitsBesideReserve(bytes) === false) throw new FileError('ENOSPC', path);
+        if (space?.fitsBesideReserve(bytes) === false) throw new FileError('ENOSPC', path);
         await replaceFile(this.#runtime.files, path, ...parts);
-        this.#space?.appended(bytes);
-        this.#files.push(new BlockFile(this.#runtime.files, path, head));
+        space?.appended(bytes);
+        this.#folder.files.push(new BlockFile(this.#runtime.files, path, head));
         this.#full.shift();
         this.#mirror?.added();
         if (!this.#searched.has(next.builder)) this.#spare = next.builder;
@@ -465,57 +584,66 @@ export class HistoryStore {
       }
     }
     this.#writing = undefined;
-    if (this.#subscription === undefined && !this.#isStopped) this.#read();
+    this.#resume();
   }
 
   #planRetention(): void {
     if (this.#isStopped) return;
-    this.#timer = this.#runtime.clock.timer(
-      retentionRoundMs,
-      () => void this.expire().then(() => this.#planRetention()),
-    );
+    this.#timer = this.#runtime.clock.timer(retentionRoundMs, () => {
+      this.#repeatRetentions();
+      void this.expire().then(() => this.#planRetention());
+    });
   }
 
-  readonly #replace: ReplaceBlocks = (old, fresh) => {
-    for (const file of old) {
-      this.#indexes.forget(file);
-      this.#times.forget(file);
-    }
-    const at = this.#files.indexOf(old[0]!);
-    this.#files.splice(at, old.length, ...(fresh === undefined ? [] : [fresh]));
-    this.#mirror?.added();
-  };
+  /** See `StoreLinks.topic`. If the append fails, the next round tries again. */
+  #repeatRetentions(): void {
+    const old = this.#erasures.retentionsBefore(this.#runtime.clock.wallMs() - this.#options.retentionMs / 4);
+    const records = old.map((erasure) => ({ type: HISTORY_ERASURE, value: taskd.Erasure.encode(erasure).finish() }));
+    if (records.length > 0) this.#topic?.append(records, BatchClass.OWNER).catch(() => {});
+  }
 
   /** The size of the block files. */
   get bytes(): number {
-    return this.#files.reduce((sum, file) => sum + fileBytes(file), 0);
+    return this.#folder.files.reduce((sum, file) => sum + fileBytes(file), 0);
   }
 
-  /** Deletes the oldest files, about `bytes` of them, to free disk space. Resolves with their size. */
+  /** Frees about `bytes` of disk space: first the oldest details, then the oldest files. Resolves with the bytes freed. */
   async dropOldest(bytes: number): Promise<number> {
+    const folder = this.#folder;
     let dropped = 0;
-    await this.#inTurn(async () => {
+    await folder.inTurn(async () => {
+      // A rewrite while blocks are missing could outrank a newer revision that this broker doesn't have yet.
+      for (const file of this.#gaps.length > 0 ? [] : folder.files.filter(({ detailBytes }) => detailBytes > 0)) {
+        if (dropped >= bytes) return;
+        try {
+          await this.#retention.dropDetails(file, folder.replace);
+          dropped += file.detailBytes;
+        } catch {
+          // Without room for the new file, only whole files can go.
+          break;
+        }
+      }
       const old: BlockFile[] = [];
       // The newest file records where the history ends.
-      for (const file of this.#files.slice(0, -1)) {
+      for (const file of folder.files.slice(0, -1)) {
         if (dropped >= bytes) break;
         dropped += fileBytes(file);
         old.push(file);
       }
-      if (dropped > 0) await this.#retention.drop(old, this.#replace);
+      if (old.some((file) => fileBytes(file) > 0)) await this.#retention.drop(old, folder.replace);
     });
     return dropped;
   }
 
-  /** Removes the runs that have expired. */
+  /** Removes the runs and details that exceed the server's limits. */
   async expire(): Promise<void> {
     this.indexPending();
     try {
-      await this.#inTurn(async () => {
+      await this.#folder.inTurn(async () => {
         // Skip retention while blocks are missing. Retention could merge the files on both sides of a gap. The merged
         // file's offset range would include the gap, so all brokers would use that file instead of the missing blocks.
         if (this.#gaps.length > 0) return;
-        await this.#retention.apply([...this.#files], this.#replace);
+        await this.#retention.apply([...this.#folder.files], this.#folder.replace);
       });
     } catch (error) {
       this.#runtime.logger.warn(
@@ -528,4 +656,6 @@ export class HistoryStore {
 
 const fileBytes = ({ head }: BlockFile): number => (head.count === 0 ? 0 : blockBytes(head));
 
-const damage = 'a history file is damaged: searches will miss its runs';
+function unwritten(): TaskdError {
+  return notReady("the history's latest runs are not in its files yet: check that the disk has space", retryMs);
+}

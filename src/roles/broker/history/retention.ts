@@ -1,6 +1,8 @@
 /**
- * Removes two kinds of run from the history: expired runs, and the oldest runs of apps that exceed their size limit. A
- * file is rewritten only if at least half of its bytes belong to such runs. Until then, they stay in the file.
+ * Applies the server's limits. It removes runs that are too old, the oldest runs of apps that exceed their size limit,
+ * and the oldest details of apps that exceed their limit for details. A file is rewritten only if at least half of its
+ * entries, or of its details, must go. Until then, they stay in the file. An app's own retention replaces the server's
+ * time limit; sweeper.ts removes the runs that have exceeded it.
  *
  * Dead letters are kept as long as a new run can be created from them, so an expired file may shrink to just a few dead
  * letters. To avoid many tiny files, the surviving runs of adjacent files are merged into one file.
@@ -10,11 +12,11 @@
  * The new run is therefore kept as long as an older file could still hold the dead letter.
  */
 import { formatRunId } from '../../../model/run-id.js';
-import type { Files } from '../../../runtime/files.js';
-import { replaceFile } from '../../../runtime/whole-file.js';
-import { BlockBuilder, isDead } from './block-builder.js';
-import { BlockFile, blockName } from './block-file.js';
-import { Entry } from './entry.js';
+import { taskd } from '../../../net/wire/generated/messages.js';
+import { detailBytesMax, isDead } from './block-builder.js';
+import type { BlockFile } from './block-file.js';
+import type { Entry } from './entry.js';
+import type { Rewriter, Source } from './rewriter.js';
 
 /** A shard keeps at most this many dead letters. Older ones can't be replayed. */
 const shardDeadMax = 100_000;
@@ -24,6 +26,10 @@ const joinedMax = 1_024;
 export interface RetentionLimits {
   /** Size limit per app. */
   readonly bytesMax: number;
+  /** Size limit for the details of each app. */
+  readonly detailBytesMax: number;
+  /** True if the app has a retention of its own for runs in this state. */
+  hasOwnRetention(app: string, state: number): boolean;
   /** True if runs that were stored at `storedMs` have expired. */
   isOld(storedMs: number): boolean;
   /**
@@ -33,39 +39,27 @@ export interface RetentionLimits {
   readonly leavesNoGaps?: boolean;
 }
 
-/** A file from which runs can be removed. */
-interface Shrinking {
-  readonly block: BlockFile;
-  readonly isKept: (app: string, entry: Entry) => boolean;
+/** A file from which runs or details can be removed. */
+interface Shrinking extends Source {
   /** How many runs will remain, at most. */
   readonly keptMax: number;
-  /** True if the only runs that will remain are dead letters that can be replayed. */
-  readonly keepsOnlyDead: () => boolean;
+  /** Names everything that decides what is kept, except for the replayed dead letters. */
+  readonly rules: () => string;
 }
 
-/**
- * Updates the history's list of files. `old` lists adjacent files to remove. `fresh`, if defined, is the file that
- * takes their place.
- */
-export type ReplaceBlocks = (old: readonly BlockFile[], fresh: BlockFile | undefined) => void;
+/** Puts `fresh`, if defined, in the place of the adjacent files `old`, and deletes these. */
+export type ReplaceBlocks = (old: readonly BlockFile[], fresh: BlockFile | undefined) => Promise<void>;
 
 export class HistoryRetention {
-  readonly #files: Files;
-  readonly #folder: string;
+  readonly #rewriter: Rewriter;
   readonly #limits: RetentionLimits;
-  /**
-   * Files that `apply` skips, because they hold only dead letters that can still be replayed. Such a file can shrink in
-   * only two cases, and is then checked again:
-   * - A dead letter has been replayed since the last check.
-   * - Newer files hold so many dead letters that the ones in this file can no longer be replayed (see `shardDeadMax`).
-   */
-  #complete = new WeakSet<BlockFile>();
+  /** The rules under which a file couldn't shrink. It is read again when they change, or a dead letter is replayed. */
+  #complete = new WeakMap<BlockFile, string>();
   /** Ids of the replayed dead letters at the last check. */
   #replayed: ReadonlySet<string> = new Set<string>();
 
-  constructor(files: Files, folder: string, limits: RetentionLimits) {
-    this.#files = files;
-    this.#folder = folder;
+  constructor(rewriter: Rewriter, limits: RetentionLimits) {
+    this.#rewriter = rewriter;
     this.#limits = limits;
   }
 
@@ -76,25 +70,25 @@ export class HistoryRetention {
   async apply(blocks: readonly BlockFile[], replace: ReplaceBlocks): Promise<void> {
     const replayed = new Set<string>();
     for (const { head } of blocks) for (const id of head.replays) replayed.add(id);
-    if ([...replayed].some((id) => !this.#replayed.has(id))) this.#complete = new WeakSet();
+    if ([...replayed].some((id) => !this.#replayed.has(id))) this.#complete = new WeakMap();
     this.#replayed = replayed;
     // Go from oldest to newest. Then, even if this loop is interrupted, a dead letter is always removed before the run
     // that replayed it.
     for (const group of this.#groups(blocks, replayed).reverse()) {
-      const [first] = group;
-      const keepsOnlyDead = group.every((each) => each.keepsOnlyDead());
-      if (group.length === 1 && keepsOnlyDead && this.#complete.has(first!.block)) continue;
-      const fresh = await this.#rewrite(group);
-      // Skip this file next time only if it holds nothing but dead letters. Other runs can still expire.
-      if (fresh !== undefined && keepsOnlyDead) this.#complete.add(fresh);
-      if (fresh !== first!.block) await this.#replace(group, fresh, replace);
+      const { block, rules } = group[0]!;
+      if (group.length === 1 && this.#complete.get(block) === rules()) continue;
+      if (!(await this.#shrink(group, replace))) this.#complete.set(block, rules());
     }
   }
 
   /** Removes adjacent files with all their runs. Dead letters among these are still in their shards. */
   async drop(blocks: readonly BlockFile[], replace: ReplaceBlocks): Promise<void> {
-    const group = blocks.map((block) => ({ block, isKept: () => false, keptMax: 0, keepsOnlyDead: () => false }));
-    await this.#replace(group, await this.#rewrite(group), replace);
+    const group = blocks.map((block) => ({ block, keepsNothing: true }));
+    await this.#shrink(group, replace);
+  }
+
+  async dropDetails(block: BlockFile, replace: ReplaceBlocks): Promise<void> {
+    await this.#shrink([{ block, keepsDetails: () => false }], replace);
   }
 
   /**
@@ -102,8 +96,10 @@ export class HistoryRetention {
    * one file.
    */
   #groups(blocks: readonly BlockFile[], replayed: ReadonlySet<string>): Shrinking[][] {
+    const { bytesMax, hasOwnRetention } = this.#limits;
     const groups: Shrinking[][] = [];
     const appBytes = new Map<string, number>();
+    const appDetailBytes = new Map<string, number>();
     const deadMax = shardDeadMax * (blocks.at(-1)?.head.ends.length ?? 0);
     // For each app: the base offset of its oldest file that has dead letters and won't be rewritten. The callbacks
     // below read this map only after the loop has filled it.
@@ -113,14 +109,14 @@ export class HistoryRetention {
     for (const block of blocks.toReversed()) {
       const { head } = block;
       const isOld = this.#limits.isOld(head.storedMs);
-      const excess = new Set<string>();
-      let keptBytes = 0;
-      for (const [app, bytes] of head.apps) {
-        const newer = appBytes.get(app) ?? 0;
-        appBytes.set(app, newer + bytes);
-        if (isOld || newer >= this.#limits.bytesMax) excess.add(app);
-        else keptBytes += bytes;
-      }
+      const oversize = exceeding(head.apps, appBytes, bytesMax);
+      const overDetailed = exceeding(head.details ?? [], appDetailBytes, this.#limits.detailBytesMax);
+      const isWithin = (app: string, state: number): boolean =>
+        !oversize.has(app) && (!isOld || hasOwnRetention(app, state));
+      const outcomes = (app: string): boolean[] => [isWithin(app, SUCCEEDED), isWithin(app, DEAD)];
+      const keptBytes = sumOf(head.apps, (app) => !outcomes(app).includes(false));
+      const keepsDetails = (app: string): boolean => !overDetailed.has(app);
+      const keptDetailBytes = sumOf(head.details ?? [], keepsDetails);
       // Only the newest `deadMax` dead letters can be replayed. The file in which this count is reached keeps all its
       // dead letters.
       const mayReplay = dead < deadMax;
@@ -128,76 +124,67 @@ export class HistoryRetention {
       if (block === blocks.at(-1) || keptBytes > head.entryBytes / 2) {
         if (head.dead > 0) for (const [app] of head.apps) deadFrom.set(app, head.base);
         isAdjacent = false;
+        if (block !== blocks.at(-1) && overDetailed.size > 0 && keptDetailBytes <= block.detailBytes / 2) {
+          groups.push([{ block, keepsDetails, keptMax: head.count, rules: () => 'only details' }]);
+        }
         continue;
       }
       const keepsReplays = (app: string): boolean =>
         head.replays.length > 0 && (deadFrom.get(app) ?? head.base) < head.base;
-      const isKept = (app: string, { state, shard, run, replayOf }: Entry): boolean =>
-        !excess.has(app) ||
+      const isKept = (app: string, { state, shard, run, replayOf, isErased }: Entry): boolean =>
+        isWithin(app, state) ||
         (replayOf >= 0 && keepsReplays(app)) ||
-        (mayReplay && isDead(state) && !replayed.has(formatRunId(shard, run)));
-      const keptMax =
-        keptBytes > 0 ? head.count : Math.min(head.count, (mayReplay ? head.dead : 0) + head.replays.length);
-      const keepsOnlyDead = (): boolean =>
-        mayReplay && keptBytes === 0 && !head.apps.some(([app]) => keepsReplays(app));
+        (mayReplay && isDead(state) && !isErased && !replayed.has(formatRunId(shard, run)));
+      const keptMax = head.apps.some(([app]) => outcomes(app).includes(true))
+        ? head.count
+        : Math.min(head.count, (mayReplay ? head.dead : 0) + head.replays.length);
+      const rules = (): string =>
+        `${mayReplay} ${head.apps.map(([app]) => [...outcomes(app), keepsReplays(app), keepsDetails(app)])}`;
+      const shrinking = { block, isKept, keepsDetails, keepsNothing: keptMax === 0, keptMax, rules };
       const last = isAdjacent ? groups.at(-1) : undefined;
-      const joined = (last ?? []).reduce((sum, each) => sum + each.keptMax, keptMax);
-      if (last !== undefined && joined <= joinedMax) last.unshift({ block, isKept, keptMax, keepsOnlyDead });
-      else groups.push([{ block, isKept, keptMax, keepsOnlyDead }]);
+      if (last !== undefined && fitsOneFile([shrinking, ...last])) last.unshift(shrinking);
+      else groups.push([shrinking]);
       isAdjacent = true;
     }
     return groups;
   }
 
-  /**
-   * Writes the group's surviving runs to a new file and returns it. Returns the existing file if nothing would change,
-   * and undefined if no run survives.
-   */
-  async #rewrite(group: readonly Shrinking[]): Promise<BlockFile | undefined> {
-    const [first, last] = [group[0]!.block, group.at(-1)!.block];
-    const fresh = new BlockBuilder(first.head.base);
-    for (const [i, { block, isKept, keptMax }] of group.entries()) {
-      // Stop where the next file begins, because files written by different leaders may overlap.
-      if (keptMax > 0) await copyRuns(block, group[i + 1]?.block.head.base ?? block.head.end, isKept, fresh);
-    }
-    if (fresh.count === 0 && !this.#limits.leavesNoGaps) return undefined;
-    if (group.length === 1 && fresh.count === first.head.count) return first;
-    fresh.end = last.head.end;
-    const { head, parts } = fresh.finish(last.head.ends);
-    const path = `${this.#folder}/${blockName(head)}`;
-    await replaceFile(this.#files, path, ...parts);
-    return new BlockFile(this.#files, path, head);
-  }
-
-  /**
-   * Replaces the group's files with the file `fresh`, then deletes the old files. After a crash, leftover files are
-   * deleted at the next start.
-   */
-  async #replace(group: readonly Shrinking[], fresh: BlockFile | undefined, replace: ReplaceBlocks): Promise<void> {
+  /** Replaces the group's files with one that has their surviving runs. Returns false if nothing would change. */
+  async #shrink(group: readonly Source[], replace: ReplaceBlocks): Promise<boolean> {
     const old = group.map(({ block }) => block);
-    replace(old, fresh);
-    for (const { path } of old) if (path !== fresh?.path) await this.#files.remove(path);
+    const rewrite = await this.#rewriter.prepare(group);
+    // An empty file that has lost no run to the limits stays, because it shows that the history is complete.
+    if (rewrite.count === 0 && rewrite.removed > 0 && !this.#limits.leavesNoGaps) await replace(old, undefined);
+    else if (rewrite.isChanged) await replace(old, await rewrite.write());
+    else return false;
+    return true;
   }
 }
 
-/** Copies the kept runs whose offsets are below `end`. */
-async function copyRuns(
-  block: BlockFile,
-  end: number,
-  isKept: (app: string, entry: Entry) => boolean,
-  target: BlockBuilder,
-): Promise<void> {
-  const { entryBytes, storedMs } = block.head;
-  const { count, positions, offsets, apps, names } = await block.readIndex();
-  const reader = await block.openEntries();
-  try {
-    const entries = await reader.read(0, entryBytes);
-    const entry = new Entry();
-    for (let i = 0; i < count && offsets[i]! < end; i++) {
-      const value = entries.subarray(positions[i]!, positions[i + 1]!);
-      if (entry.read(value) && isKept(names[0][apps[i]!]!, entry)) target.add(offsets[i]!, entry, storedMs);
-    }
-  } finally {
-    reader.close();
+const { SUCCEEDED, DEAD } = taskd.RunState;
+
+type Sizes = readonly (readonly [app: string, bytes: number])[];
+
+/** Adds a file's `sizes` to those of the newer files. Returns the apps that had reached `bytesMax` without them. */
+function exceeding(sizes: Sizes, newer: Map<string, number>, bytesMax: number): Set<string> {
+  const apps = new Set<string>();
+  for (const [app, bytes] of sizes) {
+    const before = newer.get(app) ?? 0;
+    newer.set(app, before + bytes);
+    if (before >= bytesMax) apps.add(app);
   }
+  return apps;
+}
+
+function sumOf(sizes: Sizes, counts: (app: string) => boolean): number {
+  return sizes.reduce((sum, [app, bytes]) => (counts(app) ? sum + bytes : sum), 0);
+}
+
+function fitsOneFile(group: readonly Shrinking[]): boolean {
+  let [runs, detailBytes] = [0, 0];
+  for (const { block, keptMax } of group) {
+    runs += keptMax;
+    if (keptMax > 0) detailBytes += block.detailBytes;
+  }
+  return runs <= joinedMax && detailBytes <= detailBytesMax;
 }

@@ -4,15 +4,20 @@
  *
  * A search ends after a limited time, even if it has found nothing, so that no request blocks the broker. It returns
  * the matches so far as one page, and the caller asks for the next page to continue.
+ *
+ * run-search.ts uses the same steps in another order.
  */
 
 import { historyPageBytes } from '../../../model/history-limits.js';
 import { taskd } from '../../../net/wire/generated/messages.js';
 import type { Clock } from '../../../runtime/clock.js';
 import { elapse } from '../../../runtime/waiting.js';
-import type { EntryReader } from './block-file.js';
+import type { BlockHead, EntryReader } from './block-file.js';
 import type { BlockIndex } from './block-index.js';
+import { type BlockLookup, type BlockSummary, mayHaveRuns, piecesOf } from './block-lookup.js';
+import type { BlockTimes } from './block-times.js';
 import { Entry } from './entry.js';
+import { type Hidden, hasExpired, stubOf } from './erasures.js';
 import { groupRuns, hasBits, textOf } from './run-text.js';
 
 const searchMsMax = 50;
@@ -21,25 +26,41 @@ const turnMs = 5;
 /** Maximum number of block indexes to prefetch. */
 const aheadMax = 16;
 
-export interface SearchedBlock {
+/** A block in a file or in memory. See `BlockHead` for the fields. */
+export interface SearchedBlock extends Required<Pick<BlockHead, 'fromMs' | 'untilMs' | 'apps' | 'artifacts'>> {
   readonly base: number;
-  /** The search ignores the block's runs whose offset is `end` or higher, because the next block has them too. */
+  /** Reads ignore the block's runs whose offset is `end` or higher, because the next block has them too. */
   readonly end: number;
-  readonly fromMs: number;
-  readonly untilMs: number;
+  /** True if the block has such runs. */
+  readonly overlaps?: boolean;
+  readonly summary: BlockSummary;
+  readonly detailBytes: number;
   index(): Promise<BlockIndex>;
+  lookup(): Promise<BlockLookup>;
+  times(): Promise<BlockTimes>;
   open(): Promise<EntryReader>;
 }
 
-export interface HistoryQuery {
+/** The history as one read sees it. */
+export interface HistoryView {
+  /** Newest first. */
+  readonly blocks: readonly SearchedBlock[];
+  readonly hidden: Hidden;
+  /**
+   * Call this if a block can't be read. True: its file was replaced, so the result of this read is discarded, and the
+   * read is repeated. False: the block is damaged, and the read skips it.
+   */
+  failed(block: SearchedBlock, error: unknown): boolean;
+}
+
+/** What both kinds of search ask for. */
+export interface Conditions {
   /** If empty, all apps match. */
   readonly app: string;
   readonly maySee: (app: string) => boolean;
   readonly states: ReadonlySet<number>;
   readonly job: string;
   readonly worker: string;
-  readonly sinceMs: number;
-  readonly untilMs: number;
   /** Lowercase search text; see `textOf`. If empty, any text matches. */
   readonly text: Buffer;
   /**
@@ -48,11 +69,16 @@ export interface HistoryQuery {
    * these bits.
    */
   readonly bits: readonly number[];
+  readonly countMax: number;
+  /** Returns arguments and results. */
+  readonly withPayloads: boolean;
+}
+
+export interface HistoryQuery extends Conditions {
+  readonly sinceMs: number;
+  readonly untilMs: number;
   /** If set, only the run with this id matches. */
   readonly id: { readonly shard: number; readonly run: number } | undefined;
-  readonly countMax: number;
-  /** Returns arguments and results even without `id`. */
-  readonly withPayloads?: boolean;
   /** Match only runs whose offset in taskd.history is below this value. */
   readonly before: number;
 }
@@ -63,35 +89,50 @@ interface Page {
   readonly next: number | undefined;
 }
 
-/**
- * Returns one page of the runs that match `query`. `blocks` must be sorted newest first. If a block can't be read,
- * `failed` is called, and its result decides what happens:
- * - true (retention has replaced the block's file): the page ends, and the next page starts with the new file
- * - false (the block is damaged): the block is skipped
- */
-export async function searchBlocks(
-  clock: Clock,
-  blocks: readonly SearchedBlock[],
-  query: HistoryQuery,
-  failed: (block: SearchedBlock, error: unknown) => boolean,
-): Promise<Page> {
-  const candidates = blocks.filter((block) => mayMatch(block, query));
-  const search = new Search(clock, query);
+/** Limits how long a search takes, and how long it keeps the event loop busy. */
+export class Pace {
+  readonly #clock: Clock;
+  readonly #startedMs: number;
+  #turnMs: number;
+
+  constructor(clock: Clock) {
+    this.#clock = clock;
+    this.#startedMs = this.#turnMs = clock.monotonicMs();
+  }
+
+  /** True if the page should end. */
+  get isOver(): boolean {
+    return this.#clock.monotonicMs() - this.#startedMs > searchMsMax;
+  }
+
+  /** Call this between two steps. Yields to the event loop if the last yield was more than `turnMs` ago. */
+  async turn(): Promise<void> {
+    if (this.#clock.monotonicMs() - this.#turnMs <= turnMs) return;
+    await elapse(this.#clock, 0);
+    this.#turnMs = this.#clock.monotonicMs();
+  }
+}
+
+/** Returns one page of the runs that match `query`. */
+export async function searchBlocks(clock: Clock, view: HistoryView, query: HistoryQuery): Promise<Page> {
+  const candidates = view.blocks.filter((block) => mayMatch(block, query));
+  const search = new Search(clock, view.hidden, query);
   for (const [i, block] of candidates.entries()) {
     for (const next of candidates.slice(i + 1, i + 1 + aheadMax)) next.index().catch(() => {});
     try {
       await search.block(block);
     } catch (error) {
-      if (failed(block, error)) search.next = Math.min(query.before, block.end);
+      if (view.failed(block, error)) break;
     }
-    if (search.next !== undefined) break;
     if (i < candidates.length - 1) await search.pause(block.base);
     if (search.next !== undefined) break;
   }
   return { runs: search.runs, next: search.next };
 }
 
-function mayMatch({ base, fromMs, untilMs }: SearchedBlock, query: HistoryQuery): boolean {
+function mayMatch({ base, fromMs, untilMs, summary }: SearchedBlock, query: HistoryQuery): boolean {
+  const { id } = query;
+  if (id !== undefined && !mayHaveRuns(summary, id.shard, id.run, id.run)) return false;
   return base < query.before && untilMs >= query.sinceMs && fromMs < query.untilMs;
 }
 
@@ -99,126 +140,167 @@ class Search {
   readonly runs: taskd.EndedRun[] = [];
   /** Set when the page is complete and there may be more runs. */
   next: number | undefined;
-  readonly #clock: Clock;
+  readonly #pace: Pace;
+  readonly #hidden: Hidden;
   readonly #query: HistoryQuery;
-  readonly #startedMs: number;
-  #turnMs: number;
   #bytes = 0;
 
-  constructor(clock: Clock, query: HistoryQuery) {
-    this.#clock = clock;
+  constructor(clock: Clock, hidden: Hidden, query: HistoryQuery) {
+    this.#pace = new Pace(clock);
+    this.#hidden = hidden;
     this.#query = query;
-    this.#startedMs = this.#turnMs = clock.monotonicMs();
   }
 
   async block(block: SearchedBlock): Promise<void> {
+    const { bits, before, sinceMs, untilMs, text } = this.#query;
     const index = await block.index();
-    const matches = matcher(index, this.#query, block.end);
+    const matches = matcher(index, this.#query, this.#hidden, Math.min(before, block.end));
     if (matches === undefined) return;
-    const { bits } = this.#query;
-    const { count, signatures, signatureBytes } = index;
+    const { count, endedMs, offsets } = index;
     let reader: EntryReader | undefined;
     try {
       for (let group = Math.ceil(count / groupRuns) - 1; group >= 0 && this.next === undefined; group--) {
-        if (!hasBits(signatures, group * signatureBytes, signatureBytes, bits)) continue;
-        const found: number[] = [];
-        for (let i = Math.min(count, (group + 1) * groupRuns) - 1; i >= group * groupRuns; i--) {
-          if (matches(i)) found.push(i);
+        if (!groupMayMatch(index, group, bits)) continue;
+        const rows: number[] = [];
+        for (let row = Math.min(count, (group + 1) * groupRuns) - 1; row >= group * groupRuns; row--) {
+          if (endedMs[row]! >= sinceMs && endedMs[row]! < untilMs && matches(row)) rows.push(row);
         }
-        if (found.length === 0) continue;
+        if (rows.length === 0) continue;
         reader ??= await block.open();
-        await this.#read(index, found, reader);
-        await this.pause(index.offsets[group * groupRuns]!);
+        await this.#add(block, index, await readRows(index, rows, reader, text));
+        await this.pause(offsets[group * groupRuns]!);
       }
     } finally {
       reader?.close();
     }
   }
 
-  /**
-   * Call this between two steps of the search. If the search has taken more than `searchMsMax`, ends the page; the next
-   * page continues below the offset `next`. Otherwise, yields to the event loop if the last yield was more than
-   * `turnMs` ago.
-   */
+  /** Call this between two steps. If the time is over, ends the page; the next one continues below the offset `next`. */
   async pause(next: number): Promise<void> {
     if (this.next !== undefined) return;
-    const nowMs = this.#clock.monotonicMs();
-    if (nowMs - this.#startedMs > searchMsMax) this.next = next;
-    else if (nowMs - this.#turnMs > turnMs) {
-      await elapse(this.#clock, 0);
-      this.#turnMs = this.#clock.monotonicMs();
-    }
+    if (this.#pace.isOver) this.next = next;
+    else await this.#pace.turn();
   }
 
-  /**
-   * Returns a prefilter. Given the byte range of one entry in `entries`, the prefilter reports whether that entry may
-   * contain the search text. This is much faster than decoding the entry. Call the prefilter on entries in reverse
-   * order, last entry first.
-   */
-  #finder(entries: Buffer): (from: number, to: number) => boolean {
-    const text = this.#query.text.toString('latin1').toLowerCase();
-    // Entries store run ids as binary numbers, which a text search would miss. So skip the prefilter if the search text
-    // could be part of an id.
-    if (/^[\d:]*$/.test(text)) return () => true;
-    const all = entries.toString('latin1').toLowerCase();
-    let at = Number.POSITIVE_INFINITY;
-    return (from, to) => {
-      const last = to - text.length;
-      if (at > last) at = last < 0 ? -1 : all.lastIndexOf(text, last);
-      return at >= from;
-    };
-  }
-
-  /**
-   * Reads the entries of the runs in `found`, and adds those that match to the page. `found` holds the runs' indexes
-   * within the block, newest first.
-   */
-  async #read({ positions, offsets }: BlockIndex, found: readonly number[], reader: EntryReader): Promise<void> {
+  /** Adds the entries that match to the page. */
+  async #add(block: SearchedBlock, { offsets }: BlockIndex, found: readonly [number, Uint8Array][]): Promise<void> {
     const { text, id, countMax } = this.#query;
-    const start = positions[found.at(-1)!]!;
-    const entries = await reader.read(start, positions[found[0]! + 1]!);
-    const mayContain = this.#finder(entries);
-    const candidate = new Entry();
-    for (const i of found) {
-      const [from, to] = [positions[i]! - start, positions[i + 1]! - start];
-      if (!mayContain(from, to) || !candidate.read(entries.subarray(from, to))) continue;
-      if (id !== undefined && (candidate.run !== id.run || candidate.shard !== id.shard)) continue;
-      if (text.length > 0 && !textOf(candidate).includes(text)) continue;
-      const entry = taskd.EndedRun.decode(candidate.value);
-      const run = entry.run as taskd.RunView;
-      if (id === undefined && !this.#query.withPayloads) {
-        run.arguments = run.result = new Uint8Array(0);
-        entry.argumentsBytes = entry.resultBytes = 0;
-      }
-      this.runs.push(entry);
-      this.#bytes += positions[i + 1]! - positions[i]!;
+    for (const [row, value] of found) {
+      if (id !== undefined && !(entry.read(value) && entry.run === id.run && entry.shard === id.shard)) continue;
+      const ended = shownRun(value, text, this.#hidden);
+      if (ended === undefined) continue;
+      this.#bytes += value.length + (await withPayloads(ended, block, row, this.#query));
+      this.runs.push(ended);
       if (this.runs.length >= countMax || this.#bytes >= historyPageBytes) {
-        this.next = offsets[i]!;
+        this.next = offsets[row]!;
         return;
       }
     }
   }
 }
 
-/** Returns a predicate that tests a run's indexed fields, or undefined if no run in the block can match. */
-function matcher(index: BlockIndex, query: HistoryQuery, end: number): ((i: number) => boolean) | undefined {
+/** Never used across an `await`. */
+const entry = new Entry();
+
+export function groupMayMatch(index: BlockIndex, group: number, bits: readonly number[]): boolean {
+  return hasBits(index.signatures, group * index.signatureBytes, index.signatureBytes, bits);
+}
+
+/**
+ * Returns a predicate that tests a row's indexed fields, or undefined if no run in the block can match. Expired runs
+ * don't match, nor do those whose offset is `before` or higher.
+ */
+export function matcher(
+  index: BlockIndex,
+  query: Conditions,
+  hidden: Hidden,
+  before: number,
+): ((row: number) => boolean) | undefined {
   const { offsets, endedMs, states, apps, jobs, workers, names } = index;
-  const { sinceMs, untilMs } = query;
-  const before = Math.min(query.before, end);
   const appsSeen = names[0].map((name) => (query.app === '' || name === query.app) && query.maySee(name));
+  const expiries = names[0].map((name) => hidden.expiryOf(name));
   const job = query.job === '' ? undefined : names[1].indexOf(query.job);
   const worker = query.worker === '' ? undefined : names[2].indexOf(query.worker);
   if (!appsSeen.includes(true) || job === -1 || worker === -1) return undefined;
-  return (i) => {
-    const at = endedMs[i]!;
-    return (
-      offsets[i]! < before &&
-      (query.states.size === 0 || query.states.has(states[i]!)) &&
-      (job === undefined || jobs[i] === job) &&
-      (worker === undefined || workers[i] === worker) &&
-      appsSeen[apps[i]!]! &&
-      at >= sinceMs &&
-      at < untilMs
-    );
-  };
+  return (row) =>
+    offsets[row]! < before &&
+    (query.states.size === 0 || query.states.has(states[row]!)) &&
+    (job === undefined || jobs[row] === job) &&
+    (worker === undefined || workers[row] === worker) &&
+    appsSeen[apps[row]!]! &&
+    !hasExpired(expiries[apps[row]!], states[row]!, endedMs[row]!);
+}
+
+/**
+ * Reads the entries of `rows`, which must be near each other, highest first. Returns those that may contain the search
+ * text, with their rows. That test is much faster than decoding an entry.
+ */
+export async function readRows(
+  { positions }: BlockIndex,
+  rows: readonly number[],
+  reader: EntryReader,
+  search: Buffer,
+): Promise<[row: number, value: Uint8Array][]> {
+  const start = positions[rows.at(-1)!]!;
+  const entries = await reader.read(start, positions[rows[0]! + 1]!);
+  const text = search.toString('latin1').toLowerCase();
+  // Entries store run ids as binary numbers, which a text search would miss. So skip the test if the search text could
+  // be part of an id.
+  const all = /^[\d:]*$/.test(text) ? undefined : entries.toString('latin1').toLowerCase();
+  const found: [number, Uint8Array][] = [];
+  let at = Number.POSITIVE_INFINITY;
+  for (const row of rows) {
+    const [from, to] = [positions[row]! - start, positions[row + 1]! - start];
+    const last = to - text.length;
+    if (all !== undefined && at > last) at = last < 0 ? -1 : all.lastIndexOf(text, last);
+    if (at >= from) found.push([row, entries.subarray(from, to)]);
+  }
+  return found;
+}
+
+/** Decodes an entry as a search shows it: an erased run is a stub. Returns undefined if the run lacks the text. */
+export function shownRun(value: Uint8Array, text: Buffer, hidden: Hidden): taskd.EndedRun | undefined {
+  if (!entry.read(value) || (text.length > 0 && !textOf(entry).includes(text))) return undefined;
+  const ended = taskd.EndedRun.decode(value);
+  if (!entry.isErased && !hidden.isErased(ended.run!.app!, entry.shard, entry.run)) return ended;
+  return text.length > 0 ? undefined : stubOf(ended);
+}
+
+/**
+ * Gives a found run the payloads that the query asks for: none, or the whole ones if the block's details have them.
+ * Returns the number of bytes that this adds.
+ */
+export async function withPayloads(
+  ended: taskd.EndedRun,
+  block: SearchedBlock,
+  row: number,
+  query: Conditions,
+): Promise<number> {
+  const run = ended.run as taskd.RunView;
+  if (!query.withPayloads) {
+    run.arguments = run.result = new Uint8Array(0);
+    ended.argumentsBytes = ended.resultBytes = 0;
+  }
+  if (ended.argumentsBytes + ended.resultBytes === 0 || block.detailBytes === 0) return 0;
+  const [first] = piecesOf(await block.lookup(), row);
+  if (first === undefined) return 0;
+  const detail = await readPieceAt(block, first);
+  if (detail === undefined) return 0;
+  if (detail.arguments.length > 0) [run.arguments, ended.argumentsBytes] = [detail.arguments, 0];
+  if (detail.result.length > 0) [run.result, ended.resultBytes] = [detail.result, 0];
+  return detail.arguments.length + detail.result.length;
+}
+
+/** Returns undefined if the piece is damaged. */
+export async function readPieceAt(
+  block: SearchedBlock,
+  [from, to]: readonly [number, number],
+): Promise<taskd.RunDetail | undefined> {
+  const reader = await block.open();
+  const value = await reader.readDetails(from, to).finally(() => reader.close());
+  try {
+    return taskd.RunDetail.decode(value);
+  } catch {
+    return undefined;
+  }
 }

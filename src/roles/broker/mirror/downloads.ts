@@ -12,7 +12,8 @@ import { FileError, type FileHandle } from '../../../runtime/files.js';
 import type { Runtime } from '../../../runtime/runtime.js';
 import { parentOf } from '../../../runtime/whole-file.js';
 import { defaultMinFreeBytes } from '../../../storage/log/disk-space.js';
-import { BlockFile, parseBlockName } from '../history/block-file.js';
+import { BlockFile } from '../history/block-file.js';
+import { parseBlockName } from '../history/block-ranges.js';
 import type { Lifetime } from './lifetime.js';
 import type { FilePart, MirrorFolder } from './mirror-folder.js';
 

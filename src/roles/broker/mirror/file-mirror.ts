@@ -21,7 +21,7 @@ import {
 import type { Runtime } from '../../../runtime/runtime.js';
 import type { SpaceOptions } from '../../../storage/log/disk-space.js';
 import { explained } from '../artifacts/artifact-files.js';
-import { blockName } from '../history/block-file.js';
+import { blockName } from '../history/block-ranges.js';
 import { Downloads, type MirrorPeer } from './downloads.js';
 import { Lifetime } from './lifetime.js';
 import { MirrorFolder } from './mirror-folder.js';
@@ -95,7 +95,7 @@ export class FileMirror {
     });
     serve(listMirrorBlocks, async ({ term }, call) => {
       this.#checkTerm(term);
-      await folder.removeCoveredBlocks();
+      await folder.removeOldBlocks(() => this.#current === undefined);
       call.reply({}, [Buffer.from((await folder.blocks()).map(blockName).join('\n'))]);
     });
   }

@@ -14,7 +14,7 @@ import {
   numberInName,
   parallelMax,
 } from '../artifacts/artifact-files.js';
-import { type BlockRange, blockName, parseBlockName, uncovered } from '../history/block-file.js';
+import { type BlockRange, parseBlockName, removeCoveredBlocks, uncovered } from '../history/block-ranges.js';
 
 /**
  * One page of the leader's list of artifact files. Each file has a number, which is part of its name. `names` lists all
@@ -133,20 +133,18 @@ export class MirrorFolder {
     for (const name of await this.#list(folder)) if (isFollower()) await this.#remove(folder, [name]);
   }
 
-  /** Returns the history blocks whose range is not contained in another block, oldest first. */
+  /** Returns the history blocks that are not covered, oldest first. */
   async blocks(): Promise<BlockRange[]> {
     return uncovered(await this.#allBlocks(), (range) => range);
   }
 
-  /** Deletes the history blocks whose range is contained in another block. */
-  async removeCoveredBlocks(): Promise<void> {
-    const all = await this.#allBlocks();
-    const kept = new Set(uncovered(all, (range) => range));
-    if (kept.size === all.length) return;
-    // Sync the folder first, because the rename that added the containing block might not be durable yet. Otherwise, a
-    // crash could undo that rename but keep the deletions below, and the runs would be in no block.
-    await this.#files.syncFolder(this.#history);
-    await this.#remove(this.#history, all.filter((range) => !kept.has(range)).map(blockName));
+  /** Deletes the covered history blocks, and the unfinished ones that a crash has left. Only for a follower. */
+  async removeOldBlocks(isFollower: () => boolean): Promise<void> {
+    const names = await this.#list(this.#history);
+    if (names.length === 0) return;
+    if (names.includes('copies')) await this.#make(`${this.#history}/copies`);
+    for (const name of names) if (name.endsWith('.new') && isFollower()) await this.#remove(this.#history, [name]);
+    await removeCoveredBlocks(this.#files, this.#history);
   }
 
   async #allBlocks(): Promise<BlockRange[]> {

@@ -9,7 +9,10 @@ import { ArtifactStore, artifactDefaults } from '../../../../src/roles/broker/ar
 import { Collector } from '../../../../src/roles/broker/artifacts/collector.js';
 import { namedFinder } from '../../../../src/roles/broker/artifacts/named.js';
 import { BlockBuilder } from '../../../../src/roles/broker/history/block-builder.js';
-import { BlockFile, type BlockHead, blockName } from '../../../../src/roles/broker/history/block-file.js';
+import { BlockFile, type BlockHead } from '../../../../src/roles/broker/history/block-file.js';
+import { blockName } from '../../../../src/roles/broker/history/block-ranges.js';
+import { Erasures } from '../../../../src/roles/broker/history/erasures.js';
+import { Rewriter } from '../../../../src/roles/broker/history/rewriter.js';
 import { Entry } from '../../../../src/roles/broker/history/entry.js';
 import { HistoryService } from '../../../../src/roles/broker/history/history-service.js';
 import { HistoryStore, historyDefaults } from '../../../../src/roles/broker/history/history-store.js';
@@ -275,10 +278,15 @@ t.test('retention of dead letters and their replays', async (t) => {
     writeFileSync(path, Buffer.concat(parts));
     return new BlockFile(runtime.files, path, { ...head, ...more });
   };
-  const retention = new HistoryRetention(runtime.files, folder, { bytesMax: 1e9, isOld: (ms) => ms === 0 });
+  const retention = new HistoryRetention(new Rewriter(runtime, folder, new Erasures()), {
+    bytesMax: 1e9,
+    detailBytesMax: 1e9,
+    hasOwnRetention: () => false,
+    isOld: (ms) => ms === 0,
+  });
   /** Applies retention to `blocks` and a newest file. Returns the number of runs left in each of `blocks`. */
   const apply = async (blocks: BlockFile[], newest: Partial<BlockHead>): Promise<number[]> => {
-    await retention.apply([...blocks, block(100, 1, [entry(0)], newest)], (old, fresh) => {
+    await retention.apply([...blocks, block(100, 1, [entry(0)], newest)], async (old, fresh) => {
       blocks.splice(blocks.indexOf(old[0]!), old.length, ...(fresh === undefined ? [] : [fresh]));
     });
     return blocks.map(({ head }) => head.count);

@@ -75,14 +75,18 @@ class Leader {
   runs(): Promise<string> {
     const query = {
       ...{ app: '', job: '', worker: '', text: Buffer.alloc(0), bits: [], id: undefined, maySee: () => true },
-      ...{ states: new Set<number>(), sinceMs: 0, untilMs: Number.POSITIVE_INFINITY, countMax: 1e9 },
+      ...{
+        states: new Set<number>(),
+        sinceMs: 0,
+        untilMs: Number.POSITIVE_INFINITY,
+        countMax: 1e9,
+        withPayloads: true,
+      },
     };
     return this.#rig.on(this.#rig.broker(this.#id), async ({ clock }) => {
       const found: number[] = [];
       for (let before: number | undefined = Number.POSITIVE_INFINITY; before !== undefined; ) {
-        const page = await searchBlocks(clock, this.store.blocks(), { ...query, before }, (_, error) => {
-          throw error;
-        });
+        const page = await this.store.read((view) => searchBlocks(clock, view, { ...query, before: before! }));
         for (const { run } of page.runs) found.push(run!.run!);
         before = page.next as number | undefined;
       }
@@ -157,11 +161,14 @@ t.test('a gap stays open while a broker is away, and overlapping blocks show eac
   const later = '8704-12800-4096 12800-16896-4096';
   t.equal(blocksOf(rig, 1), later, 'retention waits');
   t.equal(blocksOf(rig, 2), later);
-  t.throws(() => leader.store.artifactsOf('shop'), { message: /still copying the history/ });
+  await t.rejects(
+    rig.on(rig.broker(1), () => leader.store.artifactsOf('shop')),
+    { message: /still copying the history/ },
+  );
   await rig.boot(0);
   await untilAllHave(rig, `${three} ${later}`);
   t.equal(await leader.runs(), '0-16895');
-  t.same(leader.store.artifactsOf('shop'), []);
+  t.same(await rig.on(rig.broker(1), () => leader.store.artifactsOf('shop')), []);
   await leader.expire();
   await untilAllHave(rig, '0-12800-13 12800-16896-4096');
 });

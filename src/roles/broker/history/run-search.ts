@@ -1,0 +1,277 @@
+/**
+ * Searches the history in the order of creation. Blocks are in the order in which runs ended, so their ranges of creation
+ * times overlap. A search therefore works in *rounds*. A round picks the highest positions below the cursor from the
+ * lookups and indexes alone, and then reads and checks the entries of these *candidates*.
+ *
+ * A page can end only at a position above which all runs are known. So it can't end before it has looked at every block
+ * whose range includes the cursor, even if that exceeds the time limit.
+ */
+import { inParallel } from '../../../base/in-parallel.js';
+import { historyPageBytes } from '../../../model/history-limits.js';
+import { taskd } from '../../../net/wire/generated/messages.js';
+import type { Clock } from '../../../runtime/clock.js';
+import type { BlockIndex } from './block-index.js';
+import type { BlockLookup } from './block-lookup.js';
+import { groupRuns } from './run-text.js';
+import {
+  type Conditions,
+  groupMayMatch,
+  type HistoryView,
+  matcher,
+  Pace,
+  readRows,
+  type SearchedBlock,
+  shownRun,
+  withPayloads,
+} from './search.js';
+import { keyTerm, labelTerm, mayHaveTerm, parentTerm } from './terms.js';
+
+/** Each round of a page takes four times as many candidates as the one before, up to this number. */
+const candidatesMax = 4_096;
+/** The entries of this many candidates are read at once, from up to `blocksMax` blocks at a time. */
+const readMax = 256;
+const blocksMax = 8;
+
+interface Position {
+  readonly createdMs: number;
+  readonly shard: number;
+  readonly run: number;
+}
+
+interface Candidate extends Position {
+  readonly block: SearchedBlock;
+  readonly index: BlockIndex;
+  readonly row: number;
+}
+
+export interface RunQuery extends Conditions {
+  readonly filter: taskd.RunFilter;
+  readonly before: Position | undefined;
+}
+
+const compare = (a: Position, b: Position): number => a.createdMs - b.createdMs || a.shard - b.shard || a.run - b.run;
+/** The lowest position of the runs that were created at this time. */
+const startOf = (createdMs: number): Position => ({ createdMs, shard: 0, run: 0 });
+
+export function searchRuns(
+  clock: Clock,
+  view: HistoryView,
+  query: RunQuery,
+): Promise<taskd.SearchRunsResponse.$Properties> {
+  return new RunSearch(clock, view, query).page();
+}
+
+class RunSearch {
+  readonly #view: HistoryView;
+  readonly #query: RunQuery;
+  /** Lets runs of all apps through if the answer must tell that some were left out. */
+  readonly #conditions: Conditions;
+  readonly #pace: Pace;
+  /** A run must have a term from each of these lists. */
+  readonly #terms: readonly (readonly number[])[];
+  /** As `shard:run`. */
+  readonly #parents: ReadonlySet<string>;
+  /** The blocks that can have a match, by their newest run, newest first. */
+  readonly #blocks: Set<SearchedBlock>;
+  readonly #runs: taskd.FoundRun.$Properties[] = [];
+  #bytes = 0;
+  #hasHidden = false;
+
+  constructor(clock: Clock, view: HistoryView, query: RunQuery) {
+    const { app, filter } = query;
+    const parents = filter.parents as taskd.RunName[];
+    this.#view = view;
+    this.#query = query;
+    this.#conditions = app === '' && parents.length > 0 ? { ...query, maySee: () => true } : query;
+    this.#pace = new Pace(clock);
+    this.#terms = termsOf(filter);
+    this.#parents = new Set(parents.map(({ shard, run }) => `${shard}:${run}`));
+    const mayMatch = ({ apps, summary: { createdUntilMs, terms } }: SearchedBlock): boolean =>
+      createdUntilMs >= (filter.sinceMs ?? 0) &&
+      (terms === undefined || this.#terms.every((list) => list.some((term) => mayHaveTerm(terms, term)))) &&
+      apps.some(([name]) => app === '' || name === app);
+    const blocks = view.blocks.filter(mayMatch);
+    this.#blocks = new Set(blocks.sort((a, b) => b.summary.createdUntilMs - a.summary.createdUntilMs));
+  }
+
+  async page(): Promise<taskd.SearchRunsResponse.$Properties> {
+    const { before, filter, countMax } = this.#query;
+    const until = startOf(filter.untilMs ?? Number.POSITIVE_INFINITY);
+    let next: Position | undefined = before !== undefined && compare(before, until) < 0 ? before : until;
+    let count = countMax;
+    do {
+      const { candidates, lowest } = await this.#pick(next, count);
+      next = (await this.#check(candidates)) ?? lowest;
+      count = Math.min(4 * count, candidatesMax);
+    } while (next !== undefined && !this.#isFull && !this.#pace.isOver);
+    const position = next && { createdMs: next.createdMs, shard: next.shard, run: next.run };
+    return { runs: this.#runs, next: position ?? null, hasHidden: this.#hasHidden };
+  }
+
+  get #isFull(): boolean {
+    return this.#runs.length >= this.#query.countMax || this.#bytes >= historyPageBytes;
+  }
+
+  /** Returns all candidates from `lowest` up to `before`, highest first. `lowest` is undefined if no others exist. */
+  async #pick(before: Position, count: number): Promise<{ candidates: Candidate[]; lowest: Position | undefined }> {
+    const best = new Best(count, this.#query.filter.sinceMs ?? 0);
+    const blocks = [...this.#blocks].filter(({ summary }) => summary.createdFromMs <= before.createdMs);
+    for (const [i, block] of blocks.entries()) {
+      const afterMs = block.summary.createdUntilMs + 1;
+      if (afterMs <= best.fromMs) break;
+      if (i > 0 && afterMs < before.createdMs && this.#pace.isOver) {
+        const candidates = best.sorted().filter(({ createdMs }) => createdMs >= afterMs);
+        return { candidates, lowest: candidates[count - 1] ?? startOf(afterMs) };
+      }
+      // Without terms, the first block often fills the page.
+      for (const ahead of i > 0 || this.#terms.length > 0 ? blocks.slice(i + 1, i + blocksMax) : []) {
+        ahead.index().catch(() => {});
+        if (this.#query.bits.length === 0) ahead.lookup().catch(() => {});
+      }
+      await this.#scan(block, before, best).catch((error: unknown) => this.#skip(block, error));
+      await this.#pace.turn();
+    }
+    const candidates = best.sorted();
+    return { candidates, lowest: candidates[count - 1] };
+  }
+
+  async #scan(block: SearchedBlock, before: Position, best: Best): Promise<void> {
+    const index = await block.index();
+    const matches = matcher(index, this.#conditions, this.#view.hidden, block.end);
+    const { bits } = this.#query;
+    const groups = Array.from({ length: Math.ceil(index.count / groupRuns) }, (_, i) => groupMayMatch(index, i, bits));
+    if (matches === undefined || !groups.includes(true)) return void this.#blocks.delete(block);
+    const lookup = await block.lookup();
+    const { createdMs, shards, runs } = lookup;
+    const offer = (row: number): void => {
+      const ms = createdMs[row]!;
+      if (ms > before.createdMs || ms < best.fromMs || !groups[Math.floor(row / groupRuns)] || !matches(row)) return;
+      const candidate = { createdMs: ms, shard: shards[row]!, run: runs[row]!, block, index, row };
+      if (compare(candidate, before) < 0) best.add(candidate);
+    };
+    if (this.#terms.length === 0) for (let row = index.count - 1; row >= 0; row--) offer(row);
+    else for (const row of rowsWith(lookup, this.#terms).reverse()) if (row < index.count) offer(row);
+    best.sorted();
+  }
+
+  /** Adds the candidates that match to the page. Returns the last one that it has checked, if the page ends there. */
+  async #check(candidates: readonly Candidate[]): Promise<Position | undefined> {
+    for (let from = 0; from < candidates.length; from += readMax) {
+      const some = candidates.slice(from, from + readMax);
+      const values = await this.#read(some);
+      for (const candidate of some) {
+        const value = values.get(candidate.block)?.get(candidate.row);
+        if (value === undefined) continue;
+        await this.#add(candidate, value).catch((error: unknown) => this.#skip(candidate.block, error));
+        if (this.#isFull) return candidate;
+      }
+      if (from + readMax < candidates.length && this.#pace.isOver) return some.at(-1);
+      await this.#pace.turn();
+    }
+    return undefined;
+  }
+
+  /** Returns the entries that may have the text, by block and row. */
+  async #read(candidates: readonly Candidate[]): Promise<Map<SearchedBlock, Map<number, Uint8Array>>> {
+    const values = new Map<SearchedBlock, Map<number, Uint8Array>>();
+    const read = async ([block, some]: [SearchedBlock, Candidate[]]): Promise<void> => {
+      const rows = some.map(({ row }) => row).sort((a, b) => b - a);
+      const groups = [...grouped(rows, (row) => Math.floor(row / groupRuns)).values()];
+      const reader = await block.open();
+      const found = new Map<number, Uint8Array>();
+      await inParallel(groups, blocksMax, async (group) => {
+        for (const [row, value] of await readRows(some[0]!.index, group, reader, this.#query.text))
+          found.set(row, value);
+      }).finally(() => reader.close());
+      values.set(block, found);
+    };
+    await inParallel([...grouped(candidates, ({ block }) => block)], blocksMax, (each) =>
+      read(each).catch((error: unknown) => this.#skip(each[0], error)),
+    );
+    return values;
+  }
+
+  async #add({ block, row }: Candidate, value: Uint8Array): Promise<void> {
+    const ended = shownRun(value, this.#query.text, this.#view.hidden);
+    if (ended === undefined || !this.#matches(ended.run as taskd.RunView)) return;
+    if (!this.#query.maySee(ended.run!.app!)) {
+      this.#hasHidden = true;
+      return;
+    }
+    this.#bytes += value.length + (await withPayloads(ended, block, row, this.#query));
+    this.#runs.push({ run: ended.run!, argumentsBytes: ended.argumentsBytes, resultBytes: ended.resultBytes });
+  }
+
+  #matches({ shard, processor, links }: taskd.RunView): boolean {
+    const { filter } = this.#query;
+    const { key, labels, parent, caller, callerShard } = (links ?? new taskd.RunLinks()) as taskd.RunLinks;
+    return (
+      (filter.processor === '' || processor === filter.processor) &&
+      (filter.key === '' || key === filter.key) &&
+      filter.labels.every(({ name, value }) => labels.some((label) => label.name === name && label.value === value)) &&
+      (this.#parents.size === 0 ||
+        this.#parents.has(`${shard}:${parent}`) ||
+        this.#parents.has(`${callerShard ?? shard}:${caller}`))
+    );
+  }
+
+  #skip(block: SearchedBlock, error: unknown): void {
+    if (this.#blocks.delete(block)) this.#view.failed(block, error);
+  }
+}
+
+/** Keeps the `count` highest candidates. */
+class Best {
+  /** A run that was created earlier can't be among them. */
+  fromMs: number;
+  readonly #count: number;
+  readonly #candidates: Candidate[] = [];
+
+  constructor(count: number, fromMs: number) {
+    this.#count = count;
+    this.fromMs = fromMs;
+  }
+
+  add(candidate: Candidate): void {
+    if (this.#candidates.push(candidate) >= 2 * this.#count) this.sorted();
+  }
+
+  /** Returns the candidates, highest first. Also updates `fromMs`. */
+  sorted(): Candidate[] {
+    const candidates = this.#candidates.sort((a, b) => compare(b, a));
+    candidates.splice(this.#count);
+    this.fromMs = candidates[this.#count - 1]?.createdMs ?? this.fromMs;
+    return candidates;
+  }
+}
+
+function termsOf({ labels, key, parents }: taskd.RunFilter): number[][] {
+  const lists = (labels as taskd.Label[]).map(({ name, value }) => {
+    const [bytes, end] = [Buffer.from(name + value), Buffer.byteLength(name)];
+    return [labelTerm(bytes, { start: 0, end }, { start: end, end: bytes.length })];
+  });
+  if (key !== '') lists.push([keyTerm(Buffer.from(key), { start: 0, end: Buffer.byteLength(key) })]);
+  if (parents.length > 0) lists.push((parents as taskd.RunName[]).map(({ shard, run }) => parentTerm(shard, run)));
+  return lists;
+}
+
+/** Returns the rows that have a term from each of the `lists`, in ascending order. */
+function rowsWith({ terms, termRows }: BlockLookup, lists: readonly (readonly number[])[]): number[] {
+  const [first, ...others] = lists.map((list) => {
+    const rows = new Set<number>();
+    if (list.length === 1) {
+      for (let i = terms.indexOf(list[0]!); i >= 0; i = terms.indexOf(list[0]!, i + 1)) rows.add(termRows[i]!);
+    } else {
+      const wanted = new Set(list);
+      for (let i = 0; i < terms.length; i++) if (wanted.has(terms[i]!)) rows.add(termRows[i]!);
+    }
+    return rows;
+  });
+  return [...first!].filter((row) => others.every((rows) => rows.has(row)));
+}
+
+function grouped<T, K>(items: readonly T[], keyOf: (item: T) => K): Map<K, T[]> {
+  const groups = new Map<K, T[]>();
+  for (const item of items) if (groups.get(keyOf(item))?.push(item) === undefined) groups.set(keyOf(item), [item]);
+  return groups;
+}
