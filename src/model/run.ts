@@ -73,13 +73,13 @@ export interface Run extends RunLinks {
   readonly argumentsArtifact?: string;
   /** Digest of the artifact that holds the result. Absent if it is not stored as an artifact. */
   readonly resultArtifact?: string;
-  /** The full size of the arguments. Set only if the history truncated them to 8 KiB. */
+  /** The full size of the arguments. Set only if the history has dropped all but their first 8 KiB. */
   readonly argumentsBytes?: number;
-  /** The full size of the result. Set only if the history truncated it to 8 KiB. */
+  /** The full size of the result. Set only if the history has dropped all but its first 8 KiB. */
   readonly resultBytes?: number;
   /** Set if the run was erased. It then has no arguments, result, error, key, labels, steps or log. */
   readonly isErased?: true;
-  /** A message for the user. Set if `arguments` or `result` is empty because its artifact is no longer stored. */
+  /** A message for the user. Set if `arguments` or `result` is empty or cut, because it is no longer stored. */
   readonly warning?: string;
 }
 
@@ -132,7 +132,7 @@ interface PartFields {
   readonly state: RunState | undefined;
   readonly result: Uint8Array;
   readonly error: string;
-  /** For a broadcast: the part's worker. Otherwise empty. */
+  /** For a broadcast, and for a part that only the history has: the part's worker. Otherwise empty. */
   readonly workerId: string;
 }
 

@@ -82,7 +82,8 @@ export async function runResult<V>(
   throw dataReplaced();
 }
 
-function checkResultIsWhole(id: string, { result, resultArtifact, resultBytes, isErased }: Run): void {
+/** Throws NOT_FOUND unless the run has all of its result. @internal */
+export function checkResultIsWhole(id: string, { result, resultArtifact, resultBytes, isErased }: Run): void {
   if (isErased) throw new TaskdError(ErrorCode.NOT_FOUND, `run ${id} was erased, so it has no result`);
   if (resultArtifact !== undefined && result.length === 0) {
     throw new TaskdError(ErrorCode.NOT_FOUND, `the result of run ${id} is no longer stored: ${resultArtifact}`);

@@ -13,7 +13,6 @@ import {
   deadStates,
   finalStates,
   type Part,
-  partOf,
   type Run,
   type RunState,
   type RunWithValue,
@@ -29,7 +28,7 @@ import type { RunStep, RunTimeline } from '../../model/steps.js';
 import type { AnyTasks, ProcessorName, RunId, TaskMap, ValueOf } from '../../model/tasks.js';
 import { needing } from '../../net/rpc/access.js';
 import { taskd } from '../../net/wire/generated/messages.js';
-import { findRun, getRun, listParts } from '../../net/wire/methods.js';
+import { findRun, getRun } from '../../net/wire/methods.js';
 import { parseFailureId } from './failures.js';
 import { OwnResults } from './own-results.js';
 import { retryNow } from './retry-now.js';
@@ -53,6 +52,7 @@ import {
   type RunLogPageOptions,
 } from './run-logs.js';
 import { RunLookup, type RunSources } from './run-lookup.js';
+import { runParts } from './run-parts.js';
 import { runResult } from './run-result.js';
 import {
   type FoundRun,
@@ -261,45 +261,20 @@ export class Runs<T extends TaskMap<T> = AnyTasks> {
   }
 
   /**
-   * Yields a run's parts in index order, with their results. Throws NOT_FOUND if the run ended too long ago. The type
-   * parameter names the parts' processor, and gives `value` its type. A number as `options` means `from`.
+   * Yields a run's parts in index order, with their results. Throws NOT_FOUND if the history no longer has them. The
+   * type parameter names the parts' processor, and gives `value` its type. A number as `options` means `from`.
    */
   parts<P extends ProcessorName<T> = never>(
     id: string,
     options: PartsOptions | number = 0,
   ): AsyncIterable<Part<ValueOf<T, P>>> {
     const given = typeof options === 'object' ? options : { from: options };
-    return abortableIterator(given, (stop) => this.#parts<P>(id, given, stop));
-  }
-
-  async *#parts<P extends ProcessorName<T>>(
-    id: string,
-    options: PartsOptions,
-    stop: AbortSignal,
-  ): AsyncGenerator<Part<ValueOf<T, P>>, void, undefined> {
-    checkOptions(options, 'runs.parts', partsNames);
-    let { from = 0 } = options;
-    const lookup = new RunLookup(this.#sources, id);
-    const { shard } = lookup;
-    checkInteger(from, 'from', 0, mapItemsMax);
-    for (;;) {
-      stop.throwIfAborted();
-      const page = await this.#schedulers
-        .ask(shard, listParts, { ...lookup.fields, from })
-        .catch(async (error: unknown) => {
-          if (!(await lookup.triesOtherRange(error))) throw error;
-        });
-      if (page === undefined) continue;
-      const { parts, total, app } = page;
-      for (const view of parts as taskd.PartView[]) {
-        const result = view.resultArtifact
-          ? await this.#sources.payloads.result(app, view.resultArtifact)
-          : view.result;
-        yield partOf(shard, view, result, this.#sources.codec) as Part<ValueOf<T, P>>;
-      }
-      from += parts.length;
-      if (from >= total) return;
-    }
+    const sources = this.#sources;
+    return abortableIterator(given, async function* (stop) {
+      checkOptions(given, 'runs.parts', partsNames);
+      checkInteger(given.from, 'from', 0, mapItemsMax);
+      yield* runParts(sources, id, given.from ?? 0, stop);
+    }) as AsyncIterable<Part<ValueOf<T, P>>>;
   }
 
   /** Returns the run that currently holds this idempotency key, or undefined if no run does. */
@@ -476,8 +451,8 @@ export class Runs<T extends TaskMap<T> = AnyTasks> {
    * Waits until the run has ended. `value` is set only if `state` is SUCCEEDED. To get a typed value for an id that did
    * not come from `submit`, pass the processor name as a type argument: `result<'greet'>(id)`.
    *
-   * If the scheduler no longer has the run, it is loaded from the history. Rejects with NOT_FOUND if the history has
-   * truncated the result.
+   * If the scheduler no longer has the run, it is loaded from the history. Rejects with NOT_FOUND if the run was erased,
+   * or if the result is above 8 KiB and has exceeded the history's budget for such values.
    *
    * Rejects with DEADLINE after `timeoutMs` (default: no timeout). A number as `options` means `timeoutMs`. Neither a
    * timeout nor an abort cancels the run.
@@ -548,8 +523,9 @@ export class Runs<T extends TaskMap<T> = AnyTasks> {
 
   /**
    * Returns the steps, waits and calls that a run has stored, in the order in which they were stored. A step whose first
-   * try is still executing is not among them. The id of a dead letter that was replayed means the replay. Rejects with
-   * NOT_FOUND if the run is unknown, or has ended so long ago that its steps are gone. The history keeps none.
+   * try is still executing is not among them. The id of a dead letter that was replayed means the replay, until only the
+   * history has the two: each then has its steps as of its own end. Rejects with NOT_FOUND if the run is unknown, or if
+   * the history has dropped its steps to stay within its budget.
    */
   async steps(id: string): Promise<readonly RunStep[]> {
     return (await this.#steps.timeline(id)).steps;

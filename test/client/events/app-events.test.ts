@@ -66,7 +66,7 @@ t.test('runs that the scheduler has forgotten come from the history', (t) =>
       const many = await endMany(stage, 1_200);
       const [small, large, ...rest] = await take(apps.events('a', { after }), 1_202);
       t.equal(small!.run.value, 'xxx');
-      t.match(large!.run, { value: undefined, resultBytes: 9_002, warning: /first 8 KiB/ });
+      t.match(large!.run, { value: 'x'.repeat(9_000), resultBytes: undefined, warning: undefined });
       t.same(idsOf(rest), many);
       const events = apps.events('a', { after: rest[99]!.cursor });
       await events.cursor();
