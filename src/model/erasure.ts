@@ -5,7 +5,7 @@ import type { taskd } from '../net/wire/generated/messages.js';
 export const erasedRunsMax = 1_000;
 /** A client that waits for a result needs some time to fetch it. */
 export const retentionMsMin = 60_000;
-export const retentionMsMax: number = 3_660 * 86_400_000;
+export const retentionMsMax: number = 3_650 * 86_400_000;
 
 /** Returns why an app can't have this retention, or ''. */
 export function retentionProblem(retention: Pick<taskd.Retention, 'succeededMs' | 'failedMs'>): string {

@@ -13,6 +13,7 @@ export interface StandaloneOptions {
   /** Default: the disk isn't watched. */
   readonly space?: NonNullable<RolesOptions['space']>;
   readonly memoryGauge?: RolesOptions['memoryGauge'];
+  readonly alarms?: RolesOptions['alarms'];
   readonly writesHistory?: boolean;
   readonly cleanerPace?: RolesOptions['cleanerPace'];
 }

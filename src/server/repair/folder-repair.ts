@@ -231,7 +231,10 @@ export class FolderRepair {
     const salvaged = apps && (await salvageApps(this.#logOf(apps), shards.length, used));
     if (apps !== undefined && this.#needsSalvage(apps)) this.#replace(apps, salvaged!.log, salvaged!.losses);
     const appName = (appId: number): string => salvaged?.table.nameOf(appId) ?? `recovered-${appId}`;
-    for (const salvage of salvages.values()) salvage.passLostFires(appName);
+    for (const salvage of salvages.values()) {
+      salvage.passLostFires(appName);
+      salvage.repeatLostErasures(appName);
+    }
     for (const [state, salvage] of salvages) {
       if (!this.#needsSalvage(state)) continue;
       const log = await salvage.newLog([...salvages.values()].flatMap((each) => each.inputsFrom(state.partition)));

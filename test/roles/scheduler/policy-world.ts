@@ -1,8 +1,10 @@
 /** A simulated standalone server with a client and workers, for tests of what users see of policies. */
 
 import { type ClientOptions, TaskdClient } from '../../../src/client/client.js';
+import type { ShardSet } from '../../../src/roles/scheduler/shard-set.js';
 import type { Runtime } from '../../../src/runtime/runtime.js';
 import { SimWorld } from '../../../src/runtime/sim/sim-world.js';
+import type { RunningRoles } from '../../../src/server/roles.js';
 import { Worker, type WorkerOptions } from '../../../src/worker/worker.js';
 import { type StandaloneOptions, startStandalone } from '../../support/standalone.js';
 
@@ -24,6 +26,8 @@ export interface Stage {
   leaveFree(bytes: number): void;
   /** The server's log. */
   logged(): readonly string[];
+  /** The inside of the running scheduler. */
+  shardSet(): ShardSet;
   /** Kills the server, and starts it again after `ms`. */
   outage(ms: number): Promise<void>;
 }
@@ -34,9 +38,10 @@ export async function onStage(
 ): Promise<void> {
   const world = new SimWorld(1);
   const server = world.process('server');
+  let roles: RunningRoles | undefined;
   const serve = (): void =>
     server.start(async (runtime) => {
-      await startStandalone(runtime, { dataFolder: '/data', listen: address, shards: 4, ...options });
+      roles = await startStandalone(runtime, { dataFolder: '/data', listen: address, shards: 4, ...options });
     });
   serve();
   let outcome: { readonly error?: unknown } | undefined;
@@ -63,6 +68,7 @@ export async function onStage(
         server.disk.limitBytes = totalBytes - freeBytes + bytes;
       },
       logged: () => world.log.lines,
+      shardSet: () => roles!.shardSet()!,
       async outage(ms) {
         server.kill();
         await elapse(ms);

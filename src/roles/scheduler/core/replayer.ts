@@ -157,7 +157,10 @@ export class Replayer {
     } else {
       tookEffect = !this.#isRepeat(record, batch.batchClass) && this.#apply(record, batch.appendTimestampMs);
     }
-    if (!tookEffect) this.#state.voidRecords++;
+    if (!tookEffect) {
+      this.#state.voidRecords++;
+      this.#eraser.voided(record, batch.appendTimestampMs);
+    }
     this.#state.nextOffset = record.offset + 1;
     return tookEffect;
   }

@@ -1,6 +1,5 @@
 /** Answers the calls of proto/erasure.proto. */
 import { ErrorCode, notReady, Retry, TaskdError } from '../../../base/errors.js';
-import { replayRulesErasure } from '../../../model/replay-rules.js';
 import { formatRunId } from '../../../model/run-id.js';
 import type { ServerCall } from '../../../net/rpc/service.js';
 import type { taskd } from '../../../net/wire/generated/messages.js';
@@ -47,7 +46,7 @@ export class ErasureService {
     queries.whenApplied(driver, atLeast, call, () => {
       checkAccepted(driver, atLeast);
       // Under older rules the record is void, or deletes an app without erasing it.
-      if (driver.core.rules < replayRulesErasure || driver.core.erasures.lastAt < atLeast) {
+      if (driver.core.views.verdict(atLeast) === undefined || driver.core.erasures.lastAt < atLeast) {
         const text =
           'the record had no effect, because a scheduler of an older release was running: update it, and repeat the call';
         throw new TaskdError(ErrorCode.NOT_READY, text, { retry: Retry.NEVER });

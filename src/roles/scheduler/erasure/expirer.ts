@@ -74,7 +74,8 @@ export class Expirer {
       retentionOf: (appId) => retentions.get(appId),
       // Each of the two clocks can be ahead, which would drop runs early.
       nowMs: Math.min(views.logTimeMs(this.#clock.monotonicMs()), this.#clock.wallMs()),
-      endedBefore: this.#history?.writtenBefore(driver) ?? core.nextOffset,
+      // A low disk takes no history, so waiting for the history would never end.
+      endedBefore: (driver.log.pressure?.wasLow ? undefined : this.#history?.writtenBefore(driver)) ?? core.nextOffset,
       isInput: (job, cause, { isLatest }) =>
         inputs.has(cause) || (isLatest && this.#drivers.some((each) => each.core.views.hasDownstream(job))),
     });

@@ -5,6 +5,7 @@
  * 2. Replay the records after it, with bridges.ts for those that depend on lost ones.
  * 3. End the runs that have ended according to the history, which is a second witness in another log.
  *    Move the jobs past the fires of these runs: see lost-fires.ts.
+ *    Repeat the erasures that the history has, and whose records are lost.
  * 4. Return a new log that begins above all old offsets: Carry records, and then the state as a checkpoint, twice.
  *
  * Schedulers load that log like any trimmed one. Those that are running find their position trimmed, and drop what they
@@ -12,6 +13,7 @@
  */
 import { ErrorCode } from '../../../base/errors.js';
 import { recordBytesMax } from '../../../base/limits.js';
+import { erasedRunsMax } from '../../../model/erasure.js';
 import { formatRunId } from '../../../model/run-id.js';
 import { taskd } from '../../../net/wire/generated/messages.js';
 import { BatchClass } from '../../../storage/batch/header.js';
@@ -27,6 +29,7 @@ import {
 import { Checkpoints } from '../core/checkpoints/checkpoints.js';
 import { carryOf, copiesIn, lastAtMost } from '../core/checkpoints/log-space.js';
 import { packNumbers, unpackNumbers } from '../core/checkpoints/packed-numbers.js';
+import { inParts } from '../core/checkpoints/section.js';
 import { noBytes, tryDecode } from '../core/hot-records.js';
 import { Replayer } from '../core/replayer.js';
 import { deadLettersMax } from '../core/runs/dead-letters.js';
@@ -39,7 +42,7 @@ import { Bridges, type JobName, recordAt } from './bridges.js';
 import { dropUnreadable, sleepsThrough } from './damaged-journals.js';
 import { LostFires, type PastRun } from './lost-fires.js';
 
-const { RecordType, RunState } = taskd;
+const { HistoryRecordType, RecordType, RunState } = taskd;
 
 const effects = {
   lostJob: 'is lost: put it again',
@@ -89,6 +92,8 @@ export class ShardSalvage {
   readonly #endings = new Map<number, Ending>();
   /** The history has every run that ended below this offset and after the first gap began. */
   #historyEnd = 0;
+  /** What the history has of this shard's erasures from the first gap on. */
+  readonly #erasures: taskd.Erasure[] = [];
   /** Runs that may have started or ended in a gap. */
   readonly #unsure = new Set<number>();
   /** Runs that may have got entries in a gap. */
@@ -154,6 +159,32 @@ export class ShardSalvage {
       if (job !== undefined && id > job.generation) fires.pass(job, ending);
     }
     for (const job of inForce) if (fires.mayRepeat(job, untilMs)) this.#unsureJobs.push(job);
+  }
+
+  /** The end of step 3. Call it once, after `passLostFires`. Otherwise the repair would bring erased values back. */
+  repeatLostErasures(appName: (appId: number) => string): void {
+    const { runs, queues, appendMs } = this.#state;
+    const idsByName = new Map(Array.from(queues.apps.keys(), (appId) => [appName(appId), appId]));
+    const apply = (type: number, encoded: { finish(): Uint8Array }): void => {
+      const record = recordAt(this.#free++, type, encoded.finish());
+      const batch = { baseOffset: record.offset, appendTimestampMs: appendMs, batchClass: BatchClass.CLIENT };
+      this.#replayer.apply(record, { ...batch, records: [record] });
+    };
+    for (const { app, cause, isWholeApp, retention, runs: named } of this.#erasures) {
+      const appId = idsByName.get(app);
+      if (appId === undefined || !isLost(this.#log, cause)) continue;
+      const isLatest = !this.#erasures.some((each) => each.app === app && each.retention != null && each.cause > cause);
+      if (retention != null && isLatest)
+        apply(RecordType.APP_RETENTION, taskd.AppRetention.encode({ appId, retention }));
+      const ids = [...named];
+      if (isWholeApp) {
+        runs.each((row) => {
+          if (queues.of(row).app.id === appId && runs.id.get(row) < cause) ids.push(runs.id.get(row));
+        });
+      }
+      for (const part of inParts(ids, erasedRunsMax))
+        apply(RecordType.RUN_ERASE, taskd.RunErase.encode({ appId, runs: part }));
+    }
   }
 
   /** The offsets of results in the log of `shard` that this shard's jobs and runs use as inputs. */
@@ -272,6 +303,9 @@ export class ShardSalvage {
         this.#endings.set(run, { cause: ended.cause, state, app, job, attempt, endedMs, lostFireMs, inputs });
       }
     }
+    for await (const erasure of this.#inHistory(HistoryRecordType.HISTORY_ERASURE, taskd.Erasure)) {
+      if (erasure.shard === this.#shard && erasure.cause >= from) this.#erasures.push(erasure);
+    }
   }
 
   /** `untilMs` is the append time of the first record after the gap. */
@@ -371,7 +405,8 @@ export class ShardSalvage {
     const { runs } = this.#state;
     const isGone = (offset: number): boolean => offset >= 0 && !this.#isInPlace(offset) && !this.#copies.has(offset);
     const lacksArguments = (row: number): boolean => runs.arguments.get(row) !== 0 && isGone(runs.argumentsAt(row));
-    const lacksResult = (row: number): boolean => !runs.isLive(row) && isGone(runs.cause.get(row));
+    const lacksResult = (row: number): boolean =>
+      !runs.isLive(row) && !runs.isErased(row) && isGone(runs.cause.get(row));
     const put = (offset: number, type: number, encoded: { finish(): Uint8Array }): unknown =>
       this.#copies.set(offset, recordAt(offset, type, encoded.finish()));
     for await (const { run, argumentsBytes, resultBytes } of this.#endedRuns()) {
@@ -473,10 +508,16 @@ export class ShardSalvage {
 
   /** Yields this shard's runs in the history. */
   async *#endedRuns(): AsyncGenerator<taskd.EndedRun> {
+    for await (const ended of this.#inHistory(HistoryRecordType.HISTORY_ENDED_RUN, taskd.EndedRun)) {
+      if (ended.run?.shard === this.#shard) yield ended;
+    }
+  }
+
+  async *#inHistory<M>(wanted: number, codec: { decode(value: Uint8Array): M }): AsyncGenerator<M> {
     for await (const { records } of this.#history?.batches() ?? []) {
-      for (const { value = noBytes } of records) {
-        const ended = tryDecode(taskd.EndedRun, value);
-        if (ended?.run?.shard === this.#shard) yield ended;
+      for (const { type, value = noBytes } of records) {
+        const message = type === wanted ? tryDecode(codec, value) : undefined;
+        if (message !== undefined) yield message;
       }
     }
   }

@@ -322,7 +322,10 @@ export class Cleaner {
     const base = taken.about.asOf;
     await rewrite.writeCheckpoint(taken);
     await rewrite.replayed(clock);
-    if (!this.#hasHistory(driver)) throw new Error('the history lacks some of its ended runs');
+    for (let waitedMs = 0; !this.#hasHistory(driver) || !this.#mayRewrite(driver, progress); waitedMs += followMs) {
+      if (waitedMs >= this.#pace.checkMs) throw new Error('the history or another shard is behind');
+      await elapse(clock, followMs);
+    }
     await this.#round(driver, progress, base);
     await rewrite.replayed(clock);
     if (driver.core.checkpoints.space.base !== base)

@@ -187,6 +187,8 @@ t.test('a running run is hidden at once, and nothing that it reports later is ke
   t.equal(h.state(run), RunState.CANCELLED);
   t.equal(h.core.erasures.lastAt, h.nextOffset - 1, 'the report needs a sweep too');
   t.strictSame([h.leaks(), h.core.erasures.unfinished.size], [[], 0]);
+  const late = h.append([encode.report({ run, token, result: bytes })], BatchClass.WORKER);
+  t.equal(h.core.erasures.lastAt, late, 'and so does a void one');
   t.end();
 });
 

@@ -22,6 +22,7 @@ class Log {
   epoch = 0;
   /** The runs in the history. */
   ended: taskd.RunView.$Properties[] = [];
+  erasures: taskd.Erasure.$Properties[] = [];
   repairMs = nowMs;
   /** What the last repair has said about its gaps. */
   ranges: Loss[] = [];
@@ -95,7 +96,10 @@ class Log {
     const left = this.records.filter(({ offset }) => !lost.includes(offset));
     async function* batches() {
       for (const record of left) {
-        const batchClass = record.type < RecordType.RUN_REPORT ? BatchClass.CLIENT : BatchClass.OWNER;
+        const batchClass =
+          record.type < RecordType.RUN_REPORT || record.type === RecordType.RUN_ERASE
+            ? BatchClass.CLIENT
+            : BatchClass.OWNER;
         yield { baseOffset: record.offset, appendTimestampMs: nowMs, batchClass, records: [record] };
       }
     }
@@ -104,6 +108,10 @@ class Log {
       const view = { app: 'app', state: RunState.SUCCEEDED, ...run };
       return recordAt(i, 0, taskd.EndedRun.encode({ run: view, cause: run.run! }).finish());
     });
+    for (const erasure of this.erasures) {
+      const value = taskd.Erasure.encode({ app: 'app', ...erasure }).finish();
+      records.push(recordAt(records.length, taskd.HistoryRecordType.HISTORY_ERASURE, value));
+    }
     async function* ended() {
       yield { baseOffset: 0, appendTimestampMs: nowMs, batchClass: BatchClass.OWNER, records };
     }
@@ -115,6 +123,7 @@ class Log {
       this.repairMs,
     );
     salvage.passLostFires(() => 'app');
+    salvage.repeatLostErasures(() => 'app');
     const log = await salvage.newLog([]);
     const all = salvage.losses(() => 'app');
     const named = all.filter(({ untilMs }) => untilMs === undefined);
@@ -320,4 +329,22 @@ t.test('a run whose journal refers to a lost record becomes a dead letter, and k
   t.equal(core.views.stateOf(run), RunState.DEAD);
   const needed = core.checkpoints.needed([]);
   t.same([needed.includes(lost!), needed.includes(kept!)], [false, true]);
+});
+
+t.test('a repair brings no erased run back, also if the record of its erasure is lost', async (t) => {
+  const log = begun();
+  const [early, late] = [log.submit(), log.submit()];
+  const reports = [early, late].map((run) => log.report(run, log.lease(run)));
+  log.add(RecordType.RUN_ERASE, taskd.RunErase, { appId, runs: [early] });
+  const cause = log.add(RecordType.RUN_ERASE, taskd.RunErase, { appId, runs: [late] });
+  const other = log.submit();
+  log.ended = [early, late].map((run) => ({ run, arguments: Buffer.from('given'), result: Buffer.from('made') }));
+  log.erasures = [{ cause, runs: [late] }];
+  const { core, losses } = await log.repair(reports[0]!, cause);
+  t.strictSame(
+    [early, late, other].map((run) => core.views.run(run)!.isErased),
+    [true, true, false],
+  );
+  t.notMatch(losses.join(), /lost its/);
+  t.notOk(log.records.some(({ value }) => Buffer.from(value!).includes('made')));
 });

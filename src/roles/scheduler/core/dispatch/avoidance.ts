@@ -82,7 +82,7 @@ export class Avoidance {
     const queue = queues.of(row);
     if (session === undefined || runs.isCancelledByCaller(row) || queue.route?.worker) return;
     if (hasRecovered) this.health.succeeded(session, queue, hasRecovered);
-    else this.#failed(row, session, queue, { error: step.error });
+    else this.#failed(row, session, queue, { run: runs.id.get(row), error: step.error });
   }
 
   #failed(row: number, session: Session, queue: ReadyQueue, report: Report): void {

@@ -9,14 +9,22 @@
 import { ErrorCode } from '../../../../base/errors.js';
 import { erasedRunsMax, retentionProblem } from '../../../../model/erasure.js';
 import { taskd } from '../../../../net/wire/generated/messages.js';
+import type { StoredRecord } from '../../../../storage/batch/record.js';
 import type { App } from '../dispatch/ready-queue.js';
+import { noBytes, tryDecode } from '../hot-records.js';
 import type { Success } from '../jobs/success.js';
 import type { Part, PartGroup } from '../runs/part-group.js';
 import type { RunMachine } from '../runs/run-machine.js';
 import type { ShardState } from '../shard-state.js';
 import { type Unrelayed, unrelayedMax, unsweptRunsMax } from './erasures.js';
 
-const { RunState } = taskd;
+const { RecordType, RunState } = taskd;
+
+const codecsWithValues = new Map<number, { decode(value: Uint8Array): { readonly run: number } }>([
+  [RecordType.RUN_REPORT, taskd.RunReport],
+  [RecordType.RUN_STEP, taskd.RunStep],
+  [RecordType.RUN_SIGNAL, taskd.RunSignal],
+]);
 
 /** Selects runs of one app by their ids. */
 type IsChosen = (run: number) => boolean;
@@ -98,6 +106,15 @@ export class Eraser {
     this.#state.erasures.entry(appId, offset, appendMs).retention = { succeededMs, failedMs };
     this.#state.accept(offset);
     return true;
+  }
+
+  /** Call this for a void record. A late report, step or signal of an erased run has values, so it must be swept too. */
+  voided({ type, value = noBytes, offset }: StoredRecord, appendMs: number): void {
+    const { erasures } = this.#state;
+    const codec = erasures.lastAt < 0 ? undefined : codecsWithValues.get(type);
+    const run = codec && tryDecode(codec, value)?.run;
+    // A run that the shard has forgotten may be erased too.
+    if (run !== undefined && !this.#state.hasValuesOf(run)) erasures.sweepLater(offset, appendMs);
   }
 
   /** Refuses the record at `offset` and returns false if too much work is left from earlier erasures. */

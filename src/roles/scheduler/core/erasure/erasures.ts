@@ -76,11 +76,16 @@ export class Erasures {
   entry(appId: number, cause: number, appendMs: number): Unrelayed {
     const last = this.unrelayed.at(-1);
     if (last?.cause === cause && last.appId === appId) return last;
-    if (!this.needsSweep) this.unsweptSinceMs = appendMs;
-    this.lastAt = cause;
+    this.sweepLater(cause, appendMs);
     const entry = { appId, cause, appendMs, runs: [], isWholeApp: false, retention: null, records: [] };
     this.unrelayed.push(entry);
     return entry;
+  }
+
+  /** Makes a sweep due that removes the record at `offset`, and all before it. */
+  sweepLater(offset: number, appendMs: number): void {
+    if (!this.needsSweep) this.unsweptSinceMs = appendMs;
+    this.lastAt = offset;
   }
 
   coverRun(appId: number, run: number, cause: number): void {
