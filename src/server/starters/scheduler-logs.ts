@@ -92,6 +92,7 @@ export function remoteLogs(
     },
     taskLog: (topicId, partition) => logs.taskLog(topicId, partition),
     historyEnds: () => logs.historyEnds(),
+    historyObeysErasures: () => logs.historyObeysErasures(),
     pastRun: (id) => logs.pastRun(id),
     group: (scheduler) => logs.group(scheduler),
     produce: (request, call) => logs.produce(request, call),

@@ -68,12 +68,14 @@ export class ErasureService {
     this.#parts.queries.whenApplied(driver, 0, call, () => {
       if (driver.state !== 'active') throw driver.notOwner();
       const { views, nextOffset } = driver.core;
-      // A run that is on its way to the history is in neither place.
-      const unknown = this.#parts.history?.hasAllEvictedRuns(driver) === false ? Kept.KEPT : Kept.FORGOTTEN;
       const kept = Uint8Array.from(runs, (run) => {
         if (run >= nextOffset || views.hasValuesOf(run)) return Kept.KEPT;
-        return views.appOf(run) === undefined ? unknown : Kept.ERASED;
+        return views.appOf(run) === undefined ? Kept.FORGOTTEN : Kept.ERASED;
       });
+      // A run that is on its way to the history is in neither place.
+      if (kept.includes(Kept.FORGOTTEN) && this.#parts.history?.hasAllEvictedRuns(driver) === false) {
+        throw notReady(`the history lacks ended runs of shard ${driver.shard}: try again`, pollMsMax);
+      }
       call.reply({ kept });
     });
   }

@@ -5,8 +5,8 @@ import { BatchClass } from '../../../storage/batch/header.js';
 import type { NewRecord } from '../../../storage/batch/record.js';
 import type { AppDirectory } from '../apps/app-directory.js';
 import { inParts } from '../core/checkpoints/section.js';
-import { unrelayedMax } from '../core/erasure/erasures.js';
 import type { App } from '../core/dispatch/ready-queue.js';
+import { unrelayedMax } from '../core/erasure/erasures.js';
 import type { HistoryWriter } from '../history/history-writer.js';
 import type { ShardDriver } from '../shard/shard-driver.js';
 

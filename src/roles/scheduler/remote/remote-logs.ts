@@ -65,6 +65,10 @@ export class RemoteLogs implements SchedulerDeps {
     return (await this.#clients.topics.ask(historyEnds, {})).ends as taskd.HistoryEnd[];
   }
 
+  async historyObeysErasures(): Promise<boolean> {
+    return (await this.#clients.topics.ask(historyEnds, {})).obeysErasures;
+  }
+
   pastRun(id: string): Promise<Run | undefined> {
     return runFromHistory(this.#clients.topics, id);
   }

@@ -7,35 +7,41 @@ import { poll } from '../../../support/poll.js';
 import t from '../../../support/tap.js';
 import { Rig } from '../rig.js';
 
-t.test('the next owner relays an erasure that the history has refused, with the artifacts of its run', async (t) => {
-  const rig = new Rig();
-  const { history } = rig.logs;
-  const append = history.append;
-  history.append = () => Promise.reject(new Error('no leader'));
-  await rig.startScheduler('node-1');
-  const client = rig.client();
-  const digest = digestOf(Buffer.from('a file'));
-  const { id } = await client.runs.submit('shop', { processor: 'p', arguments: formatDigest(digest) });
-  const { shard, run } = parseRunId(id);
-  const value = taskd.RunErase.encode({ appId: 0, runs: [run] }).finish();
-  const [cause] = await rig.logs.jobs[shard]!.append([{ type: taskd.RecordType.RUN_ERASE, value }], BatchClass.CLIENT);
-  await poll(() => rig.warnings.some(({ message }) => /erasure could not be passed/.test(message)));
-  await rig.stopScheduler();
-  history.append = append;
-  await rig.startScheduler('node-2');
+t.test(
+  'the next owner relays an erasure that an older broker would have skipped, with the artifacts of its run',
+  async (t) => {
+    const rig = new Rig();
+    const { history } = rig.logs;
+    let isUpdated = false;
+    Object.assign(rig.logs, { historyObeysErasures: async () => isUpdated });
+    await rig.startScheduler('node-1');
+    const client = rig.client();
+    const digest = digestOf(Buffer.from('a file'));
+    const { id } = await client.runs.submit('shop', { processor: 'p', arguments: formatDigest(digest) });
+    const { shard, run } = parseRunId(id);
+    const value = taskd.RunErase.encode({ appId: 0, runs: [run] }).finish();
+    const [cause] = await rig.logs.jobs[shard]!.append(
+      [{ type: taskd.RecordType.RUN_ERASE, value }],
+      BatchClass.CLIENT,
+    );
+    await poll(() => rig.warnings.some(({ message }) => /erasure could not be passed/.test(message)));
+    await rig.stopScheduler();
+    isUpdated = true;
+    await rig.startScheduler('node-2');
 
-  const erasures: taskd.Erasure[] = [];
-  await poll(async () => {
-    erasures.length = 0;
-    await readLog(history, 0, Number.MAX_SAFE_INTEGER, ({ records }) => {
-      for (const { type, value } of records) {
-        if (type === taskd.HistoryRecordType.HISTORY_ERASURE) erasures.push(taskd.Erasure.decode(value!));
-      }
+    const erasures: taskd.Erasure[] = [];
+    await poll(async () => {
+      erasures.length = 0;
+      await readLog(history, 0, Number.MAX_SAFE_INTEGER, ({ records }) => {
+        for (const { type, value } of records) {
+          if (type === taskd.HistoryRecordType.HISTORY_ERASURE) erasures.push(taskd.Erasure.decode(value!));
+        }
+      });
+      return erasures.length === 2;
     });
-    return erasures.length === 2;
-  });
-  t.match(erasures[0], { app: 'shop', shard, cause, runs: [run] });
-  t.same(Buffer.from(erasures[1]!.artifacts), digest);
-  await client.close();
-  await rig.close();
-});
+    t.match(erasures[0], { app: 'shop', shard, cause, runs: [run] });
+    t.same(Buffer.from(erasures[1]!.artifacts), digest);
+    await client.close();
+    await rig.close();
+  },
+);

@@ -56,10 +56,10 @@ for (const disk of ['with room', 'that is low']) {
         async function flow(value: string, context: RunContext): Promise<unknown> {
           context.log(value);
           await context.step('copy', () => value);
-          return context.call('child', { app: 'b', processor: 'echo', arguments: value });
+          return context.call('child', { app: 'mail', processor: 'echo', arguments: value });
         }
         await worker({ flow });
-        await worker({ echo }, { app: 'b' });
+        await worker({ echo }, { app: 'mail' });
         const submit = async (value: string): Promise<string> => {
           const work = { processor: 'flow', arguments: value, key: value, idempotencyKey: value, labels: { value } };
           return (await client.runs.result((await client.runs.submit('a', work)).id)).id;
@@ -77,7 +77,7 @@ for (const disk of ['with room', 'that is low']) {
         t.equal((await recordsOf(stage)).length, records.length, 'a second wipe has nothing to do');
 
         stage.leaveFree(100 * MIB);
-        await outage(100);
+        await outage(100).then(() => elapse(2_000));
         t.match(await client.runs.get(erased), { isErased: true, state: 'SUCCEEDED', value: undefined });
         t.match(await stage.newClient().runs.get(kept), { value: 'plain', key: 'plain' });
         t.strictSame([(await client.runs.steps(kept)).length, (await all(client.runs.logs(kept))).length], [2, 1]);
