@@ -66,12 +66,14 @@ export class ApiClients {
 
   /**
    * Schedules the next sweep, which closes idle clients, and clients whose token is expired or revoked. A client with
-   * an invalid token would otherwise reconnect forever, and the servers would log each refusal.
+   * an invalid token would otherwise reconnect forever, and the servers would log each refusal. It also drops
+   * the arguments that the clients keep of their submissions, because these may be erased through any other client.
    */
   #sweepLater(): void {
     if (this.#sweep !== undefined || this.#entries.size === 0) return;
     this.#sweep = this.#clock.timer(sweepMs, async () => {
       this.#closeUnused();
+      for (const { client } of this.#entries.values()) client.runs.forgetArguments();
       for (const [token, entry] of [...this.#entries]) {
         if (token !== undefined && (await this.#isRefused(token)) && entry.calls === 0) this.#remove(token);
       }

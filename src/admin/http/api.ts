@@ -121,7 +121,7 @@ export class HttpApi {
     const caller = route.isOpen ? undefined : await this.#caller(request, source, signIns);
     const token = caller?.token;
     const principal = caller?.principal;
-    const query = checked(route.query ?? noQuery, queryOf(url.slice(path.length)), 'the query');
+    const query = checked(route.query ?? noQuery, queryOf(url.slice(path.length), route.repeatable), 'the query');
     const given = method === 'GET' ? undefined : await readBody(request, route.isOpen === true, gone);
     if (route.body === undefined) checkNoBody(given, `${method} ${route.path}`);
     const body = route.body === undefined ? undefined : checked(route.body, given, 'the body');
@@ -211,11 +211,12 @@ function checkNoBody(body: unknown, request: string): void {
   throw new HttpProblem(400, 'INVALID', `${request} doesn't take ${what}, so nothing was done: ${remedy}`);
 }
 
-function queryOf(text: string): Record<string, string> {
-  const query = new Map<string, string>();
+function queryOf(text: string, repeatable: readonly string[] = []): Record<string, string | string[]> {
+  const query = new Map<string, string | string[]>();
   for (const [name, value] of new URLSearchParams(text)) {
-    if (query.has(name)) throw new HttpProblem(400, 'INVALID', `the query has ${name} twice: give it once`);
-    query.set(name, value);
+    if (repeatable.includes(name)) query.set(name, [...(query.get(name) ?? []), value]);
+    else if (query.has(name)) throw new HttpProblem(400, 'INVALID', `the query has ${name} twice: give it once`);
+    else query.set(name, value);
   }
   return Object.fromEntries(query);
 }

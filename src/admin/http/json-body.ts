@@ -69,12 +69,18 @@ function* split(
     settings += `${bytes.toString('utf8', copied, start)}0`;
     copied = scanner.at;
   };
+  const skipLabel = (name: Key): Scan => {
+    // The parser would drop this label, and a selector would then match more runs.
+    if (name === '__proto__') throw new HttpProblem(400, 'INVALID', 'a label is named __proto__: choose another name');
+    return scanner.skipValue();
+  };
   const visit = (path: Key[]): Scan =>
     scanner.eachMember((key) => {
       const isNull = scanner.peek() === 'n'.charCodeAt(0);
       const isItem = path.length === 1 && typeof key === 'number';
       checkSize();
       if (!isNull && (payloadFields.has(key) || (isItem && path[0] === 'items'))) return cut([...path, key]);
+      if (key === 'labels') return scanner.eachMember(skipLabel);
       if (isItem || (path.length === 0 && nestingFields.has(key))) return visit([...path, key]);
       return scanner.skipValue();
     });

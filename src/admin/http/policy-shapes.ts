@@ -2,7 +2,7 @@
 import { z } from 'zod';
 import { skipReasons } from '../../model/job.js';
 import type { JobPolicy, RunPolicy } from '../../model/policy.js';
-import { inGroupOrder, jsonName, type NamedSetting, settingsOf } from '../../model/setting-catalogue.js';
+import { inGroupOrder, jsonName, type Labels, type NamedSetting, settingsOf } from '../../model/setting-catalogue.js';
 import { instant } from './instant-shape.js';
 import { namedEnum, namedObject } from './named-shapes.js';
 
@@ -24,6 +24,8 @@ export const jobReference: z.ZodType<{ app: string; job: string }> = namedObject
 
 export const rate: Shape<RunPolicy>['rate'] = namedObject('Rate', { count: z.int(), perMs: z.int() });
 
+export const labels: z.ZodType<Labels> = z.record(text, text).meta({ id: 'Labels' });
+
 const capitalized = (words: string): string => words[0]!.toUpperCase() + words.slice(1);
 
 function schemaOf({ name, kind, choices }: NamedSetting): z.ZodType {
@@ -31,7 +33,7 @@ function schemaOf({ name, kind, choices }: NamedSetting): z.ZodType {
   if (kind === 'flag') return z.boolean();
   if (kind === 'choice') return namedEnum(`${capitalized(name)}Policy`, choices);
   if (kind === 'texts' || kind === 'names') return z.array(text);
-  if (kind === 'labels') return z.record(text, text);
+  if (kind === 'labels') return labels;
   if (kind === 'start' || kind === 'end') return instant;
   if (kind !== 'jobs') return kind === 'rate' ? rate : text;
   return z.array(

@@ -61,6 +61,8 @@ export interface Route {
   readonly id: string;
   readonly summary: string;
   readonly query?: z.ZodType;
+  /** The query parameters that may be given several times. `query` gets each of them as a list. */
+  readonly repeatable?: readonly string[];
   readonly body?: z.ZodType;
   /** Replaces `body` in the OpenAPI description, if `handle` checks parts of the body itself. */
   readonly describedBody?: z.ZodType;

@@ -7,6 +7,7 @@ import { auditRoutes } from './routes/audit.js';
 import { bulkRoutes } from './routes/bulk.js';
 import { chartRoutes } from './routes/chart.js';
 import { appRoutes, clusterRoutes } from './routes/cluster.js';
+import { erasureRoutes } from './routes/erasure.js';
 import { failureRoutes } from './routes/failures.js';
 import { groupRoutes } from './routes/groups.js';
 import { jobGraphRoutes } from './routes/job-graph.js';
@@ -16,6 +17,7 @@ import { partRoutes } from './routes/parts.js';
 import { recordRoutes } from './routes/records.js';
 import { runHistoryRoutes } from './routes/run-history.js';
 import { runLogRoutes } from './routes/run-logs.js';
+import { runSearchRoutes } from './routes/run-search.js';
 import { runRoutes } from './routes/runs.js';
 import { serviceRoutes } from './routes/services.js';
 import { sessionRoutes } from './routes/sessions.js';
@@ -28,8 +30,16 @@ import { workerRoutes } from './routes/workers.js';
 /** The operations by their OpenAPI tag. A generated client has a class or a module for each tag. */
 export const routesByTag: Readonly<Record<string, readonly Route[]>> = {
   Jobs: [...jobRoutes, ...jobGraphRoutes],
-  Runs: [...runRoutes, ...failureRoutes, ...partRoutes, ...stepRoutes, ...runLogRoutes, ...runHistoryRoutes],
-  Apps: [...appRoutes, ...appSettingRoutes, ...bulkRoutes, ...appEventRoutes],
+  Runs: [
+    ...runRoutes,
+    ...failureRoutes,
+    ...partRoutes,
+    ...stepRoutes,
+    ...runLogRoutes,
+    ...runHistoryRoutes,
+    ...runSearchRoutes,
+  ],
+  Apps: [...appRoutes, ...appSettingRoutes, ...bulkRoutes, ...appEventRoutes, ...erasureRoutes],
   Workers: [...workerRoutes, ...workerStepRoutes],
   Topics: [...topicRoutes, ...recordRoutes],
   Groups: groupRoutes,

@@ -11,6 +11,7 @@ import {
   type JobPolicyJson,
   jobPolicy,
   jobPolicyAnswer,
+  labels,
   type Nullable,
   nullable,
   partCounts,
@@ -191,7 +192,7 @@ const reason = z.looseObject({ code: text }).meta({
   description: 'The other properties are the fields of the code. If a code is unknown, show the text that came with it',
 });
 
-export const run: z.ZodType = namedObject('Run', {
+export const run: z.ZodObject = namedObject('Run', {
   ...{ id: text, app: text, job: text.nullable(), processor: text, state: runState },
   ...{ attempt: count, attemptsMax: count, priority: count },
   delaysMs: z.array(count).optional().describe('Set if the run does not have the default delays'),
@@ -204,6 +205,8 @@ export const run: z.ZodType = namedObject('Run', {
   waitReason: reason.optional().describe('"waitsFor" as data'),
   replayOf: text.nullable(),
   key: text.optional(),
+  labels: labels.optional(),
+  isErased: z.boolean().optional().describe('Set if the arguments, result, error, steps, log and labels were erased'),
   fire: time.optional().describe("The time in the job's schedule that the run is for"),
   ...{ part: partOf.optional(), parts: partCounts.optional() },
   caller: text.optional().describe('For a child: the id of the run that has called it'),

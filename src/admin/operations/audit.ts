@@ -46,7 +46,18 @@ function given(field: string, value: unknown): unknown {
   return value === undefined || value === defaults[field] || isEmptyList ? null : value;
 }
 
-function valueJson({ job, payload, omitted, limits, paused, dueMs, fireMs, token, ...plain }: AuditValue): Fields {
+function valueJson({
+  job,
+  payload,
+  omitted,
+  limits,
+  retention,
+  paused,
+  dueMs,
+  fireMs,
+  token,
+  ...plain
+}: AuditValue): Fields {
   const payloadName = plain.signal === undefined ? 'arguments' : 'value';
   return {
     ...(job && settingsJson(job)),
@@ -54,6 +65,7 @@ function valueJson({ job, payload, omitted, limits, paused, dueMs, fireMs, token
     ...(payload && { [payloadName]: payloadValue(payload) }),
     ...(omitted && { omitted }),
     ...limits,
+    ...retention,
     ...(paused && { paused: paused.app, pausedProcessors: paused.processors }),
     ...(dueMs !== undefined && { due: isoInstant(dueMs) }),
     ...(fireMs !== undefined && { fire: isoInstant(fireMs) }),

@@ -36,6 +36,8 @@ export function runJson(run: Run): Record<string, unknown> {
     ...(run.waitReason === undefined ? {} : { waitReason: run.waitReason }),
     replayOf: run.replayOf ?? null,
     ...(run.key === undefined ? {} : { key: run.key }),
+    ...(run.labels === undefined ? {} : { labels: run.labels }),
+    ...(run.isErased ? { isErased: true } : {}),
     ...(run.fireMs === undefined ? {} : { fire: isoInstant(run.fireMs) }),
     ...(run.part === undefined ? {} : { part: run.part }),
     ...(run.parts === undefined ? {} : { parts: run.parts }),
@@ -48,6 +50,10 @@ export function runJson(run: Run): Record<string, unknown> {
     ...(run.resultBytes === undefined ? {} : { resultBytes: run.resultBytes }),
     ...(run.warning === undefined ? {} : { warning: run.warning }),
   };
+}
+
+export function foundRunJson(run: Run & { readonly cursor: string }): Record<string, unknown> {
+  return { ...runJson(run), cursor: run.cursor };
 }
 
 export function appEventJson({ cursor, run }: AppEvent): Record<string, unknown> {

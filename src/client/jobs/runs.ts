@@ -430,6 +430,11 @@ export class Runs<T extends TaskMap<T> = AnyTasks> {
     );
   }
 
+  /** Drops the arguments that this client keeps of its submissions. @internal */
+  forgetArguments(): void {
+    this.#results.clear();
+  }
+
   /** Calls `use` with a new eraser, as a command of this client. @internal */
   erasing(use: (eraser: RunEraser) => Promise<void>): Promise<void> {
     const eraser = new RunEraser(this.#sources, this.#log, this.#results);

@@ -34,8 +34,9 @@ export const appSettingRoutes: readonly Route[] = [
     path: '/apps/{app}',
     id: 'deleteApp',
     summary: "Cancel an app's runs, and delete its jobs, dead runs, calendars, limits, pauses and idempotency keys.",
+    query: z.strictObject({ erase: z.enum(['true', 'false']).optional().describe('Also erase all runs of the app') }),
     status: 204,
-    handle: ({ client, path }) => client.apps.remove(path['app']!),
+    handle: ({ client, path, query }) => client.apps.remove(path['app']!, { erase: query.erase === 'true' }),
   }),
   route({
     method: 'POST',

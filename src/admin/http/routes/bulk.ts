@@ -5,10 +5,11 @@
 
 import { z } from 'zod';
 import { definedFields } from '../../../base/options.js';
-import { jobActions, runActions, type Selection, verbFor } from '../../../client/jobs/bulk.js';
+import { checkErasable, jobActions, runActions, type Selection, verbFor } from '../../../client/jobs/bulk.js';
 import { needing } from '../../../net/rpc/access.js';
 import { instant } from '../instant-shape.js';
 import { namedEnum, namedObject } from '../named-shapes.js';
+import { labels as runLabels } from '../policy-shapes.js';
 import { type ApiCall, type Route, route } from '../route.js';
 import { runState, waitMsMax } from '../shapes.js';
 
@@ -35,11 +36,14 @@ const jobsBody = namedObject('BulkJobsRequest', {
 });
 
 const runsBody = namedObject('BulkRunsRequest', {
-  action: namedEnum('BulkRunAction', runActions).describe('"replay" and "purge" apply to dead runs'),
+  action: namedEnum('BulkRunAction', runActions).describe(
+    '"replay" and "purge" apply to dead runs. "erase" needs at least one condition',
+  ),
   states: z.array(runState).nullish().describe('Default: all states to which the action applies'),
   job: z.string().optional().describe('Only runs of this job'),
   processor: z.string().optional().describe('Only runs with this processor'),
   key: z.string().optional().describe('Only runs with this key'),
+  labels: runLabels.optional().describe('Only runs with all of these labels'),
   failure: z.string().optional().describe('Only the dead runs of this group from GET /failures'),
   since: instant.optional().describe('Only runs that were created at this time or later'),
   until: instant.optional().describe('Only runs that were created before this time. Default: now'),
@@ -109,13 +113,22 @@ export const bulkRoutes: readonly Route[] = [
     method: 'POST',
     path: '/apps/{app}/bulk/runs',
     id: 'changeRuns',
-    summary: 'Count, cancel, replay or purge the runs that match a filter, in steps.',
+    summary: 'Count, cancel, replay, purge or erase the runs that match a filter, in steps.',
     body: runsBody,
     status: 200,
     answer: answerFor('BulkRunsResult', runsBody),
     handle: async ({ client, path, body, ...call }) => {
       const app = path['app']!;
-      const { action, states, job, processor, key, failure, since } = body;
+      const { action, states, job, processor, key, labels, failure } = body;
+      const [sinceMs, givenUntilMs, diedUntilMs] = [body.since, body.until, body.diedUntil].map((time) =>
+        time === undefined ? undefined : Date.parse(time),
+      );
+      const given = definedFields({
+        ...{ states: states ?? undefined, job, processor, key, labels, failure },
+        ...{ sinceMs, untilMs: givenUntilMs, diedUntilMs },
+      });
+      // The pinned time below would count as a condition.
+      if (action === 'erase') checkErasable(given);
       // Pin `until` to a fixed time, so that later steps exclude runs created from now on. Otherwise a bulk replay
       // might never end: each replay creates a new run, and if that run fails too, the next step would replay it.
       //
@@ -123,20 +136,9 @@ export const bulkRoutes: readonly Route[] = [
       // creation of the newest run.
       const [newest] = await needing(verbFor(action), client.runs.list(app, { limit: 1 }));
       const nowMs = Math.max(Date.now(), (newest?.createdMs ?? 0) + 1);
-      const untilMs = Math.min(nowMs, body.until === undefined ? nowMs : Date.parse(body.until));
-      const sinceMs = since === undefined ? undefined : Date.parse(since);
+      const untilMs = Math.min(nowMs, givenUntilMs ?? nowMs);
       const pinned = { ...body, until: new Date(untilMs).toISOString() };
-      const diedUntilMs = body.diedUntil === undefined ? undefined : Date.parse(body.diedUntil);
-      const filter = definedFields({
-        states: states ?? undefined,
-        job,
-        processor,
-        key,
-        failure,
-        sinceMs,
-        untilMs,
-        diedUntilMs,
-      });
+      const filter = { ...given, untilMs };
       return step(pinned, call, async () => {
         const selection = await client.bulk.runs(app, action, filter);
         if (failure === undefined) return selection;

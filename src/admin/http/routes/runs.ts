@@ -183,6 +183,14 @@ export const runRoutes: readonly Route[] = [
   }),
   route({
     method: 'POST',
+    path: '/runs/{id}/erase',
+    id: 'eraseRun',
+    summary: 'Erase the values, steps, log and labels of a run and its children. An unfinished run is cancelled first.',
+    status: 204,
+    handle: ({ client, path }) => client.runs.erase(path['id']!),
+  }),
+  route({
+    method: 'POST',
     path: '/apps/{app}/dead/replay',
     id: 'replayRuns',
     summary: 'Replay all dead runs of an app in one request.',

@@ -11,7 +11,7 @@ import { type ErrorFields, errorCopyOf, errorFields } from '../error-fields.js';
 import type { HttpFailure, HttpRun } from '../http-worker.js';
 import { silentMsMax } from '../http-workers.js';
 import { namedObject } from '../named-shapes.js';
-import { partCounts, partOf } from '../policy-shapes.js';
+import { partCounts, partOf, labels as runLabels } from '../policy-shapes.js';
 import { HttpProblem } from '../problems.js';
 import { isResumed } from '../resumed-log.js';
 import { type Route, route } from '../route.js';
@@ -44,6 +44,7 @@ const takenRun = namedObject('TakenRun', {
   traceparent: z.string().nullable().describe("The submitter's span, if there is one"),
   beginWithinMs: z.int().optional().describe('The run was sent ahead. Begin it within this time, or else return it'),
   key: z.string().optional(),
+  labels: runLabels.optional(),
   fire: instant.optional().describe("The time in the job's schedule that the run is for"),
   part: partOf.optional(),
   parts: partCounts.optional(),
@@ -103,12 +104,13 @@ function takenJson({
   stored,
   isAhead,
 }: HttpRun): z.infer<typeof takenRun> {
-  const { runId, job, attempt, dueMs, deadline, traceparent, key, fireMs, part, parts, caller } = context;
+  const { runId, job, attempt, dueMs, deadline, traceparent, key, labels, fireMs, part, parts, caller } = context;
   return {
     ...{ id: runId, leaseToken, processor, arguments: rawPayload(bytes), job: job === '' ? null : job, attempt },
     ...{ app: context.app!, created: isoInstant(context.createdMs) },
     ...{ due: isoInstant(dueMs), deadline: isoInstant(deadline), traceparent: traceparent || null },
     ...definedFields({ key, fire: fireMs === undefined ? undefined : isoInstant(fireMs), part, parts, caller }),
+    ...(Object.keys(labels).length > 0 && { labels }),
     ...(isAhead && { beginWithinMs }),
     ...definedFields({ after: afterJson(context) }),
     ...(stored && AttemptContext.attemptOf(context).journalStart.originMs === 0 && { stepsError: schedulerTooOld }),

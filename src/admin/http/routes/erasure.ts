@@ -1,0 +1,65 @@
+/** How long an app's runs are kept, and the wipe of what was erased. */
+import { z } from 'zod';
+import { namedObject } from '../named-shapes.js';
+import { type Route, route } from '../route.js';
+import { waitMsMax } from '../shapes.js';
+import { awaitWipe } from '../wipes.js';
+import { present } from '../work-body.js';
+
+const retentionPath = '/apps/{app}/retention';
+const wipeWaitMsDefault = 20_000;
+
+const retention = namedObject('AppRetention', {
+  succeededMs: z
+    .int()
+    .nullish()
+    .describe("How long a succeeded or cancelled run is kept. Default: the server's limits"),
+  failedMs: z.int().nullish().describe("How long any other ended run is kept. Default: the server's limits"),
+});
+
+const wipeRequest = namedObject('WipeRequest', {
+  waitMs: z.int().min(0).max(waitMsMax).optional().describe('How long this request waits for the end. Default 20,000'),
+  id: z.uuid().optional().describe('From "next": the wipe to wait for. Default: begin a new one'),
+});
+
+export const erasureRoutes: readonly Route[] = [
+  route({
+    method: 'GET',
+    path: retentionPath,
+    id: 'getRetention',
+    summary: 'Show how long the ended runs of an app are kept.',
+    status: 200,
+    answer: retention,
+    handle: ({ client, path }) => client.apps.retention(path['app']!),
+  }),
+  route({
+    method: 'PUT',
+    path: retentionPath,
+    id: 'putRetention',
+    summary:
+      "Replace the retention of an app. Older runs are lost at once. An empty object restores the server's limits.",
+    body: retention,
+    status: 200,
+    answer: retention,
+    handle: async ({ client, path, body }) => {
+      await client.apps.setRetention(path['app']!, present(body));
+      return client.apps.retention(path['app']!);
+    },
+  }),
+  route({
+    method: 'POST',
+    path: '/apps/{app}/wipe',
+    id: 'wipeApp',
+    summary: 'Remove the bytes of erased and expired runs from all disks. Send "next" as the body until it is null.',
+    body: wipeRequest.prefault({}),
+    status: 200,
+    answer: namedObject('WipeResult', {
+      left: z.array(z.string()).nullable().describe('What taskd cannot remove. Null until the wipe has ended'),
+      next: wipeRequest.nullable().describe('The body of the next request; null once the wipe has ended'),
+    }),
+    handle: async ({ client, path, body }) => {
+      const { id, left } = await awaitWipe(client, path['app']!, body.id, body.waitMs ?? wipeWaitMsDefault);
+      return left === undefined ? { left: null, next: { ...body, id } } : { left, next: null };
+    },
+  }),
+];
