@@ -7,7 +7,7 @@
  *  8 u32 localCheck       set by the replica: CRC-32 of salt, segment base, position, groupStart and headerCrc
  * 12 u32 magic            "TKB1"
  * 16 u32 length           of the whole batch
- * 20 u32 bodyCrc          set by the producer, never recomputed: CRC-32 of bytes 88..length
+ * 20 u32 bodyCrc          set by the producer, and again by `blankBatch`: CRC-32 of bytes 88..length
  * 24 u64 baseOffset       set by the leader
  * 32 u64 appendTimestamp  set by the leader, ms, never decreases within a segment
  * 40 u64 baseTimestamp    set by the producer, ms

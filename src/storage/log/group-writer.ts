@@ -97,6 +97,8 @@ export class GroupWriter {
   /** The first group accepts no more batches. */
   #isSealed = false;
   #busy: Promise<void> | undefined;
+  /** Ends the wait of `betweenGroups`. The writer waits for the promise that it returns. */
+  #interlude: (() => Promise<void>) | undefined;
   #failed = false;
   #flushIntervalMs = 0;
   /** Sync the gathered group now, before the flush interval ends. */
@@ -182,8 +184,23 @@ export class GroupWriter {
     this.#busy = truncated
       .catch(() => {})
       .then(() => {
-        this.#busy = this.#groups.length > 0 ? this.#run() : undefined;
+        this.#busy = this.#groups.length > 0 || this.#interlude !== undefined ? this.#run() : undefined;
       });
+  }
+
+  /**
+   * Runs `work` while no group is being written. Later groups wait for it. If the disk is full or the writer has
+   * failed, `work` may be called in the middle of a group, so it must check the log's state first. Make one call at a time.
+   */
+  betweenGroups(work: () => Promise<void>): Promise<void> {
+    return new Promise((resolve, reject) => {
+      this.#interlude = () => {
+        this.#interlude = undefined;
+        return work().then(resolve, reject);
+      };
+      this.flush();
+      this.#busy ??= this.#run();
+    });
   }
 
   /** Resolves when everything appended so far is on disk, or the writer has failed. */
@@ -214,7 +231,10 @@ export class GroupWriter {
 
   async #run(): Promise<void> {
     await new Promise<void>((resolve) => this.#clock.defer(resolve));
-    for (let group = this.#groups[0]; group !== undefined; group = this.#groups[0]) {
+    for (;;) {
+      while (this.#interlude !== undefined) await this.#interlude();
+      const group = this.#groups[0];
+      if (group === undefined) break;
       try {
         this.#isBegun = true;
         const isWritten = await this.#writeAll(group);
@@ -240,7 +260,7 @@ export class GroupWriter {
       this.#events.synced(group);
     }
     this.#isBegun = this.#isSealed = false;
-    this.#busy = undefined;
+    this.#busy = this.#interlude === undefined ? undefined : this.#run();
   }
 
   /**
@@ -309,6 +329,7 @@ export class GroupWriter {
         if (shortage === 'the disk is full' && (await this.#events.makeRoom())) continue;
         if (!isFull) this.#events.full(shortage);
         isFull = true;
+        await this.#interlude?.();
         do await elapse(this.#clock, fullRetryMs);
         while (!this.#failed && group.base < this.#truncationEnd && !this.#events.mayWrite());
       }

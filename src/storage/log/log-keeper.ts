@@ -1,11 +1,13 @@
+import { busy } from '../../base/errors.js';
 import { loggedText } from '../../base/logged-error.js';
 import type { Runtime } from '../../runtime/runtime.js';
 import { setBackMsMax } from '../batch/append-time.js';
+import { blankedName } from './blanking.js';
 import type { Gap } from './gaps.js';
 import { indexPath, isIndexName, removeIndex } from './index-file.js';
 import type { LogHost } from './log-host.js';
 import { type ReplicaState, replicaFolder, type SegmentPosition } from './replica-state.js';
-import type { Segment } from './segment.js';
+import { type Segment, segmentBase } from './segment.js';
 import type { SegmentReader } from './segment-reader.js';
 import {
   decodeSnapshot,
@@ -294,7 +296,7 @@ export class LogKeeper {
 
   /**
    * Removes files that a crash left behind: segments below the log's start, snapshots that the journal doesn't
-   * reference, and indexes without segments.
+   * reference, indexes without segments, and an unfinished copy of a segment.
    */
   async tidy(): Promise<void> {
     await this.#dropSegments();
@@ -304,9 +306,20 @@ export class LogKeeper {
     if (snapshotEnd !== undefined) kept.add(`${this.#folder}/${snapshotName(snapshotEnd)}`);
     for (const { name } of await files.list(this.#folder)) {
       const path = `${this.#folder}/${name}`;
-      if ((!isSnapshotName(name) && !isIndexName(name)) || kept.has(path)) continue;
+      if ((!isSnapshotName(name) && !isIndexName(name) && name !== blankedName) || kept.has(path)) continue;
       await files.remove(path).catch((error) => this.#leave(path, error));
     }
+  }
+
+  /** Resolves when the segments wholly below the log's start are gone for good. Rejects with BUSY while one is in use. */
+  async confirmRemovals(): Promise<void> {
+    const { files } = this.#runtime;
+    await this.alone(() => this.#dropSegments());
+    const first = this.#segments[0]!.base;
+    const left = (await files.list(this.#folder)).find(({ name }) => (segmentBase(name) ?? first) < first);
+    if (left !== undefined)
+      throw busy(`${this.#folder}/${left.name} is still being read, or could not be removed`, 100);
+    await files.syncFolder(this.#folder);
   }
 
   /**

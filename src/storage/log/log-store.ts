@@ -266,6 +266,17 @@ export class LogStore {
     await this.#journal.flush();
   }
 
+  /** Deletes the files of the logs that `log` has replaced: in the trash, and where a crash has left them. */
+  async removeReplaced(log: ReplicaInfo): Promise<void> {
+    const { topicId, partition } = log;
+    for (const { name } of await this.#runtime.files.list(`${this.#folder}/data/${topicId}`)) {
+      const [number, replicaId] = name.split('-').map(Number);
+      if (number === partition && replicaId! < log.replicaId)
+        await this.#trash.take(topicId, `data/${topicId}/${name}`);
+    }
+    await this.#trash.removeOf(topicId);
+  }
+
   /** Completes any `remove` that a crash interrupted after the topic's folder was moved to the trash. */
   async finishRemovals(): Promise<void> {
     for (const topicId of new Set(this.replicas().map((replica) => replica.topicId)))

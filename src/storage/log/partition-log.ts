@@ -23,6 +23,7 @@ import {
   stampBatch,
   writeLocalCheck,
 } from '../batch/header.js';
+import { type BlankedLog, Blanking, type BlankingOrder } from './blanking.js';
 import type { DiskSpace } from './disk-space.js';
 import type { Gap, Gaps } from './gaps.js';
 import { GroupWriter, type WriteGroup } from './group-writer.js';
@@ -99,6 +100,10 @@ export class PartitionLog {
   #refusal: TaskdError | undefined;
   #problem: string | undefined;
   #isClosed = false;
+  /** The log's start at the last successful `blank`. */
+  #blankedStart = 0;
+  /** Resolves when all calls of `blank` so far have ended. */
+  #blanking: Promise<unknown> = Promise.resolve();
 
   /** Only `LogStore` creates logs. `folder` is the absolute path. */
   constructor(runtime: Runtime, host: LogHost, folder: string, state: ReplicaState, recovered: Recovered) {
@@ -355,6 +360,39 @@ export class PartitionLog {
   }
 
   /**
+   * Removes content from the files: that of the records in `order`, and of all records below the log's start. See
+   * blanking.ts. Durable when it resolves. After BUSY or STORAGE_FULL, a later call finishes the work.
+   */
+  blank(order: BlankingOrder): Promise<void> {
+    const done = this.#blanking.then(() => this.#blank(order));
+    this.#blanking = done.catch(() => {});
+    return done;
+  }
+
+  async #blank(order: BlankingOrder): Promise<void> {
+    const pace = (bytes: number): Promise<void> => order.pace(bytes).then(() => this.#refuse());
+    const log: BlankedLog = {
+      ...{ folder: this.#folder, salt: this.#state.salt, segments: this.#segments, gaps: this.#gaps },
+      logStart: this.logStart,
+      isStartBlank: this.logStart === this.#blankedStart,
+      findGaps: async (segment) => (this.#segments.includes(segment) ? this.#reader.scrub(segment, pace) : undefined),
+      whileUnwritten: (work) =>
+        this.#writer.betweenGroups(async () => {
+          this.#refuse();
+          // The cache must not serve the old bytes: another replica could be rebuilt from them.
+          this.#tailCache.staleBelow(this.#syncedEnd);
+          await work();
+        }),
+      failed: (error) => this.#failAlone(storageFailed(`${this.#name} could not be rewritten`, remedy, error)),
+    };
+    this.#refuse();
+    await new Blanking(this.runtime.files, this.#host, log, { ...order, pace }).run();
+    this.#refuse();
+    await this.keeper.confirmRemovals();
+    this.#blankedStart = log.logStart;
+  }
+
+  /**
    * Saves the state that the caller derived from the records below `end`, so that those records needn't be read again
    * after a restart. `end` is at most `syncedEnd`. The snapshot file is on disk before the state journal references it.
    * After that, the previous snapshot is removed. Does nothing when a snapshot at or above `end` exists.
@@ -438,6 +476,7 @@ export class PartitionLog {
     const wasHealthy = this.#refusal === undefined;
     this.#refusal ??= closed(this.#name);
     if (!wasHealthy) this.#writer.stop();
+    await this.#blanking;
     await this.#writer.idle();
     await this.#reader.idle();
     await this.keeper.close();

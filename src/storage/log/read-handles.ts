@@ -81,6 +81,13 @@ export class ReadHandles {
     entry.opening.then((handle) => handle.close()).catch(() => {});
   }
 
+  /** Makes the next reader open the segment's file again. The old handle is closed once it is no longer in use. */
+  forget(segment: Segment): void {
+    const entry = this.#handles.get(segment);
+    this.#handles.delete(segment);
+    segment.whenUnused(() => void entry?.opening.then((handle) => handle.close()).catch(() => {}));
+  }
+
   #closeOldest(): void {
     if (this.#handles.size <= this.#handlesMax) return;
     for (const segment of this.#handles.keys()) {

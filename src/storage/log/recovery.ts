@@ -30,6 +30,7 @@ import type { Logger } from '../../base/logger.js';
 import { thrownMessage } from '../../base/thrown.js';
 import type { FileHandle, Files } from '../../runtime/files.js';
 import { type BatchHeader, headerBytes, matchesLocalCheck, readHeader, startOf } from '../batch/header.js';
+import { blankedName } from './blanking.js';
 import { type Gap, Gaps, gapAfter } from './gaps.js';
 import { isGapsName, readGaps } from './gaps-file.js';
 import { isIndexName } from './index-file.js';
@@ -141,7 +142,7 @@ class Recovery {
     for (const { name } of await this.#files.list(this.#folder)) {
       const base = segmentBase(name);
       if (base === undefined) {
-        if (isSnapshotName(name) || isIndexName(name) || isGapsName(name)) continue;
+        if (isSnapshotName(name) || isIndexName(name) || isGapsName(name) || name === blankedName) continue;
         this.#logger.warn({ file: `${this.#folder}/${name}` }, 'unexpected file in the folder of a log');
         continue;
       }

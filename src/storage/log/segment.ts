@@ -59,6 +59,7 @@ export class Segment {
   truncations = 0;
   #references = 0;
   #onUnused: (() => void) | undefined;
+  #waiting: (() => void)[] | undefined;
 
   /** `end` is the total size in bytes of the batches already in the segment. These batches are not indexed yet. */
   constructor(base: number, path: string, end: number, size: number) {
@@ -95,7 +96,9 @@ export class Segment {
 
   release(): void {
     this.#references--;
-    if (this.#references === 0) this.#onUnused?.();
+    if (this.#references > 0) return;
+    this.#onUnused?.();
+    if (this.#waiting !== undefined) for (const unused of this.#waiting.splice(0)) unused();
   }
 
   /**
@@ -105,6 +108,12 @@ export class Segment {
   retire(unused: () => void): void {
     this.#onUnused = unused;
     if (this.#references === 0) unused();
+  }
+
+  /** Calls `unused` once, as soon as the segment has no references. */
+  whenUnused(unused: () => void): void {
+    if (this.#references === 0) unused();
+    else (this.#waiting ??= []).push(unused);
   }
 }
 

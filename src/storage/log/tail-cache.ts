@@ -94,6 +94,7 @@ export class TailCache {
   #bytes = 0;
   #syncedEnd: number;
   #nextSlabBytes = slabBytesMin;
+  #staleEnd = 0;
 
   /**
    * `budget` returns the budget for this cache, and is called once, on first use. It can't be called earlier: internal
@@ -130,9 +131,15 @@ export class TailCache {
   /** After a truncation: drops all slabs. The remaining records, below `end`, are read from disk. */
   clear(end: number): void {
     this.#syncedEnd = end;
+    this.#staleEnd = 0;
     for (const slab of this.#slabs) this.#budget().release(slab);
     this.#slabs.length = 0;
     this.#bytes = 0;
+  }
+
+  /** The files have changed below `end`, so those batches must be read from disk. */
+  staleBelow(end: number): void {
+    this.#staleEnd = Math.max(this.#staleEnd, end);
   }
 
   /** Drops the oldest slab. Returns false if there is none, or if it must stay because it holds unsynced batches. */
@@ -152,7 +159,7 @@ export class TailCache {
    */
   read(offset: number, bytesMax: number): Uint8Array[] | undefined {
     const slabs = this.#slabs;
-    if (slabs.length === 0 || slabs[0]!.bases.length === 0 || offset < slabs[0]!.bases[0]!) return undefined;
+    if (!this.#has(offset)) return undefined;
     let at = slabs.length - 1;
     while (at > 0 && (slabs[at]!.bases.length === 0 || slabs[at]!.bases[0]! > offset)) at--;
     const chunks: Uint8Array[] = [];
@@ -174,7 +181,7 @@ export class TailCache {
   /** Number of synced bytes from the batch that holds `offset` to the end. Undefined if that batch isn't in memory. */
   bytesFrom(offset: number): number | undefined {
     const slabs = this.#slabs;
-    if (slabs.length === 0 || slabs[0]!.bases.length === 0 || offset < slabs[0]!.bases[0]!) return undefined;
+    if (!this.#has(offset)) return undefined;
     let bytes = 0;
     for (let at = slabs.length - 1; at >= 0; at--) {
       const slab = slabs[at]!;
@@ -184,6 +191,11 @@ export class TailCache {
       if (slab.bases.length > 0 && slab.bases[0]! <= offset) break;
     }
     return bytes;
+  }
+
+  #has(offset: number): boolean {
+    const first = this.#slabs[0];
+    return first !== undefined && first.bases.length > 0 && offset >= first.bases[0]! && offset >= this.#staleEnd;
   }
 
   /**

@@ -66,6 +66,17 @@ export class Trash {
     }
   }
 
+  /** Removes the folders of one topic now. Durable when it resolves. */
+  async removeOf(topicId: number): Promise<void> {
+    const { files } = this.#runtime;
+    const folder = `${this.#folder}/trash`;
+    if (!(await files.exists(folder))) return;
+    for (const { name } of await files.list(folder)) {
+      if (namePattern.exec(name)?.[1] === String(topicId)) await files.removeFolder(`${folder}/${name}`);
+    }
+    await files.syncFolder(folder);
+  }
+
   /** Removes the folders that have been in the trash for at least a day. If `all` is true, also removes newer ones. */
   async empty(all: boolean): Promise<void> {
     const { files, clock, logger } = this.#runtime;

@@ -4,6 +4,9 @@ import { BatchClass, headerBytes, readBatch } from '../../../src/storage/batch/h
 import { readRecords } from '../../../src/storage/batch/record.js';
 import type { PartitionLog } from '../../../src/storage/log/partition-log.js';
 
+/** Stands for the value of a blanked record. */
+export const blanked = '(blanked)';
+
 /** A batch with one record for each text. */
 export function batchOf(...values: string[]): Uint8Array {
   const builder = new BatchBuilder();
@@ -28,7 +31,7 @@ export function valuesIn(chunks: readonly Uint8Array[]): { base: number; values:
       timestampMs = header.appendTimestamp;
       const body = chunk.subarray(at + headerBytes, at + header.length);
       readRecords(body, header.baseOffset, header.recordCount, (record) => {
-        values.push(Buffer.from(record.value!).toString());
+        values.push(record.value === undefined ? blanked : Buffer.from(record.value).toString());
       });
       at += header.length;
     }

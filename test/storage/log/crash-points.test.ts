@@ -6,11 +6,13 @@
 import { silentLogger } from '../../../src/base/logger.js';
 import type { Runtime } from '../../../src/runtime/runtime.js';
 import { SeededRandom } from '../../../src/runtime/sim/seeded-random.js';
+import { recordContent } from '../../../src/storage/batch/blank.js';
 import { LogStore } from '../../../src/storage/log/log-store.js';
+import { OffsetSet } from '../../../src/storage/log/offset-set.js';
 import type { PartitionLog } from '../../../src/storage/log/partition-log.js';
 import t from '../../support/tap.js';
 import { type Image, TracedFiles } from '../../support/traced-files.js';
-import { batchOf, valuesIn } from './batches.js';
+import { batchOf, blanked, valuesIn } from './batches.js';
 
 /**
  * Each unsynced sector, size or name may survive the power loss. If there are up to `exhaustiveBits` of them, try all
@@ -65,6 +67,8 @@ interface Promised {
   readonly start: number;
   /** The end of a running truncation. The log may already end here. */
   readonly truncationEnd: number | undefined;
+  /** The offsets that a running `blank` may have blanked already. */
+  readonly blanking?: readonly number[];
 }
 
 /** Performs all kinds of operations on a log. Calls `promise` whenever the log promises something new. */
@@ -74,7 +78,8 @@ async function live(files: TracedFiles, promise: (now: Omit<Promised, 'operation
   let end = 0;
   let start = 0;
   let truncationEnd: number | undefined;
-  const report = (): void => promise({ values: [...values], end, start, truncationEnd });
+  let blanking: number[] = [];
+  const report = (): void => promise({ values: [...values], end, start, truncationEnd, blanking });
   const append = async (log: PartitionLog, ...sizes: number[]): Promise<void> => {
     for (const size of sizes) {
       values.push(`${values.length}:`.padEnd(size, String.fromCharCode(97 + (values.length % 26))));
@@ -116,6 +121,16 @@ async function live(files: TracedFiles, promise: (now: Omit<Promised, 'operation
   truncationEnd = undefined;
   report();
   await append(log, 640, 30);
+  // In a full segment and in the last one, which gets more batches during the copy.
+  blanking = [5, log.logEnd - 2];
+  report();
+  const offsets = new OffsetSet(0);
+  for (const offset of blanking) offsets.add(offset);
+  await log.blank({ offsets, fields: recordContent, pace: () => append(log, 4) });
+  values = values.map((value, offset) => (offsets.has(offset) ? blanked : value));
+  blanking = [];
+  report();
+  await append(log, 30);
   await store.close();
   report();
 }
@@ -142,6 +157,7 @@ async function check(log: PartitionLog | undefined, before: Promised, after: Pro
     const { base, values } = valuesIn(await log.read(offset, 1 << 20));
     for (const [i, value] of values.entries()) {
       const known = [before.values[base + i], after.values[base + i]];
+      if (before.blanking?.includes(base + i)) known.push(blanked);
       if (!known.includes(value)) throw new Error(`offset ${base + i} holds "${value.slice(0, 20)}"`);
     }
     offset = base + values.length;

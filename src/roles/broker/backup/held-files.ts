@@ -4,11 +4,14 @@
  *
  * Open files are not wrapped, so reads and writes cost the same as without this class.
  */
+import { busy, type TaskdError } from '../../../base/errors.js';
 import { FileError, type FileHandle, type Files } from '../../../runtime/files.js';
 import { makeSubfolder, parentOf } from '../../../runtime/whole-file.js';
 import { isMissing } from '../artifacts/artifact-files.js';
 
 export const heldName = 'backup-held';
+
+export const backupIsRunning = (): TaskdError => busy('a backup is running, and still needs the old files', 1_000);
 
 /** The files of one backup. All paths are absolute. */
 export class Hold {
@@ -99,6 +102,8 @@ export class Hold {
 
   /** Takes the place of `Files.rename`. */
   rename(from: string, to: string): Promise<void> {
+    // A blanked segment may lack records that were above the log's start when the cut was taken.
+    if (this.paths.has(to) && to.endsWith('.log')) return Promise.reject(backupIsRunning());
     const renaming = this.#files.rename(from, to);
     if (to.includes('/trash/')) this.#renamed.set(from, outcome(renaming, to));
     return renaming;
