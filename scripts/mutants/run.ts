@@ -49,6 +49,7 @@ import { stepsMutants } from './steps.js';
 import { stopsMutants } from './stops.js';
 import { takeoverMutants } from './takeover.js';
 import { topicsMutants } from './topics.js';
+import { wipeMutants } from './wipe.js';
 
 const lists: readonly MutantList[] = [
   jobsMutants,
@@ -63,6 +64,7 @@ const lists: readonly MutantList[] = [
   topicsMutants,
   foldersMutants,
   artifactMutants,
+  wipeMutants,
   registryMutants,
   schedulerCoreMutants,
   schedulerOutagesMutants,

@@ -1,4 +1,5 @@
 import { runSlowRelease } from '../../test/roles/broker/groups/slow-release.js';
+import { wipeStories } from '../../test/roles/broker/wipe/stories.js';
 import { type Mode, World } from '../../test/roles/scheduler/core/simulation.js';
 import { clockSteps, runClockStep } from '../../test/sim/clock-steps.js';
 import { runHostSuspension } from '../../test/sim/host-suspension.js';
@@ -19,6 +20,7 @@ export const simulations: ReadonlyMap<string, Simulation> = new Map<string, Simu
   ['scheduler-detached', (seed: number) => runSchedulerCore(seed, 'detached')],
   ['scheduler-stops', (seed: number) => runSchedulerCore(seed, 'stops')],
   ['clock-steps', (seed: number) => problemOf(runClockStep(clockSteps[(seed - 1) % clockSteps.length]!))],
+  ['wipe', (seed: number) => problemOf(wipeStories[(seed - 1) % wipeStories.length]![1]())],
   ['host-suspension', (seed: number) => problemOf(runHostSuspension(seed))],
 ]);
 

@@ -1,8 +1,8 @@
 /** taskd on a real Kafka with one node. `npm run e2e -- kafka` tests failures with three nodes. */
 
-import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
-import { join } from 'node:path';
+import { basename, join } from 'node:path';
 import { createTopicsV7, deleteTopicsV6 } from '@platformatic/kafka';
 import { fetchJars, kafkaProblem, LocalKafka } from '../../scripts/kafka/local-kafka.js';
 import { LocalStore } from '../../scripts/kafka/local-store.js';
@@ -182,6 +182,34 @@ async function testCluster(t: Test, url: string): Promise<void> {
   await update(1);
   t.match(await client.runs.result((await update(2)).id), { value: 2 }, 'the last debounced update runs');
   const large = 'x'.repeat(2_000_000);
+  await t.test('a run is found and erased, and a wipe removes it from the folders of both servers', async (t) => {
+    const admin = new TaskdClient({ servers: adminA!, logger });
+    t.teardown(() => admin.close());
+    const other = await run(large);
+    const labels = { customer: 'forget-me' };
+    const { id } = await client.runs.submit('shop', {
+      processor: 'echo',
+      arguments: 'forget-me'.repeat(9_000),
+      labels,
+    });
+    await client.runs.result(id);
+    await poll(async () => (await client.runs.historyPage({ app: 'shop' })).runs.some((each) => each.id === id));
+    const found = async () => (await client.runs.searchPage({ app: 'shop', labels })).runs.map((each) => each.id);
+    const traces = (): string[] =>
+      ['a', 'b']
+        .flatMap((name) => readdirSync(join(folder, name), { recursive: true, withFileTypes: true }))
+        .flatMap((entry) => (entry.isFile() ? join(entry.parentPath, entry.name) : []))
+        .filter((path) => !basename(path).startsWith('reserve') && readFileSync(path).includes('forget-me'));
+    t.same(await found(), [id]);
+    t.not(traces().length, 0);
+    await admin.runs.erase(id);
+    t.same(await found(), []);
+    await t.rejects(client.apps.wipe('shop'), { code: ErrorCode.FORBIDDEN });
+    t.match((await admin.apps.wipe('shop')).left.join(), /log lines of runs in the topic shop.run-logs for 720 hours/);
+    t.same(traces(), []);
+    t.ok((await client.runs.get(other.id)).value === large, 'other runs are whole');
+  });
+
   const events = client.apps.events('shop');
   await events.cursor();
   const first = await run(large);

@@ -895,6 +895,20 @@ export const namedArtifacts: MethodOf<typeof taskd.NamedArtifactsRequest, typeof
   taskd.NamedArtifactsResponse,
   { role: 'node', idempotent: true, size: 'data', deadlineMs: longMs },
 );
+export const releaseArtifacts: MethodOf<typeof taskd.ReleaseArtifactsRequest, typeof taskd.WipeResponse> = method(
+  0x0909,
+  'artifacts.release',
+  taskd.ReleaseArtifactsRequest,
+  taskd.WipeResponse,
+  { role: 'node', idempotent: true, size: 'data', deadlineMs: 600_000 },
+);
+export const wipeArtifacts: MethodOf<typeof taskd.FinishWipeRequest, typeof taskd.WipeResponse> = method(
+  0x090a,
+  'artifacts.wipe',
+  taskd.FinishWipeRequest,
+  taskd.WipeResponse,
+  { role: 'node', idempotent: true, deadlineMs: 600_000 },
+);
 
 // 10: replicas, served by each replicated broker. `mirror.*` copies artifacts and history blocks.
 export const meetBroker: MethodOf<typeof taskd.MeetRequest, typeof taskd.MeetResponse> = method(
@@ -971,6 +985,20 @@ export const listMirrorBlocks: MethodOf<typeof taskd.ListMirrorBlocksRequest, ty
   taskd.ListMirrorBlocksRequest,
   taskd.Empty,
   { role: 'node', idempotent: true, size: 'data' },
+);
+export const blankLog: MethodOf<typeof taskd.BlankLogRequest, typeof taskd.WipeResponse> = method(
+  0x0a20,
+  'replicas.blankLog',
+  taskd.BlankLogRequest,
+  taskd.WipeResponse,
+  { role: 'node', idempotent: true, size: 'data', deadlineMs: 600_000 },
+);
+export const finishWipe: MethodOf<typeof taskd.FinishWipeRequest, typeof taskd.WipeResponse> = method(
+  0x0a21,
+  'replicas.finishWipe',
+  taskd.FinishWipeRequest,
+  taskd.WipeResponse,
+  { role: 'node', idempotent: true, deadlineMs: 600_000 },
 );
 
 // 11: pins, which say which data folder is the cluster's. Only name servers answer `pins.adopt`.

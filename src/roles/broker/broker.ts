@@ -29,6 +29,7 @@ import {
   searchHistory,
   sendBackup,
   trimLog,
+  wipeBrokers,
 } from '../../net/wire/methods.js';
 import type { Address } from '../../runtime/net.js';
 import type { Runtime } from '../../runtime/runtime.js';
@@ -43,6 +44,9 @@ import { answerMarks, answerTrim } from './partitions/mark-check.js';
 import { brokerStarting, brokerStopping } from './partitions/partition-errors.js';
 import type { ProduceService } from './produce/produce-service.js';
 import { clusterTopic, type TopicInfo } from './topics/cluster-shard.js';
+import { ClusterWipe } from './wipe/cluster-wipe.js';
+import { FolderWipe } from './wipe/folder-wipe.js';
+import { Wipes } from './wipe/wipes.js';
 
 export abstract class Broker {
   protected readonly runtime: Runtime;
@@ -52,6 +56,7 @@ export abstract class Broker {
   readonly #address: () => Address;
   readonly #artifacts: ArtifactService;
   #parts: BrokerParts | undefined;
+  #wipes: Wipes | undefined;
   #isServing = false;
   #isStopped = false;
 
@@ -127,6 +132,7 @@ export abstract class Broker {
     this.#isStopped = true;
     this.#isServing = false;
     this.groups.stop();
+    this.#wipes?.stop();
     this.#artifacts.stop();
     await this.#parts?.stop();
   }
@@ -158,7 +164,16 @@ export abstract class Broker {
     shard.onTopics = () => this.groups.topicsChanged();
     parts.delay.start();
     this.#artifacts.start(parts.artifactHost(() => shard.topicNamed('taskd.jobs') && this.options.schedulers));
+    this.#startWipes(parts);
     this.#isServing = true;
+  }
+
+  #startWipes({ storage, cluster, history }: BrokerParts): void {
+    const { dataFolder, schedulers } = this.options;
+    const folder = new FolderWipe(this.runtime, storage.store, dataFolder);
+    const wiped = { storage, cluster, history, folder, schedulers, artifacts: this.#artifacts };
+    this.#wipes = new Wipes(this.runtime, history, new ClusterWipe(this.runtime, wiped));
+    this.#wipes.start();
   }
 
   /** Registers a handler that is called only while this broker serves. */
@@ -208,6 +223,10 @@ export abstract class Broker {
     this.handle(searchEndedRuns, (parts, request, call) => parts.history.searchRuns(request, call));
     this.handle(readRunDetail, (parts, request, call) => parts.history.readDetail(request, call));
     this.handle(chartHistory, (parts, request, call) => parts.history.chart(request, call));
+    this.#answer(wipeBrokers, async (_parts, { app }, { principal }) => {
+      principal?.demand('manage', app);
+      return { left: await this.#wipes!.wipe() };
+    });
     this.handle(initProducer, (parts, _request, call) => parts.topics.initProducer(call));
     const { backups } = this.options;
     if (backups === undefined) return;

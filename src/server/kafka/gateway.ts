@@ -29,6 +29,7 @@ import { unavailable } from './connection.js';
 import type { KafkaClient } from './kafka-client.js';
 import type { KafkaTopic } from './kafka-cluster.js';
 import type { KafkaTaskLog } from './kafka-task-log.js';
+import type { KafkaWipe } from './kafka-wipe.js';
 import { assertRecordsFit, limitNeeded, messageBytesAmple, messageBytesMin, tooLarge } from './message-limit.js';
 import type { Produced } from './produce-queues.js';
 
@@ -62,6 +63,7 @@ export interface GatewayParts {
   readonly apps: KafkaTopic;
   readonly jobs: KafkaTopic;
   readonly history: HistoryService;
+  readonly wipe: KafkaWipe;
   readonly runAdmission: RunAdmission | undefined;
   readonly assignment: () => BeatAssignment | undefined;
   /** The address of this scheduler. */
@@ -97,6 +99,10 @@ export class Gateway {
     services.onCall(methods.searchEndedRuns, (request, call) => this.#parts.history.searchRuns(request, call));
     services.onCall(methods.readRunDetail, (request, call) => this.#parts.history.readDetail(request, call));
     services.onCall(methods.chartHistory, (request, call) => this.#parts.history.chart(request, call));
+    serve(methods.wipeBrokers, (request, { principal }) => {
+      principal?.demand('manage', request.app);
+      return this.#parts.wipe.answer(request);
+    });
     services.onCall(methods.produce, (request, call) => this.produce(forServers(call.peer, request), call));
   }
 

@@ -132,7 +132,7 @@ export class KafkaCluster {
   async connect(mayCreate: boolean): Promise<void> {
     await this.#persist(() => this.#checkVersion());
     const rule = { partitions: 1 };
-    const found = await this.#persist(() => this.#find(this.#kafkaName(clusterTopicName), rule, mayCreate));
+    const found = await this.#persist(() => this.#find(this.kafkaName(clusterTopicName), rule, mayCreate));
     const [log] = this.#follow(found, rule, { bases: [0] });
     this.id = found.metadata.topicId;
     const { offsets } = this.client;
@@ -241,7 +241,7 @@ export class KafkaCluster {
     rule: TopicRule,
     copied?: Pick<OwnTopic, 'topicId' | 'bases' | 'unused'>,
   ): Promise<KafkaTopic> {
-    const kafkaName = this.#kafkaName(name);
+    const kafkaName = this.kafkaName(name);
     const before = this.records.topics.get(name);
     const mustExist = before !== undefined && rule.retention === undefined;
     const found = await this.#persist(() => this.#find(kafkaName, rule, !mustExist, mustExist));
@@ -279,7 +279,7 @@ export class KafkaCluster {
 
   /** How long Kafka keeps the records of an open topic. A change in Kafka shows here within `recheckMs`. */
   retentionMs(name: string): number {
-    const ms = this.#retentionsMs.get(this.#kafkaName(name))!;
+    const ms = this.#retentionsMs.get(this.kafkaName(name))!;
     return ms >= 0 ? ms : Number.POSITIVE_INFINITY;
   }
 
@@ -298,7 +298,8 @@ export class KafkaCluster {
     return this.client.brokers.persist(this.#waitMs, request);
   }
 
-  #kafkaName(name: string): string {
+  /** The name that a topic of taskd has in Kafka. */
+  kafkaName(name: string): string {
     return name.replace(/^taskd/, this.#settings.prefix);
   }
 

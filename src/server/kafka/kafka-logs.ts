@@ -10,6 +10,7 @@ import { artifactsService, brokerService, kafkaKey, schedulerService } from '../
 import type { Registry } from '../../discovery/registry.js';
 import type { RunAdmission } from '../../model/new-work.js';
 import { appsTopicName, historyTopicName, jobsTopicName } from '../../model/system-topics.js';
+import type { Connections } from '../../net/rpc/connections.js';
 import type { ServiceRegistry } from '../../net/rpc/service.js';
 import { HistoryService } from '../../roles/broker/history/history-service.js';
 import { type HistoryOptions, HistoryStore } from '../../roles/broker/history/history-store.js';
@@ -21,6 +22,7 @@ import type { TaskLog } from '../../storage/state-machine/task-log.js';
 import { BeatAssignment, runningSchedulers } from './beat-assignment.js';
 import { Gateway } from './gateway.js';
 import { beatsTopicName, type KafkaCluster, type KafkaTopic, schedulerTopics } from './kafka-cluster.js';
+import { KafkaWipe } from './kafka-wipe.js';
 
 /**
  * How long `checkOthers` waits for a scheduler that uses the same Kafka topics to register with the name servers. If
@@ -30,6 +32,7 @@ const registrationMs = 10_000;
 
 export interface KafkaLogsOptions {
   readonly nodeId: string;
+  readonly connections: Connections;
   readonly address: Address;
   readonly dataFolder: string;
   readonly shards: number;
@@ -79,17 +82,20 @@ export async function openKafkaLogs(
   let assignment: BeatAssignment | undefined;
   let checked: Promise<void> | undefined;
   const { address } = options;
+  const wipe = new KafkaWipe(cluster, history, options);
   const gateway = new Gateway({
     client,
     apps: topic(appsTopicName),
     jobs,
     history,
+    wipe,
     address,
     assignment: () => assignment,
     runAdmission: options.runAdmission,
   });
   gateway.register(options.services);
   history.start();
+  wipe.wipes.start();
   return {
     async ensureTopic(name) {
       checked ??= checkOthers(cluster, beats, options);
@@ -106,6 +112,7 @@ export async function openKafkaLogs(
     produce: (request, call) => gateway.produce(request, call),
     checkMarks: (request) => gateway.checkMarks(request),
     async close() {
+      wipe.wipes.stop();
       await history.stop();
       await lock.release();
     },

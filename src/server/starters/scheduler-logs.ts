@@ -115,9 +115,9 @@ export async function kafkaLogs(
   cluster: KafkaCluster,
   connections: Connections,
   listen: Address,
-  options: KafkaLogsOptions,
+  options: Omit<KafkaLogsOptions, 'connections'>,
 ): Promise<SchedulerLogs> {
   const { openKafkaLogs } = await import('../kafka/kafka-logs.js');
   const self = new TopicDirectory(cluster.client.runtime, connections, fixedBrokers(listen));
-  return { ...(await openKafkaLogs(cluster, options)), pastRun: (id) => runFromHistory(self, id) };
+  return { ...(await openKafkaLogs(cluster, { ...options, connections })), pastRun: (id) => runFromHistory(self, id) };
 }

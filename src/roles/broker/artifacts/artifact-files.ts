@@ -61,6 +61,11 @@ export class ArtifactFiles {
     this.#root = `${folder}/files`;
   }
 
+  /** All files so far have lower numbers. */
+  get nextNumber(): number {
+    return this.#nextNumber;
+  }
+
   /** Every file with a number below this one has already been added to an `ArtifactTable`, or never will be. */
   get settledBefore(): number {
     const [lowest = this.#nextNumber] = this.#unsettled;

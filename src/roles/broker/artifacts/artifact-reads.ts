@@ -9,7 +9,7 @@ import { FileRegion, type Piece, releasePieces } from '../../../runtime/file-reg
 import type { Files } from '../../../runtime/files.js';
 import { isMissing, parallelMax } from './artifact-files.js';
 import { type ArtifactStore, noSuchArtifact } from './artifact-store.js';
-import type { ArtifactFile, ArtifactTable } from './artifact-table.js';
+import { type ArtifactFile, type ArtifactTable, releasedMs } from './artifact-table.js';
 
 /** Shorter ranges are read into memory. Longer ones are sent from the file, with `sendfile` where that works. */
 const regionBytesMin = 64 * 1024;
@@ -45,7 +45,7 @@ export class ArtifactReads {
     const table = this.#store.log.tables.get(app);
     const rows = ranges.map(({ digest }) => this.#store.need(app, digest)[1]);
     if (table === undefined) return { artifacts: [], pieces: [] };
-    const used = rows.filter((_, i) => ranges[i]!.length > 0);
+    const used = rows.filter((row, i) => ranges[i]!.length > 0 && table.keepUntilMs[row] !== releasedMs);
     this.#store.renew(table, used);
     const artifacts = rows.map((row) => table.info(row));
     const files = rows.map((row) => table.file(row));

@@ -7,7 +7,7 @@
  */
 
 import type { MetricSet } from '../../../base/counters.js';
-import { digestBytes } from '../../../base/digest.js';
+import { digestAt, digestBytes, hexOf } from '../../../base/digest.js';
 import { ErrorCode, invalid, Retry, TaskdError } from '../../../base/errors.js';
 import { loggedText } from '../../../base/logged-error.js';
 import {
@@ -37,6 +37,7 @@ import type { Part } from './uploads.js';
 export const artifactsTopic = '__artifacts';
 const collectMsMax = 6 * 3_600_000;
 const collectMsMin = 1_000;
+const settleMs = 100;
 /** The log of `artifactsTopic` is compacted when (obsolete entries − live entries) exceeds this number. */
 const logSlack = 100_000;
 /** Maximum number of concurrent requests. Each request holds up to `transferBytesMax` of memory. */
@@ -78,6 +79,8 @@ export class ArtifactService {
   #timer: Timer | undefined;
   /** The store's log. Unlike `#parts`, it is set while the store is still being opened. */
   #log: ArtifactLog | undefined;
+  /** Resolves when the files that a crash left behind are deleted. */
+  #orphansRemoved: Promise<unknown> = Promise.resolve();
   #isStopped = false;
 
   /** Registers the handlers. They answer NOT_READY until `start`. */
@@ -133,6 +136,54 @@ export class ArtifactService {
       const use = only === undefined ? 'manage' : 'read';
       this.#serve(call, app, use, ({ reads }) => reads.verify(app, only, before ?? Number.POSITIVE_INFINITY));
     });
+    const answer = (call: ServerCall<taskd.IWipeResponse>, left: Promise<string[]>): void =>
+      void left.then(
+        (sentences) => call.reply({ left: sentences }),
+        (error: unknown) => call.fail(explained(error)),
+      );
+    services.onCall(methods.releaseArtifacts, ({ app, digests, endedMs }, call) => {
+      if (digests.length !== endedMs.length * digestBytes) throw invalid('give one time for each digest of 32 bytes');
+      answer(call, this.release(app, new Map(endedMs.map((ms, i) => [hexOf(digestAt(digests, i)), ms]))));
+    });
+    services.onCall(methods.wipeArtifacts, (_request, call) =>
+      answer(
+        call,
+        this.wipe().then(() => []),
+      ),
+    );
+  }
+
+  /** See `Collector.release`. Resolves with sentences about what stays. */
+  async release(app: string, endedMs: ReadonlyMap<string, number>): Promise<string[]> {
+    const parts = await this.#existingParts();
+    const table = parts?.store.log.tables.get(app);
+    if (table === undefined || (await parts!.collector.release(table, endedMs)) === 0) return [];
+    return [
+      'Artifacts that erased runs named stay until their leases end if they were uploaded with a long keepMs, or again after these runs. "taskctl artifacts rm" deletes one now.',
+    ];
+  }
+
+  /** Deletes the released artifacts that nothing names. Other brokers delete them in their next repair pass. */
+  async wipe(): Promise<void> {
+    const parts = await this.#existingParts();
+    if (parts === undefined) return;
+    const { store, collector } = parts;
+    const { nextNumber } = store.files;
+    for (const table of [...store.log.tables.values()]) await collector.wipe(table);
+    await store.retryRemovals();
+    await this.#orphansRemoved;
+    // A pass deletes only files whose numbers are below those of all uploads in progress.
+    while (store.mirror !== undefined && store.files.settledBefore < nextNumber) {
+      await this.#needHost().mirrorTerm!.lifetime.pause(settleMs);
+    }
+  }
+
+  async #existingParts(): Promise<Parts | undefined> {
+    const host = this.#needHost();
+    if (!host.hasLog()) return undefined;
+    const parts = await this.#open(host);
+    await host.bucket?.confirm();
+    return parts;
   }
 
   /** If the broker has artifacts, opens their store in the background. */
@@ -244,7 +295,7 @@ export class ArtifactService {
     this.#plan(parts);
     // On replicated brokers, `FileMirror` removes orphaned files instead.
     if (mirrorTerm !== undefined) return parts;
-    store.contents
+    this.#orphansRemoved = store.contents
       .removeOrphans(isNamed, () => this.#isStopped)
       .then(
         (count) => count > 0 && logger.info({ count }, 'removed artifact files left behind by a crash'),
@@ -271,6 +322,7 @@ export class ArtifactService {
       if (collected?.removed) logger.info({ app: table.app, ...collected }, 'deleted unused artifacts');
     }
     await store.uploads.removeAbandoned().catch(note);
+    await store.retryRemovals().catch(note);
     await store.log.compact(logSlack).catch(note);
     if (problem === undefined || this.#isStopped) return;
     logger.warn({ error: loggedText(problem) }, 'some unused artifacts could not be deleted: trying again later');

@@ -77,6 +77,8 @@ export class ArtifactStore {
   readonly #runtime: Runtime;
   readonly #room: DiskRoom;
   #hasWarned = false;
+  /** Files that are in no table any more, but may still exist. */
+  readonly #unremoved = new Set<ArtifactFile>();
   /** Quota bytes reserved per app for artifacts that are still being written. */
   readonly #writingBytes = new Map<string, number>();
   /** Finished multipart uploads that are still on their way to replicas or a bucket, which can take minutes. Keyed by app and digest. */
@@ -161,8 +163,24 @@ export class ArtifactStore {
     return this.options.leaseMs + extraMsOf(this.options.leaseMs);
   }
 
-  /** Extends the leases to at least `max(keepMs, leaseMs)` from now. Doesn't wait for the disk. */
-  renew(table: ArtifactTable, rows: readonly number[], keepMs = 0): void {
+  /** Extends the leases to at least `leaseMs` from now. Doesn't wait for the disk. */
+  renew(table: ArtifactTable, rows: readonly number[]): void {
+    this.log.changed(table, this.#extend(table, rows, 0));
+  }
+
+  /** Like `renew`, for a client that relies on the artifacts. The log gets at most one claim of an artifact per second. */
+  #claim(table: ArtifactTable, rows: readonly number[], keepMs: number): void {
+    const nowMs = Math.floor(this.#runtime.clock.wallMs());
+    const changed = new Set(this.#extend(table, rows, keepMs));
+    for (const row of rows) {
+      if (table.claimedMs[row]! < nowMs - (nowMs % 1_000)) changed.add(row);
+      table.claimedMs[row] = Math.max(table.claimedMs[row]!, nowMs);
+    }
+    this.log.changed(table, [...changed]);
+  }
+
+  /** Extends the leases to at least `max(keepMs, leaseMs)` from now. Returns the rows that have changed. */
+  #extend(table: ArtifactTable, rows: readonly number[], keepMs: number): number[] {
     const { leaseMs } = this.options;
     const untilMs = this.#runtime.clock.wallMs() + Math.max(keepMs, leaseMs);
     const changed: number[] = [];
@@ -171,7 +189,7 @@ export class ArtifactStore {
       table.keepUntilMs[row] = untilMs + extraMsOf(leaseMs);
       changed.push(row);
     }
-    this.log.changed(table, changed);
+    return changed;
   }
 
   /** Stores artifacts that were each uploaded in a single part. */
@@ -247,7 +265,7 @@ export class ArtifactStore {
     if (digests === undefined) throw noSuchArtifact(app, digest);
     const [missing] = this.#renewAll(app, digests, 0);
     if (missing !== undefined && kind === 'folder') throw noSuchArtifact(app, digestAt(digests, missing));
-    this.renew(table, [row], keepMs);
+    this.#claim(table, [row], keepMs);
     if (kind === 'folder' ? table.holders.get(row) !== kind : digests.length > 0 && !table.holders.has(row)) {
       table.holders.set(row, kind);
       this.log.changed(table, [row]);
@@ -287,8 +305,19 @@ export class ArtifactStore {
   async remove(table: ArtifactTable, rows: readonly number[]): Promise<void> {
     const files = rows.map((row) => table.file(row));
     this.log.remove(table, rows);
+    for (const file of files) this.#unremoved.add(file);
+    await this.#finishRemoval(files);
+  }
+
+  /** Deletes the files whose deletion has failed. */
+  retryRemovals(): Promise<void> {
+    return this.#finishRemoval([...this.#unremoved]);
+  }
+
+  async #finishRemoval(files: readonly ArtifactFile[]): Promise<void> {
     await this.log.written();
     await this.#removeFiles(files);
+    for (const file of files) this.#unremoved.delete(file);
   }
 
   /**
@@ -316,7 +345,7 @@ export class ArtifactStore {
       if (row === 0 || this.bucketFiles?.lost.has(table!.numbers[row]!)) missing.push(i);
       if (row !== 0) rows.push(row);
     }
-    if (table !== undefined) this.renew(table, rows, keepMs);
+    if (table !== undefined) this.#claim(table, rows, keepMs);
     return missing;
   }
 
@@ -347,7 +376,7 @@ export class ArtifactStore {
       if (row !== 0) surplus.push(file);
       return row || table.set(file, nowMs);
     });
-    this.renew(table, rows, keepMs);
+    this.#claim(table, rows, keepMs);
     this.files.settle(files);
     await this.#removeFiles(surplus);
   }

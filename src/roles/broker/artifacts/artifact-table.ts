@@ -12,6 +12,9 @@ const rowsFirst = 16;
 
 export const chargedBytes = (size: number): number => Math.max(size, chargedBytesMin);
 
+/** The `keepUntilMs` of a *released* artifact: an erased or expired run has named it, and it waits for the next wipe. */
+export const releasedMs = 1;
+
 export type HolderKind = 'folder' | 'text';
 
 /** Identifies the file of an artifact. */
@@ -30,6 +33,11 @@ export class ArtifactTable {
   createdMs: Float64Array = new Float64Array(rowsFirst);
   /** The end of each artifact's *lease*: the garbage collector keeps the artifact at least until this time. */
   keepUntilMs: Float64Array = new Float64Array(rowsFirst);
+  /**
+   * When a client last *claimed* each artifact: uploaded it, or was told that it need not. Reading is no claim. 0 if the
+   * latest claim was for a run that has been erased.
+   */
+  claimedMs: Float64Array = new Float64Array(rowsFirst);
   /**
    * The kind of each *holder*, by row. A holder is an artifact that refers to other artifacts, and keeps them from
    * being collected. It is either a folder's entry list (`folder`), or a run's large arguments or result (`text`).
@@ -82,7 +90,7 @@ export class ArtifactTable {
     else this.usedBytes -= chargedBytes(this.sizes[row]!);
     this.numbers[row] = number;
     this.sizes[row] = size;
-    this.createdMs[row] = createdMs;
+    this.createdMs[row] = this.claimedMs[row] = createdMs;
     this.keepUntilMs[row] = 0;
     this.usedBytes += chargedBytes(size);
     return row;
@@ -173,6 +181,7 @@ export class ArtifactTable {
     this.sizes = doubled(this.sizes);
     this.createdMs = doubled(this.createdMs);
     this.keepUntilMs = doubled(this.keepUntilMs);
+    this.claimedMs = doubled(this.claimedMs);
     const digests = new Uint8Array(rows * digestBytes);
     digests.set(this.#digests);
     this.#digests = digests;

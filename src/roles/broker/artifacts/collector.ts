@@ -14,6 +14,9 @@
  *
  * Uploads continue during a round. The store renews an artifact's lease whenever it tells a client that the artifact
  * exists, or adds a holder that refers to it. So step 4 never deletes an artifact that a client relies on.
+ *
+ * A wipe first *releases* the artifacts that erased runs have named, which ends their leases. When the history no longer
+ * has these runs, it runs rounds on the released artifacts. Other rounds leave those alone.
  */
 
 import { digestBytes, formatDigest } from '../../../base/digest.js';
@@ -22,7 +25,7 @@ import { namedArtifactsMax } from '../../../model/artifact-limits.js';
 import { AgeClock } from '../../../runtime/age-clock.js';
 import type { Clock } from '../../../runtime/clock.js';
 import type { ArtifactStore } from './artifact-store.js';
-import type { ArtifactTable } from './artifact-table.js';
+import { type ArtifactFile, type ArtifactTable, type HolderKind, releasedMs } from './artifact-table.js';
 
 /** Maximum number of artifacts deleted in one event-loop turn. */
 const stepMax = 2_000;
@@ -59,17 +62,88 @@ export class Collector {
       const nowMs = this.#clock.wallMs();
       // Delete nothing for a while after startup or a clock jump, because the clock may be wrong. See `AgeClock`.
       if (!this.#ages.isOlder(nowMs - leaseMs, leaseMs)) return total;
-      for (let isFull = true; isFull; ) {
-        const rows: number[] = [];
-        for (const row of table.holders.keys()) if (table.keepUntilMs[row]! <= nowMs) rows.push(row);
-        for (let row = 1; row < table.end && rows.length < namedArtifactsMax; row++) {
-          if (table.numbers[row] !== 0 && table.keepUntilMs[row]! <= nowMs && !table.holders.has(row)) rows.push(row);
-        }
-        isFull = rows.length >= namedArtifactsMax && this.#clock.wallMs() >= nowMs;
-        if (rows.length > 0) await this.#round(table, table.digestsOf(rows.slice(0, namedArtifactsMax)), nowMs, total);
-      }
+      await this.#rounds(table, nowMs, (untilMs) => untilMs <= nowMs && untilMs !== releasedMs, total);
       return total;
     });
+  }
+
+  /**
+   * Releases artifacts, and those that they refer to. `endedMs` has the end of the last erased run that named each digest.
+   * An artifact stays if a client has claimed it since, or has asked for a long lease. Resolves with the number of these,
+   * once the change is durable.
+   */
+  release(table: ArtifactTable, endedMs: ReadonlyMap<string, number>): Promise<number> {
+    return this.#inTurn(async () => {
+      const kept = await this.#release(
+        table,
+        Array.from(endedMs, ([hex, ms]) => [Buffer.from(hex, 'hex'), ms]),
+      );
+      await this.#store.log.written();
+      return kept;
+    });
+  }
+
+  /** Deletes the released artifacts that nothing refers to. The others get a new lease. */
+  wipe(table: ArtifactTable): Promise<Collected> {
+    return this.#inTurn(async () => {
+      const total = { removed: 0, removedBytes: 0, inUse: 0 };
+      // Another round may have renewed what a released holder refers to.
+      const holders = [...table.holders.keys()].filter((row) => table.keepUntilMs[row] === releasedMs);
+      await this.#release(table, [[table.digestsOf(holders), 0]]);
+      await this.#rounds(table, releasedMs, (untilMs) => untilMs === releasedMs, total);
+      return total;
+    });
+  }
+
+  async #release(table: ArtifactTable, named: [digests: Uint8Array, endedMs: number][]): Promise<number> {
+    const usualMs = this.#clock.wallMs() + this.#store.usualLeaseMsMax;
+    const kept = new Set<number>();
+    const released = new Set<number>();
+    for (let next = named; next.length > 0; ) {
+      const rows: number[] = [];
+      const holders: [ArtifactFile, HolderKind, endedMs: number][] = [];
+      for (const [digests, endedMs] of next) {
+        for (const row of rowsOf(table, digests)) {
+          const number = table.numbers[row]!;
+          if (released.has(number)) continue;
+          if (table.claimedMs[row]! > endedMs || table.keepUntilMs[row]! > usualMs) {
+            kept.add(number);
+            continue;
+          }
+          kept.delete(number);
+          released.add(number);
+          table.claimedMs[row] = 0;
+          table.keepUntilMs[row] = releasedMs;
+          rows.push(row);
+          if (table.holders.has(row)) holders.push([table.file(row), table.holders.get(row)!, endedMs]);
+        }
+      }
+      this.#store.log.changed(table, rows);
+      next = [];
+      for (const [file, kind, endedMs] of holders) {
+        const digests = await this.#store.namedBy(table, file, kind);
+        if (digests !== undefined) next.push([digests, endedMs]);
+      }
+    }
+    return kept.size;
+  }
+
+  /** Runs rounds until no artifact is a candidate any more, judging by the end of its lease. */
+  async #rounds(
+    table: ArtifactTable,
+    nowMs: number,
+    isCandidate: (untilMs: number) => boolean,
+    total: Collected,
+  ): Promise<void> {
+    for (let isFull = true; isFull; ) {
+      const rows: number[] = [];
+      for (const row of table.holders.keys()) if (isCandidate(table.keepUntilMs[row]!)) rows.push(row);
+      for (let row = 1; row < table.end && rows.length < namedArtifactsMax; row++) {
+        if (table.numbers[row] !== 0 && isCandidate(table.keepUntilMs[row]!) && !table.holders.has(row)) rows.push(row);
+      }
+      isFull = rows.length >= namedArtifactsMax && this.#clock.wallMs() >= nowMs;
+      if (rows.length > 0) await this.#round(table, table.digestsOf(rows.slice(0, namedArtifactsMax)), nowMs, total);
+    }
   }
 
   /**

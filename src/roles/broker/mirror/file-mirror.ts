@@ -116,6 +116,11 @@ export class FileMirror {
     return this.#mirrorTerm;
   }
 
+  /** See `MirrorFolder.removeArtifactCopies`. */
+  removeArtifactCopies(): Promise<void> {
+    return this.#lifetime.run(() => this.#parts.folder.removeArtifactCopies());
+  }
+
   /** Stops the mirror. Resolves once its pending disk operations have finished. */
   async stop(): Promise<void> {
     await Promise.all([this.#mirrorTerm?.stop(), this.#lifetime.end()]);

@@ -127,6 +127,12 @@ export class MirrorFolder {
     return [...lacking.values()];
   }
 
+  /** Deletes the downloads of artifacts that an earlier process left unfinished. */
+  async removeArtifactCopies(): Promise<void> {
+    const folder = `${this.#artifacts}/copies`;
+    if (await this.#files.exists(folder)) await this.#make(folder);
+  }
+
   /** Deletes unfinished uploads left from this broker's time as the leader. Deletes only while `isFollower` is true. */
   async removeUploads(isFollower: () => boolean): Promise<void> {
     const folder = `${this.#artifacts}/uploads`;

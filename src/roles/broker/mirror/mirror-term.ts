@@ -21,6 +21,8 @@ const firstCheckMs = 300;
 const retryMsMax = 30_000;
 /** Time between two passes if nothing has changed. These passes find files that were deleted by hand. */
 const routineMs = 600_000;
+const settleCheckMs = 100;
+const settleTriesMax = 4;
 
 export interface RepairWork {
   /** The number of files that each broker should have. */
@@ -40,6 +42,9 @@ export class Repair {
   #isRequested = true;
   #nextPassMs = 0;
   #failures = 0;
+  /** The number of passes that have begun, and that of the last one which left nothing to do. */
+  #begun = 0;
+  #lastDone = 0;
 
   constructor(mirrorTerm: MirrorTerm, peer: MirrorPeer | undefined, work: RepairWork) {
     this.#mirrorTerm = mirrorTerm;
@@ -52,6 +57,20 @@ export class Repair {
   request(missing = 0): void {
     this.#isRequested = true;
     this.missing += missing;
+  }
+
+  /** Resolves after a pass that begins after this call and leaves nothing to do. Rejects if the broker can't get there. */
+  async settle(): Promise<void> {
+    const { lifetime } = this.#mirrorTerm;
+    const begun = this.#begun;
+    this.request();
+    for (let waitedMs = 0; this.#lastDone <= begun; waitedMs += settleCheckMs) {
+      if (this.peer?.isUp() === false) throw new Error('it is down');
+      if (this.#begun > begun + settleTriesMax || waitedMs >= routineMs) {
+        throw new Error('it lacks artifacts or files of the history: see its log');
+      }
+      await lifetime.pause(settleCheckMs);
+    }
   }
 
   /** Runs passes whenever they are due. Rejects when this broker stops being the leader. */
@@ -82,6 +101,7 @@ export class Repair {
   async #pass(): Promise<void> {
     const { lifetime, runtime } = this.#mirrorTerm;
     this.#isRequested = false;
+    this.#begun++;
     const isDone = await this.#work.pass(this).catch((error: unknown) => {
       if (this.#failures === 0 && !lifetime.isEnded) {
         const fields = { broker: this.peer?.id ?? this.#mirrorTerm.selfId, error: loggedText(error) };
@@ -89,6 +109,7 @@ export class Repair {
       }
       return false;
     });
+    if (isDone) this.#lastDone = this.#begun;
     this.#failures = isDone ? 0 : this.#failures + 1;
     const pauseMs = isDone ? routineMs : doubledMs(checkMs, retryMsMax, this.#failures - 1);
     this.#nextPassMs = runtime.clock.monotonicMs() + pauseMs;
@@ -144,6 +165,11 @@ export class MirrorTerm implements MirrorParts {
       });
     }
     return repairs;
+  }
+
+  /** Resolves when a broker has the files that it should have now, and no others. Undefined means this broker. */
+  async settle(peer: MirrorPeer | undefined): Promise<void> {
+    await Promise.all(this.#repairs.flat().map((repair) => (repair.peer === peer ? repair.settle() : undefined)));
   }
 
   /**

@@ -12,19 +12,22 @@ import type { HostState } from '../../../model/host-state.js';
 import type { Problem } from '../../../model/problem.js';
 import type { ClientIdentity } from '../../../net/rpc/connection.js';
 import type { Connections } from '../../../net/rpc/connections.js';
+import type { ServerCall } from '../../../net/rpc/service.js';
 import { taskd } from '../../../net/wire/generated/messages.js';
-import { clusterHealth, drainBroker, moveLeader } from '../../../net/wire/methods.js';
+import { blankLog, clusterHealth, drainBroker, finishWipe, moveLeader } from '../../../net/wire/methods.js';
 import { type Address, formatAddress } from '../../../runtime/net.js';
 import type { Runtime } from '../../../runtime/runtime.js';
 import { elapse } from '../../../runtime/waiting.js';
 import { assertNew } from '../../../storage/log/data-folder.js';
 import type { LogStore } from '../../../storage/log/log-store.js';
+import { explained } from '../artifacts/artifact-files.js';
 import { type BrokerOptions, openStore } from '../broker-options.js';
 import { DiskProblems } from '../disk-problems.js';
 import { FileMirror } from '../mirror/file-mirror.js';
-import { notLeading } from '../partitions/partition-errors.js';
+import { brokerStarting, brokerStopping, notLeading } from '../partitions/partition-errors.js';
 import { Scrub } from '../partitions/scrub.js';
 import { assertNoNewTimeline, beginTimeline } from '../timeline/begin-timeline.js';
+import { FolderWipe } from '../wipe/folder-wipe.js';
 import { emptyFolder, firstCountOf, readBrokersFile, Stamps } from './brokers-file.js';
 import { ClientReach } from './client-reach.js';
 import { hasBit, maskOf } from './entries.js';
@@ -79,6 +82,7 @@ export class ReplicatedBroker {
   readonly #reach: ClientReach;
   readonly #mirror: FileMirror;
   readonly #disk = new DiskProblems();
+  readonly #stopping = new AbortController();
   #store: LogStore | undefined;
   #stamps: Stamps | undefined;
   #set: ReplicaSet | undefined;
@@ -146,6 +150,26 @@ export class ReplicatedBroker {
         (error: unknown) => call.fail(error),
       );
     });
+    const { signal } = this.#stopping;
+    services.onCall(blankLog, (request, call) => {
+      const { topic, topicId, partition, logStart, end } = request;
+      const order = { topic, topicId, partition, logStart, end, bits: new Uint8Array(call.payload) };
+      this.#wipe(call, (folder) => folder.blankLog(order, signal));
+    });
+    services.onCall(finishWipe, (_request, call) =>
+      this.#wipe(call, (folder) => this.#mirror.removeArtifactCopies().then(() => folder.finish(signal))),
+    );
+  }
+
+  #wipe(call: ServerCall<taskd.IWipeResponse>, work: (folder: FolderWipe) => Promise<string[]>): void {
+    if (!this.#peers.isMember(call.peer)) {
+      throw new TaskdError(ErrorCode.FORBIDDEN, 'only the other brokers of this cluster may wipe a part of it');
+    }
+    if (this.#set === undefined) throw brokerStarting();
+    work(new FolderWipe(this.#runtime, this.#set.store, this.#options.dataFolder)).then(
+      (left) => call.reply({ left }),
+      (error: unknown) => call.fail(explained(error)),
+    );
   }
 
   get hostState(): HostState {
@@ -273,6 +297,7 @@ export class ReplicatedBroker {
   async stop(): Promise<void> {
     if (this.#isStopped) return;
     this.#isStopped = true;
+    this.#stopping.abort(brokerStopping());
     this.#peers.onMet();
     this.#scrub?.stop();
     await this.#terms.close();

@@ -1,0 +1,101 @@
+/** Wipes in whole clusters. They throw instead of using tap, so that the mutants can run them too. */
+import { deepEqual, equal, match, ok, rejects } from 'node:assert/strict';
+import { ErrorCode } from '../../../../src/client/client.js';
+import { app, WipeCluster } from './wipe-cluster.js';
+
+export const wipeStories: readonly (readonly [title: string, run: () => Promise<void>])[] = [
+  [
+    'after a wipe, no file of a broker has an erased run, and other runs are whole',
+    async () => {
+      const cluster = new WipeCluster(1);
+      const [alice, bob] = [await cluster.serve('alice'), await cluster.serve('bob')];
+      deepEqual(cluster.lacking('alice', cluster.traces('alice').join()), []);
+      ok(cluster.traces('alice').filter((each) => each.startsWith('alice-error')).length >= 3, 'also in the alarms');
+      await cluster.read(alice);
+      await cluster.erase(alice);
+      deepEqual(await cluster.finish(Promise.all([1, 2].map(() => cluster.client.apps.wipe(app)))), [
+        { left: [] },
+        { left: [] },
+      ]);
+      deepEqual(cluster.traces('alice'), []);
+      cluster.world.process('server-1').restart();
+      deepEqual(cluster.lacking('bob', await cluster.read(bob)), []);
+      await cluster.elapse(2_000);
+      deepEqual(cluster.traces('alice'), []);
+      match(JSON.stringify(await cluster.finish(cluster.client.alarms.list())), /bob-error/);
+    },
+  ],
+
+  [
+    'a broker that is down is named, and is wiped when it is back',
+    async () => {
+      const cluster = new WipeCluster(3);
+      const [alice, bob] = [await cluster.serve('alice'), await cluster.serve('bob')];
+      deepEqual(cluster.lacking('alice', cluster.traces('alice', ['server-3']).join()), []);
+      cluster.world.process('server-3').kill();
+      await cluster.erase(alice);
+      await rejects(cluster.wipe(), { code: ErrorCode.NOT_READY, message: /broker 3/ });
+      deepEqual(cluster.traces('alice', ['server-1', 'server-2']), []);
+      cluster.world.process('server-3').restart();
+      await cluster.elapse(12_000);
+      deepEqual(cluster.traces('alice'), []);
+      deepEqual(await cluster.wipe(), { left: [] });
+      cluster.world.process('server-1').kill();
+      deepEqual(cluster.lacking('bob', await cluster.read(bob)), []);
+    },
+  ],
+
+  [
+    'runs that only the history has keep their lines',
+    async () => {
+      const cluster = new WipeCluster(1, { endedRunsMax: 1 });
+      const [alice, bob] = [await cluster.serve('alice'), await cluster.serve('bob')];
+      await cluster.serve('carol');
+      await cluster.erase(alice);
+      await cluster.wipe();
+      deepEqual(cluster.traces('alice'), []);
+      deepEqual(cluster.lacking('bob', await cluster.read(bob)), []);
+    },
+  ],
+  [
+    'expired runs leave the disk without a call, soon after a start',
+    async () => {
+      const cluster = new WipeCluster(1);
+      await cluster.serve('bob');
+      await cluster.finish(cluster.client.apps.setRetention(app, { succeededMs: 60_000, failedMs: 60_000 }));
+      cluster.world.process('server-1').restart();
+      await cluster.elapse(6 * 60_000);
+      deepEqual(cluster.traces('bob'), []);
+    },
+  ],
+
+  [
+    'an artifact stays if no erased run named it, or if it is named, uploaded again or kept for long',
+    async () => {
+      const cluster = new WipeCluster(1);
+      const { runs, artifacts } = cluster.client;
+      const put = async (text: string, options = {}): Promise<string> =>
+        (await cluster.finish(artifacts.putBytes(app, Buffer.from(text), options))).digest;
+      const submit = async (digests: string[]): Promise<string> =>
+        (await cluster.finish(runs.submit(app, { processor: 'none', arguments: digests, delayMs: 3_600_000 }))).id;
+      const missing = (digests: string[]) => cluster.finish(artifacts.findMissing(app, digests));
+      const [own, shared, again, unnamed] = [
+        await put('own'),
+        await put('shared'),
+        await put('again'),
+        await put('no'),
+      ];
+      const long = await put('long', { keepMs: 30 * 86_400_000 });
+      const [erased, other] = [await submit([own, shared, again, long]), await submit([shared])];
+      await cluster.erase([erased]);
+      await cluster.elapse(1_000);
+      await put('again');
+      cluster.world.process('server-1').restart();
+      match((await cluster.wipe()).left.join(), /keepMs/);
+      equal((await cluster.finish(artifacts.stat(app, shared))).digest, shared);
+      await cluster.erase([other]);
+      await cluster.wipe();
+      deepEqual(await missing([own, shared, again, unnamed, long]), [own, shared]);
+    },
+  ],
+];
