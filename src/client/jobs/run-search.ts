@@ -3,12 +3,14 @@ import type { AbortOptions } from '../../base/abortable.js';
 import { ErrorCode, invalid, isTaskdError } from '../../base/errors.js';
 import { checkBoolean, checkInteger, type DateLike, instantMs } from '../../base/option-values.js';
 import { checkOptions, type OptionNames, shown } from '../../base/options.js';
+import { wholeRun } from '../../link/history-search.js';
+import { callDeadlineMs } from '../../link/schedulers.js';
 import { checkedLabels, type Labels } from '../../model/labels.js';
 import { checkedText } from '../../model/policy.js';
 import { type Run, type RunState, type RunWithValue, stateNumber, withValue } from '../../model/run.js';
 import { parseRunId } from '../../model/run-id.js';
 import type { taskd } from '../../net/wire/generated/messages.js';
-import { RunLookup, type RunSources } from './run-lookup.js';
+import type { RunSources } from './run-lookup.js';
 import { formatSearchCursor, parseSearchCursor } from './search-merge.js';
 import { foundRunOf, positionOf, type SearchQuery, searchPageMax, searchPages } from './search-pages.js';
 
@@ -63,7 +65,7 @@ export interface RunSearchPage<R = unknown> {
 
 /** A page that isn't full is returned after this long. */
 const fillMsMax = 2_000;
-/** A page ends once its results have this size. */
+/** A page ends once its values have this size. */
 const pageBytesMax = 32 * 1024 * 1024;
 /** The most large results that are loaded at the same time. */
 const loadsMax = 4;
@@ -142,8 +144,9 @@ export async function foundPage(sources: RunSources, options: RunSearchPageOptio
     for await (const run of withValues(sources, query, page.runs.slice(0, limit - runs.length))) {
       runs.push(run);
       left--;
-      bytes += run.result.length;
-      const isFull = runs.length === limit || bytes >= pageBytesMax || (isLate() && run.warning !== undefined);
+      bytes += run.arguments.length + run.result.length;
+      // Each value that can't be loaded may have taken a whole time limit.
+      const isFull = runs.length === limit || bytes >= pageBytesMax || (run.warning !== undefined && isLate());
       if (isFull && (left > 0 || page.next !== undefined)) return { runs, next: run.cursor };
     }
     if (page.next !== undefined && isLate()) return { runs, next: formatSearchCursor(page.next) };
@@ -159,24 +162,20 @@ async function* withValues(
   for (let from = 0; from < found.length; from += loadsMax) {
     signal?.throwIfAborted();
     const group = found.slice(from, from + loadsMax).map(async (each) => {
-      const run = withPayloads ? await withWholeResult(sources, foundRunOf(each)) : foundRunOf(each);
+      const run = withPayloads ? await withWholeResult(sources, each) : foundRunOf(each);
       return Object.assign(withValue(run, sources.codec), { cursor: formatSearchCursor(positionOf(each)) });
     });
     yield* await Promise.all(group);
   }
 }
 
-/** Loads a result from its artifact, or from the history's details. A failure becomes a `warning`. */
-async function withWholeResult(sources: RunSources, run: Run): Promise<Run> {
-  const deadline = sources.schedulers.queryDeadline();
+/** Loads a large result from the history's details or from its artifact. A failure becomes a `warning`. */
+async function withWholeResult({ schedulers, brokers, payloads }: RunSources, found: taskd.FoundRun): Promise<Run> {
   try {
-    if (run.resultArtifact !== undefined) return await sources.payloads.run(run, { limitMs: deadline.limitMs });
-    if (run.resultBytes === undefined) return run;
-    const whole = await new RunLookup(sources, run.id).find(deadline);
-    if (whole.resultBytes === undefined) return whole;
-    return { ...run, warning: 'the history no longer has the whole result, only its first 8 KiB' };
+    const run = await wholeRun(brokers, found, schedulers.queryDeadline());
+    return run.resultArtifact === undefined ? run : await payloads.run(run, { limitMs: callDeadlineMs });
   } catch (error) {
     if (!isTaskdError(error) || error.code === ErrorCode.CANCELLED) throw error;
-    return { ...run, warning: `the result could not be loaded: ${error.message}` };
+    return { ...foundRunOf(found), warning: `the run's large values could not be loaded: ${error.message}` };
   }
 }

@@ -328,7 +328,7 @@ export class Runs<T extends TaskMap<T> = AnyTasks> {
 
   /**
    * Like `search`, but returns a single page. It has fewer than `limit` runs if there are no more, if the search has
-   * taken 2 s, or if their results have 32 MiB.
+   * taken 2 s, or if their values have 32 MiB.
    */
   searchPage<P extends ProcessorName<T> = never>(
     options: RunSearchPageOptions<P> = {},

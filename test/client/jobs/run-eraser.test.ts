@@ -1,0 +1,198 @@
+import { ErrorCode, TaskdError } from '../../../src/base/errors.js';
+import type { RunSelector, TaskdClient } from '../../../src/client/client.js';
+import { taskd } from '../../../src/net/wire/generated/messages.js';
+import { NonRetryable, type ProcessorContext } from '../../../src/worker/worker.js';
+import { onStage, range } from '../../roles/scheduler/policy-world.js';
+import t from '../../support/tap.js';
+import { type Handler, open } from './fake-network.js';
+
+const acme = { tenant: 'acme' };
+const echo = (value: unknown): unknown => value;
+
+/** The ids of the runs that are not erased, in all apps. */
+async function kept(client: TaskdClient): Promise<string[]> {
+  const { runs } = await client.runs.searchPage({ limit: 1_000 });
+  return runs.flatMap((run) => (run.isErased ? [] : run.id));
+}
+
+t.test('an erasure reaches parts and children in other apps, whatever their labels', (t) =>
+  onStage(async ({ client, worker, elapse }) => {
+    const flow = (_: unknown, { call }: ProcessorContext) =>
+      call('c', { app: 'b', processor: 'middle', labels: { tenant: 'shared' } });
+    const middle = (_: unknown, { call }: ProcessorContext) => call('c', { app: 'a', processor: 'echo', arguments: 'secret' });
+    await worker({ flow, echo });
+    await worker({ middle }, { app: 'b' });
+    const other = await client.runs.submit('a', { processor: 'echo', arguments: 1, labels: { tenant: 'other' } });
+    const { id } = await client.runs.submit('a', { processor: 'flow', arguments: 'secret', labels: acme });
+    const map = await client.runs.map('a', { processor: 'echo', items: range(3) });
+    await elapse(3_000);
+    t.equal((await kept(client)).length, 8);
+
+    const selection = await client.bulk.runs('a', 'erase', { labels: acme });
+    t.same([selection.ids, await selection.apply()], [[id], { total: 1, done: 1, skipped: 0 }]);
+    await client.runs.erase(map.id);
+    await client.runs.erase(map.id);
+    t.same(await kept(client), [other.id]);
+    await t.rejects(client.runs.result(id), { code: ErrorCode.NOT_FOUND, message: /erased/ });
+    t.match(await client.runs.get(id), { state: 'SUCCEEDED', value: undefined, arguments: { length: 0 } });
+    t.same(
+      (await client.bulk.runs('a', 'erase', { processor: 'flow' })).ids,
+      [],
+      'an erased run is not selected again',
+    );
+    await t.rejects(client.runs.erase(id.replace(/\d+$/, '0')), { code: ErrorCode.NOT_FOUND });
+  }),
+);
+
+t.test('a run that has begun since the selection compensates, and one that hangs is erased after 10 s', (t) =>
+  onStage(async ({ client, worker, elapse, now }) => {
+    const undone: unknown[] = [];
+    const flow = async (name: string, { step, sleep, call }: ProcessorContext) => {
+      await step('book', () => name);
+      await sleep('wait', 3_600_000).catch(async (error: unknown) => {
+        await call('undo', { processor: 'undo', arguments: name });
+        throw error;
+      });
+    };
+    await client.runs.submit('a', { processor: 'flow', arguments: 'room', labels: acme });
+    await client.runs.submit('a', { processor: 'nobody', labels: acme });
+    const selection = await client.bulk.runs('a', 'erase', { labels: acme });
+    await worker({ flow, undo: (name: string) => void undone.push(name), hang: () => elapse(600_000) });
+    await elapse(2_000);
+    let beganMs = now();
+    await selection.apply();
+    t.same([undone, await kept(client), now() - beganMs < 3_000], [['room'], [], true]);
+
+    const { id } = await client.runs.submit('a', { processor: 'hang', arguments: 'secret' });
+    await elapse(1_000);
+    beganMs = now();
+    await client.runs.erase(id);
+    t.same([await kept(client), Math.round((now() - beganMs) / 1_000)], [[], 10]);
+  }),
+);
+
+t.test('the erasure of a replay reaches the children that it has taken over', (t) =>
+  onStage(async ({ client, worker, elapse }) => {
+    const flow = async (_: unknown, { call }: ProcessorContext) => {
+      await call('c', { processor: 'echo', arguments: 'secret' });
+      throw new NonRetryable('no');
+    };
+    await worker({ flow, echo });
+    const { id } = await client.runs.submit('a', { processor: 'flow' });
+    await elapse(1_000);
+    const second = await client.dead.replay(id);
+    await elapse(1_000);
+    await client.runs.erase((await client.dead.replay(second.id)).id);
+    t.same(await kept(client), [second.id, id]);
+  }),
+);
+
+t.test('a removed app is erased with its extra shards and its children, and then wiped', (t) =>
+  onStage(async ({ client, worker, elapse }) => {
+    await worker({ echo, flow: (_: unknown, { call }: ProcessorContext) => call('c', { app: 'b', processor: 'echo' }) });
+    await worker({ echo }, { app: 'b' });
+    await client.apps.split('a', 2);
+    await elapse(3_000);
+    const shards = new Set<string>();
+    for (let i = 0; shards.size < 2; i++) {
+      shards.add((await client.runs.submit('a', { processor: 'flow', arguments: i })).id.split(':')[0]!);
+      await elapse(50);
+    }
+    const { id } = await client.runs.submit('b', { processor: 'echo' });
+    await elapse(3_000);
+    await client.apps.remove('a');
+    await client.apps.remove('a', { erase: true });
+    t.same(await kept(client), [id]);
+    t.same(await client.apps.wipe('a'), { left: [] });
+    await t.rejects(client.apps.remove('b', { erased: true } as object), { message: /did you mean erase/ });
+  }),
+);
+
+t.test('a retention replaces both times, and applies to runs that have already ended', (t) =>
+  onStage(async ({ client, worker, elapse }) => {
+    await worker({ echo, fail: () => Promise.reject(new NonRetryable('no')) });
+    await client.runs.submit('a', { processor: 'echo' });
+    const { id } = await client.runs.submit('a', { processor: 'fail' });
+    await client.apps.setRetention('a', { failedMs: 3_600_000 });
+    await elapse(70_000);
+    await client.apps.setRetention('a', { succeededMs: 60_000 });
+    t.same([await client.apps.retention('a'), await kept(client)], [{ succeededMs: 60_000 }, [id]]);
+    for (const wrong of [{ succeededMs: 0 }, { failedMs: '1d' }, { succeeded: 60_000 }, undefined]) {
+      await t.rejects(client.apps.setRetention('a', wrong as object), { code: ErrorCode.INVALID });
+    }
+  }),
+);
+
+t.test('a selector that matches every run is refused', async (t) => {
+  const { client, network } = open();
+  const states = Object.keys(taskd.RunState).filter((name) => !/UNSPECIFIED|\d/.test(name));
+  for (const wrong of [
+    ...[undefined, {}, { labels: {} }, { labels: { tenant: undefined } }, { labels: undefined }, { label: acme }],
+    ...[{ states }, { states: [] }, { sinceMs: 0 }, { sinceMs: new Date(0) }, { key: '' }],
+  ]) {
+    const selecting = client.bulk.runs('a', 'erase', wrong as RunSelector);
+    await t.rejects(selecting, { code: ErrorCode.INVALID }, JSON.stringify(wrong));
+  }
+  t.same(network.names(), []);
+});
+
+/** A cluster with `count` waiting runs of the app `a` in shard 3. `children` answers each search for children. */
+function cluster(count: number, children: taskd.ISearchRunsResponse, more: Record<string, Handler> = {}) {
+  const runs = range(count).map((i) => ({ shard: 3, run: count - i, createdMs: count - i, app: 'a', key: 'k' }));
+  return open({
+    'scheduler.resolveApp': ({ app, shard }: taskd.ResolveAppRequest) => {
+      if (app === 'foreign') throw new TaskdError(ErrorCode.FORBIDDEN, 'this needs manage:foreign');
+      return { appId: 7, shard: shard ?? 3, jobsTopicId: 9, rules: shard === 2 ? 0 : 20 };
+    },
+    'scheduler.listApps': () => ({ usedShards: [3] }),
+    'scheduler.searchRuns': ({ filter, before, countMax }: taskd.SearchRunsRequest) => {
+      if (filter!.parents!.length > 0) return children;
+      const untilMs = Math.min(before?.createdMs ?? count + 1, filter!.untilMs ?? count + 1);
+      const rest = runs.filter(({ createdMs }) => createdMs < untilMs && createdMs >= (filter!.sinceMs ?? 0));
+      const page = rest.slice(0, countMax).map((run) => ({ run: { ...run, links: { key: run.key } } }));
+      return { runs: page, next: rest.length > countMax ? rest[countMax - 1] : null };
+    },
+    'history.searchRuns': () => ({}),
+    'scheduler.awaitErasure': () => ({}),
+    ...more,
+  });
+}
+
+const eraseAll = async (client: TaskdClient) => (await client.bulk.runs('a', 'erase', { key: 'k' })).apply();
+const child = (more: object) => ({
+  runs: [{ run: { shard: 3, run: 99_999, state: taskd.RunState.SUCCEEDED, ...more } }],
+});
+
+t.test('a thousand waiting runs take one record and a few calls', async (t) => {
+  const { client, network } = cluster(3_000, {});
+  t.match(await eraseAll(client), { done: 3_000 });
+  t.equal(network.sent.length, 3);
+  t.ok(network.asked.length <= 3 * 14, `${network.asked.length} calls`);
+});
+
+t.test('nothing is erased if a child is out of reach', async (t) => {
+  for (const [children, message] of [
+    [{ hasHidden: true }, /child in an app that the token may not see/],
+    [child({ app: 'foreign' }), /manage:foreign/],
+    [child({ app: 'a', shard: 2 }), /older release/],
+  ] as const) {
+    const { client, network } = cluster(1, children);
+    await t.rejects(eraseAll(client), { message });
+    t.same(network.sent, []);
+  }
+});
+
+t.test('children are erased before their parent, and one that comes late after it', async (t) => {
+  const children: taskd.ISearchRunsResponse = child({ app: 'a' });
+  const { client, network } = cluster(1, children, {
+    'scheduler.awaitErasure': () => {
+      if (network.sent.length === 2) Object.assign(children, child({ app: 'a', run: 100_000 }));
+      return {};
+    },
+  });
+  await eraseAll(client);
+  t.same(
+    network.sent.map(({ record }) => taskd.RunErase.decode(record.value!).runs),
+    [[99_999], [1], [100_000]],
+  );
+});
