@@ -5,6 +5,7 @@ import { checkBoolean, checkInteger } from '../../base/option-values.js';
 import { checkOptions, type OptionNames } from '../../base/options.js';
 import type { Deadline } from '../../link/deadline.js';
 import { type App, anyShard, appFields, type Schedulers } from '../../link/schedulers.js';
+import { retentionMsMax, retentionMsMin } from '../../model/erasure.js';
 import { type AppLimits, limitFields, limitsIn } from '../../model/policy.js';
 import { replayRulesErasure, replayRulesPolicies } from '../../model/replay-rules.js';
 import type { AnyTasks, TaskMap } from '../../model/tasks.js';
@@ -20,9 +21,6 @@ import type { ShardLog } from './shard-log.js';
 
 /** As the number of an app's shards: the scheduler chooses it. */
 const automaticGroups = 0;
-/** A caller that waits for a result needs some time to read it. */
-const retentionMsMin = 60_000;
-const retentionMsMax = 3_650 * 86_400_000;
 /** How long each of the two steps of a wipe may take. */
 const wipeMsMax = 600_000;
 

@@ -1,6 +1,7 @@
 import { ErrorCode, invalid, isTaskdError } from '../../base/errors.js';
 import { checkFunction, checkInteger, type DateLike } from '../../base/option-values.js';
 import { checkOptions, copyOptions, type OptionNames, shown } from '../../base/options.js';
+import { erasedRunsMax } from '../../model/erasure.js';
 import type { Labels } from '../../model/labels.js';
 import { checkedText } from '../../model/policy.js';
 import { deadStates, type Run, type RunState, runStates } from '../../model/run.js';
@@ -10,7 +11,7 @@ import type { Clock } from '../../runtime/clock.js';
 import { elapse } from '../../runtime/waiting.js';
 import type { DeadLetters } from './dead-letters.js';
 import type { Jobs } from './jobs.js';
-import { erasedRunsMax, isUnfinished, type Target, targetOf } from './run-eraser.js';
+import { isUnfinished, type Target, targetOf } from './run-eraser.js';
 import { runFilterOf } from './run-search.js';
 import type { RunFilter, Runs } from './runs.js';
 

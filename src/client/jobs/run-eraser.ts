@@ -10,6 +10,7 @@ import { doubledMs } from '../../base/doubling.js';
 import { ErrorCode, isTaskdError, TaskdError } from '../../base/errors.js';
 import type { Deadline } from '../../link/deadline.js';
 import type { App } from '../../link/schedulers.js';
+import { erasedRunsMax } from '../../model/erasure.js';
 import { replayRulesErasure } from '../../model/replay-rules.js';
 import { finalStates, type Run, type RunState } from '../../model/run.js';
 import { parseRunId } from '../../model/run-id.js';
@@ -20,8 +21,6 @@ import { RunLookup, type RunSources } from './run-lookup.js';
 import { foundRunOf, searchPageMax, searchPages } from './search-pages.js';
 import type { ShardLog } from './shard-log.js';
 
-/** The most runs in one `RunErase`. @internal */
-export const erasedRunsMax = 1_000;
 /** How long cancelled runs may compensate. */
 const compensationMsMax = 10_000;
 const pollMsMin = 20;
