@@ -225,8 +225,8 @@ export class Apps<T extends TaskMap<T> = AnyTasks> {
 
   /**
    * Sets how long the app's ended runs are kept, with their steps, logs and artifacts. Replaces both times; `{}` returns
-   * to the server's limits. It also applies to the runs that have already ended: when the call resolves, older runs are
-   * gone, and a longer time doesn't bring them back. The app need not exist yet.
+   * to the server's limits. It also applies to the runs that have already ended: a run is gone about 20 s after its time
+   * is over, and a longer time doesn't bring it back. The app need not exist yet, and keeps the times if it is removed.
    */
   async setRetention(appName: string, retention: Retention): Promise<void> {
     checkOptions(retention, 'the retention', retentionNames);

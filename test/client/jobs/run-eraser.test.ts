@@ -116,6 +116,7 @@ t.test('a retention replaces both times, and applies to runs that have already e
     await client.apps.setRetention('a', { failedMs: 3_600_000 });
     await elapse(70_000);
     await client.apps.setRetention('a', { succeededMs: 60_000 });
+    await elapse(21_000);
     t.same([await client.apps.retention('a'), await kept(client)], [{ succeededMs: 60_000 }, [id]]);
     for (const wrong of [{ succeededMs: 0 }, { failedMs: '1d' }, { succeeded: 60_000 }, undefined]) {
       await t.rejects(client.apps.setRetention('a', wrong as object), { code: ErrorCode.INVALID });

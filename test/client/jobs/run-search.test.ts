@@ -115,7 +115,7 @@ t.test('a page is filled from empty answers, but only for 2 s', async (t) => {
   const { client, network } = open({
     'scheduler.searchRuns': () => ({}),
     'history.searchRuns': ({ before }: taskd.SearchRunsRequest) => {
-      network.clock.advance(100);
+      network.clock.ms += 100;
       const { run } = found((before?.run ?? 31) - 1);
       return { runs: run.run % 10 === 5 ? [{ run }] : [], next: run.run > 0 ? run : null };
     },
