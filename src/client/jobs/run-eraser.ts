@@ -68,8 +68,9 @@ export class RunEraser {
   async erase(read: () => Promise<readonly Target[]>): Promise<void> {
     const { clock } = this.#sources;
     let runs = await read();
+    for (const run of runs) await this.#placeOf(run);
     let descendants = await this.#descendants(runs);
-    for (const run of runs.concat(descendants)) await this.#placeOf(run);
+    for (const run of descendants) await this.#placeOf(run);
 
     const unfinished = runs.concat(descendants).filter(isUnfinished);
     const begun = new Set(unfinished.filter((run) => run.hasBegun).map((run) => run.id));
