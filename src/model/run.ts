@@ -92,9 +92,10 @@ export interface RunWithValue<R = unknown> extends Run {
   readonly value: R | undefined;
 }
 
-/** Adds `value` to `run`. @internal */
-export function withValue(run: Run, codec: PayloadCodec | undefined): RunWithValue {
-  return Object.assign(run, { value: run.resultBytes === undefined ? resultValue(run.result, codec) : undefined });
+/** Adds `value` to `run`. `R` is what the caller knows about the run's state and result. @internal */
+export function withValue<R extends RunWithValue = RunWithValue>(run: Run, codec: PayloadCodec | undefined): R {
+  const hasValue = run.state === 'SUCCEEDED' && run.resultBytes === undefined;
+  return Object.assign(run, { value: hasValue ? resultValue(run.result, codec) : undefined }) as R;
 }
 
 /** A run in a final state, successful or not. */

@@ -37,6 +37,7 @@ const pages = [
   'guide/http-calls.md',
   'guide/idempotency.md',
   'guide/jobs.md',
+  'guide/labels.md',
   'guide/limits.md',
   'guide/load-balancing.md',
   'guide/middleware.md',

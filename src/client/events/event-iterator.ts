@@ -8,8 +8,7 @@ import { checkOptions, type OptionNames } from '../../base/options.js';
 import { wholeRun } from '../../link/history-search.js';
 import type { App } from '../../link/schedulers.js';
 import { checkName } from '../../model/job-definition.js';
-import { type PayloadCodec, resultValue } from '../../model/payload.js';
-import { type Run, runOf } from '../../model/run.js';
+import { type Run, runOf, withValue } from '../../model/run.js';
 import type { taskd } from '../../net/wire/generated/messages.js';
 import { elapse } from '../../runtime/waiting.js';
 import type { AppEvent, AppEvents, AppEventsOptions } from './app-events.js';
@@ -109,7 +108,7 @@ export class EventIterator implements AppEvents {
       }
     }
     if (this.#end === undefined) {
-      const ended = withValue(run!, this.#deps.codec);
+      const ended = withValue<AppEvent['run']>(run!, this.#deps.codec);
       shard!.take();
       return { done: false, value: { cursor: formatCursor(this.#app!, this.#shards.values()), run: ended } };
     }
@@ -168,9 +167,4 @@ export class EventIterator implements AppEvents {
     this.#stop.abort();
     this.#wake();
   }
-}
-
-function withValue(run: Run, codec: PayloadCodec | undefined): AppEvent['run'] {
-  const hasValue = run.state === 'SUCCEEDED' && run.resultBytes === undefined;
-  return Object.assign(run, { value: hasValue ? resultValue(run.result, codec) : undefined }) as AppEvent['run'];
 }

@@ -4,13 +4,14 @@ import { Deadline } from '../../link/deadline.js';
 import { detailsRemedy } from '../../link/history-search.js';
 import { dataReplaced } from '../../link/log-mark.js';
 import { callDeadlineMs } from '../../link/schedulers.js';
-import { type PayloadCodec, resultValue } from '../../model/payload.js';
-import { finalStates, type Run, runOf, type SucceededRun, type UnsuccessfulRun } from '../../model/run.js';
+import { finalStates, type Run, runOf, type SucceededRun, type UnsuccessfulRun, withValue } from '../../model/run.js';
 import { parseRunId } from '../../model/run-id.js';
 import { getRun } from '../../net/wire/methods.js';
 import { AwaitingProcessor } from './awaiting-processor.js';
 import { batchMsMax, type OwnResults } from './own-results.js';
 import { missPauseMs, RunLookup, type RunSources } from './run-lookup.js';
+
+type Ended<V> = SucceededRun<V> | UnsuccessfulRun;
 
 const longPollMs = 30_000;
 /** Minimum limit for fetching the result of an ended run. A caller that polls with a short timeout must get it too. */
@@ -23,7 +24,7 @@ export async function runResult<V>(
   id: string,
   timeoutMs: number = Number.POSITIVE_INFINITY,
   signal?: AbortSignal,
-): Promise<SucceededRun<V> | UnsuccessfulRun> {
+): Promise<Ended<V>> {
   const { clock, schedulers, codec } = sources;
   parseRunId(id);
   if (typeof timeoutMs !== 'number' || Number.isNaN(timeoutMs)) {
@@ -33,7 +34,7 @@ export async function runResult<V>(
   const endMs = beganMs + timeoutMs;
   const batched = timeoutMs > 2 * batchMsMax ? own.await(id) : undefined;
   const ended = batched && (await batched);
-  if (ended?.resultArtifact === '' && !ended.isErased) return withValue(runOf(ended), codec);
+  if (ended?.resultArtifact === '' && !ended.isErased) return withValue<Ended<V>>(runOf(ended), codec);
   const lookup = new RunLookup(sources, id);
   const processor = new AwaitingProcessor(clock, beganMs, () =>
     new RunLookup(sources, id).find(schedulers.queryDeadline()),
@@ -63,7 +64,7 @@ export async function runResult<V>(
         run = await sources.payloads.run(run, { limitMs: Math.max(fetchMsMin, endMs - clock.monotonicMs()) });
       }
       checkResultIsWhole(id, run);
-      if (finalStates.has(run.state)) return withValue(run, codec);
+      if (finalStates.has(run.state)) return withValue<Ended<V>>(run, codec);
     } catch (error) {
       if (signal?.aborted) throw signal.reason;
       if (await lookup.mayAppear(error, deadline, endMs)) {
@@ -92,8 +93,4 @@ export function checkResultIsWhole(id: string, { result, resultArtifact, resultB
     const message = `the full result of run ${id} is no longer stored, and runs.get returns its first 8 KiB: ${detailsRemedy}`;
     throw new TaskdError(ErrorCode.NOT_FOUND, message);
   }
-}
-
-function withValue<V>(ended: Run, codec: PayloadCodec | undefined): SucceededRun<V> | UnsuccessfulRun {
-  return Object.assign(ended, { value: resultValue(ended.result, codec) }) as SucceededRun<V> | UnsuccessfulRun;
 }

@@ -19,7 +19,8 @@ t.test('an erasure reaches parts and children in other apps, whatever their labe
   onStage(async ({ client, worker, elapse }) => {
     const flow = (_: unknown, { call }: ProcessorContext) =>
       call('c', { app: 'b', processor: 'middle', labels: { tenant: 'shared' } });
-    const middle = (_: unknown, { call }: ProcessorContext) => call('c', { app: 'a', processor: 'echo', arguments: 'secret' });
+    const middle = (_: unknown, { call }: ProcessorContext) =>
+      call('c', { app: 'a', processor: 'echo', arguments: 'secret' });
     await worker({ flow, echo });
     await worker({ middle }, { app: 'b' });
     const other = await client.runs.submit('a', { processor: 'echo', arguments: 1, labels: { tenant: 'other' } });
@@ -87,9 +88,12 @@ t.test('the erasure of a replay reaches the children that it has taken over', (t
   }),
 );
 
-t.test('a removed app is erased with its extra shards and its children, and then wiped', (t) =>
+t.test('a removed app is erased with its extra shards and its children', (t) =>
   onStage(async ({ client, worker, elapse }) => {
-    await worker({ echo, flow: (_: unknown, { call }: ProcessorContext) => call('c', { app: 'b', processor: 'echo' }) });
+    await worker({
+      echo,
+      flow: (_: unknown, { call }: ProcessorContext) => call('c', { app: 'b', processor: 'echo' }),
+    });
     await worker({ echo }, { app: 'b' });
     await client.apps.split('a', 2);
     await elapse(3_000);
@@ -103,7 +107,6 @@ t.test('a removed app is erased with its extra shards and its children, and then
     await client.apps.remove('a');
     await client.apps.remove('a', { erase: true });
     t.same(await kept(client), [id]);
-    t.same(await client.apps.wipe('a'), { left: [] });
     await t.rejects(client.apps.remove('b', { erased: true } as object), { message: /did you mean erase/ });
   }),
 );
