@@ -394,12 +394,15 @@ t.test('search and erasure are answered as described', async (t) => {
   await call('putRetention', { app }, { succeededMs: 60_000, failedMs: null });
   t.strictSame((await call('getRetention', { app })).body, { succeededMs: 60_000 });
   await call('deleteApp', { app, erase: 'true' });
+  let { body: wipe } = await call('wipeApp', { app }, { waitMs: 0 });
+  while (wipe.next !== null) wipe = (await call('wipeApp', { app }, { ...wipe.next, waitMs: 30_000 })).body;
+  t.ok(Array.isArray(wipe.left));
   await call('listAudit');
 });
 
 t.test('every operation was called', async (t) => {
   t.strictSame(
-    routes.filter(({ id, event }) => event === undefined && !called.has(id) && id !== 'wipeApp').map(({ id }) => id),
+    routes.filter(({ id, event }) => event === undefined && !called.has(id)).map(({ id }) => id),
     [],
   );
 });

@@ -37,7 +37,7 @@ export const erasureRoutes: readonly Route[] = [
     path: retentionPath,
     id: 'putRetention',
     summary:
-      "Replace the retention of an app. Older runs are lost at once. An empty object restores the server's limits.",
+      "Replace the retention of an app. It also applies to earlier runs. An empty object restores the server's limits.",
     body: retention,
     status: 200,
     answer: retention,
