@@ -12,6 +12,7 @@ import { pluginPrefix, rateCountMax, ratePerMsMax } from '../model/policy-rules.
 import { allSettings, inGroupOrder, jobStrategies, type NamedSetting } from '../model/setting-catalogue.js';
 import { InputError } from './input-error.js';
 import { type JobTime, type JobZone, jobInstant, parseJobTime } from './instants.js';
+import { jsonText } from './json.js';
 import { exactDuration, parseCount, parseDurationTo, parseRetryDelays } from './quantities.js';
 import { shownInstant } from './shown-instants.js';
 import {
@@ -189,14 +190,54 @@ const rate: Form = {
   show: (value: Rate) => `${value.count}/${exactDuration(value.perMs)}`,
 };
 
-/** Parses `name=value`, and adds it to the labels of the flags before it. The client library checks the limits. */
+/**
+ * Parses `name=value` or a JSON object, and adds it to the labels of the flags before it. Text that looks like a mistake
+ * is allowed only in JSON. The client library checks the limits.
+ */
 export function parseLabel(text: string, before: Labels = {}): Labels {
-  const [, name, value] = /^([^=]+)=(.*)$/s.exec(parseKey(text)) ?? [];
-  if (name === undefined) throw new InputError('write a label as name=value, such as tenant=acme.');
-  if (Object.hasOwn(before, name) && before[name] !== value) {
-    throw new InputError(`the label ${name} is given twice: give it one value.`);
+  const entries = /^\s*\{/.test(text) ? jsonLabels(text) : [plainLabel(parseKey(text))];
+  for (const [name, value] of entries) {
+    if (Object.hasOwn(before, name) && before[name] !== value) {
+      throw new InputError(`the label ${name} is given twice: give it one value.`);
+    }
   }
-  return { ...before, [name]: parseText(value!) };
+  return { ...before, ...Object.fromEntries(entries) };
+}
+
+const jsonLabelExample = `'{"tenant":"acme"}'`;
+
+function plainLabel(text: string): [string, string] {
+  const [, name, value] = /^([^=]+)=(.*)$/s.exec(text) ?? [];
+  if (name === undefined || value === undefined)
+    throw new InputError('write a label as name=value, such as tenant=acme.');
+  if (/[,\uff0c].*=/s.test(value)) {
+    throw new InputError(
+      `it looks like several labels: give each on its own, or write JSON such as ${jsonLabelExample}.`,
+    );
+  }
+  for (const [what, part] of Object.entries({ name, value: parseText(value) })) {
+    const problem = newNameProblem(part.normalize('NFC'));
+    if (problem !== '') throw new InputError(`its ${what} ${problem}.`);
+  }
+  return [name, value];
+}
+
+function jsonLabels(text: string): [string, string][] {
+  let fields: object;
+  try {
+    fields = JSON.parse(text);
+  } catch {
+    throw new InputError(`it is not a JSON object: write tenant=acme or ${jsonLabelExample}.`);
+  }
+  return Object.entries(fields).map(([name, value]) => [name, jsonString(value)]);
+}
+
+/** Formats labels for people. Text that could pass for a further label, or that has invisible characters, gets quotes. */
+export function labelsText(all: Labels): string {
+  const quoted = (text: string): string => (/[,"\p{C}]|^\s|\s$/u.test(text) ? jsonText(text) : text);
+  return Object.entries(all)
+    .map(([name, value]) => `${quoted(name)}=${quoted(value)}`)
+    .join(', ');
 }
 
 const labels: Form = {
@@ -204,10 +245,7 @@ const labels: Form = {
   parse: parseLabel,
   repeated: { flag: 'label', parse: parseLabel },
   fromFields: (fields) => fields,
-  show: (all: Labels) =>
-    Object.entries(all)
-      .map(([name, value]) => `${name}=${value}`)
-      .join(', '),
+  show: labelsText,
 };
 
 const strategy: Form = {

@@ -31,6 +31,7 @@ import { addConnections } from './commands/connections.js';
 import { addConsume } from './commands/consume.js';
 import { addDeadLetters } from './commands/dead-letters.js';
 import { addDelayed } from './commands/delayed.js';
+import { addRunErase } from './commands/erasure.js';
 import { addExport } from './commands/export.js';
 import { addFileLogs } from './commands/file-logs.js';
 import { addGroups } from './commands/groups.js';
@@ -43,9 +44,10 @@ import type { Screen, WithNameServers } from './commands/registry-session.js';
 import { addRunChart } from './commands/run-chart.js';
 import { addRunHistory } from './commands/run-history.js';
 import { addRunParts } from './commands/run-parts.js';
+import { addRunSearch } from './commands/run-search.js';
 import { addRunSteps } from './commands/run-steps.js';
 import { addRuns } from './commands/runs.js';
-import type { WithSession } from './commands/session.js';
+import type { CommandContext, WithSession } from './commands/session.js';
 import { addSessions } from './commands/sessions.js';
 import { addTokens } from './commands/tokens.js';
 import { addTopics } from './commands/topics.js';
@@ -57,6 +59,7 @@ Examples:
   taskctl jobs put mail digest --processor send --cron '0 8 * * MON-FRI' --zone Europe/Berlin
   taskctl runs submit mail send --args '{"to":"me@example.org"}' --wait
   taskctl runs ls mail --state running --json
+  taskctl runs search --label tenant=acme
   taskctl dlq ls mail
   taskctl alarms ls
   taskctl artifacts put reports ./templates
@@ -82,7 +85,7 @@ Exit codes:
   7  with --wait or watch: the run did not succeed`;
 
 /** The external dependencies of taskctl. Tests substitute their own implementations. */
-export interface ControlWorld extends SecretSources {
+export interface ControlWorld extends SecretSources, Pick<CommandContext, 'ask'> {
   readonly sink: Sink;
   /** The admin connection string from the local server's data folder, if present. */
   readonly adminString?: string | undefined;
@@ -126,7 +129,7 @@ export async function control(argv: readonly string[], world: ControlWorld): Pro
     .option('--json', 'print one JSON document instead of a table')
     .addHelpText('after', epilogue);
 
-  const { nowMs, onStop, screen } = world;
+  const { nowMs, onStop, screen, ask } = world;
   const newOutput = (): Output => new Output(sink, program.opts<GlobalFlags>().json === true, screen?.columns);
   const failed = (output: Output, error: unknown): ExitCode => {
     // A command can throw a usage error while it runs. Rethrow it to the handler at the end of `control`.
@@ -141,7 +144,7 @@ export async function control(argv: readonly string[], world: ControlWorld): Pro
     let client: ControlClient | undefined;
     try {
       client = await world.connect(cluster);
-      exitCode = (await command({ client, output, nowMs, onStop })) ?? ExitCode.OK;
+      exitCode = (await command({ client, output, nowMs, onStop, ask })) ?? ExitCode.OK;
     } catch (error) {
       exitCode = failed(output, error);
     } finally {
@@ -175,6 +178,8 @@ export async function control(argv: readonly string[], world: ControlWorld): Pro
   addRunSteps(runs, withSession);
   addRunChart(runs, withSession);
   addRunHistory(runs, withSession);
+  addRunSearch(runs, withSession);
+  addRunErase(runs, withSession);
   addCalendars(program, withSession);
   addDeadLetters(program, withSession);
   addAlarms(program, withSession);

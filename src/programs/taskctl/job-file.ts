@@ -62,14 +62,19 @@ const names = settingNames('job');
 
 /**
  * Returns the reader for the short form of a setting. A setting that is a list accepts a YAML list, a single mapping,
- * or one string in the syntax of the command line.
+ * or one string in the syntax of the command line. A setting whose flag may be repeated accepts a list of its values.
  */
-function readerOf({ parse, parseEntry, fromFields }: Form): SettingReader {
+function readerOf({ parse, parseEntry, fromFields, repeated }: Form): SettingReader {
   return (value, note) => {
     const read = (each: unknown, parseText: Form['parse']): unknown =>
       fromFields !== undefined && isMapping(each)
         ? fromFields(texts(each, note) as Record<string, string>)
         : one(parseText)(each, note);
+    if (repeated !== undefined && Array.isArray(value)) {
+      const add = (before: unknown, each: unknown): unknown =>
+        one((text) => repeated.parse(text, before as never))(each, note);
+      return listEntries(value).reduce(add, undefined);
+    }
     if (parseEntry === undefined) return read(value, parse);
     if (Array.isArray(value)) return listEntries(value).map((each) => read(each, parseEntry));
     return isMapping(value) ? [read(value, parseEntry)] : read(value, parse);

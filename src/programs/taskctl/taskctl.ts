@@ -16,7 +16,7 @@ import { ExitCode } from '../exit-codes.js';
 import { control } from './control.js';
 import { linesOf } from './lines.js';
 import { LocalAdmin, localDataFolder } from './local-admin.js';
-import { askSecret } from './secret-prompt.js';
+import { ask, askSecret } from './prompts.js';
 
 /** Runs the program `taskctl`. `argv` excludes the paths of node and the script. */
 export async function main(argv: readonly string[]): Promise<void> {
@@ -68,6 +68,7 @@ export async function main(argv: readonly string[]): Promise<void> {
         }
       : undefined,
     files,
+    ask: process.stdin.isTTY && process.stderr.isTTY ? ask : undefined,
     askSecret: process.stdin.isTTY ? askSecret : undefined,
     onStop: (callback) => {
       for (const signal of ['SIGINT', 'SIGTERM'] as const) process.once(signal, callback);

@@ -7,11 +7,13 @@ import type { AppSplit, AttachedWorker } from '../../../client/jobs/apps.js';
 import { needing } from '../../../net/rpc/access.js';
 import { shownSettings } from '../../../text/job-settings.js';
 import { counted, parseCount } from '../../../text/quantities.js';
+import { ExitCode } from '../../exit-codes.js';
 import { appName, processorName } from '../new-names.js';
 import { appByApp } from './app-by-app.js';
 import { addAppEvents } from './app-events.js';
-import { unconfirmed } from './bulk.js';
-import type { WithSession } from './session.js';
+import { confirmErasure, unconfirmed } from './bulk.js';
+import { addRetention, addWipe, countedRuns, countRuns } from './erasure.js';
+import type { CommandContext, WithSession } from './session.js';
 import { addSettingFlags, changedOptions, withoutNull } from './setting-flags.js';
 
 /** Adds the commands for apps. */
@@ -83,7 +85,9 @@ export function addApps(program: Command, withSession: WithSession): void {
   addPause(apps, withSession);
   addLimits(apps, withSession);
   addSplit(apps, withSession);
+  addRetention(apps, withSession);
   addRemove(apps, withSession);
+  addWipe(apps, withSession);
 }
 
 function addWorkers(apps: Command, withSession: WithSession): void {
@@ -191,24 +195,54 @@ Examples:
 function addRemove(apps: Command, withSession: WithSession): void {
   apps
     .command('rm <app>')
+    .alias('remove')
     .description(
       'cancel all runs of an app, and delete its jobs, dead letters, calendars, limits, pauses and idempotency keys',
     )
-    .option('--yes', 'required; without it, the command only shows what would be deleted')
-    .addHelpText('after', '\nExample:\n  taskctl apps rm mail --yes')
-    .action((typed: string, { yes }: { readonly yes?: true }) =>
-      withSession(async ({ client, output }) => {
+    .option('--erase', 'also erase all its runs, including the ended ones; works for a deleted app too')
+    .option(
+      '--yes',
+      'required, unless --erase asks at a terminal; without it, the command only shows what would be deleted',
+    )
+    .addHelpText('after', '\nExamples:\n  taskctl apps rm mail --yes\n  taskctl apps rm mail --erase')
+    .action((typed: string, { yes, erase }: { readonly yes?: true; readonly erase?: true }) =>
+      withSession(async (session) => {
+        const { client, output } = session;
         const app = await appName(client, typed);
-        const { scheduled, ready, running, retryWait, dead } = await needing('manage', client.apps.stats(app));
-        const jobs = counted((await client.jobs.list(app)).length, 'job');
-        const runs = counted(scheduled + ready + running + retryWait, 'unfinished run');
-        const contents = `${jobs}, ${runs} and ${counted(dead, 'dead letter')}`;
+        if (erase) return removeAndErase(session, app, { yes });
+        const contents = await contentsOf(session, app);
         if (!yes) return unconfirmed(output, `app ${app} would be deleted with ${contents}`);
         await client.apps.remove(app);
         output.done(`app ${app} is deleted with ${contents}`, { app });
         return undefined;
       }),
     );
+}
+
+async function contentsOf({ client }: CommandContext, app: string): Promise<string> {
+  const { scheduled, ready, running, retryWait, dead } = await needing('manage', client.apps.stats(app));
+  const jobs = counted((await client.jobs.list(app)).length, 'job');
+  const runs = counted(scheduled + ready + running + retryWait, 'unfinished run');
+  return `${jobs}, ${runs} and ${counted(dead, 'dead letter')}`;
+}
+
+async function removeAndErase(
+  session: CommandContext,
+  app: string,
+  { yes }: { readonly yes: true | undefined },
+): Promise<ExitCode> {
+  if (!yes) {
+    const deletion = await contentsOf(session, app).then(
+      (contents) => `app ${app} would be deleted with ${contents}`,
+      (error: unknown) =>
+        isTaskdError(error, ErrorCode.NOT_FOUND) ? `app ${app} doesn't exist` : Promise.reject(error),
+    );
+    const runs = countedRuns(await countRuns(session, { app }));
+    if (!(await confirmErasure(session, `${deletion}, and its runs would be erased: ${runs}`))) return ExitCode.USAGE;
+  }
+  await session.client.apps.remove(app, { erase: true });
+  session.output.done(`app ${app} is deleted, and all its runs are erased`, { app, erased: true });
+  return ExitCode.OK;
 }
 
 /** Adds `apps split` and `apps merge`. */

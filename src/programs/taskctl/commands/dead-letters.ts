@@ -83,7 +83,7 @@ export function addDeadLetters(program: Command, withSession: WithSession): void
           await appName(client, app!),
           failure === undefined ? limit : { limit, failure },
         );
-        output.list(list, runColumns(nowMs), runJson, `no dead letters in ${app}`);
+        output.list(list, runColumns(nowMs, list), runJson, `no dead letters in ${app}`);
         output.noteLimit(list.length, limit);
         return undefined;
       });
@@ -217,7 +217,9 @@ function checkTarget(command: Command, id: string | undefined, flags: ChangeFlag
   if (all === undefined && (state ?? job ?? processor ?? key) !== undefined) {
     command.error('error: --state, --job, --processor and --key can only be used with --all');
   }
-  if (all === undefined && flags.failure !== undefined) command.error('error: --failure can only be used with --all');
+  for (const flag of ['failure', 'label'] as const) {
+    if (all === undefined && flags[flag] !== undefined) command.error(`error: --${flag} can only be used with --all`);
+  }
   return group;
 }
 

@@ -52,7 +52,10 @@ export function addImport(program: Command, withSession: WithSession, withOfflin
     .option('--app <name>', 'put all jobs into this app (default: the apps in an SQL dump, or cron)', asFlag(parseApp))
     .option('--zone <zone>', 'the time zone of the old server, such as Asia/Shanghai', parseKnownZone)
     .option('--active', 'start the jobs that were enabled in the old scheduler (default: all jobs are paused)')
-    .option('--replace', 'replace existing jobs, and the scripts of a crontab (default: leave them unchanged)')
+    .option(
+      '--replace',
+      'replace existing jobs except their labels, and the scripts of a crontab (default: leave them unchanged)',
+    )
     .option('--dry-run', 'print the jobs as a job file, without a server')
     .option(
       '--sql-dialect <name>',
@@ -82,7 +85,7 @@ export function addImport(program: Command, withSession: WithSession, withOfflin
         return;
       }
       await withSession(async ({ client, output }) => {
-        if (!flags.replace) await refuseExisting(client, valid());
+        await (flags.replace ? keepLabels : refuseExisting)(client, valid());
         const superseded = crontabs?.reconcile(await jobsOf(client, crontabs.app)) ?? [];
         crontabs?.writeScripts();
         const entries = valid().map(({ app, name, source, job }) => ({
@@ -164,6 +167,14 @@ async function jobsOf(client: CommandContext['client'], app: string): Promise<re
 
 function addPath(text: string, before: readonly string[] = []): string[] {
   return [...before, parsePath(text)];
+}
+
+/** The imported files have no labels, and a job that lost its own would create runs that an erasure by label misses. */
+async function keepLabels(client: CommandContext['client'], drafts: readonly Draft[]): Promise<void> {
+  for (const { app, name, job } of drafts) {
+    const labels = (await findJob(client, app, name))?.labels;
+    if (labels !== undefined) job.labels = labels;
+  }
 }
 
 async function refuseExisting(client: CommandContext['client'], drafts: readonly Draft[]): Promise<void> {

@@ -68,11 +68,12 @@ Examples:
 
 The value "none" restores a setting's default. A job without a schedule runs only with "jobs run".
 ${jobTimeHelp}
+The labels that you give replace all labels of the job.
 If a job has no --key, then --concurrency and --rate apply to that job's runs only.
 If a name in a list contains "," or "::", write JSON: --after '["a,b", {"app":"billing","job":"export"}]'
 
 A file is a list of complete jobs; omitted settings get their defaults. The keys are the flag names in camelCase,
-except that --args is called "arguments":
+except that --args is called "arguments", and --label "labels":
   - app: reports
     name: nightly
     description: Builds the sales report
@@ -81,6 +82,7 @@ except that --args is called "arguments":
     cron: "0 3 * * *"
     zone: Europe/Berlin
     arguments: { kind: full }
+    labels: { team: sales }
     attempts: 5
     delays: [10s, 1m]
     timeout: 10m

@@ -49,7 +49,7 @@ Examples:
         };
         const found: Run[] = [];
         for await (const run of client.runs.history(filter)) if (found.push(run) >= limit) break;
-        const [id, ...columns] = runColumns(nowMs).filter(([title]) => title !== 'DUE');
+        const [id, ...columns] = runColumns(nowMs, found).filter(([title]) => title !== 'DUE');
         const ended = ['ENDED', (run: Run) => pastDistance(run.endedMs, nowMs)] as const;
         output.list(
           found,

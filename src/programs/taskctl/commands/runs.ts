@@ -8,7 +8,7 @@ import type { Run, RunState, Submitted } from '../../../model/run.js';
 import { runStates } from '../../../model/run.js';
 import { InputError } from '../../../text/input-error.js';
 import { parseInstant } from '../../../text/instants.js';
-import { clientOptions, parseKey, settingNames } from '../../../text/job-settings.js';
+import { clientOptions, labelsText, parseKey, settingNames } from '../../../text/job-settings.js';
 import { parseArguments, payloadValue } from '../../../text/json.js';
 import type { Column } from '../../../text/output.js';
 import { duration, parseCount, parseDuration, parseDurationTo, parseRunId } from '../../../text/quantities.js';
@@ -47,7 +47,7 @@ interface ListFlags {
 export function addRuns(program: Command, withSession: WithSession): Command {
   const runs = program
     .command('runs')
-    .description('submit, list, show, signal and cancel runs, and show their logs and steps');
+    .description('submit, find, show, signal, cancel and erase runs, and show their logs and steps');
 
   const submit = runs
     .command('submit <app> <processor>')
@@ -81,7 +81,7 @@ export function addRuns(program: Command, withSession: WithSession): Command {
       `
 Examples:
   taskctl runs submit mail send --args '{"to":"me@example.org"}'
-  taskctl runs submit mail send --after 10m
+  taskctl runs submit mail send --after 10m --label tenant=acme
   taskctl runs submit reports build --at 2030-01-31T08:00:00Z --attempts 5 --delays 10s,1m
   taskctl runs submit mail send --args @message.json --wait 30s    exit code 7 unless it succeeds
   taskctl runs submit shop charge --key customer-7 --concurrency 1 --idempotency-key order-17
@@ -136,7 +136,7 @@ Examples:
           ...(flags.state === undefined ? {} : { states: flags.state }),
           ...(flags.job === undefined ? {} : { job: (await jobNames(client, app, flags.job))[1] }),
         });
-        output.list(list, runColumns(nowMs), runJson, `no matching runs in ${app}`);
+        output.list(list, runColumns(nowMs, list), runJson, `no matching runs in ${app}`);
         output.noteLimit(list.length, flags.limit);
         return undefined;
       }),
@@ -299,7 +299,9 @@ export function parseStates(allowed: readonly RunState[]): (text: string) => Run
     });
 }
 
-export function runColumns(nowMs: number): Column<Run>[] {
+/** The column LABELS is there only if one of the `runs` has labels, or was erased. */
+export function runColumns(nowMs: number, runs: readonly Run[]): Column<Run>[] {
+  const labelsCell = ({ labels, isErased }: Run): string => (isErased ? '(erased)' : labels ? labelsText(labels) : '-');
   return [
     ['ID', (run) => run.id],
     ['STATE', (run) => run.state],
@@ -309,6 +311,7 @@ export function runColumns(nowMs: number): Column<Run>[] {
     ['DUE', (run) => distance(run.dueMs, nowMs)],
     ['TOOK', (run) => (run.endedMs === 0 || run.startedMs === 0 ? '-' : duration(run.endedMs - run.startedMs))],
     ['WORKER', (run) => run.workerId || '-'],
+    ...(runs.some((run) => run.labels ?? run.isErased) ? [['LABELS', labelsCell, 'prose'] as const] : []),
     ['ERROR', (run) => firstLine(run.error), 'prose'],
   ];
 }
@@ -323,6 +326,8 @@ export function runFields(run: Run, nowMs: number): Record<string, unknown> {
     result: payloadValue(run.result),
     argumentsBase64: '',
     waitReason: '',
+    labels: run.labels && labelsText(run.labels),
+    ...{ isErased: '', erased: run.isErased && 'yes' },
     tries: `${run.attempt} of ${run.attemptsMax}`,
     attempt: '',
     attemptsMax: '',

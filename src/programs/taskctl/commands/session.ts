@@ -7,6 +7,8 @@ export interface CommandContext {
   readonly client: ControlClient;
   readonly output: Output;
   readonly nowMs: number;
+  /** Asks the user a question. Undefined without a terminal. */
+  readonly ask?: ((question: string) => Promise<string>) | undefined;
   /** Registers `callback`, which is called when the user stops the command. Use it to shut down cleanly. */
   onStop(callback: () => void): void;
 }

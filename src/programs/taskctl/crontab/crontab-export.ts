@@ -1,7 +1,7 @@
 /** Turns jobs into the lines of a crontab, and lists what cron can't do. */
 import { isTaskdError } from '../../../base/errors.js';
 import type { Job } from '../../../model/job.js';
-import { type JobAbout, aboutOf } from '../../../model/job-about.js';
+import { aboutOf, type JobAbout } from '../../../model/job-about.js';
 import { printable } from '../../../text/output.js';
 import type { Finding } from '../import/draft.js';
 import { Refusal } from '../import/row.js';
@@ -46,6 +46,7 @@ const losses: readonly (readonly [has: (job: Job) => unknown, reason: string, re
   [(job) => job.concurrency ?? job.rate, 'cron has no limits', 'start the command with flock(1)'],
   [hasOwnQueueMax, "cron doesn't limit the number of unfinished runs", 'start the command with flock -n'],
   [(job) => job.tags?.length, 'cron has no tags', 'install the line only on a machine with these tags'],
+  [(job) => job.labels, 'cron has no labels', 'let the command log what they say'],
   [(job) => job.broadcast, 'cron has no broadcast', 'install the line on each machine'],
 ];
 

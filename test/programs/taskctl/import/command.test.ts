@@ -69,7 +69,9 @@ t.test('jobs are created paused, and are changed only with --replace', (t) =>
     t.match((await taskctl(stage, ...xxl, '--active')).err, /exists already.*0 of 7/s);
     t.same(await running(), []);
     await stage.client.jobs.pause('orders', '日结');
+    await stage.client.jobs.update('orders', 'poll', { labels: { tenant: 'acme' } });
     await taskctl(stage, ...xxl, '--active', '--replace');
+    t.has(await stage.client.jobs.get('orders', 'poll'), { labels: { tenant: 'acme' } });
     t.same(await running(), ['poll', 'report', '日结']);
     t.has(await stage.client.jobs.get('orders', '日结'), { externalId: '1' });
     t.has(await stage.client.jobs.get('orders', 'report'), { afterAny: true });

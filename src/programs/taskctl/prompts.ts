@@ -1,7 +1,20 @@
 import { createInterface } from 'node:readline';
 import { Writable } from 'node:stream';
 
-/** Asks at the terminal, and doesn't show what is typed. Resolves with '' if the input ends. */
+/** Asks at the terminal. Resolves with '' if the input ends. */
+export function ask(question: string): Promise<string> {
+  const lines = createInterface({ input: process.stdin, output: process.stderr, historySize: 0 });
+  return new Promise((resolve) => {
+    // Ctrl-C closes the interface too.
+    lines.once('close', () => resolve(''));
+    lines.question(question, (answer) => {
+      resolve(answer);
+      lines.close();
+    });
+  });
+}
+
+/** Like `ask`, but doesn't show what is typed. */
 export function askSecret(question: string): Promise<string> {
   const output = new Writable({ write: (_chunk, _encoding, done) => done() });
   const lines = createInterface({ input: process.stdin, output, terminal: true, historySize: 0 });

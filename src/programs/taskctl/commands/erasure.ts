@@ -1,0 +1,204 @@
+/** The commands that erase runs, limit how long they are kept, and wipe their bytes. */
+import type { Command } from 'commander';
+import { ErrorCode, isTaskdError } from '../../../base/errors.js';
+import { definedFields } from '../../../base/options.js';
+import type { RunSearch } from '../../../client/client.js';
+import type { Selection } from '../../../client/jobs/bulk.js';
+import { type Run, type RunState, runStates } from '../../../model/run.js';
+import { needing } from '../../../net/rpc/access.js';
+import { parseInstant } from '../../../text/instants.js';
+import { counted, exactDuration, parseDuration, parseRunId } from '../../../text/quantities.js';
+import { orNone } from '../../../text/typed-text.js';
+import { ExitCode } from '../../exit-codes.js';
+import { appName } from '../new-names.js';
+import {
+  addRunFilter,
+  applyInBulk,
+  type BulkAction,
+  type BulkFlags,
+  confirmErasure,
+  type RunFilterFlags,
+  selectRuns,
+  stopSignal,
+} from './bulk.js';
+import { parseStates } from './runs.js';
+import type { CommandContext, WithSession } from './session.js';
+
+const erasing: BulkAction = { noun: 'run', done: 'erased', isDestructive: true, isErasure: true };
+/** Maximum number of runs, of those given by id, that are read or erased at the same time. */
+const parallelMax = 200;
+/** Counting for a question stops here, so that the question comes soon. */
+const countedMax = 10_000;
+
+export function addRunErase(runs: Command, withSession: WithSession): void {
+  const erase = runs
+    .command('erase')
+    .argument('[id...]', "the runs' ids, such as 3:1742", (text, ids: string[] = []) => [...ids, parseRunId(text)])
+    .description('erase the values, steps, logs and labels of runs and their children; unfinished ones are cancelled')
+    .option('--app <name>', 'all runs of this app that match the filters, instead of ids');
+  addRunFilter(erase, '--app')
+    .option('--state <list>', `with --app: only runs in these states: ${runStates.join(', ')}`, parseStates(runStates))
+    .option('--since <instant>', 'with --app: only runs created at this time or later', parseInstant)
+    .option('--until <instant>', 'with --app: only runs created before this time', parseInstant)
+    .option('--dry-run', 'only list the runs')
+    .option('--yes', "don't ask; required without a terminal")
+    .addHelpText(
+      'after',
+      `
+Examples:
+  taskctl runs erase 3:1742 3:1790
+  taskctl runs erase --app shop --label tenant=acme --dry-run
+  taskctl runs erase --app shop --label tenant=acme --yes
+
+The bytes leave the disks within a day, or with "taskctl apps wipe".`,
+    )
+    .action((ids: string[], flags: { readonly app?: string } & RunFilterFlags & BulkFlags) => {
+      const { app, yes: _yes, dryRun: _dryRun, ...filters } = flags;
+      const hasFilter = Object.keys(filters).length > 0;
+      if (ids.length === 0 ? app === undefined : app !== undefined || hasFilter) {
+        erase.error('error: give either the ids of runs, or --app with filters');
+      }
+      if (app !== undefined && !hasFilter) {
+        erase.error('error: give a filter, such as --label tenant=acme; to erase a whole app, use "apps rm --erase"');
+      }
+      return withSession(async (session) => {
+        const selecting = app === undefined ? selectIds(session, ids) : selectRuns(session, app, 'erase', flags);
+        return applyInBulk(session, await selecting, erasing, flags);
+      });
+    });
+}
+
+/** Rejects if one of the runs doesn't exist, so that nothing is erased after a typing mistake. */
+async function selectIds({ client }: CommandContext, given: readonly string[]): Promise<Selection> {
+  const ids = [...new Set(given)];
+  const steps = Array.from({ length: Math.ceil(ids.length / parallelMax) }, (_, i) =>
+    ids.slice(i * parallelMax, (i + 1) * parallelMax),
+  );
+  for (const id of ids) await needing('manage', client.runs.get(id));
+  const apply: Selection['apply'] = async ({ signal, onProgress } = {}) => {
+    const progress = { total: ids.length, done: 0, skipped: 0 };
+    for (const step of steps) {
+      if (signal?.aborted) break;
+      await Promise.all(step.map((id) => client.runs.erase(id)));
+      progress.done += step.length;
+      onProgress?.({ ...progress });
+    }
+    return progress;
+  };
+  return { ids, apply };
+}
+
+/** Counts the runs that aren't erased yet, up to a little more than `countedMax`. */
+export async function countRuns(
+  { client }: CommandContext,
+  search: RunSearch,
+  counts: (run: Run) => boolean = () => true,
+): Promise<number> {
+  let count = 0;
+  try {
+    for await (const run of client.runs.search({ ...search, withValues: false })) {
+      if (!run.isErased && counts(run) && ++count > countedMax) break;
+    }
+  } catch (error) {
+    if (!isTaskdError(error, ErrorCode.NOT_FOUND)) throw error;
+  }
+  return count;
+}
+
+/** Formats a result of `countRuns`. */
+export function countedRuns(count: number): string {
+  return count > countedMax ? `more than ${counted(countedMax, 'run')}` : counted(count, 'run');
+}
+
+type Outcome = 'succeeded' | 'failed';
+type RetentionFlags = { readonly [O in Outcome]?: number | 'none' } & { readonly yes?: true };
+
+const statesOf: Readonly<Record<Outcome, readonly RunState[]>> = {
+  succeeded: ['SUCCEEDED', 'CANCELLED'],
+  failed: ['DEAD', 'TIMED_OUT', 'REFUSED'],
+};
+
+export function addRetention(apps: Command, withSession: WithSession): void {
+  apps
+    .command('retention <app>')
+    .description('show how long the ended runs of an app are kept, or change it; "none" restores the server\'s limits')
+    .option('--succeeded <duration>', 'for runs that have succeeded or were cancelled', orNone(parseDuration))
+    .option('--failed <duration>', 'for all other runs, including dead letters', orNone(parseDuration))
+    .option('--yes', "don't ask if runs would expire now; required for that without a terminal")
+    .addHelpText(
+      'after',
+      `
+Examples:
+  taskctl apps retention mail
+  taskctl apps retention mail --succeeded 1d --failed 30d
+  taskctl apps retention mail --failed none`,
+    )
+    .action((typed: string, flags: RetentionFlags) =>
+      withSession(async (session) => {
+        const { client, output } = session;
+        const app = await appName(client, typed);
+        const isChange = (flags.succeeded ?? flags.failed) !== undefined;
+        const reading = client.apps.retention(app);
+        const before = await (isChange ? needing('manage', reading) : reading).catch((error: unknown) => {
+          // `setRetention` creates the app.
+          if (!isChange || !isTaskdError(error, ErrorCode.NOT_FOUND)) throw error;
+          return undefined;
+        });
+        const [succeededMs, failedMs] = (['succeeded', 'failed'] as const).map((outcome) => {
+          const given = flags[outcome];
+          return given === 'none' ? undefined : (given ?? before?.[`${outcome}Ms`]);
+        });
+        if (isChange) {
+          const count = flags.yes ? 0 : await countExpiring(session, app, flags);
+          const effect = `${countedRuns(count)} of ${app} would expire now`;
+          if (count > 0 && !(await confirmErasure(session, effect))) return ExitCode.USAGE;
+          await client.apps.setRetention(app, definedFields({ succeededMs, failedMs }));
+        }
+        const shown = (ms: number | undefined): string =>
+          ms === undefined ? "the server's limits" : exactDuration(ms);
+        output.one(
+          output.isJson
+            ? { app, succeededMs: succeededMs ?? null, failedMs: failedMs ?? null }
+            : { app, succeeded: shown(succeededMs), failed: shown(failedMs) },
+        );
+        return undefined;
+      }),
+    );
+}
+
+/** Counts the runs that have ended longer ago than the flags allow. */
+async function countExpiring(session: CommandContext, app: string, flags: RetentionFlags): Promise<number> {
+  let count = 0;
+  for (const outcome of ['succeeded', 'failed'] as const) {
+    const keptMs = flags[outcome];
+    if (typeof keptMs !== 'number' || keptMs >= session.nowMs) continue;
+    const untilMs = session.nowMs - keptMs;
+    count += await countRuns(session, { app, states: statesOf[outcome], untilMs }, ({ endedMs }) => endedMs < untilMs);
+  }
+  return count;
+}
+
+export function addWipe(apps: Command, withSession: WithSession): void {
+  apps
+    .command('wipe <app>')
+    .description('remove the bytes of erased and expired runs from the disks of all brokers now, and say what is left')
+    .addHelpText('after', '\nExample:\n  taskctl apps wipe shop')
+    .action((typed: string) =>
+      withSession(async (session) => {
+        const { client, output } = session;
+        const app = await appName(client, typed);
+        const signal = stopSignal(session);
+        output.understood('wiping; this can take minutes');
+        try {
+          const { left } = await client.apps.wipe(app, { signal });
+          output.done(`the erased and expired runs of ${app} are wiped`, { app, left });
+          if (!output.isJson) for (const each of left) output.text(`left: ${each}`);
+          return undefined;
+        } catch (error) {
+          if (!signal.aborted) throw error;
+          output.note('stopped before the wipe has ended: repeat the command to be sure that the bytes are gone');
+          return ExitCode.FAILED;
+        }
+      }),
+    );
+}
