@@ -20,6 +20,7 @@ from ._errors import (
     Unavailable,
     WaitTimeout,
 )
+from ._many_runs import Retention
 from ._middleware import Middleware
 from ._model import Job, Run, RunKey
 from ._pool.processes import ProcessPool
@@ -48,6 +49,7 @@ __all__ = [
     "ProcessPool",
     "Processor",
     "ResultTimeout",
+    "Retention",
     "Retry",
     "RetryAfter",
     "Run",

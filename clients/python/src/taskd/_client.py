@@ -4,19 +4,35 @@ from __future__ import annotations
 
 import math
 import time
-from collections.abc import AsyncIterator, Iterable, Iterator, Mapping, Sequence
+from collections.abc import AsyncIterator, Generator, Iterable, Iterator, Mapping, Sequence
 from contextlib import suppress
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING, Any, TypeVar, cast
 from urllib.parse import quote
 
-from ._errors import ResultTimeout, RunFailed, TaskdError
+from ._errors import NotFound, ResultTimeout, RunFailed, TaskdError
 from ._http import AsyncHttp, Http, Request, Server, path_of
+from ._many_runs import (
+    BulkAction,
+    Retention,
+    RunSearch,
+    RunSelector,
+    bulk_steps,
+    erase_run,
+    get_retention,
+    put_retention,
+    remove_app,
+    retention_of,
+    search_page,
+    wipe_steps,
+)
 from ._model import Duration, Job, JobOptions, Run, RunKey, RunOptions, fields_of, job_of, run_of, seconds
 from ._submissions import ManySubmissions, Submission, body_of
 from ._watch import RunEvent, watch
 
 if TYPE_CHECKING:
     from typing_extensions import Self, Unpack
+
+T = TypeVar("T")
 
 
 class Client:
@@ -64,7 +80,10 @@ class Client:
         return run_of(self._send(Request("GET", _run_path(run), repeatable=True)))
 
     def result(self, run_id: str, *, timeout: Duration | None = None) -> Any:
-        """Waits for the run's end, and returns its result. Raises `RunFailed`, or `ResultTimeout`."""
+        """Waits for the run's end, and returns its result. Raises `RunFailed`, or `ResultTimeout`.
+
+        Raises `NotFound` if the run was erased.
+        """
         wait = _ResultWait(run_id, timeout)
         while not wait.is_over(run := run_of(self._send(wait.request()))):
             pass
@@ -101,6 +120,45 @@ class Client:
     def cancel(self, run_id: str) -> Run:
         """Cancels a run. A second cancel also ends its compensation."""
         return run_of(self._send(Request("POST", path_of("runs", run_id, "cancel"))))
+
+    def search(
+        self, *, after: str | None = None, with_values: bool = True, **search: Unpack[RunSearch]
+    ) -> Iterator[Run]:
+        """Yields waiting, running and ended runs, newest first, each once. `after` is the `cursor` of a run.
+
+        Without `with_values`, it is faster, and `arguments` and `result` are None.
+        """
+        while True:
+            page = self._send(search_page(search, after, with_values=with_values))
+            yield from map(run_of, page["runs"])
+            if (after := page["next"]) is None:
+                return
+
+    def erase(self, run_id: str) -> None:
+        """Erases the values, steps, log and labels of a run and its children. An unfinished run is cancelled first."""
+        self._send(erase_run(run_id))
+
+    def bulk_runs(self, app: str, action: BulkAction, *, dry_run: bool = False, **selector: Unpack[RunSelector]) -> int:
+        """Applies the action to all runs that match, and returns their number. `dry_run` only counts them.
+
+        "replay" and "purge" apply to dead runs. "erase" needs at least one condition.
+        """
+        return self._perform(bulk_steps(app, action, selector, dry_run=dry_run))
+
+    def retention(self, app: str) -> Retention:
+        return retention_of(self._send(get_retention(app)))
+
+    def set_retention(self, app: str, *, succeeded: Duration | None = None, failed: Duration | None = None) -> None:
+        """Sets how long runs are kept after their end. It replaces both times; None stands for the server's limits."""
+        self._send(put_retention(app, succeeded, failed))
+
+    def wipe(self, app: str) -> list[str]:
+        """Removes the bytes of erased and expired runs from all disks, which can take minutes. Returns what is left."""
+        return self._perform(wipe_steps(app))
+
+    def remove_app(self, app: str, *, erase: bool = False) -> None:
+        """Cancels an app's runs, and deletes its jobs and settings. `erase` also erases all its runs."""
+        self._send(remove_app(app, erase=erase))
 
     def put_job(self, app: str, name: str, processor: str, **options: Unpack[JobOptions]) -> Job:
         """Creates a job, or replaces its definition."""
@@ -139,6 +197,14 @@ class Client:
 
     def _send(self, request: Request) -> Any:
         return self._http.send(request, self._retry_for)
+
+    def _perform(self, steps: Generator[Request, Any, T]) -> T:
+        try:
+            request = next(steps)
+            while True:
+                request = steps.send(self._send(request))
+        except StopIteration as end:
+            return cast("T", end.value)
 
 
 class AsyncClient:
@@ -200,6 +266,38 @@ class AsyncClient:
     async def cancel(self, run_id: str) -> Run:
         return run_of(await self._send(Request("POST", path_of("runs", run_id, "cancel"))))
 
+    async def search(
+        self, *, after: str | None = None, with_values: bool = True, **search: Unpack[RunSearch]
+    ) -> AsyncIterator[Run]:
+        while True:
+            page = await self._send(search_page(search, after, with_values=with_values))
+            for each in page["runs"]:
+                yield run_of(each)
+            if (after := page["next"]) is None:
+                return
+
+    async def erase(self, run_id: str) -> None:
+        await self._send(erase_run(run_id))
+
+    async def bulk_runs(
+        self, app: str, action: BulkAction, *, dry_run: bool = False, **selector: Unpack[RunSelector]
+    ) -> int:
+        return await self._perform(bulk_steps(app, action, selector, dry_run=dry_run))
+
+    async def retention(self, app: str) -> Retention:
+        return retention_of(await self._send(get_retention(app)))
+
+    async def set_retention(
+        self, app: str, *, succeeded: Duration | None = None, failed: Duration | None = None
+    ) -> None:
+        await self._send(put_retention(app, succeeded, failed))
+
+    async def wipe(self, app: str) -> list[str]:
+        return await self._perform(wipe_steps(app))
+
+    async def remove_app(self, app: str, *, erase: bool = False) -> None:
+        await self._send(remove_app(app, erase=erase))
+
     async def put_job(self, app: str, name: str, processor: str, **options: Unpack[JobOptions]) -> Job:
         return job_of(await self._send(_write_job("PUT", app, name, {"processor": processor, **options})))
 
@@ -235,6 +333,14 @@ class AsyncClient:
     async def _send(self, request: Request) -> Any:
         return await self._http.send(request, self._retry_for)
 
+    async def _perform(self, steps: Generator[Request, Any, T]) -> T:
+        try:
+            request = next(steps)
+            while True:
+                request = steps.send(await self._send(request))
+        except StopIteration as end:
+            return cast("T", end.value)
+
 
 class _ResultWait:
     def __init__(self, run_id: str, timeout: Duration | None) -> None:
@@ -252,6 +358,10 @@ class _ResultWait:
                     f"run {run.id} is still {run.state}" + (f": {run.waits_for}" if run.waits_for else "")
                 )
             return False
+        if run.is_erased:
+            error = NotFound(f"run {run.id} was erased, so it has no result")
+            error.code = "NOT_FOUND"
+            raise error
         if run.state != "SUCCEEDED":
             raise RunFailed(run)
         if "resultBytes" in run.raw:

@@ -7,7 +7,7 @@ import concurrent.futures
 import inspect
 import logging
 import threading
-from collections.abc import Awaitable, Callable, Coroutine
+from collections.abc import Awaitable, Callable, Coroutine, Mapping
 from datetime import datetime
 from functools import cached_property
 from typing import TYPE_CHECKING, Any, TypeVar, get_args, get_origin
@@ -16,7 +16,7 @@ from ._annotations import result_type
 from ._errors import Interrupted
 from ._journal import Journal, Try
 from ._lease import Lease, RunLogger
-from ._model import Duration, Json, RunOptions, fields_of, time_of
+from ._model import Duration, Json, RunOptions, fields_of, time_of, with_defaults
 from ._processor import Processor
 from ._retry import Retry, checked_retry
 from ._values import UnknownClass, from_json
@@ -34,6 +34,8 @@ class _BaseContext:
         """All fields of the run, such as `part`, `parts` and `after`."""
         self.run_id: str = self.raw["id"]
         self.job: str | None = self.raw["job"]
+        self.labels: Mapping[str, str] = self.raw.get("labels", {})
+        """The run's children inherit them."""
         self.attempt: int = self.raw["attempt"]
         """Counted from 1."""
         self.fire: datetime | None = time_of(self.raw.get("fire"))
@@ -206,6 +208,7 @@ def _wait(timeout: Duration | None) -> Json:
 
 def _call(processor: str | Processor[..., Any], arguments: Any, app: str | None, options: RunOptions) -> Json:
     if isinstance(processor, Processor):
-        return _call(processor.name, arguments, app or processor._destination.app, processor._options | options)
+        options = with_defaults(processor._options, options)
+        return _call(processor.name, arguments, app or processor._destination.app, options)
     run = {"processor": processor, "arguments": arguments, **fields_of(options)}
     return {"run": run if app is None else {**run, "app": app}}

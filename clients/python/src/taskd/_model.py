@@ -113,6 +113,11 @@ class Run:
     created: datetime | None
     ended: datetime | None
     raw: Json = field(repr=False)
+    labels: Mapping[str, str] = field(default_factory=dict)
+    is_erased: bool = False
+    """The arguments, result, error and labels are gone."""
+    cursor: str | None = field(default=None, repr=False)
+    """For a run from `search`: pass it as `after` to continue behind this run."""
 
     @property
     def has_ended(self) -> bool:
@@ -132,17 +137,27 @@ class Job:
     paused: bool
     next_fire: datetime | None
     raw: Json = field(repr=False)
+    labels: Mapping[str, str] = field(default_factory=dict)
 
 
 def run_of(raw: Json) -> Run:
     same = ("id", "app", "processor", "job", "state", "attempt", "arguments", "result", "error")
-    created, ended = time_of(raw["created"]), time_of(raw["ended"])
-    return Run(**{name: raw[name] for name in same}, waits_for=raw["waitsFor"], created=created, ended=ended, raw=raw)
+    return Run(
+        **{name: raw[name] for name in same},
+        waits_for=raw["waitsFor"],
+        created=time_of(raw["created"]),
+        ended=time_of(raw["ended"]),
+        raw=raw,
+        labels=raw.get("labels", {}),
+        is_erased=raw.get("isErased", False),
+        cursor=raw.get("cursor"),
+    )
 
 
 def job_of(raw: Json) -> Job:
     same = ("app", "name", "version", "processor", "arguments", "cron", "paused")
-    return Job(**{name: raw[name] for name in same}, next_fire=time_of(raw["nextFire"]), raw=raw)
+    next_fire, labels = time_of(raw["nextFire"]), raw.get("labels", {})
+    return Job(**{name: raw[name] for name in same}, next_fire=next_fire, raw=raw, labels=labels)
 
 
 def time_of(text: str | None) -> datetime | None:
@@ -159,6 +174,14 @@ def seconds(duration: Duration) -> float:
 
 def milliseconds(duration: Duration) -> int:
     return round(seconds(duration) * 1000)
+
+
+def with_defaults(defaults: Mapping[str, Any], options: Mapping[str, Any]) -> Any:
+    """Each option replaces its default, but labels are added to the default ones. `labels=None` removes those."""
+    merged = {**defaults, **options}
+    if isinstance(defaults.get("labels"), Mapping) and isinstance(options.get("labels"), Mapping):
+        merged["labels"] = {**defaults["labels"], **options["labels"]}
+    return merged
 
 
 def fields_of(options: Mapping[str, Any]) -> Json:

@@ -11,7 +11,7 @@ from typing import TYPE_CHECKING, Any, Concatenate, Generic, ParamSpec, Protocol
 
 from ._annotations import evaluated, locals_around, result_type, signature_of
 from ._client import AsyncClient, Client
-from ._model import Duration, RunOptions
+from ._model import Duration, RunOptions, with_defaults
 from ._retry import Retry
 from ._values import Converter, UnknownClass
 
@@ -83,7 +83,7 @@ class Processor(Generic[P, R]):
         """Returns a copy whose `submit` uses these options, and the defaults for all others."""
         key = {} if idempotency_key is None else {"idempotency_key": idempotency_key}
         changed = object.__new__(type(self))
-        vars(changed).update(vars(self), _options={**self._options, **_checked(options), **key})
+        vars(changed).update(vars(self), _options={**with_defaults(self._options, _checked(options)), **key})
         return changed
 
     def submit(self, /, *args: P.args, **kwargs: P.kwargs) -> str:

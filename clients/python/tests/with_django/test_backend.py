@@ -122,6 +122,14 @@ def test_immediate_backend_and_signals() -> None:
         assert stepping.enqueue().return_value == 7
 
 
+def test_labels_add_up_and_an_erased_result_is_gone(client: taskd.Client) -> None:
+    result = add.using(labels={"team": "shop"}).using(labels={"tenant": "acme"}).enqueue(Decimal(1))
+    assert client.get(result.id).labels == {"team": "shop", "tenant": "acme"}
+    client.erase(result.id)
+    with pytest.raises(TaskResultDoesNotExist, match="erased"):
+        result.refresh()
+
+
 def test_bad_input(client: taskd.Client, app: str) -> None:
     for run_id in ("", "nonsense", client.submit(app, "greet"), client.submit("other", add.module_path)):
         with pytest.raises(TaskResultDoesNotExist):

@@ -22,7 +22,7 @@ from django.utils.module_loading import import_string
 from .._annotations import evaluated, result_type, signature_of
 from .._context import AsyncContext, Context
 from .._errors import InvalidRequest
-from .._model import Json, RunOptions, time_of
+from .._model import Json, RunOptions, time_of, with_defaults
 from .._values import from_json, to_json
 
 if TYPE_CHECKING:  # These classes are generic only in the stubs.
@@ -47,7 +47,7 @@ class TaskdTask(Task):
         if unknown := options.keys() - RUN_OPTIONS - _DJANGO_OPTIONS:
             raise InvalidTask(f"a task has no option {min(unknown)!r}: taskd adds {', '.join(sorted(RUN_OPTIONS))}")
         own = {name: options.pop(name) for name in RUN_OPTIONS & options.keys()}
-        object.__setattr__(self, "run_options", {**(run_options or {}), **own})
+        object.__setattr__(self, "run_options", with_defaults(run_options or {}, own))
         super().__init__(**options)
 
     def using(self, **options: Any) -> TaskdTask:

@@ -24,7 +24,7 @@ from django.utils.module_loading import import_string
 
 from .._client import Client
 from .._errors import InvalidRequest, NotFound
-from .._model import Run
+from .._model import Run, with_defaults
 from ._tasks import (
     RUN_OPTIONS,
     Task,
@@ -56,14 +56,18 @@ def submission(task: Task, /, *args: Any, **kwargs: Any) -> Any:
 
     Pass it with `**` to `Client.put_job` or `Context.call`, or in a list to `Client.submit_many`.
     """
-    options = {name: value for name, value in task.get_backend().options.items() if name in RUN_OPTIONS}
-    options.update(getattr(task, "run_options", {}))
+    options = _run_options(task)
     options["priority"] = bisect.bisect(_PRIORITY_STEPS, task.priority)
     options["tags"] = [task.queue_name, *options.get("tags", ())]
     if (start := task.run_after) is not None:
         options.pop("delay", None)
         options["run_at"] = start if timezone.is_aware(start) else timezone.make_aware(start)
     return {"processor": task.module_path, "arguments": arguments_of(task, args, kwargs), **options}
+
+
+def _run_options(task: Task) -> Any:
+    defaults = {name: value for name, value in task.get_backend().options.items() if name in RUN_OPTIONS}
+    return with_defaults(defaults, getattr(task, "run_options", {}))
 
 
 class TaskdBackend(BaseTaskBackend):
@@ -100,7 +104,9 @@ class TaskdBackend(BaseTaskBackend):
             raise TaskResultDoesNotExist(f"{result_id}: {error}") from error
         if not isinstance(task, tasks.Task):
             raise TaskResultDoesNotExist(f"run {result_id} is no task of the app {self.app}")
-        # The history keeps only the start of large arguments.
+        if run.is_erased:
+            raise TaskResultDoesNotExist(f"run {result_id} was erased")
+        # The history may keep only the start of large arguments.
         given = run.arguments if isinstance(run.arguments, dict) else {}
         status, started = _status_of(run), django_time(run.raw["started"])
         result = new_result(
@@ -135,11 +141,12 @@ class ImmediateBackend(BaseTaskBackend):
         result = new_result(task, str(uuid.uuid4()), arguments_of(task, args, kwargs), enqueued_at=timezone.now())
         task_enqueued.send(type(self), task_result=result)
         result.worker_ids.append("immediate")
+        labels = _run_options(task).get("labels") or {}
         try:
             if iscoroutinefunction(task.func):
-                async_to_sync(arun_processor)(functools.partial(attempt_async, result=result))
+                async_to_sync(arun_processor)(functools.partial(attempt_async, result=result), labels=labels)
             else:
-                run_processor(functools.partial(attempt, result=result))
+                run_processor(functools.partial(attempt, result=result), labels=labels)
         except Exception:
             if not result.errors:
                 raise

@@ -7,12 +7,13 @@ import contextlib
 import math
 import queue
 import threading
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from typing import TYPE_CHECKING, Any, TypedDict
 
 from .._errors import Cancelled, InvalidRequest
 from .._execution import perform
 from .._middleware import Middleware
+from .._model import with_defaults
 from .._processor import Destination, Processor
 from .._threads import Job, Threads, start_daemon
 from .._values import to_json
@@ -31,6 +32,8 @@ class Options(TypedDict, total=False):
     cancel: threading.Event
     """Set it, for example in a step, to cancel the run."""
     attempt: int
+    labels: Mapping[str, str]
+    """`ctx.labels` has these, and the processor's default labels."""
     middleware: Sequence[Middleware]
 
 
@@ -58,6 +61,7 @@ async def _run(given: Callable[..., Any], arguments: Any, options: Options, star
         raise TypeError(f"there is no option {min(unknown)!r}: pass the run's arguments as one dict")
     processor = given if isinstance(given, Processor) else Processor(given, "test", Destination("test"))
     fields = {"processor": processor.name, "arguments": arguments, "attempt": options.get("attempt", 1)}
+    fields["labels"] = with_defaults(processor._options, options).get("labels") or {}
     cancel = options.get("cancel", threading.Event())
     memory = MemoryRun(fields, options.get("signals", ()), options.get("children", {}), cancel)
     raised: list[BaseException] = []

@@ -1,0 +1,129 @@
+"""The requests that find runs, act on many of them, and erase them."""
+
+from __future__ import annotations
+
+from collections.abc import Generator, Mapping, Sequence
+from dataclasses import dataclass
+from datetime import datetime, timedelta
+from typing import Any, Literal, TypeAlias, TypedDict
+from urllib.parse import quote, urlencode
+
+from ._errors import InvalidRequest
+from ._http import Request, path_of
+from ._model import Duration, Json, fields_of, milliseconds
+from ._values import to_json
+
+BulkAction: TypeAlias = Literal["cancel", "replay", "purge", "erase"]
+
+_ERASE_SECONDS = 20
+"""An erasure waits for unfinished runs to end."""
+_WIPE_SECONDS = 20
+"""How long one request waits for a wipe."""
+
+
+class RunSelector(TypedDict, total=False):
+    """Conditions that a run must all meet. None or an empty value is refused, because it would match all runs."""
+
+    labels: Mapping[str, str]
+    key: str
+    processor: str
+    job: str
+    states: Sequence[str]
+    since: datetime
+    """Only runs that were created at this time or later."""
+    until: datetime
+    """Only runs that were created before this time."""
+
+
+class RunSearch(RunSelector, total=False):
+    app: str
+    text: str
+    """Part of the id, job, processor, error, arguments or result."""
+    parent: str
+    """Only the children and parts of the run with this id."""
+
+
+@dataclass(frozen=True)
+class Retention:
+    """How long an app's runs are kept after their end. None stands for the server's own limits."""
+
+    succeeded: timedelta | None
+    """For succeeded and cancelled runs."""
+    failed: timedelta | None
+
+
+def _conditions(given: Mapping[str, Any], known: frozenset[str]) -> Json:
+    if unknown := given.keys() - known:
+        raise TypeError(f"there is no condition {min(unknown)!r}: use {', '.join(sorted(known))}")
+    for name, value in given.items():
+        if value is None or (isinstance(value, str | Mapping | Sequence) and not value):
+            raise InvalidRequest(f"{name} is {value!r}: give a value, or leave it out to match all runs")
+    conditions: Json = to_json(fields_of(given))
+    if not isinstance(conditions.get("states", []), list):
+        raise InvalidRequest(f'states is {given["states"]!r}: give a list, such as ["DEAD"]')
+    if not isinstance(labels := conditions.get("labels", {}), dict):
+        raise InvalidRequest(f'labels is {labels!r}: give a dict, such as {{"tenant": "acme"}}')
+    for name, value in labels.items():
+        if "=" in name or not isinstance(value, str):
+            raise InvalidRequest(f"the label {name!r} is {value!r}: give a name without =, and a string")
+    return conditions
+
+
+def search_page(search: RunSearch, after: str | None, *, with_values: bool) -> Request:
+    query = _conditions(search, RunSearch.__optional_keys__)
+    query["label"] = [f"{name}={value}" for name, value in query.pop("labels", {}).items()]
+    if "states" in query:
+        query["state"] = ",".join(query.pop("states"))
+    if after is not None:
+        query["after"] = after
+    query.update(withValues=str(with_values).lower(), limit=100 if with_values else 1_000)
+    return Request("GET", f"/runs?{urlencode(query, doseq=True, quote_via=quote)}", repeatable=True)
+
+
+def erase_run(run_id: str) -> Request:
+    return Request("POST", path_of("runs", run_id, "erase"), repeatable=True, held=_ERASE_SECONDS)
+
+
+def bulk_steps(app: str, action: BulkAction, selector: RunSelector, *, dry_run: bool) -> Generator[Request, Any, int]:
+    """Yields requests, whose answers must be sent in. Returns the number of runs."""
+    path = path_of("apps", app, "bulk", "runs")
+    # The count fixes the time of the selection, which makes all later requests safe to repeat.
+    body = {"action": action, "dryRun": True, **_conditions(selector, RunSelector.__optional_keys__)}
+    answer = yield Request("POST", path, body, repeatable=True, held=_ERASE_SECONDS)
+    count: int = answer["matched"] if dry_run else 0
+    while not dry_run and answer["next"] is not None:
+        answer = yield Request("POST", path, answer["next"], repeatable=True, held=_ERASE_SECONDS)
+        count += answer["done"]
+    return count
+
+
+def wipe_steps(app: str) -> Generator[Request, Any, list[str]]:
+    """Like `bulk_steps`. Returns what is left."""
+    answer: Json = {"next": {"waitMs": 1000 * _WIPE_SECONDS}}
+    while answer["next"] is not None:
+        answer = yield Request(
+            "POST", path_of("apps", app, "wipe"), answer["next"], repeatable=True, held=_WIPE_SECONDS
+        )
+    return list(answer["left"])
+
+
+def remove_app(app: str, *, erase: bool) -> Request:
+    path = path_of("apps", app)
+    if erase:
+        return Request("DELETE", f"{path}?erase=true", repeatable=True, held=_ERASE_SECONDS)
+    return Request("DELETE", path)
+
+
+def get_retention(app: str) -> Request:
+    return Request("GET", path_of("apps", app, "retention"), repeatable=True)
+
+
+def put_retention(app: str, succeeded: Duration | None, failed: Duration | None) -> Request:
+    times = {"succeededMs": succeeded, "failedMs": failed}
+    body = {name: milliseconds(each) for name, each in times.items() if each is not None}
+    return Request("PUT", path_of("apps", app, "retention"), body, repeatable=True)
+
+
+def retention_of(raw: Json) -> Retention:
+    times = (raw.get("succeededMs"), raw.get("failedMs"))
+    return Retention(*(None if ms is None else timedelta(milliseconds=ms) for ms in times))

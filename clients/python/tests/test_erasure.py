@@ -1,0 +1,91 @@
+import asyncio
+from datetime import datetime, timedelta, timezone
+from typing import Any
+from uuid import uuid4
+
+import pytest
+from conftest import ROOT, Taskd
+from test_connections import OK, answering, mock
+
+import taskd
+from taskd.testing import run_processor
+
+
+def test_labels_reach_the_context_and_the_children(client: taskd.Client, worker: taskd.Worker, app: str) -> None:
+    @worker.processor(labels={"kind": "child"})
+    async def child(ctx: taskd.AsyncContext) -> Any:
+        return ctx.labels
+
+    @worker.processor(labels={"team": "shop", "kind": "parent"})
+    def parent(ctx: taskd.Context) -> Any:
+        return ctx.call("child", child, labels={"snake_case": "kept"})
+
+    with worker:
+        run_id = parent.options(labels={"tenant": app}).submit()
+        labels = {"team": "shop", "tenant": app, "kind": "child", "snake_case": "kept"}
+        assert parent.result(run_id) == labels
+    [found] = client.search(parent=run_id)
+    assert found.labels == found.result == labels
+    assert client.get(parent.options(labels=None).submit()).labels == {}
+    assert client.put_job(app, "job", "p", labels={"a": "b"}).labels == {"a": "b"}
+    assert client.update_job(app, "job", labels=None).labels == {}
+    assert run_processor(child, labels={"tenant": "acme"}) == {"kind": "child", "tenant": "acme"}
+
+
+def test_a_search_goes_through_all_pages(server: Taskd, client: taskd.Client, app: str) -> None:
+    labels: Any = {"tenant": uuid4(), "odd": "a=b&c +é"}
+    ids = client.submit_many(app, ({"processor": "p", "arguments": n, "labels": labels} for n in range(101)))
+    client.submit(app, "p")
+    runs = list(client.search(labels=labels, states=["READY"], since=datetime(2020, 1, 1, tzinfo=timezone.utc)))
+    assert [(run.id, run.arguments) for run in reversed(runs)] == list(zip(ids, range(101), strict=True))
+
+    async def rest() -> list[str]:
+        found = taskd.AsyncClient(server.url).search(app=app, after=runs[-3].cursor, with_values=False)
+        return [run.id async for run in found]
+
+    assert asyncio.run(rest()) == [ids[1], ids[0]]
+
+
+def test_an_unset_condition_is_refused(client: taskd.Client, app: str) -> None:
+    run_id = client.submit(app, "p")
+    wrong: list[Any] = [{"key": None}, {"key": ""}, {"labels": {}}, {"states": None}, {"states": "READY"}]
+    for selector in [*wrong, {"labels": {"tenant": None}}, {"labels": {"a=b": "c"}}, {"labels": "a=b"}]:
+        with pytest.raises(taskd.InvalidRequest):
+            next(client.search(**selector))
+        with pytest.raises(taskd.InvalidRequest):
+            client.bulk_runs(app, "erase", **selector)
+    with pytest.raises(taskd.InvalidRequest, match="condition"):
+        client.bulk_runs(app, "erase")
+    with pytest.raises(TypeError, match="'label'"):
+        client.bulk_runs(app, "erase", label={"a": "b"})  # type: ignore[call-arg]
+    assert client.get(run_id).state == "READY"
+
+
+def test_erasure(server: Taskd, client: taskd.Client, app: str) -> None:
+    one, two, three, last = (client.submit(app, "p", "secret", labels={"tenant": each}) for each in "abbc")
+    client.erase(one)
+    run = client.get(one)
+    assert (run.is_erased, run.arguments, run.labels) == (True, None, {})
+    with pytest.raises(taskd.NotFound, match="erased"):
+        client.result(one)
+    assert client.bulk_runs(app, "erase", labels={"tenant": "b"}, dry_run=True) == 2
+    assert not client.get(two).is_erased
+    assert asyncio.run(taskd.AsyncClient(server.url).bulk_runs(app, "erase", labels={"tenant": "b"})) == 2
+    assert [client.get(each).is_erased for each in (two, three, last)] == [True, True, False]
+
+    client.set_retention(app, succeeded=timedelta(days=1))
+    assert client.retention(app) == taskd.Retention(timedelta(days=1), None)
+    client.remove_app(app, erase=True)
+    assert client.get(last).is_erased
+
+
+def test_the_example_of_the_guide(server: Taskd, app: str, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setenv("TASKD_HTTP", server.url)
+    example = (ROOT / "docs" / "guide" / "python-search.md").read_text().split("```")[1].removeprefix("python")
+    exec(example.replace('"docs"', repr(app)), {})
+
+
+def test_a_wipe_outlasts_its_requests() -> None:
+    going_on = answering(OK + b'\r\n{"left":null,"next":{"id":"x"}}')
+    with mock(going_on, answering(b""), answering(OK + b'\r\n{"left":["Kafka"],"next":null}')) as url:
+        assert taskd.Client(url).wipe("a") == ["Kafka"]
