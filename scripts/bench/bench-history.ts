@@ -1,7 +1,7 @@
 /**
- * `npm run bench -- history [--runs N] [--dir DIR]`: fills the history of a broker with ended runs, restarts the broker,
+ * `npm run bench -- history [--runs N] [--dir DIR] [--labels]`: fills the history of a broker with ended runs, restarts the broker,
  * and measures whole charts and single pages of searches. The first ones after the start read from the disk. The runs
- * belong to 100,000 jobs, and span 30 days.
+ * belong to 100,000 jobs, and span 30 days. With `--labels`, each has two labels, one of them unique.
  */
 import { existsSync, mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -11,7 +11,7 @@ import { fixedBrokers, TopicDirectory } from '../../src/link/topic-directory.js'
 import { Connections } from '../../src/net/rpc/connections.js';
 import { RpcServer } from '../../src/net/rpc/server.js';
 import { taskd } from '../../src/net/wire/generated/messages.js';
-import { chartHistory, searchHistory } from '../../src/net/wire/methods.js';
+import { chartHistory, searchEndedRuns, searchHistory } from '../../src/net/wire/methods.js';
 import { SingleBroker } from '../../src/roles/broker/single-broker.js';
 import { nodeRuntime } from '../../src/runtime/node/node-runtime.js';
 import { SeededRandom } from '../../src/runtime/seeded-random.js';
@@ -24,7 +24,7 @@ const random = new SeededRandom(1);
 const errors = ['connect ECONNREFUSED 10.0.0.7:5432', 'no space left on device', 'order is locked by user', 'timeout'];
 const runtime = nodeRuntime(silentLogger);
 
-function entry(i: number, endedMs: number): { readonly value: Uint8Array } {
+function entry(i: number, endedMs: number, labels: taskd.Label.$Properties[] | undefined): { readonly value: Uint8Array } {
   const isDead = random.below(50) === 0;
   const order = random.below(10_000_000);
   const startedMs = endedMs - random.below(5_000);
@@ -44,6 +44,7 @@ function entry(i: number, endedMs: number): { readonly value: Uint8Array } {
     error: isDead
       ? `Error: ${errors[random.below(4)]}\n    at handle (file:///app/orders.js:${random.below(900)}:7)`
       : '',
+    links: labels === undefined ? null : { labels },
   };
   return { value: taskd.EndedRun.encode({ run, cause: run.run + 3 }).finish() };
 }
@@ -61,13 +62,17 @@ async function start(dataFolder: string): Promise<{ broker: SingleBroker; server
   return { broker, server, topics: new TopicDirectory(runtime, connections, fixedBrokers(address)) };
 }
 
-async function fill(broker: SingleBroker, runs: number): Promise<void> {
+async function fill(broker: SingleBroker, runs: number, { hasLabels }: { hasLabels: boolean }): Promise<void> {
   const log = broker.taskLog(await broker.ensureTopic('taskd.history', 1), 0);
   await broker.historyEnds();
   const startMs = Date.now() - monthMs;
+  const labelsOf = (i: number): taskd.Label.$Properties[] => [
+    { name: 'document', value: `document-${i}` },
+    { name: 'tenant', value: i % Math.ceil(runs / 13) === 0 ? 'rare' : `tenant-${i % 100}` },
+  ];
   for (let i = 0; i < runs; i += 500) {
     const records = Array.from({ length: Math.min(500, runs - i) }, (_, k) =>
-      entry(i + k, startMs + Math.floor(((i + k) * monthMs) / runs)),
+      entry(i + k, startMs + Math.floor(((i + k) * monthMs) / runs), hasLabels ? labelsOf(i + k) : undefined),
     );
     await log.append(records, BatchClass.OWNER);
   }
@@ -79,7 +84,7 @@ export async function run(args: BenchArguments): Promise<BenchResult> {
   const metrics: Record<string, number> = {};
   if (!existsSync(join(folder, 'history'))) {
     const { broker, server } = await start(folder);
-    await fill(broker, runs);
+    await fill(broker, runs, { hasLabels: args['labels'] !== undefined });
     server.close();
     await broker.stop();
   }
@@ -88,6 +93,24 @@ export async function run(args: BenchArguments): Promise<BenchResult> {
   await broker.historyEnds();
   metrics['start ms'] = performance.now() - beganMs;
   const nowMs = Date.now();
+  const filters: Record<string, taskd.RunFilter.$Properties> = {
+    'a label with 13 runs': { labels: [{ name: 'tenant', value: 'rare' }] },
+    'a unique label': { labels: [{ name: 'document', value: `document-${runs >> 1}` }] },
+    'a frequent label': { labels: [{ name: 'tenant', value: 'tenant-7' }] },
+    'the children of 1,000 runs': { parents: Array.from({ length: 1_000 }, (_, run) => ({ run })) },
+    'the newest runs': {},
+    'old runs of an app': { app: 'app-7', untilMs: nowMs - monthMs / 2 },
+  };
+  for (const [name, filter] of Object.entries(filters)) {
+    const timesMs: number[] = [];
+    while (timesMs.length < 12) {
+      const askedMs = performance.now();
+      await topics.ask(searchEndedRuns, { filter, countMax: 100, withPayloads: true });
+      timesMs.push(performance.now() - askedMs);
+    }
+    metrics[`first: ${name} by creation, ms for a page`] = timesMs.shift()!;
+    metrics[`median: ${name} by creation, ms for a page`] = timesMs.sort((a, b) => a - b)[5]!;
+  }
   const searches: Record<string, taskd.SearchHistoryRequest.$Properties> = {
     newest: {},
     'one app': { app: 'app-7' },

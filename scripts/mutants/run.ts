@@ -28,6 +28,7 @@ import { foldersMutants } from './folders.js';
 import { fullDiskMutants } from './full-disk.js';
 import { fullMemoryMutants } from './full-memory.js';
 import { groupsMutants } from './groups.js';
+import { historyMutants } from './history.js';
 import { jobsMutants } from './jobs.js';
 import { keepMutants } from './keep.js';
 import { lingeringMutants } from './lingering.js';
@@ -65,6 +66,7 @@ const lists: readonly MutantList[] = [
   foldersMutants,
   artifactMutants,
   wipeMutants,
+  historyMutants,
   registryMutants,
   schedulerCoreMutants,
   schedulerOutagesMutants,

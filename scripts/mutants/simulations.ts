@@ -1,5 +1,6 @@
 import { runSlowRelease } from '../../test/roles/broker/groups/slow-release.js';
 import { wipeStories } from '../../test/roles/broker/wipe/stories.js';
+import { runReturningBroker } from '../../test/roles/broker/history/returning-broker.js';
 import { type Mode, World } from '../../test/roles/scheduler/core/simulation.js';
 import { clockSteps, runClockStep } from '../../test/sim/clock-steps.js';
 import { runHostSuspension } from '../../test/sim/host-suspension.js';
@@ -15,6 +16,7 @@ export const simulations: ReadonlyMap<string, Simulation> = new Map<string, Simu
   // Only those seeds of the world `replicas` in which the cluster grows.
   ['growth', async (seed: number) => (await runReplicasSeed(seed * growingSeeds)).problem?.message],
   ['slow-release', runSlowRelease],
+  ['returning-broker', runReturningBroker],
   ['scheduler-core', (seed: number) => runSchedulerCore(seed, 'faults')],
   ['scheduler-outages', (seed: number) => runSchedulerCore(seed, 'outages')],
   ['scheduler-detached', (seed: number) => runSchedulerCore(seed, 'detached')],

@@ -47,12 +47,28 @@ export function hasExpired(expiry: Expiry | undefined, state: number, endedMs: n
 /** Returns what remains of an erased run. It lists the fields that stay, so that a new field is erased by default. */
 export function stubOf(ended: taskd.EndedRun): taskd.EndedRun {
   const view = ended.run as taskd.RunView;
-  const { shard, run, app, job, processor, state, attempt, attemptsMax, lost, stops, workerId, priority } = view;
-  const { dueMs, createdMs, startedMs, endedMs, timeoutMs, delaysMs, replayOf } = view;
-  const stub = new taskd.RunView({
-    ...{ shard, run, app, job, processor, state, attempt, attemptsMax, lost, stops, workerId, priority },
-    ...{ dueMs, createdMs, startedMs, endedMs, timeoutMs, delaysMs, replayOf: replayOf ?? null, isErased: true },
-  });
+  // Assign the fields one by one, which is several times faster than a loop or the constructor.
+  const stub = new taskd.RunView();
+  stub.shard = view.shard;
+  stub.run = view.run;
+  stub.app = view.app;
+  stub.job = view.job;
+  stub.processor = view.processor;
+  stub.state = view.state;
+  stub.attempt = view.attempt;
+  stub.attemptsMax = view.attemptsMax;
+  stub.lost = view.lost;
+  stub.stops = view.stops;
+  stub.dueMs = view.dueMs;
+  stub.createdMs = view.createdMs;
+  stub.startedMs = view.startedMs;
+  stub.endedMs = view.endedMs;
+  stub.workerId = view.workerId;
+  stub.priority = view.priority;
+  stub.timeoutMs = view.timeoutMs;
+  stub.delaysMs = view.delaysMs;
+  stub.isErased = true;
+  if (view.replayOf != null) stub.replayOf = view.replayOf;
   if (view.links != null) {
     const { parent, part, parts, inputs, fireMs, caller, callerShard } = view.links as taskd.RunLinks;
     stub.links = new taskd.RunLinks({ parent, part, parts, inputs, fireMs, caller, callerShard } as taskd.RunLinks);

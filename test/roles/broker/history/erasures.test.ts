@@ -7,6 +7,7 @@ import type { LogReader } from '../../../../src/storage/state-machine/task-log.j
 import { MemoryTaskLog } from '../../../support/memory-task-log.js';
 import t from '../../../support/tap.js';
 import { entries, entry, erasure, folder, HistoryRig, piece } from './history-rig.js';
+import { runReturningBroker } from './returning-broker.js';
 
 const minuteMs = 60_000;
 const hex = (digit: number): string => String(digit).repeat(64);
@@ -226,58 +227,5 @@ t.test('a move to another log takes details and erasures along', async (t) => {
 });
 
 t.test('a broker that was away brings no values back as the leader, and deletes its old files', async (t) => {
-  for (const hasOwnBlocks of [false, true]) {
-    const rig = await HistoryRig.start();
-    await rig.append(...entries(0, 300));
-    if (hasOwnBlocks) {
-      // Its blocks have other boundaries, and no other broker gets them.
-      for (const id of [0, 1]) rig.brokers.broker(id).kill();
-      rig.blockBytes = 4_500;
-      await rig.open({ leader: 2 });
-      await rig.brokers.pass(1_000);
-      rig.brokers.broker(2).kill();
-      for (const id of [0, 1]) await rig.brokers.boot(id);
-      rig.blockBytes = 2_000;
-    }
-    await rig.open({ leader: 0 });
-    await rig.brokers.pass(3_000);
-    if (!hasOwnBlocks) rig.brokers.broker(2).kill();
-    await rig.append(erasure({ cause: 299, runs: [100] }));
-    await rig.wipe();
-    t.same([await rig.filesWith('<100>', 0), await rig.filesWith('<100>', 1)], [[], []]);
-    // The next blocks no longer list the id.
-    await rig.append(...entries(300, 400));
-    await rig.wipe();
-    rig.brokers.broker(0).kill();
-    await rig.brokers.boot(2);
-    t.equal((await rig.filesWith('<100>', 2)).length, 1);
-    await rig.open({ leader: 2 });
-    t.equal(await rig.ids({ text: '<100>' }), '', 'before it has the new file');
-    await rig.brokers.boot(0);
-    await rig.brokers.pass(10_000);
-    t.same([await erasedIn(rig), (await rig.find()).length], ['100', 400]);
-    for (const id of [0, 1, 2]) t.same(await rig.filesWith('<100>', id), []);
-  }
-});
-
-t.test('a leader that may have missed erasures reads its old files only when it has all others', async (t) => {
-  const rig = await HistoryRig.start();
-  await rig.open({ leader: 0 });
-  await rig.append(...entries(0, 200));
-  await rig.brokers.pass(3_000);
-  for (const id of [1, 2]) rig.brokers.broker(id).kill();
-  await rig.append(erasure({ runs: [3] }));
-  await t.rejects(rig.wipe(), { code: ErrorCode.NOT_READY, message: /brokers 1, 2/ });
-  await rig.on(() => rig.log.trimBefore(201));
-  rig.brokers.broker(0).kill();
-  for (const id of [1, 2]) await rig.brokers.boot(id);
-  await rig.open({ leader: 2 });
-  t.equal(await rig.ids({ text: '<3>' }), '');
-  await t.rejects(
-    rig.on(() => rig.history.keptRuns(0, [4])),
-    { code: ErrorCode.NOT_READY },
-  );
-  await rig.brokers.boot(0);
-  await rig.brokers.pass(40_000);
-  t.same([await erasedIn(rig), (await rig.find()).length], ['3', 200]);
+  for (const seed of [1, 2, 3]) t.equal(await runReturningBroker(seed), undefined, `seed ${seed}`);
 });

@@ -71,8 +71,8 @@ export class HistoryRig {
     this.log = new MemoryTaskLog(new Proxy({}, { get }) as Clock);
   }
 
-  static async start(): Promise<HistoryRig> {
-    return new HistoryRig(await MirrorRig.start());
+  static async start(seed = 1): Promise<HistoryRig> {
+    return new HistoryRig(await MirrorRig.start(seed));
   }
 
   get nowMs(): number {

@@ -33,12 +33,22 @@ const expected = (matches: (run: number) => boolean): string =>
     .join(' ');
 
 const tenant = { name: 'tenant', value: 'äcme' };
-const rig = await HistoryRig.start();
-rig.blockBytes = 6_000;
-await rig.open();
-await rig.append(...entries(0, count, viewOf));
+
+const anyRun = {
+  ...{ app: '', job: '', worker: '', text: Buffer.alloc(0), bits: [], maySee: () => true, states: new Set<number>() },
+  ...{ countMax: 1_000, withPayloads: false, before: undefined },
+};
+
+async function filled(): Promise<HistoryRig> {
+  const rig = await HistoryRig.start();
+  rig.blockBytes = 6_000;
+  await rig.open();
+  await rig.append(...entries(0, count, viewOf));
+  return rig;
+}
 
 t.test('a search for a label reads only the blocks that have it', async (t) => {
+  const rig = await filled();
   const filter = new taskd.RunFilter({ labels: [new taskd.Label({ name: 'document', value: 'd77' })] });
   const read = new Set<number>();
   const { runs } = await rig.on(({ clock }) =>
@@ -54,12 +64,8 @@ t.test('a search for a label reads only the blocks that have it', async (t) => {
   t.equal(read.size, 1);
 });
 
-const anyRun = {
-  ...{ app: '', job: '', worker: '', text: Buffer.alloc(0), bits: [], maySee: () => true, states: new Set<number>() },
-  ...{ countMax: 1_000, withPayloads: false, before: undefined },
-};
-
 t.test('pages whose time is over still make progress, and miss nothing', async (t) => {
+  const rig = await filled();
   const found: number[] = [];
   let pages = 0;
   await rig.on(async ({ clock }) => {
@@ -80,6 +86,7 @@ t.test('pages whose time is over still make progress, and miss nothing', async (
 });
 
 t.test('a token sees only its apps, but learns that a run has other children', async (t) => {
+  const rig = await filled();
   const mails = new Principal('mail', ['submit:mail'], () => undefined);
   const ask = (filter: taskd.RunFilter.$Properties) => {
     const request = taskd.SearchRunsRequest.decode(taskd.SearchRunsRequest.encode({ filter }).finish());
@@ -94,6 +101,7 @@ t.test('a token sees only its apps, but learns that a run has other children', a
 });
 
 t.test('finds runs by every condition in the order of creation, also in the files of 0.2.0', async (t) => {
+  const rig = await filled();
   const cases: [taskd.RunFilter.$Properties, (run: number) => boolean][] = [
     [{}, () => true],
     [{ labels: [tenant] }, (run) => run % 47 === 0],
