@@ -24,7 +24,11 @@ const random = new SeededRandom(1);
 const errors = ['connect ECONNREFUSED 10.0.0.7:5432', 'no space left on device', 'order is locked by user', 'timeout'];
 const runtime = nodeRuntime(silentLogger);
 
-function entry(i: number, endedMs: number, labels: taskd.Label.$Properties[] | undefined): { readonly value: Uint8Array } {
+function entry(
+  i: number,
+  endedMs: number,
+  labels: taskd.Label.$Properties[] | undefined,
+): { readonly value: Uint8Array } {
   const isDead = random.below(50) === 0;
   const order = random.below(10_000_000);
   const startedMs = endedMs - random.below(5_000);

@@ -1,6 +1,6 @@
 import { runSlowRelease } from '../../test/roles/broker/groups/slow-release.js';
-import { wipeStories } from '../../test/roles/broker/wipe/stories.js';
 import { runReturningBroker } from '../../test/roles/broker/history/returning-broker.js';
+import { wipeStories } from '../../test/roles/broker/wipe/stories.js';
 import { type Mode, World } from '../../test/roles/scheduler/core/simulation.js';
 import { clockSteps, runClockStep } from '../../test/sim/clock-steps.js';
 import { runHostSuspension } from '../../test/sim/host-suspension.js';
