@@ -44,6 +44,7 @@ const pages = [
   'guide/overlap.md',
   'guide/parts.md',
   'guide/pause.md',
+  'guide/personal-data.md',
   'guide/processors.md',
   'guide/record-batches.md',
   'guide/record-retries.md',

@@ -2,6 +2,7 @@ import { ErrorCode, TaskdError } from '../../../src/base/errors.js';
 import type { RunSelector, TaskdClient } from '../../../src/client/client.js';
 import { taskd } from '../../../src/net/wire/generated/messages.js';
 import { NonRetryable, type ProcessorContext } from '../../../src/worker/worker.js';
+import { app, WipeCluster } from '../../roles/broker/wipe/wipe-cluster.js';
 import { onStage, range } from '../../roles/scheduler/policy-world.js';
 import t from '../../support/tap.js';
 import { type Handler, open } from './fake-network.js';
@@ -110,6 +111,25 @@ t.test('a removed app is erased with its extra shards and its children', (t) =>
     await t.rejects(client.apps.remove('b', { erased: true } as object), { message: /did you mean erase/ });
   }),
 );
+
+t.test('runs that only the history has are found, erased and wiped, by label and with their app', async (t) => {
+  const cluster = new WipeCluster(1, { endedRunsMax: 1 });
+  const { runs, bulk, apps } = cluster.client;
+  const [succeeded, dead] = await cluster.serve('ada');
+  await cluster.serve('bob');
+  await cluster.serve('carol');
+  const labels = { customer: 'ada-label' };
+  const found = await cluster.finish(runs.searchPage({ labels }));
+  t.match(found.runs, [
+    { id: dead, error: /ada-error/ },
+    { id: succeeded, value: /^ada-result/ },
+  ]);
+  await cluster.finish(bulk.runs(app, 'erase', { labels }).then((selection) => selection.apply()));
+  t.same([await cluster.finish(apps.wipe(app)), cluster.traces('ada')], [{ left: [] }, []]);
+  t.equal((await cluster.finish(kept(cluster.client))).length, 4);
+  await cluster.finish(apps.remove(app, { erase: true }).then(() => apps.wipe(app)));
+  t.same([await cluster.finish(kept(cluster.client)), cluster.traces('bob')], [[], []]);
+});
 
 t.test('a retention replaces both times, and applies to runs that have already ended', (t) =>
   onStage(async ({ client, worker, elapse }) => {
