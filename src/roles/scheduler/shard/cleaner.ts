@@ -197,10 +197,8 @@ export class Cleaner {
     if (!isShort(driver)) progress.reclaimer = undefined;
     this.#busy.add(driver);
     try {
-      if (base > progress.trimmedTo) {
-        await driver.log.trimBefore(base);
-        progress.trimmedTo = base;
-      } else if (this.#isSweepDue(driver, progress)) await this.#sweep(driver, progress);
+      if (base > progress.trimmedTo) await trim(driver, progress);
+      else if (this.#isSweepDue(driver, progress)) await this.#sweep(driver, progress);
       else if (isShort(driver)) await this.#reclaim(driver, progress);
       else if (this.#isDue(driver, progress)) await this.#round(driver, progress);
       else return;
@@ -331,8 +329,7 @@ export class Cleaner {
     if (driver.core.checkpoints.space.base !== base)
       throw new Error(`the new start ${base} of the log has not taken effect`);
     await elapse(clock, followMs);
-    await driver.log.trimBefore(base);
-    progress.trimmedTo = base;
+    await trim(driver, progress);
   }
 
   #needed({ shard, core }: ShardDriver): Float64Array {
@@ -398,6 +395,12 @@ export class Cleaner {
     }
     progress.isOwed = isOwed;
   }
+}
+
+async function trim(driver: ShardDriver, progress: Progress): Promise<void> {
+  const { base } = driver.core.checkpoints.space;
+  await driver.log.trimBefore(base);
+  progress.trimmedTo = base;
 }
 
 /** True if the reclaimer is in charge of the shard's log. */

@@ -52,7 +52,7 @@ export class Eraser {
     const entry = erasures.entry(appId, offset, appendMs);
     entry.runs = [...ids].sort((a, b) => a - b);
     for (const run of entry.runs) erasures.coverRun(appId, run, offset);
-    this.#erase(entry, entry.runs, (run) => ids.has(run));
+    this.#erase(entry, entry.runs, among(ids));
     this.#state.accept(offset);
     return true;
   }
@@ -86,7 +86,7 @@ export class Eraser {
     const app = queues.app(appId);
     app.hasForgotten = false;
     if (ids.size === 0) return;
-    const isChosen: IsChosen = (run) => ids.has(run);
+    const isChosen = among(ids);
     for (const run of ids) this.#eraseRow(entry, run);
     this.#dropValues(app, entry, isChosen);
     // A replay of their parent may have begun since the owner chose the runs.
@@ -212,6 +212,13 @@ export class Eraser {
       if (part.state !== 0) withoutOutcome(part, { awaitsSummary });
     }
   }
+}
+
+/** An app may have millions of keys to check, and comparing with the range is much faster than asking the set. */
+function among(ids: ReadonlySet<number>): IsChosen {
+  let [low, high] = [Number.POSITIVE_INFINITY, -1];
+  for (const run of ids) [low, high] = [Math.min(low, run), Math.max(high, run)];
+  return (run) => run >= low && run <= high && ids.has(run);
 }
 
 /** A summary must not take the part for a success without a result, and a replay of the parent must not repeat it. */
