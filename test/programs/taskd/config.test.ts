@@ -33,7 +33,7 @@ t.test('without flags and variables, all settings have their defaults', async (t
     artifacts: { leaseMs: 48 * 3_600_000, quotas: { perApp: undefined, apps: new Map() } },
     scrubBytesPerSecond: 4 * 1024 * 1024,
     writesHistory: true,
-    history: { retentionMs: 30 * 24 * 3_600_000, retentionBytes: 1024 ** 3 },
+    history: { retentionMs: 30 * 24 * 3_600_000, retentionBytes: 1024 ** 3, detailBytes: 1024 * 1024 * 1024 },
     zeroCopy: 'auto',
     adminListen: { host: '127.0.0.1', port: 7401 },
     logLevel: 'info',
