@@ -12,7 +12,8 @@ export type { Labels };
 /** @internal */
 export type LabelList = readonly taskd.Label.$Properties[];
 
-const byName = (a: taskd.Label.$Properties, b: taskd.Label.$Properties): number => (a.name! < b.name! ? -1 : 1);
+/** @internal */
+export const byName = (a: taskd.Label.$Properties, b: taskd.Label.$Properties): number => (a.name! < b.name! ? -1 : 1);
 
 /** Returns the list for the option `labels`, of a run, a job or a search. Throws INVALID. @internal */
 export function checkedLabels(labels: unknown): taskd.Label.$Properties[] {

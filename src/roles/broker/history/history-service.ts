@@ -1,9 +1,10 @@
-import { ErrorCode, invalid, Retry, TaskdError } from '../../../base/errors.js';
+import { ErrorCode, Retry, TaskdError } from '../../../base/errors.js';
 import { chartSpan } from '../../../model/chart.js';
 import { historyPageMax, historyTextBytesMax } from '../../../model/history-limits.js';
+import { checkedFilter, checkSearchText } from '../../../model/run-filter.js';
 import { parseRunId } from '../../../model/run-id.js';
 import type { ServerCall } from '../../../net/rpc/service.js';
-import { taskd } from '../../../net/wire/generated/messages.js';
+import type { taskd } from '../../../net/wire/generated/messages.js';
 import type { Clock, Timer } from '../../../runtime/clock.js';
 import { type ChartQuery, chartBlocks } from './chart.js';
 import { Erasures } from './erasures.js';
@@ -14,10 +15,6 @@ import { foldCase, runBits, textBits } from './run-text.js';
 import { type Conditions, type HistoryQuery, type HistoryView, searchBlocks } from './search.js';
 import type { Release } from './sweeper.js';
 
-/** Maximum length of a search text. */
-const textLengthMax = 256;
-/** Maximum number of labels, and of parents, in a search. */
-const termsMax = 1_000;
 const searchesMax = 16;
 
 const retryMs = 10_000;
@@ -190,9 +187,6 @@ function conditionsOf(
 ): Conditions {
   const { principal } = call.peer;
   checkMaySee(app, call);
-  if (text.length > textLengthMax) {
-    throw invalid(`the text has ${text.length} characters: search for at most ${textLengthMax}`);
-  }
   const folded = foldCase(Buffer.from(text));
   return {
     ...{ app, job, worker: '', text: folded, bits: textBits(folded), withPayloads },
@@ -203,6 +197,7 @@ function conditionsOf(
 }
 
 function queryOf(request: taskd.SearchHistoryRequest, call: ServerCall<unknown>): HistoryQuery {
+  checkSearchText(request.text);
   const conditions = conditionsOf(request, request, call);
   const id = request.id === '' ? undefined : parseRunId(request.id);
   return {
@@ -216,12 +211,8 @@ function queryOf(request: taskd.SearchHistoryRequest, call: ServerCall<unknown>)
 }
 
 function runQueryOf(request: taskd.SearchRunsRequest, call: ServerCall<unknown>): RunQuery {
-  const filter = (request.filter ?? new taskd.RunFilter()) as taskd.RunFilter;
+  const filter = checkedFilter(request);
   const conditions = conditionsOf(filter, request, call);
-  for (const name of ['labels', 'parents'] as const) {
-    const { length } = filter[name];
-    if (length > termsMax) throw invalid(`the search has ${length} ${name}: give at most ${termsMax}`);
-  }
   // The processor is part of a run's text, so the signatures serve as its index.
   const processor = foldCase(Buffer.from(filter.processor)).subarray(0, historyTextBytesMax);
   const before = (request.before ?? undefined) as taskd.RunPosition | undefined;

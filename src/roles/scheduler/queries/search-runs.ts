@@ -2,9 +2,9 @@
  * Answers `scheduler.searchRuns`. A page is collected in rounds. In each, the core finds some runs, and their records are
  * read from the log. Runs may change between rounds, but their positions don't.
  */
-import { invalid, notReady } from '../../../base/errors.js';
+import { notReady } from '../../../base/errors.js';
 import { historyPageBytes, historyPageMax, historyTextBytesMax } from '../../../model/history-limits.js';
-import { labelsProblem } from '../../../model/policy-rules.js';
+import { checkedFilter } from '../../../model/run-filter.js';
 import { formatRunId } from '../../../model/run-id.js';
 import type { ServerCall } from '../../../net/rpc/service.js';
 import { taskd } from '../../../net/wire/generated/messages.js';
@@ -18,8 +18,6 @@ import type { ShardDriver } from '../shard/shard-driver.js';
 import type { QueryService } from './query-service.js';
 import { wholeRunView } from './run-view.js';
 
-const textLengthMax = 256;
-const parentsMax = 1_000;
 /** Limits the records that are in memory at once. Each run has up to two of 64 KiB. */
 const roundRunsMax = 250;
 const roundsMax = 40;
@@ -53,18 +51,6 @@ export function answerSearchRuns(
     call.reply({ ...page, extraShards: appId === undefined ? [] : apps.extraShards(appId) });
   };
   queries.whenApplied(driver, undefined, call, () => void answer().catch((error: unknown) => call.fail(error)));
-}
-
-function checkedFilter(request: taskd.SearchRunsRequest): taskd.RunFilter {
-  const filter = (request.filter as taskd.RunFilter | null) ?? new taskd.RunFilter();
-  const { labels, text, parents } = filter;
-  const problem = labelsProblem(labels);
-  if (problem !== '') throw invalid(problem);
-  if (text.length > textLengthMax) {
-    throw invalid(`the text has ${text.length} characters: search for at most ${textLengthMax}`);
-  }
-  if (parents.length > parentsMax) throw invalid(`search for the children of at most ${parentsMax} runs at a time`);
-  return filter;
 }
 
 async function pageOf(
