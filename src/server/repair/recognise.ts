@@ -30,7 +30,7 @@ export async function recognise(logs: readonly DamagedLog[]): ReturnType<StoredT
   for (const log of logs) {
     let count = 0;
     for await (const { batchClass, records, appendTimestampMs } of log.batches()) {
-      const record = records[0]!;
+      const record = records.find(({ value }) => value !== undefined) ?? records[0]!;
       isEmpty = false;
       if (record.targetTopicId !== 0 && record.deliverAtMs !== 0) {
         return { name: delayTopicName(delayLevelFor(record.deliverAtMs - appendTimestampMs)), config: {} };
@@ -51,7 +51,8 @@ function ownTopic(
   // The records of taskd.apps begin with field 1. A RunDetail or an Erasure doesn't have that field.
   if (type !== 0 && partitions === 1 && value[0]! >> 3 > 1) return history;
   if (type !== 0) return { name: partitions === 1 ? appsTopicName : groupsTopic, config: {} };
-  if (key !== undefined) {
+  // Above a log's start, a wipe removes the key and the value only from log lines.
+  if (key !== undefined || value === noBytes) {
     return { name: runLogsTopicName, config: { retentionMs: logRetentionMs, retentionBytes: logRetentionBytes } };
   }
   const ended = tryDecode(taskd.EndedRun, value)?.run;
