@@ -11,6 +11,10 @@ export const wipeMutants: MutantList = {
       edits: [['roles/broker/wipe/cluster-wipe.js', 'inHistory?.[i] === false', 'true']],
     },
     {
+      name: 'lines are blanked although the history has not answered',
+      edits: [['roles/broker/wipe/cluster-wipe.js', 'inHistory?.[i] === false', 'inHistory?.[i] !== true']],
+    },
+    {
       name: 'a broker that was away is not told of the records that the leader has blanked',
       edits: [['roles/broker/wipe/cluster-wipe.js', 'withBlanked = !this.#hasSucceeded', 'withBlanked = false']],
     },

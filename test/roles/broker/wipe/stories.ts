@@ -1,6 +1,7 @@
 /** Wipes in whole clusters. They throw instead of using tap, so that the mutants can run them too. */
 import { deepEqual, equal, match, ok, rejects } from 'node:assert/strict';
 import { ErrorCode } from '../../../../src/client/client.js';
+import { HistoryService } from '../../../../src/roles/broker/history/history-service.js';
 import { app, WipeCluster } from './wipe-cluster.js';
 
 export const wipeStories: readonly (readonly [title: string, run: () => Promise<void>])[] = [
@@ -46,12 +47,17 @@ export const wipeStories: readonly (readonly [title: string, run: () => Promise<
   ],
 
   [
-    'runs that only the history has keep their lines',
+    'runs that only the history has keep their lines, also while it cannot answer',
     async () => {
       const cluster = new WipeCluster(1, { endedRunsMax: 1 });
       const [alice, bob] = [await cluster.serve('alice'), await cluster.serve('bob')];
       await cluster.serve('carol');
       await cluster.erase(alice);
+      const { keptRuns } = HistoryService.prototype;
+      HistoryService.prototype.keptRuns = () => Promise.reject(new Error('it has gaps'));
+      await rejects(cluster.wipe(), /the history: it has gaps/).finally(() => {
+        HistoryService.prototype.keptRuns = keptRuns;
+      });
       await cluster.wipe();
       deepEqual(cluster.traces('alice'), []);
       deepEqual(cluster.lacking('bob', await cluster.read(bob)), []);
