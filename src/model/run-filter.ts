@@ -5,7 +5,7 @@ import { byName } from './labels.js';
 import { labelsProblem } from './policy-rules.js';
 
 const textLengthMax = 256;
-const parentsMax = 1_000;
+export const parentsMax = 1_000;
 
 /** Throws INVALID. */
 export function checkSearchText(text: string): void {

@@ -13,12 +13,13 @@ import type { App } from '../../link/schedulers.js';
 import { erasedRunsMax } from '../../model/erasure.js';
 import { replayRulesErasure } from '../../model/replay-rules.js';
 import { finalStates, type Run, type RunState } from '../../model/run.js';
+import { parentsMax } from '../../model/run-filter.js';
 import { parseRunId } from '../../model/run-id.js';
 import { taskd } from '../../net/wire/generated/messages.js';
 import { elapse } from '../../runtime/waiting.js';
 import type { OwnResults } from './own-results.js';
 import { RunLookup, type RunSources } from './run-lookup.js';
-import { foundRunOf, searchPageMax, searchPages } from './search-pages.js';
+import { foundRunOf, searchPages } from './search-pages.js';
 import type { ShardLog } from './shard-log.js';
 
 /** How long cancelled runs may compensate. */
@@ -151,8 +152,8 @@ export class RunEraser {
 
   async #children(ids: readonly string[]): Promise<Target[]> {
     const children: Target[] = [];
-    for (let from = 0; from < ids.length; from += searchPageMax) {
-      const filter = { parents: ids.slice(from, from + searchPageMax).map(parseRunId) };
+    for (let from = 0; from < ids.length; from += parentsMax) {
+      const filter = { parents: ids.slice(from, from + parentsMax).map(parseRunId) };
       for await (const { runs, hasHidden } of searchPages(this.#sources, { filter }, this.deadline)) {
         if (hasHidden) throw hiddenChild();
         for (const found of runs) children.push(targetOf(foundRunOf(found)));

@@ -5,6 +5,7 @@ import { checkBoolean, checkInteger, type DateLike, instantMs } from '../../base
 import { checkOptions, type OptionNames, shown } from '../../base/options.js';
 import { wholeRun } from '../../link/history-search.js';
 import { callDeadlineMs } from '../../link/schedulers.js';
+import { historyPageMax } from '../../model/history-limits.js';
 import { checkedLabels, type Labels } from '../../model/labels.js';
 import { checkedText } from '../../model/policy.js';
 import { type Run, type RunState, type RunWithValue, stateNumber, withValue } from '../../model/run.js';
@@ -12,7 +13,7 @@ import { parseRunId } from '../../model/run-id.js';
 import type { taskd } from '../../net/wire/generated/messages.js';
 import type { RunSources } from './run-lookup.js';
 import { formatSearchCursor, parseSearchCursor } from './search-merge.js';
-import { foundRunOf, positionOf, type SearchQuery, searchPageMax, searchPages } from './search-pages.js';
+import { foundRunOf, positionOf, type SearchQuery, searchPages } from './search-pages.js';
 
 /**
  * Which runs to find. All given conditions must be true. A condition that is undefined or empty is refused, because an
@@ -132,9 +133,9 @@ export async function* foundRuns(
 export async function foundPage(sources: RunSources, options: RunSearchPageOptions): Promise<RunSearchPage> {
   checkOptions(options, 'runs.searchPage', pageNames, remedies);
   const { limit = 100 } = options;
-  checkInteger(limit, 'limit', 1, searchPageMax);
+  checkInteger(limit, 'limit', 1, historyPageMax);
   // One more run tells whether another page follows.
-  const query = { ...queryOf(options), countMax: Math.min(limit + 1, searchPageMax) };
+  const query = { ...queryOf(options), countMax: Math.min(limit + 1, historyPageMax) };
   const endMs = sources.clock.monotonicMs() + fillMsMax;
   const isLate = (): boolean => sources.clock.monotonicMs() >= endMs;
   const runs: FoundRun[] = [];

@@ -1,14 +1,12 @@
 /** Drives `SearchMerge`: finds the shards of a search, and asks them and the history. */
 import { ErrorCode, isTaskdError, TaskdError } from '../../base/errors.js';
 import type { Deadline } from '../../link/deadline.js';
+import { historyPageMax } from '../../model/history-limits.js';
 import { finalStates, type Run, runOf, stateNumber } from '../../model/run.js';
 import type { taskd } from '../../net/wire/generated/messages.js';
 import { searchEndedRuns, searchRuns } from '../../net/wire/methods.js';
 import type { RunSources } from './run-lookup.js';
 import { type RunPosition, SearchMerge, type SourcePage } from './search-merge.js';
-
-/** The most runs in one answer, and the most `parents` in one filter. @internal */
-export const searchPageMax = 1_000;
 
 const endedNumbers: ReadonlySet<taskd.RunState> = new Set([...finalStates].map(stateNumber));
 
@@ -40,7 +38,7 @@ export function foundRunOf({ run, argumentsBytes, resultBytes }: taskd.FoundRun)
 /** Yields the matching runs, highest position first. A page can be empty. The last one has no `next`. @internal */
 export async function* searchPages(
   { schedulers, brokers }: Pick<RunSources, 'schedulers' | 'brokers'>,
-  { filter, before: start, countMax = searchPageMax, withPayloads = false, signal }: SearchQuery,
+  { filter, before: start, countMax = historyPageMax, withPayloads = false, signal }: SearchQuery,
   deadline: Deadline = schedulers.queryDeadline(),
 ): AsyncGenerator<MergedPage, void, undefined> {
   const merge = new SearchMerge(positionOf, start);
