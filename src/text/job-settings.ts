@@ -61,7 +61,7 @@ export interface Setting extends Form, Pick<NamedSetting, 'name' | 'of'> {
 
 const anyCount = parseCount(0, Number.MAX_SAFE_INTEGER);
 
-function period(minMs: number, maxMs: number): Form {
+export function period(minMs: number, maxMs: number): Form {
   const parse = (text: string): number => {
     const ms = parseDurationTo(maxMs)(text);
     if (ms >= minMs) return ms;

@@ -5,11 +5,15 @@ import { Writable } from 'node:stream';
 export function ask(question: string): Promise<string> {
   const lines = createInterface({ input: process.stdin, output: process.stderr, historySize: 0 });
   return new Promise((resolve) => {
-    // Ctrl-C closes the interface too.
-    lines.once('close', () => resolve(''));
-    lines.question(question, (answer) => {
-      resolve(answer);
+    let answer: string | undefined;
+    lines.question(question, (line) => {
+      answer = line;
       lines.close();
+    });
+    // Ctrl-C closes the interface too.
+    lines.once('close', () => {
+      if (answer === undefined) process.stderr.write('\n');
+      resolve(answer ?? '');
     });
   });
 }

@@ -30,7 +30,9 @@ const entry = namedObject('AuditEntry', {
   changes: z
     .array(namedObject('FieldChange', { field: text, before: z.unknown(), after: z.unknown() }))
     .describe('The fields that differ; null is the default. For "days", the days that were removed and added'),
-  valuesDropped: z.boolean().describe('The trail has dropped the old and new value to make room'),
+  valuesDropped: z
+    .boolean()
+    .describe('The trail has dropped the old and new value to make room, or their run was erased'),
 });
 
 export const auditRoutes: readonly Route[] = [

@@ -235,7 +235,7 @@ async function removeAndErase(
     const deletion = await contentsOf(session, app).then(
       (contents) => `app ${app} would be deleted with ${contents}`,
       (error: unknown) =>
-        isTaskdError(error, ErrorCode.NOT_FOUND) ? `app ${app} doesn't exist` : Promise.reject(error),
+        isTaskdError(error, ErrorCode.NOT_FOUND) ? `app ${app} is deleted already` : Promise.reject(error),
     );
     const runs = countedRuns(await countRuns(session, { app }));
     if (!(await confirmErasure(session, `${deletion}, and its runs would be erased: ${runs}`))) return ExitCode.USAGE;

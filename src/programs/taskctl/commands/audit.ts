@@ -38,7 +38,7 @@ const replaces: Column<AuditEntry> = [
 const change: Column<AuditEntry> = ['CHANGE', changeText, 'prose'];
 
 function changeText(entry: AuditEntry): string {
-  if (entry.valuesDropped) return '(values dropped to make room)';
+  if (entry.valuesDropped) return '(values dropped to make room, or erased)';
   const shown = (value: unknown): string =>
     value === null ? '-' : cut(jsonText(value).slice(0, 1_000), valueWidthMax);
   const texts = changesOf(entry).map(({ field, before, after }) => {

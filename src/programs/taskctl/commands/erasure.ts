@@ -4,10 +4,12 @@ import { ErrorCode, isTaskdError } from '../../../base/errors.js';
 import { definedFields } from '../../../base/options.js';
 import type { RunSearch } from '../../../client/client.js';
 import type { Selection } from '../../../client/jobs/bulk.js';
+import { retentionMsMax, retentionMsMin } from '../../../model/erasure.js';
 import { type Run, type RunState, runStates } from '../../../model/run.js';
 import { needing } from '../../../net/rpc/access.js';
 import { parseInstant } from '../../../text/instants.js';
-import { counted, exactDuration, parseDuration, parseRunId } from '../../../text/quantities.js';
+import { period } from '../../../text/job-settings.js';
+import { counted, exactDuration, parseRunId } from '../../../text/quantities.js';
 import { orNone } from '../../../text/typed-text.js';
 import { ExitCode } from '../../exit-codes.js';
 import { appName } from '../new-names.js';
@@ -95,12 +97,8 @@ export async function countRuns(
   counts: (run: Run) => boolean = () => true,
 ): Promise<number> {
   let count = 0;
-  try {
-    for await (const run of client.runs.search({ ...search, withValues: false })) {
-      if (!run.isErased && counts(run) && ++count > countedMax) break;
-    }
-  } catch (error) {
-    if (!isTaskdError(error, ErrorCode.NOT_FOUND)) throw error;
+  for await (const run of client.runs.search({ ...search, withValues: false })) {
+    if (!run.isErased && counts(run) && ++count > countedMax) break;
   }
   return count;
 }
@@ -118,12 +116,14 @@ const statesOf: Readonly<Record<Outcome, readonly RunState[]>> = {
   failed: ['DEAD', 'TIMED_OUT', 'REFUSED'],
 };
 
+const parseRetention = orNone(period(retentionMsMin, retentionMsMax).parse);
+
 export function addRetention(apps: Command, withSession: WithSession): void {
   apps
     .command('retention <app>')
     .description('show how long the ended runs of an app are kept, or change it; "none" restores the server\'s limits')
-    .option('--succeeded <duration>', 'for runs that have succeeded or were cancelled', orNone(parseDuration))
-    .option('--failed <duration>', 'for all other runs, including dead letters', orNone(parseDuration))
+    .option('--succeeded <duration>', 'for runs that have succeeded or were cancelled', parseRetention)
+    .option('--failed <duration>', 'for all other runs, including dead letters', parseRetention)
     .option('--yes', "don't ask if runs would expire now; required for that without a terminal")
     .addHelpText(
       'after',
@@ -149,7 +149,7 @@ Examples:
           return given === 'none' ? undefined : (given ?? before?.[`${outcome}Ms`]);
         });
         if (isChange) {
-          const count = flags.yes ? 0 : await countExpiring(session, app, flags);
+          const count = flags.yes || before === undefined ? 0 : await countExpiring(session, app, flags);
           const effect = `${countedRuns(count)} of ${app} would expire now`;
           if (count > 0 && !(await confirmErasure(session, effect))) return ExitCode.USAGE;
           await client.apps.setRetention(app, definedFields({ succeededMs, failedMs }));
@@ -171,7 +171,7 @@ async function countExpiring(session: CommandContext, app: string, flags: Retent
   let count = 0;
   for (const outcome of ['succeeded', 'failed'] as const) {
     const keptMs = flags[outcome];
-    if (typeof keptMs !== 'number' || keptMs >= session.nowMs) continue;
+    if (typeof keptMs !== 'number') continue;
     const untilMs = session.nowMs - keptMs;
     count += await countRuns(session, { app, states: statesOf[outcome], untilMs }, ({ endedMs }) => endedMs < untilMs);
   }

@@ -120,6 +120,7 @@ t.test('an erasure says how many runs it hits, and needs a yes', (t) =>
     t.match((await taskctl(stage, `runs get ${ids[2]}`)).out, /^erased +yes$/m);
 
     t.match(await taskctl(stage, 'apps remove a --erase'), { code: 2, err: /would be erased: 2 runs;/ });
+    t.equal((await taskctl(stage, 'apps rm mistyped --erase', 'y')).code, 3);
     await taskctl(stage, 'apps rm a --yes');
     t.match(await taskctl(stage, 'apps rm a --erase', 'y'), { code: 0, err: /would be erased: 2 runs\./ });
     t.equal(await erased(), 5);
@@ -135,6 +136,7 @@ t.test('a retention keeps its other time, and asks if runs would expire now', (t
     await stage.worker(processors);
     const id = await submit(stage, 'echo');
     await stage.elapse(90_000);
+    t.match(await taskctl(stage, 'apps retention a --succeeded 5s'), { code: 2, err: /at least 1m/ });
     t.match(await taskctl(stage, 'apps retention a --succeeded 1m'), { code: 2, err: /1 run of a would expire/ });
     t.equal((await taskctl(stage, 'apps retention a --succeeded 1h')).code, 0);
     t.equal((await taskctl(stage, `runs get ${id}`)).code, 0);
