@@ -40,6 +40,7 @@ const earlyBatchMin = 256;
 const farBehindRuns = 20_000;
 /** Maximum wait for all shards to load at startup. After that, writing begins with the shards that are ready. */
 const startMsMax = 60_000;
+const beforeAll: EndPosition = { cause: -1, run: -1 };
 
 /** The runs of one shard that must still be written. */
 interface Queue {
@@ -85,7 +86,10 @@ export class HistoryWriter {
   }
 
   start(): void {
-    for (const driver of this.#drivers) driver.onDispatched = () => this.#dispatched(driver);
+    for (const driver of this.#drivers) {
+      driver.onDispatched = () => this.#dispatched(driver);
+      driver.isHistoryBehind = () => this.#isBehind(driver);
+    }
     this.#plan(roundMs);
   }
 
@@ -119,6 +123,12 @@ export class HistoryWriter {
     if (written === undefined) return 0;
     const isComplete = this.hasAllEvictedRuns(driver) && driver.core.unwritten.after(written).length === 0;
     return isComplete ? driver.core.nextOffset : Math.max(0, written.cause);
+  }
+
+  /** See `ShardDriver.isHistoryBehind`. A low disk takes no history, so waiting for it would never end. */
+  #isBehind(driver: ShardDriver): boolean {
+    if (driver.state !== 'active' || this.#drivers.some(({ log }) => log.pressure?.wasLow)) return false;
+    return isAfter(driver.core.unwritten.evicted, this.#queues.get(driver)?.written ?? beforeAll);
   }
 
   #plan(delayMs: number): void {
@@ -221,7 +231,7 @@ export class HistoryWriter {
     const ends = new Map((await this.#deps.historyEnds()).map((end) => [end.shard, end]));
     for (const driver of active) {
       if (this.#queues.has(driver)) continue;
-      const taken = ends.get(driver.shard) ?? { cause: -1, run: -1 };
+      const taken = ends.get(driver.shard) ?? beforeAll;
       this.#queues.set(driver, {
         driver,
         taken,

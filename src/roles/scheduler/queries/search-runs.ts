@@ -5,6 +5,7 @@
 import { notReady } from '../../../base/errors.js';
 import { historyPageBytes, historyPageMax, historyTextBytesMax } from '../../../model/history-limits.js';
 import { checkedFilter } from '../../../model/run-filter.js';
+import { isFinal } from '../../../model/run.js';
 import { formatRunId } from '../../../model/run-id.js';
 import type { ServerCall } from '../../../net/rpc/service.js';
 import { taskd } from '../../../net/wire/generated/messages.js';
@@ -48,9 +49,18 @@ export function answerSearchRuns(
     const appId = filter.app === '' ? undefined : (await apps.resolve(filter.app, false)).appId;
     const mayView = (id: number): boolean => peer.principal === undefined || mayViewApp(apps.nameOf(id), peer);
     const page = await pageOf(services, driver, request, { shard: driver.shard, filter, appId, mayView });
+    // Neither the shard nor the history would find such a run.
+    if (mayMatchEnded(filter) && driver.isHistoryBehind()) {
+      const problem = `some ended runs of shard ${driver.shard} are not in the history yet`;
+      throw notReady(`${problem}: try again, and check the server's log if this lasts`, 250);
+    }
     call.reply({ ...page, extraShards: appId === undefined ? [] : apps.extraShards(appId) });
   };
   queries.whenApplied(driver, undefined, call, () => void answer().catch((error: unknown) => call.fail(error)));
+}
+
+function mayMatchEnded({ states, onlyDeadLetters }: taskd.RunFilter): boolean {
+  return !onlyDeadLetters && (states.length === 0 || states.some(isFinal));
 }
 
 async function pageOf(

@@ -139,6 +139,8 @@ export class ShardDriver {
   checkpointShare = 0;
   /** Called after each turn that has sent runs to workers. */
   onDispatched: () => void = () => {};
+  /** True while the shard may have forgotten ended runs that are still on their way to the history. */
+  isHistoryBehind: () => boolean = () => false;
 
   constructor(runtime: Runtime, shard: number, log: TaskLog, owner: SchedulerProcess) {
     this.#runtime = runtime;
