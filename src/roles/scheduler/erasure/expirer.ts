@@ -7,6 +7,7 @@ import type { AppDirectory } from '../apps/app-directory.js';
 import { inParts } from '../core/checkpoints/section.js';
 import type { App } from '../core/dispatch/ready-queue.js';
 import { unrelayedMax } from '../core/erasure/erasures.js';
+import type { ExpiryQuery } from '../core/erasure/expiry.js';
 import type { HistoryWriter } from '../history/history-writer.js';
 import type { ShardDriver } from '../shard/shard-driver.js';
 
@@ -70,7 +71,7 @@ export class Expirer {
     // Any shard may have raised a retention, or may have a job that needs a result.
     if (!this.#drivers.every(({ isCurrent, isDamaged }) => isCurrent || isDamaged)) return [];
     const inputs = new Set(this.#drivers.flatMap((each) => each.core.checkpoints.inputsFrom(shard)));
-    const expired = views.expiredRuns({
+    const query: ExpiryQuery = {
       retentionOf: (appId) => retentions.get(appId),
       // Each of the two clocks can be ahead, which would drop runs early.
       nowMs: Math.min(views.logTimeMs(this.#clock.monotonicMs()), this.#clock.wallMs()),
@@ -78,13 +79,17 @@ export class Expirer {
       endedBefore: (driver.log.pressure?.wasLow ? undefined : this.#history?.writtenBefore(driver)) ?? core.nextOffset,
       isInput: (job, cause, { isLatest }) =>
         inputs.has(cause) || (isLatest && this.#drivers.some((each) => each.core.views.hasDownstream(job))),
-    });
+    };
+    const expired = views.expiredRuns(query);
     return [...retentions.keys()].flatMap((appId) => {
       const parts = [...inParts(expired.get(appId) ?? [], recordRunsMax)];
       // A busy shard forgets runs before they expire. Their records must be swept too, and an empty list asks for that.
       if (parts.length === 0 && views.app(appId)!.hasForgotten && !erasures.needsSweep) parts.push([]);
-      const type = taskd.RecordType.RUNS_EXPIRED;
-      return parts.map((runs) => ({ type, value: taskd.RunsExpired.encode({ epoch, appId, runs }).finish() }));
+      const audited = [...inParts(views.auditedRuns(appId, query), recordRunsMax)];
+      return [...parts.map((runs) => ({ runs })), ...audited.map((audited) => ({ audited }))].map((ids) => ({
+        type: taskd.RecordType.RUNS_EXPIRED,
+        value: taskd.RunsExpired.encode({ epoch, appId, ...ids }).finish(),
+      }));
     });
   }
 

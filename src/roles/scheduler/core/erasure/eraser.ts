@@ -78,13 +78,15 @@ export class Eraser {
   }
 
   /** RunsExpired: like an erasure, but nothing is cancelled, the history isn't told, and the shard forgets the runs. */
-  expired({ appId, runs: given }: taskd.RunsExpired, offset: number, appendMs: number): void {
+  expired({ appId, runs: given, audited }: taskd.RunsExpired, offset: number, appendMs: number): void {
     const { runs, queues, relations, erasures } = this.#state;
     const isSpared = (row: number): boolean => row !== 0 && (runs.isLive(row) || relations.mayRepeat(runs, row));
     const ids = new Set(given.filter((run) => !isSpared(runs.find(run))));
     const entry = erasures.entry(appId, offset, appendMs);
     const app = queues.app(appId);
     app.hasForgotten = false;
+    const forgotten = new Set(audited);
+    if (forgotten.size > 0) this.#dropAudited(app, (run) => forgotten.has(run));
     if (ids.size === 0) return;
     const isChosen = among(ids);
     for (const run of ids) this.#eraseRow(entry, run);
@@ -171,16 +173,20 @@ export class Eraser {
 
   /** Clears the app's state that outlasts the rows of runs. */
   #dropValues(app: App, { records }: Unrelayed, isChosen: IsChosen): void {
-    const { jobs, audit } = this.#state;
+    const { jobs } = this.#state;
     app.idempotencyKeys?.hash(isChosen);
     app.outboxKeys?.dropRefusals(isChosen);
-    audit.dropValues(app.id, ({ run, action }) => run >= 0 && action !== 'run.erase' && isChosen(run));
+    this.#dropAudited(app, isChosen);
     const without = (success: Success): Success => {
       const isNew = !success.isErased && isChosen(success.run);
       if (isNew) records.push(success.cause);
       return { ...success, isErased: success.isErased || isNew, newer: success.newer && without(success.newer) };
     };
     for (const job of jobs.ofApp(app.id)) if (job.success !== undefined) job.success = without(job.success);
+  }
+
+  #dropAudited(app: App, isChosen: IsChosen): void {
+    this.#state.audit.dropValues(app.id, ({ run, action }) => run >= 0 && action !== 'run.erase' && isChosen(run));
   }
 
   #groupsOf(app: App): Set<PartGroup> {

@@ -55,6 +55,23 @@ export function expiredRuns(state: ShardState, query: ExpiryQuery): Map<number, 
   return found;
 }
 
+/**
+ * Returns the forgotten runs of an app that may have expired, and whose audit entries still have values. The shard no
+ * longer knows when and how they ended, so the shorter retention counts, from the time of the entry.
+ */
+export function auditedRuns({ runs, audit }: ShardState, appId: number, query: ExpiryQuery): number[] {
+  const { succeededMs, failedMs } = query.retentionOf(appId)!;
+  const beforeMs = query.nowMs - Math.min(succeededMs || failedMs, failedMs || succeededMs);
+  const found = new Set<number>();
+  for (const series of audit.series()) {
+    if (series.appId !== appId || series.isBare) continue;
+    for (const { run, timeMs, action } of series.entries) {
+      if (run >= 0 && timeMs <= beforeMs && action !== 'run.erase' && runs.find(run) === 0) found.add(run);
+    }
+  }
+  return [...found];
+}
+
 function latestOf(success: Success | undefined): Success[] {
   return success === undefined ? [] : success.newer === null ? [success] : [success, success.newer];
 }

@@ -5,7 +5,7 @@ import type { Control } from '../dispatch/control.js';
 import type { App } from '../dispatch/ready-queue.js';
 import type { Unconfirmed } from '../dispatch/recalls.js';
 import { heldBack } from '../dispatch/worker-health.js';
-import { type ExpiryQuery, expiredRuns } from '../erasure/expiry.js';
+import { auditedRuns, type ExpiryQuery, expiredRuns } from '../erasure/expiry.js';
 import { backfillEndMs } from '../jobs/backfills.js';
 import type { Dependencies, FoundSuccess } from '../jobs/dependencies.js';
 import type { JobPlanner } from '../jobs/job-planner.js';
@@ -124,6 +124,10 @@ export class Views {
 
   expiredRuns(query: ExpiryQuery): Map<number, number[]> {
     return expiredRuns(this.#state, query);
+  }
+
+  auditedRuns(appId: number, query: ExpiryQuery): number[] {
+    return auditedRuns(this.#state, appId, query);
   }
 
   appIds(): Iterable<number> {
