@@ -116,9 +116,9 @@ export class FileMirror {
     return this.#mirrorTerm;
   }
 
-  /** See `MirrorFolder.removeArtifactCopies`. */
-  removeArtifactCopies(): Promise<void> {
-    return this.#lifetime.run(() => this.#parts.folder.removeArtifactCopies());
+  /** See `MirrorFolder.removeOldCopies`. */
+  removeOldCopies(): Promise<void> {
+    return this.#lifetime.run(() => this.#parts.folder.removeOldCopies());
   }
 
   /** Stops the mirror. Resolves once its pending disk operations have finished. */

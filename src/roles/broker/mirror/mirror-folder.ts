@@ -127,10 +127,11 @@ export class MirrorFolder {
     return [...lacking.values()];
   }
 
-  /** Deletes the downloads of artifacts that an earlier process left unfinished. */
-  async removeArtifactCopies(): Promise<void> {
-    const folder = `${this.#artifacts}/copies`;
-    if (await this.#files.exists(folder)) await this.#make(folder);
+  /** Deletes the downloads that an earlier process left unfinished. */
+  async removeOldCopies(): Promise<void> {
+    for (const folder of [`${this.#artifacts}/copies`, `${this.#history}/copies`]) {
+      if (await this.#files.exists(folder)) await this.#make(folder);
+    }
   }
 
   /** Deletes unfinished uploads left from this broker's time as the leader. Deletes only while `isFollower` is true. */

@@ -157,7 +157,7 @@ export class ReplicatedBroker {
       this.#wipe(call, (folder) => folder.blankLog(order, signal));
     });
     services.onCall(finishWipe, (_request, call) =>
-      this.#wipe(call, (folder) => this.#mirror.removeArtifactCopies().then(() => folder.finish(signal))),
+      this.#wipe(call, (folder) => this.#mirror.removeOldCopies().then(() => folder.finish(signal))),
     );
   }
 

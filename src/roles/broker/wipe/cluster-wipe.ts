@@ -159,8 +159,8 @@ class Round {
         );
       }
     }
+    await storage.mirrorTerm?.folder.removeOldCopies();
     await this.#try('the leading broker', async () => this.#leave(await folder.finish(signal)));
-    await storage.mirrorTerm?.folder.removeArtifactCopies();
     await this.#onPeers(async ({ caller }) => (await caller.call(finishWipe, {}, { signal })).message.left);
   }
 

@@ -8,6 +8,7 @@ import { type FieldPath, recordContent } from '../../../storage/batch/blank.js';
 import type { LogStore } from '../../../storage/log/log-store.js';
 import { OffsetSet } from '../../../storage/log/offset-set.js';
 import { replicaFolder } from '../../../storage/log/replica-state.js';
+import { isMissing } from '../artifacts/artifact-files.js';
 import { backupIsRunning, heldName } from '../backup/held-files.js';
 
 /** A wipe reads at most 64 MiB per second. */
@@ -66,14 +67,26 @@ export class FolderWipe {
     });
   }
 
-  /** Call this last. Waits until no backup keeps deleted files. */
+  /** Call this last. Waits until no backup keeps deleted files, and makes the deletions durable. */
   finish(stopping: AbortSignal): Promise<string[]> {
     return this.#patiently(stopping, async () => {
       const names = (await this.#runtime.files.list(this.#folder)).map(({ name }) => name);
       if (names.includes(heldName)) throw backupIsRunning();
+      for (const name of ['artifacts', 'history']) await this.#syncFolders(`${this.#folder}/${name}`);
       const replaced = names.filter((name) => name.startsWith('before-restore-'));
       return replaced.map((name) => `${this.#folder}/${name} has the data from before a restore: delete it.`);
     });
+  }
+
+  /** Otherwise a loss of power could bring back files that were deleted below `folder`. */
+  async #syncFolders(folder: string): Promise<void> {
+    const { files } = this.#runtime;
+    try {
+      for (const { name, isFolder } of await files.list(folder)) if (isFolder) await this.#syncFolders(`${folder}/${name}`);
+      await files.syncFolder(folder);
+    } catch (error) {
+      if (!isMissing(error)) throw error;
+    }
   }
 
   async #patiently<T>(stopping: AbortSignal, work: () => Promise<T>): Promise<T> {
