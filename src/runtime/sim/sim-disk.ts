@@ -141,10 +141,17 @@ export class SimDisk {
 
   syncFolder(path: string): void {
     const folder = this.#folder(path);
-    const rest: NameChange[][] = [];
+    let rest: NameChange[][] = [];
     for (const changes of this.#unsynced) {
-      if (changes.some((change) => change.folder === folder)) apply(changes);
-      else rest.push(changes);
+      if (!changes.some((change) => change.folder === folder)) {
+        rest.push(changes);
+        continue;
+      }
+      apply(changes);
+      // Once a file has moved here from another folder for good, its creation there must not become durable later.
+      const [from] = changes as [NameChange];
+      if (from.folder === folder) continue;
+      rest = rest.filter((earlier) => earlier.length > 1 || earlier[0]!.folder !== from.folder || earlier[0]!.name !== from.name);
     }
     this.#unsynced = rest;
   }
