@@ -681,7 +681,8 @@ export class RunMachine {
   #partEnded(part: Part, row: number, cause: number): void {
     const { runs, relations, keepsDecisions } = this.#state;
     const { group } = part;
-    group.ended(part, runs.state.get(row), cause);
+    // A part that was erased while it ran ends with a report, which may have its result.
+    group.ended(part, runs.state.get(row), runs.isErased(row) ? -1 : cause);
     if (runs.isDeadLetter(row)) group.deadLetters++;
     const parent = runs.find(group.parent);
     runs.touch(parent);
