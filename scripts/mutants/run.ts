@@ -24,6 +24,7 @@ import { deadlineMutants } from './deadlines.js';
 import { debounceMutants } from './debounce.js';
 import { delayMutants } from './delay.js';
 import { detachedMutants } from './detached.js';
+import { erasureMutants } from './erasure.js';
 import { foldersMutants } from './folders.js';
 import { fullDiskMutants } from './full-disk.js';
 import { fullMemoryMutants } from './full-memory.js';
@@ -67,6 +68,7 @@ const lists: readonly MutantList[] = [
   artifactMutants,
   wipeMutants,
   historyMutants,
+  erasureMutants,
   registryMutants,
   schedulerCoreMutants,
   schedulerOutagesMutants,

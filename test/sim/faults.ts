@@ -68,7 +68,7 @@ export class Faults {
   #sleeper: SimProcess | undefined;
   #isOver = false;
 
-  constructor(world: SimWorld, processes: readonly SimProcess[], keeper: SimProcess) {
+  constructor(world: SimWorld, processes: readonly SimProcess[], keeper: SimProcess, without: readonly Fault[] = []) {
     this.#world = world;
     this.#keeper = keeper;
     this.#processes = processes;
@@ -76,7 +76,7 @@ export class Faults {
     // Some worlds have many faults, others few.
     const everyMs = 300 * 2 ** (this.#random.unit() * 4);
     this.#skew = [0.3, 1, 2, 3, 4][this.#random.below(5)]!;
-    const weights = kinds.map((kind) => [kind, this.#random.below(4)] as const);
+    const weights = kinds.map((kind) => [kind, without.includes(kind) ? 0 : this.#random.below(4)] as const);
     this.#plan = new FaultPlan(world, this.#random, everyMs, weights);
   }
 

@@ -3,6 +3,7 @@ import { runArtifactsSeed } from './artifacts-scenario.js';
 import { runBadWorkersSeed } from './bad-workers-scenario.js';
 import { runConsumeSeed } from './consume-scenario.js';
 import { runDelayedSeed } from './delayed-scenario.js';
+import { runErasureSeed } from './erasure-scenario.js';
 import { runFoldersSeed } from './folders-scenario.js';
 import { runFullDiskSeed } from './full-disk-scenario.js';
 import { runFullMemorySeed } from './full-memory-scenario.js';
@@ -39,6 +40,7 @@ export const worlds: readonly World[] = [
   { name: 'bad-workers', run: runBadWorkersSeed },
   { name: 'adoption', run: runAdoptionSeed },
   { name: 'cleaner', run: runCleanerSeed },
+  { name: 'erasure', run: runErasureSeed },
   { name: 'rot', run: runRotSeed },
   { name: 'restore', run: runRestoreSeed },
   { name: 'full-disk', run: runFullDiskSeed },

@@ -151,7 +151,9 @@ export class SimDisk {
       // Once a file has moved here from another folder for good, its creation there must not become durable later.
       const [from] = changes as [NameChange];
       if (from.folder === folder) continue;
-      rest = rest.filter((earlier) => earlier.length > 1 || earlier[0]!.folder !== from.folder || earlier[0]!.name !== from.name);
+      rest = rest.filter(
+        (earlier) => earlier.length > 1 || earlier[0]!.folder !== from.folder || earlier[0]!.name !== from.name,
+      );
     }
     this.#unsynced = rest;
   }

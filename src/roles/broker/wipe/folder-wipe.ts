@@ -82,7 +82,8 @@ export class FolderWipe {
   async #syncFolders(folder: string): Promise<void> {
     const { files } = this.#runtime;
     try {
-      for (const { name, isFolder } of await files.list(folder)) if (isFolder) await this.#syncFolders(`${folder}/${name}`);
+      for (const { name, isFolder } of await files.list(folder))
+        if (isFolder) await this.#syncFolders(`${folder}/${name}`);
       await files.syncFolder(folder);
     } catch (error) {
       if (!isMissing(error)) throw error;
