@@ -1,5 +1,6 @@
 /** Apps with jobs, workers and runs in several states, for pictures and measurements of the console. */
 import { once } from 'node:events';
+import { setTimeout as elapse } from 'node:timers/promises';
 import { silentLogger } from '../src/base/logger.js';
 import type { TaskdClient } from '../src/client/client.js';
 import { type RunContext, Worker } from '../src/worker/worker.js';
@@ -27,13 +28,42 @@ const jobs = [
   ['search', 'reindex', 'index', '15 2 * * *', undefined],
 ] as const;
 
-const labels = {
+const about = {
   invoices: { description: 'Charges the orders of the day before', owner: 'Payments' },
   dunning: { description: 'Reminds customers of unpaid bills', owner: 'Payments' },
   digest: { description: 'Tells each user what is new', owner: 'Mei Lin' },
   newsletter: { description: 'Sends the monthly letter', owner: 'Marketing' },
   reindex: { description: 'Rebuilds the product index', owner: 'Jonas Weber' },
 } as const;
+
+const slowly =
+  <T>(ms: number, value: T) =>
+  (): Promise<T> =>
+    elapse(ms, value);
+
+/** A flow with two children, of which one may wait for a signal. */
+const flows = {
+  checkout: async (order: Order, { step, sleep, call }: RunContext) => {
+    await step('reserve', slowly(300, { items: 3 }));
+    await step('charge', slowly(600, 'ch_4711'));
+    await sleep('cool-off', 500);
+    await Promise.all([
+      call('invoice', { processor: 'invoice' }),
+      call('ship', { processor: 'ship', arguments: order }),
+    ]);
+  },
+  invoice: (_: unknown, { step }: RunContext) => step('render', slowly(700, 'invoice.pdf')),
+  ship: async ({ isEndless }: Order, { step, waitFor }: RunContext) => {
+    await step('print-label', slowly(400, 'parcel 0034'));
+    if (isEndless) await waitFor('delivered', { timeoutMs: 3 * 86_400_000 });
+  },
+};
+
+/** Submits an order of `tenant`, and resolves with the id of its flow. */
+export async function submitOrder(client: TaskdClient, tenant: string, number: number, order: Order): Promise<string> {
+  const labels = { tenant, order: `A-${number}` };
+  return (await client.runs.submit('shop', { processor: 'checkout', arguments: order, labels })).id;
+}
 
 async function fill(client: TaskdClient, jobCount: number): Promise<void> {
   const common = { zone: 'Europe/Berlin', arguments: { region: 'eu' }, retry: { attemptsMax: 1 } };
@@ -51,7 +81,7 @@ async function fill(client: TaskdClient, jobCount: number): Promise<void> {
     );
   }
   for (const [app, name, processor, cron, error] of jobs) {
-    await client.jobs.put(app, name, { ...common, ...labels[name], processor, cron });
+    await client.jobs.put(app, name, { ...common, ...about[name], processor, cron });
     for (const order of [{}, {}, { error }]) {
       await client.runs.result((await client.jobs.run(app, name, { arguments: { region: 'eu', ...order } })).id);
     }
@@ -81,6 +111,8 @@ export async function withSamples<T>(
         processors: { [processor]: work },
       }),
   );
+  const { servers } = server;
+  workers.push(new Worker({ servers, app: 'shop', workerId: 'shop-1', logger: silentLogger, processors: flows }));
   try {
     await Promise.all(workers.map((worker) => worker.start()));
     await fill(server.client, jobCount);

@@ -42,15 +42,15 @@ export function actionsOn(page: Page): Record<string, readonly Step[]> {
       button('Run', job),
       () => dialog.locator('textarea').fill('{"region":"us"}'),
       button('Run', dialog),
-      see('SUCCEEDED'),
+      see('"customers"'),
     ],
     readLog: [app, link('Log', job), see('batch 3 of 5')],
-    findFailures: [link('Failures in the last 24 hours'), see('billing-')],
+    findFailures: [link('Failures in the last 24 hours'), see('answered 503')],
     seeWhy: [count('images', 'waiting'), see(inEnglish({ code: 'noWorker', processor: 'resize' }))],
     changeTime: [app, link('Edit', job), type('Cron expression', '5 6 * * *'), button('Save'), see('Fired / skipped')],
     stopAndStart: [app, button('Pause', job), button('Resume', job), see('Resume: 1 done')],
     kill: [count('search', 'running'), button('Cancel run'), see('Cancel run: 1 done')],
-    replay: [count('billing', 'dead'), button('Replay', page.locator('main > .rows')), see('Replay: 1 done')],
+    replay: [count('billing', 'dead'), button('Replay', page.locator('.runs')), see('Replay: 1 done')],
     seeWorkers: [link('Workers'), see('search-5')],
   };
 }

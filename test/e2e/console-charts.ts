@@ -21,6 +21,8 @@ export async function useCharts(t: Test, page: Page, client: TaskdClient, server
   const chart = (name: string) => page.getByRole('img', { name, exact: true });
   await page.getByRole('img', { name: /^Successes: [1-9]/ }).waitFor();
   await page.evaluate(`location.hash = '#/apps/${app}/charts'`);
+  await chart('Failures: 1').waitFor();
+  t.equal(await page.getByText(/^Hatched/).count(), 0, 'by default the charts begin at the first run');
   await page.getByLabel('Period of the charts').selectOption('Last hour');
   for (const name of ['Successes: 1', 'Failures: 1', 'Backlog: up to 1']) await chart(name).waitFor();
   await page.getByText(/^Hatched: the history is incomplete before/).waitFor();
@@ -37,9 +39,9 @@ export async function useCharts(t: Test, page: Page, client: TaskdClient, server
   const { points } = await client.runs.chart({ app, job, periodMs: 3_600_000 });
   const step = points.findIndex(({ failed }) => failed === 1);
   await bars.click({ position: { x: (width * (step + 0.5)) / points.length, y: 10 } });
-  await page.waitForURL(/#\/history/);
+  await page.waitForURL(/#\/runs/);
   const filters = new URLSearchParams(page.url().split('?')[1]);
-  t.match(Object.fromEntries(filters), { app, job, state: 'failed' });
+  t.match(Object.fromEntries(filters), { app, job, state: 'failed', by: 'end' });
   const [sinceMs, untilMs] = ['since', 'until'].map((name) => Date.parse(`${filters.get(name)}Z`));
   t.equal(untilMs! - sinceMs!, 60_000, 'a click on a bar leads to its minute');
   // The page's chart is a step behind `points` if a minute began in between.

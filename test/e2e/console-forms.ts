@@ -19,7 +19,7 @@ export async function runShownArguments(t: Test, page: Page, client: TaskdClient
   await shown(page, 'The arguments of the job have changed');
   t.equal(await dialog.getByRole('textbox').inputValue(), 'new');
   await dialog.getByRole('button', { name: 'Run' }).click();
-  await page.getByRole('heading', { name: /^Run \d/ }).waitFor();
+  await page.getByRole('heading', { name: /^\w+ \d+:\d+$/ }).waitFor();
   t.equal((await client.runs.list('shown')).length, 1);
 }
 
@@ -40,6 +40,7 @@ export async function proposeValues(t: Test, page: Page, client: TaskdClient): P
   await field(page, 'processor').fill('export');
   await field(page, 'description').fill('Exports the orders');
   await field(page, 'owner').fill('数据组');
+  await field(page, 'labels').fill('tenant=acme');
   await click(page, 'Daily at 02:00');
   await page.locator('.fires').getByText('At 02:00').waitFor();
   await field(page, 'arguments').fill('{"day": 1');
@@ -50,6 +51,7 @@ export async function proposeValues(t: Test, page: Page, client: TaskdClient): P
   const made = await client.jobs.get('offers', 'new');
   t.has(made, { cron: '0 2 * * *', zone: 'Asia/Shanghai', description: 'Exports the orders', owner: '数据组' });
   t.equal(client.decode(made.arguments), 'day=1');
+  t.strictSame(made.labels, { tenant: 'acme' });
 
   await click(page, 'Run');
   await field(page, 'arguments').fill('[urgent] all');
@@ -59,7 +61,7 @@ export async function proposeValues(t: Test, page: Page, client: TaskdClient): P
   const request = page.waitForRequest('**/new/run');
   await click(page, 'Run');
   t.strictSame((await request).postDataJSON(), { arguments: '[urgent] all' });
-  await page.getByRole('heading', { name: /^Run \d/ }).waitFor();
+  await page.getByRole('heading', { name: /^\w+ \d+:\d+$/ }).waitFor();
 
   await visit(page, 'apps/offers/edit/old');
   await shown(page, '10:00:00 your time');
@@ -142,7 +144,7 @@ export async function nameArtifact(t: Test, page: Page, client: TaskdClient): Pr
   await click(page, 'Run');
   await shown(page, 'The arguments are in the artifact sha256:');
   await page.getByRole('dialog').getByRole('button', { name: 'Run' }).click();
-  await page.getByRole('heading', { name: /^Run \d/ }).waitFor();
+  await page.getByRole('heading', { name: /^\w+ \d+:\d+$/ }).waitFor();
 
   // The server never includes these.
   await client.jobs.put('forms', 'large', { processor: 'absent', arguments: 'x'.repeat(3_000_000) });

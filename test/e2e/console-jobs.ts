@@ -32,7 +32,7 @@ export async function findJobs(t: Test, page: Page, client: TaskdClient, mailOnl
   await rowCount(1);
   await rows
     .locator('.strip')
-    .getByRole('link', { name: `${id} DEAD` })
+    .getByRole('link', { name: `${id} Dead` })
     .click();
   await page.waitForURL(`**/runs/${encodeURIComponent(id)}`);
   await client.jobs.remove('mail', 'ledger');

@@ -22,6 +22,7 @@ const looks = [
 /** The buttons that open a dialog, by the kind of their page. */
 const dialogs: Readonly<Record<string, readonly string[]>> = {
   'apps/*/jobs': ['Many at once'],
+  'apps/*/runs': ['Many at once'],
   'apps/*/jobs/*': ['Run', 'Backfill'],
   'apps/*/settings': ['Edit', 'Delete app'],
   tokens: ['New token'],
@@ -44,9 +45,10 @@ async function fill(t: Test, client: TaskdClient, servers: string): Promise<stri
   t.teardown(() => worker.stop());
   await client.calendars.put(app, markup('calendar'), ['12-25']);
   const common = { processor, arguments: markup('arguments'), retry: { attemptsMax: 1 } };
-  const labels = { description: markup('description'), owner: markup('owner') };
-  const policy = { key: markup('key'), tags: [markup('tag')], calendars: [markup('calendar')] };
-  await client.jobs.put(app, job, { ...common, ...policy, ...labels, cron: '0 3 29 2 *' });
+  const about = { description: markup('description'), owner: markup('owner') };
+  const labels = { label: markup('label') };
+  const policy = { labels, key: markup('key'), tags: [markup('tag')], calendars: [markup('calendar')] };
+  await client.jobs.put(app, job, { ...common, ...policy, ...about, cron: '0 3 29 2 *' });
   await client.jobs.put(app, markup('next'), { ...common, after: [job] });
   const { id } = await client.jobs.run(app, job);
   await client.runs.result(id);

@@ -30,7 +30,6 @@ export async function useTimeline(t: Test, page: Page, client: TaskdClient, serv
   const { id } = await client.runs.submit('flow', { processor: 'checkout' });
   await page.evaluate(`location.hash = '#/runs/${id}'`);
   await row(`${markup} waitFor Waiting`).waitFor();
-  await row('Attempt 1 Waiting').waitFor();
   t.equal(await page.locator('main img').count(), 0, 'the name of a step stays text');
   await click('Send a signal');
   t.equal(await page.getByRole('dialog').getByLabel('Name').inputValue(), markup, 'the open wait is offered');
@@ -42,7 +41,7 @@ export async function useTimeline(t: Test, page: Page, client: TaskdClient, serv
 
   page.once('dialog', (question) => question.accept());
   await row('charge step').getByRole('button', { name: 'Replay from here' }).click();
-  await row(/^ship call Succeeded.*"box 7"/)
+  await row(/ship call .*"box 7" Succeeded/)
     .getByRole('link')
     .click();
   t.equal(charges, 2);
@@ -55,8 +54,9 @@ export async function useTimeline(t: Test, page: Page, client: TaskdClient, serv
   const waiting = await client.runs.submit('flow', { processor: 'absent' });
   await page.route('**/timeline', (route) => route.fulfill({ json: { steps, inbox: [], attempts: [] } }));
   await page.evaluate(`location.hash = '#/runs/${waiting.id}'`);
-  await click('Last page');
   await timeline.getByText('10,001 to 10,001 of 10,001').waitFor();
+  await click('First page');
+  await timeline.getByText('1 to 50 of 10,001').waitFor();
   await page.getByLabel('Name or state').fill('item 999');
   await timeline.getByText('1 to 11 of 11').waitFor();
 }

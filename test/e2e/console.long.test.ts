@@ -19,6 +19,7 @@ import { findJobs } from './console-jobs.js';
 import * as lists from './console-lists.js';
 import { visitAllPages } from './console-pages.js';
 import { usePolicies } from './console-policies.js';
+import { findAndErase } from './console-runs.js';
 import { signPeopleIn } from './console-signin.js';
 import { useTimeline } from './console-steps.js';
 import * as views from './console-views.js';
@@ -150,7 +151,7 @@ async function workWithJobs(t: Test, cluster: Cluster): Promise<void> {
   await shown(page, /cron "61 \* \* \* \*"/);
   await page.getByLabel('Cron expression').fill('0 8 * * 1');
   await page.getByLabel('Time zone').fill('Europe/Berlin');
-  await shown(page, /^Mon, .* 08:00:00/);
+  await shown(page, / 08:00:00 Mon$/);
   t.match(await page.locator('.fires').textContent(), 'ignore the start, the end, calendars');
   await page.getByLabel('Arguments').fill('{"to":"all","number":12345678901234567890}');
   await page.getByLabel('Attempts', { exact: true }).fill('1');
@@ -160,7 +161,7 @@ async function workWithJobs(t: Test, cluster: Cluster): Promise<void> {
 
   await button(page, 'Run').click();
   await page.getByRole('dialog').getByRole('button', { name: 'Run' }).click();
-  await shown(page, 'SUCCEEDED');
+  await shown(page, /^Succeeded$/);
   await shown(page, '"sentTo": "all"');
   await shown(page, 'sending to all <img src=x onerror="document.title=1"> =1+1');
   await shown(page, '50 % half');
@@ -172,14 +173,14 @@ async function workWithJobs(t: Test, cluster: Cluster): Promise<void> {
     .fill(JSON.stringify({ note: markup }));
   await page.getByRole('dialog').getByRole('button', { name: 'Run' }).click();
   await shown(page, 'sending to undefined');
-  await shown(page, 'RUNNING');
+  await shown(page, /^Running$/);
   cluster.proceed();
   await shown(page, 'giving up');
-  await shown(page, 'DEAD');
+  await shown(page, /^Dead$/);
   await shown(page, 'no recipient <img src=x');
   t.equal(await page.locator('main img').count(), 0, 'markup of users stays text');
 
-  const dead = await page.getByRole('heading', { name: /^Run / }).textContent();
+  const dead = await page.getByRole('heading', { level: 1 }).textContent();
   t.match((await cluster.chat.request(0)).text, /1 dead run.*weekly/, 'the alarm reaches the chat');
   await page.getByRole('link', { name: 'Overview' }).click();
   await page.getByRole('region', { name: 'Alarms' }).getByText('no recipient').waitFor();
@@ -191,11 +192,11 @@ async function workWithJobs(t: Test, cluster: Cluster): Promise<void> {
   await button(page, 'Replay').click();
   await page.getByRole('heading', { name: dead!, exact: true }).waitFor({ state: 'detached' });
   await shown(page, 'Replay of');
-  await shown(page, 'SUCCEEDED');
+  await shown(page, /^Succeeded$/);
 
   await page.getByRole('link', { name: 'weekly' }).click();
   await button(page, 'Pause').click();
-  await shown(page, /^paused$/);
+  await shown(page, /^Paused$/);
   await button(page, 'Resume').waitFor();
 
   await page.getByRole('link', { name: 'Edit' }).click();
@@ -219,7 +220,7 @@ async function workWithJobs(t: Test, cluster: Cluster): Promise<void> {
   for (const key of ['j', 'x', 'j', 'x']) await page.keyboard.press(key);
   await page.getByRole('toolbar').getByRole('button', { name: 'Resume' }).click();
   await shown(page, 'Resume: 1 done');
-  await page.getByText(/^paused$/).waitFor({ state: 'detached' });
+  await page.getByText(/^Paused$/).waitFor({ state: 'detached' });
 
   await page.getByRole('row', { name: 'weekly' }).getByRole('link', { name: 'Log' }).click();
   await shown(page, 'Replay of');
@@ -234,7 +235,7 @@ async function workWithJobs(t: Test, cluster: Cluster): Promise<void> {
   await shown(page, 'No consumer groups yet.');
   await page.getByRole('link', { name: 'Servers' }).click();
   await page.getByRole('link', { name: 'Name servers' }).click();
-  await shown(page, /^ready$/);
+  await shown(page, /^Ready$/);
   await page.getByRole('link', { name: 'Tokens' }).click();
   await button(page, 'New token').click();
   const dialog = page.getByRole('dialog');
@@ -275,15 +276,24 @@ async function searchHistory(t: Test, cluster: Cluster, client: TaskdClient): Pr
   );
   const only = (id: string): Promise<void> =>
     page.locator('tbody tr:only-child').getByText(id, { exact: true }).waitFor();
-  await page.getByRole('link', { name: 'Failures in the last 24 hours' }).click();
+  // The address that releases up to 0.2.0 had for these runs.
+  await page.evaluate(`location.hash = '#/history?state=failed&period=lastDay'`);
   await button(page, 'Export CSV').waitFor();
   await page.keyboard.press('/');
   await page.keyboard.type('PAST-');
   await only(bad);
   await page.getByLabel('State').selectOption('SUCCEEDED');
   await only(good);
-  await page.getByLabel('Time').selectOption('between');
-  const misses = { App: 'shop', Job: 'daily', Worker: 'other', Since: '2100-01-01T00:00', Until: '2020-01-01T00:00' };
+  await page.getByLabel('Time').selectOption('between end');
+  await button(page, 'More filters').click();
+  const misses = {
+    Processor: 'other',
+    Key: 'other',
+    Job: 'daily',
+    Worker: 'other',
+    Since: '2100-01-01T00:00',
+    Until: '2020-01-01T00:00',
+  };
   for (const [label, value] of Object.entries(misses)) {
     await page.getByLabel(label, { exact: true }).fill(value);
     await shown(page, 'No matching runs.');
@@ -298,7 +308,7 @@ async function searchHistory(t: Test, cluster: Cluster, client: TaskdClient): Pr
   await page.getByLabel('Worker').focus();
   for (const key of ['Escape', 'j', 'Enter']) await page.keyboard.press(key);
   await shown(page, 'Full size: 20 kB');
-  t.ok(await button(page, 'Run again').isDisabled(), 'incomplete arguments are not submitted again');
+  t.equal(await button(page, 'Run again').count(), 0, 'incomplete arguments are not submitted again');
 }
 
 async function runAgain(t: Test, cluster: Cluster, client: TaskdClient): Promise<void> {
@@ -312,8 +322,9 @@ async function runAgain(t: Test, cluster: Cluster, client: TaskdClient): Promise
     await route.fulfill({ json: { ...(await (await route.fetch()).json()), ...waiting } });
   });
   await page.evaluate(`location.hash = '#/runs/${binary.id}'`);
-  t.ok(await button(page, 'Run again').isDisabled(), 'bytes are not submitted again as JSON');
-  t.equal(await page.locator('dt:text-is("Duration") + dd').textContent(), '–');
+  await shown(page, binary.id);
+  t.equal(await button(page, 'Run again').count(), 0, 'bytes are not submitted again as JSON');
+  t.equal(await page.locator('dt:text-is("Duration")').count(), 0);
   await page.evaluate(`location.hash = '#/runs/${empty.id}'`);
   await button(page, 'Run again').click();
   const held = new Promise<Route>((resolve) => void page.route('**/again/run', resolve));
@@ -362,7 +373,7 @@ async function showHostileText(t: Test, cluster: Cluster, client: TaskdClient): 
   await visit(`runs/${id}`, 'the line has 1000000 characters');
   const log = await downloaded(page, 'Download');
   t.match(log, /#1 <img src=x.*\n.*title.*\n.*1000000 characters/);
-  await visit('history', job);
+  await visit('runs', id);
   const csv = await downloaded(page, 'Export CSV');
   t.match(csv, `"${id}","mail","'${job.replace('"', '""')}","'@SUM(1)","DEAD"`, 'formulas become text');
   t.notMatch(csv, /[;\n][=+\-@]/, 'also for spreadsheets with another separator');
@@ -387,7 +398,7 @@ t.test('the console', async (t) => {
   t.teardown(() => client.close());
   await t.test('an administrator works with jobs and runs', (t) => workWithJobs(t, cluster));
   await t.test('people sign in at a provider and by a link', (t) => signPeopleIn(t, cluster.browser));
-  await t.test('the history finds runs by each filter', (t) => searchHistory(t, cluster, client));
+  await t.test('ended runs are found by each filter', (t) => searchHistory(t, cluster, client));
   await t.test('hostile text harms no page, export or terminal', (t) => showHostileText(t, cluster, client));
   await t.test('Run again keeps the arguments, and a waiting run has no duration', (t) => runAgain(t, cluster, client));
   await t.test('charts count runs and lead to them', async (t) =>
@@ -436,6 +447,9 @@ t.test('the console', async (t) => {
   );
   await t.test('the timeline shows steps, sends signals and replays from a step', async (t) =>
     useTimeline(t, await openPage(t, cluster), client, cluster.admin),
+  );
+  await t.test('runs are found by a label, and erased', async (t) =>
+    findAndErase(t, await openPage(t, cluster), client, cluster.admin),
   );
   await t.test('every page passes axe-core, fits a phone, and keeps text as text', async (t) =>
     visitAllPages(t, await openPage(t, cluster), client, cluster.admin),

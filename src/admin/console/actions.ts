@@ -2,7 +2,8 @@ import { pathOf, send } from './api.js';
 import type { Job, Run, Submission } from './generated/api.js';
 import { attempt, notify } from './notices.js';
 import { may } from './rights.js';
-import { canCancel, isDead } from './run-states.js';
+import { canCancel, isDeadLetter } from './run-states.js';
+import { reasonsIn } from './run-tree.js';
 import { type TextKey, text } from './texts.js';
 
 /** An operation on one or more rows of a list. */
@@ -17,6 +18,8 @@ export interface Action<T> {
    * and by the number of rows otherwise.
    */
   readonly question?: TextKey;
+  /** The class of the action's own button. */
+  readonly look?: 'main' | 'danger';
 }
 
 /** True if the action applies to the row, and the user has the right for it. */
@@ -65,10 +68,18 @@ export const cancelRun: Action<Run> = {
   perform: ({ id }) => send('POST', pathOf(['runs', id, 'cancel'])),
 };
 
+/** The reasons of a run that waits until it is due. */
+export const delayCodes: readonly string[] = ['time', 'retry', 'debounceQuiet'];
+
 export const retryNow: Action<Run> = {
   name: 'retryNow',
   isAllowed: maySubmit,
-  applies: ({ state }) => state === 'RETRY_WAIT' || state === 'SCHEDULED',
+  look: 'main',
+  // A sleep, and a wait for a signal or a child, can't be cut short.
+  applies: ({ waitReason, due }) =>
+    reasonsIn(waitReason).some(
+      ({ code }) => code === 'stepRetry' || (delayCodes.includes(code) && Date.parse(due!) > Date.now()),
+    ),
   perform: ({ id }) => send('POST', pathOf(['runs', id, 'retry-now'])),
 };
 
@@ -83,7 +94,7 @@ export const endRun: Action<Run> = {
 export const replayRun: Action<Run> = {
   name: 'replay',
   isAllowed: maySubmit,
-  applies: isDead,
+  applies: isDeadLetter,
   perform: ({ id }) => send<{ id: string }>('POST', pathOf(['runs', id, 'replay'])),
 };
 
@@ -91,8 +102,17 @@ export const purgeRun: Action<Run> = {
   name: 'purge',
   isAllowed: mayManage,
   question: 'purgeSure',
-  applies: isDead,
+  applies: isDeadLetter,
   perform: ({ id }) => send('POST', pathOf(['runs', id, 'purge'])),
+};
+
+export const eraseRun: Action<Run> = {
+  name: 'erase',
+  isAllowed: mayManage,
+  question: 'eraseSure',
+  look: 'danger',
+  applies: ({ isErased }) => !isErased,
+  perform: ({ id }) => send('POST', pathOf(['runs', id, 'erase'])),
 };
 
 /** Maximum number of concurrent requests. Stays below the browser's limit of six connections per server. */
@@ -107,7 +127,7 @@ export async function performAll<T>(
   nameOf: (row: T) => string,
 ): Promise<boolean> {
   const left = rows.filter((row) => isOffered(action, row));
-  const what = left.length === 1 ? nameOf(left[0]!) : String(left.length);
+  const what = left.length === 1 ? nameOf(left[0]!) : text('manyRows', left.length);
   if (action.question !== undefined && !confirm(text(action.question, what))) return false;
   const done: string[] = [];
   const errors: string[] = [];
@@ -128,7 +148,7 @@ export async function performAll<T>(
   return true;
 }
 
-export type Startable = Pick<Run, 'app' | 'job' | 'processor' | 'priority' | 'key'> &
+export type Startable = Pick<Run, 'app' | 'job' | 'processor' | 'priority' | 'key' | 'labels'> &
   Pick<Submission, 'attemptsMax' | 'delaysMs' | 'timeoutMs'>;
 
 /**
@@ -136,11 +156,13 @@ export type Startable = Pick<Run, 'app' | 'job' | 'processor' | 'priority' | 'ke
  * request fails, shows the error and resolves with undefined.
  */
 export async function startRun(
-  { app, job, processor, attemptsMax, delaysMs, timeoutMs, priority, key }: Startable,
-  given: { arguments?: unknown },
+  { app, job, processor, attemptsMax, delaysMs, timeoutMs, priority, key, labels }: Startable,
+  given: { arguments?: unknown; labels?: unknown },
 ): Promise<string | undefined> {
   const path = job === null ? pathOf(['apps', app, 'runs']) : pathOf(['apps', app, 'jobs', job, 'run']);
   const body =
-    job === null ? { processor, attemptsMax, delaysMs, timeoutMs, priority, key, byHand: true, ...given } : given;
+    job === null
+      ? { processor, attemptsMax, delaysMs, timeoutMs, priority, key, labels, byHand: true, ...given }
+      : given;
   return (await attempt(() => send<{ id: string }>('POST', path, body)))?.id;
 }

@@ -8,8 +8,8 @@ import { firstLine } from './plain-text.js';
 import { count } from './quantities.js';
 import { isAdmin, may } from './rights.js';
 import { linkTo } from './router.js';
-import { text } from './texts.js';
-import { Ago, shownDuration } from './times.js';
+import { messageText, text } from './texts.js';
+import { shownDuration, Time } from './times.js';
 
 const refreshMs = 5_000;
 const overviewRowsMax = 5;
@@ -64,7 +64,11 @@ export function Alarms(): VNode {
               empty="alarmsOff"
               columns={[
                 { title: 'name', cell: ({ name }) => name },
-                { title: 'state', cell: ({ error }) => error ?? <span class="state good">{text('noError')}</span> },
+                {
+                  title: 'state',
+                  cell: ({ error }) =>
+                    error !== null ? messageText(error) : <span class="state good">{text('noError')}</span>,
+                },
                 { title: 'unsent', cell: ({ waiting }) => count(waiting) },
               ]}
               buttons={(row) => <ActionButton action={sendTrial} row={row} name={row.name} onDone={loaded.reload} />}
@@ -90,7 +94,7 @@ export function NewestAlarms(): VNode | null {
         ({ name, error }) =>
           error && (
             <p key={name} class="problem">
-              {text('failingReceiver', name, error)}
+              {text('failingReceiver', name, messageText(error))}
             </p>
           ),
       )}
@@ -132,7 +136,7 @@ function AlarmRows({ alarms, actions, onChanged }: AlarmRowsProps): VNode {
         },
         { title: 'app', cell: ({ app }) => app },
         { title: 'job', cell: ({ job, processor }) => job ?? <span class="quiet">{processor}</span> },
-        { title: 'since', cell: ({ since }) => <Ago at={since} /> },
+        { title: 'since', cell: ({ since }) => <Time at={since} /> },
         { title: 'details', cell: (alarm) => <span class="cut">{detailsOf(alarm)}</span> },
       ]}
       buttons={(alarm) => <ActionButton action={replay} row={alarm} name={alarm.run ?? ''} onDone={onChanged} />}
@@ -157,7 +161,7 @@ function detailsOf({ kind, server, worker, error, limit, ready }: Alarm): string
   const parts = [
     kind !== 'unhealthy' && server,
     worker,
-    error && firstLine(error),
+    error && (kind === 'unhealthy' ? error.split('\n').map(messageText).join(' · ') : firstLine(messageText(error))),
     ready && text('readyRuns', count(ready)),
     limit && text('limit', kind === 'queueLength' ? count(limit) : shownDuration(limit)),
   ];

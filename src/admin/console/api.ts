@@ -1,4 +1,5 @@
 import { jsonText, parseJson } from './json.js';
+import { errorText, text } from './texts.js';
 
 /** Timeout of every request, including long polls. Other requests are normally answered within seconds. */
 const timeoutMs = 30_000;
@@ -28,9 +29,14 @@ export function whenSignInNeeded(listener: () => void): void {
   onSignIn = listener;
 }
 
+/** A parameter with a list is repeated for each entry. */
+export type Query = Readonly<Record<string, string | readonly string[] | undefined>>;
+
 /** Builds a URL path and query. `['apps', 'a b']` becomes `/apps/a%20b`. Omits parameters whose value is empty. */
-export function pathOf(parts: readonly string[], query: Readonly<Record<string, string | undefined>> = {}): string {
-  const defined = Object.entries(query).filter((entry): entry is [string, string] => Boolean(entry[1]));
+export function pathOf(parts: readonly string[], query: Query = {}): string {
+  const defined = Object.entries(query).flatMap(([name, values]) =>
+    [values].flat().flatMap((value) => (value ? [[name, value]] : [])),
+  );
   const search = defined.length === 0 ? '' : `?${new URLSearchParams(defined)}`;
   return `/${parts.map(encodeURIComponent).join('/')}${search}`;
 }
@@ -54,12 +60,12 @@ async function request<T>(method: string, path: string, body?: unknown, signal?:
     signal: signal === undefined ? limit : AbortSignal.any([signal, limit]),
   }).catch((error: unknown) => {
     if (signal?.aborted) throw error;
-    throw new ApiError(0, limit.aborted ? `no answer within ${timeoutMs / 1_000} s` : 'taskd cannot be reached');
+    throw new ApiError(0, limit.aborted ? text('noAnswer', timeoutMs / 1_000) : text('unreachable'));
   });
-  const text = await response.text();
-  if (response.ok) return (text === '' ? undefined : parseJson(text)) as T;
-  const { code, message = `status ${response.status}` } = problemIn(text);
-  const error = new ApiError(response.status, message, code === 'UNAUTHENTICATED');
+  const answer = await response.text();
+  if (response.ok) return (answer === '' ? undefined : parseJson(answer)) as T;
+  const { code, message = `HTTP ${response.status}` } = problemIn(answer);
+  const error = new ApiError(response.status, errorText(code, message), code === 'UNAUTHENTICATED');
   if (error.needsSignIn && path !== '/session') onSignIn();
   throw error;
 }

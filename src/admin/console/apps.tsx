@@ -5,12 +5,12 @@ import { get, pathOf } from './api.js';
 import { Charts } from './charts.js';
 import { workerColumns } from './cluster.js';
 import type { AppList, AppStats } from './generated/api.js';
-import { recentFailuresLink } from './history.js';
 import { Answer, List } from './list.js';
 import { type Loaded, useLoaded } from './loading.js';
 import { PauseButton, PauseMark } from './pauses.js';
 import { may } from './rights.js';
 import { linkTo } from './router.js';
+import { recentFailuresLink } from './runs.js';
 import { type TextKey, text } from './texts.js';
 
 const refreshMs = 5_000;
@@ -87,24 +87,24 @@ export function AllWorkers(): VNode {
 
 /** Worker and run totals for the displayed apps. */
 function Totals({ of: { rows, found } }: { of: FoundApps }): VNode {
-  const tile = (title: TextKey, of: (stats: AppStats) => number): VNode => {
+  const tile = (title: TextKey, colour: string, of: (stats: AppStats) => number, link: string): VNode => {
     const sum = rows.reduce((sum, { stats }) => sum + of(stats), 0);
     return (
       <li>
         {text(title)}
-        <strong class={sum > 0 ? `count ${title}` : 'count'}>
+        <a class={sum > 0 ? `count ${colour}` : 'count'} href={link}>
           {found > rows.length && '≥ '}
           {sum.toLocaleString()}
-        </strong>
+        </a>
       </li>
     );
   };
   return (
     <ul class="totals">
-      {tile('workers', ({ workers }) => workers.length)}
-      {tile('waiting', waiting)}
-      {tile('running', ({ running }) => running)}
-      {tile('dead', ({ dead }) => dead)}
+      {tile('workers', '', ({ workers }) => workers.length, linkTo(['workers']))}
+      {tile('waiting', 'waiting', waiting, linkTo(['runs'], { state: 'waiting' }))}
+      {tile('RUNNING', 'running', ({ running }) => running, linkTo(['runs'], { state: 'running' }))}
+      {tile('deadRecords', 'dead', ({ dead }) => dead, linkTo(['failures']))}
     </ul>
   );
 }
@@ -162,11 +162,11 @@ export function Overview(): VNode {
                   cell: ({ name, stats }) => <Count app={name} state="waiting" is={waiting(stats)} />,
                 },
                 {
-                  title: 'running',
+                  title: 'RUNNING',
                   cell: ({ name, stats }) => <Count app={name} state="running" is={stats.running} />,
                 },
-                { title: 'dead', cell: ({ name, stats }) => <Count app={name} state="dead" is={stats.dead} /> },
-                { title: 'succeeded', cell: ({ stats }) => stats.succeededTotal.toLocaleString() },
+                { title: 'deadRecords', cell: ({ name, stats }) => <Count app={name} state="dead" is={stats.dead} /> },
+                { title: 'SUCCEEDED', cell: ({ stats }) => stats.succeededTotal.toLocaleString() },
               ]}
             />
             {found > rows.length && <p class="quiet">{text('someApps', rows.length, found)}</p>}

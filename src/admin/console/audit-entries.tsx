@@ -1,27 +1,29 @@
 /** The columns that the audit trail and the versions of a job share. */
 
 import type { VNode } from 'preact';
-import type { AuditEntry, AuditPage } from './generated/api.js';
+import type { AuditEntry, AuditPage, Labels } from './generated/api.js';
 import { jsonText } from './json.js';
 import type { Column } from './list.js';
 import { size } from './quantities.js';
+import { labelTexts } from './run-filter.js';
 import { RunLink } from './run-link.js';
 import { type Setting, settings } from './settings.js';
-import { type TextKey, text } from './texts.js';
-import { durationText, ShortTime } from './times.js';
+import { messageText, type TextKey, text } from './texts.js';
+import { timeText } from './time-text.js';
+import { durationText, Time } from './times.js';
 
 /** An entry, or a job's version that is older than the trail, and so has no time. */
 export type AuditRow = Omit<AuditEntry, 'time' | 'action'> & { time: string | null; action: TextKey };
 
 export function Gaps({ warning }: Pick<AuditPage, 'warning'>): VNode | null {
-  return warning === null ? null : <p class="why">{text('auditIncomplete', warning)}</p>;
+  return warning === null ? null : <p class="why">{text('auditIncomplete', messageText(warning))}</p>;
 }
 
 /** A longer value is cut, and opens on a click. */
 const shownLengthMax = 80;
 
 export const authorColumns: readonly Column<AuditRow>[] = [
-  { title: 'period', cell: ({ time }) => time && <ShortTime at={time} /> },
+  { title: 'period', cell: ({ time }) => time && <Time at={time} /> },
   {
     title: 'auditWho',
     cell: ({ who, via }) => (
@@ -65,12 +67,13 @@ const labels: Readonly<Record<string, TextKey>> = {
   ...{ cron: 'schedule', rights: 'rights', expires: 'expires', revoked: 'auditRevoked', id: 'auditTokenId' },
   ...{ argumentsBase64: 'auditBase64', argumentsArtifact: 'auditArtifact', shards: 'auditShards' },
   ...{ paused: 'auditPaused', pausedProcessors: 'auditPausedProcessors' },
+  ...{ succeededMs: 'succeededMs', failedMs: 'failedMs', count: 'runs' },
   ...{ due: 'due', fire: 'fire', signal: 'auditSignal', value: 'value' },
   ...{ state: 'auditState', newRun: 'auditNewRun', days: 'auditDays', omitted: 'auditOmitted' },
 };
 
 const states: Readonly<Record<string, TextKey>> = {
-  ...{ waiting: 'waiting', running: 'running', cancelling: 'CANCELLING', dead: 'dead', ended: 'auditEnded' },
+  ...{ waiting: 'waiting', running: 'RUNNING', cancelling: 'CANCELLING', dead: 'DEAD', ended: 'endedStates' },
 };
 
 function Value({ field, of, as: Tag }: { field: string; of: unknown; as: 'del' | 'ins' | 'span' }): VNode {
@@ -92,11 +95,13 @@ function valueText(field: string, value: unknown): string {
   if (Array.isArray(value)) return value.map((each) => valueText(field, each)).join(', ');
   if (typeof value === 'number' && field.endsWith('Ms')) return durationText(value);
   if (value === true) return text('yes');
+  if (field === 'labels') return labelTexts(value as Labels).join(', ');
   if (field === 'rate') return settings.rate.kind.format(value as never);
   if (field === 'omitted') {
     const { bytes, sha256 } = value as { bytes: number; sha256: string };
     return `${size(bytes)}, SHA-256 ${sha256}`;
   }
   if (typeof value !== 'string') return jsonText(value);
+  if (['due', 'fire', 'start', 'end', 'expires', 'revoked'].includes(field)) return timeText(value);
   return translated((field === 'state' ? states : jobSettings[field]?.choices)?.[value], value);
 }

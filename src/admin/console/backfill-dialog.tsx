@@ -6,7 +6,7 @@ import type { FirePage, Job } from './generated/api.js';
 import { notify } from './notices.js';
 import { count } from './quantities.js';
 import { text } from './texts.js';
-import { localTimeText, parseLocalTime, ShortTime } from './times.js';
+import { localTimeText, parseLocalTime, Time } from './times.js';
 
 /** Maximum number of fires that the server accepts in one backfill. */
 const firesMax = 10_000;
@@ -65,7 +65,7 @@ export function BackfillDialog({ of: { app, name }, onClose }: { of: Job; onClos
             <strong>{text('firesInPeriod', count(fires.length))}</strong>{' '}
             {fires.length > 0 && (
               <span class="quiet">
-                <ShortTime at={fires[0]!} /> – <ShortTime at={fires.at(-1)!} />
+                <Time at={fires[0]!} /> – <Time at={fires.at(-1)!} />
               </span>
             )}
           </p>

@@ -3,6 +3,8 @@ import type { VNode } from 'preact';
 import { useEffect, useRef } from 'preact/hooks';
 import uPlot from 'uplot';
 import { languageTag } from './texts.js';
+import { browserZone, dayAndTime } from './time-text.js';
+import { shownDuration } from './times.js';
 
 export interface PlotProps {
   /** Start of the first bar. */
@@ -22,13 +24,6 @@ export interface PlotProps {
 }
 
 const dayMs = 86_400_000;
-const timeUnits = [
-  ['d', dayMs],
-  ['h', 3_600_000],
-  ['min', 60_000],
-  ['s', 1_000],
-  ['ms', 1],
-] as const;
 const multiples = (unit: number, factors: readonly number[]): number[] => factors.map((factor) => factor * unit);
 
 /** The possible distances between the lines of the value axis. */
@@ -45,16 +40,13 @@ const increments = {
 
 function valueLabel(value: number, unit: PlotProps['unit']): string {
   if (unit === 'runs' || value === 0) return value.toLocaleString(languageTag(), { notation: 'compact' });
-  const [name, ms] = timeUnits.find(([, ms]) => value >= ms) ?? ['ms', 1];
-  return `${Number((value / ms).toFixed(1))} ${name}`;
+  return shownDuration(value);
 }
 
-/** Shows the date at midnight, and otherwise the time of day. */
+/** Shows the month and the day at midnight, and otherwise the time of day. */
 function timeLabel(ms: number): string {
-  const at = new Date(ms);
-  if (at.getHours() + at.getMinutes() === 0)
-    return at.toLocaleDateString(languageTag(), { month: 'short', day: 'numeric' });
-  return at.toLocaleTimeString(languageTag(), { hour: '2-digit', minute: '2-digit', hourCycle: 'h23' });
+  const [day, time] = dayAndTime(ms, browserZone);
+  return time === '00:00:00' ? day.slice(5) : time.slice(0, 5);
 }
 
 function dataOf({ sinceMs, stepMs, values, peaks }: PlotProps): uPlot.AlignedData {
@@ -97,7 +89,7 @@ function optionsOf(box: HTMLElement, latest: () => PlotProps): uPlot.Options {
     axes: [
       { ...axis, size: 22, space: 64, grid: { show: false }, values: (_, splits) => splits.map(timeLabel) },
       {
-        ...{ ...axis, size: 50, space: 22, incrs: increments[unit], grid: { stroke: line, width: 1 } },
+        ...{ ...axis, size: 60, space: 22, incrs: increments[unit], grid: { stroke: line, width: 1 } },
         values: (_, splits) => splits.map((value) => valueLabel(value, unit)),
       },
     ],

@@ -1,25 +1,21 @@
 import type { VNode } from 'preact';
 import { useMemo, useState } from 'preact/hooks';
 import { get, pathOf } from './api.js';
+import { chartPeriodsMs, fittedChart, isBusy } from './chart-fit.js';
 import { Plot } from './chart-plot.js';
 import type { Chart, ChartPoint } from './generated/api.js';
 import { Answer, List } from './list.js';
 import { useLoaded } from './loading.js';
 import { count } from './quantities.js';
 import { linkTo } from './router.js';
-import { type TextKey, text } from './texts.js';
+import type { Colour } from './run-states.js';
+import { messageText, type TextKey, text } from './texts.js';
 import { localTimeText, shownDuration, timeSpanText } from './times.js';
 
 const refreshMs = 15_000;
-const hourMs = 3_600_000;
 const periodKey = 'taskd-chart-period';
-const periodsMs = new Map<TextKey, number>([
-  ['lastHour', hourMs],
-  ['lastHours', 6 * hourMs],
-  ['lastDay', 24 * hourMs],
-  ['lastWeek', 7 * 24 * hourMs],
-  ['lastMonth', 30 * 24 * hourMs],
-]);
+/** Room for this many bars at least, so that the first runs of an installation make narrow ones. */
+const stepsMin = 20;
 
 /** Without `app`, all apps that the user may see. */
 interface Scope {
@@ -32,21 +28,22 @@ type Field = Exclude<keyof ChartPoint, 'at'>;
 interface Measure {
   readonly title: TextKey;
   readonly value: Field;
+  readonly colour: Colour;
   /** Set for times, whose `value` is the mean. */
   readonly peak?: Field;
-  /** Set for counts of ended runs: the history's filter that finds them. */
+  /** Set for counts of ended runs: the filter that finds them. */
   readonly state?: string;
 }
 
 const measures: readonly Measure[] = [
-  { title: 'chartSuccesses', value: 'succeeded', state: 'SUCCEEDED' },
-  { title: 'chartFailures', value: 'failed', state: 'failed' },
-  { title: 'chartBacklog', value: 'backlog' },
-  { title: 'chartWait', value: 'waitMeanMs', peak: 'waitMaxMs' },
-  { title: 'took', value: 'durationMeanMs', peak: 'durationMaxMs' },
+  { title: 'chartSuccesses', value: 'succeeded', colour: 'good', state: 'SUCCEEDED' },
+  { title: 'chartFailures', value: 'failed', colour: 'dead', state: 'failed' },
+  { title: 'chartBacklog', value: 'backlog', colour: 'waiting' },
+  { title: 'chartWait', value: 'waitMeanMs', colour: 'waiting', peak: 'waitMaxMs' },
+  { title: 'took', value: 'durationMeanMs', colour: 'running', peak: 'durationMaxMs' },
 ];
 
-/** The history's address for the runs that ended from the start of `first` to the end of `last`. */
+/** The address of the runs that ended from the start of `first` to the end of `last`. */
 function runsLink(scope: Scope, { stepMs }: Chart, { state }: Measure, first: ChartPoint, last = first): string {
   const filterTime = (ms: number): string => {
     const exact = new Date(ms).toISOString();
@@ -54,7 +51,7 @@ function runsLink(scope: Scope, { stepMs }: Chart, { state }: Measure, first: Ch
     return Date.parse(localTimeText(exact)) === ms ? localTimeText(exact) : exact;
   };
   const [since, until] = [filterTime(Date.parse(first.at)), filterTime(Date.parse(last.at) + stepMs)];
-  return linkTo(['history'], { ...scope, state, period: 'between', since, until });
+  return linkTo(['runs'], { ...scope, state, period: 'between', by: 'end', since, until });
 }
 
 function pointText({ value, peak }: Measure, point: ChartPoint): string {
@@ -66,16 +63,19 @@ function pointText({ value, peak }: Measure, point: ChartPoint): string {
 /** The total of a count, or the highest value of another measure. */
 function summaryText({ value, peak, state }: Measure, { points }: Chart): string {
   const known = points.flatMap((point) => point[peak ?? value] ?? []);
+  if (state !== undefined) return count(known.reduce((sum, each) => sum + each, 0));
   if (known.length === 0) return '–';
-  if (state !== undefined) return count(known.reduce((sum, each) => sum + each));
   return text('chartPeak', (peak === undefined ? count : shownDuration)(Math.max(...known)));
 }
 
 /** Successes, failures, backlog, waiting time and duration over time. All pages of a tab share the chosen period. */
 export function Charts(scope: Scope): VNode {
-  const [period, setPeriod] = useState(sessionStorage.getItem(periodKey) ?? 'lastDay');
-  const path = pathOf(['chart'], { ...scope, periodMs: periodsMs.get(period as TextKey)?.toString() });
-  const loaded = useLoaded(path, refreshMs, (signal) => get<Chart>(path, signal));
+  const [period, setPeriod] = useState(sessionStorage.getItem(periodKey) ?? 'chartFit');
+  const periodMs: number | undefined = chartPeriodsMs[period as keyof typeof chartPeriodsMs];
+  const loaded = useLoaded(JSON.stringify([scope, period]), refreshMs, (signal) => {
+    const load = (ms: number) => get<Chart>(pathOf(['chart'], { ...scope, periodMs: String(ms) }), signal);
+    return periodMs === undefined ? fittedChart(load) : load(periodMs);
+  });
   const choose = (chosen: string): void => {
     sessionStorage.setItem(periodKey, chosen);
     setPeriod(chosen);
@@ -85,7 +85,7 @@ export function Charts(scope: Scope): VNode {
       <header class="subtitle">
         <h2>{text('charts')}</h2>
         <select aria-label={text('chartPeriod')} value={period} onChange={(event) => choose(event.currentTarget.value)}>
-          {[...periodsMs.keys()].map((name) => (
+          {(['chartFit', ...Object.keys(chartPeriodsMs)] as TextKey[]).map((name) => (
             <option key={name} value={name}>
               {text(name)}
             </option>
@@ -102,15 +102,38 @@ interface ChartProps {
   readonly chart: Chart;
 }
 
+/** Until when the charts are hatched. Undefined if the history is complete from within the first step. */
+function gapEndMs({ points, stepMs, completeSince }: Chart): number | undefined {
+  const ms = Date.parse(completeSince ?? '');
+  return ms >= Date.parse(points[0]!.at) + stepMs ? ms : undefined;
+}
+
 function Figures({ scope, chart }: ChartProps): VNode {
   const [hasTable, setHasTable] = useState(false);
-  const { points, completeSince, historyOff, backlogProblem } = chart;
-  return (
+  const { points, historyOff, backlogProblem } = chart;
+  // Until a run has ended, only the backlog can have bars.
+  const hasEnded = points.some(({ succeeded, failed }) => succeeded || failed);
+  const shown = measures.filter(({ value }) => hasEnded || value === 'backlog');
+  const notes = (
     <>
       {historyOff && <p class="why">{text('chartHistoryOff')}</p>}
-      {backlogProblem !== null && <p class="why">{text('chartNoBacklog', backlogProblem)}</p>}
+      {backlogProblem !== null && <p class="why">{text('chartNoBacklog', messageText(backlogProblem))}</p>}
+    </>
+  );
+  if (!points.some(isBusy)) {
+    return (
+      <>
+        {notes}
+        <p class="empty">{text(points.length === 0 ? 'chartEmpty' : 'chartNoRuns')}</p>
+      </>
+    );
+  }
+  const gapMs = gapEndMs(chart);
+  return (
+    <>
+      {notes}
       <div class="figures">
-        {measures.map((measure) => (
+        {shown.map((measure) => (
           <Figure key={measure.value} scope={scope} chart={chart} measure={measure} />
         ))}
       </div>
@@ -118,10 +141,7 @@ function Figures({ scope, chart }: ChartProps): VNode {
         <button type="button" class="plain" aria-expanded={hasTable} onClick={() => setHasTable(!hasTable)}>
           {text(hasTable ? 'chartHideTable' : 'chartShowTable')}
         </button>
-        {completeSince === null && !historyOff && <span class="quiet">{text('chartNoHistory')}</span>}
-        {completeSince !== null && completeSince > points[0]!.at && (
-          <span class="quiet">{text('chartIncomplete', timeSpanText(Date.parse(completeSince), 0))}</span>
-        )}
+        {gapMs !== undefined && <span class="quiet">{text('chartIncomplete', timeSpanText(gapMs, 0))}</span>}
       </footer>
       {hasTable && <Numbers scope={scope} chart={chart} />}
     </>
@@ -129,16 +149,16 @@ function Figures({ scope, chart }: ChartProps): VNode {
 }
 
 function Figure({ scope, chart, measure }: ChartProps & { measure: Measure }): VNode {
-  const { points, stepMs, completeSince, backlogProblem } = chart;
+  const { points, stepMs, backlogProblem } = chart;
   const { title, value, peak, state } = measure;
   const [index, setIndex] = useState<number>();
-  const values = useMemo(() => points.map((point) => point[value]), [points]);
+  const steps = useMemo(() => Array.from({ length: Math.max(stepsMin, points.length) }, (_, i) => points[i]), [points]);
+  const values = useMemo(() => steps.map((point) => point?.[value] ?? null), [steps]);
   const pointed = index === undefined ? undefined : points[index];
   const summary = summaryText(measure, chart);
-  const isUnknown = completeSince === null || (value === 'backlog' && backlogProblem !== null);
   const sinceMs = Date.parse(points[0]!.at);
   return (
-    <figure data-measure={value}>
+    <figure class={measure.colour}>
       <figcaption>
         <span>
           {text(title)}
@@ -147,7 +167,7 @@ function Figure({ scope, chart, measure }: ChartProps & { measure: Measure }): V
             {!pointed && peak !== undefined && text('chartMeanAndMax')}
           </small>
         </span>
-        {pointed === undefined && state !== undefined && summary !== '–' ? (
+        {pointed === undefined && state !== undefined ? (
           <a href={runsLink(scope, chart, measure, points[0]!, points.at(-1))}>{summary}</a>
         ) : (
           <strong>{pointed ? pointText(measure, pointed) : summary}</strong>
@@ -155,12 +175,14 @@ function Figure({ scope, chart, measure }: ChartProps & { measure: Measure }): V
       </figcaption>
       <Plot
         {...{ sinceMs, stepMs, values }}
-        peaks={points.map((point) => (peak === undefined ? null : point[peak]))}
+        peaks={steps.map((point) => (peak && point?.[peak]) ?? null)}
         unit={peak === undefined ? 'runs' : 'ms'}
-        unknownUntilMs={isUnknown ? sinceMs + points.length * stepMs : Date.parse(completeSince)}
+        unknownUntilMs={
+          value === 'backlog' && backlogProblem !== null ? sinceMs + points.length * stepMs : (gapEndMs(chart) ?? 0)
+        }
         label={`${text(title)}: ${summary}`}
         onPoint={setIndex}
-        onChoose={(chosen) => location.assign(runsLink(scope, chart, measure, points[chosen]!))}
+        onChoose={(chosen) => points[chosen] && location.assign(runsLink(scope, chart, measure, points[chosen]))}
       />
     </figure>
   );
@@ -176,7 +198,7 @@ function Numbers({ scope, chart }: ChartProps): VNode {
     );
   return (
     <List
-      rows={chart.points.filter(({ succeeded, failed, backlog }) => succeeded || failed || backlog).reverse()}
+      rows={chart.points.filter(isBusy).reverse()}
       nameOf={({ at }) => at}
       empty="chartNoRuns"
       columns={[

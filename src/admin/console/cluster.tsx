@@ -4,7 +4,7 @@ import type { AppStats, ServerList, Worker } from './generated/api.js';
 import { Answer, type Column, List } from './list.js';
 import { useLoaded } from './loading.js';
 import { count } from './quantities.js';
-import { text } from './texts.js';
+import { messageText, type TextKey, text } from './texts.js';
 
 const refreshMs = 5_000;
 
@@ -38,7 +38,7 @@ function Processors({ worker: { processors, anyProcessor, lacks, heldBack = [] }
       {lacks !== undefined && <p class="problem">{text('lacks', lacks.join(', '))}</p>}
       {heldBack.map(({ processor, failures, error }) => (
         <p key={processor} class="problem">
-          {text('heldBack', processor, count(failures), error)}
+          {text('heldBack', processor, count(failures), messageText(error))}
         </p>
       ))}
     </>
@@ -68,10 +68,18 @@ export function Servers(): VNode {
             { title: 'service', cell: ({ service }) => service },
             { title: 'instance', cell: ({ instanceId }) => instanceId },
             { title: 'address', cell: ({ addresses }) => addresses.join(', ') },
-            { title: 'health', cell: ({ health }) => health },
+            { title: 'health', cell: ({ health }) => <Health is={health} /> },
           ]}
         />
       )}
     />
   );
+}
+
+const healths: Readonly<Record<string, TextKey>> = {
+  ...{ up: 'healthUp', suspect: 'healthSuspect', draining: 'healthDraining', disabled: 'healthDisabled' },
+};
+
+function Health({ is }: { is: string }): VNode {
+  return <span class={is === 'up' ? 'state good' : 'state waiting'}>{healths[is] ? text(healths[is]) : is}</span>;
 }

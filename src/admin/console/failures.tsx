@@ -3,20 +3,20 @@ import { useState } from 'preact/hooks';
 import { get, pathOf } from './api.js';
 import { BulkDialog } from './bulk-dialog.js';
 import type { FailureGroup, FailureList } from './generated/api.js';
-import { recentFailuresLink } from './history.js';
 import { Answer, type Column, List } from './list.js';
 import { useLoaded } from './loading.js';
 import { plainText } from './plain-text.js';
 import { count } from './quantities.js';
 import { may } from './rights.js';
 import { go, linkTo, type Place } from './router.js';
-import { ofWhat } from './runs.js';
-import { text } from './texts.js';
-import { Ago } from './times.js';
+import { recentFailuresLink } from './runs.js';
+import { messageText, text } from './texts.js';
+import { Time } from './times.js';
 
 const refreshMs = 3_000;
 
-const errorOf = ({ error }: FailureGroup): string => (error === null ? text('noErrorText') : plainText(error));
+const errorOf = ({ error }: FailureGroup): string =>
+  error === null ? text('noErrorText') : plainText(messageText(error));
 
 const columns: readonly Column<FailureGroup>[] = [
   {
@@ -34,13 +34,17 @@ const columns: readonly Column<FailureGroup>[] = [
     ),
   },
   { title: 'app', cell: ({ app }) => <a href={linkTo(['apps', app])}>{app}</a> },
-  ofWhat,
-  { title: 'firstFailure', cell: ({ first }) => <Ago at={first} /> },
+  {
+    title: 'job',
+    cell: ({ app, job, processor }) =>
+      job === null ? <span class="quiet">{processor}</span> : <a href={linkTo(['apps', app, 'jobs', job])}>{job}</a>,
+  },
+  { title: 'firstFailure', cell: ({ first }) => <Time at={first} /> },
   {
     title: 'lastFailure',
     cell: ({ last, lastRun }) => (
       <a href={linkTo(['runs', lastRun])}>
-        <Ago at={last} />
+        <Time at={last} />
       </a>
     ),
   },
@@ -86,7 +90,7 @@ function Groups({ path }: { path: string }): VNode {
             <>
               {problems.map((problem) => (
                 <p key={problem} class="problem">
-                  {text('failuresMissing', problem)}
+                  {text('failuresMissing', messageText(problem))}
                 </p>
               ))}
               {unread > 0 && <p class="why">{text('stillGrouping', count(total - unread), count(total))}</p>}
@@ -112,16 +116,18 @@ function Groups({ path }: { path: string }): VNode {
       />
       {replayed && (
         <BulkDialog
-          app={replayed.app}
-          kind="runs"
-          initial={{ action: 'replay', failure: replayed.id }}
-          fixed={{
-            title: text('replayAllOf', replayed.job ?? replayed.processor, replayed.app),
-            about: errorOf(replayed),
+          title={text('replayAllOf', replayed.job ?? replayed.processor, replayed.app)}
+          request={{
+            path: pathOf(['apps', replayed.app, 'bulk', 'runs']),
+            body: { action: 'replay', failure: replayed.id },
+            action: 'replay',
           }}
+          countsAtOnce
           onChanged={loaded.reload}
           onClose={() => setReplayed(undefined)}
-        />
+        >
+          <p class="problem">{errorOf(replayed)}</p>
+        </BulkDialog>
       )}
     </>
   );

@@ -4,7 +4,8 @@ import { get, pathOf } from './api.js';
 import { cronInWords } from './cron-words.js';
 import type { FireList } from './generated/api.js';
 import { text } from './texts.js';
-import { Ago, browserZone, wallTime } from './times.js';
+import { timeText } from './time-text.js';
+import { distanceText, wallTime } from './times.js';
 
 /** Debounce delay between the last keystroke and the request to the server. */
 const quietMs = 250;
@@ -45,13 +46,13 @@ export function Fires({ cron, zone, dialect }: { cron: string; zone: string; dia
       <h2>{text('fires')}</h2>
       <ol>
         {answer.fires.map((at) => {
-          const [there, here] = [wallTime(at, answer.zone!), wallTime(at, browserZone)];
+          const [there, here] = [timeText(at, answer.zone!), timeText(at)];
           return (
             <li key={at}>
-              {there}
+              <span>{wallTime(at, answer.zone!)}</span>
               <span class="quiet">
                 {answer.zone} · {here !== there && `${text('yourTime', here)} · `}
-                <Ago at={at} />
+                {distanceText(at)}
               </span>
             </li>
           );

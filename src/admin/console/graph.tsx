@@ -7,9 +7,10 @@ import { boxHeight, boxWidth, type Edges, layOut, readableScale, separate } from
 import { ActionButton, Answer } from './list.js';
 import { useLoaded } from './loading.js';
 import { linkTo } from './router.js';
+import { State } from './run-facts.js';
+import { markUnlisted } from './run-search.js';
 import { isDead } from './run-states.js';
-import { State } from './runs.js';
-import { text } from './texts.js';
+import { messageText, text } from './texts.js';
 
 /** How often the graph's jobs are reloaded. This is long, because the server reads all jobs of the app each time. */
 const jobsRefreshMs = 60_000;
@@ -56,7 +57,11 @@ function Pictures({ jobs, focus }: { jobs: readonly JobGraphNode[]; focus: Focus
   const readable = jobs.filter(({ problem }) => problem === null);
   const runs = useLoaded(readable.map(keyOf).join(), runsRefreshMs, async (signal) => {
     const found = await Promise.all(readable.map((job) => latestRun(job, signal)));
-    return new Map(readable.map((job, i) => [keyOf(job), found[i]]));
+    const marked = await markUnlisted(
+      found.filter((run) => run !== null),
+      signal,
+    );
+    return new Map(readable.map((job, i) => [keyOf(job), marked.find(({ id }) => id === found[i]?.id) ?? null]));
   });
   const byKey = new Map(jobs.map((job) => [keyOf(job), job]));
   const box = (key: string): VNode => (
@@ -147,7 +152,7 @@ function Box({ of: { app, job, problem }, run, focus, onChanged }: BoxProps): VN
       </a>
       <div class="row">
         {problem !== null && (
-          <span class="state dead" title={problem}>
+          <span class="state dead" title={messageText(problem)}>
             {text('unreadableJob')}
           </span>
         )}

@@ -10,7 +10,7 @@ import { count } from './quantities.js';
 import { linkTo } from './router.js';
 import { Pair } from './run.js';
 import { text } from './texts.js';
-import { Ago } from './times.js';
+import { Time } from './times.js';
 
 const refreshMs = 5_000;
 
@@ -26,7 +26,7 @@ export function Groups(): VNode {
           empty="noGroups"
           columns={[
             { title: 'group', cell: ({ name }) => <a href={linkTo(['groups', name])}>{name}</a> },
-            { title: 'state', cell: ({ state }) => state },
+            { title: 'state', cell: ({ state }) => text(`group${state}`) },
             { title: 'consumers', cell: ({ members }) => members },
           ]}
         />
@@ -107,7 +107,7 @@ function DeadRecords({ group }: { group: string }): VNode {
               { title: 'record', cell: ({ topic, partition, offset }) => `${topic}/${partition}:${offset}` },
               { title: 'error', cell: ({ lastError }) => <span class="cut">{lastError}</span> },
               { title: 'attempt', cell: ({ attempts }) => attempts },
-              { title: 'failedAt', cell: ({ lastFailedAt }) => <Ago at={lastFailedAt} /> },
+              { title: 'failedAt', cell: ({ lastFailedAt }) => <Time at={lastFailedAt} /> },
               { title: 'value', cell: ({ value }) => <span class="cut">{valueText(value)}</span> },
             ]}
             buttons={(row) =>

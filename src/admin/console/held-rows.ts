@@ -10,13 +10,19 @@ interface HeldRows<T> {
   /** Height of each row when the hold began, in pixels. A row that shrinks would move the rows below it. */
   readonly heights: readonly number[] | undefined;
   /** Event handlers for the element that contains the table. */
-  readonly handlers: { onPointerMove(event: { currentTarget: Element }): void; onPointerLeave(): void };
+  readonly handlers: {
+    onPointerMove(event: { currentTarget: Element }): void;
+    onPointerLeave(): void;
+    onClick(event: Event): void;
+  };
 }
 
 /** Keeps the rows of a list in place while the pointer is over it. Their content still updates. */
 export function useHeldRows<T>(rows: readonly T[], nameOf: (row: T) => string): HeldRows<T> {
   const [heights, setHeights] = useState<readonly number[]>();
   const previous = useRef(rows);
+  /** True from a click that folds or unfolds children until their rows have gone or come. */
+  const isFolding = useRef(false);
   const release = (): void => setHeights(undefined);
   // Typing and navigation end the hold, because they can change the filter.
   useEffect(() => {
@@ -40,6 +46,7 @@ export function useHeldRows<T>(rows: readonly T[], nameOf: (row: T) => string): 
     const appended = last === -1 ? [] : rows.slice(last + 1);
     shown = [...previous.current.map((row) => current.get(nameOf(row)) ?? row), ...appended];
   }
+  if (shown.length !== previous.current.length) isFolding.current = false;
   previous.current = shown;
   const names = shown.map(nameOf);
   return {
@@ -48,11 +55,19 @@ export function useHeldRows<T>(rows: readonly T[], nameOf: (row: T) => string): 
     isBehind: names.length !== rows.length || rows.some((row, i) => nameOf(row) !== names[i]),
     heights,
     handlers: {
+      onClick: ({ target }) => {
+        if (!(target instanceof Element && target.matches('.fold'))) return;
+        isFolding.current = true;
+        release();
+      },
       onPointerMove: ({ currentTarget }) => {
-        if (heights !== undefined) return;
+        if (heights !== undefined || isFolding.current) return;
         setHeights([...currentTarget.querySelectorAll('tbody tr')].map((row) => row.getBoundingClientRect().height));
       },
-      onPointerLeave: release,
+      onPointerLeave: () => {
+        isFolding.current = false;
+        release();
+      },
     },
   };
 }

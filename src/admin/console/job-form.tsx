@@ -21,7 +21,7 @@ import {
 } from './settings.js';
 import { NameSuggestions, Suggestions } from './suggestions.js';
 import { type TextKey, text } from './texts.js';
-import { browserZone } from './times.js';
+import { browserZone } from './time-text.js';
 import { markSaved, useUnsavedEdits } from './unsaved.js';
 
 /** The ways to trigger a job. Each key except `none` is the name of a job setting. */
@@ -197,6 +197,7 @@ export function JobForm({ app, job: loaded }: { app: string; job?: Job }): VNode
       {before.arguments === '' && job?.argumentsArtifact !== undefined && (
         <p class="quiet digest">{text('keepArtifact', job.argumentsArtifact)}</p>
       )}
+      {field('labels')}
       {row(['attemptsMax', 'delaysMs', 'timeoutMs', 'priority'])}
       <div>
         {groups

@@ -6,7 +6,7 @@ import { count } from './quantities.js';
 import { Pair } from './run.js';
 import { fieldsOf, groups, type SettingName, settings } from './settings.js';
 import { type TextKey, text } from './texts.js';
-import { Instant } from './times.js';
+import { Time } from './times.js';
 
 const reasons: Readonly<Record<SkipReason, TextKey>> = {
   overlap: 'skipOverlap',
@@ -23,7 +23,7 @@ export function Policies({ of: job }: { of: Job }): VNode {
     const { kind, choices } = settings[name];
     const choice = choices?.[fields[name]];
     if (choice !== undefined) return text(choice);
-    if (name === 'start' || name === 'end') return <Instant at={job[name]!} />;
+    if (name === 'start' || name === 'end') return <Time at={job[name]!} withDistance />;
     return kind.control === 'checkbox' ? text('yes') : plainText(fields[name].replaceAll('\n', ', '));
   };
   return (
@@ -56,7 +56,7 @@ export function Skips({ of: { skips, skippedBy } }: { of: Job }): VNode | null {
         nameOf={({ id }) => id}
         empty="none"
         columns={[
-          { title: 'fire', cell: ({ fire }) => fire && <Instant at={fire} /> },
+          { title: 'fire', cell: ({ fire }) => fire && <Time at={fire} withDistance /> },
           { title: 'reason', cell: ({ reason }) => text(reasons[reason]) },
           { title: 'skipCount', cell: (skip) => count(skip.count) },
         ]}

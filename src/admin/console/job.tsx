@@ -6,7 +6,6 @@ import { BackfillDialog } from './backfill-dialog.js';
 import { Charts } from './charts.js';
 import type { Job, RunPage } from './generated/api.js';
 import { JobGraph } from './graph.js';
-import { searchHistory } from './history-search.js';
 import { Policies, Skips } from './job-policies.js';
 import { JobVersions } from './job-versions.js';
 import { NextFire, Schedule } from './jobs.js';
@@ -18,8 +17,11 @@ import { may } from './rights.js';
 import { goIfStillHere, linkTo, type Place, refine } from './router.js';
 import { Block, Pair } from './run.js';
 import { RunDialog } from './run-dialog.js';
+import { Labels } from './run-facts.js';
+import { filterOf } from './run-filter.js';
+import { searchRuns } from './run-search.js';
 import { Runs } from './runs.js';
-import { reasonText, text } from './texts.js';
+import { messageText, reasonText, text } from './texts.js';
 import { durationText } from './times.js';
 
 const refreshMs = 5_000;
@@ -35,8 +37,7 @@ export function JobPage({ app, name, place }: { app: string; name: string; place
       </nav>
       <Answer of={loaded} show={(job) => <Details of={job} reload={loaded.reload} />} />
       <Charts app={app} job={name} />
-      <h2>{text('recentRuns')}</h2>
-      <Runs app={app} job={name} place={place} />
+      <Runs place={place} fixed={{ app, job: name }} />
       <JobVersions
         app={app}
         name={name}
@@ -51,8 +52,11 @@ export function JobPage({ app, name, place }: { app: string; name: string; place
 export function LatestRun({ app, job }: { app: string; job: string }): VNode {
   const open = async (signal: AbortSignal): Promise<boolean> => {
     const { runs } = await get<RunPage>(pathOf(['apps', app, 'runs'], { job, limit: '10' }), signal);
+    const ended = filterOf(new URLSearchParams(), { app, job, state: 'ended' });
     const run =
-      runs.find(({ started }) => started !== null) ?? (await searchHistory({ app, job }, 1, signal)).runs[0] ?? runs[0];
+      runs.find(({ started }) => started !== null) ??
+      (await searchRuns(ended, { wanted: ({ length }) => 1 - length, signal })).runs[0] ??
+      runs[0];
     if (run !== undefined) refine(['runs', run.id], {});
     return run !== undefined;
   };
@@ -69,6 +73,7 @@ function Details({ of: job, reload }: { of: Job; reload: () => void }): VNode {
     <>
       <header class="title">
         <h1>{name}</h1>
+        <Labels of={job} />
         <span class="gap" />
         {may('submit', app) && (
           <button type="button" class="main" onClick={() => setAsking(true)}>
@@ -96,8 +101,8 @@ function Details({ of: job, reload }: { of: Job; reload: () => void }): VNode {
       </header>
       {job.description !== undefined && <p class="description">{plainText(job.description)}</p>}
       {job.problem !== null && <p class="problem">{text('problem', reasonText(job.problemReason, job.problem))}</p>}
-      {job.refusal !== null && <p class="quiet">{text('changeRefused', job.refusal)}</p>}
-      {job.warning !== null && <p class="why">{job.warning}</p>}
+      {job.refusal !== null && <p class="quiet">{text('changeRefused', messageText(job.refusal))}</p>}
+      {job.warning !== null && <p class="why">{messageText(job.warning)}</p>}
       {job.waitsFor !== undefined && (
         <p class="why">
           <strong>{text('why')}</strong> {reasonText(job.waitReason, job.waitsFor)}

@@ -2,7 +2,7 @@ import type { VNode } from 'preact';
 import { useState } from 'preact/hooks';
 import { pauseJob, removeJob, resumeJob, runJob } from './actions.js';
 import { get, pathOf } from './api.js';
-import { BulkButton } from './bulk-dialog.js';
+import { BulkJobsButton } from './bulk-jobs.js';
 import { cronInWords } from './cron-words.js';
 import type { Job, JobPage } from './generated/api.js';
 import { ActionButton, Answer, List, Pages } from './list.js';
@@ -13,7 +13,7 @@ import { may } from './rights.js';
 import { linkTo, type Place, refine } from './router.js';
 import { RunDialog } from './run-dialog.js';
 import { reasonText, text } from './texts.js';
-import { Ago, durationText } from './times.js';
+import { durationText, Time } from './times.js';
 
 const refreshMs = 10_000;
 const rowsMax = '100';
@@ -70,12 +70,7 @@ export function Jobs({ app, place }: { app?: string; place: Place }): VNode {
           {text('onlyFailing')}
         </label>
         {app !== undefined && (
-          <BulkButton
-            app={app}
-            kind="jobs"
-            initial={{ action: 'pause', name: name === '' ? '*' : `*${name}*` }}
-            onChanged={loaded.reload}
-          />
+          <BulkJobsButton app={app} name={name === '' ? '*' : `*${name}*`} onChanged={loaded.reload} />
         )}
         {may('manage', app) && (
           <a class="button main" href={linkTo(['new-job'], { app })}>
@@ -171,5 +166,5 @@ export function NextFire({ of: { paused, problem, nextFire, waitsFor, waitReason
   if (paused) return <span class="state waiting">{text('paused')}</span>;
   if (problem !== null) return <span class="state dead">{text('never')}</span>;
   if (waitsFor !== undefined) return <span class="cut">{text('waitsForJobs', reasonText(waitReason, waitsFor))}</span>;
-  return <Ago at={nextFire} />;
+  return <Time at={nextFire} withDistance />;
 }

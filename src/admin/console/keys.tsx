@@ -16,7 +16,7 @@ const keys: readonly (readonly [string, TextKey])[] = [
 /** Moves the focus to the link of the next or previous row. */
 function moveBy(step: 1 | -1): void {
   const cells = 'tbody :is(td:not(.check, .buttons), td > .stacked)';
-  const links = [...document.querySelectorAll<HTMLElement>(`${cells} > a:first-child`)];
+  const links = [...document.querySelectorAll<HTMLElement>(`${cells} > a:first-child, tbody .nested > a`)];
   const rows = [...new Map(links.reverse().map((link) => [link.closest('tr'), link])).values()].reverse();
   const row = document.activeElement?.closest('tr');
   const now = rows.findIndex((link) => link.closest('tr') === row);

@@ -1,7 +1,7 @@
 import type { ComponentChildren, VNode } from 'preact';
 import { useState } from 'preact/hooks';
 import { type Action, isOffered, performAll } from './actions.js';
-import { ApiError } from './api.js';
+import { ApiError, type Query } from './api.js';
 import { useHeldRows } from './held-rows.js';
 import type { Loaded } from './loading.js';
 import { linkTo, type Place } from './router.js';
@@ -9,6 +9,8 @@ import { type TextKey, text } from './texts.js';
 
 export interface Column<T> {
   readonly title: TextKey;
+  /** Shown in the head of the table instead of the title. */
+  readonly head?: ComponentChildren;
   readonly cell: (row: T) => ComponentChildren;
 }
 
@@ -22,11 +24,13 @@ interface ListProps<T> {
   /** Bulk actions for the selected rows. Row selection is disabled if the user may do none of them. */
   readonly actions?: readonly Action<T>[];
   readonly buttons?: (row: T) => ComponentChildren;
+  readonly isCurrent?: (row: T) => boolean;
   readonly onChanged?: () => void;
 }
 
 /** A table whose rows can be selected for bulk actions. On narrow screens, each row is shown as a card. */
-export function List<T>({ rows, nameOf, columns, empty, actions: all = [], buttons, onChanged }: ListProps<T>): VNode {
+export function List<T>(props: ListProps<T>): VNode {
+  const { rows, nameOf, columns, empty, actions: all = [], buttons, isCurrent, onChanged } = props;
   const [names, setNames] = useState<ReadonlySet<string>>(new Set());
   const { shown, gone, isBehind, heights, handlers } = useHeldRows(rows, nameOf);
   if (shown.length === 0) return <p class="empty">{text(empty)}</p>;
@@ -77,8 +81,10 @@ export function List<T>({ rows, nameOf, columns, empty, actions: all = [], butto
                   />
                 </th>
               )}
-              {columns.map(({ title }) => (
-                <th key={title}>{text(title)}</th>
+              {columns.map(({ title, head }) => (
+                <th key={title} data-column={title} aria-label={head ? text(title) : undefined}>
+                  {head ?? text(title)}
+                </th>
               ))}
               {buttons && <th class="buttons">{text('actions')}</th>}
             </tr>
@@ -90,6 +96,7 @@ export function List<T>({ rows, nameOf, columns, empty, actions: all = [], butto
                 <tr
                   key={name}
                   class={names.has(name) ? 'chosen' : undefined}
+                  aria-current={isCurrent?.(row) || undefined}
                   data-gone={gone.has(name) || undefined}
                   style={{ '--held-height': heights?.[i] === undefined ? 'auto' : `${heights[i]}px` }}
                 >
@@ -104,7 +111,7 @@ export function List<T>({ rows, nameOf, columns, empty, actions: all = [], butto
                     </td>
                   )}
                   {columns.map(({ title, cell }) => (
-                    <td key={title} data-title={text(title)}>
+                    <td key={title} data-column={title} data-title={text(title)}>
                       {cell(row)}
                     </td>
                   ))}
@@ -131,7 +138,13 @@ export function Answer<T>({ of, show }: { of: Loaded<T>; show: (value: T) => Com
 }
 
 /** Links to the first and the next page. For the previous page, users press the browser's Back button. */
-export function Pages({ place, next }: { place: Place; next: string | null }): VNode | null {
+export function Pages({
+  place,
+  next,
+}: {
+  place: Pick<Place, 'parts'> & { query: Query };
+  next: string | null;
+}): VNode | null {
   const { parts, query } = place;
   if (next === null && !query['from']) return null;
   return (
@@ -139,6 +152,19 @@ export function Pages({ place, next }: { place: Place; next: string | null }): V
       {query['from'] && <a href={linkTo(parts, { ...query, from: undefined })}>{text('firstPage')}</a>}
       {next !== null && <a href={linkTo(parts, { ...query, from: next })}>{text('nextPage')}</a>}
     </nav>
+  );
+}
+
+/** The button that shows or hides the children of the run `name`. */
+export function Fold({ name, isOpen, onToggle }: { name: string; isOpen: boolean; onToggle: () => void }): VNode {
+  return (
+    <button
+      type="button"
+      class="fold"
+      aria-label={text('childrenOf', name)}
+      aria-expanded={isOpen}
+      onClick={onToggle}
+    />
   );
 }
 
@@ -154,7 +180,7 @@ export function ActionButton<T>({ action, row, name, onDone }: ActionButtonProps
     setBusy(false);
   };
   return (
-    <button type="button" disabled={isBusy || doneRow === row} onClick={perform}>
+    <button type="button" class={action.look} disabled={isBusy || doneRow === row} onClick={perform}>
       {text(action.name)}
     </button>
   );

@@ -13,11 +13,12 @@ export interface Loaded<T> {
 /**
  * Polls `load`. Calls it on mount, whenever `key` changes, and `everyMs` after each response. Polling pauses while the
  * browser tab is hidden. Polling stops when `isLast` returns true for a loaded value, or after an error for which a
- * retry is useless (`ApiError.isFinal`).
+ * retry is useless (`ApiError.isFinal`). A function as `everyMs` gets the time of the last successful load, and must be
+ * the same in each rendering.
  */
 export function useLoaded<T>(
   key: string,
-  everyMs: number,
+  everyMs: number | ((tookMs: number) => number),
   load: (signal: AbortSignal) => Promise<T>,
   isLast: (value: T) => boolean = () => false,
 ): Loaded<T> {
@@ -37,9 +38,12 @@ export function useLoaded<T>(
       clearTimeout(timer);
       if (document.hidden || isBusy || isDone) return;
       isBusy = true;
+      const beganMs = performance.now();
+      let tookMs = 0;
       try {
         const value = await latest.current.load(controller.signal);
         if (controller.signal.aborted) return;
+        tookMs = performance.now() - beganMs;
         setState({ value });
         isDone = latest.current.isLast(value);
       } catch (error) {
@@ -49,7 +53,7 @@ export function useLoaded<T>(
       } finally {
         isBusy = false;
       }
-      if (!isDone) timer = setTimeout(next, everyMs);
+      if (!isDone) timer = setTimeout(next, typeof everyMs === 'number' ? everyMs : everyMs(tookMs));
     };
     void next();
     document.addEventListener('visibilitychange', next);

@@ -3,6 +3,7 @@
 import { get, pathOf } from './api.js';
 import type { LogLine, LogPage } from './generated/api.js';
 import { plainText } from './plain-text.js';
+import { messageText } from './texts.js';
 
 /** A line whose `text` is safe to show. */
 export interface Line extends LogLine {
@@ -35,8 +36,8 @@ export const beginning: Place = { after: undefined, lines: 0, matches: 0 };
 const placeLines = 1_000;
 const waitMs = '20000';
 
-function textOf({ text, progress }: LogLine): string {
-  const shown = plainText(text);
+function textOf({ text, progress, source }: LogLine): string {
+  const shown = plainText(source === 'cut' || source === 'stderr' ? messageText(text) : text);
   return progress === null ? shown : `${Math.round(progress * 100)} % ${shown}`;
 }
 

@@ -1,5 +1,5 @@
 import { render, type VNode } from 'preact';
-import { useEffect, useState } from 'preact/hooks';
+import { useLayoutEffect, useState } from 'preact/hooks';
 import { Alarms } from './alarms.js';
 import { AppSettings } from './app-settings.js';
 import { AllWorkers, Overview } from './apps.js';
@@ -10,7 +10,6 @@ import { Servers, Workers } from './cluster.js';
 import { Failures } from './failures.js';
 import { JobGraph } from './graph.js';
 import { GroupPage, Groups } from './groups.js';
-import { History } from './history.js';
 import { JobPage, LatestRun } from './job.js';
 import { EditJob, JobForm } from './job-form.js';
 import { Jobs } from './jobs.js';
@@ -20,7 +19,7 @@ import { Notices } from './notices.js';
 import { isAdmin, may, mayViewAll } from './rights.js';
 import { linkTo, type Place, usePlace } from './router.js';
 import { RunPage } from './run.js';
-import { Runs } from './runs.js';
+import { FormerHistory, Runs } from './runs.js';
 import { useSession } from './session.js';
 import { Sessions } from './sessions.js';
 import { SignedIn, SignIn } from './sign-in.js';
@@ -39,8 +38,9 @@ function Console(): VNode {
   const hasPages = session.state !== 'loading' && !isSigningIn;
   // If the session ends during an edit, the form stays hidden until the user has signed in again.
   const keepsForm = out?.hasEnded === true && hasUnsavedEdits();
-  const [first = 'overview'] = place.parts;
-  useEffect(() => {
+  const current = sectionOf(sectionPageOf(place));
+  // Before the effects of a page, which may know a better title.
+  useLayoutEffect(() => {
     document.title = [...place.parts.slice(1).reverse(), 'taskd'].join(' · ');
   }, [place]);
   return (
@@ -53,11 +53,7 @@ function Console(): VNode {
           {sections
             .filter(([name]) => isPageOffered(name))
             .map((names) => (
-              <a
-                key={names[0]}
-                href={linkTo([names[0]])}
-                aria-current={sectionOf(first) === names ? 'page' : undefined}
-              >
+              <a key={names[0]} href={linkTo([names[0]])} aria-current={current === names ? 'page' : undefined}>
                 {text(names[0])}
               </a>
             ))}
@@ -89,8 +85,8 @@ function Console(): VNode {
 const sections = [
   ['overview'],
   ['jobs'],
+  ['runs'],
   ['failures'],
-  ['history'],
   ['alarms'],
   ['audit'],
   ['workers'],
@@ -99,6 +95,12 @@ const sections = [
 ] as const;
 const sectionOf = (page: string): readonly TextKey[] =>
   sections.find((names) => (names as readonly string[]).includes(page)) ?? sections[0];
+
+/** The page whose section is marked in the top bar. The pages of an app's jobs and runs belong to Jobs and Runs. */
+function sectionPageOf({ parts: [first = 'overview', , tab = 'jobs'] }: Place): string {
+  if (first !== 'apps') return first === 'new-job' ? 'jobs' : first;
+  return tab === 'edit' || tab === 'graph' ? 'jobs' : tab;
+}
 
 /** False for a page on which the user's rights would show nothing. */
 function isPageOffered(page: string): boolean {
@@ -140,7 +142,7 @@ function Page({ place }: { place: Place }): VNode {
   const [first, second = '', third, fourth] = place.parts;
   if (first === undefined || first === 'overview' || (first === 'apps' && second === '')) return <Overview />;
   if (first === 'jobs') return <Jobs place={place} />;
-  if (first === 'history') return <History place={place} />;
+  if (first === 'history') return <FormerHistory place={place} />;
   if (first === 'failures') return <Failures place={place} />;
   if (first === 'alarms') return <Alarms />;
   if (first === 'audit') return <Audit place={place} />;
@@ -157,6 +159,7 @@ function Page({ place }: { place: Place }): VNode {
   ) {
     return <Section page={first} />;
   }
+  if (first === 'runs' && second === '') return <Runs place={place} fixed={{}} />;
   if (first === 'runs') return <RunPage id={second} place={place} />;
   const edited = third === 'edit' ? second : place.query['app'] || undefined;
   if ((first === 'new-job' || third === 'edit') && !may('manage', edited)) {
@@ -191,7 +194,7 @@ function App({ name, page, place }: { name: string; page: string; place: Place }
         </nav>
       </header>
       {page === 'jobs' && <Jobs app={name} place={place} />}
-      {page === 'runs' && <Runs app={name} place={place} />}
+      {page === 'runs' && <Runs place={place} fixed={{ app: name }} />}
       {page === 'charts' && <Charts app={name} />}
       {page === 'graph' && <JobGraph app={name} job={place.query['job']} />}
       {page === 'workers' && <Workers app={name} />}

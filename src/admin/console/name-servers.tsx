@@ -4,7 +4,7 @@ import type { NameServer, NameServerList } from './generated/api.js';
 import { Answer, List } from './list.js';
 import { useLoaded } from './loading.js';
 import { count } from './quantities.js';
-import { text } from './texts.js';
+import { errorText, text } from './texts.js';
 
 const refreshMs = 5_000;
 
@@ -20,7 +20,8 @@ export function NameServers(): VNode {
       show={({ nodes, differences }) => (
         <>
           {nodes.map(
-            ({ address, error }) => error && <p key={address} class="problem">{`${address}: ${error.message}`}</p>,
+            ({ address, error }) =>
+              error && <p key={address} class="problem">{`${address}: ${errorText(error.code, error.message)}`}</p>,
           )}
           {differences.map(({ owner, what, values }) => (
             <p key={owner + what} class="why">

@@ -7,15 +7,15 @@ import { useLoaded } from './loading.js';
 import { firstLine } from './plain-text.js';
 import { count } from './quantities.js';
 import type { Place } from './router.js';
+import { State } from './run-facts.js';
 import { RunLink } from './run-link.js';
-import { State } from './runs.js';
-import { text } from './texts.js';
+import { messageText, text } from './texts.js';
 
 const refreshMs = 3_000;
 const rowsMax = '20';
 
 function outcomeOf({ result, error }: Part): string {
-  return firstLine(error ?? (result === null ? '' : jsonText(result)));
+  return firstLine(error === null ? (result === null ? '' : jsonText(result)) : messageText(error));
 }
 
 const columns: readonly Column<Part>[] = [

@@ -1,18 +1,15 @@
 import type { VNode } from 'preact';
 import type { Job, RunState } from './generated/api.js';
 import { linkTo } from './router.js';
-import { State } from './runs.js';
+import { State } from './run-facts.js';
+import { stateColours } from './run-states.js';
 import { text } from './texts.js';
-import { Ago } from './times.js';
+import { Time } from './times.js';
 
-/** The class and the symbol of each state in the strip, so that colour is not the only difference. */
-const marks: Readonly<Partial<Record<RunState, readonly [kind: string, symbol: string]>>> = {
-  SUCCEEDED: ['good', '✓'],
-  DEAD: ['dead', '✕'],
-  TIMED_OUT: ['dead', '!'],
-  CANCELLED: ['', '–'],
-  RUNNING: ['running', '▸'],
-  RETRY_WAIT: ['waiting', '↻'],
+/** The symbol of each state in the strip, so that colour is not the only difference. */
+const symbols: Readonly<Partial<Record<RunState, string>>> = {
+  ...{ SUCCEEDED: '✓', DEAD: '✕', TIMED_OUT: '!', REFUSED: '!' },
+  ...{ CANCELLED: '–', RUNNING: '▸', RETRY_WAIT: '↻' },
 };
 
 /** The state of a job's newest ended run, and when it ended. A run whose attempts are failing is shown too. */
@@ -31,7 +28,7 @@ export function LastResult({ of: { recentRuns, lastEnded, failing, currentRun } 
       </a>
       {failing && last.state === 'CANCELLED' && <span class="state dead">{text('failing')}</span>}
       <small>
-        <Ago at={lastEnded!} />
+        <Time at={lastEnded!} />
       </small>
       {retry}
     </span>
@@ -45,11 +42,10 @@ export function RunStrip({ of: { recentRuns = [], currentRun } }: { of: Job }): 
   return (
     <span class="strip">
       {runs.map(({ id, state }) => {
-        const [kind, symbol] = marks[state] ?? ['waiting', '…'];
         const label = `${id} ${text(state)}`;
         return (
-          <a key={id} class={kind} href={linkTo(['runs', id])} title={label} aria-label={label}>
-            {symbol}
+          <a key={id} class={stateColours[state]} href={linkTo(['runs', id])} title={label} aria-label={label}>
+            {symbols[state] ?? '…'}
           </a>
         );
       })}

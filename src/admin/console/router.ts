@@ -1,20 +1,23 @@
 import { useEffect, useState } from 'preact/hooks';
-import { pathOf } from './api.js';
+import { pathOf, type Query } from './api.js';
 import { mayLeave } from './unsaved.js';
 
 /** A parsed URL fragment. For `#/apps/mail/runs?state=DEAD`, `parts` is `['apps', 'mail', 'runs']`. */
 export interface Place {
   readonly parts: readonly string[];
   readonly query: Readonly<Record<string, string>>;
+  /** The query with all values of a repeated parameter. */
+  readonly search: URLSearchParams;
 }
 
 function currentPlace(): Place {
-  const [path = '', search = ''] = location.hash.slice(1).split('?');
+  const [path = '', ...rest] = location.hash.slice(1).split('?');
+  const search = new URLSearchParams(rest.join('?'));
   try {
     const parts = path.split('/').filter(Boolean).map(decodeURIComponent);
-    return { parts, query: Object.fromEntries(new URLSearchParams(search)) };
+    return { parts, query: Object.fromEntries(search), search };
   } catch {
-    return { parts: [], query: {} };
+    return { parts: [], query: {}, search: new URLSearchParams() };
   }
 }
 
@@ -32,16 +35,16 @@ export function usePlace(): Place {
   return place;
 }
 
-export function linkTo(parts: readonly string[], query?: Readonly<Record<string, string | undefined>>): string {
+export function linkTo(parts: readonly string[], query?: Query): string {
   return `#${pathOf(parts, query)}`;
 }
 
 /** Like `go`, but replaces the current browser history entry. Used for filters, which change on every keystroke. */
-export function refine(parts: readonly string[], query: Readonly<Record<string, string | undefined>>): void {
+export function refine(parts: readonly string[], query: Query): void {
   location.replace(linkTo(parts, query));
 }
 
-export function go(parts: readonly string[], query?: Readonly<Record<string, string | undefined>>): void {
+export function go(parts: readonly string[], query?: Query): void {
   location.hash = linkTo(parts, query);
 }
 

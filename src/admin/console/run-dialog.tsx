@@ -8,7 +8,9 @@ import { Dialog } from './dialog.js';
 import type { Job } from './generated/api.js';
 import { attempt } from './notices.js';
 import { goIfStillHere } from './router.js';
-import { parseArguments } from './settings.js';
+import { Labels } from './run-facts.js';
+import { SettingField } from './setting-field.js';
+import { fieldsOf, parseArguments, parseField } from './settings.js';
 import { text } from './texts.js';
 
 type Arguments = Pick<Job, 'arguments' | 'argumentsBase64' | 'argumentsArtifact'>;
@@ -32,6 +34,8 @@ export function RunDialog({ of, onClose }: RunDialogProps): VNode {
   const [stored, setStored] = useState<Arguments>(of);
   const before = textOf(stored);
   const [given, setGiven] = useState(before);
+  const storedLabels = fieldsOf(of.labels === undefined ? {} : { labels: of.labels }).labels;
+  const [labels, setLabels] = useState(storedLabels);
   const [problem, setProblem] = useState('');
   const [isStarting, setStarting] = useState(false);
   const go = goIfStillHere();
@@ -50,13 +54,14 @@ export function RunDialog({ of, onClose }: RunDialogProps): VNode {
     setProblem('');
     // For a job, send empty input as null. Omitting `arguments` would make the job use its stored arguments.
     const none = of.job === null ? undefined : null;
-    let changed: { arguments?: unknown } = {};
+    let changed: { arguments?: unknown; labels?: unknown } = {};
     try {
       // Send the arguments, unless they are the job's stored arguments and the user hasn't edited them. The server
       // already has those, and they might not be JSON. For "Run again", always send the arguments: they come from the
       // original run, and can differ from the job's.
       if (given !== before || of.job === null || of.id !== undefined)
         changed = { arguments: given.trim() === '' ? none : parseArguments(given) };
+      if (labels !== storedLabels) changed.labels = parseField('labels', labels);
     } catch (error) {
       setProblem((error as Error).message);
       return;
@@ -70,13 +75,14 @@ export function RunDialog({ of, onClose }: RunDialogProps): VNode {
   };
   return (
     <Dialog title={text('runOnce', of.job ?? of.processor)} onClose={onClose}>
-      <form onSubmit={start}>
+      <form class="stack" onSubmit={start}>
         <ArgumentsField value={given} rows={8} onChange={setGiven} />
         {before === '' && stored.argumentsArtifact !== undefined && (
           <p class="quiet digest">{text('keepArtifact', stored.argumentsArtifact)}</p>
         )}
-        <p class="quiet">{text('runOnceNote')}</p>
-        {of.job === null && <p class="quiet">{text('runAgainNote')}</p>}
+        {of.job === null && <SettingField name="labels" value={labels} onChange={setLabels} />}
+        {of.job !== null && of.id === undefined && of.labels !== undefined && <Labels of={of} />}
+        <p class="quiet">{text(of.job === null ? 'runAgainNote' : 'runOnceNote')}</p>
         {problem && <p class="problem">{problem}</p>}
         <div class="row end">
           <button type="button" onClick={onClose}>

@@ -208,7 +208,7 @@ function Lines({ lines, focus, empty, pattern, onChosen }: LinesProps): VNode {
       {lines.length === 0 && <span class="quiet">{text(empty)}</span>}
       {lines.map((line, i) => (
         <div key={line.index} class={line.source} aria-current={line.index === focus || undefined}>
-          {line.attempt !== (lines[i - 1]?.attempt ?? 1) && <strong>{`${text('attempt')} ${line.attempt}`}</strong>}
+          {line.attempt !== (lines[i - 1]?.attempt ?? 1) && <strong>{text('attemptNumber', line.attempt)}</strong>}
           {pattern && (
             <button type="button" class="plain" title={text('showAround')} onClick={() => onChosen(line)}>
               {line.index + 1}

@@ -1,139 +1,194 @@
 import type { ComponentChildren, VNode } from 'preact';
-import { useState } from 'preact/hooks';
-import { cancelRun, purgeRun, retryNow } from './actions.js';
-import { get, pathOf, send } from './api.js';
+import { useEffect, useState } from 'preact/hooks';
+import { cancelRun, eraseRun } from './actions.js';
+import { get, pathOf } from './api.js';
 import type { Run } from './generated/api.js';
 import { jsonText } from './json.js';
 import { ActionButton, Answer } from './list.js';
 import { useLoaded } from './loading.js';
-import { attempt } from './notices.js';
 import { Parts } from './parts.js';
 import { plainText } from './plain-text.js';
 import { size } from './quantities.js';
 import { may } from './rights.js';
-import { goIfStillHere, linkTo, type Place } from './router.js';
+import { linkTo, type Place } from './router.js';
 import { RunDialog } from './run-dialog.js';
+import { Labels, State, Took } from './run-facts.js';
 import { RunLog } from './run-log.js';
-import { isDead, isOver } from './run-states.js';
-import { State, Took } from './runs.js';
-import { reasonText, text } from './texts.js';
-import { RunTimeline } from './timeline.js';
-import { Instant } from './times.js';
+import { markUnlisted } from './run-search.js';
+import { isActive, isDeadLetter, isOver, type KnownRun } from './run-states.js';
+import { RunStatus, waitsForSignal } from './run-status.js';
+import { SignalDialog } from './signal-dialog.js';
+import { messageText, text } from './texts.js';
+import { TimelineRows, useFlow } from './timeline.js';
+import { currentFlow, type Flow } from './timeline-tree.js';
+import { Time } from './times.js';
 
 const refreshMs = 1_000;
 
 /** The page for one run. Polls every second until the run ends. */
 export function RunPage({ id, place }: { id: string; place: Place }): VNode {
-  const path = pathOf(['runs', id]);
-  const loaded = useLoaded(path, refreshMs, (signal) => get<Run>(`${path}?truncate=true`, signal), isOver);
+  const path = pathOf(['runs', id], { truncate: 'true' });
+  const load = async (signal: AbortSignal): Promise<KnownRun> =>
+    (await markUnlisted([await get<Run>(path, signal)], signal))[0]!;
+  const loaded = useLoaded(path, refreshMs, load, isOver);
   return <Answer of={loaded} show={(run) => <Details of={run} place={place} reload={loaded.reload} />} />;
 }
 
 /**
  * True if "Run again" is available. It is unavailable in these cases:
  * - The run's arguments are no longer stored, were not loaded from their artifact, are truncated, or are not JSON.
- * - The run is a part of another run.
+ * - The run is erased, or is a part of another run.
  * - The run has parts, but belongs to no job.
  */
 function canRunAgain(run: Run): boolean {
   if ((run.warning ?? run.argumentsArtifact) !== undefined && run.arguments === null) return false;
-  if (run.part !== undefined || (run.parts !== undefined && run.job === null)) return false;
+  if (run.isErased || run.part !== undefined || (run.parts !== undefined && run.job === null)) return false;
   return run.argumentsBytes === undefined && (run.argumentsBase64 === undefined || run.arguments === null);
 }
 
-function Details({ of: run, place, reload }: { of: Run; place: Place; reload: () => void }): VNode {
+function Details({ of: run, place, reload }: { of: KnownRun; place: Place; reload: () => void }): VNode {
   const [isAsking, setAsking] = useState(false);
-  const go = goIfStillHere();
-  const replay = async (): Promise<void> => {
-    const made = await attempt(() => send<{ id: string }>('POST', pathOf(['runs', run.id, 'replay'])));
-    if (made !== undefined) go(['runs', made.id]);
+  /** The id of the run for which the dialog of a signal is open. */
+  const [signalled, setSignalled] = useState<string>();
+  const flow = useFlow(run);
+  const steps = flow.value?.timeline.steps ?? [];
+  const takesSignals = !isOver(run) || (isDeadLetter(run) && steps.length > 0);
+  const isSignalOffered = [run, flow.value ? currentFlow(flow.value).run : run].some(waitsForSignal);
+  const onChanged = (): void => {
+    reload();
+    flow.reload();
   };
+  const signalledFlow = flow.value && (signalled === run.id ? flow.value : currentFlow(flow.value));
+  useEffect(() => {
+    document.title = `${run.processor} · ${run.id} · taskd`;
+  }, [place]);
   return (
     <>
       <nav class="trail">
+        <a href={linkTo(['runs'])}>{text('runs')}</a>
         <a href={linkTo(['apps', run.app, 'runs'])}>{run.app}</a>
         {run.job !== null && <a href={linkTo(['apps', run.app, 'jobs', run.job])}>{run.job}</a>}
       </nav>
-      <header class="title">
+      <header class="title run-title">
         <h1>
-          {text('run')} {run.id}
+          {run.processor} <small class="quiet id">{run.id}</small>
         </h1>
         <State of={run} />
+        <Labels of={run} />
         <span class="gap" />
-        <ActionButton action={retryNow} row={run} name={run.id} onDone={reload} />
-        <ActionButton action={cancelRun} row={run} name={run.id} onDone={reload} />
-        {isDead(run) && may('submit', run.app) && (
-          <button type="button" class="main" onClick={replay}>
-            {text('replay')}
-          </button>
-        )}
-        <ActionButton action={purgeRun} row={run} name={run.id} onDone={reload} />
-        {may('submit', run.app) && (
-          <button type="button" disabled={!canRunAgain(run)} onClick={() => setAsking(true)}>
+        <ActionButton action={cancelRun} row={run} name={run.id} onDone={onChanged} />
+        {may('submit', run.app) && canRunAgain(run) && (
+          <button type="button" onClick={() => setAsking(true)}>
             {text('runAgain')}
           </button>
         )}
+        <ActionButton action={eraseRun} row={run} name={run.id} onDone={onChanged} />
       </header>
-      {run.waitsFor && (
-        <p class="why">
-          <strong>{text('why')}</strong> {reasonText(run.waitReason, run.waitsFor)}
-        </p>
-      )}
-      {run.error && <Block title={text('error')} isError value={run.error} />}
-      <dl>
-        <dt>{text('processor')}</dt>
-        <dd>{run.processor}</dd>
-        <dt>{text('attempt')}</dt>
-        <dd>
-          {text('attemptOf', run.attempt, run.attemptsMax)}
-          {run.lost > 0 && <span class="quiet"> {text('lostWorkers', run.lost)}</span>}
-        </dd>
-        <dt>{text('worker')}</dt>
-        <dd>{run.worker ?? '–'}</dd>
-        <dt>{text('priority')}</dt>
-        <dd>{run.priority}</dd>
-        {(['created', 'due', 'started', 'ended'] as const).map((name) => (
-          <Pair key={name} title={text(name)}>
-            {run[name] === null ? '–' : <Instant at={run[name]} />}
-          </Pair>
-        ))}
-        <dt>{text('took')}</dt>
-        <dd>
-          <Took of={run} />
-        </dd>
-        {run.replayOf !== null && (
-          <Pair title={text('replayOf')}>
-            <a href={linkTo(['runs', run.replayOf])}>{run.replayOf}</a>
-          </Pair>
-        )}
-        <Links of={run} />
-      </dl>
+      <RunStatus run={run} flow={flow.value} onSignal={setSignalled} onChanged={onChanged} />
+      <Facts of={run} />
       {run.parts && <Parts id={run.id} counts={run.parts} isOver={isOver(run)} place={place} />}
-      <RunTimeline key={run.id} run={run} onChanged={reload} />
-      <RunLog id={run.id} />
-      {run.warning !== undefined && <p class="why">{run.warning}</p>}
-      <Block
-        title={text('arguments')}
-        value={run.arguments}
-        fullBytes={run.argumentsBytes}
-        artifact={run.argumentsArtifact}
-      />
-      {run.state === 'SUCCEEDED' && (
-        <Block title={text('result')} value={run.result} fullBytes={run.resultBytes} artifact={run.resultArtifact} />
-      )}
+      <section class="timeline" aria-label={text('timeline')}>
+        <header class="subtitle">
+          <h2>{text('timeline')}</h2>
+          {takesSignals && !isSignalOffered && may('submit', run.app) && (
+            <button type="button" onClick={() => setSignalled(run.id)}>
+              {text('sendSignal')}
+            </button>
+          )}
+        </header>
+        <Answer of={flow} show={(value) => <TimelineRows run={run} flow={value} onUnfold={flow.setUnfolded} />} />
+      </section>
+      {!run.isErased && <Contents of={run} />}
       {isAsking && <RunDialog of={run} onClose={() => setAsking(false)} />}
+      {signalled !== undefined && signalledFlow && (
+        <SignalDialog
+          id={signalled}
+          names={awaitedSignals(signalledFlow)}
+          onSent={onChanged}
+          onClose={() => setSignalled(undefined)}
+        />
+      )}
+    </>
+  );
+}
+
+function awaitedSignals({ timeline: { steps } }: Flow): string[] {
+  return [
+    ...new Set(steps.flatMap(({ kind, state, name }) => (kind === 'waitFor' && state === 'waiting' ? name : []))),
+  ];
+}
+
+function Facts({ of: run }: { of: Run }): VNode {
+  const { app, worker } = run;
+  return (
+    <dl class="facts">
+      {(['created', 'due', 'started', 'ended'] as const).map(
+        (name) =>
+          run[name] !== null &&
+          (name !== 'due' || run.due !== run.created) && (
+            <Pair key={name} title={text(name)}>
+              <Time at={run[name]} />
+            </Pair>
+          ),
+      )}
+      {run.started !== null && (isOver(run) || isActive(run)) && (
+        <Pair title={text('took')}>
+          <Took of={run} />
+        </Pair>
+      )}
+      <Pair title={text('attempt')}>
+        {text('attemptOf', run.attempt, run.attemptsMax)}
+        {run.lost > 0 && <span class="quiet"> {text('lostWorkers', run.lost)}</span>}
+      </Pair>
+      {worker !== null && (
+        <Pair title={text('worker')}>
+          <a href={linkTo(['runs'], { app, worker })}>{worker}</a>
+        </Pair>
+      )}
+      {run.priority > 0 && <Pair title={text('priority')}>{run.priority}</Pair>}
+      {run.replayOf !== null && (
+        <Pair title={text('replayOf')}>
+          <a href={linkTo(['runs', run.replayOf])}>{run.replayOf}</a>
+        </Pair>
+      )}
+      <Links of={run} />
+    </dl>
+  );
+}
+
+/** The log, the arguments and the result. */
+function Contents({ of: run }: { of: Run }): VNode {
+  return (
+    <>
+      <RunLog id={run.id} />
+      {run.warning !== undefined && <p class="why">{messageText(run.warning)}</p>}
+      <div class="values">
+        <Block
+          title={text('arguments')}
+          value={run.arguments}
+          fullBytes={run.argumentsBytes}
+          artifact={run.argumentsArtifact}
+        />
+        {run.state === 'SUCCEEDED' && (
+          <Block title={text('result')} value={run.result} fullBytes={run.resultBytes} artifact={run.resultArtifact} />
+        )}
+      </div>
     </>
   );
 }
 
 /** Renders a run's key, fire time and related runs, as entries of a `<dl>`. */
-function Links({ of: { key, fire, part, caller, after } }: { of: Run }): VNode {
+function Links({ of: { app, key, fire, part, caller, after } }: { of: Run }): VNode {
   return (
     <>
-      {key !== undefined && <Pair title={text('key')}>{plainText(key)}</Pair>}
+      {key !== undefined && (
+        <Pair title={text('key')}>
+          <a href={linkTo(['runs'], { app, key })}>{plainText(key)}</a>
+        </Pair>
+      )}
       {fire && (
         <Pair title={text('fire')}>
-          <Instant at={fire} />
+          <Time at={fire} />
         </Pair>
       )}
       {part && (
@@ -162,17 +217,16 @@ function Links({ of: { key, fire, part, caller, after } }: { of: Run }): VNode {
 
 export function Pair({ title, children }: { title: string; children: ComponentChildren }): VNode {
   return (
-    <>
+    <div>
       <dt>{title}</dt>
       <dd>{children}</dd>
-    </>
+    </div>
   );
 }
 
 interface BlockProps {
   readonly title: string;
   readonly value: unknown;
-  readonly isError?: boolean;
   /** The full size in bytes, if `value` is truncated. */
   readonly fullBytes?: number | undefined;
   /** The digest of the artifact that holds the value. Shown if the value was not loaded. */
@@ -180,9 +234,9 @@ interface BlockProps {
 }
 
 /** Shows user data, such as arguments or a result, as text under a heading. */
-export function Block({ title, value, isError, fullBytes, artifact }: BlockProps): VNode {
+export function Block({ title, value, fullBytes, artifact }: BlockProps): VNode {
   return (
-    <section class={isError ? 'block bad' : 'block'}>
+    <section class="block">
       <h2>{title}</h2>
       {fullBytes !== undefined && <p class="quiet">{text('cutValue', size(fullBytes))}</p>}
       {value === null || value === undefined ? (

@@ -1,156 +1,102 @@
+/** The list of runs: the page Runs, and the same list on the pages of an app and of a job. */
 import type { VNode } from 'preact';
-import { cancelRun, purgeRun, replayRun } from './actions.js';
-import { get, pathOf } from './api.js';
-import { BulkButton, type BulkFields } from './bulk-dialog.js';
-import type { Run, RunPage } from './generated/api.js';
-import { ActionButton, Answer, type Column, List, Pages } from './list.js';
+import { useEffect, useState } from 'preact/hooks';
+import { BulkRunsButton } from './bulk-runs.js';
+import { csvText, ExportButton } from './export.js';
+import type { Run } from './generated/api.js';
+import { Answer, Pages } from './list.js';
 import { useLoaded } from './loading.js';
-import { firstLine } from './plain-text.js';
-import { go, linkTo, type Place } from './router.js';
-import { RunLink } from './run-link.js';
-import { activeStates, deadStates, runStates, waitingStates } from './run-states.js';
-import { reasonText, type TextKey, text } from './texts.js';
-import { Ago, shownDuration } from './times.js';
+import { notify } from './notices.js';
+import { count } from './quantities.js';
+import { go, linkTo, type Place, refine } from './router.js';
+import { filterOf, labelTexts, type RunFilter, sourceOf } from './run-filter.js';
+import { RunFilters } from './run-filters.js';
+import { RunRows } from './run-rows.js';
+import { markUnlisted, searchPauseMs, searchRuns } from './run-search.js';
+import { families } from './run-tree.js';
+import { text } from './texts.js';
 
-const refreshMs = 3_000;
+const rowsMax = 50;
+/** A page ends after this many runs, however few rows they take when folded. */
+const foldedMax = 1_000;
+const exportedMax = 10_000;
 
-/** Named groups of states, used in the filter and in links. */
-const groups: Readonly<Partial<Record<TextKey, readonly string[]>>> = {
-  waiting: waitingStates,
-  running: activeStates,
-  dead: deadStates,
-};
+export const recentFailuresLink: string = linkTo(['runs'], { state: 'failed', period: 'lastDay', by: 'end' });
 
-/** Returns the initial action and state for the bulk dialog, based on the list's state filter. */
-function bulkFields(state: string): BulkFields {
-  if (state === 'dead') return { action: 'replay' };
-  if (deadStates.some((each) => each === state)) return { action: 'replay', state };
-  if (state === 'running') return { action: 'cancel', state: 'RUNNING' };
-  const canCancel = ['waiting', 'RUNNING', ...waitingStates].includes(state);
-  return { action: 'cancel', state: canCancel ? state : '' };
+/** Leads from `#/history`, where releases up to 0.2.0 had the ended runs, to the same runs here. */
+export function FormerHistory({ place: { query } }: { place: Place }): null {
+  useEffect(() => refine(['runs'], { ...query, state: query['state'] ?? 'ended', by: 'end', from: undefined }), []);
+  return null;
 }
 
-/** Lists the runs of an app, newest first. If `job` is given, lists only that job's runs. */
-export function Runs({ app, place, job }: { app: string; place: Place; job?: string }): VNode {
-  const { state = '', from, failure } = place.query;
-  const ofJob = job ?? place.query['job'];
-  const path = pathOf(['apps', app, 'runs'], {
-    state: groups[state as TextKey]?.join(',') ?? state,
-    job: ofJob,
-    failure,
-    before: from,
-  });
-  const loaded = useLoaded(path, refreshMs, (signal) => get<RunPage>(path, signal));
-  const filterBy = (change: Record<string, string>): void => {
-    go(place.parts, { ...place.query, from: undefined, failure: undefined, ...change });
+async function exported(filter: RunFilter, signal: AbortSignal): Promise<string> {
+  const fields = ['id', 'app', 'job', 'processor', 'state', 'attempt', 'worker', 'started', 'ended', 'error'] as const;
+  const { runs, next } = await searchRuns(filter, { wanted: ({ length }) => exportedMax - length, signal });
+  if (next !== null || runs.length > exportedMax) notify(text('exportCut', count(exportedMax)));
+  const cells = (run: Run) => [
+    ...fields.map((name) => run[name]),
+    ...[run.created, run.key ?? null, labelTexts(run.labels).join('\n')],
+  ];
+  return csvText([[...fields, 'created', 'key', 'labels'], ...runs.slice(0, exportedMax).map(cells)]);
+}
+
+/** `fixed` has the app, or the app and the job, of the page that contains the list. */
+export function Runs({ place, fixed }: { place: Place; fixed: Partial<Pick<RunFilter, 'app' | 'job'>> }): VNode {
+  const filter = filterOf(place.search, fixed);
+  const { from } = place.query;
+  const key = JSON.stringify([filter, from]);
+  /** What a search that takes several requests has found so far. */
+  const [early, setEarly] = useState<{ key: string; runs: readonly Run[] }>();
+  const wanted = (runs: readonly Run[]): number => {
+    const rows = families(runs, filter.parent).length;
+    // Ask for more at a time if most runs are folded.
+    return rows >= rowsMax ? 0 : Math.min(foldedMax - runs.length, rowsMax - rows + (runs.length - rows));
   };
+  const loaded = useLoaded(key, searchPauseMs, async (signal) => {
+    const found = await searchRuns(filter, { from, wanted, signal, onFound: (runs) => setEarly({ key, runs }) });
+    const runs = sourceOf(filter) === 'deadLetters' ? found.runs : await markUnlisted(found.runs, signal);
+    return { ...found, runs, key };
+  });
+  // The rows of another filter must not be shown, or acted on, as if they matched this one.
+  const found = loaded.value?.key === key ? loaded.value : undefined;
+  const runs = found?.runs ?? (early?.key === key ? early.runs : undefined);
+  const queryWith = (change: Partial<RunFilter>) => {
+    const unset = Object.fromEntries(Object.keys(fixed).map((name) => [name, undefined]));
+    return { ...filter, ...change, ...unset };
+  };
+  const Heading = 'app' in fixed ? 'h2' : 'h1';
   return (
     <>
-      <div class="filters">
-        <select
-          aria-label={text('state')}
-          value={state}
-          onChange={(event) => filterBy({ state: event.currentTarget.value })}
-        >
-          <option value="">{text('anyState')}</option>
-          {Object.keys(groups).map((name) => (
-            <option key={name} value={name}>
-              {text(name as TextKey)}
-            </option>
-          ))}
-          {runStates.map((name) => (
-            <option key={name} value={name}>
-              {text(name)}
-            </option>
-          ))}
-        </select>
-        {job === undefined && (
-          <input
-            type="search"
-            placeholder={text('filterJob')}
-            aria-label={text('filterJob')}
-            value={ofJob ?? ''}
-            onChange={(event) => filterBy({ job: event.currentTarget.value })}
-          />
-        )}
-        <BulkButton
-          app={app}
-          kind="runs"
-          initial={{ ...bulkFields(state), job: ofJob ?? '', failure: failure ?? '' }}
-          onChanged={loaded.reload}
-        />
+      <header class={'app' in fixed ? 'subtitle' : 'title'}>
+        <Heading>{text('job' in fixed ? 'recentRuns' : 'runs')}</Heading>
         <span class="gap" />
-        <a href={linkTo(['history'], { app, job: ofJob })}>{text('olderRuns')}</a>
-      </div>
-      {failure && (
-        <p class="why">
-          {text('oneFailure')} <a href={linkTo(['failures'], { app })}>{text('allFailures')}</a>
-        </p>
-      )}
+        <button type="button" onClick={loaded.reload}>
+          {text('refresh')}
+        </button>
+        <ExportButton title="exportCsv" file="runs.csv" load={(signal) => exported(filter, signal)} />
+        <BulkRunsButton filter={filter} runs={runs ?? []} onChanged={loaded.reload} />
+      </header>
+      <RunFilters
+        {...{ filter, fixed }}
+        runs={runs ?? []}
+        onChange={(change, { isRefinement }) => (isRefinement ? refine : go)(place.parts, queryWith(change))}
+      />
       <Answer
-        of={loaded}
-        show={({ runs, next }) => (
+        of={{ ...loaded, value: runs }}
+        show={(runs) => (
           <>
-            <List
-              rows={runs}
-              nameOf={({ id }) => id}
-              empty="noRuns"
-              actions={[cancelRun, replayRun, purgeRun]}
-              onChanged={loaded.reload}
-              columns={[
-                { title: 'run', cell: ({ id }) => <RunLink id={id} /> },
-                { title: 'state', cell: (run) => <State of={run} /> },
-                ...(job === undefined ? [ofWhat] : []),
-                { title: 'due', cell: ({ due }) => <Ago at={due} /> },
-                { title: 'took', cell: (run) => <Took of={run} /> },
-                { title: 'worker', cell: ({ worker }) => worker ?? <span class="quiet">–</span> },
-                ...(state === 'dead' ? [] : [why]),
-                lastError,
-              ]}
-              buttons={(run) => (
-                <>
-                  <ActionButton action={cancelRun} row={run} name={run.id} onDone={loaded.reload} />
-                  <ActionButton action={replayRun} row={run} name={run.id} onDone={loaded.reload} />
-                </>
-              )}
-            />
-            <Pages place={place} next={next} />
+            {(runs.length > 0 || found) && (
+              <RunRows
+                {...{ key, runs, filter, fixed }}
+                linkWith={(change) => linkTo(place.parts, queryWith(change))}
+                onChanged={loaded.reload}
+              />
+            )}
+            {!found && !loaded.error && <p class="empty">{text('searching')}</p>}
+            <Pages place={{ ...place, query: { ...queryWith({}), from } }} next={found?.next ?? null} />
           </>
         )}
       />
     </>
   );
-}
-
-const why: Column<Run> = {
-  title: 'why',
-  cell: ({ waitsFor, waitReason }) => waitsFor && <span class="cut">{reasonText(waitReason, waitsFor)}</span>,
-};
-
-export const lastError: Column<Run> = {
-  title: 'error',
-  cell: ({ error }) => error && <span class="cut">{firstLine(error)}</span>,
-};
-
-export const ofWhat: Column<Pick<Run, 'app' | 'job' | 'processor'>> = {
-  title: 'job',
-  cell: ({ app, job, processor }) =>
-    job === null ? <span class="quiet">{processor}</span> : <a href={linkTo(['apps', app, 'jobs', job])}>{job}</a>,
-};
-
-const colours: Readonly<Partial<Record<string, string>>> = {
-  ...{ SUCCEEDED: 'good', DEAD: 'dead', TIMED_OUT: 'dead', REFUSED: 'dead' },
-  ...{ RUNNING: 'running', CANCELLING: 'running', RETRY_WAIT: 'waiting', READY: 'waiting' },
-};
-
-export function State({ of: { state } }: { of: Pick<Run, 'state'> }): VNode {
-  return <span class={`state ${colours[state] ?? ''}`}>{text(state)}</span>;
-}
-
-/** Shows the time from the start of the latest attempt to the end of the run, or until now while it is running. */
-export function Took({ of: { state, started, ended } }: { of: Run }): VNode {
-  if (started === null || (ended === null && !activeStates.some((each) => each === state)))
-    return <span class="quiet">–</span>;
-  const ms = (ended === null ? Date.now() : Date.parse(ended)) - Date.parse(started);
-  return <span>{shownDuration(Math.max(0, ms))}</span>;
 }

@@ -4,7 +4,7 @@ import { get, pathOf, send } from './api.js';
 import type { Session, SessionList } from './generated/api.js';
 import { ActionButton, Answer, List } from './list.js';
 import { useLoaded } from './loading.js';
-import { Ago } from './times.js';
+import { Time } from './times.js';
 
 const refreshMs = 10_000;
 
@@ -29,8 +29,8 @@ export function Sessions(): VNode {
           columns={[
             { title: 'name', cell: ({ name }) => name },
             { title: 'rights', cell: ({ rights }) => rights.join(', ') },
-            { title: 'signedIn', cell: ({ began }) => <Ago at={began} /> },
-            { title: 'expires', cell: ({ expires }) => <Ago at={expires} /> },
+            { title: 'signedIn', cell: ({ began }) => <Time at={began} /> },
+            { title: 'expires', cell: ({ expires }) => <Time at={expires} /> },
           ]}
           buttons={(row) => <ActionButton action={end} row={row} name={row.name} onDone={loaded.reload} />}
         />

@@ -5,6 +5,7 @@ import { allSettings, jsonName, type Labels, type NamedSetting } from '../../mod
 import { argumentsText, readArguments } from './arguments.js';
 import { english } from './english.js';
 import type { Job, Rate, UpstreamJob } from './generated/api.js';
+import { labelEntry, labelTexts } from './run-filter.js';
 import { type TextKey, text } from './texts.js';
 import { durationText, localTimeText, parseDuration, parseLocalTime } from './times.js';
 
@@ -64,9 +65,34 @@ function parseNames(line: string): string[] {
   return line.split(commas).flatMap((name) => name.trim() || []);
 }
 
-function parseLabel(line: string): [string, string] {
-  const [name, ...value] = line.split('=');
-  return [name!.trim(), value.join('=').trim()];
+/** Parses lines of `name=value`. */
+function parseLabels(given: string): Labels {
+  const lines = given.split('\n').filter((line) => line.trim() !== '');
+  const entries = lines.map((line) => labelEntry(line).map((part) => part.trim()));
+  for (const [i, [name, value]] of entries.entries()) {
+    if (!name || !value) throw new Error(text('badLabel', lines[i]!.trim()));
+    if (entries.findIndex(([other]) => other === name) < i) throw new Error(text('labelTwice', name));
+  }
+  return Object.fromEntries(entries);
+}
+
+export function parseDurationWithin(given: string, { min, max }: { min: number; max: number }): number {
+  const ms = parseDuration(given);
+  if (ms >= min && ms <= max) return ms;
+  throw new Error(text('outOfRange', given.trim(), durationText(min), durationText(max)));
+}
+
+/** Makes `kind` refuse what lies outside a setting's range, in the units of the form. 0 stands for the default. */
+function within(kind: Kind, { min, max }: NamedSetting): Kind {
+  if (min === undefined || max === undefined) return kind;
+  const shown = (value: number): string => (kind === number ? String(value) : durationText(value));
+  const parse = (given: string): unknown => {
+    const parsed = kind.parse(given) as number | number[];
+    const wrong = [parsed].flat().find((value) => value !== 0 && (value < min || value > max));
+    if (wrong !== undefined) throw new Error(text('outOfRange', shown(wrong), shown(min), shown(max)));
+    return parsed;
+  };
+  return { ...kind, parse };
 }
 
 const exact: Kind = { control: 'text', format: String, parse: (given) => given };
@@ -100,21 +126,7 @@ const names: Kind = {
     values.map((name) => (commas.test(name) || isQuoted(name) ? `"${name}"` : name)).join('\n'),
   parse: (given) => given.split('\n').flatMap((line) => parseNames(line.trim())),
 };
-
-const labels: Kind = {
-  control: 'lines',
-  format: (all: Labels) =>
-    Object.entries(all)
-      .map(([name, value]) => `${name}=${value}`)
-      .join('\n'),
-  parse: (given) =>
-    Object.fromEntries(
-      given
-        .split('\n')
-        .filter((line) => line.trim() !== '')
-        .map(parseLabel),
-    ),
-};
+const labels: Kind = { control: 'lines', format: (all: Labels) => labelTexts(all).join('\n'), parse: parseLabels };
 
 const kinds: Readonly<Record<NamedSetting['kind'], Kind>> = {
   ...{ count: number, duration, flag, choice: exact, text: exact, name: exact, texts: names, names },
@@ -125,7 +137,7 @@ const kinds: Readonly<Record<NamedSetting['kind'], Kind>> = {
 /** The settings in the main part of the job form, which lays them out itself. */
 // biome-ignore format: a row of the form in each line
 const mainNames = [
-  'processor', 'description', 'owner', 'arguments',
+  'processor', 'description', 'owner', 'arguments', 'labels',
   'attemptsMax', 'delaysMs', 'timeoutMs', 'priority',
   'cron', 'zone', 'dialect', 'everyMs', 'afterEndMs', 'after', 'afterAny', 'afterWithinMs',
 ] as const;
@@ -168,7 +180,7 @@ const extras: Readonly<Partial<Record<SettingName, Partial<Setting>>>> = {
   },
   missedWithinMs: { hint: 'noLimit' },
   startWithinMs: { hint: 'noLimit' },
-  labels: { example: 'tenant=acme' },
+  labels: { hint: 'labelsNote' },
   key: { hint: 'none' },
   concurrency: { hint: 'noLimit' },
   rate: { hint: 'rateNote' },
@@ -188,7 +200,7 @@ function fieldOf(setting: NamedSetting): Setting {
   const kind = kinds[setting.kind];
   return {
     title: titleOf(name),
-    kind,
+    kind: within(kind, setting),
     ...(kind === names && { hint: 'namesNote' }),
     ...(choices !== undefined
       ? { choices: Object.fromEntries(choices.map((choice) => choiceEntry(name, choice))) }
@@ -219,9 +231,10 @@ function section(title: TextKey, note: TextKey, members: readonly NamedSetting['
 
 /** Advanced settings, grouped into the collapsible sections of the job form. */
 export const groups: readonly Section[] = [
+  section('groupAttempts', 'groupAttemptsNote', ['attempts']),
   section('groupPeriod', 'groupPeriodNote', ['period', 'schedule', 'after']),
-  section('groupOverlap', 'groupOverlapNote', ['overlap', 'attempts']),
-  section('groupLimits', 'groupLimitsNote', ['labels', 'limits', 'idempotency']),
+  section('groupOverlap', 'groupOverlapNote', ['overlap']),
+  section('groupLimits', 'groupLimitsNote', ['limits', 'idempotency']),
   section('groupWorker', 'groupWorkerNote', ['worker']),
   section('groupParts', 'groupPartsNote', ['parts']),
   section('groupSharing', 'groupSharingNote', ['sharing', 'about']),

@@ -15,20 +15,28 @@ export function Suggestions({ id, values }: { id: string; values: readonly strin
   );
 }
 
-/** The lists `apps`, with all apps, and `processors`, with those of `app`. */
-export function NameSuggestions({ app }: { app: string }): VNode {
+export function useAppNames(): string[] {
   const load = (signal: AbortSignal) => get<AppList>('/apps', signal);
-  const apps = useLoaded('', retryMs, load, () => true).value?.apps.map(({ name }) => name) ?? [];
+  return useLoaded('', retryMs, load, () => true).value?.apps.map(({ name }) => name) ?? [];
+}
+
+/** The lists `apps`, with all apps, and `processors`, with the given ones and those of `app`. */
+export function NameSuggestions({ app, processors = [] }: { app: string; processors?: readonly string[] }): VNode {
+  const apps = useAppNames();
   return (
     <>
       <Suggestions id="apps" values={apps} />
-      {apps.includes(app) && <Processors key={app} app={app} />}
+      {apps.includes(app) ? (
+        <Processors key={app} app={app} known={processors} />
+      ) : (
+        <Suggestions id="processors" values={processors} />
+      )}
     </>
   );
 }
 
 /** Suggests the processors of the connected workers, and those of the app's first page of jobs. */
-function Processors({ app }: { app: string }): VNode {
+function Processors({ app, known }: { app: string; known: readonly string[] }): VNode {
   const load = async (signal: AbortSignal): Promise<string[]> => {
     const [{ workers }, { jobs }] = await Promise.all([
       get<AppStats>(pathOf(['apps', app]), signal),
@@ -36,6 +44,6 @@ function Processors({ app }: { app: string }): VNode {
     ]);
     return [...workers.flatMap(({ processors }) => processors), ...jobs.map(({ processor }) => processor)];
   };
-  const { value } = useLoaded(app, retryMs, load, () => true);
-  return <Suggestions id="processors" values={[...new Set(value)].sort()} />;
+  const { value = [] } = useLoaded(app, retryMs, load, () => true);
+  return <Suggestions id="processors" values={[...new Set([...known, ...value])].sort()} />;
 }

@@ -1,9 +1,11 @@
-import { sentenceOf } from '../../base/reason.js';
+import { type Reason as Fields, sentenceOf } from '../../base/reason.js';
 import { chinese } from './chinese.js';
+import { errorInChinese, inChinese } from './chinese-messages.js';
 import { chineseReasons } from './chinese-reasons.js';
 import { english, type TextKey } from './english.js';
 import type { Reason } from './generated/api.js';
 import { plainText } from './plain-text.js';
+import { timeText } from './time-text.js';
 
 export type { TextKey };
 
@@ -27,7 +29,22 @@ export function text(key: TextKey, ...values: readonly (string | number)[]): str
   return (isChinese ? chinese : english)[key].replace(/\{(\d)\}/g, (_, index) => String(values[Number(index)]));
 }
 
+const isoTime = /\d{4}-\d\d-\d\dT[\d:.]+Z/g;
+
 /** Translates a reason. `sentence` is the server's English, which is also shown for a reason that is unknown here. */
 export function reasonText(reason: Reason | undefined, sentence: string): string {
-  return plainText((isChinese && reason && sentenceOf({ ...reason }, chineseReasons)) || sentence);
+  const fields: Fields | undefined = reason && { ...reason };
+  const error = typeof fields?.['error'] === 'string' && { error: messageText(fields['error']) };
+  const words = (isChinese && fields && sentenceOf({ ...fields, ...error }, chineseReasons)) || messageText(sentence);
+  return plainText(words).replace(isoTime, (at) => timeText(at));
+}
+
+/** Translates a text that may be one of taskd's own sentences, such as the error of a run. Any other text stays. */
+export function messageText(message: string): string {
+  return (isChinese && inChinese(message)) || message;
+}
+
+/** Translates an error of the API. If only its code is known here, the server's words follow the translation. */
+export function errorText(code: string | undefined, message: string): string {
+  return isChinese ? (inChinese(message) ?? `${errorInChinese(code)}（${message}）`) : message;
 }

@@ -1,90 +1,108 @@
 import type { ComponentChildren, VNode } from 'preact';
-import { useRef, useState } from 'preact/hooks';
-import { endRun } from './actions.js';
+import { useLayoutEffect, useRef, useState } from 'preact/hooks';
 import { ApiError, get, pathOf, send } from './api.js';
 import type { Run, Timeline, TimelineStep } from './generated/api.js';
-import { ActionButton, Answer, type Column, List } from './list.js';
-import { useLoaded } from './loading.js';
+import { type Column, Fold, List } from './list.js';
+import { type Loaded, useLoaded } from './loading.js';
 import { attempt } from './notices.js';
 import { firstLine, plainText } from './plain-text.js';
 import { count } from './quantities.js';
 import { may } from './rights.js';
 import { goIfStillHere } from './router.js';
 import { RunLink } from './run-link.js';
-import { isDead, isOver } from './run-states.js';
-import { State } from './runs.js';
-import { SignalDialog } from './signal-dialog.js';
-import { type TextKey, text } from './texts.js';
-import { type Row, timelineRows } from './timeline-rows.js';
-import { Ago, ShortTime, shownDuration } from './times.js';
+import { type Colour, isDeadLetter, isOver, type KnownRun, stateColours } from './run-states.js';
+import { messageText, type TextKey, text } from './texts.js';
+import { timeText } from './time-text.js';
+import { axisOf, currentRow, currentStep, type Flow, type TreeRow, tickMs, treeRows } from './timeline-tree.js';
+import { shownDuration, Time } from './times.js';
 
 const refreshMs = 2_000;
 /** Each refresh reads all steps, so the pause between two grows by this much for each step. */
 const pauseMsPerStep = 2;
 const rowsMax = 50;
+/** The child at which a run is unfolds by itself, down to this depth. */
+const unfoldedDepthMax = 3;
+
+/** A label further along the axis would be cut off. */
+const labelledShare = 0.87;
 
 const noTimeline: Timeline = { steps: [], inbox: [], attempts: [] };
 
-/** An ended run that is only in the history has no stored timeline. */
-async function loadTimeline(path: string, signal: AbortSignal): Promise<Timeline> {
+/** The children that the user has unfolded (true) or folded (false). */
+type Folds = ReadonlyMap<string, boolean>;
+
+/** An ended run has no timeline once the history has dropped its steps. */
+async function loadTimeline(id: string, signal: AbortSignal): Promise<Timeline> {
   try {
-    return await get<Timeline>(path, signal);
+    return await get<Timeline>(pathOf(['runs', id, 'timeline']), signal);
   } catch (error) {
     if (error instanceof ApiError && error.status === 404) return noTimeline;
     throw error;
   }
 }
 
-/** What has happened in a run, with the actions on its steps. `onChanged` reloads the run. */
-export function RunTimeline({ run, onChanged }: { run: Run; onChanged: () => void }): VNode {
-  const path = pathOf(['runs', run.id, 'timeline']);
-  const [isSignalling, setSignalling] = useState(false);
+async function loadFlow(run: Run, folds: Folds, signal: AbortSignal, depth = 0): Promise<Flow> {
+  const timeline = await loadTimeline(run.id, signal);
+  const current = depth < unfoldedDepthMax ? currentStep(run, timeline.steps) : undefined;
+  const loadChild = async (id: string): Promise<[string, Flow | string]> => {
+    const flow = get<Run>(pathOf(['runs', id], { truncate: 'true' }), signal).then((child) =>
+      loadFlow(child, folds, signal, depth + 1),
+    );
+    return [id, await flow.catch((error: Error) => error.message)];
+  };
+  const unfolded = timeline.steps.flatMap((step) => {
+    const id = step.child?.id;
+    return id && (folds.get(id) ?? step === current) ? [loadChild(id)] : [];
+  });
+  return { run, timeline, children: new Map(await Promise.all(unfolded)) };
+}
+
+export interface LoadedFlow extends Loaded<Flow> {
+  setUnfolded(child: string, isUnfolded: boolean): void;
+}
+
+/** Polls the timeline of a run and those of its unfolded children. */
+export function useFlow(run: Run): LoadedFlow {
+  const [folds, setFolds] = useState<Folds>(new Map());
   const stepCount = useRef(0);
   const pauseMs = Math.floor((stepCount.current * pauseMsPerStep) / refreshMs) * refreshMs;
   const loaded = useLoaded(
     // A run with many steps can change its state more often than they can be read.
-    `${path} ${pauseMs === 0 ? run.state : isOver(run)}`,
+    JSON.stringify([pauseMs === 0 ? run.state : isOver(run), run.isErased, [...folds]]),
     refreshMs + pauseMs,
-    (signal) => loadTimeline(path, signal),
-    () => isOver(run),
+    (signal) => loadFlow(run, folds, signal),
+    (flow) => isOver(flow.run),
   );
-  const { steps } = loaded.value ?? noTimeline;
-  stepCount.current = steps.length;
-  const awaited = steps.flatMap(({ kind, state, name }) => (kind === 'waitFor' && state === 'waiting' ? [name] : []));
-  const reload = (): void => {
-    onChanged();
-    loaded.reload();
-  };
-  return (
-    <section class="timeline" aria-label={text('timeline')}>
-      <header class="subtitle">
-        <h2>{text('timeline')}</h2>
-        <span class="gap" />
-        {steps.length > 0 && <ActionButton action={endRun} row={run} name={run.id} onDone={reload} />}
-        {(!isOver(run) || (isDead(run) && steps.length > 0)) && may('submit', run.app) && (
-          <button type="button" onClick={() => setSignalling(true)}>
-            {text('sendSignal')}
-          </button>
-        )}
-      </header>
-      <Answer of={loaded} show={(timeline) => <Rows run={run} rows={timelineRows(run, timeline)} />} />
-      {isSignalling && (
-        <SignalDialog id={run.id} names={[...new Set(awaited)]} onSent={reload} onClose={() => setSignalling(false)} />
-      )}
-    </section>
-  );
+  stepCount.current = loaded.value?.timeline.steps.length ?? 0;
+  return { ...loaded, setUnfolded: (child, isUnfolded) => setFolds(new Map([...folds, [child, isUnfolded]])) };
 }
 
-/** One page of the rows that match the filter. */
-function Rows({ run, rows }: { run: Run; rows: readonly Row[] }): VNode {
+interface TimelineProps {
+  readonly run: KnownRun;
+  readonly flow: Flow;
+  readonly onUnfold: LoadedFlow['setUnfolded'];
+}
+
+/** One page of the rows that match the filter. Until the user turns the pages, it is the one at which the run is. */
+export function TimelineRows({ run, flow, onUnfold }: TimelineProps): VNode {
   const [filter, setFilter] = useState('');
-  const [wantedPage, setPage] = useState(0);
+  const [wantedPage, setPage] = useState<number>();
   const go = goIfStillHere();
+  const rows = treeRows(flow);
+  const current = currentRow(flow, rows);
   const wanted = filter.trim().toLowerCase();
   const matching = wanted === '' ? rows : rows.filter((row) => searchText(row).includes(wanted));
   const lastPage = Math.max(0, Math.ceil(matching.length / rowsMax) - 1);
-  const page = Math.min(wantedPage, lastPage);
+  const page = Math.min(wantedPage ?? Math.floor(Math.max(0, matching.indexOf(current!)) / rowsMax), lastPage);
   const shown = matching.slice(page * rowsMax, (page + 1) * rowsMax);
+  const box = useRef<HTMLDivElement>(null);
+  useLayoutEffect(() => {
+    // Scroll only the table, so that the top of the page stays in view.
+    const row = box.current!.querySelector<HTMLElement>('tr[aria-current]');
+    const table = row?.closest('.rows');
+    if (row && table) table.scrollTop = row.offsetTop - table.clientHeight / 2;
+  }, [page]);
+
   const replay = async ({ name }: TimelineStep): Promise<void> => {
     if (!confirm(text('replayFromSure', plainText(name)))) return;
     const made = await attempt(() =>
@@ -92,19 +110,24 @@ function Rows({ run, rows }: { run: Run; rows: readonly Row[] }): VNode {
     );
     if (made !== undefined) go(['runs', made.id]);
   };
-  const buttons = (row: Row): ComponentChildren =>
-    row.kind === 'step' && (
+  const buttons = (row: TreeRow): ComponentChildren =>
+    row.kind === 'step' &&
+    row.depth === 0 && (
       <button type="button" onClick={() => replay(row.step)}>
         {text('replayFrom')}
       </button>
     );
+  const unfold: TimelineProps['onUnfold'] = (child, isUnfolded) => {
+    setPage(page);
+    onUnfold(child, isUnfolded);
+  };
   const turn = (title: TextKey, to: number): VNode => (
     <button type="button" disabled={to === page || to < 0 || to > lastPage} onClick={() => setPage(to)}>
       {text(title)}
     </button>
   );
   return (
-    <>
+    <div ref={box}>
       {(rows.length > rowsMax || filter !== '') && (
         <div class="filters">
           <input
@@ -133,112 +156,137 @@ function Rows({ run, rows }: { run: Run; rows: readonly Row[] }): VNode {
         key={page}
         rows={shown}
         nameOf={({ id }) => id}
+        isCurrent={({ id }) => id === current?.id}
         empty="none"
-        columns={columnsOf(run, shown)}
-        {...(isDead(run) && may('submit', run.app) && rows.some(({ kind }) => kind === 'step') ? { buttons } : {})}
+        columns={columnsOf(shown, rows[0]?.startMs ?? 0, unfold)}
+        {...(isDeadLetter(run) && may('submit', run.app) && flow.timeline.steps.length > 0 ? { buttons } : {})}
       />
-    </>
+    </div>
   );
 }
 
-const stepStates: Readonly<Record<TimelineStep['state'], readonly [TextKey, colour: string]>> = {
-  waiting: ['waiting', 'waiting'],
-  succeeded: ['succeeded', 'good'],
-  failed: ['failedStates', 'dead'],
-  'timed-out': ['timedOut', ''],
-  cancelled: ['cancelled', ''],
+type ShownState = readonly [TextKey, Colour];
+
+const waiting: ShownState = ['waiting', 'waiting'];
+const stepStates: Readonly<Record<TimelineStep['state'], ShownState>> = {
+  waiting,
+  succeeded: ['SUCCEEDED', stateColours.SUCCEEDED],
+  failed: ['failedStates', stateColours.DEAD],
+  'timed-out': ['TIMED_OUT', stateColours.TIMED_OUT],
+  cancelled: ['CANCELLED', stateColours.CANCELLED],
 };
 
-/** The state of a step or of a past attempt. */
-function stateOf(row: Row): readonly [TextKey, colour: string] | undefined {
+/** Undefined for a row that has no state of its own, such as a delay that is over. */
+function stateOf(row: TreeRow): ShownState | undefined {
   if (row.kind === 'step') return stepStates[row.step.state];
-  if (row.kind === 'attempt') return row.past && [row.past.isLost ? 'lostWorker' : 'failedStates', 'dead'];
-  return row.kind === 'inbox' || row.endMs === undefined ? stepStates.waiting : undefined;
+  if (row.kind !== 'attempt') return row.kind === 'inbox' || row.endMs === undefined ? waiting : undefined;
+  if (row.past !== undefined) return [row.past.isLost ? 'lostWorker' : 'failedStates', stateColours.DEAD];
+  // Between its steps a run is SCHEDULED. The step shows what it waits for.
+  return row.run.state === 'SCHEDULED' ? undefined : [row.run.state, stateColours[row.run.state]];
 }
 
-function titleOf(row: Row): string {
+function titleOf(row: TreeRow): string {
   if (row.kind === 'step') return plainText(row.step.name);
   if (row.kind === 'inbox') return plainText(row.name);
-  return row.kind === 'attempt' ? `${text('attempt')} ${row.attempt}` : text(row.kind);
+  return row.kind === 'attempt' ? text('attemptNumber', row.attempt) : text(row.kind);
 }
 
-function searchText(row: Row): string {
+function searchText(row: TreeRow): string {
   const state = stateOf(row);
   return `${titleOf(row)} ${state === undefined ? '' : text(state[0])}`.toLowerCase();
 }
 
-/** The bars of `rows` share a scale, which reaches from the first start to the last end. */
-function columnsOf(run: Run, rows: readonly Row[]): Column<Row>[] {
+/** The bars of `rows` share an axis. Its marks count from `zeroMs`. */
+function columnsOf(rows: readonly TreeRow[], zeroMs: number, onUnfold: TimelineProps['onUnfold']): Column<TreeRow>[] {
   const nowMs = Date.now();
-  const endOf = ({ startMs, endMs }: Row): number => Math.max(startMs, endMs ?? nowMs);
-  const fromMs = rows[0]?.startMs ?? 0;
-  const spanMs = Math.max(1, ...rows.map((row) => endOf(row) - fromMs));
+  const endOf = ({ startMs, endMs }: TreeRow): number => Math.max(startMs, endMs ?? nowMs);
+  const { fromMs, spanMs } = axisOf(rows, nowMs);
   const share = (ms: number): string => `${(100 * ms) / spanMs}%`;
+  const stepMs = tickMs(spanMs);
+  const ticks: number[] = [];
+  for (let ms = Math.ceil((fromMs - zeroMs) / stepMs) * stepMs; zeroMs + ms < fromMs + spanMs; ms += stepMs) {
+    ticks.push(ms);
+  }
+  const marks = (withLabels: boolean): VNode[] =>
+    ticks.map((ms) => (
+      <span key={ms} class="tick" style={{ '--start': share(zeroMs + ms - fromMs) }}>
+        {withLabels && zeroMs + ms - fromMs < labelledShare * spanMs && (ms === 0 ? '0' : shownDuration(ms))}
+      </span>
+    ));
   return [
-    { title: 'event', cell: (row) => <Title of={row} /> },
+    { title: 'event', cell: (row) => <Title of={row} onUnfold={onUnfold} /> },
     {
       title: 'state',
       cell: (row) => {
-        const isCurrent = row.kind === 'attempt' && row.past === undefined;
-        if (isCurrent && run.state !== 'SCHEDULED') return <State of={run} />;
-        const state = isCurrent ? stepStates.waiting : stateOf(row);
-        if (state === undefined) return null;
-        return <span class={`state ${state[1]}`}>{text(state[0])}</span>;
+        const state = stateOf(row);
+        return state && <span class={`state ${state[1]}`}>{text(state[0])}</span>;
       },
     },
-    { title: 'started', cell: ({ startMs }) => <ShortTime at={new Date(startMs).toISOString()} /> },
     {
       title: 'took',
+      cell: (row) => <span class="id">{row.kind === 'inbox' ? '–' : shownDuration(endOf(row) - row.startMs)}</span>,
+    },
+    {
+      title: 'timeline',
+      head: <span class="track axis">{marks(true)}</span>,
       cell: (row) => (
-        <span class="span">
-          <span class="id">{row.kind === 'inbox' ? '–' : shownDuration(endOf(row) - row.startMs)}</span>
-          <span class="track">
-            <span
-              class={`bar ${stateOf(row)?.[1] ?? (row.kind === 'attempt' ? 'running' : '')}`}
-              style={{ '--start': share(row.startMs - fromMs), '--length': share(endOf(row) - row.startMs) }}
-            />
-          </span>
+        <span class="track" title={`${timeText(row.startMs)} – ${row.endMs === undefined ? '' : timeText(row.endMs)}`}>
+          {marks(false)}
+          <span
+            class={`bar ${stateOf(row)?.[1] ?? 'waiting pale'}`}
+            data-open={row.endMs === undefined || undefined}
+            style={{
+              '--start': share(row.startMs - fromMs),
+              '--length': share(Math.min(endOf(row), fromMs + spanMs) - row.startMs),
+            }}
+          />
         </span>
       ),
     },
-    { title: 'details', cell: (row) => <Outcome of={row} /> },
   ];
 }
 
-function Title({ of: row }: { of: Row }): VNode {
-  if (row.kind !== 'step' && row.kind !== 'inbox') return <strong>{titleOf(row)}</strong>;
-  return (
-    <span class="inner">
-      <span>{titleOf(row)}</span> <code class="quiet">{row.kind === 'step' ? row.step.kind : 'signal'}</code>
-    </span>
-  );
-}
+const kinds = { step: 'kindStep', sleep: 'kindSleep', waitFor: 'kindWait', call: 'kindCall' } as const;
 
-function Outcome({ of: row }: { of: Row }): VNode | null {
-  if (row.kind === 'inbox') return <span class="cut">{text('inInbox')}</span>;
-  if (row.kind === 'attempt') return row.past ? <span class="cut">{firstLine(row.past.error)}</span> : null;
-  if (row.kind !== 'step') {
-    return row.endMs === undefined && row.dueMs !== undefined ? <Due at={new Date(row.dueMs).toISOString()} /> : null;
-  }
-  const { child, tries = 0, due, outcome } = row.step;
+function Title({ of: row, onUnfold }: { of: TreeRow; onUnfold: TimelineProps['onUnfold'] }): VNode {
+  const isInner = row.kind === 'step' || row.kind === 'inbox';
+  const child = row.kind === 'step' ? row.step.child?.id : undefined;
+  const isOpen = row.child !== undefined;
   return (
-    <>
-      {child && (
-        <div>
-          <span>{plainText(child.processor)}</span> {child.id !== null && <RunLink id={child.id} />}
-        </div>
-      )}
-      {tries > 1 && <div>{text('tries', tries)}</div>}
-      {due !== null && row.endMs === undefined && <Due at={due} />}
-      {outcome !== '' && <span class="cut">{plainText(outcome)}</span>}
-    </>
-  );
-}
-
-function Due({ at }: { at: string }): VNode {
-  return (
-    <div>
-      {text('due')} <Ago at={at} />
+    <div class="nested" style={{ '--depth': 2 * row.depth + Number(isInner) }}>
+      {child && <Fold name={child} isOpen={isOpen} onToggle={() => onUnfold(child, !isOpen)} />}
+      <span class={isInner ? 'line name' : 'line'} title={titleOf(row)}>
+        {titleOf(row)}
+      </span>
+      {isInner && <small class="kind">{text(row.kind === 'step' ? kinds[row.step.kind] : 'kindSignal')}</small>}
+      {child && <RunLink id={child} />}
+      <Outcome of={row} />
     </div>
+  );
+}
+
+function Outcome({ of: row }: { of: TreeRow }): VNode | null {
+  const step = row.kind === 'step' ? row.step : undefined;
+  const due = row.endMs !== undefined ? undefined : (step?.due ?? ('dueMs' in row ? row.dueMs : undefined));
+  const notes = [
+    row.kind === 'inbox' && text('inInbox'),
+    row.kind === 'attempt' && row.past && firstLine(messageText(row.past.error)),
+    step?.child?.processor !== step?.name && step?.child?.processor,
+    (step?.tries ?? 0) > 1 && text('tries', step!.tries!),
+    step && messageText(step.outcome),
+    typeof row.child === 'string' && row.child,
+  ];
+  const note = plainText(notes.filter(Boolean).join(' · '));
+  if (note === '' && due === undefined) return null;
+  return (
+    <small class="line outcome" title={note}>
+      {due !== undefined && (
+        <>
+          {text(step?.kind === 'waitFor' ? 'timesOut' : 'due')} <Time at={due} />
+          {note && ' · '}
+        </>
+      )}
+      {note}
+    </small>
   );
 }

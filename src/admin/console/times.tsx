@@ -1,20 +1,19 @@
 import type { VNode } from 'preact';
 import { durationMs } from '../../base/typed-numbers.js';
 import { languageTag, text } from './texts.js';
+import { browserZone, dayAndTime, timeText } from './time-text.js';
 
 const units = { ms: 1, s: 1_000, m: 60_000, h: 3_600_000, d: 86_400_000 } as const;
 
-const { timeZone } = Intl.DateTimeFormat().resolvedOptions();
-/** The browser's time zone. UTC if the browser can't tell. */
-export const browserZone: string = !timeZone || timeZone === 'Etc/Unknown' ? 'UTC' : timeZone;
-
-/** Formats a duration for display, for example `1.4 s`, `2 min 5 s` or `3 h 10 min`. */
+/** Formats a duration for display, for example `1.4 s`, `2 min 5 s` or `3 h`. */
 export function shownDuration(ms: number): string {
-  if (ms < 1_000) return `${ms} ms`;
-  if (ms < units.m) return `${Number((ms / 1_000).toFixed(1))} s`;
-  const parts = ms < units.h ? [ms / units.m, (ms % units.m) / 1_000] : [ms / units.h, (ms % units.h) / units.m];
-  const names = ms < units.h ? ['min', 's'] : ['h', 'min'];
-  return parts.map((part, i) => `${Math.floor(part)} ${names[i]}`).join(' ');
+  if (ms < units.s) return text('unit.ms', ms);
+  if (ms < units.m) return text('unit.s', Number((ms / units.s).toFixed(1)));
+  const [large, small] =
+    ms < units.h ? (['m', 's'] as const) : ms < units.d ? (['h', 'm'] as const) : (['d', 'h'] as const);
+  const first = text(`unit.${large}`, Math.floor(ms / units[large]));
+  const rest = Math.floor((ms % units[large]) / units[small]);
+  return rest === 0 ? first : `${first} ${text(`unit.${small}`, rest)}`;
 }
 
 /**
@@ -61,66 +60,37 @@ function distance(ms: number): string {
   );
 }
 
-const formats = new Map<string, Intl.DateTimeFormat>();
-
-/**
- * Formats a timestamp. Formatters are cached because they are slow to create, and a log can show thousands of
- * timestamps.
- */
-function formatted(at: string, options: Intl.DateTimeFormatOptions): string {
-  const key = JSON.stringify([languageTag(), options]);
-  if (!formats.has(key)) formats.set(key, new Intl.DateTimeFormat(languageTag(), options));
-  return formats.get(key)!.format(new Date(at));
-}
-
-const timeOfDay = { hour: '2-digit', minute: '2-digit', second: '2-digit', hourCycle: 'h23' } as const;
-
-function fullTime(at: string): string {
-  return formatted(at, { dateStyle: 'medium', timeStyle: 'medium' });
-}
-
 /** The time of day, with milliseconds. */
 export function clockTime(at: string): string {
-  return formatted(at, { ...timeOfDay, fractionalSecondDigits: 3 });
+  return `${dayAndTime(at, browserZone)[1]}.${String(new Date(at).getMilliseconds()).padStart(3, '0')}`;
 }
 
-/** The weekday, date and time in the time zone `zone`. */
+/** The time in the time zone `zone`, and its weekday. */
 export function wallTime(at: string, zone: string): string {
-  const day = { weekday: 'short', year: 'numeric', month: 'short', day: 'numeric' } as const;
-  return formatted(at, { ...day, ...timeOfDay, timeZone: zone });
+  return `${timeText(at, zone)} ${new Date(at).toLocaleDateString(languageTag(), { weekday: 'short', timeZone: zone })}`;
 }
 
 /** The date and the minute of `fromMs`, followed by the end of the span unless `lengthMs` is 0. */
 export function timeSpanText(fromMs: number, lengthMs: number): string {
-  const minute = { hour: '2-digit', minute: '2-digit', hourCycle: 'h23' } as const;
-  const from = formatted(new Date(fromMs).toISOString(), { month: 'short', day: 'numeric', ...minute });
-  return lengthMs === 0 ? from : `${from}–${formatted(new Date(fromMs + lengthMs).toISOString(), minute)}`;
+  const from = timeText(fromMs).slice(0, -3);
+  return lengthMs === 0 ? from : `${from}–${dayAndTime(fromMs + lengthMs, browserZone)[1].slice(0, -3)}`;
 }
 
-/** Shows a relative time, such as "5 min. ago", with the full date and time as a tooltip. */
-export function Ago({ at }: { at: string | null }): VNode {
+/** How long ago a time was, or how soon it is, such as "5 min. ago". */
+export const distanceText = (at: string | number): string => distance(new Date(at).getTime() - Date.now());
+
+/** Shows a time. Its distance from now is in the tooltip, and with `withDistance` also after it. */
+export function Time({ at, withDistance }: { at: string | number | null; withDistance?: boolean }): VNode {
   if (at === null) return <span class="quiet">–</span>;
+  const [day, time] = dayAndTime(at, browserZone);
+  const exact = new Date(at).toISOString();
   return (
-    <time dateTime={at} title={`${fullTime(at)} (${at})`}>
-      {distance(Date.parse(at) - Date.now())}
-    </time>
-  );
-}
-
-/** Shows the full date and time, followed by the relative time. */
-export function Instant({ at }: { at: string }): VNode {
-  return (
-    <time dateTime={at} title={at}>
-      {fullTime(at)} <span class="quiet">{distance(Date.parse(at) - Date.now())}</span>
-    </time>
-  );
-}
-
-/** Shows the date and time without the year. */
-export function ShortTime({ at }: { at: string }): VNode {
-  return (
-    <time dateTime={at} title={at}>
-      {formatted(at, { month: 'short', day: 'numeric', ...timeOfDay })}
+    <time dateTime={exact} title={`${distanceText(at)} (${exact})`}>
+      <span class="id">
+        <span class={day === dayAndTime(Date.now(), browserZone)[0] ? 'today' : undefined}>{day} </span>
+        {time}
+      </span>
+      {withDistance && <span class="quiet"> {distanceText(at)}</span>}
     </time>
   );
 }

@@ -8,7 +8,7 @@ import { ActionButton, Answer, List } from './list.js';
 import { useLoaded } from './loading.js';
 import { attempt } from './notices.js';
 import { text } from './texts.js';
-import { Ago, parseDuration } from './times.js';
+import { parseDuration, Time } from './times.js';
 
 const refreshMs = 10_000;
 
@@ -41,8 +41,8 @@ export function Tokens(): VNode {
             columns={[
               { title: 'name', cell: ({ name }) => name },
               { title: 'rights', cell: ({ rights }) => rights.join(', ') },
-              { title: 'created', cell: ({ issued }) => <Ago at={issued} /> },
-              { title: 'expires', cell: ({ expires, revoked }) => <Ago at={revoked ?? expires} /> },
+              { title: 'created', cell: ({ issued }) => <Time at={issued} /> },
+              { title: 'expires', cell: ({ expires, revoked }) => <Time at={revoked ?? expires} /> },
             ]}
             buttons={(token) => <ActionButton action={revoke} row={token} name={token.name} onDone={loaded.reload} />}
           />

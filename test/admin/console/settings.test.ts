@@ -19,7 +19,7 @@ const { parseField, fieldsOf } = runInNewContext(`${outputFiles[0]!.text}; setti
 t.test("the console's number fields accept only digits", async (t) => {
   for (const name of ['attemptsMax', 'priority', 'queueMax', 'concurrency', 'share', 'parts']) {
     t.equal(parseField(name, '7'), 7, name);
-    t.equal(parseField(name, '１２'), 12, name);
+    t.equal(parseField(name, '０２'), 2, name);
     t.throws(() => parseField(name, '1.000'), { message: /“1.000”.*only digits/ }, name);
   }
 });
@@ -54,4 +54,17 @@ t.test('the console reads durations as taskctl does', async (t) => {
   for (const given of ['10', '30m 1h', '1M', '1.500h', '0.5ms', '1,5h', `${'9'.repeat(20)}d`]) {
     t.throws(() => parseField('timeoutMs', given), { message: /not a duration/ }, given);
   }
+});
+
+t.test('a value out of range is refused in the units of the form', async (t) => {
+  t.throws(() => parseField('timeoutMs', '8d'), { message: /8d is not allowed. Use a value from 0ms to 7d/ });
+  t.throws(() => parseField('delaysMs', '1s, 200h'), { message: /200h is not allowed/ });
+  t.throws(() => parseField('missedWithinMs', '5ms'), { message: /from 1s to 3660d/ });
+  t.throws(() => parseField('parts', '10001'), { message: /from 1 to 10000/ });
+});
+
+t.test('labels are lines with a name and a value', async (t) => {
+  t.equal(JSON.stringify(parseField('labels', ' tenant = a=b, c\n\nd=7')), '{"tenant":"a=b, c","d":"7"}');
+  t.throws(() => parseField('labels', 'acme'), { message: /“acme” is not a label/ });
+  t.throws(() => parseField('labels', 'a=1\na=2'), { message: /“a” appears twice/ });
 });

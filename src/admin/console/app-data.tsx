@@ -1,0 +1,195 @@
+/** The settings of an app that remove data: retention, wiping, and deleting the app. */
+import type { VNode } from 'preact';
+import { useEffect, useRef, useState } from 'preact/hooks';
+import { get, pathOf, send } from './api.js';
+import { Dialog } from './dialog.js';
+import type { AppRetention, BulkRunsResult, WipeRequest, WipeResult } from './generated/api.js';
+import { Answer } from './list.js';
+import { useLoaded } from './loading.js';
+import { attempt, notify } from './notices.js';
+import { count } from './quantities.js';
+import { may } from './rights.js';
+import { goIfStillHere } from './router.js';
+import { parseDurationWithin } from './settings.js';
+import { messageText, text } from './texts.js';
+import { durationText } from './times.js';
+
+const retryMs = 3_000;
+const outcomes = ['succeededMs', 'failedMs'] as const;
+/** As in model/erasure.ts, which the console can't import. */
+const retentionMs = { min: 60_000, max: 3_660 * 86_400_000 };
+
+export function Retention({ app }: { app: string }): VNode {
+  const path = pathOf(['apps', app, 'retention']);
+  // Load it only once, so that a refresh can't overwrite the user's input.
+  const loaded = useLoaded(
+    path,
+    retryMs,
+    (signal) => get<AppRetention>(path, signal),
+    () => true,
+  );
+  return (
+    <>
+      <h2>{text('retention')}</h2>
+      <p class="quiet">{text('retentionNote')}</p>
+      <Answer of={loaded} show={(value) => <RetentionForm path={path} of={value} mayChange={may('manage', app)} />} />
+    </>
+  );
+}
+
+function RetentionForm({ path, of, mayChange }: { path: string; of: AppRetention; mayChange: boolean }): VNode {
+  const [stored, setStored] = useState(of);
+  const [fields, setFields] = useState(() => outcomes.map((name) => (of[name] ? durationText(of[name]) : '')));
+  const save = (event: Event): Promise<void> => {
+    event.preventDefault();
+    return attempt(async () => {
+      const given = outcomes.flatMap((name, i) =>
+        fields[i]!.trim() === '' ? [] : [[name, parseDurationWithin(fields[i]!, retentionMs)] as const],
+      );
+      const isShorter = given.some(([name, ms]) => ms < (stored[name] ?? Number.POSITIVE_INFINITY));
+      if (isShorter && !confirm(text('retentionSure'))) return;
+      await send('PUT', path, Object.fromEntries(given));
+      setStored(Object.fromEntries(given));
+      notify(text('retentionSaved'));
+    });
+  };
+  return (
+    <form class="limits" onSubmit={save}>
+      {outcomes.map((name, i) => (
+        <label key={name}>
+          {text(name)}
+          <input
+            autocomplete="off"
+            placeholder={text(mayChange ? 'retentionHint' : 'byDefault')}
+            disabled={!mayChange}
+            value={fields[i]}
+            onInput={(event) => setFields(fields.with(i, event.currentTarget.value))}
+          />
+        </label>
+      ))}
+      {mayChange && (
+        <button type="submit" class="main">
+          {text('saveRetention')}
+        </button>
+      )}
+    </form>
+  );
+}
+
+export function Wipe({ app }: { app: string }): VNode {
+  const [outcome, setOutcome] = useState<{ isBusy?: boolean; left?: readonly string[]; problem?: string }>({});
+  const isGone = useRef(false);
+  useEffect(
+    () => () => {
+      isGone.current = true;
+    },
+    [],
+  );
+  const wipe = async (): Promise<void> => {
+    setOutcome({ isBusy: true });
+    try {
+      for (let next: WipeRequest | null = {}; next !== null && !isGone.current; ) {
+        const step: WipeResult = await send('POST', pathOf(['apps', app, 'wipe']), next);
+        if (step.left !== null) setOutcome({ left: step.left });
+        next = step.next;
+      }
+    } catch (error) {
+      setOutcome({ problem: (error as Error).message });
+    }
+  };
+  const { isBusy = false, left, problem } = outcome;
+  return (
+    <>
+      <h2>{text('wipe')}</h2>
+      <p class="quiet">{text('wipeNote')}</p>
+      {problem && <p class="problem">{problem}</p>}
+      {left && (
+        <div class={left.length > 0 ? 'why' : 'why good'} role="status">
+          {text(left.length > 0 ? 'wipedExcept' : 'wiped')}
+          {left.map((place) => (
+            <p key={place}>{messageText(place)}</p>
+          ))}
+        </div>
+      )}
+      <button type="button" disabled={isBusy} onClick={wipe}>
+        {text(isBusy ? 'wiping' : 'wipeNow')}
+      </button>
+    </>
+  );
+}
+
+export function RemoveApp({ app }: { app: string }): VNode {
+  const [isAsking, setAsking] = useState(false);
+  return (
+    <>
+      <h2>{text('removeApp')}</h2>
+      <p class="quiet">{text('removeAppNote')}</p>
+      <button type="button" class="danger" onClick={() => setAsking(true)}>
+        {text('removeApp')}
+      </button>
+      {isAsking && <RemoveDialog app={app} onClose={() => setAsking(false)} />}
+    </>
+  );
+}
+
+function RemoveDialog({ app, onClose }: { app: string; onClose: () => void }): VNode {
+  const [typed, setTyped] = useState('');
+  const [erases, setErases] = useState(false);
+  const [isBusy, setBusy] = useState(false);
+  const [problem, setProblem] = useState('');
+  const go = goIfStillHere();
+  const remove = async (event: Event): Promise<void> => {
+    event.preventDefault();
+    setBusy(true);
+    try {
+      await send('DELETE', pathOf(['apps', app], { erase: erases ? 'true' : '' }));
+      notify(text(erases ? 'appErased' : 'appRemoved', app));
+      go([]);
+    } catch (error) {
+      setProblem((error as Error).message);
+    }
+    setBusy(false);
+  };
+  return (
+    <Dialog title={text('removeApp')} onClose={onClose}>
+      <form class="stack" onSubmit={remove}>
+        <p class="why">{text('removeAppNote')}</p>
+        <label class="switch">
+          <input type="checkbox" checked={erases} onChange={() => setErases(!erases)} />
+          {text('eraseAll')}
+        </label>
+        {erases ? <ErasedCount app={app} /> : <p class="quiet">{text('keepsRunsNote')}</p>}
+        <label>
+          {text('typeName', app)}
+          <input autocomplete="off" value={typed} onInput={(event) => setTyped(event.currentTarget.value)} />
+        </label>
+        {problem && <p class="problem">{problem}</p>}
+        <div class="row end">
+          <button type="button" onClick={onClose}>
+            {text('back')}
+          </button>
+          <button type="submit" class="danger" disabled={typed !== app || isBusy}>
+            {text(erases ? 'removeAndErase' : 'remove')}
+          </button>
+        </div>
+      </form>
+    </Dialog>
+  );
+}
+
+function ErasedCount({ app }: { app: string }): VNode {
+  // An erasure needs a condition, even to count.
+  const body = { action: 'erase', until: '9999-01-01T00:00:00Z', dryRun: true };
+  const load = () => send<BulkRunsResult>('POST', pathOf(['apps', app, 'bulk', 'runs']), body);
+  const loaded = useLoaded(app, retryMs, load, () => true);
+  return (
+    <Answer
+      of={loaded}
+      show={({ matched }) => (
+        <p class="why" role="status">
+          <strong>{text('runsToErase', count(matched))}</strong> {text('eraseNote')}
+        </p>
+      )}
+    />
+  );
+}

@@ -1,0 +1,119 @@
+import type { VNode } from 'preact';
+import { useState } from 'preact/hooks';
+import { pathOf } from './api.js';
+import { BulkDialog, Choice } from './bulk-dialog.js';
+import type { BulkRunAction, Run } from './generated/api.js';
+import { plainText } from './plain-text.js';
+import { may } from './rights.js';
+import { LabelText } from './run-facts.js';
+import { bulkBody, type RunFilter, statesOf, timesOf } from './run-filter.js';
+import { useAppNames } from './suggestions.js';
+import { text } from './texts.js';
+import { timeText } from './time-text.js';
+
+const actions = {
+  cancel: { action: 'cancelRuns', right: 'submit' },
+  replay: { action: 'replay', right: 'submit' },
+  purge: { action: 'purge', right: 'manage', warning: 'purgeNote' },
+  erase: { action: 'erase', right: 'manage', warning: 'eraseNote' },
+} as const;
+
+interface BulkRunsProps {
+  readonly filter: RunFilter;
+  /** The listed runs. */
+  readonly runs: readonly Run[];
+  readonly onChanged: () => void;
+}
+
+/** Opens a dialog that applies one action to all runs of an app that match the list's filter. */
+export function BulkRunsButton(props: BulkRunsProps): VNode | null {
+  const [isOpen, setOpen] = useState(false);
+  if (!may('submit', props.filter.app || undefined)) return null;
+  return (
+    <>
+      <button type="button" onClick={() => setOpen(true)}>
+        {text('bulk')}
+      </button>
+      {isOpen && <BulkRuns {...props} onClose={() => setOpen(false)} />}
+    </>
+  );
+}
+
+function BulkRuns({ filter, runs, onChanged, onClose }: BulkRunsProps & { onClose: () => void }): VNode {
+  const [nowMs] = useState(Date.now);
+  const listedApps = [...new Set(runs.map(({ app }) => app))];
+  const [app, setApp] = useState(filter.app || (listedApps.length === 1 ? listedApps[0]! : ''));
+  const apps = [...new Set([...listedApps, ...useAppNames()])].filter((name) => may('submit', name)).sort();
+  const offered = (Object.keys(actions) as BulkRunAction[]).filter(
+    (name) => may(actions[name].right, app || undefined) && bulkBody(filter, name, nowMs) !== 'bulkNoStates',
+  );
+  const [chosen, setChosen] = useState<BulkRunAction>();
+  const action = offered.find((name) => name === chosen) ?? offered[0];
+  const body = action === undefined ? 'bulkNoStates' : bulkBody(filter, action, nowMs);
+  const isReady = action !== undefined && typeof body !== 'string' && app !== '';
+  return (
+    <BulkDialog
+      title={app === '' ? text('bulk') : text('bulkRuns', app)}
+      request={isReady ? { ...actions[action], path: pathOf(['apps', app, 'bulk', 'runs']), body } : undefined}
+      countsAtOnce
+      {...{ onChanged, onClose }}
+    >
+      {body !== 'bulkCannotFilter' && action !== undefined && (
+        <>
+          <div class="fields">
+            <Choice
+              title="action"
+              value={action}
+              options={offered.map((name) => [name, text(actions[name].action)])}
+              onChange={setChosen}
+            />
+            {filter.app === '' && (
+              <Choice
+                title="app"
+                value={app}
+                options={[['', text('chooseApp')], ...apps.map((name) => [name, name] as const)]}
+                onChange={setApp}
+              />
+            )}
+          </div>
+          <Conditions filter={filter} nowMs={nowMs} />
+        </>
+      )}
+      {typeof body === 'string' && <p class="why">{text(body)}</p>}
+    </BulkDialog>
+  );
+}
+
+/** Repeats the filter, which the dialog covers. */
+function Conditions({ filter, nowMs }: { filter: RunFilter; nowMs: number }): VNode {
+  const { since, until } = timesOf(filter, nowMs);
+  const values = [
+    ['job', filter.job],
+    ['processor', filter.processor],
+    ['key', filter.key],
+    [
+      'state',
+      filter.state &&
+        statesOf(filter)
+          .map((state) => text(state))
+          .join(', '),
+    ],
+    ['createdSince', since && timeText(since)],
+    ['createdUntil', until && timeText(until)],
+  ] as const;
+  const conditions = [
+    ...filter.label.map((label) => <LabelText key={label} of={label} />),
+    ...values.flatMap(([title, value]) => (value === '' ? [] : `${text(title)}: ${plainText(value)}`)),
+    ...(filter.failure === '' ? [] : [text('oneFailure')]),
+  ];
+  return (
+    <p class="labels">
+      <span class="quiet">{text(conditions.length === 0 ? 'bulkUnfiltered' : 'bulkFiltered')}</span>
+      {conditions.map((condition, i) => (
+        <span key={i} class="label">
+          {condition}
+        </span>
+      ))}
+    </p>
+  );
+}

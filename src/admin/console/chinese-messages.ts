@@ -1,0 +1,213 @@
+/**
+ * Translates the sentences that the servers send or store as plain text: taskd's own errors of runs, the problems in
+ * alarms, and the common errors of the API. Nothing is decided by them, and a sentence that isn't found stays English.
+ */
+import { sentenceOf } from '../../base/reason.js';
+import { englishReasons, type ReasonCode } from '../../base/reason-sentences.js';
+import { chineseReasons } from './chinese-reasons.js';
+
+/**
+ * `{name}` stands for any text, and `[…]` for a part that may be absent. The fields `error` and `problem` are translated
+ * in turn. A test checks that the English words are still in the source.
+ */
+// biome-ignore format: a sentence in each line
+export const chineseMessages: Readonly<Record<string, string>> = {
+  // The errors of runs.
+  'cancelled before it started': '开始前已被取消',
+  'cancelled before its next attempt': '下一次尝试前已被取消',
+  'cancelled by a newer run of its job': '已被同一任务更新的运行取消',
+  'cancelled because its app was deleted': '因应用被删除而取消',
+  'cancelled because its caller has stopped waiting for it': '因调用方不再等待而取消',
+  'cancelled with its parts': '已连同各分片一起取消',
+  'cancelled, but its worker did not confirm that the attempt stopped': '已取消，但执行器未确认本次尝试已停止',
+  'cancelled, but its processor did not finish compensating within an hour: fix the cause and replay it': '已取消，但处理器未在一小时内完成补偿：请排除原因后重放',
+  'cancelled again before it had compensated: check its steps': '补偿完成前再次被取消：请检查它的步骤',
+  'replaced by a newer run with its debounce key[. The last attempt: {error}]': '已被防抖键相同的更新运行取代[。上一次尝试：{error}]',
+  '{failed} of its {total} parts did not succeed': '{total} 个分片中有 {failed} 个未成功',
+  'its worker {worker} has been disconnected for {seconds} s[, and no new worker has replaced it]': '执行器 {worker} 已断开 {seconds} 秒，且没有新的执行器接替',
+  'expired: no attempt could start {problem}': '已过期：{problem}未能开始任何尝试',
+  'expired: no further attempt could start {problem}. The last attempt: {error}': '已过期：{problem}未能开始下一次尝试。上一次尝试：{error}',
+  'within {ms} ms after it was first due (startWithinMs)': '首次到期后 {ms} 毫秒内',
+  'the attempt timed out': '本次尝试已超时',
+  'the attempt timed out, and its processor did not stop': '本次尝试已超时，且处理器没有停止',
+  'the lease was lost: its worker was not heard of any more': '租约已丢失：执行器已失联',
+  '{error}. If the worker was restarted, make it call {rest}': '{error}。如果执行器曾被重启，请让它在收到 SIGTERM 和 SIGINT 时调用 worker.drain',
+  '{cause}: the processor did not stop within {ms} ms after its signal, so the worker no longer waits for it': '处理器在收到停止信号（{cause}）后 {ms} 毫秒内没有停止，执行器不再等待',
+  'AttemptStopped: {error}[ { stopCause: {cause} }]': '尝试已停止：{error}',
+  'attempt {attempt} failed on {worker}: {error}': '第 {attempt} 次尝试在 {worker} 上失败：{error}',
+  'the run was cancelled': '运行已被取消',
+  "the attempt's time is over": '本次尝试的时间已用完',
+  'the lease of this attempt was lost; another attempt may run': '本次尝试的租约已丢失，可能已有另一次尝试在执行',
+  'the worker is stopping': '执行器正在停止',
+  'the child was erased': '子运行已被擦除',
+  'run {id} of the job {job} was erased or has expired: run that job again': '任务 {job} 的运行 {id} 已被擦除或已过期：请再次执行该任务',
+  'the child was cancelled': '子运行已被取消',
+  'the child has ended, but its outcome was lost to damage on disk': '子运行已结束，但其结果因磁盘损坏而丢失',
+  'the run was erased or has expired': '运行已被擦除或已过期',
+  '{count} {lines} missing here: {why}': '此处缺少 {count} 行日志',
+  'in the artifact {digest}': '存储在制品 {digest} 中',
+  'binary, {count} byte[s]': '二进制，{count} 字节',
+  '{problem} no longer stored: the artifact {digest} has expired or is damaged': '{problem}已不再保存：制品 {digest} 已过期或已损坏',
+  'the arguments are': '参数',
+  'the result is': '结果',
+
+  // The problems of the cluster.
+  'broker {id} is down or cut off: start it at {address}, or see its log': 'Broker {id} 已停止或无法连接：请在 {address} 启动它，或查看其日志',
+  "broker {id} lacks the cluster's keys; it gets them once all brokers are running": 'Broker {id} 缺少集群的密钥；所有 Broker 运行后即可获得',
+  'broker {id} knows no leader: a majority must be running and connected': 'Broker {id} 找不到主节点：必须有过半数的 Broker 在运行且相互连通',
+  'the broker at {address} is registered, but is down or cut off: start it, or see its log': '位于 {address} 的 Broker 已注册，但已停止或无法连接：请启动它，或查看其日志',
+  'the broker at {address}: {problem}': '位于 {address} 的 Broker：{problem}',
+  'broker {id}: {problem}': 'Broker {id}：{problem}',
+  'server {id}: {problem}': '服务器 {id}：{problem}',
+  'shard {id}: {problem}': '调度分片 {id}：{problem}',
+  'no broker is registered: start one (on Kafka: a scheduler), or see its log': '没有已注册的 Broker：请启动一个（使用 Kafka 时启动调度器），或查看其日志',
+  'no broker answers at {address}': '{address} 没有 Broker 响应',
+  '{problem}: start the brokers, or check the network to them': '{problem}：请启动 Broker，或检查网络',
+  'there is no leader, because most brokers lack records; {remedy}': '多数 Broker 缺少记录，因此没有主节点。如果它们的磁盘被清空，请从另一个 Broker 的目录恢复（见 docs/operate/restore.md）',
+  'the leader does not answer, so this report comes from broker {id}: check the network to broker {leader}': '主节点没有响应，此报告来自 Broker {id}：请检查到 Broker {leader} 的网络',
+  'the leader does not serve clients yet': '主节点尚未开始服务',
+  'unavailable partitions: {count} of {total}; the log of the broker names the cause': '{total} 个分区中有 {count} 个不可用；原因见 Broker 的日志',
+  'partitions that are not fully replicated: {count} of {total}': '{total} 个分区中有 {count} 个副本不全',
+  'artifacts and history files that are not fully replicated: {count}': '副本不全的制品和历史文件：{count} 个',
+  'the artifact server at {address} is down or cut off, so large arguments and results fail: start it, or see its log': '位于 {address} 的制品服务器已停止或无法连接，大的参数和结果会失败：请启动它，或查看其日志',
+  'the log of its artifacts accepts no records: see its log': '它的制品日志无法写入：请查看其日志',
+  'no scheduler answers, so no runs start: start one, or see its log': '没有调度器响应，运行无法开始：请启动一个，或查看其日志',
+  "{count} of {total} shards have no owner that answers ({shards}), so their runs don't start: {problem}": '{total} 个调度分片中有 {count} 个没有可响应的所有者（{shards}），其中的运行无法开始：{problem}',
+  'check the scheduler at {address}': '请检查位于 {address} 的调度器',
+  "see the schedulers' logs": '请查看调度器的日志',
+  'a server reaches no name server, so new clients may not find it: check the name servers, and the network to them': '有服务器连不上任何名称服务器，新的客户端可能找不到它：请检查名称服务器和网络',
+  "changes of tokens are missing, because no server with the cluster's keys answers": '持有集群密钥的服务器没有响应，因此缺少令牌的变更',
+
+  // What a wipe has left.
+  'Broker {id}: {problem}': 'Broker {id}：{problem}',
+  'A repair has left {file}: delete it.': '修复时留下了 {file}：请删除它。',
+  'The damaged records of {log} stay until their segment is deleted.': '{log} 中损坏的记录会保留到其所在的段被删除为止。',
+  'No artifacts server is running, so the artifacts of erased runs stay until their leases end.': '没有制品服务器在运行，已擦除运行的制品会保留到租约结束。',
+  'Kafka keeps the {what} in the topic {topic} {problem}.': 'Kafka 会保留主题 {topic} 中的数据：{problem}。',
+  'for {hours} hours after they were written (retention.ms)': '写入后 {hours} 小时（retention.ms）',
+  'for ever': '永久',
+  "The records in {topic} are deleted, and can't be read.": '{topic} 中的记录已删除，无法再读取。',
+  "Kafka removes a deleted or expired record from its disks only with the record's whole segment: see segment.ms and segment.bytes.": 'Kafka 只在删除整个段时才会从磁盘移除已删除或已过期的记录：见 segment.ms 和 segment.bytes。',
+  'A scheduler that is stopped now has the runs in its folder kafka-history until 5 minutes after its next start.': '当前已停止的调度器会在其 kafka-history 目录中保留这些运行，直到下次启动 5 分钟之后。',
+  'the wipe is not complete ({details}){rest}': '清除尚未完成，请稍后再试（{details}）',
+
+  // Why a receiver of alarms fails.
+  'no answer within {seconds} s': '{seconds} 秒内没有响应',
+  'the server answered with the HTTP status {status}': '服务器返回了 HTTP 状态 {status}',
+  'the server answered {status}, but the body is not a {type} JSON response: check the URL': '服务器返回了 {status}，但内容不是 {type} 的 JSON 响应：请检查 URL',
+  'the server did not accept the mail within {seconds} s': '服务器未在 {seconds} 秒内接收邮件',
+  'the mail server refused these recipients: {list}': '邮件服务器拒绝了这些收件人：{list}',
+
+  // The errors of the API.
+  'there is no run {id}, or it ended too long ago[{rest}]': '没有运行 {id}，或它结束得太久',
+  'there is no app "{app}": {remedy}': '没有应用“{app}”。创建任务、提交运行或启动执行器后才会有此应用',
+  'there is no job {job} in app {app}': '应用 {app} 中没有任务 {job}',
+  'there is no job {job}': '没有任务 {job}',
+  'there is no calendar {name}': '没有日历 {name}',
+  'the job {job} uses {name}: change the job first': '任务 {job} 正在使用 {name}：请先修改该任务',
+  'the job was paused or resumed in the meantime: read it again': '任务在此期间被暂停或恢复：请重新加载',
+  'run {id} has already been replayed{rest}': '运行 {id} 已被重放或丢弃',
+  'the run has already been replayed or purged': '此运行已被重放或丢弃',
+  'run {id} is {state}: only dead letters can be replayed or purged': '运行 {id} 不是死信，无法重放或丢弃',
+  'run {id} is already {state}: only an unfinished run takes signals': '运行 {id} 已结束，不再接收信号',
+  'run {id} is {state}, and has no delay to end, because {why}': '运行 {id} 已没有可以跳过的等待',
+  'the run was erased, and takes no signals': '运行已被擦除，不再接收信号',
+  'the erased run {id} has not ended: stop its worker, or wait': '已擦除的运行 {id} 尚未结束：请停止它的执行器，或稍候',
+  'the whole app is paused, not just {processor}: {remedy}': '暂停的是整个应用，而不只是 {processor}：请恢复应用',
+  'the token "{name}" does not allow {what}: it has the rights {rights}, and this needs {right}[: {remedy}]': '令牌“{name}”无权执行此操作：它的权限是 {rights}，而此操作需要 {right}',
+  'the token is damaged: copy the whole connection string': '令牌已损坏：请复制完整的连接字符串',
+  'the token belongs to another cluster: use a token issued by this cluster': '令牌属于另一个集群：请使用本集群签发的令牌',
+  'the token "{name}" was revoked: ask for a new one': '令牌“{name}”已被吊销：请申请新的令牌',
+  'the token "{name}" expired on {time}: ask for a new one{rest}': '令牌“{name}”已于 {time} 失效：请申请新的令牌，并检查时钟',
+  'the session of "{name}" {what}: sign in again': '“{name}”的会话已结束：请重新登录',
+  'the link {why}: ask for a new one ("taskctl sessions link")': '链接无效、已过期或已被使用：请申请新的链接（taskctl sessions link）',
+  'too many failed sign-ins from {client}, and this one failed too: {problem}': '来自 {client} 的登录失败次数过多，本次也失败了：{problem}',
+  'security is off at {address}, so there are no tokens{rest}': '{address} 未启用安全功能，因此没有令牌。请使用 --security on 启动',
+  'this server is shutting down: use another one, or try again': '此服务器正在关闭：请使用另一台，或稍后重试',
+  'a bug in taskd: see the server log': 'taskd 出现内部错误：请查看服务器日志',
+  'there are {count} labels; at most {limit} are allowed': '标记有 {count} 个，最多允许 {limit} 个',
+  'the label "{name}" has = or , in its name: leave them out': '标记“{name}”的名称不能包含 = 或 ,',
+  'the label "{name}" has {bytes} bytes; at most {limit} are allowed': '标记“{name}”的值有 {bytes} 字节，最多允许 {limit} 字节',
+  "a label's name has {bytes} bytes; at most {limit} are allowed": '标记的名称有 {bytes} 字节，最多允许 {limit} 字节',
+  '{what} has {bytes} bytes; at most {limit} are allowed': '内容有 {bytes} 字节，最多允许 {limit} 字节（{what}）',
+
+  // The errors of schedules, which the job form shows while the user types.
+  'cron "{cron}": {problem}': 'Cron 表达式“{cron}”：{problem}',
+  '{field} "{text}" is invalid[ ({why})]; allowed values: {range}[ ({note})][ or {names}], *{rest}': '字段 {field} 的值“{text}”无效；允许 {range}[ 或 {names}]、*、列表、范围和步长',
+  'it has {count} fields; write 5 {rest}': '它有 {count} 个字段；请写 5 个（分 时 日 月 周）、6 个（以秒开头）或 7 个（再以年结尾）',
+  'it begins with a time zone; leave that out and set it as the zone of the job': '它以时区开头；请删去，并在任务的时区中设置',
+  'it can never fire: {rest}': '它永远不会触发；请检查日期和年份',
+  'the macro {macro} is not known; use one of {macros}': '未知的宏 {macro}；可用的有 {macros}',
+  'zone "{zone}" is {what}; write {problem}': '“{zone}”不是有效的时区名称；请写 {problem}',
+  '{some} name such as Europe/Berlin, or UTC': 'IANA 名称，例如 Asia/Shanghai 或 UTC',
+};
+
+/** Why a broker should not lead, and why a replay is refused. */
+// biome-ignore format: a sentence in each line
+const otherReasons: Readonly<Partial<Record<ReasonCode, string>>> = {
+  notJoined: '它尚未加入集群',
+  stopping: '它正在停止',
+  drained: '它已被排空',
+  diskHangs: '它的磁盘无法完成写入',
+  diskFull: '它的磁盘将满[：{replicas}]',
+  clockBehind: '它的时钟比其他节点慢 {seconds} 秒以上',
+  clockAhead: '它的时钟比其他节点快 {seconds} 秒以上',
+  clockDiffers: '它与 Broker {broker} 的时钟相差 {seconds} 秒以上',
+  loadFailed: '它作为主节点时无法加载某个分区：请查看其日志并排除原因，然后重启它，或在交接后等待 {minutes} 分钟',
+  servicesStuck: '它上一次作为主节点时的服务尚未停止',
+  replicaMissing: '主题 {topic} 的分区 {partition} 缺失（{error}）[，另有 {more} 个有问题]',
+  replicaFailed: '主题 {topic} 的分区 {partition} 已失效[，另有 {more} 个有问题]',
+  replicaDamaged: '主题 {topic} 的分区 {partition} 已损坏[，另有 {more} 个有问题]',
+  replicaBehind: '主题 {topic} 的分区 {partition} 正在追赶[，另有 {more} 个有问题]',
+  replicaDiskFull: '主题 {topic} 的分区 {partition} 所在的磁盘已满[，另有 {more} 个有问题]',
+  superseded: '此死信已被防抖键为 {key} 的更新运行取代：请丢弃它；如果参数仍然正确，可重新提交',
+};
+
+/** Alarms have these problems of jobs only as sentences. */
+const jobProblems = ['afterMissing', 'notShared', 'roundsCancelled', 'roundsOverlap', 'roundsTooLong'] as const;
+
+const fields = /\{"?(\w+)"?\}/g;
+const nestedFields = ['error', 'problem', 'replicas'];
+
+function patternOf(english: string): RegExp {
+  const literal = english
+    .replace(/[$()*+.?^|]/g, '\\$&')
+    .replaceAll('[', '(?:')
+    .replaceAll(']', ')?');
+  // Only a nested message is unbounded, so that a long error of a user can't make the match slow.
+  const field = (_: string, name: string): string => `(?<${name}>${nestedFields.includes(name) ? '.+?' : '.{1,400}?'})`;
+  return new RegExp(`^${literal.replace(fields, field)}$`);
+}
+
+let translations: (readonly [RegExp, string])[] | undefined;
+
+/** Translates the first line of `message`, and keeps the others. Returns undefined for an unknown sentence. */
+export function inChinese(message: string): string | undefined {
+  translations ??= [
+    ...Object.entries(chineseMessages),
+    ...Object.entries(otherReasons).map(([code, chinese]) => [englishReasons[code as ReasonCode], chinese] as const),
+    ...jobProblems.map((code) => [englishReasons[code], chineseReasons[code]] as const),
+  ].map(([english, chinese]) => [patternOf(english), chinese]);
+  const line = message.split('\n', 1)[0]!;
+  for (const [pattern, chinese] of translations) {
+    const match = pattern.exec(line);
+    if (match === null) continue;
+    const values = Object.entries(match.groups ?? {}).map(([name, value]) => [
+      name,
+      (value && nestedFields.includes(name) && inChinese(value)) || value,
+    ]);
+    return sentenceOf({ ...Object.fromEntries(values), code: 'it' }, { it: chinese }) + message.slice(line.length);
+  }
+  return undefined;
+}
+
+const errorCodes: Readonly<Record<string, string>> = {
+  ...{ INVALID: '输入无效', MALFORMED: '请求的格式有误', TOO_LARGE: '内容超出大小限制', QUOTA: '已达到数量或容量上限' },
+  ...{ UNAUTHENTICATED: '登录无效', FORBIDDEN: '没有权限', NOT_FOUND: '找不到该对象', ALREADY_EXISTS: '该名称已存在' },
+  ...{ CONFLICT: '当前状态不允许此操作', BUSY: '服务器繁忙，请稍后重试', NOT_READY: '服务尚未就绪，请稍后重试' },
+  ...{ DEADLINE: '请求超时', OUTCOME_UNKNOWN: '操作结果未知，请先确认再重试', STORAGE_FULL: '磁盘或内存已满' },
+  ...{ NOT_SENT: '无法连接到服务器', CONNECTION_LOST: '连接已中断', UNKNOWN_METHOD: '服务器版本过旧，请升级' },
+};
+
+/** What an error code of the API means. */
+export const errorInChinese = (code = ''): string => errorCodes[code] ?? '请求失败';

@@ -1,0 +1,233 @@
+/** The fields above a list of runs. */
+import type { ComponentChildren, VNode } from 'preact';
+import { useEffect, useRef, useState } from 'preact/hooks';
+import type { Run } from './generated/api.js';
+import { plainText } from './plain-text.js';
+import { LabelText } from './run-facts.js';
+import {
+  labelEntry,
+  labelTexts,
+  periodsMs,
+  type RunFilter,
+  sourceOf,
+  type TextFilter,
+  withLabel,
+} from './run-filter.js';
+import { finalStates, stateGroups } from './run-states.js';
+import { NameSuggestions, Suggestions } from './suggestions.js';
+import { type TextKey, text } from './texts.js';
+
+/** A search begins this long after the last keystroke. */
+const quietMs = 300;
+const suggestionsMax = 200;
+
+interface FiltersProps {
+  readonly filter: RunFilter;
+  /** The filters that the page sets itself. They have no field. */
+  readonly fixed: Partial<RunFilter>;
+  /** The loaded runs, whose labels and processors are suggested. */
+  readonly runs: readonly Run[];
+  /** `isRefinement` is true if the change continues the one before it, and needs no entry in the browser's history. */
+  readonly onChange: (change: Partial<RunFilter>, options: { isRefinement: boolean }) => void;
+}
+
+export function RunFilters({ filter, fixed, runs, onChange }: FiltersProps): VNode {
+  const [wantsMore, setWantsMore] = useState(false);
+  const lastTyped = useRef<TextFilter | undefined>(undefined);
+  const labels = useSeen(runs.flatMap((run) => labelTexts(run.labels)));
+  const processors = useSeen(runs.map((run) => run.processor));
+  const change = (changed: Partial<RunFilter>, typed?: TextFilter): void => {
+    onChange(changed, { isRefinement: typed !== undefined && typed === lastTyped.current });
+    lastTyped.current = typed;
+  };
+  const field = (name: TextFilter, title: TextKey, list?: string): VNode | false =>
+    !(name in fixed) && (
+      <TypedField
+        {...{ name, title, list }}
+        value={filter[name]}
+        onChange={(value) => {
+          if (name in moreFields) setWantsMore(true);
+          change({ [name]: value, ...(name === 'app' && { failure: '' }) }, name);
+        }}
+      />
+    );
+  const source = sourceOf(filter);
+  const hasMore = wantsMore || Object.keys(moreFields).some((name) => !(name in fixed) && filter[name as TextFilter]);
+  const chip = (title: string, without: Partial<RunFilter>, shown: ComponentChildren = title): VNode => (
+    <button
+      key={title}
+      type="button"
+      class="label"
+      aria-label={text('removeFilter', title)}
+      onClick={() => change(without)}
+    >
+      {shown}
+    </button>
+  );
+  const chips = [
+    ...filter.label.map((label) =>
+      chip(plainText(label), { label: filter.label.filter((other) => other !== label) }, <LabelText of={label} />),
+    ),
+    filter.parent && chip(text('childrenOf', filter.parent), { parent: '' }),
+    source === 'deadLetters' && filter.failure && chip(text('oneFailure'), { failure: '' }),
+  ].filter(Boolean);
+  return (
+    <search class="run-filters">
+      <div class="filters">
+        {field('text', source === 'deadLetters' ? 'searchErrors' : 'searchText')}
+        <LabelField known={labels} onAdd={(label) => change(withLabel(filter, label))} />
+        {field('app', 'app', 'apps')}
+        {!('job' in fixed) && field('processor', 'processor', 'processors')}
+        <StateChoice filter={filter} onChange={change} />
+        <PeriodChoice filter={filter} onChange={change} />
+        {!hasMore && (
+          <button type="button" class="plain" onClick={() => setWantsMore(true)}>
+            {text('moreFilters')}
+          </button>
+        )}
+      </div>
+      {(hasMore || filter.period === 'between') && (
+        <div class="filters">
+          {hasMore && Object.entries(moreFields).map(([name, title]) => field(name as TextFilter, title))}
+          {filter.period === 'between' &&
+            (['since', 'until'] as const).map((name) => (
+              <label key={name}>
+                {text(name)}
+                <input
+                  type="datetime-local"
+                  value={filter[name]}
+                  onChange={(event) => change({ [name]: event.currentTarget.value }, name)}
+                />
+              </label>
+            ))}
+        </div>
+      )}
+      {chips.length > 0 && <div class="labels">{chips}</div>}
+      {source === 'history' && <p class="quiet">{text('onlyEnded')}</p>}
+      <Suggestions id="labels" values={labels.filter((label) => !filter.label.includes(label))} />
+      <NameSuggestions app={filter.app} processors={processors} />
+    </search>
+  );
+}
+
+const moreFields = { job: 'job', key: 'key', worker: 'worker' } as const;
+
+/** The latest distinct values of all renderings, so that a narrow filter keeps the suggestions of a wider one. */
+function useSeen(values: readonly string[]): string[] {
+  const seen = useRef<string[]>([]);
+  seen.current = [...new Set([...values, ...seen.current])].slice(0, suggestionsMax);
+  return seen.current.toSorted();
+}
+
+interface TypedFieldProps {
+  readonly name: string;
+  readonly title: TextKey;
+  readonly list: string | undefined;
+  readonly value: string;
+  readonly onChange: (value: string) => void;
+}
+
+/** Reports its text after a pause in the typing, and at once when the user leaves it or presses Enter. */
+function TypedField({ name, title, list, value, onChange }: TypedFieldProps): VNode {
+  const [typed, setTyped] = useState(value);
+  const report = useRef(() => {});
+  /** When this text comes back from the address, the user may have typed more. */
+  const reported = useRef<string | undefined>(undefined);
+  report.current = () => {
+    if (typed === (reported.current ?? value)) return;
+    reported.current = typed;
+    onChange(typed);
+  };
+  useEffect(() => {
+    if (value !== reported.current) setTyped(value);
+    reported.current = undefined;
+  }, [value]);
+  useEffect(() => {
+    const timer = setTimeout(() => report.current(), quietMs);
+    return () => clearTimeout(timer);
+  }, [typed]);
+  return (
+    <input
+      {...{ type: 'search', name, list, autocomplete: 'off' }}
+      placeholder={text(title)}
+      aria-label={text(title)}
+      value={typed}
+      onInput={(event) => setTyped(event.currentTarget.value)}
+      onChange={() => report.current()}
+    />
+  );
+}
+
+/** Adds a label when the user presses Enter, leaves the field, or picks a suggestion. */
+function LabelField({ known, onAdd }: { known: readonly string[]; onAdd: (label: string) => void }): VNode {
+  const add = (input: HTMLInputElement): void => {
+    const given = input.value.trim();
+    // A value alone is enough if only one of the suggestions has it.
+    const completed = known.filter((label) => labelEntry(label)[1] === given);
+    const label = completed.length === 1 && !given.includes('=') ? completed[0]! : given;
+    if (labelEntry(label).includes('')) {
+      input.setCustomValidity(given && text('badLabelFilter'));
+      return;
+    }
+    input.value = '';
+    onAdd(label);
+  };
+  return (
+    <input
+      {...{ type: 'search', name: 'label', list: 'labels', autocomplete: 'off' }}
+      placeholder={text('labelFilter')}
+      aria-label={text('labelFilter')}
+      onInput={(event) => event.currentTarget.setCustomValidity('')}
+      onChange={(event) => add(event.currentTarget)}
+      onKeyUp={(event) => event.key === 'Enter' && event.currentTarget.reportValidity()}
+    />
+  );
+}
+
+interface ChoiceProps {
+  readonly filter: RunFilter;
+  readonly onChange: (change: Partial<RunFilter>) => void;
+}
+
+const option = (value: string, title: string): VNode => (
+  <option key={value} value={value}>
+    {title}
+  </option>
+);
+
+function StateChoice({ filter: { state, app }, onChange }: ChoiceProps): VNode {
+  const exact = [...stateGroups.waiting, ...stateGroups.running, ...finalStates];
+  return (
+    <select
+      aria-label={text('state')}
+      value={state}
+      onChange={(event) => onChange({ state: event.currentTarget.value, failure: '' })}
+    >
+      {option('', text('anyState'))}
+      {option('waiting', text('waiting'))}
+      {option('running', text('RUNNING'))}
+      {option('ended', text('endedStates'))}
+      {option('failed', text('failedStates'))}
+      {app !== '' && option('dead', text('deadRecords'))}
+      <optgroup label={text('exactState')}>{exact.map((name) => option(name, text(name)))}</optgroup>
+    </select>
+  );
+}
+
+function PeriodChoice({ filter: { period, by }, onChange }: ChoiceProps): VNode {
+  const periods = [...Object.keys(periodsMs), 'between'] as TextKey[];
+  return (
+    <select
+      aria-label={text('period')}
+      value={[period, by].join(' ').trim()}
+      onChange={(event) => {
+        const [period = '', by = ''] = event.currentTarget.value.split(' ');
+        onChange({ period, by, ...(period !== 'between' && { since: '', until: '' }) });
+      }}
+    >
+      {option('', text('anyTime'))}
+      {periods.map((name) => option(name, text('createdIn', text(name))))}
+      {periods.map((name) => option(`${name} end`, text('endedIn', text(name))))}
+    </select>
+  );
+}

@@ -1,0 +1,94 @@
+/** Loads the runs that match a filter. */
+import { get, pathOf } from './api.js';
+import type { Run, RunPage } from './generated/api.js';
+import { may } from './rights.js';
+import { endedStatesOf, matches, type RunFilter, sourceOf, statesOf, timesOf } from './run-filter.js';
+import { deadStates, isDeadLetter, type KnownRun } from './run-states.js';
+
+const pageMax = 1_000;
+/** Limits the requests that check the dead runs of one list, and the length of their answers. */
+const checkedListsMax = 10;
+const checkedLettersMax = 100;
+
+/** A search may read the whole history. The slower it is, the less often it is repeated. */
+export const searchPauseMs = (tookMs: number): number => Math.max(3_000, 30 * tookMs);
+
+export interface Found {
+  readonly runs: readonly KnownRun[];
+  /** Where the next page begins. */
+  readonly next: string | null;
+}
+
+export interface SearchOptions {
+  readonly from?: string | undefined;
+  /** How many more runs to ask for. The search ends when this is 0 or less. */
+  readonly wanted: (runs: readonly Run[]) => number;
+  readonly signal: AbortSignal;
+  /** Called before each further request. */
+  readonly onFound?: (runs: readonly Run[]) => void;
+}
+
+/** The server limits the time of each request, so a page may be short or empty although more runs follow. */
+export async function searchRuns(filter: RunFilter, options: SearchOptions): Promise<Found> {
+  const { wanted, signal, onFound } = options;
+  const nowMs = Date.now();
+  const source = sourceOf(filter);
+  let runs: Run[] = [];
+  let droppedCount = 0;
+  if (source === 'history' && endedStatesOf(filter).length === 0) return { runs, next: null };
+  for (let { from } = options; ; ) {
+    const limit = Math.min(pageMax, wanted(runs) + droppedCount);
+    const page = await get<RunPage>(pagePath(filter, nowMs, { from, limit: String(limit) }), signal);
+    const matching = source === 'search' ? page.runs : page.runs.filter((run) => matches(run, filter, nowMs));
+    runs = [...runs, ...matching];
+    if (page.next === null || wanted(runs) <= 0) return { runs, next: page.next };
+    droppedCount += page.runs.length - matching.length;
+    onFound?.(runs);
+    from = page.next;
+  }
+}
+
+function pagePath(filter: RunFilter, nowMs: number, page: { from: string | undefined; limit: string }): string {
+  const { app, job, processor, key, label, text, parent, worker, failure } = filter;
+  const { from, limit } = page;
+  const times = timesOf(filter, nowMs);
+  switch (sourceOf(filter)) {
+    case 'deadLetters':
+      return pathOf(['apps', app, 'runs'], { state: deadStates.join(), job, failure, before: from, limit });
+    case 'history': {
+      const state = endedStatesOf(filter).join();
+      const ends = filter.by === 'end' && times;
+      return pathOf(['history'], { app, job, worker, text, state, ...ends, before: from, limit });
+    }
+    case 'search': {
+      const state = filter.state && statesOf(filter).join();
+      const conditions = { app, job, processor, key, label, text, parent, state, ...times };
+      return pathOf(['runs'], { ...conditions, after: from, limit, withValues: 'false' });
+    }
+  }
+}
+
+const shardOf = ({ id }: Run): string => id.split(':')[0]!;
+const offsetOf = ({ id }: Run): number => Number(id.split(':')[1]);
+
+/**
+ * Marks the dead runs that can no longer be replayed or purged. A run doesn't say so itself, so this looks for it among
+ * the dead letters of its app. A run about which that says nothing stays unmarked.
+ */
+export async function markUnlisted(runs: readonly Run[], signal: AbortSignal): Promise<KnownRun[]> {
+  const dead = runs.filter((run) => isDeadLetter(run) && may('submit', run.app));
+  const listOf = (run: Run): string => `${shardOf(run)} ${run.app}`;
+  const unlisted = new Set<string>();
+  const check = async (list: string): Promise<void> => {
+    const own = dead.filter((run) => listOf(run) === list);
+    const first = own[0]!;
+    const before = `${shardOf(first)}:${Math.max(...own.map(offsetOf)) + 1}`;
+    const query = { state: deadStates.join(), before, limit: String(checkedLettersMax) };
+    const page = await get<RunPage>(pathOf(['apps', first.app, 'runs'], query), signal);
+    const offsets = page.runs.filter((run) => shardOf(run) === shardOf(first)).map(offsetOf);
+    const lowest = page.next === null ? 0 : Math.min(...offsets);
+    for (const run of own) if (offsetOf(run) >= lowest && !offsets.includes(offsetOf(run))) unlisted.add(run.id);
+  };
+  await Promise.allSettled([...new Set(dead.map(listOf))].slice(0, checkedListsMax).map(check));
+  return runs.map((run) => (unlisted.has(run.id) ? { ...run, isUnlisted: true } : run));
+}

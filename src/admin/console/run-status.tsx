@@ -1,0 +1,169 @@
+/** The top of a run's page: what the run waits for, or why it has failed, and the action that helps. */
+import type { ComponentChildren, VNode } from 'preact';
+import type { Reason } from '../../base/reason.js';
+import { delayCodes, endRun, purgeRun, retryNow } from './actions.js';
+import { pathOf, send } from './api.js';
+import type { TimelineStep } from './generated/api.js';
+import { ActionButton } from './list.js';
+import { attempt } from './notices.js';
+import { PauseButton } from './pauses.js';
+import { firstLine, plainText } from './plain-text.js';
+import { may } from './rights.js';
+import { goIfStillHere, linkTo } from './router.js';
+import { isDeadLetter, isOver, type KnownRun, stateColours } from './run-states.js';
+import { reasonsIn } from './run-tree.js';
+import { messageText, reasonText, type TextKey, text } from './texts.js';
+import { currentFlow, type Flow } from './timeline-tree.js';
+import { Time } from './times.js';
+
+interface StatusProps {
+  readonly run: KnownRun;
+  /** Undefined until the timeline is loaded. */
+  readonly flow: Flow | undefined;
+  /** Opens the dialog for a signal to the run or to one of its children. */
+  readonly onSignal: (id: string) => void;
+  readonly onChanged: () => void;
+}
+
+export const waitsForSignal = ({ waitReason }: KnownRun): boolean =>
+  reasonsIn(waitReason).some(({ code }) => code === 'signal');
+
+export function RunStatus(props: StatusProps): VNode | null {
+  const { run, onChanged } = props;
+  const go = goIfStillHere();
+  if (run.isErased) return <Panel colour="neutral" title={text('erased')} words={text('erasedNote')} />;
+  const colour = stateColours[run.state];
+  const error = run.error === null ? '' : plainText(messageText(run.error));
+  const whole = error !== firstLine(error) && (
+    <details>
+      <summary>{text('wholeError')}</summary>
+      {/* biome-ignore lint/a11y/noNoninteractiveTabindex: the keyboard must be able to scroll it. */}
+      <pre tabIndex={0}>{error}</pre>
+    </details>
+  );
+  if (isOver(run)) {
+    if (error === '' && colour !== 'dead') return null;
+    const replay = async (): Promise<void> => {
+      const made = await attempt(() => send<{ id: string }>('POST', pathOf(['runs', run.id, 'replay'])));
+      if (made !== undefined) go(['runs', made.id]);
+    };
+    const actions = isDeadLetter(run) && may('submit', run.app) && (
+      <>
+        <button type="button" class="main" onClick={replay}>
+          {text('replay')}
+        </button>
+        <ActionButton action={purgeRun} row={run} name={run.id} onDone={onChanged} />
+      </>
+    );
+    const title = text(run.state === 'CANCELLED' ? 'reason' : 'error');
+    return (
+      <Panel {...{ colour, title, actions }} words={firstLine(error) || text('noErrorText')}>
+        {whole}
+        {run.isUnlisted && <p class="quiet">{text('unlistedNote')}</p>}
+      </Panel>
+    );
+  }
+  const isDelayed = reasonsIn(run.waitReason).some(({ code }) => delayCodes.includes(code));
+  const words = run.waitsFor ? reasonText(run.waitReason, run.waitsFor) : run.worker;
+  if (words === null) return null;
+  const child = props.flow && currentFlow(props.flow).run;
+  const isAtChild = child !== undefined && child.id !== run.id && child.waitsFor !== null;
+  return (
+    <Panel {...{ colour, words }} title={text(run.waitsFor ? 'why' : 'runningOn')} actions={<Help {...props} />}>
+      {isAtChild && (
+        <p>
+          <a href={linkTo(['runs', child.id])}>{child.processor}</a>{' '}
+          {text('waitsForJobs', reasonText(child.waitReason, child.waitsFor!))}
+        </p>
+      )}
+      {isDelayed && (
+        <p>
+          {text('due')} <Time at={run.due} withDistance />
+        </p>
+      )}
+      {error !== '' && <p>{text('lastError', firstLine(error))}</p>}
+      {whole}
+    </Panel>
+  );
+}
+
+interface PanelProps {
+  readonly colour: string;
+  readonly title: string;
+  readonly words: string;
+  readonly actions?: ComponentChildren;
+  readonly children?: ComponentChildren;
+}
+
+function Panel({ colour, title, words, actions, children }: PanelProps): VNode {
+  return (
+    <section class={`status ${colour}`} aria-label={title}>
+      <div>
+        <h2>{title}</h2>
+        <p class="words">{words}</p>
+      </div>
+      <div class="row">{actions}</div>
+      {children}
+    </section>
+  );
+}
+
+/** The actions that end the wait, and links to what causes it. */
+function Help({ run, flow, onSignal, onChanged }: StatusProps): VNode {
+  const steps = flow?.timeline.steps ?? [];
+  const signalled = [run, ...(flow ? [currentFlow(flow).run] : [])].find(waitsForSignal);
+  const reasons = reasonsIn(run.waitReason);
+  const has = (code: string): boolean => reasons.some((reason) => reason.code === code);
+  const links = new Map(reasons.flatMap((reason) => causeOf(reason, run, steps)));
+  return (
+    <>
+      {signalled && may('submit', signalled.app) && (
+        <button type="button" class="main" onClick={() => onSignal(signalled.id)}>
+          {signalled === run ? text('sendSignal') : text('signalTo', signalled.processor)}
+        </button>
+      )}
+      <ActionButton action={retryNow} row={run} name={run.id} onDone={onChanged} />
+      {has('appPaused') && <PauseButton app={run.app} isPaused onDone={onChanged} />}
+      {has('processorPaused') && <PauseButton app={run.app} processor={run.processor} isPaused onDone={onChanged} />}
+      {steps.length > 0 && <ActionButton action={endRun} row={run} name={run.id} onDone={onChanged} />}
+      {[...links].map(([title, link]) => (
+        <a key={title} class="button" href={link}>
+          {text(title)}
+        </a>
+      ))}
+    </>
+  );
+}
+
+// biome-ignore format: a list of codes
+const workerCodes = [
+  'noWorker', 'noRoutedWorker', 'noStepsWorker', 'noArtifactsWorker', 'noBroadcastWorker', 'workerLacks', 'workersLack',
+  'workersBlocked', 'workersReserved', 'suspect', 'strategy', 'slot', 'freeSlot', 'otherSlot',
+];
+
+/** The page that shows the cause of a wait, if there is one. */
+function causeOf(reason: Reason, run: KnownRun, steps: readonly TimelineStep[]): [TextKey, string][] {
+  const { id, app, job, key } = run;
+  if (workerCodes.includes(reason.code)) return [['showWorkers', linkTo(['apps', app, 'workers'])]];
+  switch (reason.code) {
+    case 'child': {
+      const child = steps.find(({ name }) => name === reason['name'])?.child?.id;
+      return child ? [['openChild', linkTo(['runs', child])]] : [];
+    }
+    case 'jobTurn':
+    case 'debounceTurn':
+      return [['openThatRun', linkTo(['runs', `${id.split(':')[0]}:${reason['run']}`])]];
+    case 'concurrency':
+    case 'rate':
+      return [['showLimited', linkTo(['runs'], key === undefined ? { app, job: job ?? '' } : { app, key })]];
+    case 'appConcurrency':
+    case 'appRate':
+      return [['showLimits', linkTo(['apps', app, 'settings'])]];
+    case 'parts':
+    case 'partsStop':
+    case 'childrenStop':
+      return [['allChildren', linkTo(['runs'], { parent: id })]];
+    default:
+      return [];
+  }
+}

@@ -1,0 +1,103 @@
+/** The part of console.long.test.ts that finds runs by their labels, and erases them. */
+import { readFileSync } from 'node:fs';
+import type { Page } from 'playwright-core';
+import type { TaskdClient } from '../../src/client/client.js';
+import { NonRetryable, Worker } from '../../src/worker/worker.js';
+import { MemoryLogger } from '../support/rpc-pair.js';
+import type { Test } from '../support/tap.js';
+
+/** Markup, a formula, and the characters that have a meaning in an address. */
+const tenant = '=1+1,<img src=x>&a=b?#%';
+const app = 'tenants';
+
+/** `page` is signed in. `servers` is a connection string with the right `admin`. */
+export async function findAndErase(t: Test, page: Page, client: TaskdClient, servers: string): Promise<void> {
+  const worker = new Worker({
+    ...{ servers, app, logger: new MemoryLogger() },
+    processors: {
+      order: (_, { call }) => call('pack', { processor: 'pack' }),
+      pack: (_, { waitFor }) => waitFor('packed'),
+      refund: () => Promise.reject(new NonRetryable('declined')),
+    },
+  });
+  await worker.start();
+  t.teardown(() => worker.stop());
+  const submit = async (processor: string, tenant: string) =>
+    (await client.runs.submit(app, { processor, arguments: 'secret', labels: { tenant } })).id;
+  const [order, dead, other] = [
+    await submit('order', tenant),
+    await submit('refund', tenant),
+    await submit('absent', 'b'),
+  ];
+  await client.runs.result(dead);
+  await client.dead.purge(dead);
+
+  const button = (name: string) => page.getByRole('button', { name, exact: true });
+  const visit = (path: string) => page.evaluate(`location.hash = '#/${path}'`);
+  const rows = page.locator('.runs tbody tr');
+  const rowCount = (count: number) => page.locator(`.runs tbody tr:nth-child(${count}):last-child`).waitFor();
+  const dialog = page.getByRole('dialog');
+
+  await visit(`runs/${order}`);
+  await page.locator('tr[aria-current]').getByText('packed').waitFor();
+  await button('Send a signal to pack').waitFor();
+  t.equal(await button('Try now').count(), 0, 'a wait for a child cannot be cut short');
+  await page.getByRole('link', { name: `tenant=${tenant}` }).click();
+  await rowCount(2);
+  await page.reload();
+  await button(`Children of ${order}`).click();
+  await rowCount(3);
+  t.match(await rows.last().textContent(), /^pack.*waits for the signal "packed"/);
+  t.equal(await button('Replay').count(), 0, 'a purged run cannot be replayed');
+  t.equal(await page.locator('main img').count(), 0, 'a label stays text');
+  const [file] = await Promise.all([page.waitForEvent('download'), button('Export CSV').click()]);
+  t.match(readFileSync(await file.path(), 'utf8'), `,"tenant=${tenant}"\r\n`);
+
+  await page.getByLabel('Label=value').fill('tenant=b');
+  await page.keyboard.press('Enter');
+  await rows.getByText(other, { exact: true }).waitFor();
+  t.equal(await page.locator('#labels option').getAttribute('value'), `tenant=${tenant}`, 'seen labels are suggested');
+  await page.goBack();
+  await rows.getByText(order, { exact: true }).waitFor();
+  await page.setViewportSize({ width: 375, height: 800 });
+  t.ok((await rows.first().boundingBox())!.height < 66, 'on a phone a run takes two lines');
+  await page.setViewportSize({ width: 1280, height: 800 });
+
+  await page.getByLabel('Text in').fill('secret');
+  await page.waitForURL(/text=secret/);
+  await button('Many at once').click();
+  await dialog.getByText('cannot select runs by text').waitFor();
+  t.same(await dialog.getByRole('button').allTextContents(), ['Close']);
+  await button('Close').click();
+  await page.goBack();
+  await button('Many at once').click();
+  await dialog.getByLabel('Action').selectOption('erase');
+  await dialog.getByRole('button', { name: 'Erase (3)' }).click();
+  await dialog.getByText(', 0 remaining').waitFor();
+  await button('Close').click();
+  await page.getByText('No matching runs.').waitFor();
+  t.notOk((await client.runs.get(other)).isErased);
+  await visit(`runs/${order}`);
+  await page.getByRole('region', { name: 'Erased' }).waitFor();
+  t.equal(await page.locator('main button').count(), 0, 'nothing can be done with an erased run');
+  t.notMatch(await page.locator('main').textContent(), /secret|<img/);
+
+  page.on('dialog', (question) => void question.accept());
+  await visit(`apps/${app}/settings`);
+  await page.getByLabel('Keep succeeded runs for').fill('30d');
+  await button('Save retention').click();
+  await page.getByText('The retention is saved.').waitFor();
+  t.strictSame(await client.apps.retention(app), { succeededMs: 30 * 86_400_000 });
+  await button('Wipe now').click();
+  await page.getByText('The erased data is gone').waitFor();
+  await worker.stop();
+  await button('Delete app').click();
+  await page.getByLabel('Also erase all its runs').check();
+  await dialog.getByText('Runs to erase: 1').waitFor();
+  await page.getByLabel(`Type ${app} to confirm`).fill(app);
+  await button('Delete and erase').click();
+  await page.getByText('its runs are erased').waitFor();
+  t.ok((await client.runs.get(other)).isErased);
+  await visit(`audit?app=${app}`);
+  for (const action of ['Erased run', 'Changed retention']) await page.getByText(action).first().waitFor();
+}
