@@ -22,7 +22,7 @@ const processors = {
     return large(`${name}-result`);
   },
   fail({ name }: { name: string }, { log }: ProcessorContext): never {
-    log(`${name}-line`);
+    log(`${name}-warning`);
     throw new Error(`${name}-error`);
   },
 };
