@@ -104,7 +104,7 @@ function takenJson({
   stored,
   isAhead,
 }: HttpRun): z.infer<typeof takenRun> {
-  const { runId, job, attempt, dueMs, deadline, traceparent, key, labels, fireMs, part, parts, caller } = context;
+  const { runId, job, attempt, dueMs, deadline, traceparent, key, labels = {}, fireMs, part, parts, caller } = context;
   return {
     ...{ id: runId, leaseToken, processor, arguments: rawPayload(bytes), job: job === '' ? null : job, attempt },
     ...{ app: context.app!, created: isoInstant(context.createdMs) },
