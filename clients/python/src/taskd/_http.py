@@ -56,6 +56,8 @@ class Request:
     """When `ResultTimeout` ends the tries, by `time.monotonic`. An open request gets 2 s more."""
     held: float = 0
     """Seconds for which the request asks the server to wait. They don't count towards `retry_for`."""
+    is_recent: bool = False
+    """Release 0.2 lacks the path. Its 404 must not raise `NotFound`, which would say that there is nothing to erase."""
 
 
 @lru_cache(256)
@@ -119,6 +121,8 @@ class _Tries:
         except (ValueError, KeyError, TypeError):
             code = None
             message = f"{self._endpoint.address} has answered {response.status}, but not as taskd's API does"
+        if self._request.is_recent and response.status == 404 and message.startswith("there is no /api/v1/"):
+            raise TaskdError(f"{self._endpoint.address} runs an older release, which can't search or erase: update it")
         error = _ERRORS.get(response.status, TaskdError)(message)
         error.code = code
         raise error

@@ -77,11 +77,11 @@ def search_page(search: RunSearch, after: str | None, *, with_values: bool) -> R
     if after is not None:
         query["after"] = after
     query.update(withValues=str(with_values).lower(), limit=100 if with_values else 1_000)
-    return Request("GET", f"/runs?{urlencode(query, doseq=True, quote_via=quote)}", repeatable=True)
+    return Request("GET", f"/runs?{urlencode(query, doseq=True, quote_via=quote)}", repeatable=True, is_recent=True)
 
 
 def erase_run(run_id: str) -> Request:
-    return Request("POST", path_of("runs", run_id, "erase"), repeatable=True, held=_ERASE_SECONDS)
+    return Request("POST", path_of("runs", run_id, "erase"), repeatable=True, held=_ERASE_SECONDS, is_recent=True)
 
 
 def bulk_steps(app: str, action: BulkAction, selector: RunSelector, *, dry_run: bool) -> Generator[Request, Any, int]:
@@ -102,7 +102,7 @@ def wipe_steps(app: str) -> Generator[Request, Any, list[str]]:
     answer: Json = {"next": {"waitMs": 1000 * _WIPE_SECONDS}}
     while answer["next"] is not None:
         answer = yield Request(
-            "POST", path_of("apps", app, "wipe"), answer["next"], repeatable=True, held=_WIPE_SECONDS
+            "POST", path_of("apps", app, "wipe"), answer["next"], repeatable=True, held=_WIPE_SECONDS, is_recent=True
         )
     return list(answer["left"])
 
@@ -115,13 +115,13 @@ def remove_app(app: str, *, erase: bool) -> Request:
 
 
 def get_retention(app: str) -> Request:
-    return Request("GET", path_of("apps", app, "retention"), repeatable=True)
+    return Request("GET", path_of("apps", app, "retention"), repeatable=True, is_recent=True)
 
 
 def put_retention(app: str, succeeded: Duration | None, failed: Duration | None) -> Request:
     times = {"succeededMs": succeeded, "failedMs": failed}
     body = {name: milliseconds(each) for name, each in times.items() if each is not None}
-    return Request("PUT", path_of("apps", app, "retention"), body, repeatable=True)
+    return Request("PUT", path_of("apps", app, "retention"), body, repeatable=True, is_recent=True)
 
 
 def retention_of(raw: Json) -> Retention:
