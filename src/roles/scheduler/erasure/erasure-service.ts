@@ -90,7 +90,7 @@ export class ErasureService {
       if (unfinished.length === 0) return undefined;
       return `the erased run ${formatRunId(shard, unfinished[0]!)} has not ended: stop its worker, or wait`;
     });
-    const expiredAt = (await expirer.pass(driver)) ?? -1;
+    const expiredAt = (await expirer.pass(driver, { isForWipe: true })) ?? -1;
     await this.#until(driver, call, () => (core.nextOffset > expiredAt ? undefined : 'its log is being read'));
     const { lastAt } = erasures;
     await this.#relayed(driver, lastAt, call);

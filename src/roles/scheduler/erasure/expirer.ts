@@ -45,7 +45,7 @@ export class Expirer {
         this.#writing.add(driver);
         // If this fails, the next pass tries again.
         const done = (): unknown => this.#writing.delete(driver);
-        this.pass(driver).then(done, done);
+        this.pass(driver, { isForWipe: false }).then(done, done);
       }
     });
   }
@@ -55,13 +55,13 @@ export class Expirer {
   }
 
   /** Writes the RunsExpired records that are due. Resolves with the offset of the last one, if there is any. */
-  async pass(driver: ShardDriver): Promise<number | undefined> {
+  async pass(driver: ShardDriver, { isForWipe }: { readonly isForWipe: boolean }): Promise<number | undefined> {
     let last: number | undefined;
-    for (const record of this.#due(driver)) [last] = await driver.log.append([record], BatchClass.OWNER);
+    for (const record of this.#due(driver, isForWipe)) [last] = await driver.log.append([record], BatchClass.OWNER);
     return last;
   }
 
-  #due(driver: ShardDriver): NewRecord[] {
+  #due(driver: ShardDriver, isForWipe: boolean): NewRecord[] {
     const { core, shard } = driver;
     const { epoch, erasures, views } = core;
     if (driver.state !== 'active' || core.rules < replayRulesErasure) return [];
@@ -84,7 +84,8 @@ export class Expirer {
     return [...retentions.keys()].flatMap((appId) => {
       const parts = [...inParts(expired.get(appId) ?? [], recordRunsMax)];
       // A busy shard forgets runs before they expire. Their records must be swept too, and an empty list asks for that.
-      if (parts.length === 0 && views.app(appId)!.hasForgotten && !erasures.needsSweep) parts.push([]);
+      // It is slow to replay, so one for each sweep is enough.
+      if (views.app(appId)!.hasForgotten && (isForWipe || !erasures.needsSweep)) parts.push([]);
       const audited = [...inParts(views.auditedRuns(appId, query), recordRunsMax)];
       return [...parts.map((runs) => ({ runs })), ...audited.map((audited) => ({ audited }))].map((ids) => ({
         type: taskd.RecordType.RUNS_EXPIRED,

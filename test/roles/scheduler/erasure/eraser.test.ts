@@ -68,7 +68,9 @@ class Shard extends Harness {
     const carried = this.log.flatMap(({ records }) => records).filter(({ offset }) => needed.has(offset));
     return [
       ...checkpoints.save().flatMap((part) => {
-        const sections = Object.keys(taskd.SavedStates.decode(part).parts[0]!);
+        const sections = Object.entries(taskd.SavedStates.decode(part).parts[0]!).flatMap(([name, value]) =>
+          Array.isArray(value) && value.length === 0 ? [] : [name],
+        );
         return Buffer.from(part).includes(secret) ? [`checkpoint: ${sections}`] : [];
       }),
       ...carried.filter(({ value }) => Buffer.from(value!).includes(secret)).map(({ type }) => RecordType[type]!),
@@ -316,5 +318,16 @@ t.test('runs expire by their outcome, but not while another run needs their resu
   h.client(encode.cancel(map));
   expire(120_000);
   t.strictSame([left(), h.leaks(), h.core.views.stats(appId).dead], [[], [], 0]);
+  t.end();
+});
+
+t.test('the key of a run that was forgotten before it expired becomes a hash too', (t) => {
+  const h = new Shard({ endedRunsMax: 1 });
+  const run = h.client(encode.submit(keyed));
+  h.finish();
+  h.client(encode.cancel(h.client(encode.submit({ processor: 'idle' }))));
+  t.strictSame(h.leaks(), ['checkpoint: idempotencyKeys']);
+  h.own(RecordType.RUNS_EXPIRED, taskd.RunsExpired.encode({ epoch: h.core.epoch, appId }));
+  t.strictSame([h.leaks(), h.core.views.runWithKey(appId, secret)], [[], run]);
   t.end();
 });

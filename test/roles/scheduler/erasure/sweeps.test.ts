@@ -8,7 +8,7 @@ import { keptRuns, wipeShard } from '../../../../src/net/wire/methods.js';
 import { readLog } from '../../../../src/roles/scheduler/shard/shard-loader.js';
 import { BatchClass } from '../../../../src/storage/batch/header.js';
 import type { StoredRecord } from '../../../../src/storage/batch/record.js';
-import { NonRetryable, type RunContext } from '../../../../src/worker/worker.js';
+import { NonRetryable, type ProcessorContext } from '../../../../src/worker/worker.js';
 import t from '../../../support/tap.js';
 import { address, onStage, type Stage } from '../policy-world.js';
 
@@ -53,7 +53,7 @@ for (const disk of ['with room', 'that is low']) {
     onStage(
       async (stage) => {
         const { client, worker, outage, elapse } = stage;
-        async function flow(value: string, context: RunContext): Promise<unknown> {
+        async function flow(value: string, context: ProcessorContext): Promise<unknown> {
           context.log(value);
           await context.step('copy', () => value);
           return context.call('child', { app: 'mail', processor: 'echo', arguments: value });

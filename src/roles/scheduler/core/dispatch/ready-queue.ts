@@ -82,7 +82,7 @@ export class App {
   isDeleted = false;
   /** See AppRetention. Undefined if the app has none, and in its extra shards. */
   retention: Pick<taskd.Retention, 'succeededMs' | 'failedMs'> | undefined;
-  /** True if this process has forgotten a run that wasn't erased, since the last RunsExpired. Replay must not read it. */
+  /** True if this process has forgotten a run that wasn't erased, since the last empty RunsExpired. Replay must not read it. */
   hasForgotten = false;
 
   constructor(id: number) {

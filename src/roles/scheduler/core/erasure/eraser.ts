@@ -84,7 +84,11 @@ export class Eraser {
     const ids = new Set(given.filter((run) => !isSpared(runs.find(run))));
     const entry = erasures.entry(appId, offset, appendMs);
     const app = queues.app(appId);
-    app.hasForgotten = false;
+    if (given.length + audited.length === 0) {
+      app.hasForgotten = false;
+      // A hash holds like its key, so it doesn't matter that schedulers choose different keys here.
+      app.idempotencyKeys?.hash((run) => runs.find(run) === 0);
+    }
     const forgotten = new Set(audited);
     if (forgotten.size > 0) this.#dropAudited(app, (run) => forgotten.has(run));
     if (ids.size === 0) return;
