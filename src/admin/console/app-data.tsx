@@ -17,7 +17,7 @@ import { durationText } from './times.js';
 const retryMs = 3_000;
 const outcomes = ['succeededMs', 'failedMs'] as const;
 /** As in model/erasure.ts, which the console can't import. */
-const retentionMs = { min: 60_000, max: 3_660 * 86_400_000 };
+const retentionMs = { min: 60_000, max: 3_650 * 86_400_000 };
 
 export function Retention({ app }: { app: string }): VNode {
   const path = pathOf(['apps', app, 'retention']);
