@@ -136,10 +136,12 @@ function Facts({ of: run }: { of: Run }): VNode {
           <Took of={run} />
         </Pair>
       )}
-      <Pair title={text('attempt')}>
-        {text('attemptOf', run.attempt, run.attemptsMax)}
-        {run.lost > 0 && <span class="quiet"> {text('lostWorkers', run.lost)}</span>}
-      </Pair>
+      {run.attempt + run.lost > 0 && (
+        <Pair title={text('attempt')}>
+          {text('attemptOf', run.attempt, run.attemptsMax)}
+          {run.lost > 0 && <span class="quiet"> {text('lostWorkers', run.lost)}</span>}
+        </Pair>
+      )}
       {worker !== null && (
         <Pair title={text('worker')}>
           <a href={linkTo(['runs'], { app, worker })}>{worker}</a>
