@@ -129,11 +129,11 @@ class Verdicts {
     if (this.#verdicts.size > verdictsMax) this.#verdicts.delete(this.#verdicts.keys().next().value!);
   }
 
-  /** Removes the keys that refused replays quote. A verdict doesn't say which run its key belongs to. */
+  /** Removes what conflicts quote: the keys of refused replays. A verdict doesn't say which run its key belongs to. */
   dropKeys(): void {
     for (const [offset, verdict] of this.#verdicts) {
       if (verdict.code !== ErrorCode.CONFLICT) continue;
-      this.#verdicts.set(offset, { ...verdict, message: verdict.message.replace(/ key ".*"/s, ' key') });
+      this.#verdicts.set(offset, { ...verdict, message: verdict.message.replace(/".*"/s, '[erased]') });
     }
   }
 

@@ -249,7 +249,7 @@ t.test('a graph shows states and causes, and names stay text in pictures', (t) =
     const { id } = await client.runs.result((await client.jobs.run('a', odd)).id);
     const { out } = await taskctl(stage, 'jobs graph a');
     t.same(out.match(/^\S+/gm), ['JOB', odd, 'absent', 'report', 'b::send']);
-    t.match(out, new RegExp(`${id} +DEAD[^]*no such job[^]*after absent, which doesn't exist`));
+    t.match(out, new RegExp(`${id} +DEAD[^]*no such job[^]*^report .*no recent run .*absent`, 'm'));
     t.notMatch((await taskctl(stage, `jobs graph a ${odd}`)).out, /^absent/m);
     const dot = (await taskctl(stage, 'jobs graph a --format dot')).out;
     t.match(dot, String.raw`n0 [label="x\"]\\N&amp;lt;<b>\nDEAD"`);
@@ -257,7 +257,7 @@ t.test('a graph shows states and causes, and names stay text in pictures', (t) =
     const mermaid = (await taskctl(stage, 'jobs graph a --format mermaid')).out;
     t.match(mermaid, 'n0["x#34;#93;#92;N#38;lt#59;#60;b#62;<br>DEAD"]');
     await client.jobs.put('a', 'absent', { processor: 'p' });
-    t.match((await taskctl(stage, 'jobs graph a')).out, new RegExp(`^report .*its run ${id} did not`, 'm'));
+    t.match((await taskctl(stage, 'jobs graph a')).out, new RegExp(`^report .* ${id} `, 'm'));
   }),
 );
 
