@@ -331,3 +331,13 @@ t.test('the key of a run that was forgotten before it expired becomes a hash too
   t.strictSame([h.leaks(), h.core.views.runWithKey(appId, secret)], [[], run]);
   t.end();
 });
+
+t.test('the late report of an erased part is not its outcome', (t) => {
+  const h = new Shard();
+  const parent = h.client(encode.submit({ policy: { parts: 2 } }));
+  const { run, token } = h.take('dispatch')[0]!;
+  h.client(erase([run]));
+  h.report(h.session, { run, token, outcome: Outcome.OUTCOME_SUCCEEDED, result: bytes });
+  t.match(h.core.views.group(parent)!.parts[0], { run, state: RunState.CANCELLED, cause: -1 });
+  t.end();
+});
