@@ -576,6 +576,7 @@ export const chinese: Readonly<Record<TextKey, string>> = {
   removeAndErase: '删除并擦除',
   appErased: '应用 {0} 已删除，其运行已擦除。',
   'run.erase': '擦除运行',
+  'job.erase': '擦除已删除的任务',
   'app.erase': '删除并擦除应用',
   'app.retention': '修改保留时间',
   noAnswer: '{0} 秒内没有响应',

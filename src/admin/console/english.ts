@@ -585,6 +585,7 @@ export const english = {
   removeAndErase: 'Delete and erase',
   appErased: 'The app {0} is deleted, and its runs are erased.',
   'run.erase': 'Erased run',
+  'job.erase': 'Erased deleted job',
   'app.erase': 'Deleted and erased app',
   'app.retention': 'Changed retention',
   noAnswer: 'no answer within {0} s',

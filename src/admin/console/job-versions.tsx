@@ -83,7 +83,7 @@ const isPause = ({ action }: AuditRow): boolean => action === 'job.pause' || act
 /** The entry that has made the job's settings what they are. */
 function currentIn(entries: readonly AuditRow[]): AuditRow | undefined {
   const latest = entries.find((entry) => !isPause(entry));
-  return latest?.action === 'job.delete' ? undefined : latest;
+  return latest?.action === 'job.delete' || latest?.action === 'job.erase' ? undefined : latest;
 }
 
 const restore: Action<AuditRow> = {

@@ -152,8 +152,9 @@ export class Bulk {
    * Selects runs for an action. `cancel` selects only unfinished runs, and `replay` and `purge` only dead letters.
    *
    * `erase` selects runs in any state, also in the history, and needs at least one condition. It erases them as
-   * `runs.erase` does, so it also reaches their children and parts, which `ids` lists only if they match. If `apply`
-   * fails, select and apply again.
+   * `runs.erase` does, so it also reaches their children and parts, which `ids` lists only if they match. If it
+   * selects only by `labels` or `job`, it also erases the removed jobs that match from the audit trail. If `apply` fails,
+   * select and apply again.
    */
   async runs(app: string, action: RunAction, selector: RunSelector = {}): Promise<Selection> {
     checkAction(action, runActions);
@@ -186,7 +187,7 @@ export class Bulk {
     };
     await needing(verbFor(action), collect());
     found.reverse();
-    if (action === 'erase') return { ...this.#erasure(found, filter), lastDiedMs };
+    if (action === 'erase') return { ...this.#erasure(app, found, filter, selectsJobs(given)), lastDiedMs };
 
     // Skip parts whose parent is selected, because cancelling or replaying a parent includes its parts.
     const all = new Set(found.map(({ target }) => target.id));
@@ -211,13 +212,22 @@ export class Bulk {
     }
   }
 
-  #erasure(found: readonly Selected[], filter: taskd.RunFilter.$Properties): Selection {
+  #erasure(app: string, found: readonly Selected[], filter: taskd.RunFilter.$Properties, hasJobs: boolean): Selection {
     const ids = found.map(({ target }) => target.id);
-    return this.#selection(ids, erasedRunsMax, async (from, to) => {
+    const ofRuns = this.#selection(ids, erasedRunsMax, async (from, to) => {
       const step = found.slice(from, to);
       await this.#runs.erasing((eraser) => eraser.erase(() => this.#current(step, filter)));
       return [];
     });
+    if (!hasJobs) return ofRuns;
+    const jobs = { name: filter.job ?? '', labels: filter.labels ?? [] };
+    const apply: Selection['apply'] = async (options) => {
+      const progress = await ofRuns.apply(options);
+      const isStopped = ids.length === 0 ? options?.signal?.aborted : progress.done < ids.length;
+      if (!isStopped) await this.#runs.erasing((eraser) => eraser.eraseRemovedJobs(app, jobs));
+      return progress;
+    };
+    return { ids, apply };
   }
 
   /** Returns the selected runs in their current state. One search finds them all, because they are neighbours in time. */
@@ -293,6 +303,11 @@ export function checkErasable({ states = runStates, sinceMs = 0, diedUntilMs: _,
   if (isNarrow || runStates.some((state) => !states.includes(state))) return;
   const remedy = "give a condition, such as labels: { tenant: 'acme' }; to erase all runs, remove the app with erase";
   throw invalid(`the selector matches every run of the app: ${remedy}`);
+}
+
+/** True if an erasure with this selector also applies to removed jobs. The HTTP API always adds `untilMs`. */
+function selectsJobs({ job, labels, untilMs: _, ...others }: RunSelector): boolean {
+  return (job ?? labels) !== undefined && Object.keys(others).length === 0;
 }
 
 /** Checks the conditions that a list of runs doesn't. */

@@ -112,6 +112,13 @@ export class RunEraser {
     }
   }
 
+  async eraseRemovedJobs(name: string, removedJobs: taskd.RemovedJobs.$Properties): Promise<void> {
+    const { schedulers } = this.#sources;
+    const { app } = await schedulers.locate(name, { verb: 'manage', deadline: this.deadline });
+    await schedulers.awaitRules(app, replayRulesErasure, 'the erasure of runs', this.deadline);
+    await this.#store(app, { removedJobs });
+  }
+
   /** Checks that the token may erase in the run's app, and that its shard's replay knows how. */
   async #placeOf({ id, app: name }: Target): Promise<App> {
     const { schedulers } = this.#sources;
@@ -182,12 +189,16 @@ export class RunEraser {
     this.#own.clear();
     const writing = [...byPlace].map(async ([app, ids]) => {
       for (let from = 0; from < ids.length; from += erasedRunsMax) {
-        const value = taskd.RunErase.encode({ appId: app.appId, runs: ids.slice(from, from + erasedRunsMax) }).finish();
-        const stored = await this.#log.append(app, taskd.RecordType.RUN_ERASE, value, this.deadline);
-        await this.#log.obeyed(app, 'the erasure', stored, this.deadline);
+        await this.#store(app, { runs: ids.slice(from, from + erasedRunsMax) });
       }
     });
     await Promise.all(writing);
+  }
+
+  async #store(app: App, erasure: taskd.RunErase.$Properties): Promise<void> {
+    const value = taskd.RunErase.encode({ ...erasure, appId: app.appId }).finish();
+    const stored = await this.#log.append(app, taskd.RecordType.RUN_ERASE, value, this.deadline);
+    await this.#log.obeyed(app, 'the erasure', stored, this.deadline);
   }
 }
 

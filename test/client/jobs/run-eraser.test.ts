@@ -89,6 +89,20 @@ t.test('the erasure of a replay reaches the children that it has taken over', (t
   }),
 );
 
+t.test('an erasure by label reaches a removed job, even one without runs', (t) =>
+  onStage(async ({ client }) => {
+    const isKept = async () =>
+      (await client.audit.list({ app: 'a' })).entries.some(({ before, after }) => before?.job ?? after?.job);
+    await client.jobs.put('a', 'report', { processor: 'echo', arguments: 'secret', labels: acme });
+    await client.jobs.remove('a', 'report');
+    await (await client.bulk.runs('a', 'erase', { labels: acme })).apply({ signal: { aborted: true } });
+    await (await client.bulk.runs('a', 'erase', { labels: acme, states: ['DEAD'] })).apply();
+    t.ok(await isKept());
+    await (await client.bulk.runs('a', 'erase', { labels: acme })).apply();
+    t.notOk(await isKept());
+  }),
+);
+
 t.test('a removed app is erased with its extra shards and its children', (t) =>
   onStage(async ({ client, worker, elapse }) => {
     await worker({

@@ -134,7 +134,8 @@ export async function applyInBulk(
     if (ids.length > 0) output.understood(`${size} would be ${action.done}`);
     return ExitCode.OK;
   }
-  if (action.isDestructive && !flags.yes && ids.length > 0) {
+  // An erasure can apply to removed jobs that have no runs.
+  if (action.isDestructive && !flags.yes && (ids.length > 0 || action.isErasure)) {
     if (!action.isErasure) return unconfirmed(output, `${size} would be ${action.done} (--dry-run lists them)`);
     const effect = `${size} would be ${action.done}, with any children and parts (--dry-run lists them)`;
     if (!(await confirmErasure(session, effect))) return ExitCode.USAGE;

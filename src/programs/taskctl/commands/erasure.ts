@@ -52,6 +52,7 @@ Examples:
   taskctl runs erase --app shop --label tenant=acme --dry-run
   taskctl runs erase --app shop --label tenant=acme --yes
 
+With only --label or --job, removed jobs that match are erased from the audit trail too.
 The bytes leave the disks within a day, or with "taskctl apps wipe".`,
     )
     .action((ids: string[], flags: { readonly app?: string } & RunFilterFlags & BulkFlags) => {

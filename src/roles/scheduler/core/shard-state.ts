@@ -237,6 +237,8 @@ export class ShardState {
     const jobIndex = runs.job.get(row);
     if (jobIndex === 0) return undefined;
     const job = jobs.at(jobIndex);
+    // An erasure drops the arguments of deleted jobs.
+    if (job.isDeleted) return undefined;
     return job.version === -position - 1 && job.put?.argumentsArtifact === '' ? job.arguments : undefined;
   }
 

@@ -2,6 +2,7 @@ import { ErrorCode } from '../../../../src/base/errors.js';
 import { authorHeaders } from '../../../../src/model/audit.js';
 import { replayRulesResumptions } from '../../../../src/model/replay-rules.js';
 import { taskd } from '../../../../src/net/wire/generated/messages.js';
+import { bytesOf } from '../../../../src/roles/scheduler/core/audit/audit-trail.js';
 import { unrelayedMax } from '../../../../src/roles/scheduler/core/erasure/erasures.js';
 import { ShardCore, type ShardCoreOptions } from '../../../../src/roles/scheduler/core/shard-core.js';
 import { BatchClass } from '../../../../src/storage/batch/header.js';
@@ -264,6 +265,42 @@ t.test('the trail gets few entries for many runs, and none for a repetition', (t
   t.strictSame(h.loaded().erasures.unrelayed, h.core.erasures.unrelayed);
   t.strictSame(h.leaks(), []);
   t.strictSame(h.loaded().audit.entries(), h.core.audit.entries());
+  t.end();
+});
+
+t.test('removed jobs are erased with all their versions, and other jobs keep their values', (t) => {
+  const h = new Shard();
+  const eraseJobs = (removedJobs: taskd.IRemovedJobs) =>
+    h.client(record(RecordType.RUN_ERASE, taskd.RunErase.encode({ appId, removedJobs })));
+  const kept = () => h.core.audit.entries().map((entry) => taskd.AuditEntry.decode(bytesOf(entry)));
+  const count = () => kept().filter(({ valuesDropped }) => valuesDropped).length;
+  h.client(encode.put({ arguments: bytes }));
+  h.client(encode.put({ arguments: bytes, policy }));
+  const run = h.client(encode.run());
+  h.finish();
+  eraseJobs({ labels });
+  t.equal(count(), 0, 'the job is not removed');
+  h.client(encode.remove());
+  h.client(encode.put({ arguments: Buffer.from('next') }));
+  const version = h.client(encode.put({ name: 'other', arguments: Buffer.from('other') }));
+  const running = h.client(encode.run({ name: 'other' }));
+  h.client(encode.remove('other'));
+  h.client(erase([run]));
+  for (const selector of [{}, { name: 'k' }, { labels, name: 'other' }]) eraseJobs(selector);
+  t.not(h.leaks().length, 0);
+  const before = count();
+  for (let i = 0; i < 2; i++) eraseJobs({ labels });
+  t.strictSame([h.leaks(), count() - before], [[], 3]);
+  t.match(kept().slice(-2), [{ action: 'run.erase' }, { action: 'job.erase', name: 'j' }]);
+  t.strictSame(h.loaded().audit.entries(), h.core.audit.entries());
+  h.fail('no');
+  h.client(encode.replay(running));
+  const { arguments: cached, argumentsAt } = h.take('dispatch')[0]!;
+  t.strictSame(
+    [cached, argumentsAt],
+    [undefined, version],
+    'a run of another removed job reads its arguments from the log',
+  );
   t.end();
 });
 

@@ -10,6 +10,7 @@ import { replayRulesErasure } from '../../../../model/replay-rules.js';
 import { attemptsDefault } from '../../../../model/retry-defaults.js';
 import { taskd } from '../../../../net/wire/generated/messages.js';
 import type { StoredRecord } from '../../../../storage/batch/record.js';
+import { removedJobsIn } from '../erasure/removed-jobs.js';
 import { noBytes, tryDecode } from '../hot-records.js';
 import type { Job } from '../jobs/job-table.js';
 import type { ShardState } from '../shard-state.js';
@@ -246,11 +247,13 @@ function signalled(state: ShardState, { run, name, value }: taskd.RunSignal): Ch
 }
 
 /** Looks at no run, because schedulers differ in which ended runs they remember. */
-function erased({ erasures }: ShardState, { appId, runs }: taskd.RunErase, { offset }: StoredRecord): Changes {
-  const ids = [...new Set(runs)].filter((run) => run < offset && !erasures.covers(appId, run));
+function erased(state: ShardState, { appId, runs, removedJobs }: taskd.RunErase, { offset }: StoredRecord): Changes {
+  const ids = [...new Set(runs)].filter((run) => run < offset && !state.erasures.covers(appId, run));
   const about = { action: 'run.erase', appId } as const;
-  return () =>
+  const ofRuns: Change[] =
     ids.length > namedRunsMax ? [{ ...about, after: { count: ids.length } }] : ids.map((run) => ({ ...about, run }));
+  const jobs = removedJobs == null ? [] : removedJobsIn(state, appId, removedJobs);
+  return () => ofRuns.concat(jobs.map((entries) => ({ action: 'job.erase', appId, name: entries[0]!.name })));
 }
 
 const watchers: ReadonlyMap<number, Watcher> = new Map([

@@ -17,6 +17,7 @@ import type { Part, PartGroup } from '../runs/part-group.js';
 import type { RunMachine } from '../runs/run-machine.js';
 import type { ShardState } from '../shard-state.js';
 import { type Unrelayed, unrelayedMax, unsweptRunsMax } from './erasures.js';
+import { eraseRemovedJobs } from './removed-jobs.js';
 
 const { RecordType, RunState } = taskd;
 
@@ -39,7 +40,7 @@ export class Eraser {
   }
 
   /** RunErase. */
-  erased({ appId, runs: given }: taskd.RunErase, offset: number, appendMs: number): boolean {
+  erased({ appId, runs: given, removedJobs }: taskd.RunErase, offset: number, appendMs: number): boolean {
     const { erasures } = this.#state;
     if (given.length > erasedRunsMax) {
       const text = `the record erases ${given.length} runs, and at most ${erasedRunsMax} are allowed: write several`;
@@ -53,6 +54,7 @@ export class Eraser {
     entry.runs = [...ids].sort((a, b) => a - b);
     for (const run of entry.runs) erasures.coverRun(appId, run, offset);
     this.#erase(entry, entry.runs, among(ids));
+    if (removedJobs != null) eraseRemovedJobs(this.#state, appId, removedJobs);
     this.#state.accept(offset);
     return true;
   }

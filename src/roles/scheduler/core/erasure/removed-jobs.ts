@@ -1,0 +1,46 @@
+/** Erases what is left of removed jobs. See RemovedJobs in proto/erasure.proto. */
+import { taskd } from '../../../../net/wire/generated/messages.js';
+import { bytesOf, type KeptEntry } from '../audit/audit-trail.js';
+import type { ShardState } from '../shard-state.js';
+
+type Selector = taskd.RemovedJobs.$Properties;
+
+/** Returns the audit entries of each selected job that still has values there. */
+export function removedJobsIn({ audit, jobs }: ShardState, appId: number, selector: Selector): KeptEntry[][] {
+  const entries = [...audit.series()]
+    .flatMap((series) => (series.appId === appId ? series.entries : []))
+    .filter(({ action }) => action.startsWith('job.'))
+    .sort((a, b) => a.sequence - b.sequence);
+  // A name can be used again, so a deletion ends the entries of one job.
+  const removed: KeptEntry[][] = [];
+  const open = new Map<string, KeptEntry[]>();
+  for (const entry of entries) {
+    const own = open.get(entry.name) ?? [];
+    open.set(entry.name, own);
+    own.push(entry);
+    if (entry.action === 'job.delete' && open.delete(entry.name)) removed.push(own);
+  }
+  // The trail may have dropped a deletion to make room.
+  for (const [name, own] of open) if (!jobs.find(appId, name)?.isInForce) removed.push(own);
+  const isSelected = (entry: KeptEntry): boolean => {
+    const { before, after } = taskd.AuditEntry.decode(bytesOf(entry));
+    return [before?.job, after?.job].some((put) => put != null && matches(selector, entry.name, put));
+  };
+  return removed.filter((own) => own.some(isSelected));
+}
+
+export function eraseRemovedJobs(state: ShardState, appId: number, selector: Selector): void {
+  const { audit, jobs } = state;
+  const entries = new Set(removedJobsIn(state, appId, selector).flat());
+  audit.dropValues(appId, (entry) => entries.has(entry));
+  // A deleted job stays as long as the shard has one of its runs, and needs no values.
+  for (const job of jobs.all()) if (job.appId === appId && job.isDeleted) jobs.dropValues(job);
+}
+
+function matches(selector: Selector, name: string, { policy }: taskd.JobPut.$Properties): boolean {
+  const labels = selector.labels ?? [];
+  if (selector.name ? selector.name !== name : labels.length === 0) return false;
+  return labels.every((wanted) =>
+    policy?.labels?.some((own) => own.name === wanted.name && own.value === wanted.value),
+  );
+}
