@@ -78,6 +78,11 @@ groups:
         for: 5m
         annotations:
           summary: "Partitions of {{ $labels.instance }} accept no records: see taskctl topics"
+      - alert: TaskdWipeFails
+        expr: taskd_wipe_failures > 0
+        for: 6h
+        annotations:
+          summary: "{{ $labels.instance }} can't remove erased runs from the disks: see its log, or run taskctl apps wipe"
       - alert: TaskdNameServerFrozen
         expr: taskd_nameserver_frozen == 1
         for: 5m

@@ -118,6 +118,7 @@ export abstract class Broker {
     this.groups.registerMetrics(metrics);
     this.#artifacts.registerMetrics(metrics);
     addBrokerMetrics(metrics, this.#needParts());
+    this.#wipes!.registerMetrics(metrics);
   }
 
   /** Begins a graceful shutdown: answers all waiting fetches, and keeps the members of groups for the next start. */

@@ -5,6 +5,7 @@
  * topic in its data folder, to answer searches. The index is only a cache: if it is missing, the scheduler rebuilds it.
  */
 
+import type { MetricSet } from '../../base/counters.js';
 import { ErrorCode, TaskdError } from '../../base/errors.js';
 import { artifactsService, brokerService, kafkaKey, schedulerService } from '../../discovery/instance.js';
 import type { Registry } from '../../discovery/registry.js';
@@ -39,6 +40,7 @@ export interface KafkaLogsOptions {
   readonly history: HistoryOptions;
   readonly services: ServiceRegistry;
   readonly runAdmission?: RunAdmission;
+  readonly metrics: MetricSet;
 
   /** Resolves with the registry client, after this process has checked that no running scheduler has its node id. */
   readonly discovery: Promise<Registry>;
@@ -96,6 +98,7 @@ export async function openKafkaLogs(
   gateway.register(options.services);
   history.start();
   wipe.wipes.start();
+  wipe.wipes.registerMetrics(options.metrics);
   return {
     async ensureTopic(name) {
       checked ??= checkOthers(cluster, beats, options);

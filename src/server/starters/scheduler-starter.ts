@@ -174,7 +174,8 @@ export class SchedulerStarter implements Starter {
     if (kafka === undefined)
       return remoteLogs(runtime, connections, discovery, new Following(runtime.logger, this.#host.pins));
     const options = { nodeId: identity.nodeId, address, dataFolder, shards, history, services: rpc, discovery };
-    return kafkaLogs(kafka, connections, listen, { ...options, runAdmission: this.#host.memory });
+    const { memory, metrics } = this.#host;
+    return kafkaLogs(kafka, connections, listen, { ...options, runAdmission: memory, metrics });
   }
 
   #fitnessChecks(): FitnessChecks {

@@ -1,5 +1,6 @@
 /** Tests a scheduler's logs against a fake Kafka that answers only requests for topics and their settings. */
 
+import { MetricSet } from '../../../src/base/counters.js';
 import { ErrorCode, Retry } from '../../../src/base/errors.js';
 import { silentLogger } from '../../../src/base/logger.js';
 import type { RunAdmission } from '../../../src/model/new-work.js';
@@ -47,7 +48,7 @@ async function open(t: Test, kafka: { historyMs: number }, runAdmission?: RunAdm
   const opened = t.capture(HistoryStore, 'open', async () => ({ stop: async () => {} }));
   const services = { onCall: () => {}, onStream: () => {} };
   const options = { dataFolder: t.testdir(), shards: 1, history: historyDefaults, services, runAdmission };
-  const logs = await openKafkaLogs(cluster, options as unknown as KafkaLogsOptions);
+  const logs = await openKafkaLogs(cluster, { ...options, metrics: new MetricSet() } as unknown as KafkaLogsOptions);
   t.teardown(async () => {
     await logs.close();
     cluster.close();

@@ -163,6 +163,7 @@ export function addRestore(cluster: Command, withOffline: WithOffline, secrets: 
           // The keys in a snapshot are as old as its data.
           ...keySteps(flags.inPlace && keys === 'kept' ? 'restored' : keys, resolve(from)),
           `start taskd with --data ${folder}, at the address in the connection strings, and run "taskctl cluster health"`,
+          ...(flags.keysOnly ? [] : ['if you have erased runs since the backup, erase them again']),
           ...(aside === undefined ? [] : [`delete the old data in ${aside} when you are sure that you don't need it`]),
         ];
         for (const warning of warnings) output.note(warning);

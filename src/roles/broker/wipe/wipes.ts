@@ -4,6 +4,7 @@
  * Nothing about past wipes is stored. A wipe finds its work in the files, so repeating it is harmless, and each start of a
  * leader repeats it once. In a cluster that has never erased a run or set a retention, nothing is done.
  */
+import type { MetricSet } from '../../../base/counters.js';
 import { doubledMs } from '../../../base/doubling.js';
 import { loggedText } from '../../../base/logged-error.js';
 import type { Timer } from '../../../runtime/clock.js';
@@ -56,6 +57,10 @@ export class Wipes {
 
   start(): void {
     this.#plan(firstWipeMs);
+  }
+
+  registerMetrics(metrics: MetricSet): void {
+    metrics.gauge('wipe_failures', 'Wipes of erased runs that have failed since one succeeded', () => this.#failures);
   }
 
   /** A running wipe ends soon after this. */

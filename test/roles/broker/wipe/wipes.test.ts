@@ -50,9 +50,11 @@ t.test('calls that wait together share a wipe, which begins after them', async (
 });
 
 t.test('a failed wipe is repeated ever less often, and at once when its obstacle is gone', async (t) => {
-  const { state, pass } = start();
+  const { wipes, state, pass } = start();
+  let failures = () => -1;
+  wipes.registerMetrics({ gauge: (_name: string, _help: string, read: () => number) => (failures = read) } as never);
   Object.assign(state, { lastOffset: 7, fails: true });
-  t.equal((await pass(2 * hourMs)).length, 7);
+  t.same([(await pass(2 * hourMs)).length, failures()], [7, 7]);
   state.fails = false;
-  t.same(await pass(10_000), ['whole']);
+  t.same([await pass(10_000), failures()], [['whole'], 0]);
 });
