@@ -55,7 +55,7 @@ async function photographForManual(page: Page, url: string, client: TaskdClient)
   const flow = await submitOrder(client, 'globex', 1_004, { isEndless: true });
   await page.setViewportSize({ width: 1200, height: 850 });
   await page.goto(`${url}#/runs/${flow}`);
-  await page.getByRole('button', { name: 'Send a signal to ship' }).waitFor();
+  await page.getByRole('button', { name: 'Send a signal to the child “ship”' }).waitFor();
   await page.screenshot({ path: file('console'), clip: { x: 0, y: 0, width: 1200, height: 762 } });
   await page.setViewportSize({ width: 1200, height: 552 });
   await page.goto(`${url}#/runs`);

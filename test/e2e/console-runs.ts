@@ -29,6 +29,7 @@ export async function findAndErase(t: Test, page: Page, client: TaskdClient, ser
     await submit('refund', tenant),
     await submit('absent', 'b'),
   ];
+  const elsewhere = await client.runs.submit('archive', { processor: 'absent', labels: { tenant } });
   await client.runs.result(dead);
   await client.dead.purge(dead);
 
@@ -40,7 +41,7 @@ export async function findAndErase(t: Test, page: Page, client: TaskdClient, ser
 
   await visit(`runs/${order}`);
   await page.locator('tr[aria-current]').getByText('packed').waitFor();
-  await button('Send a signal to pack').waitFor();
+  await button('Send a signal to the child “pack”').waitFor();
   t.equal(await button('Try now').count(), 0, 'a wait for a child cannot be cut short');
   await page.getByRole('link', { name: `tenant=${tenant}` }).click();
   await rowCount(2);
@@ -53,7 +54,7 @@ export async function findAndErase(t: Test, page: Page, client: TaskdClient, ser
   const [file] = await Promise.all([page.waitForEvent('download'), button('Export CSV').click()]);
   t.match(readFileSync(await file.path(), 'utf8'), `,"tenant=${tenant}"\r\n`);
 
-  await page.getByLabel('Label=value').fill('tenant=b');
+  await page.getByLabel('Label=value').fill('tenant = b');
   await page.keyboard.press('Enter');
   await rows.getByText(other, { exact: true }).waitFor();
   t.equal(await page.locator('#labels option').getAttribute('value'), `tenant=${tenant}`, 'seen labels are suggested');
@@ -74,8 +75,20 @@ export async function findAndErase(t: Test, page: Page, client: TaskdClient, ser
   await dialog.getByLabel('Action').selectOption('erase');
   await dialog.getByRole('button', { name: 'Erase (3)' }).click();
   await dialog.getByText(', 0 remaining').waitFor();
+  await dialog.getByText('Other apps have matching runs too: archive.').waitFor();
   await button('Close').click();
+  await client.runs.erase(elsewhere.id);
+  await visit(`apps/${app}/runs?label=tenant%3Dgone`);
   await page.getByText('No matching runs.').waitFor();
+  await button('Many at once').click();
+  await dialog.getByText('Matches: 0').waitFor();
+  t.same(await dialog.getByRole('button').allTextContents(), ['Close'], 'there is nothing to cancel');
+  await dialog.getByLabel('Action').selectOption('erase');
+  await dialog.getByText('Deleted jobs that match').waitFor();
+  const [sent] = await Promise.all([page.waitForRequest('**/bulk/runs'), button('Erase (0)').click()]);
+  t.strictSame(sent.postDataJSON(), { action: 'erase', labels: { tenant: 'gone' } });
+  await dialog.getByText(', 0 remaining').waitFor();
+  await button('Close').click();
   t.notOk((await client.runs.get(other)).isErased);
   await visit(`runs/${order}`);
   await page.getByRole('region', { name: 'Erased' }).waitFor();
@@ -84,7 +97,7 @@ export async function findAndErase(t: Test, page: Page, client: TaskdClient, ser
 
   page.on('dialog', (question) => void question.accept());
   await visit(`apps/${app}/settings`);
-  await page.getByLabel('Keep succeeded runs for').fill('30d');
+  await page.getByLabel('Keep succeeded and cancelled runs for').fill('30d');
   await button('Save retention').click();
   await page.getByText('The retention is saved.').waitFor();
   t.strictSame(await client.apps.retention(app), { succeededMs: 30 * 86_400_000 });

@@ -2,7 +2,7 @@ import type { ComponentChildren, VNode } from 'preact';
 import { useEffect, useRef, useState } from 'preact/hooks';
 import { send } from './api.js';
 import { Dialog } from './dialog.js';
-import type { BulkRunsResult } from './generated/api.js';
+import type { BulkRunsRequest, BulkRunsResult } from './generated/api.js';
 import { count } from './quantities.js';
 import { type TextKey, text } from './texts.js';
 
@@ -13,6 +13,8 @@ export interface BulkRequest {
   readonly action: TextKey;
   /** Set for an action that can't be undone. */
   readonly warning?: TextKey | undefined;
+  /** Set for a request that can be sent although nothing matches. Says what it does then. */
+  readonly withoutMatches?: TextKey | undefined;
 }
 
 interface BulkDialogProps {
@@ -55,8 +57,9 @@ export function BulkDialog({ title, request, countsAtOnce, children, onChanged, 
   const countMatches = async (): Promise<void> => {
     if (request === undefined) return;
     show({ isBusy: true });
+    const emptyStep = request.withoutMatches ? (request.body as BulkRunsRequest) : null;
     await send<BulkRunsResult>('POST', request.path, { ...request.body, dryRun: true }).then(
-      (counted) => show({ counted }),
+      (counted) => show({ counted: { ...counted, next: counted.next ?? emptyStep } }),
       (error: Error) => show({ problem: error.message }),
     );
   };
@@ -78,6 +81,7 @@ export function BulkDialog({ title, request, countsAtOnce, children, onChanged, 
     if (countsAtOnce) void countMatches();
   }, [key]);
   const isApplying = isBusy && progress !== undefined;
+  const note = counted?.matched === 0 ? request?.withoutMatches : request?.warning;
   const mayCount = !countsAtOnce || problem !== undefined || (!isBusy && Boolean(progress?.remaining));
   return (
     <Dialog title={title} onClose={onClose}>
@@ -93,7 +97,7 @@ export function BulkDialog({ title, request, countsAtOnce, children, onChanged, 
         </fieldset>
         {isBusy && !isApplying && <p class="quiet">{text('loading')}</p>}
         {counted && <Matches of={counted} />}
-        {counted?.next && request?.warning && <p class="why">{text(request.warning)}</p>}
+        {counted && note && <p class="why">{text(note)}</p>}
         {progress && <Progress {...progress} />}
         {problem && <p class="problem">{problem}</p>}
         <div class="row end">

@@ -3,10 +3,12 @@ import { useState } from 'preact/hooks';
 import { pathOf } from './api.js';
 import { BulkDialog, Choice } from './bulk-dialog.js';
 import type { BulkRunAction, Run } from './generated/api.js';
+import { useLoaded } from './loading.js';
 import { plainText } from './plain-text.js';
 import { may } from './rights.js';
 import { LabelText } from './run-facts.js';
 import { bulkBody, type RunFilter, statesOf, timesOf } from './run-filter.js';
+import { searchPauseMs, searchRuns } from './run-search.js';
 import { useAppNames } from './suggestions.js';
 import { text } from './texts.js';
 import { timeText } from './time-text.js';
@@ -17,6 +19,9 @@ const actions = {
   purge: { action: 'purge', right: 'manage', warning: 'purgeNote' },
   erase: { action: 'erase', right: 'manage', warning: 'eraseNote' },
 } as const;
+
+/** How many of the newest matching runs are checked for other apps. */
+const checkedRunsMax = 1_000;
 
 interface BulkRunsProps {
   readonly filter: RunFilter;
@@ -51,10 +56,14 @@ function BulkRuns({ filter, runs, onChanged, onClose }: BulkRunsProps & { onClos
   const action = offered.find((name) => name === chosen) ?? offered[0];
   const body = action === undefined ? 'bulkNoStates' : bulkBody(filter, action, nowMs);
   const isReady = action !== undefined && typeof body !== 'string' && app !== '';
+  const erasesJobs =
+    action === 'erase' && Object.keys(body).every((name) => ['action', 'labels', 'job'].includes(name));
+  const withoutMatches = erasesJobs ? 'eraseRemovedJobs' : undefined;
+  const path = pathOf(['apps', app, 'bulk', 'runs']);
   return (
     <BulkDialog
       title={app === '' ? text('bulk') : text('bulkRuns', app)}
-      request={isReady ? { ...actions[action], path: pathOf(['apps', app, 'bulk', 'runs']), body } : undefined}
+      request={isReady ? { ...actions[action], path, body, withoutMatches } : undefined}
       countsAtOnce
       {...{ onChanged, onClose }}
     >
@@ -77,11 +86,22 @@ function BulkRuns({ filter, runs, onChanged, onClose }: BulkRunsProps & { onClos
             )}
           </div>
           <Conditions filter={filter} nowMs={nowMs} />
+          {isReady && action === 'erase' && <OtherApps key={app} app={app} filter={filter} />}
         </>
       )}
       {typeof body === 'string' && <p class="why">{text(body)}</p>}
     </BulkDialog>
   );
+}
+
+/** An erasure covers one app, so this names the others in which runs would stay. */
+function OtherApps({ app, filter }: { app: string; filter: RunFilter }): VNode | null {
+  const { value, error } = useLoaded(JSON.stringify(filter), searchPauseMs, (signal) =>
+    searchRuns({ ...filter, app: '' }, { wanted: (runs) => checkedRunsMax - runs.length, signal }),
+  );
+  if (error) return <p class="problem">{error.message}</p>;
+  const apps = new Set(value?.runs.filter((run) => run.app !== app && !run.isErased).map((run) => run.app));
+  return apps.size === 0 ? null : <p class="why">{text('eraseOtherApps', [...apps].sort().join(', '))}</p>;
 }
 
 /** Repeats the filter, which the dialog covers. */

@@ -46,7 +46,12 @@ export function Parts({ id, counts: { total, succeeded, failed }, isOver, place 
     <section class="parts">
       <h2>{text('parts')}</h2>
       <p>
-        <progress aria-label={text('parts')} max={total} value={succeeded + failed} />
+        <progress
+          class={failed > 0 ? 'with-failures' : undefined}
+          aria-label={text('parts')}
+          max={total}
+          value={succeeded + failed}
+        />
         {text('partCounts', count(succeeded), count(failed), count(total))}
       </p>
       <Answer

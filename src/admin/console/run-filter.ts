@@ -45,9 +45,22 @@ export function labelEntry(label: string): [name: string, value: string] {
 export const labelTexts = (labels: Run['labels'] = {}): string[] =>
   Object.entries(labels).map(([name, value]) => `${name}=${value}`);
 
-/** Adds a label to the filter. It replaces one with the same name, because a run has one value for each name. */
-export function withLabel(filter: RunFilter, label: string): Pick<RunFilter, 'label'> {
-  return { label: [...filter.label.filter((other) => labelEntry(other)[0] !== labelEntry(label)[0]), label] };
+/**
+ * The labels in a text that the user has typed. A comma separates two labels only if `name=` follows, because a value
+ * may contain commas. One of the `known` labels stays as it is, and its value alone is enough if no other has it.
+ */
+export function typedLabels(typed: string, known: readonly string[]): string[] {
+  if (known.includes(typed)) return [typed];
+  const completed = known.filter((label) => labelEntry(label)[1] === typed.trim());
+  if (completed.length === 1 && !typed.includes('=')) return completed;
+  const entries = typed.split(/,(?=[^=,]+=)/).map(labelEntry);
+  return entries.map(([name, value]) => `${name.trim()}=${value.trim()}`);
+}
+
+/** Adds labels to the filter. They replace those with the same names, because a run has one value for each name. */
+export function withLabels(filter: RunFilter, labels: readonly string[]): Pick<RunFilter, 'label'> {
+  const names = labels.map((label) => labelEntry(label)[0]);
+  return { label: [...filter.label.filter((other) => !names.includes(labelEntry(other)[0])), ...new Set(labels)] };
 }
 
 /** An unknown state is kept, so that the server refuses it. */

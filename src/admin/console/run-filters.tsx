@@ -11,7 +11,8 @@ import {
   type RunFilter,
   sourceOf,
   type TextFilter,
-  withLabel,
+  typedLabels,
+  withLabels,
 } from './run-filter.js';
 import { finalStates, stateGroups } from './run-states.js';
 import { NameSuggestions, Suggestions } from './suggestions.js';
@@ -75,7 +76,7 @@ export function RunFilters({ filter, fixed, runs, onChange }: FiltersProps): VNo
     <search class="run-filters">
       <div class="filters">
         {field('text', source === 'deadLetters' ? 'searchErrors' : 'searchText')}
-        <LabelField known={labels} onAdd={(label) => change(withLabel(filter, label))} />
+        <LabelField known={labels} onAdd={(added) => change(withLabels(filter, added))} />
         {field('app', 'app', 'apps')}
         {!('job' in fixed) && field('processor', 'processor', 'processors')}
         <StateChoice filter={filter} onChange={change} />
@@ -158,19 +159,16 @@ function TypedField({ name, title, list, value, onChange }: TypedFieldProps): VN
   );
 }
 
-/** Adds a label when the user presses Enter, leaves the field, or picks a suggestion. */
-function LabelField({ known, onAdd }: { known: readonly string[]; onAdd: (label: string) => void }): VNode {
+/** Adds labels when the user presses Enter, leaves the field, or picks a suggestion. */
+function LabelField({ known, onAdd }: { known: readonly string[]; onAdd: (labels: string[]) => void }): VNode {
   const add = (input: HTMLInputElement): void => {
-    const given = input.value.trim();
-    // A value alone is enough if only one of the suggestions has it.
-    const completed = known.filter((label) => labelEntry(label)[1] === given);
-    const label = completed.length === 1 && !given.includes('=') ? completed[0]! : given;
-    if (labelEntry(label).includes('')) {
-      input.setCustomValidity(given && text('badLabelFilter'));
+    const labels = typedLabels(input.value, known);
+    if (labels.flatMap(labelEntry).includes('')) {
+      input.setCustomValidity(input.value.trim() && text('badLabelFilter'));
       return;
     }
     input.value = '';
-    onAdd(label);
+    onAdd(labels);
   };
   return (
     <input

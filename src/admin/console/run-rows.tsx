@@ -8,7 +8,7 @@ import { firstLine, plainText } from './plain-text.js';
 import { count } from './quantities.js';
 import { linkTo } from './router.js';
 import { Labels, State, Took } from './run-facts.js';
-import { filterOf, parentOf, type RunFilter, withLabel } from './run-filter.js';
+import { filterOf, parentOf, type RunFilter, withLabels } from './run-filter.js';
 import { RunLink } from './run-link.js';
 import { type Found, markUnlisted, searchPauseMs, searchRuns } from './run-search.js';
 import type { KnownRun } from './run-states.js';
@@ -79,7 +79,7 @@ export function RunRows({ runs, filter, fixed, linkWith, onChanged }: RunRowsPro
     </span>
   );
   const labels = (row: Row): VNode | false => {
-    const linkOf = (label: string): string => linkWith(withLabel(filter, label));
+    const linkOf = (label: string): string => linkWith(withLabels(filter, [label]));
     if (row.labels !== undefined) return <Labels of={row} linkOf={linkOf} shownMax={labelsMax} />;
     return (
       row.key !== undefined && (

@@ -119,7 +119,7 @@ function Help({ run, flow, onSignal, onChanged }: StatusProps): VNode {
     <>
       {signalled && may('submit', signalled.app) && (
         <button type="button" class="main" onClick={() => onSignal(signalled.id)}>
-          {signalled === run ? text('sendSignal') : text('signalTo', signalled.processor)}
+          {signalled === run ? text('sendSignal') : text('signalToChild', signalled.processor)}
         </button>
       )}
       <ActionButton action={retryNow} row={run} name={run.id} onDone={onChanged} />

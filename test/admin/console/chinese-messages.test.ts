@@ -40,5 +40,6 @@ t.test('nested sentences are translated, and the texts of users stay', async (t)
     inChinese('attempt 2 failed on w: Error: {worker} [x] $&\n  at f'),
     '第 2 次尝试在 w 上失败：Error: {worker} [x] $&\n  at f',
   );
+  t.equal(inChinese('the label "a" is empty: give it a value, or leave it out'), '标记“a”的值为空：请填写值，或去掉它');
   t.equal(inChinese('Error: the attempt timed out'), undefined);
 });

@@ -1,11 +1,12 @@
 import t from '../../support/tap.js';
 import { bundled } from './bundled.js';
 
-const { filterOf, bulkBody, matches, sourceOf } = await bundled<{
+const { filterOf, bulkBody, matches, sourceOf, typedLabels } = await bundled<{
   filterOf(search: URLSearchParams, fixed: object): object;
   bulkBody(filter: object, action: string, nowMs: number): unknown;
   matches(run: object, filter: object, nowMs: number): boolean;
   sourceOf(filter: object): string;
+  typedLabels(typed: string, known: string[]): string[];
 }>('run-filter.ts');
 const { families } = await bundled<{
   families(runs: object[], openParent: string): { run: { id: string }; siblings: object[] }[];
@@ -14,6 +15,15 @@ const { families } = await bundled<{
 const nowMs = Date.parse('2030-01-01T12:00:00Z');
 const filter = (query: string): object => filterOf(new URLSearchParams(query), { app: 'shop' });
 const body = (query: string, action: string): unknown => bulkBody(filter(query), action, nowMs);
+
+t.test('typed labels may have spaces around = and commas between them', async (t) => {
+  t.strictSame(typedLabels(' tenant = acme ', []), ['tenant=acme']);
+  t.strictSame(typedLabels('tenant=acme, document =d7,a=b=c', []), ['tenant=acme', 'document=d7', 'a=b=c']);
+  t.strictSame(typedLabels('tenant=Acme, Inc., city=Rome', []), ['tenant=Acme, Inc.', 'city=Rome']);
+  t.strictSame(typedLabels('dn=cn=a,ou=b ', ['dn=cn=a,ou=b ']), ['dn=cn=a,ou=b '], 'a suggestion stays exact');
+  t.strictSame(typedLabels('acme', ['tenant=acme']), ['tenant=acme']);
+  t.strictSame(typedLabels('acme', ['tenant=acme', 'owner=acme']), ['acme=']);
+});
 
 t.test('a bulk action gets every condition of the list', async (t) => {
   t.strictSame(body('label=tenant%3Da%3Db,c&label=d%3D7&job=j&processor=p&key=k&period=lastHour', 'erase'), {
