@@ -4,7 +4,7 @@ import type { MutantList } from './mutant.js';
 export const wipeMutants: MutantList = {
   subject: 'wipe',
   simulation: 'wipe',
-  seeds: 5,
+  seeds: 6,
   mutants: [
     {
       name: 'lines are blanked although the history has their run',

@@ -200,6 +200,7 @@ class Cluster extends FolderCluster {
         ...{ nodeId: name, folder: '/uploads', minFreeBytes: 0 },
         artifacts: { leaseMs: 3_600_000, quotas: { perApp: undefined, apps: new Map() } },
         findNamed: async (_app, digests) => new Uint8Array(digests.length / digestBytes),
+        findErased: async () => new Map(),
       });
       await writeLabel(bucket, { cluster: 'own', kafka: 'kafka://k/own', origin: bucket.name });
       await rpc.listen(this.addressOf(name), true);

@@ -202,8 +202,11 @@ async function testCluster(t: Test, url: string): Promise<void> {
         .filter((path) => !basename(path).startsWith('reserve') && readFileSync(path).includes('forget-me'));
     t.same(await found(), [id]);
     t.not(traces().length, 0);
+    const sizes = async () => (await admin.artifacts.list('shop')).artifacts.map(({ size }) => size > large.length);
+    t.same(await sizes(), [false, true]);
     await admin.runs.erase(id);
     t.same(await found(), []);
+    t.same(await sizes(), [true], 'its artifact is not listed');
     await t.rejects(client.apps.wipe('shop'), { code: ErrorCode.FORBIDDEN });
     t.match((await admin.apps.wipe('shop')).left.join(), /log lines of runs in the topic shop.run-logs for 720 hours/);
     t.same(traces(), []);

@@ -909,6 +909,13 @@ export const wipeArtifacts: MethodOf<typeof taskd.FinishWipeRequest, typeof task
   taskd.WipeResponse,
   { role: 'node', idempotent: true, deadlineMs: 600_000 },
 );
+/** Served by the scheduler. */
+export const erasedArtifacts: MethodOf<typeof taskd.ErasedArtifactsRequest, typeof taskd.ErasedArtifactsResponse> =
+  method(0x090b, 'artifacts.erased', taskd.ErasedArtifactsRequest, taskd.ErasedArtifactsResponse, {
+    role: 'node',
+    idempotent: true,
+    size: 'data',
+  });
 
 // 10: replicas, served by each replicated broker. `mirror.*` copies artifacts and history blocks.
 export const meetBroker: MethodOf<typeof taskd.MeetRequest, typeof taskd.MeetResponse> = method(

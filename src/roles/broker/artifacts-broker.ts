@@ -8,6 +8,7 @@ import { clusterHealth } from '../../net/wire/methods.js';
 import type { Address } from '../../runtime/net.js';
 import type { Runtime } from '../../runtime/runtime.js';
 import { ArtifactService, artifactsTopic } from './artifacts/artifact-service.js';
+import { erasedFinder } from './artifacts/named.js';
 import { addBrokerMetrics } from './broker-metrics.js';
 import type { BrokerOptions } from './broker-options.js';
 import { BrokerParts } from './broker-parts.js';
@@ -56,7 +57,7 @@ export class ArtifactsBroker {
     }
     parts.logProblems();
     parts.maintenance.start();
-    service.start(parts.artifactHost(() => options.schedulers));
+    service.start({ ...parts.artifactHost(() => options.schedulers), findErased: erasedFinder(options.schedulers) });
     return new ArtifactsBroker(service, parts);
   }
 

@@ -138,6 +138,7 @@ export class BrokerParts {
         take: (inodes) => (space.spareInodes -= inodes),
       },
       findNamed: namedFinder(this.#runtime.clock, schedulers, this.history, history.retentionMs),
+      findErased: (app) => this.history.erasedArtifactsOf(app),
     };
   }
 

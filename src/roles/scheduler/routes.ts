@@ -133,6 +133,13 @@ function addShardRoutes(services: ServiceRegistry, deps: SchedulerDeps, schedule
     const app = shards.apps.nameOf(request.appId);
     answerNamedArtifacts(driver, request, call, shards, () => deps.historyArtifacts?.(app));
   });
+  services.onCall(methods.erasedArtifacts, ({ app }, call) => {
+    Promise.resolve(deps.erasedArtifacts?.(app))
+      .then((found = new Map()) =>
+        call.reply({ digests: Buffer.from([...found.keys()].join(''), 'hex'), endedMs: [...found.values()] }),
+      )
+      .catch((error: unknown) => call.fail(error));
+  });
   on(methods.awaitErasure, ({ erasures }, driver, request, call) => erasures.awaitErasure(driver, request, call));
   on(methods.wipeShard, ({ erasures }, driver, request, call) => erasures.wipeShard(driver, request, call));
   on(methods.keptRuns, ({ erasures }, driver, request, call) => erasures.keptRuns(driver, request, call));

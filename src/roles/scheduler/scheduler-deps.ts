@@ -28,6 +28,8 @@ export interface SchedulerDeps {
    * Only needed if artifacts and history are stored on different servers.
    */
   historyArtifacts?(app: string): Promise<readonly Uint8Array[]>;
+  /** See `HistoryStore.erasedArtifactsOf`. Needed where `historyArtifacts` is. */
+  erasedArtifacts?(app: string): Promise<ReadonlyMap<string, number>>;
   /** Resolves with false if the history's broker would skip an `Erasure`. Only needed if it runs in another process. */
   historyObeysErasures?(): Promise<boolean>;
   /** Signals that the scheduler is idle, so that a broker in the same process can use the time to index the history. */

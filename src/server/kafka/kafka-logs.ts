@@ -108,6 +108,7 @@ export async function openKafkaLogs(
     taskLog: (topicId, partition) => topics.find((each) => each.topicId === topicId)!.logs[partition]!,
     historyEnds: () => history.ends(),
     historyArtifacts: (app) => history.artifactsOf(app),
+    erasedArtifacts: (app) => history.erasedArtifactsOf(app),
     indexHistory: () => history.indexPending(),
     group: (scheduler) => ({
       member: () => (assignment = new BeatAssignment(runtime.clock, beats, scheduler, jobs.logs, runtime.random.u32())),

@@ -2,7 +2,7 @@ import { artifactsService, bucketKey } from '../../discovery/instance.js';
 import type { Schedulers } from '../../link/schedulers.js';
 import type { Problem } from '../../model/problem.js';
 import { artifactDefaults } from '../../roles/broker/artifacts/artifact-store.js';
-import { namedFinder } from '../../roles/broker/artifacts/named.js';
+import { erasedFinder, namedFinder } from '../../roles/broker/artifacts/named.js';
 import { BucketArtifacts } from '../../roles/broker/bucket/bucket-artifacts.js';
 import { historyDefaults } from '../../roles/broker/history/history-store.js';
 import { bucketUploadsName } from '../../storage/log/data-folder.js';
@@ -35,6 +35,7 @@ export class BucketStarter implements Starter {
       minFreeBytes: space?.minFreeBytes,
       artifacts,
       findNamed: namedFinder(runtime.clock, () => this.#schedulers, noHistory, history.retentionMs),
+      findErased: erasedFinder(this.#schedulers),
     });
   }
 

@@ -32,6 +32,7 @@ import { type ArtifactLog, type ChangeLog, stopping } from './artifact-log.js';
 import { ArtifactReads } from './artifact-reads.js';
 import { type ArtifactOptions, ArtifactStore, type DiskRoom, noSuchArtifact } from './artifact-store.js';
 import { Collector, type FindNamed } from './collector.js';
+import { type FindErased, findUnlisted } from './unlisted.js';
 import type { Part } from './uploads.js';
 
 export const artifactsTopic = '__artifacts';
@@ -55,6 +56,7 @@ export interface ArtifactHost {
   openLog(): Promise<ChangeLog>;
   readonly room: DiskRoom;
   readonly findNamed: FindNamed;
+  readonly findErased: FindErased;
   /** Replicates the artifact files while this broker is the leader. Undefined if the broker has no replicas. */
   readonly mirrorTerm: MirrorTerm | undefined;
   /** Set if the content is in a bucket. `confirm` rejects if another server may have changed the table. */
@@ -120,7 +122,7 @@ export class ArtifactService {
     });
     services.onCall(methods.listArtifacts, (request, call) => {
       if (!this.#hasStore(call, request.app, 'read')) call.reply({});
-      else this.#serve(call, request.app, 'read', async ({ store }) => listOf(store, request));
+      else this.#serve(call, request.app, 'read', ({ store }) => this.#list(store, request));
     });
     services.onCall(methods.collectArtifacts, ({ app, digest }, call) => {
       const only = digest.length === 0 ? undefined : checkedDigest(digest);
@@ -176,6 +178,23 @@ export class ArtifactService {
     while (store.mirror !== undefined && store.files.settledBefore < nextNumber) {
       await this.#needHost().mirrorTerm!.lifetime.pause(settleMs);
     }
+  }
+
+  async #list(store: ArtifactStore, request: taskd.ListArtifactsRequest): Promise<taskd.IListArtifactsResponse> {
+    const { app, countMax, before } = request;
+    const quotaBytes = store.quotaOf(app) ?? 0;
+    const table = store.log.tables.get(app);
+    if (table === undefined) return { quotaBytes, usedBytes: store.uploads.usedBytes(app) };
+    const unlisted = await findUnlisted(this.#runtime.clock, store, table, this.#needHost());
+    const max = Math.min(countMax || artifactPageMax, artifactPageMax);
+    const rows = table.newest(before ?? Number.POSITIVE_INFINITY, max + 1, unlisted);
+    return {
+      artifacts: rows.slice(0, max).map((row) => table.info(row)),
+      next: rows.length > max ? table.numbers[rows[max - 1]!]! : null,
+      count: table.count - unlisted.size,
+      usedBytes: table.usedBytes + store.uploads.usedBytes(app),
+      quotaBytes,
+    };
   }
 
   async #existingParts(): Promise<Parts | undefined> {
@@ -336,20 +355,6 @@ function checkRights({ principal }: Peer, app: string, use: Use): void {
   else if (principal?.maySee(app) === false) {
     throw principal.forbidden(`reading the artifacts of the app "${app}"`, `submit:${app}, work:${app} or view`);
   }
-}
-
-function listOf(store: ArtifactStore, request: taskd.ListArtifactsRequest): taskd.IListArtifactsResponse {
-  const { app, countMax, before } = request;
-  const quotaBytes = store.quotaOf(app) ?? 0;
-  const table = store.log.tables.get(app);
-  if (table === undefined) return { quotaBytes, usedBytes: store.uploads.usedBytes(app) };
-  const max = Math.min(countMax || artifactPageMax, artifactPageMax);
-  const rows = table.newest(before ?? Number.POSITIVE_INFINITY, max + 1);
-  return {
-    artifacts: rows.slice(0, max).map((row) => table.info(row)),
-    next: rows.length > max ? table.numbers[rows[max - 1]!]! : null,
-    ...{ count: table.count, usedBytes: table.usedBytes + store.uploads.usedBytes(app), quotaBytes },
-  };
 }
 
 const kept = (keepMs: number): number => Math.min(keepMs, keepMsMax);

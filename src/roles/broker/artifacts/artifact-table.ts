@@ -132,8 +132,8 @@ export class ArtifactTable {
     return digests;
   }
 
-  /** Returns up to `max` rows whose file numbers are below `before`, highest number first. */
-  newest(before: number, max: number): number[] {
+  /** Returns up to `max` rows whose file numbers are below `before` and not in `except`, highest number first. */
+  newest(before: number, max: number, except?: ReadonlySet<number>): number[] {
     const { numbers } = this;
     let rows: number[] = [];
     let least = 0;
@@ -144,7 +144,8 @@ export class ArtifactTable {
     // Scan backwards. Later rows tend to have higher file numbers, so `least` rises early. Most remaining rows are then
     // skipped, and `cut` has to sort less often.
     for (let row = this.end - 1; row > 0; row--) {
-      if (numbers[row]! > least && numbers[row]! < before && rows.push(row) >= 2 * max) cut();
+      const number = numbers[row]!;
+      if (number > least && number < before && !except?.has(number) && rows.push(row) >= 2 * max) cut();
     }
     cut();
     return rows;

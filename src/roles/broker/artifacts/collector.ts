@@ -106,7 +106,7 @@ export class Collector {
         for (const row of rowsOf(table, digests)) {
           const number = table.numbers[row]!;
           if (released.has(number)) continue;
-          if (table.claimedMs[row]! > endedMs || table.keepUntilMs[row]! > usualMs) {
+          if (staysAfterErasure(table, row, endedMs, usualMs)) {
             kept.add(number);
             continue;
           }
@@ -250,8 +250,13 @@ export class Collector {
   }
 }
 
+/** True if a client has claimed the artifact since an erased run ended, or has asked for a lease beyond `usualMs`. */
+export function staysAfterErasure(table: ArtifactTable, row: number, endedMs: number, usualMs: number): boolean {
+  return table.claimedMs[row]! > endedMs || table.keepUntilMs[row]! > usualMs;
+}
+
 /** Returns the rows of the digests that are in the table. Skips digest `i` if `chosen[i]` is 0. */
-function rowsOf(table: ArtifactTable, digests: Uint8Array, chosen?: Uint8Array): number[] {
+export function rowsOf(table: ArtifactTable, digests: Uint8Array, chosen?: Uint8Array): number[] {
   const rows: number[] = [];
   for (let i = 0; i < digests.length / digestBytes; i++) {
     const row = chosen?.[i] === 0 ? 0 : table.find(digests, i);

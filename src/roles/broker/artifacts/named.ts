@@ -1,12 +1,13 @@
 /** Finds out which artifacts are still *named* (referred to) by a job, a run or the history. */
 import { digestAt, digestBytes, hexOf } from '../../../base/digest.js';
 import { ErrorCode, isTaskdError, TaskdError } from '../../../base/errors.js';
-import type { Schedulers } from '../../../link/schedulers.js';
+import { callDeadlineMs, type Schedulers } from '../../../link/schedulers.js';
 import type { taskd } from '../../../net/wire/generated/messages.js';
-import { namedArtifacts } from '../../../net/wire/methods.js';
+import { erasedArtifacts, namedArtifacts } from '../../../net/wire/methods.js';
 import type { Clock } from '../../../runtime/clock.js';
 import type { HistoryService } from '../history/history-service.js';
 import type { FindNamed } from './collector.js';
+import type { FindErased } from './unlisted.js';
 
 /**
  * Creates the `FindNamed` function, which asks the schedulers and then the history. The callback `schedulers` returns
@@ -27,6 +28,24 @@ export function namedFinder(
     // order, both queries would miss that run.
     markListed(named, digests, await history.artifactsOf(app));
     return named;
+  };
+}
+
+/** Creates the `FindErased` function for Kafka, where each scheduler has the whole history. */
+export function erasedFinder(schedulers: Schedulers | undefined): FindErased {
+  return async (app) => {
+    if (schedulers === undefined) return new Map();
+    try {
+      const options = { tryMs: callDeadlineMs };
+      const { digests, endedMs } = await schedulers.ask(0, erasedArtifacts, { app }, callDeadlineMs, options);
+      return new Map(endedMs.map((ms, i) => [hexOf(digestAt(digests, i)), ms]));
+    } catch (cause) {
+      if (!isTaskdError(cause)) throw cause;
+      // A scheduler of an older release erases nothing.
+      if (cause.code === ErrorCode.UNKNOWN_METHOD) return new Map();
+      const message = `no scheduler reported which artifacts of the app "${app}" are erased: ${cause.message}`;
+      throw new TaskdError(ErrorCode.NOT_READY, message, { cause });
+    }
   };
 }
 

@@ -15,6 +15,7 @@ import type { TaskLog } from '../../../storage/state-machine/task-log.js';
 import { ArtifactService } from '../artifacts/artifact-service.js';
 import type { ArtifactOptions } from '../artifacts/artifact-store.js';
 import type { FindNamed } from '../artifacts/collector.js';
+import type { FindErased } from '../artifacts/unlisted.js';
 import { SwitchedServices } from '../replicas/switched-services.js';
 import { type ArtifactTerm, ArtifactTerms } from './artifact-terms.js';
 import type { Bucket } from './bucket.js';
@@ -33,6 +34,7 @@ export interface BucketArtifactsOptions {
   readonly minFreeBytes: number | undefined;
   readonly artifacts: ArtifactOptions;
   readonly findNamed: FindNamed;
+  readonly findErased: FindErased;
 }
 
 export class BucketArtifacts {
@@ -109,7 +111,7 @@ export class BucketArtifacts {
   }
 
   #begin(bucket: WatchedBucket, term: ArtifactTerm): void {
-    const { artifacts, findNamed } = this.#options;
+    const { artifacts, findNamed, findErased } = this.#options;
     const service = new ArtifactService(this.#runtime, this.#services);
     // Requests of an earlier term may still be writing their parts, so each term has its own folder.
     const folder = `${this.#options.folder}/${term.number}`;
@@ -125,6 +127,7 @@ export class BucketArtifacts {
       room: { bytes: () => this.#roomBytes, inodes: () => Number.POSITIVE_INFINITY, take: () => {} },
       // During an outage, the collector would only turn artifacts into orphans.
       findNamed: (app, digests) => (bucket.outage ? Promise.reject(bucket.outage) : findNamed(app, digests)),
+      findErased,
       mirrorTerm: undefined,
       bucket: { files, confirm: term.confirm },
     });

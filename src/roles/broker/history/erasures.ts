@@ -222,6 +222,11 @@ export class Erasures {
     this.#encoded = undefined;
   }
 
+  /** What `noteArtifact` has remembered for the app. */
+  artifactsOf(app: string): ReadonlyMap<string, number> {
+    return this.#artifacts.get(app) ?? new Map();
+  }
+
   /** Passes the remembered artifacts to `release`, and forgets them unless it rejects. */
   async releaseArtifacts(release: (artifacts: ReleasedArtifacts) => Promise<void>): Promise<void> {
     const taken = new Map(Array.from(this.#artifacts, ([app, digests]) => [app, new Map(digests)]));

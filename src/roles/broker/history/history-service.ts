@@ -73,6 +73,11 @@ export class HistoryService {
     return (await this.#opened())?.artifactsOf(app) ?? [];
   }
 
+  /** See `HistoryStore.erasedArtifactsOf`. */
+  async erasedArtifactsOf(app: string): Promise<Map<string, number>> {
+    return (await this.#opened())?.erasedArtifactsOf(app) ?? new Map();
+  }
+
   /** See `HistoryStore.keptRuns`. */
   async keptRuns(shard: number, runs: readonly number[]): Promise<boolean[]> {
     return (await this.#opened())?.keptRuns(shard, runs) ?? runs.map(() => false);

@@ -38,7 +38,7 @@ import { CatchUp } from './catch-up.js';
 import { completeSinceMs } from './coverage.js';
 import { Entry } from './entry.js';
 import { Erasures } from './erasures.js';
-import { artifactsOf, keptRuns } from './kept-runs.js';
+import { artifactsOf, erasedArtifactsOf, keptRuns } from './kept-runs.js';
 import { HistoryRetention } from './retention.js';
 import type { HistoryView, SearchedBlock } from './search.js';
 import { type Release, Sweeper, stillCopying } from './sweeper.js';
@@ -254,6 +254,17 @@ export class HistoryStore {
       if (this.#gaps.length === 0) return artifactsOf(view, app);
       const message = 'this broker is still copying the history from the other brokers, so no artifact was deleted';
       throw notReady(message, 1_000);
+    });
+  }
+
+  /** Returns the app's artifacts that the next wipe will release, except those of runs that have expired in the files. */
+  erasedArtifactsOf(app: string): Promise<Map<string, number>> {
+    return this.read(async (view) => {
+      if (this.#erasures.lastOffset !== undefined && this.#gaps.length > 0) throw stillCopying();
+      const found = await erasedArtifactsOf(view, app);
+      // Add these last, because a rewrite moves digests from the files to there.
+      for (const [hex, ms] of this.#erasures.artifactsOf(app)) found.set(hex, Math.max(ms, found.get(hex) ?? 0));
+      return found;
     });
   }
 

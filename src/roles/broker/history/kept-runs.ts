@@ -78,24 +78,51 @@ export async function artifactsOf(view: HistoryView, app: string): Promise<Uint8
 
 /** Returns undefined if the block has no hidden values of the app, so that the list in its head is right. */
 async function keptDigests(block: SearchedBlock, app: string, hidden: Hidden): Promise<Uint8Array | undefined> {
-  const { count, index, lookup, appOf, isKept } = await rowsOf(block, hidden);
+  const all = await rowsOf(block, hidden);
+  const { count, lookup, appOf, isKept } = all;
   const rows = Array.from({ length: count }, (_, row) => row).filter((row) => !lookup.stubs[row] && appOf(row) === app);
   const kept = rows.filter(isKept);
   if (kept.length === rows.length) return undefined;
-  if (kept.length === 0) return new Uint8Array(0);
+  return Buffer.from([...(await digestsOf(block, all, kept)).keys()].join(''), 'hex');
+}
+
+/** Returns the artifacts that an app's erased runs mention: see `ReleasedArtifacts`. Skips damaged files. */
+export async function erasedArtifactsOf(view: HistoryView, app: string): Promise<Map<string, number>> {
+  const found = new Map<string, number>();
+  for (const block of view.blocks) {
+    if (!view.hidden.mayHaveErased(app, block.summary) || !block.artifacts.some(([name]) => name === app)) continue;
+    try {
+      const all = await rowsOf(block, view.hidden);
+      const isWanted = (row: number): boolean => !all.lookup.stubs[row] && all.appOf(row) === app && all.isErased(row);
+      const rows = Array.from({ length: all.count }, (_, row) => row).filter(isWanted);
+      await digestsOf(block, all, rows, found);
+    } catch (error) {
+      if (view.failed(block, error)) break;
+    }
+  }
+  return found;
+}
+
+/** Adds each digest that `rows` mention to `digests`, in hex, with the latest end of such a run. */
+async function digestsOf(
+  block: SearchedBlock,
+  { count, index, lookup }: Rows,
+  rows: readonly number[],
+  digests = new Map<string, number>(),
+): Promise<Map<string, number>> {
+  if (rows.length === 0) return digests;
   const reader = await block.open();
   const [entries, details] = await Promise.all([
     reader.read(0, index.positions[count]!),
     reader.readDetails(0, lookup.pieceEnds.at(-1) ?? 0),
   ]).finally(() => reader.close());
-  const digests = new Set<string>();
-  for (const row of kept) {
+  for (const row of rows) {
     const pieces = piecesOf(lookup, row).map(([from, to]) => details.subarray(from, to));
     for (const value of [entries.subarray(index.positions[row], index.positions[row + 1]), ...pieces]) {
-      for (const hex of digestsIn(value)) digests.add(hex);
+      for (const hex of digestsIn(value)) digests.set(hex, Math.max(index.endedMs[row]!, digests.get(hex) ?? 0));
     }
   }
-  return Buffer.from([...digests].join(''), 'hex');
+  return digests;
 }
 
 /** Answers `history.readDetail`. */

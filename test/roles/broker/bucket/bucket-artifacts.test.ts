@@ -99,6 +99,7 @@ class Cluster {
       ...{ nodeId, folder: `/var/${port}`, minFreeBytes: 0 },
       artifacts: { leaseMs, quotas: { perApp: quota, apps: new Map() } },
       findNamed: (...args) => this.findNamed(...args),
+      findErased: async () => new Map(),
     });
     artifacts.registerMetrics(metrics);
     await writeLabel(bucket, { cluster: 'own', kafka: 'kafka://k/own', origin: bucket.name });

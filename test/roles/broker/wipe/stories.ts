@@ -104,4 +104,37 @@ export const wipeStories: readonly (readonly [title: string, run: () => Promise<
       deepEqual(await missing([own, shared, again, unnamed, long]), [own, shared]);
     },
   ],
+
+  [
+    'before the wipe, the list leaves out the artifacts that only erased runs name',
+    async () => {
+      const cluster = new WipeCluster(1, { endedRunsMax: 1 });
+      const { runs, artifacts } = cluster.client;
+      const listed = async (): Promise<string[]> => {
+        const list = await cluster.finish(artifacts.list(app));
+        equal(list.count, list.artifacts.length);
+        return list.artifacts.map(({ digest }) => digest);
+      };
+      const alice = await cluster.serve('alice');
+      const ofAlice = await listed();
+      const bob = await cluster.serve('bob');
+      const ofBob = (await listed()).filter((digest) => !ofAlice.includes(digest));
+      equal(ofBob.length, 4, 'the arguments, a file that they name, a step and the result');
+      // Only the history has Alice's runs by now.
+      await cluster.erase(alice);
+      deepEqual(await listed(), ofBob);
+
+      const { digest } = await cluster.finish(artifacts.putBytes(app, Buffer.from('shared')));
+      const waiting = { processor: 'none', arguments: digest, delayMs: 3_600_000 };
+      const [one, other] = await cluster.finish(Promise.all([runs.submit(app, waiting), runs.submit(app, waiting)]));
+      await cluster.erase([...bob, one.id]);
+      cluster.world.process('server-1').restart();
+      deepEqual(await listed(), [digest]);
+      await cluster.erase([other.id]);
+      deepEqual(await listed(), []);
+      await cluster.elapse(1_000);
+      await cluster.finish(artifacts.putBytes(app, Buffer.from('shared')));
+      deepEqual(await listed(), [digest], 'uploaded again');
+    },
+  ],
 ];
