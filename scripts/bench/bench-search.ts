@@ -69,7 +69,8 @@ export async function run(args: BenchArguments): Promise<BenchResult> {
   const metrics = await inFolder(async (folder) => {
     const lastEnded = await withServer(folder, (client, server) => fill(client, server, runs));
     return withServer(folder, async (client) => {
-      await client.runs.get(lastEnded);
+      // Unlike `get`, this call waits for as long as the shard is loading.
+      await client.runs.result(lastEnded);
       await client.runs.historyPage({ app, limit: 1 });
       const coldMs = await searchMs(client);
       const warmMs: number[] = [];

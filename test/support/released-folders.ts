@@ -106,9 +106,15 @@ export async function askStored(client: TaskdClient): Promise<Record<string, unk
 
 const endOf = ({ id, state, endedMs, workerId }: Run): unknown[] => [id, state, endedMs, workerId];
 
+/** In the releases, a run has no decoded `value`. */
+async function wholeRuns(client: TaskdClient, app: string): Promise<Run[]> {
+  const runs = await Promise.all((await client.runs.list(app)).map(({ id }) => client.runs.get(id)));
+  return runs.map(({ value: _, ...run }) => run);
+}
+
 /** Each app also has a topic and a consumer group with its name. */
 async function askApp(client: TaskdClient, app: string): Promise<Record<string, unknown>> {
-  const runs = await Promise.all((await client.runs.list(app)).map(({ id }) => client.runs.get(id)));
+  const runs = await wholeRuns(client, app);
   const parents = runs.filter(({ parts }) => parts !== undefined);
   const calendars = await client.calendars.list(app);
   const artifacts = await client.artifacts.list(app);
@@ -144,7 +150,7 @@ async function askApp(client: TaskdClient, app: string): Promise<Record<string, 
 }
 
 async function askWaits(client: TaskdClient, app: string): Promise<unknown> {
-  const runs = await Promise.all((await client.runs.list(app)).map(({ id }) => client.runs.get(id)));
+  const runs = await wholeRuns(client, app);
   return {
     jobs: await client.jobs.list(app),
     runs,
