@@ -89,6 +89,9 @@ export class Wipes {
       const isRepetition = lastOffset === this.#wipedOffset && !hasRetention;
       const isNeeded = lastOffset !== undefined && !(isAutomatic && isRepetition && this.#isSettled);
       const left = isNeeded ? await this.#work.wipe({ isRepetition, isAutomatic, stopping: signal }) : [];
+      // A shard may have relayed the artifacts of a late duplicate during its sweep.
+      if (isRepetition && (await this.#history.erasures()).lastOffset !== lastOffset)
+        return this.#wipe({ isAutomatic });
       if (isNeeded && !isRepetition) this.#runtime.logger.info({ left }, 'erased and expired runs were wiped');
       this.#wipedOffset = lastOffset;
       this.#isSettled = isRepetition && isAutomatic;

@@ -20,6 +20,7 @@ import type { AppDirectory } from '../apps/app-directory.js';
 import { sortedSet } from '../core/checkpoints/log-space.js';
 import { inParts } from '../core/checkpoints/section.js';
 import type { Unrelayed } from '../core/erasure/erasures.js';
+import type { DatedDigest } from '../core/erasure/mentions.js';
 import type { SchedulerDeps } from '../scheduler-deps.js';
 import type { ShardDriver } from '../shard/shard-driver.js';
 
@@ -109,6 +110,12 @@ export class ErasureRelay {
     });
     await this.#append(driver, hidden);
     for (const entry of entries) {
+      for (const part of inParts(byTime(entry.digests), stepRecords)) {
+        await this.#append(
+          driver,
+          part.map((each) => ({ ...about(entry), ...each })),
+        );
+      }
       for await (const artifacts of artifactsIn(driver, entry.records)) {
         await this.#append(driver, [{ ...about(entry), artifacts, artifactsMs: entry.appendMs }]);
       }
@@ -135,6 +142,16 @@ export class ErasureRelay {
     }
     const { topicId } = await this.#deps.ensureTopic(historyTopicName, 1, { retentionBytes: historyTopicBytes });
     await this.#deps.taskLog(topicId, 0).append(records, BatchClass.OWNER, [log]);
+  }
+}
+
+/** Joins the digests that have the same time, in parts. */
+function* byTime(digests: readonly DatedDigest[]): Generator<Pick<Erasure, 'artifacts' | 'artifactsMs'>> {
+  const groups = new Map<number, Set<string>>();
+  for (const { hex, appendMs } of digests) groups.set(appendMs, (groups.get(appendMs) ?? new Set<string>()).add(hex));
+  for (const [artifactsMs, hexes] of groups) {
+    for (const part of inParts(hexes, recordDigestsMax))
+      yield { artifacts: Buffer.from(part.join(''), 'hex'), artifactsMs };
   }
 }
 

@@ -137,4 +137,64 @@ export const wipeStories: readonly (readonly [title: string, run: () => Promise<
       deepEqual(await listed(), [digest], 'uploaded again');
     },
   ],
+
+  [
+    'a wipe removes the large arguments of replaced submissions, of duplicates and of removed jobs',
+    async () => {
+      const cluster = new WipeCluster(1);
+      const { runs, jobs, artifacts, bulk, apps } = cluster.client;
+      const work = (name: string, place: string) => ({
+        processor: 'none',
+        arguments: `${name}-${place}`.padEnd(70_000, '.'),
+        labels: { customer: name },
+      });
+      const submit = async (name: string): Promise<void> => {
+        const debounce = { key: name, delayMs: 3_600_000 };
+        for (const place of ['first', 'second', 'last']) await runs.submit(app, { ...work(name, place), debounce });
+        for (const place of ['once', 'again']) await runs.submit(app, { ...work(name, place), idempotencyKey: name });
+        for (const place of ['old', 'new']) await jobs.put(app, `job-${name.length}`, work(name, place));
+        await jobs.remove(app, `job-${name.length}`);
+      };
+      const erase = async (customer: string): Promise<void> => {
+        await cluster.finish(bulk.runs(app, 'erase', { labels: { customer } }).then((each) => each.apply()));
+        await cluster.wipe();
+      };
+      const upload = () => cluster.finish(artifacts.putBytes(app, Buffer.from('a price list')));
+      await cluster.finish(Promise.all(['alice', 'bob', 'carola'].map(submit)));
+      const { digest } = await upload();
+      await cluster.finish(runs.submit(app, { processor: 'none', arguments: digest, idempotencyKey: 'alice' }));
+      await cluster.elapse(1_000);
+      await upload();
+      await erase('alice');
+      deepEqual(cluster.traces('alice'), []);
+      equal(cluster.traces('bob-').filter((each) => each.includes('/artifacts/')).length, 7);
+      await cluster.finish(artifacts.stat(app, digest));
+
+      // The wipe has trimmed the log, so only a checkpoint knows the other digests.
+      cluster.world.process('server-1').restart();
+      await erase('bob');
+      deepEqual(cluster.traces('bob'), []);
+      await cluster.finish(apps.remove(app, { erase: true }));
+      await cluster.wipe();
+      deepEqual(cluster.traces('carola'), []);
+    },
+  ],
+
+  [
+    'a wipe removes a duplicate that comes after its run was erased and wiped',
+    async () => {
+      const cluster = new WipeCluster(1);
+      const submit = (given: string) =>
+        cluster.finish(
+          cluster.client.runs.submit(app, { processor: 'none', arguments: given, idempotencyKey: 'alice' }),
+        );
+      await cluster.erase([(await submit('alice-first')).id]);
+      await cluster.wipe();
+      for (const given of ['alice-small', 'alice-large'.padEnd(70_000, '.')]) {
+        ok((await submit(given)).isDuplicate);
+        await cluster.wipe();
+        deepEqual(cluster.traces('alice'), []);
+      }
+    },
+  ],
 ];

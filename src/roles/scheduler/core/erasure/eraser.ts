@@ -17,7 +17,7 @@ import type { Part, PartGroup } from '../runs/part-group.js';
 import type { RunMachine } from '../runs/run-machine.js';
 import type { ShardState } from '../shard-state.js';
 import { type Unrelayed, unrelayedMax, unsweptRunsMax } from './erasures.js';
-import { eraseRemovedJobs } from './removed-jobs.js';
+import { dropJobEntries, eraseRemovedJobs } from './removed-jobs.js';
 
 const { RecordType, RunState } = taskd;
 
@@ -54,14 +54,14 @@ export class Eraser {
     entry.runs = [...ids].sort((a, b) => a - b);
     for (const run of entry.runs) erasures.coverRun(appId, run, offset);
     this.#erase(entry, entry.runs, among(ids));
-    if (removedJobs != null) eraseRemovedJobs(this.#state, appId, removedJobs);
+    if (removedJobs != null) eraseRemovedJobs(this.#state, entry, removedJobs);
     this.#state.accept(offset);
     return true;
   }
 
   /** What `AppDelete.erase` does before the app is deleted. Returns false if the record is refused. */
   appErased(appId: number, offset: number, appendMs: number): boolean {
-    const { runs, queues, jobs, erasures, audit } = this.#state;
+    const { runs, queues, jobs, erasures } = this.#state;
     if (!this.#admits(offset)) return false;
     const entry = erasures.entry(appId, offset, appendMs);
     entry.isWholeApp = true;
@@ -75,7 +75,7 @@ export class Eraser {
     this.#erase(entry, ids, (run) => run < offset);
     // The arguments and labels of a job are those of its runs. A deleted job stays as long as the shard has one of them.
     for (const job of jobs.all()) if (job.appId === appId) jobs.dropValues(job);
-    audit.dropValues(appId, ({ action }) => action.startsWith('job.'));
+    dropJobEntries(this.#state, entry, ({ action }) => action.startsWith('job.'));
     return true;
   }
 
@@ -116,18 +116,22 @@ export class Eraser {
     return true;
   }
 
-  /** Call this for a void record. A late report, step or signal of an erased run has values, so it must be swept too. */
+  /** Call this for a void record. A late submission, report, step or signal of an erased run has values to sweep too. */
   voided({ type, value = noBytes, offset }: StoredRecord, appendMs: number): void {
-    const { erasures } = this.#state;
-    const codec = erasures.lastAt < 0 ? undefined : codecsWithValues.get(type);
-    const run = codec && tryDecode(codec, value)?.run;
+    const { erasures, duplicates } = this.#state;
+    if (erasures.lastAt < 0) return;
+    const codec = codecsWithValues.get(type);
+    // A void submission that is no duplicate, such as a late item of a map, counts as a run that the shard doesn't have.
+    const run =
+      type === RecordType.RUN_SUBMIT ? (duplicates.find(offset) ?? offset) : codec && tryDecode(codec, value)?.run;
     // A run that the shard has forgotten may be erased too.
     if (run !== undefined && !this.#state.hasValuesOf(run)) erasures.sweepLater(offset, appendMs);
   }
 
   /** Refuses the record at `offset` and returns false if too much work is left from earlier erasures. */
   #admits(offset: number): boolean {
-    const { unrelayed, unsweptRuns } = this.#state.erasures;
+    const { unsweptRuns } = this.#state.erasures;
+    const unrelayed = this.#state.erasures.unrelayed.filter(({ isLate }) => !isLate);
     if (unrelayed.length < unrelayedMax && unsweptRuns < unsweptRunsMax) return true;
     const backlog =
       unrelayed.length < unrelayedMax
@@ -178,8 +182,9 @@ export class Eraser {
   }
 
   /** Clears the app's state that outlasts the rows of runs. */
-  #dropValues(app: App, { records }: Unrelayed, isChosen: IsChosen): void {
-    const { jobs } = this.#state;
+  #dropValues(app: App, { records, digests }: Unrelayed, isChosen: IsChosen): void {
+    const { jobs, erasures } = this.#state;
+    erasures.mentions.take(app.id, isChosen, digests);
     app.idempotencyKeys?.hash(isChosen);
     app.outboxKeys?.dropRefusals(isChosen);
     this.#dropAudited(app, isChosen);

@@ -7,14 +7,18 @@
  *
  * Whichever scheduler owns the shard finds the remaining work here, so a crash needs no recovery.
  */
+import { digestAt, hexOf } from '../../../../base/digest.js';
 import type { taskd } from '../../../../net/wire/generated/messages.js';
 import { packNumbers, unpackNumbers } from '../checkpoints/packed-numbers.js';
 import { inParts } from '../checkpoints/section.js';
+import { type DatedDigest, Mentions } from './mentions.js';
 
 // Never change these limits: replay refuses the records that exceed them.
 export const unrelayedMax = 10_000;
 export const unsweptRunsMax = 2_000_000;
 
+/** Duplicates must not hold up the relay of erasures for long. */
+const lateBacklogMax = 1_000;
 const partRunsMax = 32_768;
 
 /** What one record has done to one app. */
@@ -29,6 +33,10 @@ export interface Unrelayed {
   retention: taskd.Retention.$Properties | null;
   /** The offsets of the records that had the runs' values. The relay looks for artifacts in them. */
   readonly records: number[];
+  /** The artifacts that other records of the runs, or of removed jobs, have named. */
+  readonly digests: DatedDigest[];
+  /** True for a duplicate of an erased run. Schedulers can differ in these entries, so no refusal may depend on them. */
+  readonly isLate: boolean;
 }
 
 /** The erasures of one app that are not swept yet. */
@@ -44,6 +52,7 @@ export class Erasures {
   unrelayed: Unrelayed[] = [];
   /** The ids of the erased runs that have not ended yet. Their records are still needed. */
   readonly unfinished: Set<number> = new Set<number>();
+  readonly mentions: Mentions = new Mentions();
   /** The offset of the latest record that has hidden values, or -1. */
   lastAt = -1;
   /** The log no longer has the values that records below this offset have hidden. */
@@ -75,11 +84,13 @@ export class Erasures {
   /** Returns the entry of the record that is being replayed, and adds it if it is missing. */
   entry(appId: number, cause: number, appendMs: number): Unrelayed {
     const last = this.unrelayed.at(-1);
-    if (last?.cause === cause && last.appId === appId) return last;
-    this.sweepLater(cause, appendMs);
-    const entry = { appId, cause, appendMs, runs: [], isWholeApp: false, retention: null, records: [] };
-    this.unrelayed.push(entry);
-    return entry;
+    if (last?.cause === cause && last.appId === appId && !last.isLate) return last;
+    return this.#add({ appId, cause, appendMs, isLate: false });
+  }
+
+  /** Releases the artifacts of the record at `cause`, which is a duplicate of an erased run. Does nothing in a backlog. */
+  releaseLate(appId: number, cause: number, appendMs: number): void {
+    if (this.unrelayed.length < lateBacklogMax) this.#add({ appId, cause, appendMs, isLate: true }).records.push(cause);
   }
 
   /** Makes a sweep due that removes the record at `offset`, and all before it. */
@@ -116,10 +127,17 @@ export class Erasures {
 
   *saved(): Generator<taskd.SavedErasures.$Properties> {
     const { lastAt, sweptBefore, unsweptSinceMs } = this;
+    for (const mention of this.mentions.saved()) yield { mention };
     if (lastAt < 0) return;
     yield { progress: { lastAt, sweptBefore, unsweptSinceMs } };
-    for (const { runs, records, ...same } of this.unrelayed) {
-      yield { unrelayed: { ...same, runs: packNumbers(runs), records: packNumbers(records) } };
+    for (const { runs, records, digests, ...same } of this.unrelayed) {
+      const packed = {
+        runs: packNumbers(runs),
+        records: packNumbers(records),
+        digests: Buffer.from(digests.map(({ hex }) => hex).join(''), 'hex'),
+        digestsMs: packNumbers(digests.map(({ appendMs }) => appendMs)),
+      };
+      yield { unrelayed: { ...same, ...packed } };
     }
     for (const [appId, { before, runs }] of this.#unswept) {
       for (const part of runs.size === 0 ? [[]] : inParts(runs, partRunsMax)) {
@@ -129,15 +147,28 @@ export class Erasures {
     }
   }
 
-  restore({ progress, unrelayed, unswept }: taskd.SavedErasures): void {
+  restore({ progress, unrelayed, unswept, mention }: taskd.SavedErasures): void {
+    if (mention != null) this.mentions.restore(mention as taskd.SavedMention);
     if (progress != null) {
       const { lastAt, sweptBefore, unsweptSinceMs } = progress as taskd.SavedSweeps;
       Object.assign(this, { lastAt, sweptBefore, unsweptSinceMs });
     }
     if (unrelayed != null) {
-      const { appId, cause, appendMs, isWholeApp, retention = null, ...packed } = unrelayed as taskd.SavedUnrelayed;
+      const {
+        appId,
+        cause,
+        appendMs,
+        isWholeApp,
+        isLate,
+        retention = null,
+        ...packed
+      } = unrelayed as taskd.SavedUnrelayed;
       const [runs, records] = [[...unpackNumbers(packed.runs)], [...unpackNumbers(packed.records)]];
-      this.unrelayed.push({ appId, cause, appendMs, isWholeApp, retention, runs, records });
+      const digests = [...unpackNumbers(packed.digestsMs)].map((ms, i) => ({
+        hex: hexOf(digestAt(packed.digests, i)),
+        appendMs: ms,
+      }));
+      this.unrelayed.push({ appId, cause, appendMs, isWholeApp, isLate, retention, runs, records, digests });
     }
     if (unswept != null) {
       const { appId, before, runs, causes } = unswept as taskd.SavedUnswept;
@@ -145,6 +176,13 @@ export class Erasures {
       this.coverApp(appId, before);
       for (const [i, run] of unpackNumbers(runs).entries()) this.coverRun(appId, run, offsets[i]!);
     }
+  }
+
+  #add(about: Pick<Unrelayed, 'appId' | 'cause' | 'appendMs' | 'isLate'>): Unrelayed {
+    this.sweepLater(about.cause, about.appendMs);
+    const entry: Unrelayed = { ...about, runs: [], isWholeApp: false, retention: null, records: [], digests: [] };
+    this.unrelayed.push(entry);
+    return entry;
   }
 
   #of(appId: number): Unswept {

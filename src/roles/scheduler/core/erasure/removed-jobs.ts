@@ -2,6 +2,8 @@
 import { taskd } from '../../../../net/wire/generated/messages.js';
 import { bytesOf, type KeptEntry } from '../audit/audit-trail.js';
 import type { ShardState } from '../shard-state.js';
+import type { Unrelayed } from './erasures.js';
+import { datedDigestsIn } from './mentions.js';
 
 type Selector = taskd.RemovedJobs.$Properties;
 
@@ -29,12 +31,24 @@ export function removedJobsIn({ audit, jobs }: ShardState, appId: number, select
   return removed.filter((own) => own.some(isSelected));
 }
 
-export function eraseRemovedJobs(state: ShardState, appId: number, selector: Selector): void {
-  const { audit, jobs } = state;
+export function eraseRemovedJobs(state: ShardState, erasure: Unrelayed, selector: Selector): void {
+  const { jobs } = state;
+  const { appId } = erasure;
   const entries = new Set(removedJobsIn(state, appId, selector).flat());
-  audit.dropValues(appId, (entry) => entries.has(entry));
+  dropJobEntries(state, erasure, (entry) => entries.has(entry));
   // A deleted job stays as long as the shard has one of its runs, and needs no values.
   for (const job of jobs.all()) if (job.appId === appId && job.isDeleted) jobs.dropValues(job);
+}
+
+/** Drops the values of audit entries, and releases their artifacts: nothing else knows those of a job's old versions. */
+export function dropJobEntries(
+  { audit }: ShardState,
+  { appId, digests }: Unrelayed,
+  isChosen: (entry: KeptEntry) => boolean,
+): void {
+  const entries = [...audit.series()].flatMap((series) => (series.appId === appId ? series.entries : []));
+  for (const entry of entries.filter(isChosen)) digests.push(...datedDigestsIn(bytesOf(entry), entry.timeMs));
+  audit.dropValues(appId, isChosen);
 }
 
 function matches(selector: Selector, name: string, { policy }: taskd.JobPut.$Properties): boolean {

@@ -101,6 +101,11 @@ export class IdempotencyKeys {
     return slot !== 0 && this.#isHeld(slot, atMs) ? this.#store.run.get(slot) : undefined;
   }
 
+  /** True if the list has only the hash of the key. */
+  isHashed(key: string): boolean {
+    return this.#slotOf(key) === 0 && this.#listed(key) !== 0;
+  }
+
   /** The number of keys that runs hold at `atMs`. */
   heldCount(atMs: number): number {
     let count = 0;

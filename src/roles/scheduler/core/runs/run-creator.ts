@@ -1,8 +1,14 @@
+import { digestsIn } from '../../../../base/digest.js';
 import { ErrorCode } from '../../../../base/errors.js';
 import { nameLengthMax, runArgumentsBytesMax } from '../../../../base/limits.js';
 import { inEnglish } from '../../../../base/reason-sentences.js';
 import { hasParts } from '../../../../model/policy-rules.js';
-import { replayRulesBackfills, replayRulesJobChanges, replayRulesTiming } from '../../../../model/replay-rules.js';
+import {
+  replayRulesBackfills,
+  replayRulesErasure,
+  replayRulesJobChanges,
+  replayRulesTiming,
+} from '../../../../model/replay-rules.js';
 import { taskd } from '../../../../net/wire/generated/messages.js';
 import type { StoredRecord } from '../../../../storage/batch/record.js';
 import { routeOf } from '../dispatch/route.js';
@@ -87,6 +93,7 @@ export class RunCreator {
     const hasKeys = isRead && hasPolicies && fields.policy.end + idempotencyKey.end > 0;
     const key = hasKeys ? fromUtf8.decode(value.subarray(idempotencyKey.start, idempotencyKey.end)) : '';
     if (key !== '' && this.#isDuplicate(record.offset, queues.app(fields.appId).idempotencyKeys?.find(key, appendMs))) {
+      this.#noteDuplicate(record, key, appendMs);
       return false;
     }
     // Don't store an overlong processor name. The run will be refused, but even a refused run stays in memory for some
@@ -132,8 +139,10 @@ export class RunCreator {
       runs.setFlag(row, Flag.INVALID);
       this.#state.bad.set(record.offset, problem);
       runs.due.set(row, appendMs);
-    } else if (debounce !== undefined) this.#machine.debouncer.begin(row, scope, debounce, appendMs);
-    else if (fields.runAtMs >= 0) this.#waiting.waitUntil(row, fields.runAtMs, appendMs);
+    } else if (debounce !== undefined) {
+      this.#mention(record.offset, value, appendMs);
+      this.#machine.debouncer.begin(row, scope, debounce, appendMs);
+    } else if (fields.runAtMs >= 0) this.#waiting.waitUntil(row, fields.runAtMs, appendMs);
     else this.#waiting.waitFor(row, RunState.SCHEDULED, Math.max(0, fields.delayMs), appendMs);
     if (hasKeys && problem === '') {
       const dueMs = runs.due.get(row);
@@ -160,10 +169,29 @@ export class RunCreator {
       if (!keys.add(key, id, appendMs, this.#submit.idempotencyMs)) return tooManyKeys;
     }
     this.#applyLabels(row, record.value!);
+    this.#mention(id, record.value!, appendMs);
     traces.ended(id);
     traces.add(id, record.value!, this.#submit.traceparent);
     this.#machine.debouncer.update(row, record.offset, isArtifact, delayMs, appendMs);
     return '';
+  }
+
+  /** The artifacts of a duplicate are released with those of its run, or now if that is erased or has expired. */
+  #noteDuplicate({ offset, value = noBytes }: Submission, key: string, appendMs: number): void {
+    if (digestsIn(value).next().done) return;
+    const { queues, duplicates, erasures } = this.#state;
+    const { appId } = this.#submit;
+    const run = duplicates.find(offset)!;
+    // A key stays a hash when a new run takes it.
+    const isErased = !this.#state.hasValuesOf(run) && queues.app(appId).idempotencyKeys!.isHashed(key);
+    if (isErased && erasures.lastAt >= 0) erasures.releaseLate(appId, offset, appendMs);
+    else this.#mention(run, value, appendMs);
+  }
+
+  /** See ../erasure/mentions.ts. */
+  #mention(run: number, value: Uint8Array, appendMs: number): void {
+    const { erasures, rules } = this.#state;
+    if (rules >= replayRulesErasure) erasures.mentions.add(this.#submit.appId, run, value, appendMs);
   }
 
   /** RunScheduled: creates a run of the current version of `job`. */
