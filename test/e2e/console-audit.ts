@@ -14,7 +14,7 @@ export async function useAudit(t: Test, page: Page, client: TaskdClient): Promis
   await page.evaluate(`location.hash = '#/audit'`);
   await page.getByLabel('App', { exact: true }).fill('audited');
   await page.getByLabel('What', { exact: true }).selectOption('job');
-  await page.getByText('Deleted app').waitFor({ state: 'hidden' });
+  await page.getByText('Deleted app').first().waitFor({ state: 'hidden' });
   const changed = page.getByRole('row').filter({ hasText: 'Changed job' }).filter({ hasText: 'audited' });
   t.equal(await changed.locator('del').textContent(), '0 2 1 1 *');
   t.equal(await page.locator('main img').count(), 0, 'arguments stay text');
