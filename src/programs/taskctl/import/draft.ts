@@ -4,8 +4,8 @@
  */
 
 import { isTaskdError } from '../../../base/errors.js';
-import { attemptsMax, type JobDefinition, timeoutMsMax } from '../../../model/job-definition.js';
 import type { JobAbout } from '../../../model/job-about.js';
+import { attemptsMax, type JobDefinition, timeoutMsMax } from '../../../model/job-definition.js';
 import { newNameProblem } from '../../../model/name-rules.js';
 import { catalogue } from '../../../model/setting-catalogue.js';
 import { InputError } from '../../../text/input-error.js';

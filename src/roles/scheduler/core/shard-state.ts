@@ -42,7 +42,7 @@ import { Traces } from './runs/traces.js';
 import { Calls } from './steps/calls.js';
 import { Compensations } from './steps/compensations.js';
 import { Journals } from './steps/journal.js';
-import { timelineOf } from './steps/journal-view.js';
+import { timelineOf } from './steps/timeline.js';
 import { WaitTimers } from './steps/wait-timers.js';
 
 /**

@@ -3,7 +3,7 @@ import type { NewRecord, StoredRecord } from '../../../storage/batch/record.js';
 import type { AppDirectory } from '../apps/app-directory.js';
 import type { RunSnapshot } from '../core/queries/snapshots.js';
 import type { ShardCore } from '../core/shard-core.js';
-import type { Timeline } from '../core/steps/journal-view.js';
+import type { Timeline } from '../core/steps/timeline.js';
 import { type RunDetails, runDetails } from '../queries/run-view.js';
 import type { ShardDriver } from '../shard/shard-driver.js';
 import { historyEntry } from './history-entry.js';

@@ -3,7 +3,7 @@
 import { historyPayloadBytesMax, historyPieceBytes, historyValuesBytesMax } from '../../../model/history-limits.js';
 import { taskd } from '../../../net/wire/generated/messages.js';
 import type { StoredRecord } from '../../../storage/batch/record.js';
-import type { Timeline } from '../core/steps/journal-view.js';
+import type { Timeline } from '../core/steps/timeline.js';
 import type { RunDetails } from '../queries/run-view.js';
 import type { ShardDriver } from '../shard/shard-driver.js';
 import { inboxEntry, pastAttemptOf, shownEntry } from '../steps/step-entries.js';

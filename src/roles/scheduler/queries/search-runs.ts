@@ -4,8 +4,8 @@
  */
 import { notReady } from '../../../base/errors.js';
 import { historyPageBytes, historyPageMax, historyTextBytesMax } from '../../../model/history-limits.js';
-import { checkedFilter } from '../../../model/run-filter.js';
 import { isFinal } from '../../../model/run.js';
+import { checkedFilter } from '../../../model/run-filter.js';
 import { formatRunId } from '../../../model/run-id.js';
 import type { ServerCall } from '../../../net/rpc/service.js';
 import { taskd } from '../../../net/wire/generated/messages.js';

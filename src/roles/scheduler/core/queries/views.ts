@@ -16,7 +16,8 @@ import type { PartGroup } from '../runs/part-group.js';
 import type { JobStats } from '../runs/run-stats.js';
 import { Flag, Trait } from '../runs/run-table.js';
 import type { ShardState } from '../shard-state.js';
-import { type JournalView, journalView, type Timeline, timelineOf } from '../steps/journal-view.js';
+import { type JournalView, journalView } from '../steps/journal-view.js';
+import { type Timeline, timelineOf } from '../steps/timeline.js';
 import { demands } from './demand.js';
 import type {
   AppSnapshot,

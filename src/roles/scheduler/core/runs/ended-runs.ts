@@ -1,6 +1,6 @@
 import type { Range } from '../../../../net/wire/fields.js';
 import { noBytes } from '../hot-records.js';
-import type { Timeline } from '../steps/journal-view.js';
+import type { Timeline } from '../steps/timeline.js';
 import type { DeadLetters } from './dead-letters.js';
 import type { RunRelations } from './part-group.js';
 

@@ -49,16 +49,3 @@ export function journalView(state: ShardState, id: number, from: number, max: nu
     isForgotten: journals.forgotten.has(row),
   };
 }
-
-/** A copy of what a run has besides its fields. The history stores it for each ended run. */
-export type Timeline = Pick<JournalView, 'entries' | 'inbox' | 'attempts' | 'isForgotten'>;
-
-/** Returns the run's own timeline, never that of its replay. Returns undefined if it is empty. */
-export function timelineOf({ journals, pastAttempts }: ShardState, row: number): Timeline | undefined {
-  const journal = journals.of(row);
-  const attempts = pastAttempts.of(row);
-  const isForgotten = journals.forgotten.has(row);
-  if (!journal?.length && journal?.inbox === undefined && attempts.length === 0 && !isForgotten) return undefined;
-  const entries = Array.from({ length: journal?.length ?? 0 }, (_, index) => journal!.at(index));
-  return { entries, inbox: [...(journal?.inbox ?? [])], attempts, isForgotten };
-}
