@@ -44,7 +44,11 @@ export function answerSearchRuns(
   if (filter.app !== '') checkMayViewApp(filter.app, peer);
   const answer = async (): Promise<void> => {
     // A search must find a run whose submission has resolved, or an erasure by label could miss it.
-    await new Promise<void>((resolve) => driver.staleGuard.whenChecked(resolve));
+    // A search of unfinished runs alone may use the last known state, so that it works while the broker is down.
+    const isChecked = await new Promise<boolean>((resolve) => driver.staleGuard.whenChecked(resolve));
+    if (!isChecked && mayMatchEnded(filter)) {
+      throw notReady(`the scheduler can't read the log of shard ${driver.shard}, so it may lack runs: try again`, 250);
+    }
     if (filter.app === '') apps.assertReady();
     const appId = filter.app === '' ? undefined : (await apps.resolve(filter.app, false)).appId;
     const mayView = (id: number): boolean => peer.principal === undefined || mayViewApp(apps.nameOf(id), peer);

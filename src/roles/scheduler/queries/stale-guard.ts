@@ -38,7 +38,7 @@ export class StaleGuard {
   #isLogAway = false;
   readonly #waiting = new Map<Timer, () => void>();
   /** The callers of `whenChecked`. */
-  readonly #checking = new Map<Timer, { readonly sinceMs: number; answer(): void }>();
+  readonly #checking = new Map<Timer, { readonly sinceMs: number; answer(isChecked: boolean): void }>();
 
   constructor(clock: Clock, checkLog: () => void) {
     this.#clock = clock;
@@ -78,16 +78,16 @@ export class StaleGuard {
 
   /**
    * Calls `answer` after a check that begins from now on, so that the state has each record that is stored now. While
-   * the broker seems down, or after `waitMs`, the last known state must do.
+   * the broker seems down, or after `waitMs`, it passes false: there is only the last known state.
    */
-  whenChecked(answer: () => void): void {
+  whenChecked(answer: (isChecked: boolean) => void): void {
     if (this.#isLogAway) {
-      answer();
+      answer(false);
       return;
     }
     const timer = this.#clock.timer(waitMs, () => {
       this.#checking.delete(timer);
-      answer();
+      answer(false);
     });
     this.#checking.set(timer, { sinceMs: this.#clock.monotonicMs(), answer });
     this.#checkLog();
@@ -124,7 +124,7 @@ export class StaleGuard {
       if (sinceMs > beganMs) continue;
       timer.cancel();
       this.#checking.delete(timer);
-      answer();
+      answer(true);
     }
     if (this.#checking.size > 0) this.#checkLog();
   }

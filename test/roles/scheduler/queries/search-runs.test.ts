@@ -100,3 +100,11 @@ t.test('a token finds only the runs of its apps, and learns only that a parent h
   await t.rejects(ask({ filter: { parents: Array(1_001).fill(parents[0]) } }), { message: /at most 1000/ });
   await t.rejects(ask({ filter: { labels: [{ name: 'a=b', value: 'c' }] } }), { code: ErrorCode.INVALID });
 });
+
+t.test("a scheduler that can't check its log searches only among unfinished runs", async (t) => {
+  const { rig, shard, first, ask } = await start(t);
+  t.same(idsOf(await ask({})), [first.id]);
+  rig.scheduler!.shardSet!.drivers[shard]!.staleGuard.whenChecked = (answer) => answer(false);
+  await t.rejects(ask({}), { code: ErrorCode.NOT_READY });
+  t.same(idsOf(await ask({ filter: { states: [taskd.RunState.READY] } })), [first.id]);
+});
