@@ -141,7 +141,7 @@ t.test('jobs, runs and workers are answered as described', async (t) => {
   t.match((await call('changeRuns', { app }, { action: 'replay', failure, dryRun: true })).body, {
     sample: [letter.id],
   });
-  t.match((await call('listRuns', { app, failure: '000000000001' })).body, { runs: [] });
+  t.match((await call('listRuns', { app, failure: '000000000001' })).body, { runs: { length: 0 } });
   const { replayed } = (await call('replayRuns', { app })).body;
   t.match(replayed, [{ replayOf: letter.id }]);
   await call('getRun', { id: replayed[0].run, waitMs: '30000' });
@@ -150,7 +150,7 @@ t.test('jobs, runs and workers are answered as described', async (t) => {
   t.strictSame((await call('moveApp', { app }, { scheduler: owner.scheduler })).body, owner);
   t.match((await call('listApps')).body, { apps: [{ name: 'shop' }] });
   t.match((await call('getApp', { app })).body, { workers: [{ processors: ['add', 'fail'] }] });
-  t.match((await call('getClusterHealth')).body, { healthy: true, kind: 'single', problems: [] });
+  t.match((await call('getClusterHealth')).body, { healthy: true, kind: 'single', problems: { length: 0 } });
   t.ok((await call('listServers')).body.servers.length >= 3);
 });
 

@@ -126,7 +126,7 @@ t.test('a journal that has made room is not mistaken for an empty one', (t) => {
   t.notOk(view().isForgotten);
   h.core.unwritten.keepAfter(-1);
   h.report(worker, { run, token, outcome: Outcome.OUTCOME_SUCCEEDED });
-  for (const core of [h.core, restored(h)]) t.match(view(core), { isForgotten: true, inbox: [] });
+  for (const core of [h.core, restored(h)]) t.match(view(core), { isForgotten: true, inbox: { length: 0 } });
 
   // The history's writer still gets it, and no checkpoint may be taken until then.
   const { unwritten, views } = h.core;
@@ -134,7 +134,7 @@ t.test('a journal that has made room is not mistaken for an empty one', (t) => {
   t.equal(views.timeline(run)!.inbox.length, signals.length);
   t.same([unwritten.evicted, unwritten.incomplete], [{ cause: -1, run: -1 }, end]);
   unwritten.release();
-  t.match(views.timeline(run), { isForgotten: true, inbox: [] });
+  t.match(views.timeline(run), { isForgotten: true, inbox: { length: 0 } });
   t.same(unwritten.evicted, end, 'without the copy, the writer must replay the log');
   t.end();
 });
