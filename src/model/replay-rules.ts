@@ -56,6 +56,8 @@ export const replayRulesGateway = 18;
 export const replayRulesResumptions = 19;
 /** Adds labels, the erasure of runs, and the retention of an app. */
 export const replayRulesErasure = 20;
+/** Adds ordered keys, the overlap rule of a submission, budgets and throttles. */
+export const replayRulesBudgets = 21;
 
 /** The newest rules that this program knows. */
-export const replayRulesNewest: number = replayRulesErasure;
+export const replayRulesNewest: number = replayRulesBudgets;
