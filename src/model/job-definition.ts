@@ -121,6 +121,19 @@ export interface Submission extends Work {
    * `startWithinMs`, `parts` or `broadcast`. The call needs an answer from the scheduler.
    */
   readonly debounce?: Debounce;
+  /**
+   * What happens if the app has unfinished runs with the same processor and `key`, whether or not they have `overlap`.
+   * Runs that wait for their time or for a retry count too. Runs of jobs don't: they obey their job's `overlap`.
+   *
+   * - 'cancel-previous' cancels them, as `runs.cancel` does.
+   * - 'skip' creates no run, and the call resolves with the newest of them and `isDuplicate`. Runs that have been
+   *   cancelled cause no skip. The call needs an answer from the scheduler.
+   *
+   * A new run starts only when the earlier ones have ended. So does the replay of its dead letter, which cancels nothing
+   * and is never skipped. A submission whose `idempotencyKey` is known changes nothing. One client stores its
+   * submissions for a key in the order of its calls. Can't be combined with `debounce`, `parts` or `broadcast`.
+   */
+  readonly overlap?: 'cancel-previous' | 'skip';
 }
 
 /** `W` (a job or a submission) with the argument type of processor `P`. */
@@ -145,6 +158,7 @@ export const submissionNames: OptionNames<Submission> = {
   idempotencyKey: true,
   idempotencyMs: true,
   debounce: true,
+  overlap: true,
 };
 const jobNames: OptionNames<JobDefinition> = {
   ...workNames,

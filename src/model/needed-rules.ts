@@ -2,7 +2,7 @@
 
 import type { taskd } from '../net/wire/generated/messages.js';
 import { replayRulesGateway, replayRulesPolicies } from './replay-rules.js';
-import { type NamedSetting, settingsOf } from './setting-catalogue.js';
+import { type NamedSetting, settingsOf, submissionOverlap } from './setting-catalogue.js';
 
 type Policy = taskd.RunPolicy.$Properties | null | undefined;
 
@@ -14,7 +14,7 @@ export interface Need {
 }
 
 const hasRules = ({ rules }: NamedSetting): boolean => rules !== undefined;
-const ofRuns = settingsOf('RunPolicy').filter(hasRules);
+const ofRuns = [...settingsOf('RunPolicy').filter(hasRules), submissionOverlap];
 const ofJobs = settingsOf('JobPolicy').filter(hasRules);
 const ofAbout = settingsOf('JobAbout').filter(hasRules);
 

@@ -91,6 +91,8 @@ export function debounceProblem({ debounce, runAtMs, delayMs, policy, parent }: 
   if (policy?.startWithinMs) return 'debounce never drops an update, but startWithinMs could: give one of them';
   const parts = policy?.broadcast ? 'broadcast' : policy?.map || policy?.parts || parent != null ? 'parts' : '';
   if (parts !== '') return `debounce and ${parts} are both given: let a debounced run submit the run with parts`;
+  const rule = policy?.ordered ? 'ordered' : policy?.overlap ? 'overlap' : '';
+  if (rule !== '') return `debounce and ${rule} both decide what follows an earlier run: give one of them`;
   return lengthProblem('debounce.key', key, runKeyBytesMax);
 }
 
@@ -145,6 +147,25 @@ export function hasParts({ parts, broadcast, map }: taskd.RunPolicy): boolean {
   return parts > 0 || broadcast || map;
 }
 
+/** Checks `ordered` and the `overlap` of a submission, and the settings that contradict them. */
+function orderProblem(policy: taskd.RunPolicy, isOfJob: boolean): string {
+  const { ordered, overlap, key, concurrency, broadcast, map } = policy;
+  if (!ordered && overlap === 0) return '';
+  const rule = ordered ? 'ordered' : 'overlap';
+  const parts = map ? 'a map' : broadcast ? 'broadcast' : 'parts';
+  const isKnown = [0, taskd.Overlap.OVERLAP_SKIP, taskd.Overlap.OVERLAP_CANCEL_PREVIOUS].includes(overlap);
+  return firstOf(
+    overlap !== 0 && isOfJob && "a job's overlap is in its policy for runs: put it into job_policy",
+    !isKnown && `overlap is ${overlap}: give OVERLAP_CANCEL_PREVIOUS or OVERLAP_SKIP`,
+    key === '' && `${rule} applies to the runs with the same key: give a key too`,
+    ordered &&
+      concurrency > 1 &&
+      `ordered runs execute one at a time, but concurrency is ${concurrency}: give one of them`,
+    hasParts(policy) &&
+      `${rule} can't be combined with ${parts}: submit a run for each item, or give ${rule} to a run that starts the parts and waits for them`,
+  );
+}
+
 export function runPolicyProblem(policy: taskd.RunPolicy, isOfJob: boolean): string {
   const { key, concurrency, rate, share, strategy, worker, parts, broadcast, map, summary } = policy;
   const known: readonly string[] = isOfJob ? jobStrategies : strategies;
@@ -171,6 +192,7 @@ export function runPolicyProblem(policy: taskd.RunPolicy, isOfJob: boolean): str
     summary !== '' && !hasParts(policy) && 'a summary runs after the parts of a run: give parts or broadcast too',
     strategy === 'consistent-hash' && key === '' && !isOfJob && 'consistent-hash chooses by key: give a key too',
     laterProblem(policy, runSettings),
+    orderProblem(policy, isOfJob),
   );
 }
 

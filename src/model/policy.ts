@@ -8,7 +8,14 @@ import type { JobPolicy, RunPolicy } from './generated/settings.js';
 import { checkedLabels, hasOnlyLabels, labelsIn } from './labels.js';
 import { isSet } from './needed-rules.js';
 import { jobPolicyProblem, rateCountMax, ratePerMsMax, runPolicyProblem } from './policy-rules.js';
-import { type JobReference, type Rate, type Setting, type Strategy, settingsOf } from './setting-catalogue.js';
+import {
+  type JobReference,
+  type Rate,
+  type Setting,
+  type Strategy,
+  settingsOf,
+  submissionOverlap,
+} from './setting-catalogue.js';
 
 export type { JobPolicy, JobReference, Rate, RunPolicy, Strategy };
 
@@ -106,6 +113,13 @@ const codecsOf = (of: Setting['of']): Readonly<Record<string, Codec>> =>
 
 const runSettings = codecsOf('RunPolicy');
 const jobSettings = codecsOf('JobPolicy');
+const overlap: Codec = {
+  encode(value, name) {
+    choice(submissionOverlap.choices).encode(value, name);
+    return jobSettings['overlap']!.encode(value, name);
+  },
+};
+const submissionSettings = { ...runSettings, overlap };
 const limitSettings = { concurrency: runSettings['concurrency']!, rate };
 
 function namesOf<T>(settings: object): OptionNames<T> {
@@ -149,7 +163,7 @@ function refuse(problem: string): void {
  * @internal
  */
 export function runPolicyOf(options: RunPolicy, user: 'run' | 'job', items?: number): taskd.RunPolicy | null {
-  const fields = encoded(options, runSettings);
+  const fields = encoded(options, user === 'job' ? runSettings : submissionSettings);
   if (fields === undefined && items === undefined) return null;
   const policy = new taskd.RunPolicy(items === undefined ? fields : { ...fields, map: true, parts: items });
   // The codec of labels has checked them.

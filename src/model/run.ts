@@ -205,7 +205,10 @@ export function stateNumber(state: RunState): taskd.RunState {
 /** The result of a submission. */
 export interface Submitted<P extends string = string> {
   readonly id: RunId<P>;
-  /** Set if an earlier run has the idempotency key. `id` is then the id of that run, which is unchanged. */
+  /**
+   * Set if an earlier run has the idempotency key, or has made `overlap: 'skip'` skip the submission. `id` is then the id
+   * of that run, which is unchanged.
+   */
   readonly isDuplicate?: true;
 }
 

@@ -7,7 +7,13 @@
  */
 
 import type { SettingName } from './generated/settings.js';
-import { replayRulesErasure, replayRulesGateway, replayRulesTeam, replayRulesTiming } from './replay-rules.js';
+import {
+  replayRulesBudgets,
+  replayRulesErasure,
+  replayRulesGateway,
+  replayRulesTeam,
+  replayRulesTiming,
+} from './replay-rules.js';
 
 /** A rate limit: at most `count` runs start in any window of `perMs`. */
 export interface Rate {
@@ -218,6 +224,20 @@ export const catalogue: Readonly<Record<SettingName, Setting>> = {
     help: 'groups runs, for example by customer; runs with different keys take turns',
     httpHelp: 'What the run is about, such as a customer. Keys take turns, and limits apply per key' },
   /**
+   * The app's ordered runs with this `key` execute one at a time, in the order in which they were submitted, whatever
+   * their processor, priority or start time. A run keeps its place until it has ended: also while it waits for a retry or
+   * in a step, and while it compensates. A dead letter frees the key, and its replay joins at the back. Runs that have
+   * the key but aren't ordered neither wait nor hold up the others.
+   *
+   * One client stores its submissions for a key in the order of its calls, even if you don't await them. A change of a
+   * job's `ordered` applies only to the runs created after it, and an ordered run keeps its key. Can't be combined with
+   * `concurrency` above 1, `debounce`, `parts`, `broadcast` or a map.
+   */
+  ordered: { of: 'RunPolicy', group: 'limits', kind: 'flag', rules: replayRulesBudgets,
+    refusedAs: { scheduler: 'ordered runs' },
+    help: 'execute the runs with this key one at a time, in the order of submission',
+    httpHelp: 'True: the runs with this key execute one at a time, in the order of submission, also across retries' },
+  /**
    * Maximum number of concurrent runs with this key. For a job without a key, the limit applies to all of the job's
    * runs and their parts together.
    */
@@ -292,6 +312,19 @@ export const catalogue: Readonly<Record<SettingName, Setting>> = {
 };
 
 export type NamedSetting = Setting & { readonly name: SettingName };
+
+/** The `overlap` of a submission. The entry with that name in `catalogue` is the setting of jobs. */
+export const submissionOverlap: NamedSetting & { readonly choices: readonly ['cancel-previous', 'skip'] } = {
+  name: 'overlap',
+  of: 'Submission',
+  group: 'overlap',
+  kind: 'choice',
+  choices: ['cancel-previous', 'skip'],
+  rules: replayRulesBudgets,
+  refusedAs: { scheduler: 'submissions with overlap' },
+  help: 'what to do if a run with the same processor and key is unfinished',
+  httpHelp: 'What happens if a run with the same processor and key is unfinished. Default: both run',
+};
 
 /** All settings, in the order of the catalogue. */
 export const allSettings: readonly NamedSetting[] = Object.entries(catalogue).map(([name, setting]) => ({

@@ -122,7 +122,16 @@ export interface MapOptions<
   S extends ProcessorName<T> = ProcessorName<T>,
 > extends Omit<
     Submission,
-    'processor' | 'arguments' | 'parts' | 'broadcast' | 'runAtMs' | 'delayMs' | 'summary' | 'debounce'
+    | 'processor'
+    | 'arguments'
+    | 'parts'
+    | 'broadcast'
+    | 'runAtMs'
+    | 'delayMs'
+    | 'summary'
+    | 'debounce'
+    | 'ordered'
+    | 'overlap'
   > {
   readonly processor: P;
   /** The processor that runs once all items have ended. Its result becomes the result of the whole map. */

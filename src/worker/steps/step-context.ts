@@ -42,7 +42,9 @@ export interface WaitOptions {
 }
 
 /** The child that `call` submits: the settings of `runs.submit`, except its idempotency key and `debounce`. */
-export interface ChildRun extends Omit<Submission, 'idempotencyKey' | 'idempotencyMs' | 'debounce'> {
+export interface ChildRun extends Omit<Submission, 'idempotencyKey' | 'idempotencyMs' | 'debounce' | 'overlap'> {
+  /** As in `runs.submit`. A call needs a child of its own, so it can't be skipped. */
+  readonly overlap?: 'cancel-previous';
   /** The child's app. The worker's token needs the right to submit to it. Default: the parent's app. */
   readonly app?: string;
 }

@@ -268,6 +268,7 @@ export class RunRelations {
     if (!hasTerms && inputs === undefined && parts === undefined && fireMs === null) return null;
     return {
       key: policy?.key ?? '',
+      ordered: policy?.ordered || null,
       labels: runs.terms.labelsOf(row),
       parent: part?.group.parent ?? null,
       part: part?.index ?? 0,
