@@ -12,7 +12,7 @@ const own: ReadonlySet<string> = new Set(['name', 'message', 'stack', 'cause']);
 /** The errors with which user code decides about a retry. */
 export type RetryErrorName = 'NonRetryable' | 'RetryAfter';
 
-/** The key of a `RetryErrorName` on the prototype of its class. It is the same in every copy of this package. */
+/** The key of a `RetryErrorName` or 'Throttled' on the prototype of its class. The same in every copy of this package. */
 export const retryErrorKey: symbol = Symbol.for('taskd.retryError');
 
 /**
@@ -25,6 +25,20 @@ export function isRetryError(thrown: unknown, name: RetryErrorName): boolean {
   } catch {
     return false;
   }
+}
+
+/**
+ * Returns `thrown` if it is a `Throttled`, or else the first among its causes, unless an error before that one decides
+ * about a retry. The name doesn't count: the errors of other libraries, and copies of a child's error, may have it too.
+ */
+export function throttledIn(thrown: unknown): object | undefined {
+  let error = thrown;
+  for (let depth = 0; depth <= causesMax && typeof error === 'object' && error !== null; depth++) {
+    if (fieldOf(error, retryErrorKey) === 'Throttled') return error;
+    if (isRetryError(error, 'NonRetryable') || isRetryError(error, 'RetryAfter')) break;
+    error = fieldOf(error, 'cause');
+  }
+  return undefined;
 }
 
 /** The message of an error, or any other value as a string. For values from user code, use `describeThrown`. */
@@ -88,9 +102,9 @@ function textOf(error: Error, key: 'name' | 'message' | 'stack'): string {
 }
 
 /** Returns a property, or undefined if its getter throws. */
-export function fieldOf(value: object, key: string): unknown {
+export function fieldOf(value: object, key: string | symbol): unknown {
   try {
-    return (value as Record<string, unknown>)[key];
+    return (value as Record<string | symbol, unknown>)[key];
   } catch {
     return undefined;
   }

@@ -20,6 +20,7 @@ import { AttemptArtifacts } from './attempts/attempt-artifacts.js';
 import { type AttemptRules, AttemptRunner } from './attempts/attempt-runner.js';
 import { inFrames, reportsCountMax } from './attempts/report.js';
 import { RunLogs } from './attempts/run-logs.js';
+import { OwnThrottles } from './attempts/throttles.js';
 import { isRunning, isStuck, LeaseCore } from './lease-core.js';
 import { LogFallback } from './log-fallback.js';
 import type { AppLocation, OwnerLink } from './owner-link.js';
@@ -114,6 +115,8 @@ export class LeaseDriver {
   readonly #runner: AttemptRunner;
   readonly #steps: SessionSteps;
   readonly #pace = new StartPace();
+  /** Only that of the home shard's driver is used. */
+  readonly #throttles = new OwnThrottles();
   #isClosed = false;
   #tick: Timer | undefined;
   #isPumpPlanned = false;
@@ -140,6 +143,7 @@ export class LeaseDriver {
     const artifacts = new AttemptArtifacts(runtime, link.payloads, checkWaits);
     const signals = (): OwnerSession['signals'] => this.session.signals;
     this.#runner = new AttemptRunner(runtime, this.core, events, artifacts, options, signals, (attempt) => {
+      if (attempt.report!.throttle != null) this.#throttled(attempt);
       this.logs.noteFailure(attempt, options.workerId);
       this.logs.ended(attempt);
       this.#steps.ended(attempt);
@@ -360,9 +364,11 @@ export class LeaseDriver {
       attempt.stepHost = this.#steps;
       attempt.app = this.#options.app ?? '';
       this.#ownerLimitsPrefetch = dispatch.number !== 0;
+      this.#shards.home.#throttles.check(attempt);
       if (dispatch.adopted != null) this.#adopt(attempt, dispatch.adopted as taskd.AdoptedLease, now);
       else if (this.core.dispatched(attempt, dispatch.epoch, now) === 'return') this.#returnLease(attempt);
     }
+    for (const token of push.held) void this.core.lease(token)?.holdSteps();
     for (const token of push.begun) {
       const attempt = this.core.lease(token);
       if (attempt !== undefined && this.core.begun(attempt, now)) this.#begun.push(attempt);
@@ -383,6 +389,12 @@ export class LeaseDriver {
     }
     this.waits.check();
     this.wake();
+  }
+
+  #throttled(attempt: Attempt): void {
+    const throttles = this.#shards.home.#throttles;
+    if (!throttles.add(attempt)) return;
+    for (const { core } of this.#shards.all) for (const each of core.held()) throttles.check(each);
   }
 
   #adopt(attempt: Attempt, lease: taskd.AdoptedLease, now: number): void {
@@ -487,7 +499,7 @@ export class LeaseDriver {
       isOpen &&= signals.call();
       // All these attempts get the same start time. That is accurate enough, because only quick calls are grouped.
       if (!isOpen) this.core.drop(attempt);
-      else if (this.isLate(attempt)) this.giveBack(attempt);
+      else if (attempt.isHeld || this.isLate(attempt)) this.giveBack(attempt);
       else if (this.adopter !== undefined && !this.holds(attempt)) this.giveBack(attempt);
       else {
         this.adopter?.started(attempt);

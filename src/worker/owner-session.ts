@@ -398,6 +398,7 @@ export class OwnerSession {
         announces: true,
         readsArtifacts: true,
         followsSplits: true,
+        holdsLeases: true,
         takesSteps,
         anyProcessor: this.#profile.takesAny === true,
         processorSlots: [...processorSlots],

@@ -8,7 +8,14 @@ export { startTestServer, type TestServer } from '../embedded/test-server.js';
 export type { PayloadCodec } from '../model/payload.js';
 export type { RunStep } from '../model/steps.js';
 export type { RetryDecision, RetryRule } from './attempts/retry-rule.js';
-export { AttemptStopped, NonRetryable, RetryAfter, type StopCause, Suspended } from './attempts/run-error.js';
+export {
+  AttemptStopped,
+  NonRetryable,
+  RetryAfter,
+  type StopCause,
+  Suspended,
+  Throttled,
+} from './attempts/run-error.js';
 export type { Middleware } from './processors/middleware.js';
 export type {
   BytesProcessor,

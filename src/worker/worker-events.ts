@@ -6,7 +6,7 @@ import { describeThrown } from '../base/thrown.js';
 import type { Clock } from '../runtime/clock.js';
 import type { Attempt } from './attempts/attempt.js';
 import { errorOf } from './attempts/error-copy.js';
-import { errorTextMax, type StopCause } from './attempts/run-error.js';
+import { errorTextMax, type StopCause, type Throttle } from './attempts/run-error.js';
 
 /** Describes an attempt to the listeners of a worker's events. */
 export interface AttemptInfo {
@@ -36,8 +36,11 @@ export interface WorkerEvents {
   failed: [run: AttemptInfo, error: Error];
   /** The attempt was cancelled, the worker lost its lease, or the worker is stopping. */
   stopped: [run: AttemptInfo, cause: StopCause];
-  /** The run has given up its slot between two steps. It is `started` again, here or elsewhere, when it can go on. */
-  suspended: [run: AttemptInfo];
+  /**
+   * The run has given up its slot, between two steps or because of a `Throttled`. It is `started` again, here or
+   * elsewhere, when it can go on.
+   */
+  suspended: [run: AttemptInfo, throttle?: Throttle | undefined];
   /**
    * A problem with the worker itself. The possible causes are: a scheduler is unreachable, a report or a heartbeat
    * can't be stored, the retry rule has failed, a processor's `close` has failed, or all slots are held by processors
@@ -111,8 +114,8 @@ export class WorkerEmitter {
     if (this.#listeners.stopped.length > 0) this.#emit('stopped', this.info(attempt), cause);
   }
 
-  suspended(attempt: Attempt): void {
-    if (this.#listeners.suspended.length > 0) this.#emit('suspended', this.info(attempt));
+  suspended(attempt: Attempt, ...throttle: [Throttle] | []): void {
+    if (this.#listeners.suspended.length > 0) this.#emit('suspended', this.info(attempt), ...throttle);
   }
 
   /** Logs a problem of the worker itself, and emits the `error` event. */

@@ -43,7 +43,15 @@ export type { StandardSchema, TaskOf } from '../model/standard-schema.js';
 export type { AnyTasks, Json, Task, TaskMap, WithCodec } from '../model/tasks.js';
 export { followLog } from './attempts/follow-log.js';
 export type { RetryDecision, RetryRule } from './attempts/retry-rule.js';
-export { AttemptStopped, NonRetryable, RetryAfter, type StopCause, Suspended } from './attempts/run-error.js';
+export {
+  AttemptStopped,
+  NonRetryable,
+  RetryAfter,
+  type StopCause,
+  Suspended,
+  type Throttle,
+  Throttled,
+} from './attempts/run-error.js';
 export type { Middleware } from './processors/middleware.js';
 export type {
   BytesProcessor,

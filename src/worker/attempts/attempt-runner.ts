@@ -27,11 +27,14 @@ import {
   handBackReport,
   originalOf,
   type Report,
+  ReportedFailure,
   resultReport,
   stoppedOutcome,
+  throttleOf,
 } from './report.js';
 import { decideRetry, type RetryRule } from './retry-rule.js';
 import type { StopCause } from './run-error.js';
+import { checkedThrottle } from './throttles.js';
 
 /** How long a processor may take to stop after its signal was aborted. After that, its attempt is reported anyway. */
 const stopGraceMs = 10_000;
@@ -153,7 +156,8 @@ export class AttemptRunner {
   /** Reports an attempt whose processor only waits. See `JournalLink.suspend`. */
   suspend(attempt: Attempt, knownEntries = 0, isReady = false): void {
     attempt.suspended();
-    if (attempt.stopCause !== undefined) this.#giveUp(attempt, (attempt.signal.reason as Error).message);
+    if (attempt.throttle !== undefined) this.#failed(attempt, new ReportedFailure(attempt.throttle));
+    else if (attempt.stopCause !== undefined) this.#giveUp(attempt, (attempt.signal.reason as Error).message);
     else if (
       this.finish(attempt, { outcome: taskd.Outcome.OUTCOME_SUSPENDED, knownEntries, ...(isReady && { isReady }) })
     ) {
@@ -281,10 +285,15 @@ export class AttemptRunner {
   }
 
   #failed(attempt: Attempt, thrown: unknown): void {
-    if (!this.#finishFailed(attempt, failureReport(thrown, attempt.stopCause), thrown)) return;
+    const given = failureReport(thrown, attempt.stopCause);
+    const report = checkedThrottle(given, attempt);
+    if (!this.#finishFailed(attempt, report, thrown)) return;
+    const throttle = throttleOf(report);
     const isCompensated = attempt.report!.outcome === taskd.Outcome.OUTCOME_CANCELLED;
     const { stopCause = isCompensated ? 'cancelled' : 'timed-out' } = attempt;
-    if (stopCause === 'timed-out') this.#events.failed(attempt, originalOf(thrown));
+    if (throttle !== undefined) this.#events.suspended(attempt, throttle);
+    else if (stopCause === 'timed-out')
+      this.#events.failed(attempt, report === given ? originalOf(thrown) : new ReportedFailure(report));
     else this.#events.stopped(attempt, stopCause);
   }
 

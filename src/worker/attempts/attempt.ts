@@ -127,8 +127,12 @@ export class Attempt extends HeldLease {
   declare remoteSteps?: RemoteSteps | undefined;
   /** The span of the processor's call. Absent without OpenTelemetry. */
   declare span?: Span;
-  /** True after `holdSteps`. */
+  /** True after `holdSteps`. If the attempt hasn't started, it must not. */
   declare isHeld?: true;
+  /** The names of the budgets that the run uses. */
+  declare budgets?: readonly string[];
+  /** Set before a suspension if a step was throttled. It is reported instead of the suspension. */
+  declare throttle?: Report | undefined;
   #isCancelFinal = false;
   // The next fields are only for the option `adoption`: see adoption.ts. With `declare`, other attempts lack them.
   declare note?: Uint8Array;
@@ -174,6 +178,7 @@ export class Attempt extends HeldLease {
     this.#journal = dispatch.journal;
     this.argumentsArtifact = dispatch.argumentsArtifact;
     this.setArguments(dispatch.arguments);
+    if (dispatch.budgets.length > 0) this.budgets = dispatch.budgets;
     const { links } = dispatch;
     if (links != null) this.related = relatedOf(shard, links, slots !== undefined, codec);
     if (links?.inputs?.length && typeof processor === 'object')

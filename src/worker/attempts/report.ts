@@ -1,11 +1,11 @@
 import { ErrorCode, isTaskdError } from '../../base/errors.js';
 import { shown } from '../../base/options.js';
-import { describeThrown, isRetryError, retryErrorKey } from '../../base/thrown.js';
-import { aheadMsMax } from '../../model/job-definition.js';
+import { describeThrown, isRetryError, retryErrorKey, throttledIn } from '../../base/thrown.js';
+import { aheadMsMax, retryDelayMsMax } from '../../model/job-definition.js';
 import { encodePayload, type PayloadCodec, resultsName } from '../../model/payload.js';
 import { taskd } from '../../net/wire/generated/messages.js';
 import { type ErrorCopy, errorFromCopy, errorOf, namedCopy } from './error-copy.js';
-import { errorTextMax, NonRetryable, type StopCause } from './run-error.js';
+import { errorTextMax, NonRetryable, type StopCause, type Throttle, type Throttled } from './run-error.js';
 
 /** The report of an attempt. It is encoded only when it is sent to the scheduler or appended to the log. */
 export type Report = taskd.RunReport.$Properties;
@@ -25,6 +25,21 @@ export const stoppedOutcome: Readonly<Record<StopCause, taskd.Outcome>> = {
 /** Returns the report of an attempt that ends because its worker stops in order. */
 export function handBackReport(error: string): Report {
   return { outcome: taskd.Outcome.OUTCOME_ABANDONED, error, workerStops: true };
+}
+
+/** How long a throttle lasts if the service has named no time in the future. */
+const throttleMsDefault = 5_000;
+
+/** Returns the report of an attempt that was throttled. A scheduler that knows no throttles takes it for `RetryAfter`. */
+export function throttleReport(error: string, delayMs: number, budget = ''): Report {
+  const retryAfterMs = delayMs > 0 ? Math.min(Math.ceil(delayMs), retryDelayMsMax) : throttleMsDefault;
+  return { outcome: taskd.Outcome.OUTCOME_FAILED, error: error.slice(0, errorTextMax), retryAfterMs, throttle: budget };
+}
+
+/** Returns undefined unless the report makes its run wait for a throttle. */
+export function throttleOf({ outcome, throttle, retryAfterMs }: Report): Throttle | undefined {
+  if (throttle == null || outcome !== taskd.Outcome.OUTCOME_FAILED) return undefined;
+  return { delayMs: retryAfterMs!, budget: throttle || undefined };
 }
 
 /**
@@ -119,8 +134,10 @@ export function failureReport(thrown: unknown, stopCause?: StopCause): Report {
 
 function reportOf(thrown: unknown, stopCause?: StopCause): Report {
   if (stopCause === undefined) return failedReport(thrown);
-  const { error = null, errorCopy = null, nonRetryable, retryAfterMs = null } = failedReport(thrown);
+  const { error = null, errorCopy = null, nonRetryable, retryAfterMs = null, throttle } = failedReport(thrown);
   const outcome = stoppedOutcome[stopCause];
+  // The service's answer holds for other runs, whatever becomes of this one.
+  if (throttle != null) return { outcome, error, retryAfterMs, throttle };
   // A timeout is a failure, so the processor can still say whether and when to retry.
   return stopCause === 'timed-out'
     ? { outcome, error, errorCopy, nonRetryable: nonRetryable === true, retryAfterMs }
@@ -132,6 +149,12 @@ function failedReport(thrown: unknown): Report {
   const error = describeThrown(thrown, errorTextMax);
   const errorCopy = JSON.stringify(namedCopy(thrown));
   const outcome = taskd.Outcome.OUTCOME_FAILED;
+  const throttled = throttledIn(thrown) as Throttled | undefined;
+  if (throttled !== undefined) {
+    const problem = throttledProblem(throttled);
+    if (problem === '') return throttleReport(error, throttled.delayMs, throttled.budget);
+    return { outcome, error: `${problem}\n${error}`.slice(0, errorTextMax) };
+  }
   if (isRetryError(thrown, 'RetryAfter')) {
     const { delayMs } = thrown as { delayMs?: unknown };
     if (typeof delayMs === 'number' && delayMs <= aheadMsMax) {
@@ -148,10 +171,23 @@ function failedReport(thrown: unknown): Report {
   };
 }
 
+function throttledProblem({ delayMs, budget }: Throttled): string {
+  if (budget !== undefined && (typeof budget !== 'string' || budget === '')) {
+    return `Throttled has the name ${shown(budget)}: give the name of a budget, or none`;
+  }
+  if (delayMs == null || (typeof delayMs === 'number' && !(delayMs > aheadMsMax))) return '';
+  return `Throttled has the delay ${shown(delayMs)}: give the milliseconds to wait, up to 7 days`;
+}
+
 /** Estimated size of a report in a frame. Each character of the error may take three bytes in UTF-8. */
 function reportBytes(report: Report): number {
   const texts = (report.error?.length ?? 0) + (report.errorCopy?.length ?? 0) + (report.traceparent?.length ?? 0);
-  return 64 + (report.result?.length ?? 0) + 3 * texts + 9 * (report.redoSteps?.length ?? 0);
+  return (
+    64 +
+    (report.result?.length ?? 0) +
+    3 * (texts + (report.throttle?.length ?? 0)) +
+    9 * (report.redoSteps?.length ?? 0)
+  );
 }
 
 /** Maximum number of reports in one frame, or in one direct append to the log. */

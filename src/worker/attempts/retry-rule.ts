@@ -11,8 +11,8 @@ export type RetryDecision = number | false | undefined;
 
 /**
  * Decides whether and when to retry an attempt that has failed or timed out. After a timeout, `error` is an
- * `AttemptStopped`. The rule isn't called if the processor threw `NonRetryable` or `RetryAfter`. A run never gets more
- * attempts than its `retry.attemptsMax` setting allows, whatever the rule returns.
+ * `AttemptStopped`. The rule isn't called if the processor threw `NonRetryable`, `RetryAfter` or `Throttled`. A run
+ * never gets more attempts than its `retry.attemptsMax` setting allows, whatever the rule returns.
  *
  * If the processor runs in its own thread or process, `error` is a copy of the thrown error, and its class is always
  * `Error`. Compare `error.name` instead of using `instanceof`.

@@ -24,6 +24,36 @@ export class RetryAfter extends Error {
 }
 shareClass('RetryAfter', RetryAfter);
 
+/**
+ * Throw this in a processor or a step if a service says "not now". It uses no attempt, and no try of the step. For
+ * `delayMs`, no worker starts a run that uses the budget `name`, which must be one of this run's. Without a name, that
+ * holds for the runs with this run's key, or else with its processor.
+ *
+ * A delay above 7 days becomes 7 days. NaN, 0 or less, as from a missing header, becomes 5 s. The code around a step
+ * doesn't get this error: the run leaves the worker, and calls the step's function again later. An error that has a
+ * `Throttled` as its `cause` counts too.
+ */
+export class Throttled extends Error {
+  override readonly name = 'Throttled';
+  readonly delayMs: number;
+  readonly budget: string | undefined;
+
+  constructor(delayMs: number, name?: string) {
+    super('the service takes no calls now');
+    this.delayMs = delayMs;
+    this.budget = name;
+  }
+}
+shareClass('Throttled', Throttled);
+
+/** The throttle that a `Throttled` has caused. */
+export interface Throttle {
+  readonly delayMs: number;
+  /** Undefined if the throttle is for the run's key or processor. */
+  readonly budget: string | undefined;
+}
+
+Object.defineProperty(Throttled.prototype, retryErrorKey, { value: 'Throttled' });
 Object.defineProperty(NonRetryable.prototype, retryErrorKey, { value: 'NonRetryable' });
 Object.defineProperty(RetryAfter.prototype, retryErrorKey, { value: 'RetryAfter' });
 

@@ -11,6 +11,7 @@ import { taskd } from '../../net/wire/generated/messages.js';
 import type { Clock, Timer } from '../../runtime/clock.js';
 import type { Attempt, LogSink } from './attempt.js';
 import { AttemptLog, eachLine, type LogLine, lineBytes } from './attempt-log.js';
+import { throttleOf } from './report.js';
 
 /** Where to send log lines. */
 export interface LogTarget {
@@ -77,7 +78,8 @@ export class RunLogs implements LogSink {
   noteFailure(attempt: Attempt, workerId: string): void {
     const { outcome, error } = attempt.report!;
     if (outcome !== taskd.Outcome.OUTCOME_FAILED && outcome !== taskd.Outcome.OUTCOME_TIMED_OUT) return;
-    const text = `attempt ${attempt.attempt} failed on ${workerId}: ${withoutStack(error ?? '')}`;
+    const what = throttleOf(attempt.report!) === undefined ? 'failed' : 'was throttled';
+    const text = `attempt ${attempt.attempt} ${what} on ${workerId}: ${withoutStack(error ?? '')}`;
     this.#add(attempt, { source: taskd.LogSource.LOG_SOURCE_STDERR, text });
   }
 

@@ -104,7 +104,7 @@ async function run({
   span,
   journal,
   stepRetry,
-}: HostRun): Promise<Pick<HostReport, 'report' | 'thrown'>> {
+}: HostRun): Promise<Pick<HostReport, 'report' | 'thrown' | 'throttle'>> {
   let attempt: Attempt | undefined;
   try {
     const codec = codecUrl === '' ? undefined : await loadCodec(codecUrl);
@@ -132,7 +132,7 @@ async function run({
     present = attempt;
     log.begin(attempt);
     if (stopCause !== undefined) throw new AttemptStopped(stopCause);
-    return { report: await execute(attempt, span, codec ?? json) };
+    return { report: await execute(attempt, span, codec ?? json), throttle: attempt.throttle };
   } catch (error) {
     const report = failureReport(error, attempt?.stopCause);
     if (folder === undefined) report.unfit = true;

@@ -55,6 +55,8 @@ export interface HostRun {
 export interface HostReport {
   readonly kind: 'taskd report';
   readonly leaseToken: number;
+  /** See `Attempt.throttle`. */
+  readonly throttle?: Report | undefined;
   /** With OUTCOME_SUSPENDED, only `knownEntries` and `isReady` count: the worker decides how the attempt is reported. */
   readonly report: Report;
   /** What the processor threw, if the attempt has failed. */
@@ -208,7 +210,7 @@ export class ProcessorPool implements BytesProcessor<Uint8Array> {
     };
     signal.addEventListener('abort', stop, { once: true });
     try {
-      const { report, thrown } = await new Promise<HostReport>((resolve, reject) => {
+      const { report, thrown, throttle } = await new Promise<HostReport>((resolve, reject) => {
         host.reported = resolve;
         host.logged = (lines) => {
           for (const line of lines) source.write(line);
@@ -254,6 +256,7 @@ export class ProcessorPool implements BytesProcessor<Uint8Array> {
       if (report.outcome === taskd.Outcome.OUTCOME_SUSPENDED) {
         host.suspended.set(leaseToken, source);
         if (host.suspended.size > suspendedMax) host.suspended.delete(host.suspended.keys().next().value!);
+        source.throttle = throttle;
         source.journalLink.suspend(report.knownEntries!, report.isReady === true);
         return new Promise(() => {});
       }

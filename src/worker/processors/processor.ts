@@ -102,7 +102,7 @@ export type Related = Pick<RunContext, keyof RunLinks | 'after'>;
 /**
  * Handles a run. Its return value is the run's result, of at most 64 MiB. Binary data, such as a `Uint8Array`, is
  * stored unchanged. Any other value is stored as JSON. If the processor throws, the attempt fails. Throw `NonRetryable`
- * to prevent retries, or `RetryAfter` to set the delay until the next attempt.
+ * to prevent retries, `RetryAfter` to set the delay until the next attempt, or `Throttled` to wait without using one.
  *
  * A processor may be called more than once for the same run, on different workers. At any time, at most one of these
  * calls has a valid lease.

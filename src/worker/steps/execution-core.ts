@@ -12,6 +12,7 @@
  * - Nothing begins while there is such an outcome, or before the journal was read.
  * - The failure of a step without retries is handed out *unstored*, so that the next attempt tries the step again. If
  *   the processor goes on, the failure is stored first, with the place that it had among the outcomes.
+ * - A try that was throttled leaves its slot THROTTLED for the rest of the execution, which then suspends.
  * - The answer of `patched` is given at once, and is also stored before the processor goes on.
  */
 import { childCancelled } from '../../model/steps.js';
@@ -41,7 +42,7 @@ const openingKinds: Readonly<Record<SlotKind, taskd.StepKind>> = {
 export class Slot<A> implements Due {
   readonly name: string;
   readonly kind: SlotKind;
-  state: 'new' | 'executing' | 'storing' | 'open' | 'done' = 'new';
+  state: 'new' | 'executing' | 'storing' | 'open' | 'done' | 'throttled' = 'new';
   /** Undefined until the processor asks for this name. */
   ask: A | undefined;
   /** True once the processor has awaited it. Its outcome is then handed out, even if it has lost a race. */
@@ -254,6 +255,13 @@ export class ExecutionCore<A> {
     this.executing.delete(slot);
     slot.isUnstored = true;
     this.#finish(slot, { ...failure, insteadOf: openingKinds[slot.kind], afterEntries: this.known }, this.known);
+  }
+
+  /** The slot's try was throttled. It gets no outcome and no entry, so the next execution tries it again. */
+  throttled(slot: Slot<A>): void {
+    this.executing.delete(slot);
+    slot.state = 'throttled';
+    this.isDraining = this.isHeld = true;
   }
 
   /** The first steps of the outbox are on disk. */

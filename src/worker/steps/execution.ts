@@ -17,7 +17,7 @@ import { taskd } from '../../net/wire/generated/messages.js';
 import type { Clock, Timer } from '../../runtime/clock.js';
 import { Span } from '../../runtime/node/tracing.js';
 import { neverUnhandled } from '../../runtime/node/unhandled.js';
-import { failureReport } from '../attempts/report.js';
+import { failureReport, JudgedFailure, type Report } from '../attempts/report.js';
 import { AttemptStopped, NonRetryable } from '../attempts/run-error.js';
 import { ExecutionCore, type Hand, type Slot, type SlotKind } from './execution-core.js';
 import type { JournalLink, JournalStart, Refusal, Step, StoreAnswer } from './journal-link.js';
@@ -77,6 +77,7 @@ interface Owner extends TracedRun {
   readonly span?: Span;
   readonly stepRetry: Retry | undefined;
   readonly deadline: number | undefined;
+  throttle?: Report | undefined;
   warn(text: string): void;
   /** The processor is about to get an outcome. */
   advanced(): void;
@@ -128,6 +129,8 @@ export class Execution {
   /** The calls that the link was last told of, as text. */
   #callsInSteps = '';
   #hasWarned = false;
+  /** Of the throttles that steps have thrown, the one that lasts longest. `untilMs` is on the monotonic clock. */
+  #throttle: { readonly thrown: unknown; readonly report: Report; readonly untilMs: number } | undefined;
 
   /** `attempt` is what `callingHandler` returns in the functions of steps. */
   constructor(attempt: Owner, link: JournalLink, start: JournalStart, clock: Clock, codec: PayloadCodec | undefined) {
@@ -244,6 +247,7 @@ export class Execution {
     this.#core.isCancelling = false;
     if (this.#core.executing.size > 0) this.#abort(new Error('the processor has returned without this step'));
     if (this.#broken !== undefined) return this.#verdict.judged(this.#broken);
+    if (this.#throttle !== undefined) return this.#throttleFailure();
     return this.#core.isCancelHanded ? cancelled(new AttemptStopped('cancelled')) : undefined;
   }
 
@@ -255,14 +259,22 @@ export class Execution {
       const text = 'the processor has failed, so this wait has no outcome in this attempt';
       const error = neverUnhandled(new AttemptStopped('timed-out', text));
       for (const { slot, reject } of this.#unsettled)
-        if (slot?.state === 'new' || slot?.state === 'open') reject(error);
+        if (slot?.state === 'new' || slot?.state === 'open' || slot?.state === 'throttled') reject(error);
     });
     await new Promise<void>((resolve) => {
       this.#onQuiet = resolve;
       this.#plan();
     });
     timer.cancel();
+    if (this.#throttle !== undefined && this.#broken === undefined) return { error: this.#throttleFailure() };
     return { error: this.#verdict.judged(this.#broken ?? thrown) };
+  }
+
+  /** The time that other steps have taken since the throttle is deducted from it. */
+  #throttleFailure(): JudgedFailure {
+    const { thrown, report, untilMs } = this.#throttle!;
+    const retryAfterMs = Math.max(1, Math.ceil(untilMs - this.#clock.monotonicMs()));
+    return new JudgedFailure({ ...report, retryAfterMs, knownEntries: this.#core.known }, thrown);
   }
 
   /** The processor has made a request, returned or thrown after its suspension. So it had not only been waiting. */
@@ -395,6 +407,7 @@ export class Execution {
     const found = waiting.filter(({ slot }) => this.#core.awaitedInSteps.has(slot!));
     if (this.#core.isStopped) for (const { reject } of found) reject(neverUnhandled(this.#abortReason!));
     else this.#reportCalls(found.filter(({ kind, slot }) => kind === 'call' && slot!.state === 'open'));
+    for (const { slot, reject } of found) if (slot!.state === 'throttled') reject(this.#throttle!.thrown);
     this.#lookTimer = undefined;
     this.#lookMs = Math.min(2 * this.#lookMs, lookMsMax);
     // After a stop, the attempt may have ended, and a step that hangs must not keep a timer alive.
@@ -507,6 +520,7 @@ export class Execution {
     this.#core.observer = undefined;
     this.#busyTimer?.cancel();
     const { known } = this.#core;
+    if (this.#throttle !== undefined) this.#attempt.throttle = this.#throttleFailure().report;
     const report = (): void => this.#link.suspend(known, isReady);
     this.#suspension = this.#attempt.cleanUp()?.then(report) ?? Promise.resolve(report());
   }
@@ -622,6 +636,7 @@ export class Execution {
       this.#failUnstored(slot, thrown, ranMs);
       return;
     }
+    if (this.#throttled(slot, thrown)) return;
     const isStopped = this.#core.isStopped && !this.#isSpared(ask);
     // The execution that compensates ends the step, with the cancel and this error.
     if (isStopped && this.#core.isCancelling) {
@@ -640,6 +655,16 @@ export class Execution {
     const usualMs = retry.delaysMs[Math.min(slot.failedTries, retry.delaysMs.length - 1)]!;
     const delayMs = Math.min(retryAfterMs ?? usualMs, retryDelayMsMax);
     this.#core.store(slot, { ...retryEntry({ delayMs }), errorCopy: '' });
+  }
+
+  /** Returns false unless `thrown` is a valid `Throttled`. */
+  #throttled(slot: Slot<Ask>, thrown: unknown): boolean {
+    const report = failureReport(thrown);
+    if (report.throttle == null) return false;
+    const untilMs = this.#clock.monotonicMs() + report.retryAfterMs!;
+    if (untilMs > (this.#throttle?.untilMs ?? Number.NEGATIVE_INFINITY)) this.#throttle = { thrown, report, untilMs };
+    this.#core.throttled(slot);
+    return true;
   }
 
   #failUnstored(slot: Slot<Ask>, thrown: unknown, ranMs = 0): void {

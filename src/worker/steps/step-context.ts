@@ -17,8 +17,8 @@ export interface StepInfo {
 export interface StepOptions {
   /**
    * Retries of this step alone, with the same defaults as a run's. They use none of the run's attempts, and the run
-   * holds no slot between them. The step's function can throw `NonRetryable` and `RetryAfter`. After the last try, the
-   * failure is stored, and thrown as `StepFailed`.
+   * holds no slot between them. The step's function can throw `NonRetryable`, `RetryAfter` and `Throttled`. After the
+   * last try, the failure is stored, and thrown as `StepFailed`.
    *
    * Default: the `stepRetry` of the processor or the worker. Give `{ attemptsMax: 1 }` for a single try.
    *

@@ -32,6 +32,7 @@ export class Verdict<A> {
     const original = this.#originals.has(thrown) ? this.#originals.get(thrown) : thrown;
     if (this.#core.isStopped) return original;
     const report = failureReport(original);
+    if (report.throttle != null) return original;
     const parts = partsOf(thrown).filter((each) => this.#handed.has(each));
     const failure = parts.length > 0 ? parts.find((each) => this.#isStored(each)) : this.#quotedIn(report.error ?? '');
     const slot = this.#handed.get(failure);

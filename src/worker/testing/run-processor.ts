@@ -12,7 +12,8 @@ import { checkCodecOption, encodePayload, type PayloadCodec, resultValue } from 
 import type { RunStep } from '../../model/steps.js';
 import type { ResultValue } from '../../model/tasks.js';
 import { taskd } from '../../net/wire/generated/messages.js';
-import type { Report } from '../attempts/report.js';
+import { type Report, throttleOf } from '../attempts/report.js';
+import type { Throttle } from '../attempts/run-error.js';
 import { checkMiddleware } from '../processors/middleware.js';
 import {
   type BytesProcessor,
@@ -49,6 +50,8 @@ export type AttemptOutcome<R> = { readonly steps?: readonly RunStep[] } & (
        */
       readonly retryAfterMs: number | undefined;
     }
+  /** The processor or one of its steps threw `Throttled`. A real run would wait, and use no attempt. */
+  | ({ readonly outcome: 'throttled'; readonly error: unknown } & Throttle)
   | { readonly outcome: 'timed-out' | 'cancelled'; readonly error: unknown }
 );
 
@@ -170,6 +173,8 @@ function outcomeOf({ report, error }: Ending, codec: PayloadCodec | undefined): 
   if (report.result != null) return { outcome: 'succeeded', value: resultValue(report.result, codec) };
   if (report.outcome === taskd.Outcome.OUTCOME_CANCELLED) return { outcome: 'cancelled', error };
   if (report.outcome === taskd.Outcome.OUTCOME_TIMED_OUT) return { outcome: 'timed-out', error };
+  const throttle = throttleOf(report);
+  if (throttle !== undefined) return { outcome: 'throttled', error, ...throttle };
   const retryAfterMs = report.retryAfterMs ?? undefined;
   return { outcome: 'failed', error, isRetryable: report.nonRetryable !== true, retryAfterMs };
 }

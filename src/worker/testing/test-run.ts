@@ -157,6 +157,7 @@ export class TestRun {
         const suspended = (knownEntries: number): void => {
           attempt.suspended();
           if (signal.aborted) reject(signal.reason);
+          else if (attempt.throttle !== undefined) reject(new ReportedFailure(attempt.throttle));
           else resolve({ report: { outcome: Outcome.OUTCOME_SUSPENDED, knownEntries } });
         };
         attempt.stepHost = { clock, codec, linkOf: () => this.journal.link(suspended) };

@@ -5,7 +5,7 @@
  */
 
 import { digestTextLength } from '../../../base/digest.js';
-import { errorCopyLengthMax, runArgumentsBytesMax } from '../../../base/limits.js';
+import { errorCopyLengthMax, nameLengthMax, runArgumentsBytesMax } from '../../../base/limits.js';
 import { traceparentLength } from '../../../base/traceparent.js';
 import { stepsMax } from '../../../model/steps.js';
 import {
@@ -76,6 +76,7 @@ export interface ReportFields {
   knownEntries: number;
   isReady: boolean;
   redoSteps: number[] | undefined;
+  throttle: string | undefined;
 }
 
 export const newSubmitFields = (): SubmitFields => ({
@@ -124,6 +125,7 @@ export const newReportFields = (): ReportFields => ({
   knownEntries: 0,
   isReady: false,
   redoSteps: undefined,
+  throttle: undefined,
 });
 
 const reader = new FieldReader();
@@ -192,7 +194,7 @@ export function readReport(bytes: Uint8Array, into: ReportFields): boolean {
   into.run = into.token = into.outcome = into.ranMs = into.knownEntries = 0;
   into.nonRetryable = into.workerStops = into.isReady = false;
   into.retryAfterMs = -1;
-  into.redoSteps = undefined;
+  into.redoSteps = into.throttle = undefined;
   clear(into.result);
   clear(into.error);
   clear(into.traceparent);
@@ -214,9 +216,16 @@ export function readReport(bytes: Uint8Array, into: ReportFields): boolean {
     else if (tag === 0x70) (into.redoSteps ??= []).push(reader.number());
     else if (tag === 0x80) into.isReady = reader.number() !== 0;
     else if (tag === 0x92) reader.range(into.traceparent);
+    else if (tag === 0x1e2) into.throttle = readText(bytes);
     else reader.skip(tag);
   }
   return reader.isWhole;
+}
+
+function readText(bytes: Uint8Array): string {
+  const text = range();
+  reader.range(text);
+  return Buffer.from(bytes.subarray(text.start, text.end)).toString();
 }
 
 /** The outcome that `HotWriter.workerReport` writes for a report. A record can't hold a negative number. */
@@ -299,7 +308,7 @@ export class HotWriter {
   workerReport(report: taskd.IRunReport): Uint8Array {
     const result = report.result ?? noBytes;
     const isTooLarge = result.length > runArgumentsBytesMax;
-    return this.report(
+    const value = this.report(
       report.run ?? 0,
       report.token ?? 0,
       writtenOutcome(report),
@@ -318,6 +327,9 @@ export class HotWriter {
       report.errorCopy && report.errorCopy.length <= errorCopyLengthMax ? report.errorCopy : '',
       report.traceparent ? report.traceparent.slice(0, traceparentLength) : '',
     );
+    if (report.throttle == null) return value;
+    const throttle = report.throttle.slice(0, nameLengthMax);
+    return Buffer.concat([value, taskd.RunReport.encode({ throttle }).finish()]);
   }
 }
 
