@@ -11,6 +11,8 @@ const ofRunsAndJobs = {
   retry: 'its next try after attempt {attempt}',
   refusal: 'the scheduler to refuse it: {error}',
   jobTurn: 'run {run} of the same job to end',
+  orderTurn: 'the earlier runs of its ordered key {"key"} to end; the first is run [{shard}:]{run}',
+  overlapTurn: 'run [{shard}:]{run} with the same processor and key {"key"} to end',
   debounceQuiet: 'its debounce key {"key"} to be quiet',
   debounceTurn: 'run [{shard}:]{run} with the same debounce key {"key"} to end',
   appPaused: 'its paused app to be resumed',

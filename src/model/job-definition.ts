@@ -24,6 +24,7 @@ import {
   runPolicyOf,
 } from './policy.js';
 import { idempotencyMsMax, lengthProblem, runKeyBytesMax } from './policy-rules.js';
+import { replayRulesNewest } from './replay-rules.js';
 import { catalogue } from './setting-catalogue.js';
 import type { ArgumentsOption, ProcessorName, TaskMap } from './tasks.js';
 import { checkedTraceparent } from './trace-option.js';
@@ -332,6 +333,7 @@ export function jobPut(
     policy: runPolicyOf(job, 'job'),
     jobPolicy: jobPolicyFor(job, cron, name),
     knowsLabels: true,
+    knowsRules: replayRulesNewest,
   };
 }
 

@@ -23,8 +23,6 @@ export interface PartCounts {
 /** A run's key, labels, scheduled time and related runs. Each property is absent if it doesn't apply. */
 export interface RunLinks {
   readonly key?: string | undefined;
-  /** Set if the run has the setting `ordered`. */
-  readonly ordered?: true | undefined;
   readonly labels?: Labels | undefined;
   /**
    * The planned time of the fire, if a job's schedule created the run or the run is a backfill. Retries and replays of
@@ -47,7 +45,6 @@ export function linksOf(shard: number, message: taskd.RunLinks.$Properties | nul
   // Assign the fields, because object spread is much slower.
   const links: { -readonly [K in keyof RunLinks]: RunLinks[K] } = {};
   if (key) links.key = key;
-  if (message.ordered) links.ordered = true;
   if (message.labels?.length) links.labels = labelsIn(message.labels);
   if (fireMs != null) links.fireMs = fireMs;
   if (parent != null) links.part = { parent: formatRunId(shard, parent), index, total: parts?.total ?? 0 };

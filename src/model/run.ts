@@ -77,6 +77,8 @@ export interface Run extends RunLinks {
   readonly argumentsBytes?: number;
   /** The full size of the result. Set only if the history has dropped all but its first 8 KiB. */
   readonly resultBytes?: number;
+  /** Set if the run has the setting `ordered`. */
+  readonly ordered?: true;
   /** Set if the run was erased. It then has no arguments, result, error, key, labels, steps or log. */
   readonly isErased?: true;
   /** A message for the user. Set if `arguments` or `result` is empty or cut, because it is no longer stored. */
@@ -173,6 +175,7 @@ export function runOf(view: taskd.RunView): Run {
     ...(view.replayOf == null ? {} : { replayOf: formatRunId(view.shard, view.replayOf) }),
     ...(view.isErased ? { isErased: true as const } : undefined),
     ...linksOf(view.shard, view.links),
+    ...(view.links?.ordered ? { ordered: true as const } : undefined),
     ...(view.links?.inputs?.length ? { after: byInput(view.links, (id) => id) } : {}),
   };
 }

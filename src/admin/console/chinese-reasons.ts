@@ -6,6 +6,8 @@ export const chineseReasons: Readonly<Record<ShownReasonCode, string>> = {
   retry: '第 {attempt} 次尝试之后的重试',
   refusal: '调度器拒绝它：{error}',
   jobTurn: '同一任务的运行 [{shard}:]{run} 结束',
+  orderTurn: '有序键 {"key"} 的更早运行结束；排在最前的是运行 [{shard}:]{run}',
+  overlapTurn: '处理器相同且键同为 {"key"} 的运行 [{shard}:]{run} 结束',
   debounceQuiet: '防抖键 {"key"} 不再有新的提交',
   debounceTurn: '防抖键同为 {"key"} 的运行 [{shard}:]{run} 结束',
   appPaused: '已暂停的应用恢复',

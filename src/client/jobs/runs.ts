@@ -236,7 +236,7 @@ export class Runs<T extends TaskMap<T> = AnyTasks> {
     const outcomes = submitMany(
       [...runs],
       (run: Submission) => this.#recordOf(run),
-      this.#submitter.queueOf(appName),
+      this.#submitter.queueOf(appName, runs as readonly Submission[]),
       options.signal,
     );
     return this.#schedulers.command(outcomes) as Promise<PromiseSettledResult<Submitted<P>>[]>;

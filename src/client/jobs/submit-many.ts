@@ -34,6 +34,8 @@ export interface RunQueue {
   add(record: taskd.RunSubmit.$Properties): Promise<Queued>;
   /** Resolves once the queued records have had the chance to leave this process. */
   letSend(): Promise<void>;
+  /** Call this when no more records follow. Later calls with the same keys wait for it. */
+  end(): void;
 }
 
 export async function submitMany<R>(
@@ -86,6 +88,7 @@ export async function submitMany<R>(
     }
     earlier = window;
   } while (earlier.length > 0);
+  queue.end();
   if (outcomes.length === runs.length) return outcomes;
   const why = outage === undefined ? 'the call was aborted' : `an earlier one failed (${outage.message})`;
   const message = `the run was not sent, because ${why}: submit it again`;

@@ -1,6 +1,7 @@
 import { ErrorCode, isTaskdError, TaskdError } from '../../base/errors.js';
 import type { Deadline } from '../../link/deadline.js';
 import type { App, Schedulers, Stored } from '../../link/schedulers.js';
+import type { Submission } from '../../model/job-definition.js';
 import { hasOnlyLabels } from '../../model/labels.js';
 import { rulesFor } from '../../model/needed-rules.js';
 import { replayRulesTiming } from '../../model/replay-rules.js';
@@ -59,7 +60,7 @@ export class Submitter {
     sinceMs: number = this.#clock.monotonicMs(),
   ): Promise<Submitted> {
     const known = this.#schedulers.known(appName);
-    const isPlain = !mayJoinRun(record) && !needsArtifact(record);
+    const isPlain = !mayJoinRun(record) && !needsArtifact(record) && !keepsOrder(record.policy);
     if (known !== undefined && isPlain && (record.policy == null || known.rules >= rulesFor(record.policy))) {
       try {
         const target = this.#spreader.target(known, record);
@@ -89,15 +90,28 @@ export class Submitter {
     return { id };
   }
 
-  /** The last update of a debounce key wins, so an update must not overtake one that still uploads its arguments. */
-  #turnOf(appName: string, { processor, debounce }: taskd.RunSubmit.$Properties, deadline: Deadline): Turn | undefined {
+  /** Where the order of submissions matters, one must not overtake another that still uploads its arguments. */
+  #turnOf(appName: string, record: taskd.RunSubmit.$Properties, deadline: Deadline): Turn | undefined {
+    const { processor, debounce, policy } = record;
+    if (keepsOrder(policy)) return this.#keyTurn(appName, policy!.key!, deadline);
     return debounce == null
       ? undefined
       : this.#turns.take(JSON.stringify([appName, processor, debounce.key]), deadline);
   }
 
-  /** Returns the queue for one call of `runs.submitMany`. */
-  queueOf(appName: string): RunQueue {
+  #keyTurn(appName: string, key: string, deadline: Deadline): Turn {
+    return this.#turns.take(JSON.stringify([appName, key]), deadline);
+  }
+
+  /** Returns the queue for one call of `runs.submitMany`. `runs` are not checked yet. */
+  queueOf(appName: string, runs: readonly (Partial<Submission> | undefined)[]): RunQueue {
+    // Take these turns now, so that no later call overtakes the runs of later windows.
+    const keyTurns = new Map<string, Turn>();
+    const keysDeadline = this.#schedulers.changeDeadline();
+    for (const run of runs) {
+      const key = keepsOrder(run) ? run!.key : undefined;
+      if (typeof key === 'string' && !keyTurns.has(key)) keyTurns.set(key, this.#keyTurn(appName, key, keysDeadline));
+    }
     // Ask each question once. Otherwise each run would wait for the same refusal.
     let located: Promise<App> | undefined;
     // The first runs share their limit with the lookup of the app. After any progress, each run has its own.
@@ -126,8 +140,13 @@ export class Submitter {
       },
       addSeries: (target, records) => this.#submitSeries(appName, target, records, sinceMs).finally(progressed),
       add: async (record) => {
+        const keyTurn = keepsOrder(record.policy) ? keyTurns.get(record.policy!.key!) : undefined;
+        if (keyTurn?.begun !== undefined) {
+          await keyTurn.begun;
+          if (sinceMs !== undefined) sinceMs = keysDeadline.sinceMs;
+        }
         const deadline = this.#schedulers.changeDeadline(sinceMs);
-        const turn = this.#turnOf(appName, record, deadline);
+        const turn = keyTurn === undefined ? this.#turnOf(appName, record, deadline) : undefined;
         try {
           const queued = await queue(record, deadline, turn);
           if (deadline.sinceMs !== sinceMs) progressed();
@@ -136,6 +155,10 @@ export class Submitter {
         } finally {
           turn?.end();
         }
+      },
+      end: () => {
+        if (sinceMs === undefined) keysDeadline.renew();
+        for (const turn of keyTurns.values()) turn.end();
       },
       // The producer hands its batches to the connection in one turn, and the connection writes them in the next.
       letSend: () => new Promise((resolve) => this.#clock.defer(() => this.#clock.defer(resolve))),
@@ -272,7 +295,12 @@ const isAppStale = (error: unknown): boolean =>
   isTaskdError(error, ErrorCode.NOT_FOUND) || isTaskdError(error, ErrorCode.DATA_REPLACED);
 
 /** True if the record may create no run, so that only the scheduler knows the run's id. Its keys are in the home shard. */
-const mayJoinRun = (record: taskd.RunSubmit.$Properties): boolean => !!record.idempotencyKey || record.debounce != null;
+const mayJoinRun = (record: taskd.RunSubmit.$Properties): boolean =>
+  !!record.idempotencyKey || record.debounce != null || record.policy?.overlap === taskd.Overlap.OVERLAP_SKIP;
+
+/** True if the submissions with this key must reach the log in the order of their calls. */
+const keepsOrder = (settings: { readonly ordered?: unknown; readonly overlap?: unknown } | null | undefined): boolean =>
+  settings != null && Boolean(settings.ordered || settings.overlap);
 
 /** The version of the replay rules that a submission needs. 0 if any will do. */
 function rulesNeeded(record: taskd.RunSubmit.$Properties): number {

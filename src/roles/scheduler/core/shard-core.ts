@@ -31,6 +31,7 @@ import { Views } from './queries/views.js';
 import { Replayer } from './replayer.js';
 import { deadLettersMax } from './runs/dead-letters.js';
 import { endedRunsMaxDefault, type UnwrittenRuns } from './runs/ended-runs.js';
+import { overlapOf } from './runs/rivals.js';
 import { Mark } from './runs/run-table.js';
 import { ShardMemory } from './shard-memory.js';
 import { ShardState } from './shard-state.js';
@@ -208,13 +209,14 @@ export class ShardCore {
    * A crash can safely lose the batch: it causes no effects, leases take effect only when read back, and queries hide
    * uncommitted runs. The exception is a batch with a request id (stored as a record's key), so such a batch is
    * refused. Otherwise a client's retry of the request could be acknowledged before the original is on disk. So is a
-   * batch that may update a debounced run, which queries don't hide, or add to the audit trail. See `LogReader.preview`.
+   * batch that may update a debounced run or cancel a rival, which queries don't hide, or add to the audit trail. See `LogReader.preview`.
    */
   preview(batch: CommittedBatch, monoMs: number): boolean {
     if (!this.#owner.isActive) return false;
     for (const { type, key } of batch.records) if (type !== RecordType.RUN_SUBMIT || key !== undefined) return false;
     if (batch.records.some(isAudited)) return false;
     if (this.#state.debounces.size > 0 && batch.records.some(isDebounced)) return false;
+    if (batch.records.some(hasOverlap)) return false;
     this.#state.uncommittedFrom = Math.min(this.#state.uncommittedFrom, batch.baseOffset);
     this.#apply(batch, this.#time(monoMs));
     return true;
@@ -588,5 +590,7 @@ export class ShardCore {
 const submit = newSubmitFields();
 const isDebounced = ({ value = noBytes }: StoredRecord): boolean =>
   readSubmit(value, submit) && submit.debounce.end > 0;
+const hasOverlap = ({ value = noBytes }: StoredRecord): boolean =>
+  readSubmit(value, submit) && submit.policy.end > 0 && overlapOf(value, submit) !== 0;
 
 const nameOf = ({ name }: { readonly name: string }): string => name;

@@ -29,6 +29,7 @@ import { Debounces } from './runs/debounces.js';
 import { EndedRuns } from './runs/ended-runs.js';
 import { Gates } from './runs/gates.js';
 import { Duplicates, IdempotencyKeys, IdempotencyStore } from './runs/idempotency-keys.js';
+import { KeyLines } from './runs/key-lines.js';
 import { RunRelations } from './runs/part-group.js';
 import { PastAttempts } from './runs/past-attempts.js';
 import { LogClock } from './runs/rate-window.js';
@@ -177,6 +178,7 @@ export class ShardState {
   readonly waits: RunWaits = new RunWaits(this.runs);
   readonly journals: Journals = new Journals(this.runs, (row) => this.#keepTimeline(row));
   readonly debounces: Debounces = new Debounces(this.runs, this.journals);
+  readonly lines: KeyLines = new KeyLines(this);
   readonly compensations: Compensations = new Compensations(this);
   readonly waitTimers: WaitTimers = new WaitTimers();
   readonly deadlines: StartDeadlines = new StartDeadlines(this);

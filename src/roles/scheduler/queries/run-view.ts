@@ -97,7 +97,7 @@ export interface RunDetails {
 }
 
 type RunEnd = Pick<RunSnapshot, 'state' | 'attempt'> &
-  Partial<Pick<RunSnapshot, 'lost' | 'run' | 'links' | 'isReplaced' | 'isErased'>>;
+  Partial<Pick<RunSnapshot, 'lost' | 'run' | 'links' | 'isReplaced' | 'isOverlapped' | 'isErased'>>;
 
 const report = newReportFields();
 const fromUtf8 = new TextDecoder('utf-8', { ignoreBOM: true });
@@ -127,7 +127,9 @@ export function runOutcome(run: RunEnd, cause: StoredRecord | undefined): RunDet
   const details: RunDetails = { arguments: noBytes, result: noBytes, error: '', replayOf: null };
   if (cause === undefined || run.isErased) return details;
   const { type, value = noBytes } = cause;
-  if (isCancelledByItsCaller(run, type, value))
+  if (run.isOverlapped && run.state === taskd.RunState.CANCELLED && !isUnconfirmed(type))
+    details.error = 'cancelled by a newer run with the same key';
+  else if (isCancelledByItsCaller(run, type, value))
     details.error = 'cancelled because its caller has stopped waiting for it';
   else if (type === taskd.RecordType.RUN_REPORT && readReport(value, report)) {
     const { result, error } = report;
@@ -139,6 +141,10 @@ export function runOutcome(run: RunEnd, cause: StoredRecord | undefined): RunDet
     details.error = `replaced by a newer run with its debounce key${details.error && `. The last attempt: ${details.error}`}`;
   return details;
 }
+
+/** True for the records that end a cancelled run although its work may not have stopped, or not have been undone. */
+const isUnconfirmed = (type: number): boolean =>
+  type === taskd.RecordType.LEASE_LOST || type === taskd.RecordType.RUN_CANCEL;
 
 /** True for a child that was ended by a record about another run. That record's result or error is not the child's. */
 function isCancelledByItsCaller({ state, run, links }: RunEnd, type: number, value: Uint8Array): boolean {

@@ -38,6 +38,8 @@ export class Bridges {
   readonly lostRuns: Set<number> = new Set<number>();
   /** Runs that were still unfinished after the latest gap, because they got a lease. */
   readonly leasedRuns: Set<number> = new Set<number>();
+  /** Runs that have ended in a gap, because a run behind them in their line (see key-lines.ts) got a lease. */
+  readonly overtakenRuns: Set<number> = new Set<number>();
   /** Jobs that later records name, but that the state lacks. */
   readonly lostJobs: JobName[] = [];
   /** For lost jobs that later records know only by their generation: their runs. */
@@ -124,11 +126,20 @@ export class Bridges {
     if (row === 0 && run >= this.gaps[0]!.from) this.lostRuns.add(run);
     if (row === 0 || !runs.isLive(row)) return;
     this.leasedRuns.add(run);
+    this.#overtake(row);
     if (Math.max(run, runs.lease.get(row)) >= this.gaps.at(-1)!.to) return;
     this.#endLease(row, offset);
     if (!runs.isLive(row)) return;
     runs.attempts.set(row, attempt - 1);
     runs.lost.set(row, lost);
+  }
+
+  #overtake(row: number): void {
+    const { runs, lines } = this.#state;
+    for (let ahead = lines.predecessor(row); ahead !== 0; ahead = lines.predecessor(ahead)) {
+      if (this.overtakenRuns.has(runs.id.get(ahead))) return;
+      this.overtakenRuns.add(runs.id.get(ahead));
+    }
   }
 
   /** A token in a gap is that of a lost RunLeased. */
@@ -139,6 +150,7 @@ export class Bridges {
     const row = runs.find(run);
     if (row === 0) this.lostRuns.add(run);
     if (row === 0 || !runs.isLive(row) || runs.lease.get(row) >= token) return;
+    this.#overtake(row);
     this.#endLease(row, token);
     const lease = { epoch: ownership.epoch, run, attempt: runs.attempts.get(row) + 1, lost: runs.lost.get(row) };
     this.#apply(token, RecordType.RUN_LEASED, taskd.RunLeased.encode({ ...lease, workerId: 'unknown' }).finish());

@@ -57,6 +57,9 @@ const effects = {
   historyRun: 'has ended, and is left only in the history',
   unsureRun: 'may have run or ended already, and runs again',
   singleRun: 'may have started already and has only one attempt, so it is a dead letter: replay it if you need it',
+  overtakenRun:
+    'has ended, because later runs of its key have started, but its outcome is lost. It is a dead letter, so that it ' +
+    'does not run out of order: replay it if you need it',
   unsureSteps:
     'may have lost steps or signals of that time. Lost steps run again, with the same idempotency keys: check its steps, ' +
     'and send lost signals again',
@@ -71,6 +74,8 @@ const effects = {
 };
 
 const singleProblem = 'a repair of the log could not tell whether this run had started, and it has only one attempt';
+
+const overtakenProblem = 'the outcome of this run was lost to damage on disk, and later runs of its key have started';
 
 const stepsProblem = 'stored steps or signals of this run were lost to damage on disk';
 
@@ -102,6 +107,7 @@ export class ShardSalvage {
   readonly #damagedJournals = new Map<number, string>();
   readonly #lostPayloads: [run: number, effect: string][] = [];
   readonly #singles: number[] = [];
+  readonly #overtaken: number[] = [];
   readonly #recoveredJobs: JobName[] = [];
   readonly #unsureJobs: JobName[] = [];
   /** The times between which each passed gap was written. */
@@ -224,6 +230,7 @@ export class ShardSalvage {
     for (const id of bridges.lostRuns) run(id, this.#endings.has(id) ? effects.historyRun : effects.lostRun);
     for (const id of this.#unsure) if (!this.#damagedJournals.has(id)) run(id, effects.unsureRun);
     for (const [id, effect] of this.#damagedJournals) run(id, effect);
+    for (const id of this.#overtaken) run(id, effects.overtakenRun);
     for (const id of this.#singles) run(id, effects.singleRun);
     for (const [id, effect] of this.#lostPayloads) run(id, effect);
     bridges.gaps.forEach(({ from, to, isEnd }, i) => {
@@ -252,6 +259,7 @@ export class ShardSalvage {
     }
     for (const gap of gaps) this.#pass(gap, Math.max(nowMs, state.appendMs));
     this.#endAsInHistory(Number.POSITIVE_INFINITY);
+    this.#settleOvertaken();
     this.#settleUnsure();
     this.#settleExposed();
     if (state.hasPolicies) for (const job of this.#bridges.outdatedJobs.keys()) if (!job.paused) state.jobs.replan(job);
@@ -331,6 +339,16 @@ export class ShardSalvage {
       if (row === 0 || !runs.isLive(row)) continue;
       runs.attempts.set(row, attempt);
       this.#replayer.runs.force(row, state, cause, endedMs);
+    }
+  }
+
+  #settleOvertaken(): void {
+    const { runs } = this.#state;
+    for (const id of this.#bridges.overtakenRuns) {
+      const row = runs.find(id);
+      if (row === 0 || !runs.isLive(row)) continue;
+      this.#makeDead(row, overtakenProblem);
+      this.#overtaken.push(id);
     }
   }
 

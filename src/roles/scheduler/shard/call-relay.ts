@@ -12,7 +12,8 @@
  */
 
 import { loggedText } from '../../../base/logged-error.js';
-import { replayRulesSteps } from '../../../model/replay-rules.js';
+import { settingBeyond } from '../../../model/needed-rules.js';
+import { replayRulesErasure, replayRulesSteps } from '../../../model/replay-rules.js';
 import { taskd } from '../../../net/wire/generated/messages.js';
 import type { Runtime } from '../../../runtime/runtime.js';
 import { elapse } from '../../../runtime/waiting.js';
@@ -167,7 +168,10 @@ export class CallRelay {
       lane.isFailing = true;
     }
     if (!isCurrent(lane.term)) return;
-    for (const link of links.slice(done)) this.#queue(own.shard, lane.other.shard, link);
+    // The rest stays ahead of newer links, because ordered children must be created in the order of their calls.
+    const rest = done < links.length ? [...links.slice(done), ...lane.links.values()] : [];
+    if (rest.length > 0) lane.links.clear();
+    for (const link of rest) this.#queue(own.shard, lane.other.shard, link);
     if (done === 0) await elapse(this.#runtime.clock, retryMs);
     lane.isBusy = false;
     this.#proceed(lane);
@@ -211,6 +215,9 @@ export class CallRelay {
       if (openCall(from, link) === undefined) return undefined;
       const { appId: callerAppId, caller } = from.core.calls.callerOf(call.journal);
       const child = (record && childIn(record)) ?? null;
+      // Shards take up new rules one by one. Labels need none.
+      const newer = settingBeyond(child?.policy, Math.max(own.core.rules, replayRulesErasure));
+      if (newer !== undefined) throw new Error(`a child has ${newer.name}, and waits until all schedulers know that`);
       const { run, waits } = call.journal;
       const origin = from.core.calls.originOf(run, waits?.get(call.id)?.name ?? '', from === to ? -1 : id.shard)!;
       const earlier = to.core.calls.earlierChild(call.appId, origin) ?? null;

@@ -194,6 +194,20 @@ t.test('a run whose end may be lost is listed, and starts again only if it has s
   t.match(taskd.RunRefused.decode(cause.value!).message, 'only one attempt');
 });
 
+t.test('an ordered run whose end is lost does not run again after the later runs of its key', async (t) => {
+  const log = begun();
+  const submit = { appId, processor: 'p', policy: { key: 'k', ordered: true } };
+  const [first, second, third] = [1, 2, 3].map(() => log.add(RecordType.RUN_SUBMIT, taskd.RunSubmit, submit));
+  const end = log.report(first!, log.lease(first!));
+  log.report(second!, log.lease(second!));
+  const { core, losses } = await log.repair(end);
+  t.same(
+    [first, second, third].map((run) => core.views.stateOf(run!)),
+    [RunState.DEAD, RunState.SUCCEEDED, RunState.READY],
+  );
+  t.ok(losses.includes(`0:${first} has ended`));
+});
+
 t.test('a job keeps firing after its lost answer, fire or change', async (t) => {
   const log = begun();
   const [job, answer] = log.put('hourly');

@@ -112,6 +112,7 @@ export class Starts {
    * - Runs whose lease is being written, and leased runs that wait for a free slot at their worker. Users see both
    *   kinds as READY.
    * - Broadcasts (runs with one part for each worker) that wait until at least one worker is connected.
+   * - The second run of each line that is held up (see key-lines.ts), so that a stuck key raises the alarm on old runs.
    *
    * If `appId` is given, visits only the runs of that app.
    */
@@ -127,6 +128,9 @@ export class Starts {
       if (!runs.hasPlace(row, Place.HELD) || groups.has(row)) continue;
       if (appId === undefined || queues.of(row).app.id === appId) visit(row);
     }
+    this.#state.lines.eachNext((row) => {
+      if (appId === undefined || queues.of(row).app.id === appId) visit(row);
+    });
     for (const { info, leases } of this.#sessions.all()) {
       if (appId !== undefined && info.appId !== appId) continue;
       for (let row = leases.head; row !== 0; row = runs.next.get(row)) {

@@ -4,7 +4,9 @@
  * - When it may start: key, concurrency, rate, share and overlap. These follow the job at once.
  * - Who executes it: the processor and the choice of worker. These follow only if no worker can take the run as it is.
  *   The owner finds such runs (see stranded-runs.ts), and writes a RunRevised for each.
- * - The rest stays: labels, retries, timeout and priority. So do the arguments, unless the processor changes.
+ * - The rest stays: labels, retries, timeout, priority and `ordered`. So do the arguments, unless the processor changes.
+ *
+ * An ordered run must stay in its line, so it keeps its key, and its limits if the job has another key now.
  */
 
 import { hasParts } from '../../../../model/policy-rules.js';
@@ -48,6 +50,10 @@ export class JobChanges {
     const job = jobs.at(runs.job.get(row));
     if (!job.isInForce) return;
     if (!this.#hasLimitsOf(job, row)) this.#setLimits(row, job);
+    // A run with parts can't be ordered.
+    const policy = runs.policyOf(row) ?? noPolicy;
+    const ordered = policyOf(this.#state, job).ordered && !hasParts(policy);
+    if (policy.ordered !== ordered) this.#setPolicy(row, { ...policy, ordered });
     if (!runs.hasTrait(dead, Trait.BACKFILL | Trait.PART))
       runs.setTrait(row, Trait.CONCURRENT, job.policy.overlap === Overlap.OVERLAP_ALLOW);
     jobs.outdated.add(job);
@@ -69,16 +75,19 @@ export class JobChanges {
     if (takesArguments(this.#state, row, queues.at(before).processor, queues.of(row).processor))
       runs.setArgumentsAt(row, job.version);
     queues.release(before);
-    // A run that has begun keeps its parts and its summary, or its lack of them.
+    // A run that has begun or is ordered keeps its parts and its summary, or its lack of them.
     const hasBegun =
       runs.lease.get(row) >= 0 ||
       journals.hasEntries(row) ||
       runs.hasTrait(row, Trait.PART) ||
       relations.groups.has(row);
-    const { parts, broadcast, summary } = runs.policyOf(row) ?? noPolicy;
+    const { parts, broadcast, summary, ordered, key, concurrency, rate, share } = runs.policyOf(row) ?? noPolicy;
     const begun =
-      hasBegun || runs.attempts.get(row) + runs.lost.get(row) > 0 ? { parts, broadcast, summary } : undefined;
-    this.#setPolicy(row, { ...policyOf(this.#state, job), ...begun });
+      hasBegun || ordered || runs.attempts.get(row) + runs.lost.get(row) > 0
+        ? { parts, broadcast, summary }
+        : undefined;
+    const limits = ordered ? { key, concurrency, rate: rate ?? null, share } : undefined;
+    this.#setPolicy(row, { ...policyOf(this.#state, job), ...begun, ...limits, ordered });
     if (begun === undefined) {
       runs.setTrait(row, Trait.PARENT, hasParts(runs.policyOf(row)!));
       relations.undecided.delete(row);
@@ -92,7 +101,8 @@ export class JobChanges {
     const { runs, gates, journals } = this.#state;
     const { key } = policyOf(this.#state, job);
     // An attempt that executes under another key must keep counting for that key.
-    const staysWithKey = (row: number): boolean => journals.isUnderway(row) && (runs.policyOf(row)?.key || key) !== key;
+    const staysWithKey = (row: number): boolean =>
+      (journals.isUnderway(row) || runs.policyOf(row)?.ordered === true) && (runs.policyOf(row)?.key || key) !== key;
     const rows = live.filter((row) => !this.#hasLimitsOf(job, row) && !staysWithKey(row));
     // A run with a pending lease is in no queue. Like a leased run, it gets a permit whatever the new limits say.
     const queued = rows.filter((row) => runs.state.get(row) === RunState.READY && !runs.hasMark(row, Mark.OFF_QUEUE));

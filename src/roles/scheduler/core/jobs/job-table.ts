@@ -460,6 +460,7 @@ export class JobTable {
     owner: _owner,
     externalId: _externalId,
     knowsLabels: _knowsLabels,
+    knowsRules: _knowsRules,
     expectedVersion: _version,
     isPausedCopied: _copied,
     ...settings

@@ -7,7 +7,8 @@
  * when that try is due. In logs written under the oldest replay rules (`replayRulesFirst`), the run keeps the turn
  * while it waits.
  *
- * A run that is suspended between two steps keeps the turn.
+ * A run that is suspended between two steps keeps the turn. An ordered run requests it only when it is the first of its
+ * line (see key-lines.ts). Otherwise it could hold the turn that the run before it needs for a retry.
  *
  * Two kinds of run don't need the turn: runs of a job that allows overlaps, and parts (see part-group.ts). A part's
  * parent holds the turn for it. If a job stops allowing overlaps, several of its runs may be executing. Those without the
@@ -38,6 +39,7 @@ export class JobTurns {
     job.addLive(job.newestRun);
     if (!runs.hasTrait(row, Trait.BACKFILL)) job.regularRuns = undefined;
     this.#setOccupying(row, !runs.hasTrait(row, Trait.BACKFILL));
+    this.#state.lines.join(row);
     this.request(row);
   }
 
@@ -45,6 +47,7 @@ export class JobTurns {
   request(row: number): boolean {
     const { runs, jobs } = this.#state;
     if (runs.job.get(row) === 0 || runs.hasTrait(row, Trait.PART | Trait.CONCURRENT)) return true;
+    if (this.#state.lines.predecessor(row) !== 0) return true;
     const job = jobs.at(runs.job.get(row));
     const id = runs.id.get(row);
     if (job.turn === -1) job.turn = id;

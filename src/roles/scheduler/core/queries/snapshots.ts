@@ -36,6 +36,8 @@ export interface RunSnapshot {
   readonly isReplay: boolean;
   /** A debounced successor has cancelled the run. */
   readonly isReplaced: boolean;
+  /** A submission with `overlap` has cancelled the run. */
+  readonly isOverlapped?: boolean;
   /** The run shows no values, and the log may no longer have the record at `causeAt`. */
   readonly isErased: boolean;
   /** Offset of the record that contains the arguments, or -1 if the run is erased. `argumentsOf` extracts them. */

@@ -549,6 +549,7 @@ export class Views {
       priority: runs.priority.get(row),
       isReplay: runs.hasFlag(row, Flag.IS_REPLAY),
       isReplaced: runs.hasTrait(row, Trait.REPLACED) && runs.job.get(row) === 0,
+      isOverlapped: runs.hasTrait(row, Trait.OVERLAPPED) && runs.job.get(row) === 0,
       isErased,
       argumentsAt: isErased ? -1 : runs.argumentsAt(row),
       causeAt: runs.cause.get(row),

@@ -53,7 +53,7 @@ function obstacle(state: ShardState, owner: Owner, row: number): OwnReason | und
   const error = state.bad.get(runs.id.get(row));
   if (error !== undefined) return { code: 'refusal', error };
   if (runs.hasFlag(row, Flag.PARKED)) return { code: 'jobTurn', run: jobs.at(runs.job.get(row)).turn };
-  if (runs.hasPlace(row, Place.HELD)) return partsReason(state, row);
+  if (runs.hasPlace(row, Place.HELD)) return state.lines.waitReason(row) ?? partsReason(state, row);
   if (runState === RunState.RETRY_WAIT) return { code: 'retry', attempt: runs.attempts.get(row) };
   if (state.journals.awaitsChildren(row)) return { code: 'childrenStop' };
   if (state.journals.isSuspended(row)) return stepsReason(state.journals.of(row)!);

@@ -26,6 +26,7 @@ import { OutboxKeys } from './outbox-keys.js';
 import { type Part, PartGroup } from './part-group.js';
 import { type LabelledPolicy, labelledPolicy } from './policy-labels.js';
 import { retryBytesMax } from './retry-policy.js';
+import { cancelRivals, skippedFor } from './rivals.js';
 import type { RunMachine } from './run-machine.js';
 import { Flag, Trait } from './run-table.js';
 import type { RunWaiting } from './run-waiting.js';
@@ -58,7 +59,7 @@ export class RunCreator {
 
   /**
    * RunSubmit: creates a run, unless an earlier run has the same idempotency key, or the record updates a debounced
-   * run. An invalid run is created too, but never starts: the owner later refuses it with RunRefused. A `refusal` makes
+   * run or is skipped. An invalid run is created too, but never starts: the owner later refuses it with RunRefused. A `refusal` makes
    * the run invalid.
    */
   submitted(record: Submission, appendMs: number, refusal = ''): boolean {
@@ -126,6 +127,15 @@ export class RunCreator {
         }
       }
     }
+    const rival = hasKeys && problem === '' ? skippedFor(this.#state, queues.at(queue), value, fields) : undefined;
+    if (rival !== undefined) {
+      problem = this.#skip(rival, record, key, appendMs);
+      if (problem === '') {
+        queues.release(queue);
+        specs.release(spec);
+        return false;
+      }
+    }
     const row = this.#create(record.offset, queue, spec, Math.min(fields.priority, 9), appendMs);
     if (isRead) this.#storeArguments(row, record, isArtifact);
     this.#state.traces.add(record.offset, value, fields.traceparent);
@@ -135,6 +145,7 @@ export class RunCreator {
       const labelled = this.#applyLabels(row, value);
       problem ||= keysProblem(fields) || this.#applyKeys(row, value, labelled?.rest, key, appendMs);
     }
+    if (hasKeys && problem === '') this.#state.lines.join(row);
     if (problem !== '') {
       runs.setFlag(row, Flag.INVALID);
       this.#state.bad.set(record.offset, problem);
@@ -149,6 +160,7 @@ export class RunCreator {
       // A row of an outbox may have become due while it waited in its table.
       const firstDueMs = Math.min(dueMs, Math.max(0, fields.runAtMs, dueMs - lateMs));
       this.#state.deadlines.begin(row, firstDueMs, fields.runAtMs > appendMs ? 'wall' : 'log');
+      cancelRivals(this.#state, this.#machine, row, appendMs);
     }
     return true;
   }
@@ -162,18 +174,30 @@ export class RunCreator {
     key: string,
     appendMs: number,
   ): string {
-    const { runs, queues, traces } = this.#state;
+    const { runs, traces } = this.#state;
     const id = runs.id.get(row);
-    if (key !== '') {
-      const keys = this.#state.idempotencyKeysOf(queues.of(row).app);
-      if (!keys.add(key, id, appendMs, this.#submit.idempotencyMs)) return tooManyKeys;
-    }
+    if (!this.#addKey(key, id, appendMs)) return tooManyKeys;
     this.#applyLabels(row, record.value!);
     this.#mention(id, record.value!, appendMs);
     traces.ended(id);
     traces.add(id, record.value!, this.#submit.traceparent);
     this.#machine.debouncer.update(row, record.offset, isArtifact, delayMs, appendMs);
     return '';
+  }
+
+  /** Makes a RunSubmit a duplicate of its rival `run`. Returns the reason why that is impossible, or ''. */
+  #skip(run: number, { offset, value }: Submission, key: string, appendMs: number): string {
+    if (!this.#addKey(key, run, appendMs)) return tooManyKeys;
+    this.#state.duplicates.add(offset, run);
+    this.#mention(run, value!, appendMs);
+    return '';
+  }
+
+  /** Gives an earlier run the submission's idempotency key, if any, so that a repeat finds that run. False if there is no room. */
+  #addKey(key: string, run: number, appendMs: number): boolean {
+    const { appId, idempotencyMs } = this.#submit;
+    if (key === '') return true;
+    return this.#state.idempotencyKeysOf(this.#state.queues.app(appId)).add(key, run, appendMs, idempotencyMs);
   }
 
   /** The artifacts of a duplicate are released with those of its run, or now if that is erased or has expired. */
@@ -336,6 +360,7 @@ export class RunCreator {
       // A parent can expire before it is split.
       runs.setTrait(row, Trait.PARENT, hasParts(runs.policyOf(row)!));
     }
+    if (runs.job.get(row) === 0) this.#state.lines.join(row);
     this.#state.deadlines.begin(row, appendMs, 'log');
     this.#waiting.startSoon(row, appendMs);
   }

@@ -40,6 +40,8 @@ export const Trait = {
   CONCURRENT: 4,
   /** The run is a backfill. */
   BACKFILL: 8,
+  /** The same bit, for a run without a job: a submission with `overlap` has cancelled it. See rivals.ts. */
+  OVERLAPPED: 8,
   /** The run's lease belongs to no worker. See detached-leases.ts. */
   DETACHED: 16,
   /** A backfill or a replay has held up the run, so the next fire doesn't cancel it. See cancel-previous.ts. */
@@ -60,7 +62,10 @@ export const Place = {
   PERMIT: 2,
   /** The run is in a ready queue, behind other runs with its key. See `ReadyQueue`. */
   BEHIND_KEY: 4,
-  /** The run is a parent that is due and waits for its parts. It holds its job's turn (see job-turns.ts). */
+  /**
+   * The run is due, but stays SCHEDULED. It waits in a line (see key-lines.ts), or is a parent that waits for its parts.
+   * Such a parent holds its job's turn (see job-turns.ts).
+   */
   HELD: 8,
   /** The run has kept its permit through a suspension, and has no lease. See gates.ts. */
   RESTING: 16,

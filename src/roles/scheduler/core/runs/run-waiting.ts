@@ -7,7 +7,8 @@ import { Flag, Mark, Place, Trait } from './run-table.js';
 const { RunState } = taskd;
 
 /**
- * Moves a run through the stages of waiting. In order, a run waits for its due time, its turn among the runs of its job
+ * Moves a run through the stages of waiting. In order, a run waits for its due time, earlier runs with its
+ * key (key-lines.ts), its turn among the runs of its job
  * (job-turns.ts) or debounce key (debounces.ts), its parts (part-group.ts), a permit from its gate (gates.ts), and a
  * worker (ready-queue.ts).
  */
@@ -50,6 +51,16 @@ export class RunWaiting {
     this.#state.runs.setPlace(row, Place.HELD);
     this.#state.relations.undecided.add(row);
   }
+
+  /** Call this when a run with a policy has ended. The runs that have waited behind it in a line proceed. */
+  leaveLines(row: number): void {
+    this.#state.lines.leave(row, this.#leftLine);
+  }
+
+  readonly #leftLine = (row: number): void => {
+    this.stopWaiting(row);
+    this.due(row);
+  };
 
   /** Makes a formerly parked run READY, now that it has its job's turn. `next` is the run's row, or 0 for no run. */
   scheduleNext(next: number): void {
@@ -95,6 +106,11 @@ export class RunWaiting {
     const { runs, queues, gates } = this.#state;
     if (runs.hasTrait(row, Trait.PARENT)) {
       this.hold(row);
+      return;
+    }
+    if (this.#state.lines.predecessor(row) !== 0) {
+      this.setState(row, RunState.SCHEDULED);
+      runs.setPlace(row, Place.HELD);
       return;
     }
     if (this.#state.debounces.predecessor(row) !== 0) {

@@ -173,6 +173,9 @@ function savedOrder(state: ShardState, rows: Uint32Array): taskd.SavedOrder.$Pro
 
 function restoreOrder(state: ShardState, waiting: RunWaiting, order: taskd.SavedOrder): void {
   const { runs, queues, relations, wheel } = state;
+  for (const row of runs.policies.size === 0 ? [] : rowsById(runs)) {
+    if (runs.isLive(row) && !runs.hasFlag(row, Flag.INVALID)) state.lines.join(row);
+  }
   for (const id of unpackNumbers(order.due)) {
     const row = runs.find(id);
     if (runs.hasFlag(row, Flag.PARKED)) waiting.turns.park(row);

@@ -1,6 +1,7 @@
-import { replayRulesTiming } from '../../../../model/replay-rules.js';
+import { replayRulesBudgets, replayRulesTiming } from '../../../../model/replay-rules.js';
 import { callDepthMax } from '../../../../model/steps.js';
 import { taskd } from '../../../../net/wire/generated/messages.js';
+import { callerConflict } from '../runs/key-lines.js';
 import type { RunCreator } from '../runs/run-creator.js';
 import type { RunMachine } from '../runs/run-machine.js';
 import type { ShardState } from '../shard-state.js';
@@ -128,11 +129,8 @@ export class CallMachine {
   }
 
   /** Returns why a run with these settings can't be a child, or ''. */
-  #problem(
-    { appId, parent, policy, idempotencyKey, debounce }: Child,
-    { depth, heldKeys }: taskd.Caller,
-    appendMs: number,
-  ): string {
+  #problem(child: Child, { depth, heldKeys }: taskd.Caller, appendMs: number): string {
+    const { appId, parent, policy, idempotencyKey, debounce } = child;
     if (depth > callDepthMax) {
       return `calls are nested more than ${callDepthMax} deep: end the recursion, or go on with runs.submit`;
     }
@@ -140,6 +138,10 @@ export class CallMachine {
       return "a child can't be a map or one of its items: call each item, or use parts";
     if (debounce != null && this.#state.rules >= replayRulesTiming)
       return "a child can't be debounced, because each call has a child of its own: submit the run in a step";
+    if (policy?.overlap === taskd.Overlap.OVERLAP_SKIP && this.#state.rules >= replayRulesBudgets)
+      return "a child can't be skipped, because each call has a child of its own: submit the run in a step";
+    const conflict = callerConflict(child, heldKeys);
+    if (conflict !== '') return conflict;
     if (policy?.key && (policy.concurrency || policy.rate != null) && heldKeys.includes(heldKey(appId, policy.key))) {
       const key = JSON.stringify(policy.key);
       return `the child could wait for ever for a place of the key ${key}, because its caller keeps one while it waits: give the child another key, or neither concurrency nor rate`;

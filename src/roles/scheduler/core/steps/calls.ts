@@ -4,9 +4,11 @@
  * where the child is a *guest*: see calls.proto and shard/call-relay.ts.
  */
 import { digestOf } from '../../../../base/digest.js';
+import { replayRulesBudgets } from '../../../../model/replay-rules.js';
 import { taskd } from '../../../../net/wire/generated/messages.js';
 import { inParts } from '../checkpoints/section.js';
 import type { ReadyQueues } from '../dispatch/ready-queue.js';
+import type { KeyLines } from '../runs/key-lines.js';
 import type { RunRelations } from '../runs/part-group.js';
 import { Flag, type RunTable } from '../runs/run-table.js';
 import type { Journal, Journals } from './journal.js';
@@ -52,6 +54,8 @@ interface CallState {
   readonly queues: ReadyQueues;
   readonly relations: RunRelations;
   readonly journals: Journals;
+  readonly lines: KeyLines;
+  readonly rules: number;
 }
 
 /** Maximum number of entries in one part of a checkpoint. */
@@ -129,10 +133,9 @@ export class Calls {
     const { depth = 0, heldKeys = [] } = relations.callers.get(row) ?? {};
     const { key = '', concurrency = 0, rate } = runs.policyOf(row) ?? {};
     const hasPlace = key !== '' && (concurrency > 0 || rate != null);
-    return {
-      appId,
-      caller: { run, depth: depth + 1, heldKeys: hasPlace ? [...heldKeys, heldKey(appId, key)] : heldKeys },
-    };
+    const own = key !== '' && this.#state.rules >= replayRulesBudgets ? this.#state.lines.heldBy(row) : [];
+    if (hasPlace) own.push(heldKey(appId, key));
+    return { appId, caller: { run, depth: depth + 1, heldKeys: own.length > 0 ? [...heldKeys, ...own] : heldKeys } };
   }
 
   /**

@@ -1,0 +1,65 @@
+/** The `overlap` of a submission: what it does about its *rivals* (see key-lines.ts). Replay uses this. */
+import { checkedPolicy } from '../../../../model/policy-rules.js';
+import { replayRulesBudgets } from '../../../../model/replay-rules.js';
+import { FieldReader } from '../../../../net/wire/fields.js';
+import { taskd } from '../../../../net/wire/generated/messages.js';
+import type { ReadyQueue } from '../dispatch/ready-queue.js';
+import type { SubmitFields } from '../hot-records.js';
+import type { ShardState } from '../shard-state.js';
+import type { RunMachine } from './run-machine.js';
+import { Trait } from './run-table.js';
+import { keysProblem } from './submit-rules.js';
+
+const { Overlap } = taskd;
+
+const overlapTag = 0x88;
+const reader = new FieldReader();
+
+/** Returns the `RunPolicy.overlap` of a RunSubmit, without decoding the policy. 0 if it has none. */
+export function overlapOf(value: Uint8Array, { policy }: SubmitFields): number {
+  let overlap = 0;
+  for (reader.begin(value, policy.start, policy.end); reader.hasMore; ) {
+    const tag = reader.number();
+    if (tag === overlapTag) overlap = reader.number();
+    else reader.skip(tag);
+  }
+  return overlap;
+}
+
+/** Returns the id of the run because of which a valid RunSubmit for `queue` is skipped, if there is one. */
+export function skippedFor(
+  state: ShardState,
+  { app, processor }: ReadyQueue,
+  value: Uint8Array,
+  fields: SubmitFields,
+): number | undefined {
+  if (overlapOf(value, fields) !== Overlap.OVERLAP_SKIP || state.rules < replayRulesBudgets) return undefined;
+  if (keysProblem(fields) !== '') return undefined;
+  const { policy, problem } = checkedPolicy(value.subarray(fields.policy.start, fields.policy.end), 0);
+  if (problem !== '') return undefined;
+  // A cancelled run won't do the work.
+  for (const row of state.lines.rivals(app, processor, policy.key)) {
+    if (!isCancelled(state, row)) return state.runs.id.get(row);
+  }
+  return undefined;
+}
+
+/** Call this when a submitted run has begun to wait. With 'cancel-previous', cancels its earlier rivals. */
+export function cancelRivals(state: ShardState, machine: RunMachine, row: number, appendMs: number): void {
+  const { runs, queues, lines } = state;
+  const policy = runs.policyOf(row);
+  if (policy?.overlap !== Overlap.OVERLAP_CANCEL_PREVIOUS || state.rules < replayRulesBudgets) return;
+  const { app, processor } = queues.of(row);
+  // Ids, because one cancel can end and evict several runs.
+  const [id, ...earlier] = Array.from(lines.rivals(app, processor, policy.key), (each) => runs.id.get(each));
+  for (const run of earlier) {
+    const rival = runs.find(run);
+    if (rival === 0 || !runs.isLive(rival) || isCancelled(state, rival)) continue;
+    runs.setTrait(rival, Trait.OVERLAPPED);
+    machine.cancelled(run, id!, appendMs);
+  }
+}
+
+function isCancelled({ runs, relations }: ShardState, row: number): boolean {
+  return runs.isCancelled(row) || (runs.hasTrait(row, Trait.PARENT) && relations.groups.get(row)?.isCancelled === true);
+}
