@@ -52,6 +52,7 @@ const ofRunsAndJobs = {
   suspect: 'an idle worker: this run has lost its worker {lost} times and may be the cause, so it must run alone',
   strategy: "a worker, but its strategy can't choose one: {error}",
   slot: 'a slot at worker {worker}[; {deadlock}]',
+  batch: 'its batch at worker {worker}, which needs a slot, and waits up to {waitMs} ms for {size} runs[; {deadlock}]',
   freeSlot:
     'a free slot at [worker {worker}][one of {workers} workers]; {ready} runs are ready for {processor}[; worker {serialWorker} takes one run of a processor at a time][; {deadlock}]',
   otherSlot: 'a free slot at a worker other than {avoided|, and }[, and {more} more]',

@@ -49,7 +49,7 @@ export function awaitedFields({ id, app, processor, waitsFor, waitReason }: Awai
 
 /** True if the run only lacks a slot at some worker. */
 export function waitsForSlot({ waitReason, waitsFor }: AwaitedRun): boolean {
-  return hasCode(waitReason ?? olderReason(waitsFor), 'slot', 'freeSlot', 'otherSlot', 'noWorker');
+  return hasCode(waitReason ?? olderReason(waitsFor), 'slot', 'batch', 'freeSlot', 'otherSlot', 'noWorker');
 }
 
 /** The runs that each handler waits for. A handler that has never waited has no entry. */

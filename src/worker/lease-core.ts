@@ -32,12 +32,14 @@
  *   that hasn't read the report yet could conclude that the lease was lost. To prevent this, each acknowledgement
  *   contains the report's offset in the log, and the worker sends the highest of these offsets with its claim. The
  *   owner reads the log up to that offset before it handles the claim.
+ * - The leases of a batch leave the queue together, and share one slot. See batch-queue.ts.
  * - If the broker restarts with a different data folder, the worker lets its attempts finish, and keeps their reports
  *   until the original folder is back. Meanwhile it accepts leases from the new folder. See `follow`.
  */
 
 import { assert } from '../base/errors.js';
 import type { LogMark } from '../link/log-mark.js';
+import { BatchQueue, type BatchTerms, type LeaseBatch } from './batch-queue.js';
 import { SlotQueue, Slots } from './slots.js';
 
 /** How long a session may start runs, measured from when the last answered ping was sent. */
@@ -92,6 +94,8 @@ export class HeldLease {
   finishedMs = 0;
   /** True while the worker itself appends the report to the log. */
   isAppending = false;
+  /** Only for the lease of a batch processor. With `declare`, other leases lack the field. */
+  declare batch?: LeaseBatch<HeldLease>;
 
   constructor(run: number, token: number, isGuarded = false, ownSlots?: Slots) {
     this.run = run;
@@ -161,6 +165,10 @@ export class LeaseCore<L extends HeldLease> {
    * one queue for each processor that has such a limit.
    */
   readonly #slotQueues: SlotQueue<L>[] = [new SlotQueue<L>(new Slots(Number.POSITIVE_INFINITY), isQueued)];
+  /** By processor. */
+  readonly #batchQueues = new Map<string, BatchQueue<L>>();
+  /** Both kinds of queues. They take turns at free slots. */
+  readonly #queues: (SlotQueue<L> | BatchQueue<L>)[] = [...this.#slotQueues];
   #nextQueue = 0;
   /**
    * Guarded leases whose start isn't confirmed yet. A lease that leaves the phase BEGINNING stays in this array until
@@ -303,8 +311,11 @@ export class LeaseCore<L extends HeldLease> {
     return this.#isOpen && nowMs - Math.max(this.#openedMs, this.#answeredPingMs) > sessionSilentMs;
   }
 
-  /** Handles a dispatch received on the current session. `lease` is kept only if the result is `start`. */
-  dispatched(lease: L, epoch: number, nowMs: number): DispatchAction {
+  /**
+   * Handles a dispatch received on the current session. `lease` is kept only if the result is `start`. `terms` are given
+   * for a batch processor.
+   */
+  dispatched(lease: L, epoch: number, nowMs: number, terms?: BatchTerms): DispatchAction {
     if (this.#currentFolder.byToken.has(lease.token)) return 'repeat';
     if (this.#isDraining || epoch < this.#currentFolder.epochMax || !this.isValid(nowMs)) return 'return';
     this.#currentFolder.epochMax = epoch;
@@ -312,7 +323,8 @@ export class LeaseCore<L extends HeldLease> {
     lease.folder = this.#currentFolder;
     lease.mark = this.#currentFolder.mark;
     lease.arrivedMs = nowMs;
-    this.#slotQueueOf(lease).push(lease);
+    if (terms === undefined) this.#slotQueueOf(lease).push(lease);
+    else lease.batch = this.#batchQueueOf(terms).add(lease, terms, nowMs);
     this.#queuedCount++;
     return 'start';
   }
@@ -332,7 +344,8 @@ export class LeaseCore<L extends HeldLease> {
 
   /**
    * Returns the next lease to start now. Returns undefined if no lease is waiting, no slot is free, or the session must
-   * not start runs. With `isSerial`, also if the next lease is guarded: later leases then don't overtake it.
+   * not start runs. With `isSerial`, also if the next lease is guarded: later leases then don't overtake it. If the lease
+   * has a batch, the other RUNNING leases of that batch must start too.
    */
   next(nowMs: number, isSerial = false): L | undefined {
     if (
@@ -343,31 +356,55 @@ export class LeaseCore<L extends HeldLease> {
     ) {
       return undefined;
     }
-    for (let tried = 0; tried < this.#slotQueues.length && !this.#slots.isFull; tried++) {
-      const queue = this.#slotQueues[this.#nextQueue]!;
-      this.#nextQueue = (this.#nextQueue + 1) % this.#slotQueues.length;
-      const lease = queue.take();
+    for (let tried = 0; tried < this.#queues.length && !this.#slots.isFull; tried++) {
+      const queue = this.#queues[this.#nextQueue]!;
+      this.#nextQueue = (this.#nextQueue + 1) % this.#queues.length;
+      const lease = queue instanceof SlotQueue ? this.#takeLease(queue) : this.#takeBatch(queue, nowMs);
       if (lease === undefined) continue;
-      this.#queuedCount--;
-      this.#runningCount++;
       this.#slots.used++;
-      queue.slots.used++;
-      if (!lease.isGuarded) {
-        lease.phase = LeasePhase.RUNNING;
-        return lease;
-      }
-      lease.phase = LeasePhase.BEGINNING;
-      this.#beginning.push(lease);
+      if (!lease.isGuarded) return lease;
       if (isSerial) break;
       tried = -1;
     }
     return undefined;
   }
 
+  #takeLease(queue: SlotQueue<L>): L | undefined {
+    const lease = queue.take();
+    if (lease === undefined) return undefined;
+    queue.slots.used++;
+    this.#dequeued(lease);
+    return lease;
+  }
+
+  /** Returns one lease of the batch: an unguarded one, if there is any. */
+  #takeBatch(queue: BatchQueue<L>, nowMs: number): L | undefined {
+    const batch = queue.take(nowMs);
+    if (batch === undefined) return undefined;
+    const leases = [...batch.leases];
+    for (const lease of leases) this.#dequeued(lease);
+    return leases.find(isRunning) ?? leases[0];
+  }
+
+  #dequeued(lease: L): void {
+    this.#queuedCount--;
+    this.#runningCount++;
+    lease.phase = lease.isGuarded ? LeasePhase.BEGINNING : LeasePhase.RUNNING;
+    if (lease.isGuarded) this.#beginning.push(lease);
+  }
+
+  /** The next time after `nowMs` at which a batch becomes due. Infinite if there is none. */
+  nextBatchMs(nowMs: number): number {
+    const times = Array.from(this.#batchQueues.values(), ({ dueMs }) => dueMs);
+    return Math.min(...times.filter((dueMs) => dueMs > nowMs));
+  }
+
   /** Like `next`, but needs no free slot. A guarded lease never starts this way, and is not overtaken. See `Lookahead`. */
   nextAhead(nowMs: number, accepts: (lease: L) => boolean): L | undefined {
     const mayStart = this.#isClaimed && this.isValid(nowMs) && this.#currentFolder.unreportedCount < unreportedMax;
     if (!mayStart || this.#beginning.length > 0) return undefined;
+    // Otherwise no slot might ever become free for the batch.
+    for (const { dueMs } of this.#batchQueues.values()) if (dueMs <= nowMs) return undefined;
     const lease = this.#slotQueues[0]!.take((each) => !each.isGuarded && accepts(each));
     if (lease === undefined) return undefined;
     this.#queuedCount--;
@@ -416,8 +453,7 @@ export class LeaseCore<L extends HeldLease> {
    * false if the attempt already had a report, or if its lease was forgotten.
    */
   finish(lease: L, nowMs: number): boolean {
-    if (lease.phase === LeasePhase.QUEUED) this.#queuedCount--;
-    else if (!this.#freeSlot(lease)) return false;
+    if (!this.#release(lease)) return false;
     lease.phase = LeasePhase.UNREPORTED;
     lease.finishedMs = nowMs;
     const { folder } = lease;
@@ -495,7 +531,7 @@ export class LeaseCore<L extends HeldLease> {
     if (this.#queuedCount === 0 || !this.#isClaimed || !this.isValid(nowMs)) return [];
     return this.#forgetAll(LeasePhase.QUEUED, (lease) => {
       const isFull = this.#slots.isFull || this.#slotQueueOf(lease).slots.isFull;
-      return isFull ? nowMs - lease.arrivedMs >= queuedMsMax : isStuck(lease, nowMs);
+      return isFull ? waitedMs(lease, nowMs) >= queuedMsMax : isStuck(lease, nowMs);
     });
   }
 
@@ -538,25 +574,42 @@ export class LeaseCore<L extends HeldLease> {
   }
 
   #forgetUnstarted(lease: L): void {
-    if (lease.phase === LeasePhase.QUEUED) this.#queuedCount--;
-    else this.#freeSlot(lease);
+    this.#release(lease);
     lease.phase = LeasePhase.FORGOTTEN;
     this.#currentFolder.delete(lease.token);
   }
 
-  /** Returns false if the lease had no slot. */
-  #freeSlot(lease: L): boolean {
-    if (lease.phase !== LeasePhase.RUNNING && lease.phase !== LeasePhase.BEGINNING) return false;
+  /** Takes a lease out of its queue or its slot. Returns false if it was in neither. */
+  #release(lease: L): boolean {
+    const { phase, batch } = lease;
+    if (phase === LeasePhase.UNREPORTED || phase === LeasePhase.FORGOTTEN) return false;
+    batch?.leave(lease);
+    if (phase === LeasePhase.QUEUED) {
+      this.#queuedCount--;
+      return true;
+    }
     this.#runningCount--;
-    this.#slots.used--;
-    this.#slotQueueOf(lease).slots.used--;
+    if (batch === undefined) this.#slotQueueOf(lease).slots.used--;
+    if (batch === undefined || batch.leases.size === 0) this.#slots.used--;
     return true;
+  }
+
+  #batchQueueOf({ processor }: BatchTerms): BatchQueue<L> {
+    let queue = this.#batchQueues.get(processor);
+    if (queue === undefined) {
+      this.#batchQueues.set(processor, (queue = new BatchQueue<L>()));
+      this.#queues.push(queue);
+    }
+    return queue;
   }
 
   #slotQueueOf({ ownSlots }: L): SlotQueue<L> {
     if (ownSlots === undefined) return this.#slotQueues[0]!;
     let queue = this.#slotQueues.find(({ slots }) => slots === ownSlots);
-    if (queue === undefined) this.#slotQueues.push((queue = new SlotQueue<L>(ownSlots, isQueued)));
+    if (queue === undefined) {
+      this.#slotQueues.push((queue = new SlotQueue<L>(ownSlots, isQueued)));
+      this.#queues.push(queue);
+    }
     return queue;
   }
 }
@@ -565,9 +618,14 @@ function isQueued({ phase }: HeldLease): boolean {
   return phase === LeasePhase.QUEUED;
 }
 
+/** How long a lease has waited to start. The time in which its batch collects doesn't count. */
+function waitedMs({ arrivedMs, batch }: HeldLease, nowMs: number): number {
+  return nowMs - (batch?.dueMs ?? arrivedMs);
+}
+
 /** True if a lease has waited too long to start, although there is a slot for it. */
-export function isStuck({ arrivedMs }: HeldLease, nowMs: number): boolean {
-  return nowMs - arrivedMs >= blockedMsMax;
+export function isStuck(lease: HeldLease, nowMs: number): boolean {
+  return waitedMs(lease, nowMs) >= blockedMsMax;
 }
 
 export function isRunning({ phase }: HeldLease): boolean {

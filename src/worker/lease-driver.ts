@@ -21,6 +21,7 @@ import { type AttemptRules, AttemptRunner } from './attempts/attempt-runner.js';
 import { inFrames, reportsCountMax } from './attempts/report.js';
 import { RunLogs } from './attempts/run-logs.js';
 import { OwnThrottles } from './attempts/throttles.js';
+import { Batching } from './batching.js';
 import { isRunning, isStuck, LeaseCore } from './lease-core.js';
 import { LogFallback } from './log-fallback.js';
 import type { AppLocation, OwnerLink } from './owner-link.js';
@@ -117,11 +118,13 @@ export class LeaseDriver {
   readonly #pace = new StartPace();
   /** Only that of the home shard's driver is used. */
   readonly #throttles = new OwnThrottles();
+  /** Undefined if the worker has no batch processor. */
+  readonly #batching: Batching | undefined;
   #isClosed = false;
   #tick: Timer | undefined;
   #isPumpPlanned = false;
   #ownerLimitsPrefetch = false;
-  /** Guarded attempts whose start the owner has confirmed, so they can start now. */
+  /** Attempts that have a slot and can start now: guarded ones whose start is confirmed, and those of a batch. */
   #begun: Attempt[] = [];
   #returned: Attempt[] = [];
   #offlineTicks = 0;
@@ -158,6 +161,7 @@ export class LeaseDriver {
       suspended: (attempt, known, isReady) => this.#runner.suspend(attempt, known, isReady),
       leaseLost: (attempt) => this.#runner.stop(attempt, 'lease-lost'),
     });
+    this.#batching = options.batches?.size ? new Batching(runtime, options.batches, () => this.wake()) : undefined;
     this.adopter = options.adoption && new Adopter(options.adoption, runtime.random);
     const profile = {
       ...options,
@@ -294,6 +298,7 @@ export class LeaseDriver {
     this.abandon();
     this.logs.close();
     this.#tick?.cancel();
+    this.#batching?.wakeAt(Number.POSITIVE_INFINITY);
     this.session.close();
     this.waits.check();
   }
@@ -311,7 +316,9 @@ export class LeaseDriver {
       const isBlocked = this.#options.mayStart?.() === false;
       this.#worker.deadlock.tick(now);
       this.session.isDeadlocked = this.#worker.deadlock.isFound;
-      this.session.tick(now, isBlocked || (this.#slots.isFull && this.#shards.isSplit));
+      // The owner can't count the used slots of a worker that serves other shards too, or runs incomplete batches.
+      const isUncounted = this.#shards.isSplit || this.#batching !== undefined;
+      this.session.tick(now, isBlocked || (this.#slots.isFull && isUncounted));
       if (this.session.location !== undefined) this.#fallback.append(this.session.location, now);
       if (this.#isStopped) return;
       this.#checkOffline(now);
@@ -365,8 +372,9 @@ export class LeaseDriver {
       attempt.app = this.#options.app ?? '';
       this.#ownerLimitsPrefetch = dispatch.number !== 0;
       this.#shards.home.#throttles.check(attempt);
+      const terms = this.#batching?.termsOf(dispatch, now, this.session.skipsTime);
       if (dispatch.adopted != null) this.#adopt(attempt, dispatch.adopted as taskd.AdoptedLease, now);
-      else if (this.core.dispatched(attempt, dispatch.epoch, now) === 'return') this.#returnLease(attempt);
+      else if (this.core.dispatched(attempt, dispatch.epoch, now, terms) === 'return') this.#returnLease(attempt);
     }
     for (const token of push.held) void this.core.lease(token)?.holdSteps();
     for (const token of push.begun) {
@@ -453,6 +461,7 @@ export class LeaseDriver {
       if (attempts.length === 0) {
         this.#flush();
         for (const driver of this.#shards.all) driver.#steps.freeSlots();
+        this.#batching?.wakeAt(this.core.nextBatchMs(now));
         return;
       }
       const batchMs = now;
@@ -474,7 +483,12 @@ export class LeaseDriver {
     while (attempts.length < burst && this.#options.mayStart?.() !== false) {
       const attempt = this.core.next(now, isSerial) ?? this.#nextAhead(now);
       if (attempt === undefined) break;
-      attempts.push(attempt);
+      if (attempt.batch === undefined) attempts.push(attempt);
+      else {
+        this.#begun.push(...([...attempt.batch.leases] as Attempt[]).filter(isRunning));
+        // The batch's call may take long, so no later run is announced with it.
+        return attempts.concat(this.#begun.splice(0, burst - attempts.length));
+      }
     }
     return attempts;
   }

@@ -16,6 +16,7 @@ import { confirmMarks } from '../link/log-mark.js';
 import { appFields } from '../link/schedulers.js';
 import { LoopSignals } from '../link/watchdog/loop-signals.js';
 import { adoptionRulesMissing } from '../model/adoption.js';
+import type { BatchSettings } from '../model/batches.js';
 import { replayRulesGateway, replayRulesResumptions, replayRulesSteps } from '../model/replay-rules.js';
 import { pauseLimitMs } from '../net/rpc/backoff.js';
 import type { ClientStream } from '../net/rpc/caller.js';
@@ -65,6 +66,8 @@ export interface WorkerProfile {
   readonly processors: readonly string[];
   /** The slot limit of each entry in `processors`, or 0 if only the worker-wide `slots` limit applies. */
   readonly processorSlots: readonly number[];
+  /** The batch processors among `processors`. Each must join its runs with `batched` of processors/batch-call.ts. */
+  readonly batches?: ReadonlyMap<string, BatchSettings>;
   readonly slots: number;
   readonly prefetch: number;
   readonly tags?: readonly string[];
@@ -120,7 +123,7 @@ interface OpenSession {
   stream: ClientStream | undefined;
   pushesTaken: number;
   pingDueMs: number;
-  /** True if the worker serves several shards and has no free slot. See `SessionPingRequest.is_full`. */
+  /** See `SessionPingRequest.is_full`. */
   isFull: boolean;
   /** See `SessionPingRequest.has_held`. */
   hasHeld: boolean;
@@ -402,6 +405,7 @@ export class OwnerSession {
         takesSteps,
         anyProcessor: this.#profile.takesAny === true,
         processorSlots: [...processorSlots],
+        batches: Array.from(this.#profile.batches ?? [], ([processor, settings]) => ({ processor, ...settings })),
         ...(adopter === undefined ? {} : { adopter }),
         ...(succession && { generation: succession.generation }),
       },

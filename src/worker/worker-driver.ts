@@ -102,7 +102,7 @@ export class WorkerDriver {
   }
 
   get runningCount(): number {
-    return this.#parts.slots.used;
+    return this.shards.all.reduce((sum, { core }) => sum + core.runningCount, 0);
   }
 
   /** True if a scheduler has answered a ping recently. */
@@ -171,7 +171,7 @@ export class WorkerDriver {
   }
 
   async #drainFor(caller: Attempt): Promise<void> {
-    caller.hasCalledDrain = true;
+    for (const attempt of caller.batch?.leases ?? [caller]) (attempt as Attempt).hasCalledDrain = true;
     this.#waits.check();
     await this.#waits.until(() => this.#running().every(({ hasCalledDrain }) => hasCalledDrain));
     if (this.#running().length === 0) return this.#drained;

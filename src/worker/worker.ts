@@ -6,6 +6,7 @@ import { shareClass } from '../base/package-copies.js';
 import { type AnyLogger, runtimeOf } from '../client/logger-option.js';
 import { checkCachePath } from '../discovery/cache-file.js';
 import { parseServers, type Servers } from '../discovery/name-servers.js';
+import type { BatchSettings } from '../model/batches.js';
 import { checkName, type Retry as RetrySettings } from '../model/job-definition.js';
 import { checkCodecOption, type PayloadCodec } from '../model/payload.js';
 import type { AnyTasks, TaskMap } from '../model/tasks.js';
@@ -14,6 +15,7 @@ import type { Runtime } from '../runtime/runtime.js';
 import { checkRetryRuleOption, type RetryRule } from './attempts/retry-rule.js';
 import { ClusterLink } from './cluster-link.js';
 import { placementOf } from './placement.js';
+import { batchOf } from './processors/batch-processor.js';
 import { around, checkMiddleware, type Middleware } from './processors/middleware.js';
 import {
   callable,
@@ -21,6 +23,7 @@ import {
   decodingWith,
   type FileProcessor,
   type InferredProcessors,
+  isBatch,
   isManaged,
   type ManagedProcessor,
   type Processor,
@@ -37,6 +40,7 @@ import { runUntilStopped, type WorkerRunOptions } from './worker-process.js';
 export { ErrorCode, isTaskdError, Retry, TaskdError } from '../base/errors.js';
 export type { AnyLogger } from '../client/logger-option.js';
 export type { Servers } from '../discovery/name-servers.js';
+export type { BatchSettings } from '../model/batches.js';
 export type { Labels } from '../model/labels.js';
 export type { PayloadCodec } from '../model/payload.js';
 export type { StandardSchema, TaskOf } from '../model/standard-schema.js';
@@ -54,6 +58,7 @@ export {
 } from './attempts/run-error.js';
 export type { Middleware } from './processors/middleware.js';
 export type {
+  BatchProcessor,
   BytesProcessor,
   FileProcessor,
   FlowProcessor,
@@ -93,11 +98,11 @@ export interface WorkerOptions<T extends TaskMap<T> = AnyTasks, O = never> exten
   readonly processors: [O] extends [never] ? Processors<T> : InferredProcessors<O>;
   /** Functions around each call of a processor. The first one is the outermost. See `Middleware`. */
   readonly middleware?: readonly Middleware[];
-  /** Maximum number of concurrent runs. Default: 64. */
+  /** Maximum number of concurrent runs. A batch counts as one. Default: 64. */
   readonly slots?: number;
   /**
    * Maximum number of runs that wait for a slot in this process. `slots` plus `prefetch` must not exceed 4,096.
-   * Default: the greater of 256 and `slots`, reduced if necessary to fit that limit.
+   * Default: the greater of 256 and `slots`, reduced if necessary to fit that limit. A full batch counts as one run.
    */
   readonly prefetch?: number;
   /**
@@ -187,7 +192,7 @@ export class Worker<T extends TaskMap<T> = AnyTasks, O = never> {
     checkCodecOption(codec);
     checkRetryRuleOption(retryRule);
     const middleware = checkMiddleware(options.middleware);
-    const { processors, managed } = checkProcessors(runtime.clock, options.processors, {
+    const { processors, managed, batches } = checkProcessors(runtime.clock, options.processors, {
       codec,
       middleware,
       stepRetry: stepRetryOf(options),
@@ -216,6 +221,7 @@ export class Worker<T extends TaskMap<T> = AnyTasks, O = never> {
       incarnation,
       processors,
       managed,
+      batches,
       codec,
       retryRule,
       slots,
@@ -314,19 +320,26 @@ function checkProcessors(
   clock: Clock,
   given: unknown,
   shared: SharedOptions,
-): { processors: Map<string, Processor>; managed: Map<ManagedProcessor, string> } {
+): { processors: Map<string, Processor>; managed: Map<ManagedProcessor, string>; batches: Map<string, BatchSettings> } {
   if (typeof given !== 'object' || given === null || Array.isArray(given)) {
     const remedy = 'give an object with a function for each name, { greet: async (args, context) => result }';
     throw invalid(`processors is ${shown(given)}: ${remedy}`);
   }
   const processors = new Map<string, Processor>();
   const managed = new Map<ManagedProcessor, string>();
+  const batches = new Map<string, BatchSettings>();
   for (const [name, processor] of Object.entries(given)) {
     checkName(name, 'a processor');
+    if (isBatch(processor)) {
+      const { settings, single } = batchOf(name, processor);
+      batches.set(name, settings);
+      processors.set(name, decodingWith(shared.codec, around(shared.middleware, single)));
+      continue;
+    }
     processors.set(name, decodingWith(shared.codec, processorOf(clock, name, processor, shared)));
     if (isManaged(processor)) managed.set(processor, name);
   }
-  if (processors.size > 0 && processors.size <= processorsMax) return { processors, managed };
+  if (processors.size > 0 && processors.size <= processorsMax) return { processors, managed, batches };
   const note = processors.size === 0 ? '; only own properties count, not the methods of a class' : '';
   throw invalid(`${processors.size} processors: give 1 to ${processorsMax}${note}`);
 }

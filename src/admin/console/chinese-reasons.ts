@@ -46,6 +46,7 @@ export const chineseReasons: Readonly<Record<ShownReasonCode, string>> = {
   suspect: '完全空闲的执行器：此运行的执行器已失联 {lost} 次，可能由它引起，因此必须单独执行',
   strategy: '可用的执行器，但调度策略无法选出：{error}',
   slot: '执行器 {worker} 的槽位[；{deadlock}]',
+  batch: '执行器 {worker} 上的批次：它需要一个槽位，并且最多等待 {waitMs} 毫秒以凑满 {size} 个运行[；{deadlock}]',
   freeSlot:
     '[执行器 {worker} ][{workers} 个执行器中任意一个]的空闲槽位；{processor} 有 {ready} 个运行已就绪[；执行器 {serialWorker} 对每个处理器一次只执行一个运行][；{deadlock}]',
   otherSlot: '其他执行器的空闲槽位，不使用 {avoided|、}[，以及另外 {more} 个]',

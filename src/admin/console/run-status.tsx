@@ -138,7 +138,7 @@ function Help({ run, flow, onSignal, onChanged }: StatusProps): VNode {
 // biome-ignore format: a list of codes
 const workerCodes = [
   'noWorker', 'noRoutedWorker', 'noStepsWorker', 'noArtifactsWorker', 'noBroadcastWorker', 'workerLacks', 'workersLack',
-  'workersBlocked', 'workersReserved', 'suspect', 'strategy', 'slot', 'freeSlot', 'otherSlot',
+  'workersBlocked', 'workersReserved', 'suspect', 'strategy', 'slot', 'batch', 'freeSlot', 'otherSlot',
 ];
 
 /** The page that shows the cause of a wait, if there is one. */

@@ -1,4 +1,4 @@
-import { AsyncLocalStorage } from 'node:async_hooks';
+import { AsyncLocalStorage, AsyncResource } from 'node:async_hooks';
 
 const origins = new AsyncLocalStorage<object | undefined>();
 let count = 0;
@@ -11,6 +11,11 @@ export async function withOrigin(origin: object | undefined, call: () => unknown
   } finally {
     if (--count === 0) origins.disable();
   }
+}
+
+/** Returns `fn` such that it sees the present values of each `AsyncLocalStorage`, and not those of its caller. */
+export function inPresentContext<A extends unknown[], R>(fn: (...args: A) => R): (...args: A) => R {
+  return AsyncResource.bind(fn);
 }
 
 export function asyncOrigin(): object | undefined {

@@ -2,6 +2,7 @@ import { assert, invalid } from '../../base/errors.js';
 import type { Logger } from '../../base/logger.js';
 import { copyable, copyTraps, SignalContext } from '../../base/signal-context.js';
 import { describeThrown } from '../../base/thrown.js';
+import { stepsInBatch } from '../../model/batches.js';
 import type { Retry } from '../../model/job-definition.js';
 import type { Labels } from '../../model/labels.js';
 import { type PayloadCodec, payloadText, resultValue } from '../../model/payload.js';
@@ -242,6 +243,7 @@ export class Attempt extends HeldLease {
     }
     if (this.#execution === undefined) {
       if (this.#hasEnded) return tooLate(kind, name);
+      if (this.batch !== undefined) return Promise.reject(invalid(stepsInBatch));
       if (ownSlots(this.processor) !== undefined) {
         return Promise.reject(
           invalid(`middleware can't use ${kind} around a thread or process: use it in the processor`),

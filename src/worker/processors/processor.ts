@@ -1,5 +1,7 @@
+import { isPlain } from '../../base/credentials.js';
 import { invalid } from '../../base/errors.js';
 import { isGeneratorFunction, shown } from '../../base/options.js';
+import type { BatchSettings } from '../../model/batches.js';
 import type { Retry } from '../../model/job-definition.js';
 import type { Labels } from '../../model/labels.js';
 import { decodePayload, type PayloadCodec } from '../../model/payload.js';
@@ -94,6 +96,7 @@ export interface FlowProcessor<A = any, R = unknown, C = ProcessorContext> exten
   readonly run: JsonProcessor<A, R, C>;
   readonly bytes?: undefined;
   readonly schema?: undefined;
+  readonly batch?: undefined;
 }
 
 /** The context's fields for the run's key, its labels, its scheduled time, its parent or parts, and its upstream runs. */
@@ -115,6 +118,8 @@ export type JsonProcessor<A = any, R = unknown, C = RunContext> = (args: A, cont
 /** A processor that gets its arguments as bytes instead of JSON. */
 export interface BytesProcessor<R = unknown, C = RunContext> extends StepDefaults {
   readonly bytes: true;
+  readonly batch?: undefined;
+  readonly schema?: unknown;
   readonly run: (args: Uint8Array, context: C) => R | Promise<R>;
 }
 
@@ -131,7 +136,36 @@ export interface SchemaProcessor<I = unknown, O = I, R = unknown, C = RunContext
   readonly schema: StandardSchema<I, O>;
   readonly run: (args: O, context: C) => R | Promise<R>;
   readonly bytes?: undefined;
+  readonly batch?: undefined;
 }
+
+/**
+ * A processor that gets several runs in one call, which takes one slot. Clients submit single items, and each run keeps its
+ * own id, attempts, timeout, log and result. Middleware is called for each run. `A` is the type of an item, and `R` that of
+ * its result. A batch processor runs in the worker's own thread and can't use steps, but a flow can `call` it.
+ */
+// biome-ignore lint/suspicious/noExplicitAny: as in `JsonProcessor`
+export interface BatchProcessor<A = any, R = unknown> {
+  readonly batch: BatchSettings;
+  readonly bytes?: undefined;
+  readonly stepRetry?: undefined;
+  /**
+   * Checks each item, as in a `SchemaProcessor`. An item that doesn't match is left out of the call. With a schema, the
+   * compiler can't infer the parameters of `run`, so write their types.
+   */
+  // biome-ignore lint/suspicious/noExplicitAny: the schema may accept more than it returns
+  readonly schema?: StandardSchema<any, A>;
+  /**
+   * Returns one entry for each item, in the same order: the run's result, or an `Error` that fails only this run, or a
+   * promise of either. If `run` throws, all runs of the batch fail with that error. A run that has failed before gets a
+   * call of its own for its last attempt, so one bad item doesn't make dead letters of the others.
+   *
+   * `contexts[i]` belongs to `items[i]`. Its `signal` concerns that run alone, so don't abort the whole call with it.
+   */
+  readonly run: (items: A[], contexts: RunContext[]) => BatchResults<R> | Promise<BatchResults<R>>;
+}
+
+type BatchResults<R> = readonly (R | Error | Promise<R | Error>)[];
 
 /**
  * A processor in a file of its own. Use it for long computations, for code that may crash, and for code that must be
@@ -186,17 +220,26 @@ export interface ManagedProcessor<A = any, R = unknown, C = RunContext> extends 
 export type ProcessorType<S, A = any, R = unknown, C = RunContext> = (settings: S) => ManagedProcessor<A, R, C>;
 
 /**
- * Two kinds of processors have a `run`. The compiler tells them apart by `bytes`, and so infers the parameters of `run`,
- * only if each member of the union declares that property.
+ * Several kinds of processors have a `run`. The compiler tells them apart by these properties, and so infers the
+ * parameters of `run`, only if each member of the union declares them.
  */
-type NotBytes<P> = P & { readonly bytes?: unknown };
+type NotBytes<P> = P & {
+  readonly bytes?: unknown;
+  readonly batch?: unknown;
+  readonly schema?: unknown;
+  readonly stepRetry?: unknown;
+};
 
 export type WithoutRun<A, R, C> = NotBytes<JsonProcessor<A, R, C> | ManagedProcessor<A, R, C> | FileProcessor>;
 
 // biome-ignore lint/suspicious/noExplicitAny: the map declares what clients submit, and the schema may accept more
 type AnyInput = any;
 
-type Decoding<A, R, C> = WithoutRun<A, R, C> | SchemaProcessor<AnyInput, A, R, C> | FlowProcessor<A, R, C>;
+type Decoding<A, R, C> =
+  | WithoutRun<A, R, C>
+  | SchemaProcessor<AnyInput, A, R, C>
+  | FlowProcessor<A, R, C>
+  | BatchProcessor<A, R>;
 
 /**
  * The type of the processor named `P`. The task map `T` declares the argument and result types of each processor.
@@ -206,7 +249,9 @@ type Decoding<A, R, C> = WithoutRun<A, R, C> | SchemaProcessor<AnyInput, A, R, C
  */
 export type ProcessorOf<T extends TaskMap<T>, P extends ProcessorName<T>> =
   | (T[P] extends { readonly parsed: infer O }
-      ? SchemaProcessor<T[P]['args'], O, T[P]['result'], ProcessorContext<T>>
+      ?
+          | SchemaProcessor<T[P]['args'], O, T[P]['result'], ProcessorContext<T>>
+          | (BatchProcessor<O, T[P]['result']> & { readonly schema: StandardSchema<T[P]['args'], O> })
       : Uint8Array extends T[P]['args']
         ? unknown extends T[P]['args']
           ? Decoding<T[P]['args'], T[P]['result'], ProcessorContext<T>>
@@ -222,6 +267,7 @@ type Untyped<O> =
   | WithoutRun<any, unknown, ProcessorContext>
   | BytesProcessor<unknown, ProcessorContext>
   | FlowProcessor<O>
+  | BatchProcessor
   | SchemaProcessor<unknown, O, unknown, ProcessorContext>;
 
 /** The processors of a worker without a task map. The compiler infers `O`, the outputs of their schemas. */
@@ -279,6 +325,8 @@ function problemOf(given: unknown): string {
   if (isManaged(given))
     return "is an object with a process() method, which a processor file can't export: export a function, or pass the object in the worker's 'processors' option";
   const { bytes, run, schema } = (given ?? {}) as Record<string, unknown>;
+  if (isBatch(given))
+    return "is a batch processor, which a processor file can't export: pass the object in the worker's 'processors' option";
   if (schema !== undefined && bytes !== true) {
     if (!isStandardSchema(schema))
       return 'has a schema that is not a Standard Schema: give one such as z.object({ … }), from zod 3.24, valibot 1 or later';
@@ -288,6 +336,16 @@ function problemOf(given: unknown): string {
   if (typeof run !== 'function') return `is ${shown(given)}, not a function: give (args, context) => result`;
   if (bytes === true || isFlow(given)) return problemOf(run);
   return 'is an object with a run() method but without bytes: true; add that property or a schema, or give a function to get arguments as JSON';
+}
+
+/** A processor may have a field `batch` for its own use, such as a list, a method, or the settings of a managed one. */
+export function isBatch(given: unknown): given is BatchProcessor {
+  if (typeof given !== 'object' || given === null) return false;
+  const { batch } = given as { readonly batch?: unknown };
+  if (isManaged(given)) return 'size' in Object(batch) && 'waitMs' in Object(batch);
+  return typeof batch === 'object'
+    ? batch !== null && !Array.isArray(batch) && isPlain(batch)
+    : typeof batch === 'number';
 }
 
 export function isManaged(given: unknown): given is ManagedProcessor {

@@ -9,17 +9,23 @@ import { checkOptions, type OptionNames, shown } from '../../base/options.js';
 import { stepList } from '../../client/jobs/step-list.js';
 import { checkedLabels } from '../../model/labels.js';
 import { checkCodecOption, encodePayload, type PayloadCodec, resultValue } from '../../model/payload.js';
+import { formatRunId, parseRunId } from '../../model/run-id.js';
 import type { RunStep } from '../../model/steps.js';
 import type { ResultValue } from '../../model/tasks.js';
 import { taskd } from '../../net/wire/generated/messages.js';
 import { type Report, throttleOf } from '../attempts/report.js';
 import type { Throttle } from '../attempts/run-error.js';
+import { LeaseBatch } from '../batch-queue.js';
+import { HeldLease } from '../lease-core.js';
+import { batchOf } from '../processors/batch-processor.js';
 import { checkMiddleware } from '../processors/middleware.js';
 import {
+  type BatchProcessor,
   type BytesProcessor,
   callable,
   checkManaged,
   type FlowProcessor,
+  isBatch,
   isManaged,
   type Processor,
   type ProcessorContext,
@@ -92,6 +98,9 @@ type AnyProcessor<A, R, O> =
  * `Date.now()` doesn't follow that clock. As in a real run, the processor is executed again from its first line after a
  * wait (the first 100 times), and after a cancel if it has stored steps. Rejects with INVALID if a wait can never end,
  * or if `children` lacks a processor that is called.
+ *
+ * For a `BatchProcessor`, pass the items of one batch as a list. You get a list with the outcome of each. Their runs have
+ * consecutive ids, and share the other options.
  */
 export function runProcessor<A, R, O = unknown>(
   processor: AnyProcessor<A, R, O>,
@@ -103,12 +112,17 @@ export function runProcessor<A, R, O = unknown>(
   args?: NoInfer<A> | Uint8Array,
   options?: AttemptOptions,
 ): Promise<AttemptOutcome<ResultValue<Awaited<R>>>>;
+export function runProcessor<A, R>(
+  processor: BatchProcessor<A, R>,
+  items: readonly NoInfer<A>[],
+  options?: AttemptOptions,
+): Promise<AttemptOutcome<ResultValue<Exclude<R, Error>>>[]>;
 export async function runProcessor(
   // biome-ignore lint/suspicious/noExplicitAny: as in `JsonProcessor`
-  processor: AnyProcessor<any, unknown, any>,
+  processor: AnyProcessor<any, unknown, any> | BatchProcessor,
   args?: unknown,
   options: AttemptOptions = {},
-): Promise<AttemptOutcome<unknown>> {
+): Promise<AttemptOutcome<unknown> | AttemptOutcome<unknown>[]> {
   checkOptions(options, 'runProcessor', attemptOptions);
   checkCodecOption(options.codec);
   checkMiddleware(options.middleware);
@@ -117,6 +131,7 @@ export async function runProcessor(
   if (typeof processor === 'object' && processor !== null && 'file' in processor && !isManaged(processor)) {
     throw invalid("runProcessor doesn't load files: import the processor, and pass it");
   }
+  if (isBatch(processor)) return runBatch(processor, args, options);
   const stepRetry = stepRetryOf(processor) ?? stepRetryOf(options);
   if (!isManaged(processor))
     return runAttempt(withStepRetry(stepRetry, callable('runProcessor', processor)), args, options);
@@ -127,6 +142,33 @@ export async function runProcessor(
   } finally {
     await processor.close?.();
   }
+}
+
+async function runBatch(
+  given: BatchProcessor,
+  items: unknown,
+  options: AttemptOptions,
+): Promise<AttemptOutcome<unknown>[]> {
+  const { settings, single } = batchOf(options.processor ?? 'runProcessor', given);
+  if (!Array.isArray(items) || items.length > settings.size) {
+    const got = Array.isArray(items) ? `${items.length} items` : shown(items);
+    throw invalid(`runProcessor got ${got} for a batch processor: give a list of at most ${settings.size} items`);
+  }
+  const { codec = testJson } = options;
+  const { shard, run } = parseRunId(options.runId ?? '0:1');
+  const runs = items.map((item, index) =>
+    TestRun.create(single, encodePayload(item, 'the arguments', codec), {
+      ...options,
+      runId: formatRunId(shard, run + index),
+    }),
+  );
+  const batch = new LeaseBatch<HeldLease>();
+  // This lease holds up the call until all runs have started.
+  const last = new HeldLease(0, 0);
+  batch.leases.add(last);
+  const endings = runs.map((each) => Object.assign(each, { batch }).finish());
+  batch.leave(last);
+  return (await Promise.all(endings)).map((ending) => outcomeOf(ending!, codec));
 }
 
 async function runAttempt(

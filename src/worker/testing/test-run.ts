@@ -9,11 +9,15 @@ import type { Clock, Timer } from '../../runtime/clock.js';
 import { NodeClock } from '../../runtime/node/node-clock.js';
 import { Attempt } from '../attempts/attempt.js';
 import { failureReport, type Report, ReportedFailure, resultReport } from '../attempts/report.js';
+import { LeaseBatch } from '../batch-queue.js';
+import type { HeldLease } from '../lease-core.js';
+import { batchOf } from '../processors/batch-processor.js';
 import { around, type Middleware } from '../processors/middleware.js';
 import {
   callable,
   decodingWith,
   hasJsonRun,
+  isBatch,
   type Processor,
   type ProcessorContext,
   type Related,
@@ -59,7 +63,7 @@ export interface AttemptOptions extends Related, StepDefaults {
   readonly signals?: readonly TestSignal[];
   /**
    * What `call` runs, by the name of the child's processor. A function or a `{ schema, run }` is the processor. It gets
-   * one attempt, and can use steps too. Any other value is the child's result.
+   * one attempt, and can use steps too. A `{ batch, run }` is called for each child separately. Any other value is the child's result.
    */
   readonly children?: Readonly<Record<string, TestChild | object | string | number | boolean | null | undefined>>;
 }
@@ -95,6 +99,8 @@ interface Family {
 /** @internal */
 export class TestRun {
   readonly journal: MemoryJournal;
+  /** For a batch processor. Set it before `finish`. */
+  batch: LeaseBatch<HeldLease> | undefined;
   readonly #processor: Processor;
   readonly #arguments: Uint8Array;
   readonly #options: AttemptOptions;
@@ -170,6 +176,7 @@ export class TestRun {
       const report = failureReport(error, attempt.stopCause);
       return { report, error: error instanceof ReportedFailure ? error.original : error };
     } finally {
+      attempt.batch?.leave(attempt);
       await attempt.cleanUp();
       this.journal.detach();
       for (const timer of timers) timer.cancel();
@@ -188,6 +195,7 @@ export class TestRun {
     const attempt = new Attempt(dispatch, shard, this.#processor, {
       write: (_, { text, progress }) => (progress == null ? onLog?.(text!) : onProgress?.(progress, text!)),
     });
+    if (this.batch !== undefined) (attempt.batch = this.batch).leases.add(attempt);
     attempt.related = options;
     attempt.stepRetry = options.stepRetry;
     attempt.app = options.app ?? 'test';
@@ -210,8 +218,10 @@ export class TestRun {
       throw invalid(`the processor calls "${name}": pass that processor or its result, as in children: { ${name}: … }`);
     }
     const given = children[name];
-    const processor =
-      typeof given === 'function' || hasJsonRun(given)
+    const isBatched = isBatch(given) && 'run' in given;
+    const processor = isBatched
+      ? batchOf(name, given).single
+      : typeof given === 'function' || hasJsonRun(given)
         ? withStepRetry(stepRetryOf(given), callable(name, given))
         : () => given;
     const options = {
@@ -229,6 +239,7 @@ export class TestRun {
     };
     const startMs = Math.max(nowMs + (child.delayMs ?? 0), child.runAtMs ?? 0);
     const run = new TestRun(processor, child.arguments!, options, this.#family, startMs);
+    if (isBatched) run.batch = new LeaseBatch();
     const ending = await run.finish();
     if (ending === undefined) return run.journal.endlessWaits;
     const { result, error = '', errorCopy = '' } = ending.report;

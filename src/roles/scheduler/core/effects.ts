@@ -2,6 +2,7 @@ import { taskd } from '../../../net/wire/generated/messages.js';
 import type { StoredRecord } from '../../../storage/batch/record.js';
 import { externalIdOf } from './dispatch/external-ids.js';
 import type { LeaseNote } from './dispatch/lease-notes.js';
+import { isSuspect } from './dispatch/ready-queue.js';
 import type { Session } from './dispatch/session.js';
 import { noBytes } from './hot-records.js';
 import type { Replayer } from './replayer.js';
@@ -111,6 +112,8 @@ export interface DispatchEffect {
   readonly number: number;
   /** True if the worker must ask for permission (BeginLeases) before it calls the processor. */
   readonly guarded: boolean;
+  /** See `Dispatch.alone`. */
+  readonly alone: boolean | null;
   /** The attempt must not start after this time, on the owner's monotonic clock. */
   readonly startByMs: number | null;
   /** The submitter's trace context, or empty. */
@@ -173,12 +176,19 @@ export function dispatchOf(state: ShardState, row: number, session: Session): Di
     timeoutMs: specs.at(runs.spec.get(row)).timeoutMs,
     number: session.dispatched(runs, row),
     guarded: runs.hasFlag(row, Flag.UNBEGUN),
+    alone: session.batchOf(queues.of(row)) === undefined ? null : needsOwnBatch(state, row),
     startByMs: state.deadlines.startByMs(row),
     traceparent: state.traces.of(runs.id.get(row)),
     links,
     arguments: state.argumentsOf(row),
     argumentsAt: runs.argumentsAt(row),
   };
+}
+
+/** True if the run may be the one that fails its batches or kills their workers, and others must not end with it. */
+function needsOwnBatch({ runs, specs }: ShardState, row: number): boolean {
+  const failed = runs.attempts.get(row);
+  return isSuspect(runs, row) || (failed > 0 && failed + 1 >= specs.at(runs.spec.get(row)).attemptsMax);
 }
 
 /** Returns the effect that lets a session adopt an attempt. It needs no log read, so no later dispatch overtakes it. */

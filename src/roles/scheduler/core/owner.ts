@@ -278,6 +278,7 @@ export class Owner implements Observer {
 
   /** Adds a RunLeased. The lease counts against the limits of the worker and the app before it is read back. */
   grant(row: number, queue: ReadyQueue, session: Session, value: Uint8Array): void {
+    session.batchOf(queue)?.granted(this.#monoMs);
     this.sessions.useCredit(session, queue);
     queue.app.leasing++;
     session.leasing++;
@@ -534,6 +535,7 @@ export class Owner implements Observer {
     const row = runs.find(run);
     if (row === 0 || session.isSuperseded || session.isFenced || !runs.isLeased(row)) return;
     if (!this.#isInApp(row, session) || runs.lease.get(row) !== token || runs.hasMark(row, Mark.REPORTED)) return;
+    session.gaveBack();
     this.#ends.handBack(row);
   }
 

@@ -2,6 +2,7 @@ import { ErrorCode, notReady, Retry, TaskdError } from '../../../base/errors.js'
 import { nameLengthMax } from '../../../base/limits.js';
 import { adoptionRulesMissing } from '../../../model/adoption.js';
 import { tagsMax } from '../../../model/policy-rules.js';
+import { batchSizeMax, batchWaitMsMax } from '../../../model/batches.js';
 import { replayRulesGateway } from '../../../model/replay-rules.js';
 import { formatRunId } from '../../../model/run-id.js';
 import type { Peer, ServerCall, ServerStream } from '../../../net/rpc/service.js';
@@ -134,6 +135,11 @@ export class SessionService {
       tags: [...request.tags],
       slots: request.slots,
       processorSlots: [...request.processorSlots],
+      batches: request.batches.map(({ processor, size, waitMs }) => ({
+        processor: processor!,
+        size: size!,
+        waitMs: waitMs!,
+      })),
       announces: request.announces,
       readsArtifacts: request.readsArtifacts,
       takesSteps: request.takesSteps,
@@ -327,6 +333,11 @@ function attachProblem(request: taskd.AttachRequest): string | undefined {
   if (capacity < 1 || capacity > capacityMax) return `the capacity is ${capacity}; 1 to ${capacityMax} are allowed`;
   if (processors.length > processorsMax) {
     return `there are ${processors.length} processors; at most ${processorsMax} are allowed`;
+  }
+  const isWrong = ({ processor, size, waitMs }: taskd.ProcessorBatch.$Properties): boolean =>
+    !processors.includes(processor!) || size! < 1 || size! > batchSizeMax || waitMs! > batchWaitMsMax;
+  if (request.batches.length > processors.length || request.batches.some(isWrong)) {
+    return `a batch needs a listed processor, a size from 1 to ${batchSizeMax}, and a wait of at most ${batchWaitMsMax} ms`;
   }
   const long = processors.find((name) => Buffer.byteLength(name) > nameLengthMax);
   if (long !== undefined) return `a processor's name has more than ${nameLengthMax} bytes`;

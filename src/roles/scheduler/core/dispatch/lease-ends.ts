@@ -88,13 +88,18 @@ export class LeaseEnds {
     const note = this.#state.notes.of(row);
     if (runs.timer.get(row) !== 0 && note === undefined) return;
     if (runs.state.get(row) === RunState.CANCELLING) this.setTimer(row, killGraceMs);
-    else if (note === undefined) this.#setTimeoutTimer(row, timeoutGraceMs);
+    else if (note === undefined) this.#setTimeoutTimer(row, timeoutGraceMs + this.#collectMs(row, session));
     else {
       // The attempt may have ended in time, with its report held up for want of an adopter.
       const { timeoutMs } = this.#state.specs.at(runs.spec.get(row));
       const leftMs = timeoutMs + timeoutGraceMs - this.#state.ageMs(note.begunMs);
       if (timeoutMs !== 0) this.setTimer(row, Math.max(leftMs, adoptedGraceMs));
     }
+  }
+
+  /** How long the lease may wait for its batch, before its attempt and its timeout begin. */
+  #collectMs(row: number, session: Session): number {
+    return session.info.batches?.length ? (session.batchOf(this.#state.queues.of(row))?.settings.waitMs ?? 0) : 0;
   }
 
   forgetSession(session: Session): void {

@@ -106,8 +106,9 @@ export class Router {
     let free = (among ?? this.#eligible(queue)).filter((session) => this.hasRoomAt(session, queue, monoMs));
     if (route?.zone && free[0]?.info.zone === route.zone) free = free.filter(({ info }) => info.zone === route.zone);
     if (free.length === 0) return undefined;
-    if (!route?.strategy) return free.reduce((least, session) => (session.rank < least.rank ? session : least));
-    return this.#ask(choice, queue, key, new Set(free));
+    if (route?.strategy) return this.#ask(choice, queue, key, new Set(free));
+    const collector = free.find((session) => session.batchOf(queue)?.isCollecting(monoMs));
+    return collector ?? free.reduce((least, session) => (session.rank < least.rank ? session : least));
   }
 
   /** For a sticky strategy, the session that gets the runs of the queue now. */

@@ -22,6 +22,12 @@ const soleIsolationMs = 10_000;
 const toUtf8 = new TextEncoder();
 const isBefore = (a: Offer, b: Offer): boolean => a.rank < b.rank;
 
+/** The sessions that serve a ready queue and can accept more runs. */
+class Offers extends Heap<Offer> {
+  /** The session that was picked last, if it runs the queue's processor in batches. */
+  collector: Session | undefined;
+}
+
 /** All sessions of a shard, the current session of each worker, and the sessions that can get leases. */
 export class SessionTable {
   readonly blocked: BlockedWorkers = new BlockedWorkers();
@@ -33,8 +39,7 @@ export class SessionTable {
   readonly #anyByApp: Map<number, number> = new Map<number, number>();
   readonly #free: number[] = [];
   readonly #current: Map<string, Session> = new Map<string, Session>();
-  /** For each ready queue, the sessions that serve it and can accept more runs. */
-  readonly #heaps = new WeakMap<ReadyQueue, Heap<Offer>>();
+  readonly #heaps = new WeakMap<ReadyQueue, Offers>();
   readonly #removed: (session: Session) => void;
   /** Changes whenever a session is attached or detached. */
   version = 0;
@@ -184,7 +189,7 @@ export class SessionTable {
     for (const offer of session.offers) {
       if (offer.index >= 0) continue;
       let heap = this.#heaps.get(offer.queue);
-      if (heap === undefined) this.#heaps.set(offer.queue, (heap = new Heap(isBefore)));
+      if (heap === undefined) this.#heaps.set(offer.queue, (heap = new Offers(isBefore)));
       offer.rank = session.rank;
       heap.push(offer);
     }
@@ -202,16 +207,24 @@ export class SessionTable {
 
   /**
    * Chooses the session for the next run of this queue. Of the sessions that can accept the run, the one with the
-   * lowest `Session.rank` wins. Returns undefined if no session can accept it.
+   * lowest `Session.rank` wins. But a batch that has begun to collect is filled first, so that a trickle of runs isn't
+   * spread over all workers. Returns undefined if no session can accept the run.
    */
   pick(queue: ReadyQueue, monoMs: number): Session | undefined {
     const heap = this.#heaps.get(queue);
     if (heap === undefined) return undefined;
+    const { collector } = heap;
+    if (collector?.batchOf(queue)!.isCollecting(monoMs)) {
+      if (this.mayLease(collector, monoMs) && collector.hasRoom(queue, monoMs)) return collector;
+    }
     for (let offer = heap.peek(); offer !== undefined; offer = heap.peek()) {
       const { session } = offer;
       if (!this.mayLease(session, monoMs) || !session.hasRoom(queue, monoMs)) heap.remove(offer);
       else if (session.rank > offer.rank) this.#rerank(offer);
-      else return session;
+      else {
+        heap.collector = session.batchOf(queue) && session;
+        return session;
+      }
     }
     return undefined;
   }
@@ -225,7 +238,7 @@ export class SessionTable {
    * Counts a lease against the session's limit, and advances the session's position in weighted fair queuing.
    *
    * `session.key` is the session's virtual finish time. The session with the lowest key gets the next run, and each
-   * lease adds 1 / weight to its key. Before that addition, a key below the app's virtual time (`app.pickedKey`) is
+   * lease or full batch adds 1 / weight to its key. Before that addition, a key below the app's virtual time (`app.pickedKey`) is
    * raised to that time. Otherwise a new or idle session would have a far lower key than the others, and would get
    * every run until it caught up.
    */
@@ -233,7 +246,7 @@ export class SessionTable {
     const { app } = queue;
     const from = Math.max(session.key, app.pickedKey);
     app.pickedKey = from;
-    session.key = from + 1 / (session.info.weight || weightDefault);
+    session.key = from + 1 / ((session.info.weight || weightDefault) * (session.batchOf(queue)?.settings.size ?? 1));
     session.useCredit(queue);
   }
 

@@ -1,7 +1,9 @@
 import type { HeapEntry } from '../../../../base/heap.js';
+import type { BatchSettings } from '../../../../model/batches.js';
 import type { taskd } from '../../../../net/wire/generated/messages.js';
 import { RunList } from '../runs/run-list.js';
 import type { RunTable } from '../runs/run-table.js';
+import { BatchCredit, batchLeasesMax } from './batch-credit.js';
 import { Credit } from './credit.js';
 import { Lacks } from './lacks.js';
 import type { ReadyQueue } from './ready-queue.js';
@@ -26,6 +28,8 @@ export interface SessionInfo {
   readonly slots?: number;
   /** Like `slots`, for each of `processors`. 0 means that only `slots` limits the processor. */
   readonly processorSlots?: readonly number[];
+  /** The batch processors among `processors`. */
+  readonly batches?: readonly (BatchSettings & { readonly processor: string })[];
   /** True if the worker announces its starts, and asks permission to start single-attempt runs. See starts.ts. */
   readonly announces?: boolean;
   /** True if the worker can load arguments that are artifacts. */
@@ -153,6 +157,15 @@ export class Session {
   readonly #credit: Credit;
   /** Lease limits by processor. Only processors limited by `processorSlots` have one. */
   readonly #ownCredits = new Map<string, Credit>();
+  /** By processor. Undefined if the worker has no batch processor. */
+  readonly #batches: Map<string, BatchCredit> | undefined;
+  /** The sum of their leases. */
+  #batchLeases = 0;
+  /**
+   * True if a worker with batches has returned a lease for want of a slot, until a slot is free. Incomplete batches use no
+   * credit, so it would otherwise get the same runs again.
+   */
+  #isOverrun = false;
   /**
    * A ring buffer with the `RunTable` rows of the most recently dispatched runs, indexed by dispatch number. Empty if
    * the worker doesn't announce starts.
@@ -161,7 +174,7 @@ export class Session {
   #dispatchedTotal = 0;
   /** The virtual finish time in weighted fair queuing. See `SessionTable.useCredit`. */
   key = 0;
-  /** True if the worker serves several shards and has no free slot. See `SessionPingRequest.is_full`. */
+  /** See `SessionPingRequest.is_full`. */
   #isFull = false;
   /** See `SessionPingRequest.is_deadlocked`. */
   isDeadlocked = false;
@@ -185,12 +198,24 @@ export class Session {
     info.processors.forEach((name, i) => {
       if (processorSlots?.[i]) this.#ownCredits.set(name, new Credit(processorSlots[i], capacity));
     });
-    this.#dispatched = new Uint32Array(announces === true ? 2 ** Math.ceil(Math.log2(capacity + 1) + 1) : 0);
+    if (info.batches?.length) {
+      this.#batches = new Map(info.batches.map((each) => [each.processor, new BatchCredit(each, this.#credit)]));
+    }
+    const leasesMax = capacity + (this.#batches === undefined ? 0 : batchLeasesMax);
+    this.#dispatched = new Uint32Array(announces === true ? 2 ** Math.ceil(Math.log2(leasesMax + 1) + 1) : 0);
   }
 
-  /** See `Credit.inUse`. */
+  /** Like `Credit.inUse`, but counts each lease of a batch. */
   get inUse(): number {
-    return this.#credit.inUse;
+    if (this.#batches === undefined) return this.#credit.inUse;
+    let inUse = this.#credit.inUse + this.#batchLeases;
+    for (const { full } of this.#batches.values()) inUse -= full;
+    return inUse;
+  }
+
+  /** Undefined unless the worker runs the queue's processor in batches. */
+  batchOf(queue: ReadyQueue): BatchCredit | undefined {
+    return this.#batches?.get(queue.processor);
   }
 
   /** True if the worker may get the runs of this queue. */
@@ -220,13 +245,23 @@ export class Session {
   setFull(isFull: boolean): boolean {
     const isFreed = this.#isFull && !isFull;
     this.#isFull = isFull;
+    this.#isOverrun &&= isFull;
     return isFreed;
   }
 
   hasRoom(queue: ReadyQueue | undefined, monoMs: number): boolean {
-    if (!this.#credit.hasRoom(monoMs)) return false;
+    if (this.#batches === undefined ? !this.#credit.hasRoom(monoMs) : !this.#hasRoomBeside(queue, monoMs)) return false;
     if (this.isSerial && queue !== undefined && this.#inUseBy?.has(queue.processor)) return false;
     return queue === undefined || (this.#ownCredit(queue)?.hasRoom(monoMs) ?? true);
+  }
+
+  /** For a worker with batch processors. Without a queue, true if it may have room for any. */
+  #hasRoomBeside(queue: ReadyQueue | undefined, monoMs: number): boolean {
+    if (this.#isOverrun) return false;
+    if (queue === undefined) return this.#batchLeases > 0 || this.#credit.hasRoom(monoMs);
+    const batch = this.batchOf(queue);
+    if (batch === undefined) return this.#credit.hasRoom(monoMs);
+    return this.#batchLeases < batchLeasesMax && (batch.isIncomplete || this.#credit.hasRoom(monoMs));
   }
 
   /**
@@ -235,7 +270,9 @@ export class Session {
    */
   useCredit(queue: ReadyQueue): void {
     this.wasAlone = false;
-    this.#credit.inUse++;
+    const batch = this.batchOf(queue);
+    if (batch === undefined) this.#credit.inUse++;
+    else batch.use();
     this.#count(queue, 1);
     const own = this.#ownCredit(queue);
     if (own !== undefined) own.inUse++;
@@ -243,7 +280,9 @@ export class Session {
 
   /** Frees the credit of a lease. If the worker reported the end of the attempt, call `attemptEnded` instead. */
   freeCredit(queue: ReadyQueue): void {
-    this.#credit.inUse--;
+    const batch = this.batchOf(queue);
+    if (batch === undefined) this.#credit.inUse--;
+    else batch.free();
     this.#count(queue, -1);
     const own = this.#ownCredit(queue);
     if (own !== undefined) own.inUse--;
@@ -251,9 +290,15 @@ export class Session {
 
   /** Frees the credit of an attempt that has ended. */
   attemptEnded(queue: ReadyQueue, monoMs: number): void {
-    this.#credit.attemptEnded(monoMs);
+    (this.batchOf(queue) ?? this.#credit).attemptEnded(monoMs);
+    this.#isOverrun = false;
     this.#count(queue, -1);
     this.#ownCredit(queue)?.attemptEnded(monoMs);
+  }
+
+  /** Call this when the worker itself has returned a lease. */
+  gaveBack(): void {
+    this.#isOverrun = this.#isFull;
   }
 
   /** See `Credit.leaseReturned`. */
@@ -306,6 +351,7 @@ export class Session {
   }
 
   #count(queue: ReadyQueue, change: number): void {
+    if (this.batchOf(queue) !== undefined) this.#batchLeases += change;
     if (this.#inUseBy === undefined) return;
     const count = (this.#inUseBy.get(queue.processor) ?? 0) + change;
     if (count > 0) this.#inUseBy.set(queue.processor, count);

@@ -4,6 +4,7 @@ import type { Decisions } from '../decisions.js';
 import type { EffectQueue } from '../effects.js';
 import { Flag, Mark, Place } from '../runs/run-table.js';
 import type { ShardState } from '../shard-state.js';
+import type { BatchCredit } from './batch-credit.js';
 import type { Session } from './session.js';
 import type { SessionTable } from './session-table.js';
 
@@ -139,12 +140,15 @@ export class Starts {
     }
   }
 
-  /** Counts the leases of a session that occupy a slot of its worker. */
-  startedBy({ leases }: Session): number {
-    const { runs } = this.#state;
-    let started = 0;
-    for (let row = leases.head; row !== 0; row = runs.next.get(row)) if (!this.isWaiting(row)) started++;
-    return started;
+  /** Counts the slots of a worker that its started leases occupy. It takes batches to be as full as they can be. */
+  startedBy(session: Session): number {
+    const { runs, queues } = this.#state;
+    const started = new Map<BatchCredit | undefined, number>();
+    for (let row = session.leases.head; row !== 0; row = runs.next.get(row)) {
+      const batch = session.batchOf(queues.of(row));
+      if (!this.isWaiting(row)) started.set(batch, (started.get(batch) ?? 0) + 1);
+    }
+    return [...started].reduce((slots, [batch, count]) => slots + Math.ceil(count / (batch?.settings.size ?? 1)), 0);
   }
 
   /** True if a leased run still waits for a free slot at its worker, as far as this process knows. */

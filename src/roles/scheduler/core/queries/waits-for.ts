@@ -47,7 +47,10 @@ function obstacle(state: ShardState, owner: Owner, row: number): OwnReason | und
     if (!owner.starts.isWaiting(row)) return undefined;
     const { workerId } = workers.at(runs.worker.get(row));
     const sessions = owner.router.serving(state.queues.of(row)).filter(({ info }) => info.workerId === workerId);
-    return { code: 'slot', worker: workerId, deadlock: deadlockIn(sessions) };
+    const deadlock = deadlockIn(sessions);
+    const batch = sessions[0]?.batchOf(state.queues.of(row))?.settings;
+    if (batch === undefined) return { code: 'slot', worker: workerId, deadlock };
+    return { code: 'batch', worker: workerId, size: batch.size, waitMs: batch.waitMs, deadlock };
   }
   if (runState === RunState.CANCELLING) return { code: 'attemptStop' };
   const error = state.bad.get(runs.id.get(row));

@@ -1,0 +1,75 @@
+/**
+ * Collects the leases of a batch processor into batches. Pure, and a part of `LeaseCore`.
+ *
+ * ```
+ *   open ── full ──► closed ── due, and a slot is free ──► has a slot ── its last lease leaves ──► slot freed
+ *     └─────────────────────────────┘
+ * ```
+ * A lease of a batch is queued like any other until the batch has its slot. So a cancel, a drain or a new session removes
+ * it in the usual way, and no attempt is used. An open batch that is due still takes leases while it waits for a slot.
+ */
+
+/** How one lease waits for its batch. Times are on the monotonic clock. */
+export interface BatchTerms {
+  readonly processor: string;
+  /** 1 if the lease must have a batch to itself. */
+  readonly size: number;
+  /** The batch is due at this time at the latest. */
+  readonly latestMs: number;
+  /** The batch is also due if no further lease arrives for this long. */
+  readonly quietMs: number;
+}
+
+export class LeaseBatch<L> {
+  /** The leases that have neither ended nor been forgotten, in the order of arrival. */
+  readonly leases: Set<L> = new Set<L>();
+  /** From this time on, the batch waits only for a slot. */
+  dueMs: number = Number.POSITIVE_INFINITY;
+  /** The earliest `BatchTerms.latestMs` of its leases. */
+  latestMs: number = Number.POSITIVE_INFINITY;
+  /** Told of each lease that leaves. It must not call the core. */
+  listener: { left(lease: L): void } | undefined;
+
+  leave(lease: L): void {
+    this.leases.delete(lease);
+    this.listener?.left(lease);
+  }
+}
+
+/** The batches of one processor that have no slot yet. Each shard has its own queues. */
+export class BatchQueue<L> {
+  readonly #closed: LeaseBatch<L>[] = [];
+  #open: LeaseBatch<L> | undefined;
+
+  /** When the next batch is due. Infinite if there is none. */
+  get dueMs(): number {
+    return this.#first()?.dueMs ?? Number.POSITIVE_INFINITY;
+  }
+
+  /** Returns the batch that the lease has joined. */
+  add(lease: L, { size, latestMs, quietMs }: BatchTerms, nowMs: number): LeaseBatch<L> {
+    const batch = size > 1 && this.#open?.leases.size ? this.#open : new LeaseBatch<L>();
+    const isFull = batch.leases.add(lease).size >= size;
+    batch.latestMs = Math.min(batch.latestMs, Math.max(nowMs, latestMs));
+    batch.dueMs = Math.min(batch.latestMs, isFull ? nowMs : nowMs + quietMs);
+    if (isFull) this.#closed.push(batch);
+    if (size > 1) this.#open = isFull ? undefined : batch;
+    return batch;
+  }
+
+  /** Removes and returns the batch that has been due for the longest time. */
+  take(nowMs: number): LeaseBatch<L> | undefined {
+    const batch = this.#first();
+    if (batch === undefined || batch.dueMs > nowMs) return undefined;
+    if (batch === this.#open) this.#open = undefined;
+    else this.#closed.shift();
+    return batch;
+  }
+
+  #first(): LeaseBatch<L> | undefined {
+    while (this.#closed[0]?.leases.size === 0) this.#closed.shift();
+    const closed = this.#closed[0];
+    const open = this.#open?.leases.size ? this.#open : undefined;
+    return closed === undefined || (open !== undefined && open.dueMs < closed.dueMs) ? open : closed;
+  }
+}

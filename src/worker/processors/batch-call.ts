@@ -1,0 +1,134 @@
+/**
+ * Makes one call of a batch processor from the attempts of a batch. Each attempt starts like any other: it loads its
+ * arguments, and passes the middleware and the schema. It then *joins* the call, and waits for its entry of the list.
+ *
+ * The call is made when each attempt of the batch has joined or ended, or `joinMsMax` after the first has joined. Attempts
+ * that join later get a further call, after the attempts of the first have ended, because the batch has only one slot.
+ */
+import { isError } from '../../base/credentials.js';
+import { invalid } from '../../base/errors.js';
+import { callHandler } from '../../base/handler-calls.js';
+import { shown } from '../../base/options.js';
+import type { Clock, Timer } from '../../runtime/clock.js';
+import { type Attempt, AttemptContext } from '../attempts/attempt.js';
+import type { LeaseBatch } from '../batch-queue.js';
+import type { HeldLease } from '../lease-core.js';
+import type { RunContext } from './processor.js';
+
+/** Limits the wait for a slow transfer or confirmation, and for middleware that lets only a few runs through at a time. */
+const joinMsMax = 250;
+
+type BatchRun<A> = (items: A[], contexts: RunContext[]) => unknown;
+
+interface Member<A> {
+  readonly item: A;
+  readonly context: RunContext;
+  readonly attempt: Attempt;
+  resolve(value: unknown): void;
+  reject(error: unknown): void;
+}
+
+/** Returns the processor of a single run, which joins the call of `run` for the run's batch. */
+export function batched<A>(name: string, run: BatchRun<A>): (item: A, context: RunContext) => Promise<unknown> {
+  return (item, context) =>
+    new Promise((resolve, reject) => {
+      const attempt = AttemptContext.attemptOf(context);
+      const member = { item, context, attempt, resolve, reject };
+      const { batch } = attempt;
+      if (batch === undefined) call(name, run, [member]);
+      else if (!batch.leases.has(attempt)) reject(attempt.signal.reason);
+      else {
+        batch.listener ??= new Gathering<A>(batch, attempt.stepHost!.clock, (members) => call(name, run, members));
+        (batch.listener as Gathering<A>).join(member);
+      }
+    });
+}
+
+class Gathering<A> {
+  readonly #batch: LeaseBatch<HeldLease>;
+  readonly #clock: Clock;
+  readonly #call: (members: readonly Member<A>[]) => void;
+  readonly #joined = new Map<HeldLease, Member<A>>();
+  /** The attempts of the latest call that have not ended. */
+  readonly #called = new Set<HeldLease>();
+  #timer: Timer | undefined;
+  #isOverdue = false;
+
+  constructor(batch: LeaseBatch<HeldLease>, clock: Clock, call: (members: readonly Member<A>[]) => void) {
+    this.#batch = batch;
+    this.#clock = clock;
+    this.#call = call;
+  }
+
+  join(member: Member<A>): void {
+    this.#joined.set(member.attempt, member);
+    this.#callIfReady();
+    if (this.#joined.size === 0) return;
+    this.#timer ??= this.#clock.timer(joinMsMax, () => {
+      this.#isOverdue = true;
+      this.#callIfReady();
+    });
+  }
+
+  left(lease: HeldLease): void {
+    this.#called.delete(lease);
+    const member = this.#joined.get(lease);
+    this.#joined.delete(lease);
+    member?.reject(member.attempt.signal.reason);
+    if (this.#joined.size === 0) this.#endWait();
+    else if (this.#isReady) this.#clock.defer(() => this.#callIfReady());
+  }
+
+  get #isReady(): boolean {
+    const { size } = this.#joined;
+    return size > 0 && this.#called.size === 0 && (this.#isOverdue || size === this.#batch.leases.size);
+  }
+
+  #callIfReady(): void {
+    if (!this.#isReady) return;
+    const members: Member<A>[] = [];
+    for (const member of this.#joined.values()) {
+      const { attempt } = member;
+      this.#called.add(attempt);
+      if (attempt.stopCause === undefined) members.push(member);
+      else member.reject(attempt.signal.reason);
+    }
+    this.#joined.clear();
+    this.#endWait();
+    if (members.length > 0) this.#call(members);
+  }
+
+  #endWait(): void {
+    this.#timer?.cancel();
+    this.#timer = undefined;
+    this.#isOverdue = false;
+  }
+}
+
+/** The first attempt stands for the call when `drain` or the search for deadlocks asks who is calling. */
+function call<A>(name: string, run: BatchRun<A>, members: readonly Member<A>[]): void {
+  const failAll = (error: unknown): void => {
+    for (const member of members) member.reject(error);
+  };
+  callHandler(members[0]!.attempt, {
+    call: () =>
+      run(
+        members.map(({ item }) => item),
+        members.map(({ context }) => context),
+      ),
+    returned: (_, list) => {
+      if (Array.isArray(list) && list.length === members.length) {
+        for (const [index, member] of members.entries()) settle(member, list[index]);
+        return;
+      }
+      const got = Array.isArray(list) ? `a list of length ${list.length}` : shown(list);
+      const remedy = 'return a list with one value or Error for each item, in the order of the items';
+      failAll(invalid(`processor "${name}" has returned ${got} for a batch of ${members.length}: ${remedy}`));
+    },
+    threw: (_, error) => failAll(error),
+  });
+}
+
+function settle<A>({ resolve, reject }: Member<A>, entry: unknown): void {
+  Promise.resolve(entry).then((value) => (isError(value) ? reject(value) : resolve(value)), reject);
+}
