@@ -16,6 +16,7 @@ const types = {
   end: 'Time',
   jobs: 'readonly JobReference[]',
   labels: 'Labels',
+  costs: 'Costs',
   rate: 'Rate',
   strategy: 'Strategy',
 };
@@ -54,7 +55,7 @@ function buildSettings(catalogue, folder) {
     return `${comments.get(name) ?? commentFrom(setting)}  readonly ${name}?: ${type};\n`;
   };
   const text = `// Generated from ${catalogue}.
-import type { JobReference, Labels, Rate, Strategy } from '../setting-catalogue.js';
+import type { Costs, JobReference, Labels, Rate, Strategy } from '../setting-catalogue.js';
 
 export type SettingName = ${union(allSettings.map(({ name }) => name))};
 

@@ -35,6 +35,13 @@ const ofRunsAndJobs = {
   rate: 'the rate of {of}, {limit} ({counts})',
   appConcurrency: "its app's concurrency limit, {limit} at a time",
   appRate: 'the rate limit of its app, {limit}',
+  budgetRate: 'the rate of the budget {"budget"}, {limit} (spent: {spent}, its cost: {cost})',
+  budgetConcurrency: 'the concurrency of the budget {"budget"}, {limit} at a time (in use: {inUse}, its cost: {cost})',
+  budgetTurn: 'its turn at the budget {"budget"}: an earlier run comes first',
+  budgetThrottled: 'the budget {"budget"}, which is throttled until {time}',
+  budgetTooSmall:
+    'the budget {"budget"} to be raised: it allows {limit}, but the cost is {cost}; raise it, or cancel the run',
+  budgetMissing: 'the budget {"budget"}, which doesn\'t exist: create it, or cancel the run',
   memory: 'memory: it is nearly full, and many runs of {processor} already wait between their steps',
   noWorker: 'a worker with a processor {processor}; none is connected',
   noRoutedWorker: 'a worker with {needs}; none is connected',
@@ -63,6 +70,7 @@ const ofRunsAndJobs = {
   key: 'the key {"key"}',
   perSeconds: '{count} per {seconds} s',
   perMs: '{count} per {ms} ms',
+  atATime: '{count} at a time',
   limitCounts:
     'running: {running}[, waiting between steps: {resting}][, earlier runs that wait for a worker: {ahead}], waiting for the limit: {waiting}',
   deadlock:

@@ -17,6 +17,7 @@ import type { ConsumerOptions } from './consumer/consumer-options.js';
 import { DeadRecords } from './dead-records/dead-records.js';
 import { Alarms } from './jobs/alarms.js';
 import { Apps } from './jobs/apps.js';
+import { Budgets } from './jobs/budgets.js';
 import { Bulk } from './jobs/bulk.js';
 import { Calendars } from './jobs/calendars.js';
 import { Controls } from './jobs/controls.js';
@@ -38,6 +39,7 @@ export type { FullTopicConfig, TopicConfig } from '../base/topic-config.js';
 export type { Delivered } from '../link/producer/producer.js';
 export type { ProducerOptions } from '../link/producer/producer-options.js';
 export type { AuditAction, AuditKind } from '../model/audit-actions.js';
+export type { BudgetLimits } from '../model/budgets.js';
 export type { Debounce } from '../model/debounce.js';
 export type { Job, JobDialect, RecentRun, Skip, SkipReason } from '../model/job.js';
 export type { JobAbout, JobLabels } from '../model/job-about.js';
@@ -57,6 +59,7 @@ export type {
   UnsuccessfulRun,
 } from '../model/run.js';
 export type { PartCounts, PartOf } from '../model/run-links.js';
+export type { Costs } from '../model/setting-catalogue.js';
 export type { StandardSchema, TaskOf } from '../model/standard-schema.js';
 export type { PastAttempt, RunStep, RunTimeline } from '../model/steps.js';
 export type { AnyTasks, Json, RunId, Task, TaskMap, WithCodec } from '../model/tasks.js';
@@ -110,6 +113,7 @@ export type {
   RunSelector,
   Selection,
 } from './jobs/bulk.js';
+export type { Budget } from './jobs/budgets.js';
 export type { DeadReplayOptions } from './jobs/dead-letters.js';
 export type { FailureFilter, FailureGroup, Failures } from './jobs/failures.js';
 export type { JobChange } from './jobs/job-change.js';
@@ -162,6 +166,7 @@ export class TaskdClient<T extends TaskMap<T> = AnyTasks> {
   readonly dead: DeadLetters;
   readonly apps: Apps<T>;
   readonly calendars: Calendars;
+  readonly budgets: Budgets;
   readonly bulk: Bulk;
   readonly alarms: Alarms;
   readonly audit: Audit;
@@ -202,6 +207,7 @@ export class TaskdClient<T extends TaskMap<T> = AnyTasks> {
     this.dead = new DeadLetters(schedulers, log, this.runs);
     this.apps = new Apps(schedulers, log, controls, { ...sources, codec: options.codec }, this.runs);
     this.calendars = new Calendars(schedulers, log);
+    this.budgets = new Budgets(schedulers, log, controls);
     this.bulk = new Bulk(network.clock, this.jobs, this.runs, this.dead);
     this.alarms = new Alarms(schedulers);
     this.audit = new Audit(network, schedulers);

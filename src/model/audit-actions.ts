@@ -1,6 +1,6 @@
 /** The actions that the audit trail lists. */
 
-export const auditKinds = ['job', 'run', 'app', 'calendar', 'limits', 'token'] as const;
+export const auditKinds = ['job', 'run', 'app', 'calendar', 'limits', 'budget', 'token'] as const;
 /** What an entry of the audit trail is about. */
 export type AuditKind = (typeof auditKinds)[number];
 
@@ -11,6 +11,7 @@ export const auditActions = [
   'app.pause', 'app.resume', 'app.split', 'app.merge', 'app.delete', 'app.erase', 'app.retention',
   'calendar.create', 'calendar.change', 'calendar.delete',
   'limits.change',
+  'budget.create', 'budget.change', 'budget.delete',
   'token.issue', 'token.revoke',
 ] as const;
 /** What was done. The part before the dot is the `AuditKind`. */

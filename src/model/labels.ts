@@ -44,9 +44,10 @@ export function hasOnlyLabels(policy: taskd.RunPolicy.$Properties | null | undef
   return policy == null || Object.keys(policy).every((name) => name === 'labels' || !isSet(Reflect.get(policy, name)));
 }
 
-/** In a message, the labels take at most three times this many bytes. @internal */
-export function labelsLength(labels: LabelList | null | undefined): number {
-  return labels?.reduce((sum, { name, value }) => sum + name!.length + value!.length + 3, 0) ?? 0;
+/** In a message, a run's labels and budgets take at most three times this many bytes. @internal */
+export function listsLength(links: taskd.RunLinks.$Properties | null | undefined): number {
+  const ofLabels = links?.labels?.reduce((sum, { name, value }) => sum + name!.length + value!.length + 3, 0) ?? 0;
+  return links?.uses?.reduce((sum, { name }) => sum + name!.length + 5, ofLabels) ?? ofLabels;
 }
 
 /** Every name becomes an own property, even `__proto__`. @internal */

@@ -8,6 +8,7 @@
 import { flatText } from '../base/flat-text.js';
 import { nameLengthMax } from '../base/limits.js';
 import { taskd } from '../net/wire/generated/messages.js';
+import { costMax, usesProblem } from './budget-rules.js';
 import type { SettingName } from './generated/settings.js';
 import { catalogue, jobStrategies, type NamedSetting, settingsOf, strategies } from './setting-catalogue.js';
 
@@ -49,6 +50,7 @@ function tooLarge(message: object, name: SettingName): string {
   const value: unknown = Reflect.get(message, name);
   const { kind, max, choices } = catalogue[name];
   if (kind === 'labels') return labelsProblem(value as taskd.Label[]);
+  if (kind === 'costs') return usesProblem(value as taskd.Use[]);
   if (typeof value === 'number') return above(name, value, choices === undefined ? max! : choices.length - 1);
   if (typeof value === 'string') return lengthProblem(name, value, max);
   return Array.isArray(value) ? namesProblem(name, value, max!) : '';
@@ -140,6 +142,14 @@ export function limitsProblem(concurrency: number, rate: taskd.Rate.$Properties 
     above("the rate's count", count, rateCountMax),
     above("the rate's period in milliseconds", perMs, ratePerMsMax),
   );
+}
+
+export function budgetLimitsProblem(limits: taskd.BudgetLimits.$Properties | null | undefined): string {
+  const { concurrency, rate } = limits ?? {};
+  if (!concurrency && rate == null) return 'a budget needs a limit: give rate, concurrency or both';
+  if (rate != null && !(rate.count && rate.perMs)) return 'a rate needs a count and a period above 0';
+  if (Math.max(concurrency ?? 0, rate?.count ?? 0) > costMax) return `a budget's limits are at most ${costMax}`;
+  return (rate?.perMs ?? 0) > ratePerMsMax ? "a rate's period is at most 31 days" : '';
 }
 
 /** True if runs with this policy are divided into parts. */

@@ -4,6 +4,7 @@ import { ErrorCode, TaskdError } from '../base/errors.js';
 import { checkBoolean, checkInteger, instantMs, jobEndMs } from '../base/option-values.js';
 import { checkOptions, type OptionNames, shown } from '../base/options.js';
 import { taskd } from '../net/wire/generated/messages.js';
+import { checkedUses, usesIn } from './budgets.js';
 import type { JobPolicy, RunPolicy } from './generated/settings.js';
 import { checkedLabels, hasOnlyLabels, labelsIn } from './labels.js';
 import { isSet } from './needed-rules.js';
@@ -98,13 +99,14 @@ const reference: Codec = {
 };
 
 const labels: Codec = { encode: checkedLabels, decode: labelsIn };
+const costs: Codec = { encode: checkedUses, decode: usesIn };
 
 function codecOf(setting: Setting): Codec {
   const { kind } = setting;
   if (kind === 'count' || kind === 'duration') return integer(setting.min, setting.max);
   if (kind === 'choice') return choice(setting.choices);
   if (kind === 'texts' || kind === 'names') return listOf(text);
-  const others: Record<string, Codec> = { flag, rate, labels, start: instant, end, jobs: listOf(reference) };
+  const others: Record<string, Codec> = { flag, rate, labels, costs, start: instant, end, jobs: listOf(reference) };
   return others[kind] ?? text;
 }
 

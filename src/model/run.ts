@@ -2,9 +2,11 @@ import { invalid } from '../base/errors.js';
 import type { Reason } from '../base/reason.js';
 import { taskd } from '../net/wire/generated/messages.js';
 import { reasonIn } from '../net/wire/reason-codec.js';
+import { usesIn } from './budgets.js';
 import { type PayloadCodec, resultValue } from './payload.js';
 import { formatRunId } from './run-id.js';
 import { byInput, linksOf, type RunLinks } from './run-links.js';
+import type { Costs } from './setting-catalogue.js';
 import type { RunId } from './tasks.js';
 
 /** States that a run never leaves. Replaying a dead letter creates a new run. */
@@ -79,6 +81,8 @@ export interface Run extends RunLinks {
   readonly resultBytes?: number;
   /** Set if the run has the setting `ordered`. */
   readonly ordered?: true;
+  /** The budgets that the run uses, with its costs. Absent if there are none. */
+  readonly uses?: Costs | undefined;
   /** Set if the run was erased. It then has no arguments, result, error, key, labels, steps or log. */
   readonly isErased?: true;
   /** A message for the user. Set if `arguments` or `result` is empty or cut, because it is no longer stored. */
@@ -176,6 +180,7 @@ export function runOf(view: taskd.RunView): Run {
     ...(view.isErased ? { isErased: true as const } : undefined),
     ...linksOf(view.shard, view.links),
     ...(view.links?.ordered ? { ordered: true as const } : undefined),
+    ...(view.links?.uses?.length ? { uses: usesIn(view.links.uses) } : undefined),
     ...(view.links?.inputs?.length ? { after: byInput(view.links, (id) => id) } : {}),
   };
 }

@@ -37,6 +37,9 @@ export type Strategy =
 /** Names with values that describe a run, such as `{ tenant: 'acme' }`. `runs.search` finds runs by them. */
 export type Labels = Readonly<Record<string, string>>;
 
+/** Names of budgets with what a run costs in each, such as `{ requests: 1, tokens: 500 }`. */
+export type Costs = Readonly<Record<string, number>>;
+
 /** A job's name, for a job of the same app, or `{ app, job }` for a job of another app. */
 export type JobReference = string | { readonly app: string; readonly job: string };
 
@@ -57,7 +60,7 @@ type Values =
   /** A string of at most `max` bytes, by default as many as a name has. taskctl composes the accents of a name. */
   | { readonly kind: 'text' | 'name' }
   /** A list of at most `max` of these. */
-  | { readonly kind: 'texts' | 'names' | 'labels'; readonly max: number }
+  | { readonly kind: 'texts' | 'names' | 'labels' | 'costs'; readonly max: number }
   /** These kinds are made for particular settings. */
   | { readonly kind: 'about' | 'cron' | 'zone' | 'start' | 'end' | 'jobs' | 'rate' | 'strategy' | 'delays' };
 
@@ -252,6 +255,18 @@ export const catalogue: Readonly<Record<SettingName, Setting>> = {
   share: { of: 'RunPolicy', group: 'limits', kind: 'count', min: 1, max: 1_000, default: 1,
     help: 'number of runs with this key that start per turn',
     httpHelp: 'How many runs the key starts in each of its turns' },
+  /**
+   * The budgets that the run needs, each with its cost, such as `{ openai: 500 }`. Create them first, with `budgets.put`.
+   * At most 8. A cost is an integer from 1 up to the budget's limits. The run starts when all of them have room for it.
+   *
+   * Each attempt pays the cost of a `rate`, and holds that of a `concurrency` while it executes. A run that is suspended
+   * between its steps holds nothing, and needs only the `concurrency` to go on. Each part of a run pays, and a summary
+   * doesn't. A child doesn't inherit this setting. A change of a job applies to the next attempts of its runs.
+   */
+  uses: { of: 'RunPolicy', group: 'limits', kind: 'costs', max: 8, rules: replayRulesBudgets,
+    refusedAs: { scheduler: 'budgets' },
+    help: 'a budget that each attempt needs, with its cost, such as tokens=500; may be repeated',
+    httpHelp: 'Up to 8 budgets of the app, with what each attempt costs in them' },
   /** How the run's worker is chosen. Default 'least-dispatched'. */
   strategy: { of: 'RunPolicy', group: 'worker', kind: 'strategy', default: 'least-dispatched',
     help: `${jobStrategies.join(', ')} or plugin:NAME`,

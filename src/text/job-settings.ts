@@ -269,6 +269,7 @@ const forms: Readonly<Record<NamedSetting['kind'], (setting: Required<NamedSetti
   texts: () => names(parseText),
   names: () => names(parseName),
   labels: () => labels,
+  costs: () => labels,
   // These texts may be empty.
   about: () => ({ placeholder: '<text>', isFreeText: true, parse: (text) => text, parseFlag: undamaged }),
   cron: () => ({ placeholder: '<expression>', parse: parseCronText }),

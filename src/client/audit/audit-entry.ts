@@ -18,6 +18,7 @@ export interface AuditValue {
   readonly payload?: Uint8Array;
   /** Replaces `job.arguments` or `payload` if they have more than 16 KiB. `sha256` is in hex digits. */
   readonly omitted?: { readonly bytes: number; readonly sha256: string };
+  /** The limits of an app, or of a budget. */
   readonly limits?: AppLimits;
   /** The days of a calendar. */
   readonly days?: readonly string[];
@@ -60,7 +61,7 @@ export interface AuditEntry {
   readonly action: AuditAction;
   /** Empty for a token. */
   readonly app: string;
-  /** The name of the job, calendar or token. For a run, the name of its job. Otherwise empty. */
+  /** The name of the job, calendar, budget or token. For a run, the name of its job. Otherwise empty. */
   readonly name: string;
   /** The id of the run. Otherwise empty. */
   readonly run: string;
@@ -103,7 +104,7 @@ function auditValue(value: taskd.AuditValue, shard: number, app: string, name: s
   return {
     ...(job ? { job: jobVersion(value, app, name) } : payload.length > 0 && { payload: new Uint8Array(payload) }),
     ...(omittedBytes > 0 && { omitted: { bytes: omittedBytes, sha256 } }),
-    ...(limits && { limits: limitsIn(limits) }),
+    ...((limits ?? value.budget) && { limits: limitsIn(limits ?? value.budget) }),
     ...(calendar && { days: calendar.days!.map(dayText) }),
     ...pausedIn(value),
     ...(shards > 0 && { shards }),

@@ -17,7 +17,7 @@ import { tokenChanges } from './token-changes.js';
 export interface AuditFilter {
   readonly app?: string;
   readonly kind?: AuditKind;
-  /** The name of a job, calendar or token. A job's name also finds what was done to its runs. */
+  /** The name of a job, calendar, budget or token. A job's name also finds what was done to its runs. */
   readonly name?: string;
   /** The id of a run. */
   readonly run?: string;
@@ -48,7 +48,7 @@ const filterNames: OptionNames<AuditFilter> = {
 };
 const noTokens = "changes of tokens are missing, because no server with the cluster's keys answers";
 
-/** Says who has changed a job, app, calendar, limit or token, and who has acted on a run. */
+/** Says who has changed a job, app, calendar, limit, budget or token, and who has acted on a run. */
 export class Audit {
   readonly #network: ClientNetwork;
   readonly #schedulers: Schedulers;

@@ -244,8 +244,8 @@ export class Apps<T extends TaskMap<T> = AnyTasks> {
   }
 
   /**
-   * Cancels all runs of the app, and deletes its jobs, dead letters, calendars, limits, pauses and idempotency keys.
-   * The app is no longer listed until something is stored under its name again. Its history expires as usual.
+   * Cancels all runs of the app, and deletes its jobs, dead letters, calendars, limits, budgets, pauses and idempotency
+   * keys. The app is no longer listed until something is stored under its name again. Its history expires as usual.
    *
    * With `erase`, its runs are erased instead, and don't compensate. That also works for an app that was removed before.
    * If the call fails, repeat it.

@@ -1,4 +1,4 @@
-/** Waits until a *control* holds in every shard and at every worker: a pause, or the limits of an app or a job. */
+/** Waits until a *control* holds in every shard and at every worker: a pause, or the limits of an app, a job or a budget. */
 
 import { doubledMs } from '../../base/doubling.js';
 import { ErrorCode, TaskdError } from '../../base/errors.js';
@@ -19,8 +19,8 @@ const holdMsMax = 11_000;
 const pollMsMin = 5;
 const pollMsMax = 250;
 
-/** An object stands for the limits of that job. */
-type Control = 'pause' | 'resume' | 'limits' | { readonly job: string };
+/** An object stands for the limits of that job or budget, which are only in the home shard. */
+type Control = 'pause' | 'resume' | 'limits' | { readonly job?: string; readonly budget?: string };
 
 /** @internal */
 export class Controls {
@@ -40,9 +40,9 @@ export class Controls {
     stored: Stored,
     deadline: Deadline,
   ): Promise<taskd.CheckPauseResponse[]> {
-    const job = typeof control === 'string' ? '' : control.job;
+    const named = typeof control === 'string' ? undefined : control;
     const beganMs = this.#clock.monotonicMs();
-    const fields = { ...appFields(app), offset: stored.offset, limits: control === 'limits' || job !== '', job };
+    const fields = { ...appFields(app), offset: stored.offset, limits: control === 'limits' || !!named, ...named };
     const confirmed = async (shard: number): Promise<taskd.CheckPauseResponse> => {
       for (let polls = 0; ; polls++) {
         const pollMs = doubledMs(pollMsMin, pollMsMax, polls);
@@ -59,7 +59,7 @@ export class Controls {
       }
     };
     const home = await confirmed(app.shard);
-    return job === '' ? [home, ...(await Promise.all(home.extraShards.map(confirmed)))] : [home];
+    return named === undefined ? [home, ...(await Promise.all(home.extraShards.map(confirmed)))] : [home];
   }
 
   async #askExtra(

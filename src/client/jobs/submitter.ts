@@ -60,7 +60,7 @@ export class Submitter {
     sinceMs: number = this.#clock.monotonicMs(),
   ): Promise<Submitted> {
     const known = this.#schedulers.known(appName);
-    const isPlain = !mayJoinRun(record) && !needsArtifact(record) && !keepsOrder(record.policy);
+    const isPlain = !needsAnswer(record) && !needsArtifact(record) && !keepsOrder(record.policy);
     if (known !== undefined && isPlain && (record.policy == null || known.rules >= rulesFor(record.policy))) {
       try {
         const target = this.#spreader.target(known, record);
@@ -269,7 +269,7 @@ export class Submitter {
     deadline: Deadline,
   ): Promise<Submitted> {
     const id = formatRunId(app.shard, stored.offset);
-    const found = mayJoinRun(record) ? await this.#finder.find(app, stored, deadline) : undefined;
+    const found = needsAnswer(record) ? await this.#finder.find(app, stored, deadline) : undefined;
     if (found !== undefined && found.run !== stored.offset) {
       return { id: formatRunId(app.shard, found.run!), ...(!found.isUpdate && { isDuplicate: true }) };
     }
@@ -301,6 +301,10 @@ const mayJoinRun = (record: taskd.RunSubmit.$Properties): boolean =>
 /** True if the submissions with this key must reach the log in the order of their calls. */
 const keepsOrder = (settings: { readonly ordered?: unknown; readonly overlap?: unknown } | null | undefined): boolean =>
   settings != null && Boolean(settings.ordered || settings.overlap);
+
+/** True if the submission resolves only with the scheduler's answer. Only that knows the app's budgets. */
+const needsAnswer = (record: taskd.RunSubmit.$Properties): boolean =>
+  mayJoinRun(record) || !!record.policy?.uses?.length;
 
 /** The version of the replay rules that a submission needs. 0 if any will do. */
 function rulesNeeded(record: taskd.RunSubmit.$Properties): number {

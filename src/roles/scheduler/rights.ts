@@ -68,6 +68,7 @@ const clientRules: ReadonlyMap<number, Rule> = new Map<number, Rule>([
   [RecordType.APP_LIMITS, { verb: 'manage', codec: taskd.AppLimits }],
   [RecordType.APP_PAUSE, { verb: 'manage', codec: taskd.AppPause }],
   [RecordType.CALENDAR_PUT, { verb: 'manage', codec: taskd.CalendarPut }],
+  [RecordType.BUDGET_PUT, { verb: 'manage', codec: taskd.BudgetPut }],
   [RecordType.APP_DELETE, { verb: 'manage', codec: taskd.AppDelete }],
   [RecordType.RUN_DISCARD, { verb: 'manage', codec: taskd.RunDiscard }],
   [RecordType.RUN_ERASE, { verb: 'manage', codec: taskd.RunErase }],

@@ -124,6 +124,7 @@ export class AppMachine {
     app.limitedAt = 0;
     app.pauses = undefined;
     app.calendars = new Map();
+    app.budgets.clear();
     app.outboxKeys?.releaseAll(offset);
     app.isDeleted = true;
     // Set the verdict last. If one of the app's jobs was never accepted, `#jobs.deleted` above has stored a refusal

@@ -71,6 +71,8 @@ export class Decider {
     this.#leasesLeft = shortage?.leases ?? Number.POSITIVE_INFINITY;
     this.#owner.heldStarts.review(shortage?.memory, monoMs);
     this.#owner.avoidance.health.review(monoMs);
+    this.#state.budgets.noteStarts((row) => this.#owner.starts.isWaiting(row));
+    this.#owner.budgetTurns.review();
     this.#lease();
     return records;
   }
@@ -85,6 +87,7 @@ export class Decider {
       this.#state.waitTimers.nextWakeMs(wallMs, elapsedMs),
       this.#state.compensations.nextDueMs - monoMs,
       this.#state.deadlines.nextWakeMs(wallMs, elapsedMs),
+      this.#owner.budgetTurns.dueMs - elapsedMs,
       (this.#state.waits.nextDueMs() ?? Number.POSITIVE_INFINITY) - elapsedMs,
       Math.min(this.#state.gates.nextDueMs() ?? Number.POSITIVE_INFINITY, this.#rateDueMs) - elapsedMs,
     );
@@ -170,7 +173,8 @@ export class Decider {
       app.open = app.busy.filter((queue) =>
         !this.#owner.router.isNeededFor(queue)
           ? this.#owner.sessions.candidates(queue) > 0
-          : this.#owner.router.hasRoom(queue, this.#monoMs) || this.#owner.avoidance.applies(queue, queue.first()),
+          : !queue.lacksBudget &&
+            (this.#owner.router.hasRoom(queue, this.#monoMs) || this.#owner.avoidance.applies(queue, queue.first())),
       );
       if (app.pauses !== undefined) app.open = app.open.filter(isUnpaused);
       if (!heldStarts.isEmpty) app.open = app.open.filter((queue) => !heldStarts.covers(queue));
@@ -187,6 +191,7 @@ export class Decider {
     for (const queue of app.suspectQueues) {
       if (queue.isPaused) continue;
       while (queue.suspects.size > 0 && this.#leasesLeft > 0 && this.#decisions.room > 0 && !this.#isLimited(app)) {
+        if (queue.route?.budgets !== undefined && this.#owner.budgetTurns.next(queue, queue.suspects) === 0) break;
         if (!this.#state.gates.mayLease(queue.suspects.head)) continue;
         const { avoidance, sessions } = this.#owner;
         const row = queue.suspects.head;
@@ -202,7 +207,7 @@ export class Decider {
 
   #leaseOne(app: App): boolean {
     const { runs } = this.#state;
-    const { avoidance } = this.#owner;
+    const { avoidance, budgetTurns } = this.#owner;
     if (app.limits !== undefined && this.#isLimited(app)) {
       // A rate doesn't hold up runs that go on after a suspension.
       if (app.allowance <= 0 || app.limitReached(this.#state.logClock.nowMs) !== 'rate') return false;
@@ -212,7 +217,12 @@ export class Decider {
     for (;;) {
       const queue = wantsOldest ? oldestQueue(app, this.#state) : topQueue(app);
       if (queue === undefined) return false;
-      let row = wantsOldest ? queue.oldest(runs) : queue.first();
+      const hasBudgets = queue.route?.budgets !== undefined;
+      let row = hasBudgets ? budgetTurns.next(queue) : wantsOldest ? queue.oldest(runs) : queue.first();
+      if (row === 0) {
+        app.open.splice(app.open.indexOf(queue), 1);
+        continue;
+      }
       if (!this.#state.gates.mayLease(row)) {
         if (queue.size === 0) app.open.splice(app.open.indexOf(queue), 1);
         continue;
@@ -220,7 +230,7 @@ export class Decider {
       let session: Session | undefined;
       if (avoidance.applies(queue, row)) {
         const placed = avoidance.place(queue, row, this.#monoMs);
-        if (placed !== undefined) {
+        if (placed !== undefined && (!hasBudgets || budgetTurns.hasRoomFor(placed.row))) {
           if (placed.row !== row && !this.#state.gates.mayLease(placed.row)) continue;
           ({ row, session } = placed);
           avoidance.leased(queue, session, this.#monoMs);

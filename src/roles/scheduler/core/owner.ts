@@ -20,6 +20,7 @@ import { restoreGapMin } from '../../../model/run-id.js';
 import { taskd } from '../../../net/wire/generated/messages.js';
 import { BatchClass } from '../../../storage/batch/header.js';
 import type { StoredRecord } from '../../../storage/batch/record.js';
+import { BudgetTurns } from './budgets/budget-turns.js';
 import { Decisions } from './decisions.js';
 import { Avoidance } from './dispatch/avoidance.js';
 import type { Allowance, Control } from './dispatch/control.js';
@@ -73,6 +74,7 @@ export class Owner implements Observer {
   readonly router: Router;
   readonly avoidance: Avoidance;
   readonly heldStarts: HeldStarts;
+  readonly budgetTurns: BudgetTurns;
   readonly heartbeats: WorkerHeartbeats;
   readonly #reports: PendingReports;
   readonly #ends: LeaseEnds;
@@ -95,6 +97,7 @@ export class Owner implements Observer {
     this.recalls = new Recalls(state, this.sessions, this.starts, this.decisions, effects, allowance);
     this.router = new Router(state, this.sessions, pickers);
     this.heldStarts = new HeldStarts(state);
+    this.budgetTurns = new BudgetTurns(state, this.router);
     this.avoidance = new Avoidance(state, this.sessions, this.router, effects);
     this.heartbeats = new WorkerHeartbeats(state, this.sessions);
     this.#reports = new PendingReports(state, this.sessions, effects);
@@ -182,6 +185,8 @@ export class Owner implements Observer {
     }
     this.decisions.clear((run) => this.#clearPending(run));
     this.#state.gates.drop();
+    this.#state.budgets.drop();
+    this.budgetTurns.clear();
     for (const app of this.#state.queues.apps.values()) app.leasing = 0;
     for (const job of jobs.all()) {
       job.isPending = false;
@@ -282,6 +287,7 @@ export class Owner implements Observer {
     this.sessions.useCredit(session, queue);
     queue.app.leasing++;
     session.leasing++;
+    if (queue.route?.budgets !== undefined) this.budgetTurns.leased(queue, row);
     this.decisions.addOnRun(row, RecordType.RUN_LEASED, value, session, queue);
   }
 
@@ -316,7 +322,8 @@ export class Owner implements Observer {
 
   /** Clears the run's pending marks, and requeues the run if it was taken off its ready queue. */
   #clearPending(run: number): void {
-    const { runs, queues } = this.#state;
+    const { runs, queues, budgets } = this.#state;
+    budgets.settled(run);
     const row = runs.find(run);
     if (row === 0) return;
     const isOffQueue = runs.hasMark(row, Mark.OFF_QUEUE);

@@ -2,6 +2,7 @@ import { digestTextLength } from '../../../base/digest.js';
 import { ErrorCode } from '../../../base/errors.js';
 import { nameLengthMax } from '../../../base/limits.js';
 import {
+  replayRulesBudgets,
   replayRulesCheckpoints,
   replayRulesDecisions,
   replayRulesErasure,
@@ -21,6 +22,7 @@ import type { StoredRecord } from '../../../storage/batch/record.js';
 import type { CommittedBatch } from '../../../storage/state-machine/task-log.js';
 import { AppMachine } from './app-machine.js';
 import { applyAudited, isAudited } from './audit/audit-recorder.js';
+import { applyBudgetPut } from './budgets/budget-machine.js';
 import { Eraser } from './erasure/eraser.js';
 import { noBytes, tryDecode } from './hot-records.js';
 import { JobMachine } from './jobs/job-machine.js';
@@ -55,6 +57,7 @@ const recordTypes: readonly (readonly [type: taskd.RecordType, writers: number, 
   [RecordType.APP_LIMITS, byClient, replayRulesPolicies],
   [RecordType.APP_PAUSE, byClient, replayRulesTiming],
   [RecordType.CALENDAR_PUT, byClient, replayRulesPolicies],
+  [RecordType.BUDGET_PUT, byClient, replayRulesBudgets],
   [RecordType.APP_DELETE, byClient, replayRulesPolicies],
   [RecordType.RUN_DISCARD, byClient, replayRulesPolicies],
   [RecordType.RUN_SIGNAL, byClient, replayRulesSteps],
@@ -353,6 +356,10 @@ export class Replayer {
       case RecordType.CALENDAR_PUT: {
         const message = this.#command(taskd.CalendarPut, value, offset);
         return message !== undefined && this.#apps.calendarPut(message, offset);
+      }
+      case RecordType.BUDGET_PUT: {
+        const message = this.#command(taskd.BudgetPut, value, offset);
+        return message !== undefined && applyBudgetPut(state, message, offset);
       }
       case RecordType.APP_DELETE: {
         const message = this.#command(taskd.AppDelete, value, offset);

@@ -1,5 +1,6 @@
 /** Apps and their idempotency keys in checkpoints. */
 import type { taskd } from '../../../net/wire/generated/messages.js';
+import { Budget } from './budgets/budget.js';
 import type { Section } from './checkpoints/section.js';
 import { Pauses } from './dispatch/pauses.js';
 import type { App } from './dispatch/ready-queue.js';
@@ -18,9 +19,9 @@ const totals = [
   'ended',
 ] as const;
 
-export function appSection({ queues }: ShardState): Section<taskd.SavedApp.$Properties> {
+export function appSection({ queues, logClock }: ShardState): Section<taskd.SavedApp.$Properties> {
   return {
-    saved: () => Array.from(queues.apps.values(), savedApp),
+    saved: () => Array.from(queues.apps.values(), (app) => savedApp(app, logClock.nowMs)),
     restore: (saved: taskd.SavedApp) => restoreApp(queues.app(saved.id), saved),
   };
 }
@@ -37,7 +38,7 @@ export function idempotencyKeySection(state: ShardState): Section<taskd.SavedIde
   };
 }
 
-function savedApp(app: App): taskd.SavedApp.$Properties {
+function savedApp(app: App, nowMs: number): taskd.SavedApp.$Properties {
   return {
     id: app.id,
     ...Object.fromEntries(totals.map((name) => [name, app[`${name}Total`]])),
@@ -47,6 +48,7 @@ function savedApp(app: App): taskd.SavedApp.$Properties {
     window: app.window.saved(''),
     outbox: app.outboxKeys?.saved() ?? null,
     calendars: Array.from(app.calendars, ([name, days]) => ({ name, days: [...days] })),
+    budgets: Array.from(app.budgets.values(), (budget) => budget.saved(nowMs)),
     isDeleted: app.isDeleted,
     retention: app.retention ?? null,
   };
@@ -61,6 +63,7 @@ function restoreApp(app: App, saved: taskd.SavedApp): void {
   app.window.restore(saved.window as taskd.SavedWindow);
   if (saved.calendars.length > 0)
     app.calendars = new Map(saved.calendars.map(({ name, days }) => [name!, new Set(days)]));
+  for (const budget of saved.budgets as taskd.SavedBudget[]) app.budgets.set(budget.name, Budget.restored(budget));
   app.isDeleted = saved.isDeleted;
   app.retention = (saved.retention as taskd.Retention | null) ?? undefined;
 }

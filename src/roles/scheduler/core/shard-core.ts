@@ -332,7 +332,7 @@ export class ShardCore {
     const session = this.#owner.sessions.find(sessionId);
     if (session === undefined) return false;
     this.#owner.started(session, numbers);
-    return session.stall !== undefined || this.#state.runs.touched.length > 0;
+    return session.stall !== undefined || this.#state.runs.touched.length > 0 || this.#state.budgets.hasUnstarted;
   }
 
   /** The worker asks permission to start single-attempt runs (see starts.ts). The effect `begun` gives it. */

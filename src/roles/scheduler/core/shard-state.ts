@@ -12,6 +12,7 @@ import {
 import { taskd } from '../../../net/wire/generated/messages.js';
 import { TimingWheel } from '../../../timer/timing-wheel.js';
 import { AuditTrail } from './audit/audit-trail.js';
+import { BudgetLedger } from './budgets/budget-ledger.js';
 import { LogSpace } from './checkpoints/log-space.js';
 import type { Loading } from './checkpoints/section.js';
 import type { Control } from './dispatch/control.js';
@@ -190,6 +191,7 @@ export class ShardState {
   /** How much time a test server has skipped: see time-skips.ts. Not part of the replayed state. */
   skippedMs = 0;
   readonly gates: Gates = new Gates(this);
+  readonly budgets: BudgetLedger = new BudgetLedger(this);
   readonly relations: RunRelations;
   readonly calls: Calls = new Calls(this);
   readonly duplicates: Duplicates = new Duplicates();

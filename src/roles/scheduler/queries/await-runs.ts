@@ -2,7 +2,7 @@
 
 import { ErrorCode, TaskdError } from '../../../base/errors.js';
 import { awaitedRunsMax, metaBytesMax } from '../../../base/limits.js';
-import { labelsLength } from '../../../model/labels.js';
+import { listsLength } from '../../../model/labels.js';
 import { isFinal } from '../../../model/run.js';
 import type { ServerCall } from '../../../net/rpc/service.js';
 import type { taskd } from '../../../net/wire/generated/messages.js';
@@ -110,7 +110,7 @@ function answerOf(
   runs.forEach((run, i) => {
     const cause = causes[i];
     const view = cause && !run.isReplay ? endedRunView(shard, apps.nameOf(run.appId), run, cause) : undefined;
-    if (view !== undefined) bytes += view.result!.length + 3 * (view.error!.length + labelsLength(run.links?.labels));
+    if (view !== undefined) bytes += view.result!.length + 3 * (view.error!.length + listsLength(run.links));
     if (view === undefined || bytes > outcomeBytesMax) declined.push(run.run);
     else ended.push(view);
   });

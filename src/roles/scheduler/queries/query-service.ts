@@ -1,6 +1,6 @@
 import { ErrorCode, notReady, TaskdError } from '../../../base/errors.js';
 import { metaBytesMax } from '../../../base/limits.js';
-import { labelsLength } from '../../../model/labels.js';
+import { listsLength } from '../../../model/labels.js';
 import { endedParts, isFinal } from '../../../model/run.js';
 import { formatRunId, restoreGapMin } from '../../../model/run-id.js';
 import type { Peer, ServerCall } from '../../../net/rpc/service.js';
@@ -136,7 +136,7 @@ export class QueryService {
       const reply = (views: taskd.IRunView[]): void => {
         let length = 0;
         const page = views.filter(
-          ({ error, links }) => (length += (error?.length ?? 0) + labelsLength(links?.labels)) <= pageTextLengthMax,
+          ({ error, links }) => (length += (error?.length ?? 0) + listsLength(links)) <= pageTextLengthMax,
         );
         const next = page.length < views.length ? page.at(-1)!.run! : (nextBefore ?? null);
         call.reply({ runs: page, nextBefore: next, extraShards: this.extraShards(request.appId) });
@@ -248,7 +248,7 @@ export class QueryService {
     request: taskd.AppSettingsRequest,
     call: ServerCall<taskd.IAppSettingsResponse>,
   ): void {
-    const { appId, atLeast, calendar: name } = request;
+    const { appId, atLeast, calendar: name, budget } = request;
     this.checkMayView(appId, call.peer);
     this.whenApplied(driver, atLeast, call, () => {
       if (atLeast != null) checkAccepted(driver, atLeast);
@@ -260,6 +260,7 @@ export class QueryService {
         mayRecall: (app?.limitedAt ?? 0) > 0,
         calendarNames: [...(app?.calendars.keys() ?? [])].sort(),
         calendar: days === undefined ? null : { name, days: [...days] },
+        budgets: budget == null ? [] : driver.core.views.budgetsOf(appId, this.clock.monotonicMs(), budget),
         extraShards: this.extraShards(appId),
       });
     });

@@ -1,6 +1,6 @@
 import { busy, ErrorCode, TaskdError } from '../../../base/errors.js';
 import { nameLengthMax } from '../../../base/limits.js';
-import { labelsLength } from '../../../model/labels.js';
+import { listsLength } from '../../../model/labels.js';
 import type { Peer, ServerCall, ServerStream } from '../../../net/rpc/service.js';
 import type { taskd } from '../../../net/wire/generated/messages.js';
 import type { Effect } from '../core/effects.js';
@@ -252,5 +252,5 @@ export class SessionStream {
 
 function linksBytes({ key, labels, inputs }: taskd.RunLinks.$Properties): number {
   const inputBytes = (inputs ?? []).reduce((sum, { result }) => sum + 3 * nameLengthMax + (result?.length ?? 0), 0);
-  return dispatchBytes + 3 * ((key?.length ?? 0) + labelsLength(labels)) + inputBytes;
+  return dispatchBytes + 3 * ((key?.length ?? 0) + listsLength({ labels: labels ?? null })) + inputBytes;
 }

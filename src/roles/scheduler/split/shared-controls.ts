@@ -64,7 +64,7 @@ export class SharedControls {
 
   check(
     driver: ShardDriver,
-    { appId, offset, limits, job }: taskd.CheckPauseRequest,
+    { appId, offset, limits, job, budget }: taskd.CheckPauseRequest,
     call: ServerCall<taskd.ICheckPauseResponse>,
   ): void {
     this.#queries.checkMayView(appId, call.peer);
@@ -78,7 +78,7 @@ export class SharedControls {
       const isApplied =
         driver === home ||
         (limits ? this.#hasLimits(home, driver, appId, offset) : this.#hasPauses(home, driver, appId, offset));
-      const { mayStart, mayStep } = views.unconfirmed({ appId, limits, job });
+      const { mayStart, mayStep } = views.unconfirmed({ appId, limits, job, budget });
       call.reply({
         isApplied,
         unconfirmed: mayStart.slice(0, workersMax),

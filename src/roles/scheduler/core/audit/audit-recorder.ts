@@ -156,6 +156,17 @@ function calendarChanged({ queues }: ShardState, appId: number, name: string): C
   });
 }
 
+function budgetChanged({ queues }: ShardState, { appId, name }: Pick<taskd.BudgetPut, 'appId' | 'name'>): Changes {
+  const read = (): Value | null => {
+    const budget = queues.apps.get(appId)?.budgets.get(name);
+    return budget === undefined ? null : { budget: budget.limits };
+  };
+  return compared(read, (before, after) => {
+    const action = before === null ? 'budget.create' : after === null ? 'budget.delete' : 'budget.change';
+    return { action, appId, name };
+  });
+}
+
 function retained({ queues }: ShardState, { appId }: taskd.AppRetention): Changes {
   const read = (): Value => {
     const { succeededMs, failedMs } = queues.apps.get(appId)?.retention ?? {};
@@ -164,7 +175,7 @@ function retained({ queues }: ShardState, { appId }: taskd.AppRetention): Change
   return compared(read, () => ({ action: 'app.retention', appId }));
 }
 
-/** Each job, calendar and limit of the app gets its own entry, which has its last value. Erased jobs have none. */
+/** Each job, calendar, budget and limit of the app gets its own entry, which has its last value. Erased jobs have none. */
 function appDeleted(state: ShardState, { appId, erase }: taskd.AppDelete): Changes {
   const app = state.queues.apps.get(appId);
   const erasure: Change[] = erase && state.rules >= replayRulesErasure ? [{ action: 'app.erase', appId }] : [];
@@ -174,7 +185,8 @@ function appDeleted(state: ShardState, { appId, erase }: taskd.AppDelete): Chang
     .flatMap(deletionOf)
     .map((each) => (erasure.length > 0 ? { ...each, before: null, valuesDropped: true } : each));
   const calendars = [...(app?.calendars.keys() ?? [])].map((name) => calendarChanged(state, appId, name));
-  const others = [...calendars, limited(state, { appId })];
+  const budgets = [...(app?.budgets.keys() ?? [])].map((name) => budgetChanged(state, { appId, name }));
+  const others = [...calendars, ...budgets, limited(state, { appId })];
   return () => [...deletions, ...others.flatMap((changes) => changes()), { action: 'app.delete', appId }, ...erasure];
 }
 
@@ -271,6 +283,7 @@ const watchers: ReadonlyMap<number, Watcher> = new Map([
       calendarChanged(state, appId, calendar?.name ?? ''),
     ),
   ],
+  [RecordType.BUDGET_PUT, watcher<taskd.BudgetPut>(taskd.BudgetPut, budgetChanged)],
   [RecordType.APP_RETENTION, watcher<taskd.AppRetention>(taskd.AppRetention, retained)],
   [RecordType.RUN_ERASE, watcher<taskd.RunErase>(taskd.RunErase, erased)],
   [RecordType.RUN_SUBMIT, watcher<taskd.RunSubmit>(taskd.RunSubmit, submitted)],

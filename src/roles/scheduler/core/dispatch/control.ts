@@ -1,10 +1,11 @@
 import type { taskd } from '../../../../net/wire/generated/messages.js';
 
-/** Names the pauses of an app, its limits, or the limits of one of its jobs. See recalls.ts. */
+/** Names the pauses of an app, its limits, or the limits of one of its jobs or budgets. See recalls.ts. */
 export interface Control {
   readonly appId: number;
   readonly limits?: boolean;
   readonly job?: string;
+  readonly budget?: string;
 }
 
 /** How many leases the app may get now, given its leases in other shards. See split/shared-limits.ts. */

@@ -2,13 +2,14 @@ import { ByteInterner } from '../../../../base/byte-interner.js';
 import { SortedSet } from '../../../../base/sorted-set.js';
 import { priorityMax } from '../../../../model/job-definition.js';
 import { taskd } from '../../../../net/wire/generated/messages.js';
+import type { Budget } from '../budgets/budget.js';
 import type { IdempotencyKeys } from '../runs/idempotency-keys.js';
 import type { OutboxKeys } from '../runs/outbox-keys.js';
 import { RateWindow } from '../runs/rate-window.js';
 import { RunList } from '../runs/run-list.js';
 import { Place, type RunTable } from '../runs/run-table.js';
 import type { Pauses } from './pauses.js';
-import { type Route, withSteps } from './route.js';
+import { type Route, withBudgets, withSteps } from './route.js';
 
 const { RunState } = taskd;
 /** The highest value of RunState. */
@@ -54,6 +55,8 @@ export class App {
   picks = 0;
   /** Queues whose `suspects` list is not empty. */
   readonly suspectQueues: Set<ReadyQueue> = new Set<ReadyQueue>();
+  /** Queues whose `aside` list is not empty. */
+  readonly asideQueues: Set<ReadyQueue> = new Set<ReadyQueue>();
   /** True if one of this app's workers is reserved for a run from `suspects`. */
   hasReserved = false;
   /**
@@ -76,6 +79,8 @@ export class App {
   allowance: number = Number.POSITIVE_INFINITY;
   /** The days of each calendar, by its name. */
   calendars: ReadonlyMap<string, ReadonlySet<number>> = noCalendars;
+  /** By name. Empty in the extra shards of a split app. */
+  readonly budgets: Map<string, Budget> = new Map<string, Budget>();
   idempotencyKeys: IdempotencyKeys | undefined;
   outboxKeys: OutboxKeys | undefined;
   /** True from an AppDelete until the app's next job, run or setting. */
@@ -155,6 +160,12 @@ export class ReadyQueue {
   #busyIndex = -1;
   /** Runs suspected of crashing their workers (see `isSuspect`). Each gets a worker to itself. */
   readonly suspects: RunList = new RunList();
+  /** Runs that can't start until one of their budgets is created or raised. They would block the others. */
+  readonly aside: RunList = new RunList();
+  /** True while the next run waits for a budget. Only the owner sets this and `leases`: see budgets/budget-turns.ts. */
+  lacksBudget = false;
+  /** Number of leases so far, if the runs use budgets. */
+  leases = 0;
 
   constructor(index: number, app: App, processor: string, needsArtifacts = false, route?: Route) {
     this.route = route;
@@ -247,7 +258,28 @@ export class ReadyQueue {
     this.#lastBack = undefined;
   }
 
+  setAside(runs: RunTable, row: number): void {
+    this.remove(runs, row);
+    runs.setPlace(row, Place.ASIDE);
+    this.aside.push(runs, row);
+    this.app.asideQueues.add(this);
+  }
+
+  /** Returns all runs of `aside` to the queue. */
+  bringBack(runs: RunTable): void {
+    for (let row = this.aside.head; row !== 0; row = this.aside.head) {
+      this.remove(runs, row);
+      this.push(runs, row);
+    }
+  }
+
   remove(runs: RunTable, row: number): void {
+    if (this.aside.size > 0 && runs.hasPlace(row, Place.ASIDE)) {
+      runs.clearPlace(row, Place.ASIDE);
+      this.aside.remove(runs, row);
+      if (this.aside.size === 0) this.app.asideQueues.delete(this);
+      return;
+    }
     if (isSuspect(runs, row)) {
       this.suspects.remove(runs, row);
       if (this.suspects.size === 0) this.app.suspectQueues.delete(this);
@@ -289,7 +321,7 @@ export class ReadyQueue {
   /** Returns the earliest due time among the list heads. Infinity if there are no runs. */
   earliestDueMs(runs: RunTable): number {
     let earliest = Number.POSITIVE_INFINITY;
-    for (const { head } of [...this.#lists, this.suspects]) {
+    for (const { head } of [...this.#lists, this.suspects, this.aside]) {
       if (head !== 0) earliest = Math.min(earliest, runs.due.get(head));
     }
     return earliest;
@@ -383,9 +415,18 @@ export class ReadyQueues {
 
   /** Gives the run the queue with this `Route.steps`. The run must not be leased or in a queue. */
   routeSteps(row: number, steps: Route['steps']): void {
-    const { index, app, processor, needsArtifacts, route } = this.of(row);
-    if (route?.steps === steps) return;
-    this.#runs.queue.set(row, this.internName(app.id, processor, needsArtifacts, withSteps(route, steps)));
+    const { route } = this.of(row);
+    if (route?.steps !== steps) this.#reroute(row, withSteps(route, steps));
+  }
+
+  /** Gives the run the queue for the budgets of its policy. The run must not be in a queue. */
+  routeBudgets(row: number): void {
+    this.#reroute(row, withBudgets(this.of(row).route, this.#runs.policyOf(row)!));
+  }
+
+  #reroute(row: number, route: Route | undefined): void {
+    const { index, app, processor, needsArtifacts } = this.of(row);
+    this.#runs.queue.set(row, this.internName(app.id, processor, needsArtifacts, route));
     this.release(index);
   }
 

@@ -1,5 +1,5 @@
 /**
- * Makes a *control* hold at the workers. A control is a pause, or stricter limits of an app or a job. It *outdates* the
+ * Makes a *control* hold at the workers. A control is a pause, or stricter limits of an app, a job or a budget. It *outdates* the
  * leases that were granted without it.
  *
  * Only the worker knows which of its runs have started, so the owner *recalls* its session: it pushes `not_owner`.
@@ -85,6 +85,7 @@ export class Recalls {
   isControlled(row: number): boolean {
     const { runs, queues, jobs } = this.#state;
     const { app, isPaused } = queues.of(row);
+    if (this.#state.budgets.usesOf(row).length > 0) return true;
     return isPaused || app.limitedAt > 0 || (runs.job.get(row) !== 0 && jobs.at(runs.job.get(row)).limitedAt > 0);
   }
 
@@ -130,11 +131,13 @@ export class Recalls {
   }
 
   /** The control outdates the run's leases below this offset. 0 if it doesn't apply to the run. */
-  #since({ appId, limits, job: name }: Control, row: number): number {
+  #since({ appId, limits, job: name, budget }: Control, row: number): number {
     const { runs, queues, jobs } = this.#state;
     const { app, isPaused } = queues.of(row);
     if (app.id !== appId) return 0;
     if (!limits) return isPaused ? Number.POSITIVE_INFINITY : 0;
+    if (budget)
+      return this.#state.budgets.chargesOf(row).find((each) => each.budget.name === budget)?.budget.limitedAt ?? 0;
     if (!name) return app.limitedAt;
     const job = runs.job.get(row) === 0 ? undefined : jobs.at(runs.job.get(row));
     return job?.name === name ? job.limitedAt : 0;

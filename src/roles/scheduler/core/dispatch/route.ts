@@ -22,6 +22,8 @@ export interface Route {
   readonly bucket: number;
   /** Set if only workers with `takes_steps` may get the runs. 'resumed': the runs go on after a suspension. */
   readonly steps?: 'stored' | 'resumed' | undefined;
+  /** The names of the budgets that the runs use, sorted. Undefined if they use none. See budgets/budget-turns.ts. */
+  readonly budgets?: readonly string[] | undefined;
 }
 
 export function stepsRouteOf(journal: Journal | undefined): Route['steps'] {
@@ -31,14 +33,29 @@ export function stepsRouteOf(journal: Journal | undefined): Route['steps'] {
 
 /** Returns the route with another value of `steps`. */
 export function withSteps(route: Route | undefined, steps: Route['steps']): Route | undefined {
-  const { strategy = '', tags = [], worker = '', zone = '', bucket = 0 } = route ?? {};
-  const isPlain = steps === undefined && strategy === '' && worker === '' && zone === '' && tags.length === 0;
-  return isPlain ? undefined : { strategy, tags, worker, zone, bucket, steps };
+  return normalized({ ...route, steps });
+}
+
+/** Returns the route with the budgets of `policy`. */
+export function withBudgets(route: Route | undefined, policy: taskd.RunPolicy): Route | undefined {
+  return normalized({ ...route, budgets: budgetsOf(policy) });
+}
+
+/** A queue is identified by the JSON of its route, so the fields must always have the same order. */
+function normalized(route: Partial<Route>): Route | undefined {
+  const { strategy = '', tags = [], worker = '', zone = '', bucket = 0, steps, budgets } = route;
+  const isPlain =
+    (steps ?? budgets) === undefined && strategy === '' && worker === '' && zone === '' && tags.length === 0;
+  return isPlain ? undefined : { strategy, tags, worker, zone, bucket, steps, budgets };
+}
+
+function budgetsOf({ uses }: taskd.RunPolicy): string[] | undefined {
+  return uses.length === 0 ? undefined : uses.map(({ name }) => name!);
 }
 
 /**
- * Returns the route of a run, or undefined if the run uses the default strategy and asks for no particular worker, zone
- * or tags. If the strategy is `consistent-hash` and the policy has no key, the job's name (`job`) serves as the key.
+ * Returns the route of a run, or undefined if the run uses the default strategy, no budget, and no particular worker,
+ * zone or tags. If the strategy is `consistent-hash` and the policy has no key, the job's name (`job`) serves as the key.
  * `worker`, if given, overrides `policy.worker`.
  */
 export function routeOf(policy: taskd.RunPolicy | undefined, job: string, worker?: string): Route | undefined {
@@ -46,8 +63,9 @@ export function routeOf(policy: taskd.RunPolicy | undefined, job: string, worker
   const { tags, workerZone: zone } = policy;
   const strategy = policy.strategy === 'least-dispatched' ? '' : policy.strategy;
   worker ??= policy.worker;
-  if (strategy === '' && worker === '' && zone === '' && tags.length === 0) return undefined;
+  const budgets = budgetsOf(policy);
+  if (strategy === '' && worker === '' && zone === '' && tags.length === 0 && budgets === undefined) return undefined;
   const isByKey = strategy === 'consistent-hash' || (strategy.startsWith(pluginPrefix) && policy.key !== '');
   const bucket = isByKey ? keyPartition(Buffer.from(policy.key || job), hashBuckets) : 0;
-  return { strategy, tags: tags.toSorted(), worker, zone, bucket };
+  return { strategy, tags: tags.toSorted(), worker, zone, bucket, budgets };
 }

@@ -1,7 +1,7 @@
 /**
  * Applies a change of a job to the runs that the job has already. A run's settings are of three kinds:
  *
- * - When it may start: key, concurrency, rate, share and overlap. These follow the job at once.
+ * - When it may start: key, concurrency, rate, share, uses and overlap. These follow the job at once.
  * - Who executes it: the processor and the choice of worker. These follow only if no worker can take the run as it is.
  *   The owner finds such runs (see stranded-runs.ts), and writes a RunRevised for each.
  * - The rest stays: labels, retries, timeout, priority and `ordered`. So do the arguments, unless the processor changes.
@@ -154,12 +154,13 @@ export class JobChanges {
     const a = this.#state.runs.policyOf(row) ?? noPolicy;
     const b = policyOf(this.#state, job);
     const isSameRate = a.rate?.count === b.rate?.count && a.rate?.perMs === b.rate?.perMs;
-    return isSameRate && a.key === b.key && a.concurrency === b.concurrency && a.share === b.share;
+    return isSameRate && hasSameUses(a, b) && a.key === b.key && a.concurrency === b.concurrency && a.share === b.share;
   }
 
   #setLimits(row: number, job: Job): void {
-    const { key, concurrency, rate, share } = policyOf(this.#state, job);
-    this.#setPolicy(row, { ...this.#state.runs.policyOf(row), key, concurrency, rate: rate ?? null, share });
+    const { key, concurrency, rate, share, uses } = policyOf(this.#state, job);
+    this.#setPolicy(row, { ...this.#state.runs.policyOf(row), key, concurrency, rate: rate ?? null, share, uses });
+    this.#state.queues.routeBudgets(row);
   }
 
   /** The run must not be at a gate or in a ready queue. */
@@ -216,8 +217,17 @@ function takesArguments({ runs, relations }: ShardState, row: number, before: st
   return runs.argumentsAt(whole) !== runs.id.get(whole);
 }
 
+function hasSameUses(a: taskd.RunPolicy.$Properties | null | undefined, b: typeof a): boolean {
+  const [first, second] = [a?.uses ?? [], b?.uses ?? []];
+  return (
+    first.length === second.length &&
+    first.every(({ name, cost }, i) => name === second[i]!.name && cost === second[i]!.cost)
+  );
+}
+
 function isStricterJob({ put, policy }: Job, before: Job['put']): boolean {
   if (before?.jobPolicy?.overlap === Overlap.OVERLAP_ALLOW && policy.overlap !== Overlap.OVERLAP_ALLOW) return true;
+  if (put!.policy?.uses?.length && !hasSameUses(put!.policy, before?.policy)) return true;
   return isStricter(put!.policy, put!.policy?.key === before?.policy?.key ? before?.policy : undefined);
 }
 

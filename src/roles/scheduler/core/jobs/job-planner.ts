@@ -9,6 +9,7 @@ import { replayRulesErasure } from '../../../../model/replay-rules.js';
 import { taskd } from '../../../../net/wire/generated/messages.js';
 import { type CronDialect as DialectName, planCron } from '../../../../timer/cron-plan.js';
 import { runSpec } from '../runs/retry-policy.js';
+import { budgetsProblem } from '../budgets/budget-ledger.js';
 import type { ShardState } from '../shard-state.js';
 import { isSameSchedule, jobPolicyOf, remembering, type Schedule, scheduleOf } from './job-schedule.js';
 import type { Job, Proposal } from './job-table.js';
@@ -275,6 +276,7 @@ export class JobPlanner {
     return (
       (put.policy == null ? '' : runPolicyProblem(put.policy as taskd.RunPolicy, true)) ||
       jobPolicyProblem(policy, put.cron, put.name) ||
+      budgetsProblem(this.#state.queues.app(job.appId), put.policy) ||
       (missing === undefined ? '' : `the app has no calendar ${missing}: create the calendar first`)
     );
   }

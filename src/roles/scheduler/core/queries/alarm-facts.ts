@@ -182,10 +182,13 @@ export class AlarmFacts {
         for (const queue of session.queues) served.add(queue);
     }
     const found = new Map<ReadyQueue, { ready: number; oldestDueMs: number }>();
-    for (const { busy, suspectQueues } of queues.apps.values()) {
-      if (busy.length + suspectQueues.size === 0) continue;
-      for (const queue of [...busy, ...suspectQueues]) {
-        found.set(queue, { ready: queue.size + queue.suspects.size, oldestDueMs: queue.earliestDueMs(runs) });
+    for (const { busy, suspectQueues, asideQueues } of queues.apps.values()) {
+      if (busy.length + suspectQueues.size + asideQueues.size === 0) continue;
+      for (const queue of [...busy, ...suspectQueues, ...asideQueues]) {
+        found.set(queue, {
+          ready: queue.size + queue.suspects.size + queue.aside.size,
+          oldestDueMs: queue.earliestDueMs(runs),
+        });
       }
     }
     this.#owner.starts.eachUnstarted(undefined, (row) => {

@@ -1,6 +1,7 @@
 import type { OwnReason } from '../../../../base/reason-sentences.js';
 import { ladderDefaultMs } from '../../../../model/retry-defaults.js';
 import { taskd } from '../../../../net/wire/generated/messages.js';
+import { budgetViews } from '../budgets/budget-views.js';
 import type { Control } from '../dispatch/control.js';
 import type { App } from '../dispatch/ready-queue.js';
 import type { Unconfirmed } from '../dispatch/recalls.js';
@@ -227,6 +228,12 @@ export class Views {
     | Pick<App, 'limits' | 'limitedAt' | 'pauses' | 'calendars' | 'isDeleted' | 'retention' | 'hasForgotten'>
     | undefined {
     return this.#state.queues.apps.get(appId);
+  }
+
+  /** Describes the app's budget with this name, or all its budgets if the name is empty. */
+  budgetsOf(appId: number, monoMs: number, name = ''): taskd.BudgetView.$Properties[] {
+    const app = this.#state.queues.apps.get(appId);
+    return app === undefined ? [] : budgetViews(app, name, this.logTimeMs(monoMs));
   }
 
   /** What became of these rows of an outbox. */
@@ -470,7 +477,7 @@ export class Views {
   #stats(appId: number, { workers, waiting, dueMs }: Activity = noActivity()): AppSnapshot {
     const app = this.#state.queues.apps.get(appId);
     let earliestDueMs = dueMs;
-    for (const queue of app === undefined ? [] : [...app.busy, ...app.suspectQueues]) {
+    for (const queue of app === undefined ? [] : [...app.busy, ...app.suspectQueues, ...app.asideQueues]) {
       earliestDueMs = Math.min(earliestDueMs, queue.waitingSinceMs(queue.earliestDueMs(this.#state.runs)));
     }
     const counts = Array.from(app?.counts ?? []);
@@ -526,7 +533,9 @@ export class Views {
     const worker = runs.worker.get(row);
     const isLive = runs.isLive(row);
     const isErased = runs.isErased(row);
-    const links = this.#state.relations.links(runs, row);
+    const related = this.#state.relations.links(runs, row);
+    const uses = isErased ? undefined : runs.policyOf(row)?.uses;
+    const links = uses?.length ? { ...related, uses } : related;
     const { attemptsMax, delaysMs, timeoutMs } = specs.at(runs.spec.get(row));
     return {
       run: runs.id.get(row),

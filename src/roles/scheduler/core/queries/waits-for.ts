@@ -62,6 +62,8 @@ function obstacle(state: ShardState, owner: Owner, row: number): OwnReason | und
   if (state.journals.isSuspended(row)) return stepsReason(state.journals.of(row)!);
   if (runState === RunState.SCHEDULED) return timeReason(state, row);
   if (runs.hasMark(row, Mark.OFF_QUEUE)) return { code: 'leaseStored' };
+  const misfit = state.budgets.misfit(row);
+  if (misfit !== undefined) return misfit;
   return runs.hasPlace(row, Place.AT_GATE) ? gates.waitReason(row) : workerReason(state, owner, row);
 }
 
@@ -103,6 +105,8 @@ function workerReason({ runs, queues, logClock }: ShardState, owner: Owner, row:
   const { app, processor } = queue;
   const serving = router.serving(queue);
   if (serving.length === 0) return unservedReason(owner, queue);
+  const budget = owner.budgetTurns.waitReason(row);
+  if (budget !== undefined) return budget;
   if (owner.heldStarts.covers(queue)) return { code: 'memory', processor };
   const limit = app.limitReached(logClock.nowMs);
   if (limit === 'concurrency') return { code: 'appConcurrency', limit: app.limits!.concurrency! };

@@ -3,7 +3,7 @@ import type { taskd } from '../../../../net/wire/generated/messages.js';
 import { packNumbers, unpackNumbers } from '../checkpoints/packed-numbers.js';
 
 /** If append times jump back by more than this, assume that the broker's clock was set back. */
-const setBackMs = 5_000;
+export const setBackMs = 5_000;
 
 /**
  * Estimates the broker's current time from the append times of the batches read so far. Rate limits use this clock, so

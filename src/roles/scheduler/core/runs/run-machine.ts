@@ -101,6 +101,7 @@ export class RunMachine {
     else {
       // The worker keeps a slot for the lease until it receives the cancel.
       observer.cancelling(row);
+      this.#state.budgets.refund(row);
       this.#endLease(row);
       gates.refund(row);
     }
@@ -143,6 +144,7 @@ export class RunMachine {
     this.waiting.setState(row, RunState.RUNNING);
     workers.at(worker).unclaimed.push(runs, row);
     this.#state.gates.countLease(row, appendMs);
+    if (runs.policy.get(row) !== 0) this.#state.budgets.leased(row, appendMs);
     return true;
   }
 
@@ -169,6 +171,7 @@ export class RunMachine {
   takeBack(row: number, offset: number, appendMs: number): void {
     const { runs } = this.#state;
     const isCancelled = runs.isCancelledByCaller(row);
+    this.#state.budgets.refund(row);
     this.#endLease(row);
     this.#state.gates.refund(row);
     runs.clearFlag(row, Flag.TIMED_OUT);
@@ -504,6 +507,7 @@ export class RunMachine {
     }
     if (this.#state.runs.policy.get(row) === 0) return;
     this.#state.gates.leaseEnded(row);
+    this.#state.budgets.leaseEnded(row);
     this.#state.deadlines.leaseEnded(row);
   }
 

@@ -69,6 +69,8 @@ export const Place = {
   HELD: 8,
   /** The run has kept its permit through a suspension, and has no lease. See gates.ts. */
   RESTING: 16,
+  /** The run is in `ReadyQueue.aside`. */
+  ASIDE: 128,
 } as const;
 
 /** Properties of a run that only this process knows. They are unrelated to the marks of a log (`LogMark`). */

@@ -140,6 +140,7 @@ function link(state: ShardState, row: number): void {
   if (state.detached.has(row)) state.detached.add(row);
   else workers.at(worker).unclaimed.push(runs, row);
   if (runs.policy.get(row) !== 0) state.gates.leased(row);
+  state.budgets.leased(row);
 }
 
 /**

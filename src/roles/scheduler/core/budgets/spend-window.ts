@@ -1,0 +1,89 @@
+import type { taskd } from '../../../../net/wire/generated/messages.js';
+import { packNumbers, unpackNumbers } from '../checkpoints/packed-numbers.js';
+import { setBackMs } from '../runs/rate-window.js';
+
+/** A period is divided into this many *ticks*. A window has one entry for each tick at most, however high its rate. */
+const ticksPerPeriod = 10_000;
+
+/**
+ * The costs that were spent in a sliding window. The costs of one tick share an entry, which has the time of the latest.
+ * So a cost may count a little too long, but never too briefly. All times come from `LogClock`.
+ */
+export class SpendWindow {
+  /** The window's length. 0 if the budget has no rate. */
+  perMs = 0;
+  #times: number[] = [];
+  #costs: number[] = [];
+  #first = 0;
+  #sum = 0;
+
+  add(cost: number, atMs: number): void {
+    if (this.perMs === 0) return;
+    this.#expire(atMs);
+    this.#sum += cost;
+    const last = this.#times.length - 1;
+    if (last >= this.#first && this.#tickOf(atMs) <= this.#tickOf(this.#times[last]!)) {
+      this.#times[last] = Math.max(this.#times[last]!, atMs);
+      this.#costs[last]! += cost;
+    } else {
+      this.#times.push(atMs);
+      this.#costs.push(cost);
+    }
+  }
+
+  /** Takes back a cost that was added at `atMs`, unless it has left the window. */
+  remove(cost: number, atMs: number): void {
+    for (let i = this.#times.length - 1; i >= this.#first && this.#times[i]! >= atMs; i--) {
+      if (this.#tickOf(this.#times[i]!) !== this.#tickOf(atMs) || this.#costs[i]! < cost) continue;
+      this.#costs[i]! -= cost;
+      this.#sum -= cost;
+      return;
+    }
+  }
+
+  spent(nowMs: number): number {
+    this.#expire(nowMs);
+    return this.#sum;
+  }
+
+  /** Time until the oldest cost leaves the window. If the window is empty, a cost that is added now would be the oldest. */
+  waitMs(nowMs: number): number {
+    this.#expire(nowMs);
+    return (this.#times[this.#first] ?? nowMs) + this.perMs - nowMs;
+  }
+
+  /** The saved window also has `extraCost`, as if that were added at `nowMs`. */
+  saved(extraCost: number, nowMs: number): Pick<taskd.SavedBudget, 'times' | 'costs'> {
+    const [times, costs] = [this.#times.slice(this.#first), this.#costs.slice(this.#first)];
+    if (extraCost > 0) {
+      times.push(Math.max(Math.ceil(nowMs), times.at(-1) ?? 0));
+      costs.push(extraCost);
+    }
+    return { times: packNumbers(times), costs: packNumbers(costs) };
+  }
+
+  restore({ times, costs }: taskd.SavedBudget): void {
+    this.#times = [...unpackNumbers(times)];
+    this.#costs = [...unpackNumbers(costs)];
+    this.#sum = this.#costs.reduce((sum, cost) => sum + cost, 0);
+  }
+
+  #tickOf(atMs: number): number {
+    return Math.floor(atMs / Math.ceil(this.perMs / ticksPerPeriod));
+  }
+
+  #expire(nowMs: number): void {
+    const times = this.#times;
+    // After the clock was set back, costs with a future time would count until the clock had caught up with them.
+    if ((times.at(-1) ?? 0) > nowMs + setBackMs) {
+      for (let i = times.length - 1; i >= this.#first && times[i]! > nowMs; i--) times[i] = Math.ceil(nowMs);
+    }
+    while (this.#first < times.length && times[this.#first]! <= nowMs - this.perMs) {
+      this.#sum -= this.#costs[this.#first++]!;
+    }
+    if (this.#first === 0 || this.#first * 2 < times.length) return;
+    this.#times = times.slice(this.#first);
+    this.#costs = this.#costs.slice(this.#first);
+    this.#first = 0;
+  }
+}
