@@ -17,6 +17,9 @@ const ofRunsAndJobs = {
   debounceTurn: 'run [{shard}:]{run} with the same debounce key {"key"} to end',
   appPaused: 'its paused app to be resumed',
   processorPaused: 'its paused processor {processor} to be resumed',
+  budgetThrottled: 'the throttle of its budget {"budget"} to end at {time}',
+  keyThrottled: 'the throttle of its key {"key"} to end at {time}',
+  processorThrottled: 'the throttle of its processor {processor} to end at {time}',
   alsoPaused: '{first}, and {pause}',
   leaseStored: 'its lease to be stored; if this lasts, check the broker and its disk',
   callback: 'the callback that reports the end of its work',
@@ -38,7 +41,6 @@ const ofRunsAndJobs = {
   budgetRate: 'the rate of the budget {"budget"}, {limit} (spent: {spent}, its cost: {cost})',
   budgetConcurrency: 'the concurrency of the budget {"budget"}, {limit} at a time (in use: {inUse}, its cost: {cost})',
   budgetTurn: 'its turn at the budget {"budget"}: an earlier run comes first',
-  budgetThrottled: 'the budget {"budget"}, which is throttled until {time}',
   budgetTooSmall:
     'the budget {"budget"} to be raised: it allows {limit}, but the cost is {cost}; raise it, or cancel the run',
   budgetMissing: 'the budget {"budget"}, which doesn\'t exist: create it, or cancel the run',

@@ -61,7 +61,7 @@ export type {
 export type { PartCounts, PartOf } from '../model/run-links.js';
 export type { Costs } from '../model/setting-catalogue.js';
 export type { StandardSchema, TaskOf } from '../model/standard-schema.js';
-export type { PastAttempt, RunStep, RunTimeline } from '../model/steps.js';
+export type { PastAttempt, PastThrottles, RunStep, RunTimeline } from '../model/steps.js';
 export type { AnyTasks, Json, RunId, Task, TaskMap, WithCodec } from '../model/tasks.js';
 export type {
   Artifact,
@@ -98,6 +98,7 @@ export type {
   AppPlacement,
   AppSplit,
   AppStats,
+  AppThrottle,
   AttachedWorker,
   HeldBack,
   RemoveAppOptions,

@@ -50,6 +50,15 @@ export interface PastAttempt {
   readonly error: string;
 }
 
+/** How often a run has waited because it threw `Throttled`. */
+export interface PastThrottles {
+  readonly count: number;
+  readonly firstMs: number;
+  readonly lastMs: number;
+  /** What it threw last. */
+  readonly error: string;
+}
+
 /** What has happened in a run so far. */
 export interface RunTimeline {
   /** In the order in which they were stored. */
@@ -58,4 +67,6 @@ export interface RunTimeline {
   readonly inbox: readonly { readonly name: string; readonly sentMs: number }[];
   /** The latest attempts that have failed or were lost, oldest first. */
   readonly attempts: readonly PastAttempt[];
+  /** Absent if the run was never throttled. */
+  readonly throttles?: PastThrottles;
 }

@@ -110,6 +110,14 @@ export interface AttachedWorker {
   readonly peer: string;
 }
 
+/** A budget, key or processor whose runs wait because of a `Throttled`. */
+export interface AppThrottle {
+  readonly scope: 'budget' | 'key' | 'processor';
+  /** Empty for a key of which no run is next in line. */
+  readonly name: string;
+  readonly untilMs: number;
+}
+
 /**
  * Statistics of an app: the number of its runs in each state, totals since the shard's log began, and its connected
  * workers.
@@ -129,6 +137,10 @@ export interface AppStats {
   /** Number of runs that ended because of their `startWithinMs`. */
   readonly expiredTotal: number;
   readonly replayedTotal: number;
+  /** How often a run has waited because it threw `Throttled`. Absent if none has. */
+  readonly throttledTotal?: number;
+  /** At most 20 of the throttles in force. Absent if there is none. */
+  readonly throttles?: readonly AppThrottle[];
   readonly workers: readonly AttachedWorker[];
   /** Absent if nothing in the app is paused. */
   readonly paused?: Paused;
@@ -362,8 +374,10 @@ async function statsOf(schedulers: Schedulers, app: App, deadline: Deadline): Pr
     schedulers.ask(shard, appStats, { ...appFields(app), shard }, deadline);
   const home = await ask(app.shard);
   const answers = [home, ...(await Promise.all(home.extraShards.map(ask)))];
-  const sum = (name: Exclude<keyof AppStats, 'workers' | 'paused'>): number =>
+  const sum = (name: Exclude<keyof AppStats, 'workers' | 'paused' | 'throttles'>): number =>
     answers.reduce((total, answer) => total + answer[name], 0);
+  // The home shard has a copy of the other shards' throttles.
+  const throttles = home.throttles.map(({ scope, name, untilMs }) => ({ scope, name, untilMs }) as AppThrottle);
   return {
     scheduled: sum('scheduled'),
     ready: sum('ready'),
@@ -377,6 +391,8 @@ async function statsOf(schedulers: Schedulers, app: App, deadline: Deadline): Pr
     cancelledTotal: sum('cancelledTotal'),
     expiredTotal: sum('expiredTotal'),
     replayedTotal: sum('replayedTotal'),
+    ...(sum('throttledTotal') > 0 && { throttledTotal: sum('throttledTotal') }),
+    ...(throttles.length > 0 && { throttles }),
     workers: workersOf(answers),
     ...pausedIn(home),
   };

@@ -9,7 +9,13 @@ import { checkedText } from '../../model/policy.js';
 import { replayRulesSteps } from '../../model/replay-rules.js';
 import { runOf, type Submitted } from '../../model/run.js';
 import { formatRunId, parseRunId } from '../../model/run-id.js';
-import { type PastAttempt, type RunStep, type RunTimeline, stepNameLengthMax } from '../../model/steps.js';
+import {
+  type PastAttempt,
+  type PastThrottles,
+  type RunStep,
+  type RunTimeline,
+  stepNameLengthMax,
+} from '../../model/steps.js';
 import { checkedTraceparent } from '../../model/trace-option.js';
 import { needing } from '../../net/rpc/access.js';
 import { taskd } from '../../net/wire/generated/messages.js';
@@ -170,10 +176,13 @@ export class RunSteps {
 
   async storedTimeline(id: string): Promise<StoredTimeline> {
     const { app, entries, inbox, attempts, isOver } = await this.#journal(id);
+    const past = attempts as taskd.PastAttempt[];
+    const throttled = past.find(({ throttles }) => throttles > 0);
     return {
       steps: stepList(entries, isOver).map((listed) => this.#stored(app, listed)),
       inbox: inbox.map(({ step, appendMs }) => ({ name: step!.name!, sentMs: appendMs! })),
-      attempts: (attempts as taskd.PastAttempt[]).map(pastAttemptOf),
+      attempts: past.filter((each) => each !== throttled).map(pastAttemptOf),
+      ...(throttled && { throttles: pastThrottlesOf(throttled) }),
     };
   }
 
@@ -293,6 +302,10 @@ function keyedSubmission(target: KeyedRun, submission: Submission): Submission {
     throw invalid(`${problem}: leave it out`);
   }
   return { ...submission, idempotencyKey };
+}
+
+function pastThrottlesOf({ throttles, startedMs, endedMs, error }: taskd.PastAttempt): PastThrottles {
+  return { count: throttles, firstMs: startedMs, lastMs: endedMs, error };
 }
 
 function pastAttemptOf({ attempt, startedMs, endedMs, retryMs, isLost, error }: taskd.PastAttempt): PastAttempt {

@@ -10,7 +10,7 @@ import { jsonText } from '../../text/json.js';
 import { fieldText } from '../../text/json-numbers.js';
 import { version } from '../../text/version.js';
 import { AttemptContext } from '../../worker/attempts/attempt.js';
-import { detached, ReportedFailure } from '../../worker/attempts/report.js';
+import { detached, ReportedFailure, throttleReport } from '../../worker/attempts/report.js';
 import type { AttemptStopped } from '../../worker/attempts/run-error.js';
 import type { BytesProcessor, RunContext } from '../../worker/processors/processor.js';
 import {
@@ -44,6 +44,7 @@ const statuses = z.array(
   z.union([z.int().transform(String), z.string()], statusRule).pipe(z.string().regex(/^[2-5](?:\d\d|xx)$/, statusRule)),
   must('a list of status codes'),
 );
+const throttleRule = must('true, false, or the name of a budget that the run uses');
 const schema = z.strictObject({
   url: z
     .string(must('text'))
@@ -76,6 +77,7 @@ const schema = z.strictObject({
   success: statuses.default(['2xx']),
   retry: statuses.default(['408', '425', '429', '5xx']),
   callback: z.boolean(must('true or false')).default(false),
+  throttle: z.union([z.boolean(), z.string().min(1, throttleRule)], throttleRule).default(false),
 });
 type Arguments = z.output<typeof schema>;
 
@@ -150,6 +152,9 @@ function judged(answer: HttpAnswer, args: Arguments, secrets: readonly string[],
   const details =
     redirect === undefined ? body.slice(0, errorBodyLengthMax) : hidden(notFollowed(status, redirect), secrets);
   const text = `${summary}${asked}\n${details}`.trim();
+  if (args.throttle !== false && status === 429) {
+    throw new ReportedFailure(throttleReport(text, delayMs ?? 0, args.throttle === true ? '' : args.throttle));
+  }
   throw isIn(args.retry, status) ? failure(text, delayMs) : finalFailure(text);
 }
 

@@ -27,6 +27,7 @@ import { AutoSplit } from './split/auto-split.js';
 import { LoadMeter } from './split/load-meter.js';
 import { SharedControls } from './split/shared-controls.js';
 import { SharedLimits } from './split/shared-limits.js';
+import { SharedThrottles } from './split/shared-throttles.js';
 import { Splits } from './split/splits.js';
 import { AppPlaces } from './steps/app-places.js';
 import { CallDeadlocks } from './steps/call-deadlocks.js';
@@ -100,6 +101,7 @@ export class ShardSet {
     this.relay = new CallRelay(runtime, apps, () => this.drivers);
     const { memory } = options;
     const jobs = new ClusterJobs(apps, () => this.drivers);
+    const throttles = new SharedThrottles(apps.splits, () => this.drivers);
     const scheduler: SchedulerProcess = {
       ...host,
       memory,
@@ -107,7 +109,12 @@ export class ShardSet {
       endedRunsMax: options.endedRunsMax,
       assignment: this.assignment,
       jobs,
-      relay: this.relay,
+      relay: {
+        turn: (driver) => {
+          this.relay.turn(driver);
+          throttles.turn(driver);
+        },
+      },
       allowance: (shard, appId) => limits.allowance(shard, appId),
       shortage: (driver) => {
         const diskLeases = disk.of(driver);

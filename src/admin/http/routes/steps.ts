@@ -130,9 +130,12 @@ export const stepRoutes: readonly Route[] = [
           }),
         )
         .describe('The latest attempts that have failed or were lost, oldest first'),
+      throttles: namedObject('PastThrottles', { count: z.int(), first: time, last: time, error: text })
+        .optional()
+        .describe('How often the run has waited because it was throttled. Absent if it never was'),
     }),
     handle: async ({ client, path }) => {
-      const { steps, inbox, attempts } = await client.runs.storedTimeline(path['id']!);
+      const { steps, inbox, attempts, throttles } = await client.runs.storedTimeline(path['id']!);
       return {
         steps: steps.map((each) => ({ ...stepHeadJson(each), outcome: stepOutcome(each) })),
         inbox: inbox.map(({ name, sentMs }) => ({ name, sent: isoInstant(sentMs) })),
@@ -140,6 +143,12 @@ export const stepRoutes: readonly Route[] = [
           ...{ attempt, isLost, error },
           ...{ started: isoInstant(startedMs), ended: isoInstant(endedMs), retry: isoInstant(retryMs) },
         })),
+        ...(throttles && {
+          throttles: {
+            ...{ count: throttles.count, error: throttles.error },
+            ...{ first: isoInstant(throttles.firstMs), last: isoInstant(throttles.lastMs) },
+          },
+        }),
       };
     },
   }),

@@ -123,6 +123,7 @@ export class AppMachine {
     app.limits = app.idempotencyKeys = undefined;
     app.limitedAt = 0;
     app.pauses = undefined;
+    this.#state.throttles.appDeleted(app);
     app.calendars = new Map();
     app.budgets.clear();
     app.outboxKeys?.releaseAll(offset);

@@ -66,6 +66,7 @@ export class Decider {
     this.#refuse();
     this.#closeWaits(wallMs, elapsedMs);
     this.#expireCompensations(monoMs);
+    this.#endThrottles(elapsedMs);
     this.#jobs.decide(wallMs, monoMs, shortage);
     this.#splitter.decide(monoMs, shortage);
     this.#leasesLeft = shortage?.leases ?? Number.POSITIVE_INFINITY;
@@ -86,6 +87,7 @@ export class Decider {
       (this.#owner.nextDueMs() ?? Number.POSITIVE_INFINITY) - monoMs,
       this.#state.waitTimers.nextWakeMs(wallMs, elapsedMs),
       this.#state.compensations.nextDueMs - monoMs,
+      this.#state.throttles.nextDueMs - elapsedMs,
       this.#state.deadlines.nextWakeMs(wallMs, elapsedMs),
       this.#owner.budgetTurns.dueMs - elapsedMs,
       (this.#state.waits.nextDueMs() ?? Number.POSITIVE_INFINITY) - elapsedMs,
@@ -117,6 +119,14 @@ export class Decider {
       if (run === undefined) continue;
       const message = { epoch: ownership.epoch, run };
       this.#decisions.add(RecordType.COMPENSATION_EXPIRED, taskd.CompensationExpired.encode(message).finish());
+    }
+  }
+
+  #endThrottles(elapsedMs: number): void {
+    const { throttles, ownership } = this.#state;
+    while (throttles.nextDueMs <= elapsedMs && this.#decisions.room > 0) {
+      const message = { epoch: ownership.epoch, version: throttles.takeDue() };
+      this.#decisions.add(RecordType.THROTTLE_ENDED, taskd.ThrottleEnded.encode(message).finish());
     }
   }
 
@@ -165,7 +175,8 @@ export class Decider {
       const app = this.#state.queues.apps.get(appId);
       if (app === undefined) continue;
       if (app.busy.length + app.suspectQueues.size > 0) app.allowance = this.#allowance(app.id);
-      if (app.suspectQueues.size > 0 && [...app.suspectQueues].some(isUnpaused)) this.#leaseAlone(app);
+      if (app.suspectQueues.size > 0 && [...app.suspectQueues].some((queue) => this.#findSuspect(queue)))
+        this.#leaseAlone(app);
       else if (app.hasReserved) this.#owner.sessions.endReservations(app, this.#monoMs);
       if (app.busy.length === 0 || app.allowance <= 0) continue;
       if (app.isolatedMs !== undefined) this.#owner.sessions.limitIsolation(app, this.#monoMs);
@@ -176,7 +187,7 @@ export class Decider {
           : !queue.lacksBudget &&
             (this.#owner.router.hasRoom(queue, this.#monoMs) || this.#owner.avoidance.applies(queue, queue.first())),
       );
-      if (app.pauses !== undefined) app.open = app.open.filter(isUnpaused);
+      if (app.pauses !== undefined || app.throttles !== undefined) app.open = app.open.filter(isOpen);
       if (!heldStarts.isEmpty) app.open = app.open.filter((queue) => !heldStarts.covers(queue));
       if (app.open.length > 0) apps.push(app);
     }
@@ -189,8 +200,7 @@ export class Decider {
   /** Leases each suspect (see `isSuspect`) to an idle worker, so that another crash affects no other runs. */
   #leaseAlone(app: App): void {
     for (const queue of app.suspectQueues) {
-      if (queue.isPaused) continue;
-      while (queue.suspects.size > 0 && this.#leasesLeft > 0 && this.#decisions.room > 0 && !this.#isLimited(app)) {
+      while (this.#findSuspect(queue) && this.#leasesLeft > 0 && this.#decisions.room > 0 && !this.#isLimited(app)) {
         if (queue.route?.budgets !== undefined && this.#owner.budgetTurns.next(queue, queue.suspects) === 0) break;
         if (!this.#state.gates.mayLease(queue.suspects.head)) continue;
         const { avoidance, sessions } = this.#owner;
@@ -203,6 +213,22 @@ export class Decider {
         if (this.#dequeueAndLease(queue, row, session)) sessions.isolate(session, app, this.#monoMs);
       }
     }
+  }
+
+  /** Moves the first suspect that no pause or throttle holds to the front. Returns false if there is none. */
+  #findSuspect({ isClosed, suspects }: ReadyQueue): boolean {
+    const { runs, throttles } = this.#state;
+    let row = isClosed ? 0 : suspects.head;
+    while (row !== 0 && throttles.holds(row)) row = runs.next.get(row);
+    if (row === 0) return false;
+    suspects.remove(runs, row);
+    suspects.insertBefore(runs, row, suspects.head);
+    return true;
+  }
+
+  /** If a limit or a throttle forbids the lease, the run leaves its place in the queue. */
+  #mayLease(row: number): boolean {
+    return this.#state.throttles.mayLease(row) && this.#state.gates.mayLease(row);
   }
 
   #leaseOne(app: App): boolean {
@@ -223,7 +249,7 @@ export class Decider {
         app.open.splice(app.open.indexOf(queue), 1);
         continue;
       }
-      if (!this.#state.gates.mayLease(row)) {
+      if (!this.#mayLease(row)) {
         if (queue.size === 0) app.open.splice(app.open.indexOf(queue), 1);
         continue;
       }
@@ -231,7 +257,7 @@ export class Decider {
       if (avoidance.applies(queue, row)) {
         const placed = avoidance.place(queue, row, this.#monoMs);
         if (placed !== undefined && (!hasBudgets || budgetTurns.hasRoomFor(placed.row))) {
-          if (placed.row !== row && !this.#state.gates.mayLease(placed.row)) continue;
+          if (placed.row !== row && !this.#mayLease(placed.row)) continue;
           ({ row, session } = placed);
           avoidance.leased(queue, session, this.#monoMs);
         }
@@ -296,7 +322,7 @@ export class Decider {
   }
 }
 
-const isUnpaused = (queue: ReadyQueue): boolean => !queue.isPaused;
+const isOpen = (queue: ReadyQueue): boolean => !queue.isClosed;
 
 /** Returns the queue whose first run has the highest priority. Queues with the same priority take turns. */
 function topQueue(app: App): ReadyQueue | undefined {

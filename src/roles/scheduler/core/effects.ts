@@ -41,6 +41,8 @@ export type Effect =
   | { readonly kind: 'notOwner'; readonly sessionId: number }
   /** Ask the worker to open a new session, because it has outdated leases. See recalls.ts. */
   | { readonly kind: 'recall'; readonly sessionId: number }
+  /** A throttle covers the lease with this token. See `SessionPush.held`. */
+  | { readonly kind: 'hold'; readonly sessionId: number; readonly token: number }
   /** Our Acquire record was read back from the log and is valid, so this process owns the shard. */
   | { readonly kind: 'active'; readonly epoch: number }
   /** We lost the race for the shard. Another process wrote its Acquire record first, so ours had no effect. */
@@ -116,6 +118,8 @@ export interface DispatchEffect {
   readonly alone: boolean | null;
   /** The attempt must not start after this time, on the owner's monotonic clock. */
   readonly startByMs: number | null;
+  /** The names of the budgets that the run uses. */
+  readonly budgets: string[] | null;
   /** The submitter's trace context, or empty. */
   readonly traceparent: string;
   /**
@@ -157,6 +161,7 @@ const noSteps: taskd.JournalHead.$Properties = { originMs: 0 };
 /** Returns the effect that sends a leased run to the session. */
 export function dispatchOf(state: ShardState, row: number, session: Session): DispatchEffect {
   const { runs, queues, specs, jobs, ownership } = state;
+  const uses = state.budgets.usesOf(row);
   const links = state.relations.links(runs, row);
   // A part can be replayed while the summary waits for a worker. Its result is still missing, so it counts as failed.
   if (links?.parts?.succeeded != null) links.parts.failed = links.parts.total! - links.parts.succeeded;
@@ -180,6 +185,7 @@ export function dispatchOf(state: ShardState, row: number, session: Session): Di
     startByMs: state.deadlines.startByMs(row),
     traceparent: state.traces.of(runs.id.get(row)),
     links,
+    budgets: uses.length === 0 ? null : uses.map(({ name }) => name),
     arguments: state.argumentsOf(row),
     argumentsAt: runs.argumentsAt(row),
   };

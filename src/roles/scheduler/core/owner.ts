@@ -35,6 +35,7 @@ import type { Claim, Report, Session } from './dispatch/session.js';
 import { SessionTable } from './dispatch/session-table.js';
 import type { StallReport } from './dispatch/stall.js';
 import { Starts } from './dispatch/starts.js';
+import type { Throttle } from './dispatch/throttle.js';
 import { WorkerHeartbeats } from './dispatch/worker-heartbeats.js';
 import { adoptionOf, dispatchOf, type EffectQueue, noteTrouble } from './effects.js';
 import { noBytes, writtenOutcome } from './hot-records.js';
@@ -156,6 +157,7 @@ export class Owner implements Observer {
     waits.activate(elapsedMs, appendMs);
     this.#state.compensations.activate(this.#monoMs, appendMs);
     this.#state.deadlines.activate();
+    this.#state.throttles.activate(elapsedMs, appendMs);
     waitTimers.activate(elapsedMs, appendMs);
     for (const [row, journal] of journals.byRow) if (runs.isLive(row)) waitTimers.armAll(journal, appendMs);
   }
@@ -197,6 +199,7 @@ export class Owner implements Observer {
     this.#state.waitTimers.drop();
     this.#state.compensations.drop();
     this.#state.deadlines.drop();
+    this.#state.throttles.drop();
   }
 
   // Changes that replay makes: see `Observer`.
@@ -258,6 +261,10 @@ export class Owner implements Observer {
 
   controlled(control: Control): void {
     this.recalls.recall(control);
+  }
+
+  throttled(throttle: Throttle): void {
+    this.recalls.throttled(throttle);
   }
 
   watchProposal(offset: number): void {
@@ -332,11 +339,11 @@ export class Owner implements Observer {
   }
 
   /**
-   * Dispatches a run once its lease is on disk. If a control has overtaken the lease, or the worker has no usable
-   * session, queues a LeaseReturned.
+   * Dispatches a run once its lease is on disk. If a control or a throttle has overtaken the lease, or the worker has no
+   * usable session, queues a LeaseReturned.
    */
   #leased(row: number, picked: Session, isOvertaken: boolean): void {
-    if (isOvertaken || !this.#canRead(row, picked)) {
+    if (isOvertaken || this.#state.throttles.holds(row) || !this.#canRead(row, picked)) {
       this.sessions.freeCredit(picked, this.#state.queues.of(row), false, this.#monoMs);
       this.#ends.handBack(row);
       return;

@@ -101,6 +101,8 @@ const recordTypes: readonly (readonly [type: taskd.RecordType, writers: number, 
   [RecordType.COMPENSATION_EXPIRED, byOwner],
   [RecordType.RUNS_EXPIRED, byOwner, replayRulesErasure],
   [RecordType.ERASURES_DONE, byOwner, replayRulesErasure],
+  [RecordType.THROTTLE_ENDED, byOwner, replayRulesBudgets],
+  [RecordType.THROTTLE_COPY, byOwner, replayRulesBudgets],
 ];
 const writers: Uint8Array = new Uint8Array(128);
 const firstRules: Uint8Array = new Uint8Array(128);
@@ -375,6 +377,14 @@ export class Replayer {
       case RecordType.PAUSE_COPY: {
         const message = this.#decision(taskd.PauseCopy, value);
         return message !== undefined && this.#apps.pausesCopied(message);
+      }
+      case RecordType.THROTTLE_ENDED: {
+        const message = this.#decision(taskd.ThrottleEnded, value);
+        return message !== undefined && state.throttles.ended(message);
+      }
+      case RecordType.THROTTLE_COPY: {
+        const message = this.#decision(taskd.ThrottleCopy, value);
+        return message !== undefined && state.throttles.copied(message, offset);
       }
       case RecordType.OUTBOX_RELEASE: {
         const message = tryDecode(taskd.OutboxRelease, value);

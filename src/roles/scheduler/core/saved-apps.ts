@@ -49,6 +49,7 @@ function savedApp(app: App, nowMs: number): taskd.SavedApp.$Properties {
     outbox: app.outboxKeys?.saved() ?? null,
     calendars: Array.from(app.calendars, ([name, days]) => ({ name, days: [...days] })),
     budgets: Array.from(app.budgets.values(), (budget) => budget.saved(nowMs)),
+    throttled: app.throttledTotal || null,
     isDeleted: app.isDeleted,
     retention: app.retention ?? null,
   };
@@ -64,6 +65,7 @@ function restoreApp(app: App, saved: taskd.SavedApp): void {
   if (saved.calendars.length > 0)
     app.calendars = new Map(saved.calendars.map(({ name, days }) => [name!, new Set(days)]));
   for (const budget of saved.budgets as taskd.SavedBudget[]) app.budgets.set(budget.name, Budget.restored(budget));
+  app.throttledTotal = saved.throttled;
   app.isDeleted = saved.isDeleted;
   app.retention = (saved.retention as taskd.Retention | null) ?? undefined;
 }

@@ -33,6 +33,7 @@ import { deadLettersMax } from './runs/dead-letters.js';
 import { endedRunsMaxDefault, type UnwrittenRuns } from './runs/ended-runs.js';
 import { overlapOf } from './runs/rivals.js';
 import { Mark } from './runs/run-table.js';
+import type { Throttles } from './runs/throttles.js';
 import { ShardMemory } from './shard-memory.js';
 import { ShardState } from './shard-state.js';
 import type { Shortage } from './shortage.js';
@@ -113,6 +114,8 @@ export class ShardCore {
   readonly calls: Calls;
   /** For the relay of erasures and the cleaner. Only replay changes them. */
   readonly erasures: Erasures;
+  /** For the other shards of a split app. */
+  readonly throttles: Throttles;
   readonly memory: ShardMemory;
   /** For a test server. */
   readonly skips: TimeSkips;
@@ -136,6 +139,7 @@ export class ShardCore {
     this.#decider = new Decider(this.#state, this.#owner, waiting, jobs, allowance);
     this.calls = this.#state.calls;
     this.erasures = this.#state.erasures;
+    this.throttles = this.#state.throttles;
     this.memory = new ShardMemory(this.#state);
     this.skips = new TimeSkips(this.#state, this.#owner);
     this.failures = new FailureGroups(this.#state);
@@ -484,11 +488,12 @@ export class ShardCore {
   }
 
   /** Returns a lease's state, for a check before a delayed dispatch. 'cancelling': its attempt must be stopped. */
-  leaseOf(run: number, token: number): 'valid' | 'cancelling' | 'ended' {
+  leaseOf(run: number, token: number): 'valid' | 'cancelling' | 'throttled' | 'ended' {
     const { runs } = this.#state;
     const row = runs.find(run);
     if (row === 0 || !runs.isLeased(row) || runs.lease.get(row) !== token) return 'ended';
-    return runs.state.get(row) === taskd.RunState.CANCELLING ? 'cancelling' : 'valid';
+    if (runs.state.get(row) === taskd.RunState.CANCELLING) return 'cancelling';
+    return this.#state.throttles.holds(row) ? 'throttled' : 'valid';
   }
 
   // Jobs that run after other jobs, which may be in other shards.

@@ -19,6 +19,7 @@ import type { Control } from './dispatch/control.js';
 import { DetachedLeases } from './dispatch/detached-leases.js';
 import { LeaseNotes } from './dispatch/lease-notes.js';
 import { type App, ReadyQueues } from './dispatch/ready-queue.js';
+import type { Throttle } from './dispatch/throttle.js';
 import { Erasures } from './erasure/erasures.js';
 import { noBytes } from './hot-records.js';
 import { JobTable } from './jobs/job-table.js';
@@ -40,6 +41,7 @@ import { RunStats } from './runs/run-stats.js';
 import { RunTable } from './runs/run-table.js';
 import { RunWaits } from './runs/run-waits.js';
 import { StartDeadlines } from './runs/start-deadlines.js';
+import { Throttles } from './runs/throttles.js';
 import { Traces } from './runs/traces.js';
 import { Calls } from './steps/calls.js';
 import { Compensations } from './steps/compensations.js';
@@ -68,6 +70,8 @@ export interface Observer {
   decided(offset: number): void;
   /** A pause has begun, or limits have become stricter. */
   controlled(control: Control): void;
+  /** A throttle has begun. */
+  throttled(throttle: Throttle): void;
 }
 
 const noObserver: Observer = {
@@ -78,6 +82,7 @@ const noObserver: Observer = {
   stepped() {},
   decided() {},
   controlled() {},
+  throttled() {},
 };
 
 /** The owner of the shard, according to the log. */
@@ -192,6 +197,7 @@ export class ShardState {
   skippedMs = 0;
   readonly gates: Gates = new Gates(this);
   readonly budgets: BudgetLedger = new BudgetLedger(this);
+  readonly throttles: Throttles = new Throttles(this);
   readonly relations: RunRelations;
   readonly calls: Calls = new Calls(this);
   readonly duplicates: Duplicates = new Duplicates();

@@ -91,8 +91,9 @@ export class DispatchSender {
     const lease = core.leaseOf(dispatch.run, dispatch.token);
     if (sessions.find(session.id) !== session || lease === 'ended') return;
     session.dispatch(dispatch);
-    // If the run was cancelled meanwhile, the worker got the cancel before the dispatch, and ignored it.
+    // If the run was cancelled or throttled meanwhile, the worker learned that before the dispatch, and ignored it.
     if (lease === 'cancelling') session.cancel(dispatch.token);
+    else if (lease === 'throttled') session.hold(dispatch.token);
   }
 
   /** Reads the missing data from the log. Calls `done` only if that succeeds. */

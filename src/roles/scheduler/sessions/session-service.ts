@@ -142,6 +142,7 @@ export class SessionService {
       })),
       announces: request.announces,
       readsArtifacts: request.readsArtifacts,
+      holdsLeases: request.holdsLeases,
       takesSteps: request.takesSteps,
       anyProcessor: request.anyProcessor,
       adopter: request.adopter || undefined,

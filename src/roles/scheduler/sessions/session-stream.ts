@@ -63,6 +63,7 @@ export class SessionStream {
   #cancels: number[] = [];
   #finalCancels: number[] = [];
   #begun: number[] = [];
+  #held: number[] = [];
   #acknowledged: number[] = [];
   #acknowledgedOffset = 0;
   #pings: WaitingPing[] = [];
@@ -87,7 +88,9 @@ export class SessionStream {
 
   /** True if messages other than acknowledgements are waiting to be sent. */
   get isUrgent(): boolean {
-    return this.#dispatches.length + this.#cancels.length + this.#begun.length > 0 || this.#mustRecall;
+    return (
+      this.#dispatches.length + this.#cancels.length + this.#begun.length + this.#held.length > 0 || this.#mustRecall
+    );
   }
 
   /** Converts `dispatch.startByMs` from our monotonic clock to the worker's. */
@@ -115,6 +118,10 @@ export class SessionStream {
   cancel(token: number, isFinal = false): void {
     if (isFinal) this.#finalCancels.push(token);
     this.#cancels.push(token);
+  }
+
+  hold(token: number): void {
+    this.#held.push(token);
   }
 
   /** Makes the worker open a new session. Waiting dispatches are dropped, because its claim decides on their leases. */
@@ -186,6 +193,8 @@ export class SessionStream {
         acknowledged: this.#acknowledged,
         acknowledgedOffset: this.#acknowledgedOffset,
         begun: this.#begun,
+        // In each frame, because the worker may start a dispatch before the next frame arrives.
+        held: this.#held,
         notOwner: this.#mustRecall || null,
         readOffset: this.#lastRead.offset,
         readAppendMs: this.#lastRead.appendMs,
@@ -202,6 +211,7 @@ export class SessionStream {
       if (isLast) {
         this.#cancels = [];
         this.#finalCancels = [];
+        this.#held = [];
       }
       this.#acknowledged = [];
       this.#begun = [];

@@ -71,7 +71,7 @@ export interface SchedulerProcess {
   readonly assignment: Pick<ShardAssignment, 'isInReserve' | 'isMine'>;
   /** See cluster-jobs.ts. */
   readonly jobs: JobDirectory & InputReader & { passSuccesses(driver: ShardDriver): void };
-  /** See call-relay.ts. */
+  /** Carries changes between shards: see call-relay.ts and split/shared-throttles.ts. */
   readonly relay: { turn(driver: ShardDriver): void };
   /** Returns how many leases the owner of `shard` is allowed to grant for the app now. See `SharedLimits.allowance`. */
   readonly allowance: (shard: number, appId: number) => number;
@@ -566,6 +566,9 @@ export class ShardDriver {
         break;
       case 'recall':
         this.sessions.touch(effect.sessionId)?.recall();
+        break;
+      case 'hold':
+        this.sessions.touch(effect.sessionId)?.hold(effect.token);
         break;
       case 'begun':
         this.sessions.touch(effect.sessionId)?.begin(effect.token);

@@ -113,7 +113,7 @@ export async function readAttempts(
 
 /** `cause` is the record that ended the attempt. */
 export function pastAttemptOf(failed: FailedAttempt, cause: StoredRecord | undefined): taskd.PastAttempt.$Properties {
-  const { attempt, startedMs, endedMs, retryMs, isLost } = failed;
+  const { attempt, startedMs, endedMs, retryMs, isLost, throttles } = failed;
   const { error } = runOutcome({ state: RunState.RETRY_WAIT, attempt, lost: Number(isLost) }, cause);
-  return { attempt, startedMs, endedMs, retryMs: retryMs || null, isLost, error };
+  return { attempt, startedMs, endedMs, retryMs: retryMs || null, isLost, error, ...(throttles && { throttles }) };
 }

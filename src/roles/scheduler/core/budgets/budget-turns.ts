@@ -7,7 +7,7 @@
  *
  * If the candidate doesn't fit, its queue gets a *turn* in the app's line, until it has got a lease. A turn waits at one
  * budget at a time, its *blocker*. There, its cost is *kept* from all later turns, so cheaper runs can't starve it. Its
- * other budgets stay free. A queue that is paused or has no worker loses its turn.
+ * other budgets stay free. A queue that is paused, throttled or has no worker loses its turn.
  *
  * A run with two busy budgets might never find room in both at once. So when its blocker has room, but another budget or
  * its worker has none, the cost stays kept for a while: briefly at first, and for as long as the turn has waited there
@@ -145,10 +145,6 @@ export class BudgetTurns {
     const { nowMs } = logClock;
     const obstacle = budget.obstacle(charge, nothingKept, nowMs);
     const about = { budget: budget.name, cost };
-    if (obstacle === 'closed') {
-      // biome-ignore lint/style/noRestrictedGlobals: this formats a time, and reads no clock
-      return { code: 'budgetThrottled', budget: budget.name, time: new Date(budget.closedUntilMs).toISOString() };
-    }
     if (obstacle === undefined) return { code: 'budgetTurn', ...about };
     if (obstacle === 'rate')
       return { code: 'budgetRate', ...about, limit: rateReason(budget.rate!), spent: budget.spent(nowMs) };
@@ -187,8 +183,7 @@ export class BudgetTurns {
       const obstacle = budget.obstacle(charge, line.kept.get(budget) ?? nothingKept, nowMs);
       if (obstacle === undefined) continue;
       // Nothing says when a lease will end.
-      const ms =
-        obstacle === 'closed' ? budget.closedUntilMs - nowMs : obstacle === 'rate' ? budget.window.waitMs(nowMs) : 0;
+      const ms = obstacle === 'rate' ? budget.window.waitMs(nowMs) : 0;
       if (ms <= waitMs && budget !== turn.blocker) continue;
       // A run that waits for the rate doesn't hold up the runs that have paid it, and go on after a suspension.
       blocking = obstacle === 'concurrency' ? charge : { ...charge, cost: 0 };
@@ -242,12 +237,14 @@ export class BudgetTurns {
     });
   }
 
-  /** Returns the lane's next run, or 0. Sets aside the runs before it that can never fit. */
+  /** Returns the lane's next run, or 0. Sets aside the runs before it that can never fit, and holds throttled keys. */
   #candidate(queue: ReadyQueue, lane: Lane): number {
-    const { runs, budgets } = this.#state;
+    const { runs, budgets, throttles } = this.#state;
     const wantsOldest = queue.leases % passesMax === passesMax - 1;
     for (;;) {
       const row = lane !== queue ? queue.suspects.head : wantsOldest ? queue.oldest(runs) : queue.first();
+      if (row !== 0 && lane === queue && !throttles.mayLease(row)) continue;
+      if (row !== 0 && throttles.holds(row)) return 0;
       if (row === 0 || budgets.misfit(row) === undefined) return row;
       queue.setAside(runs, row);
     }
@@ -259,7 +256,7 @@ export class BudgetTurns {
 
   #isServed(queue: ReadyQueue): boolean {
     const router = this.#router;
-    if (queue.isPaused || router.problem(queue) !== '') return false;
+    if (queue.isClosed || router.problem(queue) !== '') return false;
     return router.responsive(queue, this.#state.logClock.monoMs).length > 0;
   }
 }

@@ -12,8 +12,8 @@ export function budgetViews(app: App, only: string, nowMs: number): taskd.Budget
   const names = only === '' ? [...app.budgets.keys()].sort() : app.budgets.has(only) ? [only] : [];
   return names.map((name) => {
     const budget = app.budgets.get(name)!;
-    const { limits, inUse, closedUntilMs } = budget;
-    const throttledUntilMs = closedUntilMs > nowMs ? closedUntilMs : null;
+    const { limits, inUse } = budget;
+    const throttledUntilMs = app.throttles?.budget.get(budget.name)?.untilMs ?? null;
     return { name, limits, spent: budget.spent(nowMs), inUse, waiting: waiting.get(name) ?? 0, throttledUntilMs };
   });
 }

@@ -27,8 +27,6 @@ export class Budget {
   rate: taskd.Rate | undefined;
   /** Leases below this offset were granted under laxer limits: see dispatch/recalls.ts. */
   limitedAt = 0;
-  /** No run that uses the budget gets a lease before this time. */
-  closedUntilMs = 0;
   /** The cost of all leases, including those that the owner has decided but not read back. */
   inUse = 0;
   /** The cost of the owner's leases whose attempts haven't started. It moves to `window` when they do. */
@@ -42,12 +40,12 @@ export class Budget {
     const budget = new Budget(saved.name);
     budget.limits = saved.limits!;
     budget.window.restore(saved);
-    return Object.assign(budget, { limitedAt: saved.limitedAt, closedUntilMs: saved.closedUntilMs });
+    return Object.assign(budget, { limitedAt: saved.limitedAt });
   }
 
   saved(nowMs: number): taskd.SavedBudget.$Properties {
-    const { name, limits, limitedAt, closedUntilMs, window, starting } = this;
-    return { name, limits, limitedAt, closedUntilMs, ...window.saved(starting, nowMs) };
+    const { name, limits, limitedAt, window, starting } = this;
+    return { name, limits, limitedAt, ...window.saved(starting, nowMs) };
   }
 
   get limits(): taskd.BudgetLimits.$Properties {
@@ -71,9 +69,8 @@ export class Budget {
   }
 
   /** Returns what forbids a lease with this charge now. */
-  obstacle({ cost, rateCost }: Charge, kept: Kept, nowMs: number): 'closed' | 'rate' | 'concurrency' | undefined {
+  obstacle({ cost, rateCost }: Charge, kept: Kept, nowMs: number): 'rate' | 'concurrency' | undefined {
     const { rate, concurrency } = this;
-    if (nowMs < this.closedUntilMs) return 'closed';
     if (rate !== undefined && rateCost > 0 && this.spent(nowMs) + kept.rate + rateCost > rate.count) return 'rate';
     return concurrency > 0 && this.inUse + kept.concurrency + cost > concurrency ? 'concurrency' : undefined;
   }

@@ -42,6 +42,7 @@ function sectionsOf(state: ShardState, waiting: RunWaiting): { [F in Field]: Sec
     apps: appSection(state),
     idempotencyKeys: idempotencyKeySection(state),
     gates: state.gates,
+    throttles: state.throttles,
     jobs: jobSection(state),
     stats: state.stats,
     runs: runSection(state),

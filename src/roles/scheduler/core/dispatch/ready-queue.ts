@@ -10,6 +10,7 @@ import { RunList } from '../runs/run-list.js';
 import { Place, type RunTable } from '../runs/run-table.js';
 import type { Pauses } from './pauses.js';
 import { type Route, withBudgets, withSteps } from './route.js';
+import type { AppThrottles } from './throttle.js';
 
 const { RunState } = taskd;
 /** The highest value of RunState. */
@@ -72,6 +73,9 @@ export class App {
   limitedAt = 0;
   /** Undefined if nothing in the app was ever paused. */
   pauses: Pauses | undefined;
+  /** Undefined while nothing in the app is throttled. */
+  throttles: AppThrottles | undefined;
+  throttledTotal = 0;
   readonly window: RateWindow = new RateWindow();
   /** Number of leases that the owner has decided but not read back. */
   leasing = 0;
@@ -116,13 +120,15 @@ export class App {
 }
 
 /** Tracks the runs of a `ReadyQueue` that have the same key and the same priority. */
-interface KeyLine {
+export interface KeyLine {
   /** Number of these runs that are in their priority's keyed list (see `ReadyQueue`). */
   listed: number;
   /** The run that entered the keyed list last, or 0 if it has left that list. */
   newest: number;
   /** The other runs, which wait for a place in the keyed list. */
   readonly behind: RunList;
+  /** True while the key is throttled. The runs in `behind` then get no place, and don't count for the queue's size. */
+  isHeld: boolean;
 }
 
 /**
@@ -183,6 +189,14 @@ export class ReadyQueue {
     return this.app.pauses?.covers(this.processor) === true;
   }
 
+  /** True if the processor is paused or throttled, or a budget is throttled, so that no run here may get a lease. */
+  get isClosed(): boolean {
+    const { throttles } = this.app;
+    if (throttles?.processor.has(this.processor)) return true;
+    if (throttles !== undefined && this.route?.budgets?.some((name) => throttles.budget.has(name))) return true;
+    return this.isPaused;
+  }
+
   /** Since when a run that was due at `dueMs` has waited for a worker. A pause doesn't count: infinite while it lasts. */
   waitingSinceMs(dueMs: number): number {
     return Math.max(dueMs, this.app.pauses?.openSinceMs(this.processor) ?? 0);
@@ -201,7 +215,7 @@ export class ReadyQueue {
     }
     const policy = runs.policyOf(row);
     const line = policy?.key ? this.#lineOf(runs, row, policy.key) : undefined;
-    const isBehind = line !== undefined && line.listed >= (policy!.share || 1);
+    const isBehind = line !== undefined && (line.isHeld || line.listed >= (policy!.share || 1));
     const index = 2 * runs.priority.get(row) + (line === undefined ? 0 : 1);
     const list = isBehind ? line.behind : this.#lists[index]!;
     if (isBehind) runs.setPlace(row, Place.BEHIND_KEY);
@@ -213,10 +227,45 @@ export class ReadyQueue {
     const isReturned = runs.lease.get(row) === -1 && runs.started.get(row) !== 0;
     if (isReturned) list.insertById(runs, row);
     else list.push(runs, row);
+    if (line?.isHeld) return;
     this.#mask |= 1 << index;
-    if (this.#size++ === 0) {
+    this.#grow(1);
+  }
+
+  #grow(count: number): void {
+    if (this.#size === 0) {
       this.#busyIndex = this.app.busy.length;
       this.app.busy.push(this);
+    }
+    this.#size += count;
+  }
+
+  /** Moves a run from the keyed list back into its key's line, and lets no run leave that until `releaseLine`. */
+  holdLine(runs: RunTable, row: number): KeyLine {
+    const line = this.#lineOf(runs, row, runs.policyOf(row)!.key);
+    if (!line.isHeld) this.#size -= line.behind.size;
+    line.isHeld = true;
+    // One more, so that `remove` doesn't delete the line.
+    line.listed++;
+    this.remove(runs, row);
+    line.listed--;
+    runs.setPlace(row, Place.BEHIND_KEY);
+    line.behind.insertById(runs, row);
+    return line;
+  }
+
+  releaseLine(runs: RunTable, line: KeyLine): void {
+    const { behind } = line;
+    line.isHeld = false;
+    if (behind.size > 0) this.#grow(behind.size);
+    for (let row = behind.head; row !== 0 && line.listed < (runs.policyOf(row)!.share || 1); row = behind.head) {
+      const index = 2 * runs.priority.get(row) + 1;
+      runs.clearPlace(row, Place.BEHIND_KEY);
+      behind.remove(runs, row);
+      this.#lists[index]!.push(runs, row);
+      this.#mask |= 1 << index;
+      line.listed++;
+      line.newest = row;
     }
   }
 
@@ -237,7 +286,7 @@ export class ReadyQueue {
       // Change places with a younger run of the same key.
       const line = this.#lineOf(runs, row, key);
       const { newest, behind } = line;
-      if (newest === 0 || runs.id.get(newest) < runs.id.get(row)) return;
+      if (line.isHeld || newest === 0 || runs.id.get(newest) < runs.id.get(row)) return;
       if (after === newest) after = runs.previous.get(newest);
       list.remove(runs, newest);
       behind.remove(runs, row);
@@ -289,8 +338,8 @@ export class ReadyQueue {
     const index = 2 * runs.priority.get(row) + (key ? 1 : 0);
     const list = this.#lists[index]!;
     if (this.#lastBack === row) this.#lastBack = runs.previous.get(row);
-    if (key) this.#removeKeyed(runs, row, key, list);
-    else list.remove(runs, row);
+    if (!key) list.remove(runs, row);
+    else if (!this.#removeKeyed(runs, row, key, list)) return;
     if (list.size === 0) this.#mask &= ~(1 << index);
     if (--this.#size === 0) {
       const { busy } = this.app;
@@ -340,25 +389,29 @@ export class ReadyQueue {
   #lineOf(runs: RunTable, row: number, key: string): KeyLine {
     const lines = ((this.#lines ??= [])[runs.priority.get(row)] ??= new Map<string, KeyLine>());
     let line = lines.get(key);
-    if (line === undefined) lines.set(key, (line = { listed: 0, newest: 0, behind: new RunList() }));
+    if (line === undefined) lines.set(key, (line = { listed: 0, newest: 0, behind: new RunList(), isHeld: false }));
     return line;
   }
 
-  #removeKeyed(runs: RunTable, row: number, key: string, list: RunList): void {
+  /** Returns false if the run didn't count for the queue's size. */
+  #removeKeyed(runs: RunTable, row: number, key: string, list: RunList): boolean {
     const line = this.#lineOf(runs, row, key);
-    if (runs.hasPlace(row, Place.BEHIND_KEY)) {
+    const isListed = !runs.hasPlace(row, Place.BEHIND_KEY);
+    if (isListed) {
+      list.remove(runs, row);
+      const next = line.isHeld ? 0 : line.behind.head;
+      if (next !== 0 || line.newest === row) line.newest = next;
+      if (next !== 0) {
+        runs.clearPlace(next, Place.BEHIND_KEY);
+        line.behind.remove(runs, next);
+        list.push(runs, next);
+      } else line.listed--;
+    } else {
       runs.clearPlace(row, Place.BEHIND_KEY);
       line.behind.remove(runs, row);
-      return;
     }
-    list.remove(runs, row);
-    const next = line.behind.head;
-    if (next !== 0 || line.newest === row) line.newest = next;
-    if (next !== 0) {
-      runs.clearPlace(next, Place.BEHIND_KEY);
-      line.behind.remove(runs, next);
-      list.push(runs, next);
-    } else if (--line.listed === 0) this.#lines![runs.priority.get(row)]!.delete(key);
+    if (line.listed + line.behind.size === 0) this.#lines![runs.priority.get(row)]!.delete(key);
+    return isListed || !line.isHeld;
   }
 }
 

@@ -11,6 +11,9 @@
  *
  * The owner leaves it to the worker to close the session. If the worker's event loop is blocked, its watchdog can then
  * still report that on the session: see stall.ts.
+ *
+ * Throttles are frequent, and no client waits for them to hold. So the owner only names the leases that one covers, and
+ * the worker keeps its session. Only an older worker is recalled.
  */
 
 import { taskd } from '../../../../net/wire/generated/messages.js';
@@ -23,6 +26,7 @@ import type { Allowance, Control } from './control.js';
 import type { Session } from './session.js';
 import type { SessionTable } from './session-table.js';
 import type { Starts } from './starts.js';
+import type { Throttle } from './throttle.js';
 
 /** The ids of the workers at which a control doesn't hold yet. See `CheckPauseResponse`. */
 export interface Unconfirmed {
@@ -63,10 +67,27 @@ export class Recalls {
       if (row !== 0 && this.#since(control, row) > 0) this.#overtaken.add(run);
     });
     for (const session of this.#sessions.all()) {
-      if (session.isRecalled || this.#outdated(control, session.leases).length === 0) continue;
-      session.isRecalled = true;
-      this.#effects.add({ kind: 'recall', sessionId: session.info.sessionId });
+      if (!session.isRecalled && this.#outdated(control, session.leases).length > 0) this.#recallSession(session);
     }
+  }
+
+  /** Takes back the unstarted leases that a new throttle covers, and makes the others hold their steps. */
+  throttled(throttle: Throttle): void {
+    const { runs, throttles } = this.#state;
+    for (const session of this.#sessions.all()) {
+      const { appId, sessionId, holdsLeases } = session.info;
+      if (appId !== throttle.appId) continue;
+      for (let row = session.leases.head; row !== 0 && !session.isRecalled; row = runs.next.get(row)) {
+        if (runs.hasMark(row, Mark.REPORTED) || !throttles.covers(throttle, row)) continue;
+        if (holdsLeases) this.#effects.add({ kind: 'hold', sessionId, token: runs.lease.get(row) });
+        else if (this.#starts.isWaiting(row)) this.#recallSession(session);
+      }
+    }
+  }
+
+  #recallSession(session: Session): void {
+    session.isRecalled = true;
+    this.#effects.add({ kind: 'recall', sessionId: session.info.sessionId });
   }
 
   /** Call this when a decision on the run was read back. Returns true if a control has overtaken it. */
@@ -86,13 +107,14 @@ export class Recalls {
     const { runs, queues, jobs } = this.#state;
     const { app, isPaused } = queues.of(row);
     if (this.#state.budgets.usesOf(row).length > 0) return true;
+    if (this.#state.throttles.holds(row)) return true;
     return isPaused || app.limitedAt > 0 || (runs.job.get(row) !== 0 && jobs.at(runs.job.get(row)).limitedAt > 0);
   }
 
   /** True if a running attempt must hold its steps. Rates and the limits of jobs don't delay a suspended run. */
   mustHold(row: number): boolean {
     const { app, isPaused } = this.#state.queues.of(row);
-    if (isPaused) return true;
+    if (isPaused || this.#state.throttles.holds(row)) return true;
     if (this.#state.runs.lease.get(row) >= app.limitedAt || app.limits!.concurrency === 0) return false;
     const leases = app.counts[taskd.RunState.RUNNING]! + app.counts[taskd.RunState.CANCELLING]!;
     // If other shards have runs of the app too, this one can't be sure that all of them fit into the limit.

@@ -282,7 +282,7 @@ export class SessionTable {
     for (const session of this.#byId.values()) {
       if (session.info.appId !== queue.app.id || !this.isResponsive(session, monoMs)) continue;
       responsive++;
-      const isWanted = queue.app.busy.some((each) => !each.isPaused && !each.lacksBudget && session.serves(each));
+      const isWanted = queue.app.busy.some((each) => !each.isClosed && !each.lacksBudget && session.serves(each));
       if (session.isReserved && isWanted && monoMs - session.reservedMs >= session.reservationMs) {
         session.isReserved = false;
         session.pausedUntilMs = monoMs + pausesPerReservation * session.reservationMs;

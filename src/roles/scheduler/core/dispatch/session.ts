@@ -34,6 +34,8 @@ export interface SessionInfo {
   readonly announces?: boolean;
   /** True if the worker can load arguments that are artifacts. */
   readonly readsArtifacts?: boolean;
+  /** See `AttachRequest.holds_leases`. */
+  readonly holdsLeases?: boolean;
   /** The worker accepts runs whose journal has entries. */
   readonly takesSteps?: boolean;
   /** The worker can't list its processors, so it is tried for all that no other worker names. See lacks.ts. */

@@ -34,7 +34,8 @@ export interface RunFact {
 
 /**
  * A summary of one ready queue. `ready` and `oldestDueMs` also include the runs that have left the queue but haven't
- * started, such as leased runs that wait at a worker (see `Starts.eachUnstarted`). An app has one or more ready queues
+ * started, such as leased runs that wait at a worker (see `Starts.eachUnstarted`) and throttled ones.
+ * An app has one or more ready queues
  * for each processor in use. Paused queues are left out, and `oldestDueMs` is never before the last resume.
  */
 export interface QueueFact {
@@ -191,11 +192,13 @@ export class AlarmFacts {
         });
       }
     }
-    this.#owner.starts.eachUnstarted(undefined, (row) => {
-      const queue = queues.of(row);
+    const add = (oldest: number, count: number): void => {
+      const queue = queues.of(oldest);
       const { ready = 0, oldestDueMs = Number.POSITIVE_INFINITY } = found.get(queue) ?? {};
-      found.set(queue, { ready: ready + 1, oldestDueMs: Math.min(oldestDueMs, runs.due.get(row)) });
-    });
+      found.set(queue, { ready: ready + count, oldestDueMs: Math.min(oldestDueMs, runs.due.get(oldest)) });
+    };
+    this.#owner.starts.eachUnstarted(undefined, (row) => add(row, 1));
+    for (const { head, size } of this.#state.throttles.heldLines()) add(head, size);
     for (const [queue, waiting] of found) {
       if (queue.isPaused) continue;
       const { pauses } = queue.app;

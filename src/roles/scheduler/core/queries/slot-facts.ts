@@ -43,7 +43,7 @@ export class SlotFacts {
   hasStartable(appId: number): boolean {
     const { isActive, router } = this.#owner;
     const app = this.#state.queues.apps.get(appId);
-    const mayStart = (queue: ReadyQueue): boolean => !queue.isPaused && (!isActive || router.serving(queue).length > 0);
+    const mayStart = (queue: ReadyQueue): boolean => !queue.isClosed && (!isActive || router.serving(queue).length > 0);
     return app !== undefined && [...app.busy, ...app.suspectQueues].some(mayStart);
   }
 

@@ -126,7 +126,12 @@ export interface WorkerSnapshot {
   readonly heldBack: taskd.HeldBack.$Properties[];
 }
 
-export interface AppSnapshot extends Omit<taskd.AppStatsResponse, 'workers' | 'applied' | 'extraShards'> {
+export interface AppSnapshot
+  extends Omit<taskd.AppStatsResponse, 'workers' | 'applied' | 'extraShards' | 'throttledTotal' | 'throttles'> {
+  /** Absent if it is 0. */
+  readonly throttledTotal?: number;
+  /** Absent if nothing is throttled. */
+  readonly throttles?: taskd.ThrottleView.$Properties[];
   /** Due time of the oldest run waiting for a worker. Undefined if there is none. */
   readonly earliestDueMs: number | undefined;
   /** Null if nothing is paused. */

@@ -480,6 +480,11 @@ export class Views {
     for (const queue of app === undefined ? [] : [...app.busy, ...app.suspectQueues, ...app.asideQueues]) {
       earliestDueMs = Math.min(earliestDueMs, queue.waitingSinceMs(queue.earliestDueMs(this.#state.runs)));
     }
+    for (const { head } of app?.throttles === undefined ? [] : this.#state.throttles.heldLines()) {
+      const queue = this.#state.queues.of(head);
+      if (queue.app === app)
+        earliestDueMs = Math.min(earliestDueMs, queue.waitingSinceMs(this.#state.runs.due.get(head)));
+    }
     const counts = Array.from(app?.counts ?? []);
     for (const row of this.#state.compensations.ofApp(appId) ?? []) {
       counts[this.#state.runs.state.get(row)]!--;
@@ -501,6 +506,8 @@ export class Views {
       replayedTotal: app?.replayedTotal ?? 0,
       earliestDueMs: Number.isFinite(earliestDueMs) ? earliestDueMs : undefined,
       paused: app?.pauses?.shown() ?? null,
+      ...(app?.throttledTotal && { throttledTotal: app.throttledTotal }),
+      ...(app?.throttles && { throttles: this.#state.throttles.shown(app) }),
       workers,
     };
   }

@@ -45,6 +45,7 @@ function obstacle(state: ShardState, owner: Owner, row: number): OwnReason | und
   if (state.detached.has(row)) return { code: 'callback' };
   if (runState === RunState.RUNNING) {
     if (!owner.starts.isWaiting(row)) return undefined;
+    if (state.throttles.holds(row)) return state.throttles.waitReason(row);
     const { workerId } = workers.at(runs.worker.get(row));
     const sessions = owner.router.serving(state.queues.of(row)).filter(({ info }) => info.workerId === workerId);
     const deadlock = deadlockIn(sessions);
@@ -61,6 +62,8 @@ function obstacle(state: ShardState, owner: Owner, row: number): OwnReason | und
   if (state.journals.awaitsChildren(row)) return { code: 'childrenStop' };
   if (state.journals.isSuspended(row)) return stepsReason(state.journals.of(row)!);
   if (runState === RunState.SCHEDULED) return timeReason(state, row);
+  const throttle = state.throttles.waitReason(row);
+  if (throttle !== undefined) return throttle;
   if (runs.hasMark(row, Mark.OFF_QUEUE)) return { code: 'leaseStored' };
   const misfit = state.budgets.misfit(row);
   if (misfit !== undefined) return misfit;

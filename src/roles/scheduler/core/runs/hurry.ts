@@ -6,8 +6,8 @@ import type { RunWaiting } from './run-waiting.js';
 const { RunState, StepKind } = taskd;
 
 /**
- * RunHurry: makes a run due that waits for its start time or for a retry, also of a step. Returns why that is
- * impossible, or ''. The answer doesn't depend on whether the owner has made the run READY, because the log
+ * RunHurry: makes a run due that waits for its start time or for a retry, also of a step. If it is due, ends
+ * the throttles that hold it. Returns why that is impossible, or ''. The answer doesn't depend on whether the owner has made the run READY, because the log
  * doesn't say so.
  */
 export function hurry(state: ShardState, waiting: RunWaiting, run: number, appendMs: number): string {
@@ -18,7 +18,7 @@ export function hurry(state: ShardState, waiting: RunWaiting, run: number, appen
   if (runs.hasFlag(row, Flag.INVALID)) return 'it is invalid, and will be refused';
   if (journals.isSuspended(row)) return hurrySteps(state, row, appendMs);
   if (relations.groups.has(row) && runs.due.get(row) <= appendMs) return 'it has begun, with its parts';
-  if (runs.due.get(row) <= appendMs) return 'it is due already';
+  if (runs.due.get(row) <= appendMs) return state.throttles.hurry(row) ? '' : 'it is due already';
   runs.due.set(row, appendMs);
   if (runs.cause.get(row) >= 0) pastAttempts.retries(row, appendMs);
   else if (runs.started.get(row) === 0) deadlines.begin(row, appendMs, 'log');

@@ -16,6 +16,8 @@ export interface FailedAttempt {
   readonly cause: number;
   /** When the next attempt was due, or 0 if there was none. */
   retryMs: number;
+  /** See `PastAttempt.throttles`. */
+  readonly throttles?: number;
 }
 
 /** The latest failed and lost attempts of runs, for their timelines. No decision depends on them. */
@@ -38,9 +40,22 @@ export class PastAttempts {
   /** Call this before the attempt is counted in the run table. */
   add(row: number, isLost: boolean, cause: number, startedMs: number, endedMs: number): void {
     const added = { attempt: this.#runs.attempts.get(row) + 1, startedMs, endedMs, isLost, cause, retryMs: 0 };
-    const kept = this.of(row).slice(1 - pastAttemptsMax);
+    const all = this.of(row);
+    this.#set(row, all.filter(({ throttles }, i) => throttles || i > all.length - pastAttemptsMax).concat(added));
+  }
+
+  /** All throttles of a run share one entry, so that they never push out its failures. */
+  throttled(row: number, cause: number, endedMs: number): void {
+    const all = this.of(row);
+    const { startedMs = endedMs, throttles = 0 } = all.find((each) => each.throttles) ?? {};
+    const attempt = this.#runs.attempts.get(row) + 1;
+    const entry = { attempt, startedMs, endedMs, isLost: false, cause, retryMs: 0, throttles: throttles + 1 };
+    this.#set(row, [entry, ...all.filter((each) => !each.throttles)]);
+  }
+
+  #set(row: number, attempts: FailedAttempt[]): void {
     this.#byRow.delete(row);
-    this.#byRow.set(row, kept.concat(added));
+    this.#byRow.set(row, attempts);
     if (this.#byRow.size <= runsMax) return;
     const oldest = this.#byRow.keys().next().value!;
     if (!this.#runs.isLive(oldest)) this.#willLose(oldest);
@@ -68,13 +83,14 @@ export class PastAttempts {
 
   restore(saved: taskd.SavedAttempts): void {
     const attempts = (saved.attempts as taskd.SavedAttempt[]).map(
-      ({ attempt, startedMs, endedMs, isLost, cause, retryMs }) => ({
+      ({ attempt, startedMs, endedMs, isLost, cause, retryMs, throttles }) => ({
         attempt,
         startedMs,
         endedMs,
         isLost,
         cause,
         retryMs,
+        ...(throttles > 0 && { throttles }),
       }),
     );
     this.#byRow.set(this.#runs.find(saved.run), attempts);

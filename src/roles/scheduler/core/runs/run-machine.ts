@@ -18,6 +18,7 @@
  * with stored steps ─RunCancel─▶ READY instead of CANCELLED, to compensate (see steps/compensations.ts)
  * CANCELLING by AttemptTimedOut: as from RUNNING, but LeaseLost counts as a failed attempt
  * RUNNING ─RunReport: suspended─▶ SCHEDULED ─an entry, or RunWoken─▶ READY (no attempt used; see steps/)
+ * RUNNING ─RunReport: throttled─▶ READY (no attempt used; see throttles.ts)
  * RUNNING ─RunReport: detached─▶ RUNNING, without a worker (see detached-leases.ts)
  * ```
  *
@@ -28,6 +29,7 @@
 
 import { retryDelayMsMax } from '../../../../model/job-definition.js';
 import {
+  replayRulesBudgets,
   replayRulesDetached,
   replayRulesFirst,
   replayRulesGateway,
@@ -238,6 +240,7 @@ export class RunMachine {
     }
     if (!runs.isLeased(row)) return false;
     if (fields.outcome === Outcome.OUTCOME_DETACHED && this.#mayDetach(row)) return this.#detach(row);
+    const isThrottled = fields.throttle !== undefined && this.#beginThrottle(row, fields, record.offset);
     if (isSuccess) {
       this.#cachePayloads(row, record, fields);
       this.#endLease(row);
@@ -251,6 +254,8 @@ export class RunMachine {
     } else if (fields.outcome === Outcome.OUTCOME_SUSPENDED && this.#state.hasSteps) {
       this.#suspend(row, fields, record.offset, appendMs);
       if (this.#state.journals.isSuspended(row)) this.debouncer.replaceOutdated(row, record.offset, appendMs);
+    } else if (isThrottled && fields.outcome === Outcome.OUTCOME_FAILED && !runs.hasFlag(row, Flag.TIMED_OUT)) {
+      this.#awaitThrottle(row, record, appendMs);
     } else if (fields.outcome === Outcome.OUTCOME_ABANDONED) {
       if (fields.workerStops && this.#mayHandBack(row)) this.#handBack(row, appendMs);
       else {
@@ -486,6 +491,37 @@ export class RunMachine {
       journal.idleSuspensions++;
       this.waiting.startSoon(row, appendMs);
     }
+  }
+
+  /** The throttle holds for other runs even if this one is cancelled or has timed out. False if it is void. */
+  #beginThrottle(row: number, { throttle, retryAfterMs }: ReportFields, offset: number): boolean {
+    const { rules, throttles } = this.#state;
+    return rules >= replayRulesBudgets && throttles.reported(row, throttle!, retryAfterMs, offset);
+  }
+
+  /**
+   * Puts the run back where it was before its lease, with its due time. Its next lease is a new start, for rates and for
+   * its deadline. A run with steps may have been at work for long, so it counts as due since its latest entry.
+   */
+  #awaitThrottle(row: number, { value, offset }: StoredRecord, appendMs: number): void {
+    const { runs, queues, journals, deadlines, traces } = this.#state;
+    const { knownEntries, error, traceparent } = this.report;
+    const journal = journals.of(row);
+    if (journal !== undefined) journal.isResumed = false;
+    if (journal?.length) {
+      this.steps.attemptRests(row);
+      if (knownEntries > 0) journal.saw(knownEntries);
+      const sinceMs = journal.at(journal.length - 1).appendMs;
+      runs.due.set(row, Math.max(runs.due.get(row), sinceMs));
+      deadlines.postpone(row, sinceMs);
+    }
+    this.#endLease(row);
+    deadlines.failed(row, value!.subarray(error.start, error.end));
+    traces.add(runs.id.get(row), value!, traceparent);
+    this.#state.pastAttempts.throttled(row, offset, appendMs);
+    queues.of(row).app.throttledTotal++;
+    runs.lease.set(row, -1);
+    this.#requeue(row);
   }
 
   #releaseHolder(row: number): void {

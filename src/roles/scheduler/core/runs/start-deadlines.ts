@@ -102,6 +102,12 @@ export class StartDeadlines {
     if (withinMs > 0) this.#set(row, { withinMs, untilMs: dueMs + withinMs, sinceMs: this.#state.appendMs, isFixed });
   }
 
+  /** Counts the run's time from `sinceMs`, if that makes its deadline later. */
+  postpone(row: number, sinceMs: number): void {
+    const deadline = this.#byRow.get(row);
+    if (deadline !== undefined && sinceMs + deadline.withinMs > deadline.untilMs) this.begin(row, sinceMs, 'log');
+  }
+
   /** Gives a part the deadline of its parent. */
   inherit(row: number, parent: number): void {
     const deadline = this.#byRow.get(parent);

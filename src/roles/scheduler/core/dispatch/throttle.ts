@@ -1,0 +1,47 @@
+import type { Due } from '../../../../runtime/due-heap.js';
+
+export type ThrottleScope = 'budget' | 'key' | 'processor';
+
+/** One throttle. runs/throttles.ts has the rules, and `SavedThrottle` in throttles.proto explains the fields. */
+export class Throttle implements Due {
+  readonly appId: number;
+  readonly scope: ThrottleScope;
+  readonly name: string;
+  version = -1;
+  sinceMs = 0;
+  untilMs = 0;
+  token = 0;
+  /** When the owner's timer fires, by `LogClock.elapsedMs`. */
+  dueMs = 0;
+  index = -1;
+
+  constructor(appId: number, scope: ThrottleScope, name: string) {
+    this.appId = appId;
+    this.scope = scope;
+    this.name = name;
+  }
+
+  get order(): number {
+    return this.token;
+  }
+
+  /** If the log's clock was set back, it is unknown how much time has passed, so none counts. */
+  leftMs(logMs: number): number {
+    return Math.max(0, this.untilMs - Math.max(this.sinceMs, logMs));
+  }
+}
+
+/** The throttles of one app, by scope and name. */
+export class AppThrottles {
+  readonly budget: Map<string, Throttle> = new Map<string, Throttle>();
+  readonly processor: Map<string, Throttle> = new Map<string, Throttle>();
+  readonly key: Map<string, Throttle> = new Map<string, Throttle>();
+
+  get size(): number {
+    return this.budget.size + this.processor.size + this.key.size;
+  }
+
+  *all(): Generator<Throttle> {
+    for (const byName of [this.budget, this.processor, this.key]) yield* byName.values();
+  }
+}

@@ -1,0 +1,269 @@
+/**
+ * A *throttle* holds back the runs of one budget, key or processor, because a service has said "not now".
+ *
+ * Only records change throttles: a RunReport or a ThrottleCopy begins or prolongs one, and a ThrottleEnded or a RunHurry
+ * ends it. So replay reads no clock. The owner writes ThrottleEnded when its timer fires. That timer follows
+ * `LogClock.elapsedMs`, so setting a wall clock neither shortens nor prolongs a throttle.
+ *
+ * A held run is READY, and keeps its due time and its permit. To begin or end a throttle costs the same whatever the
+ * backlog: the queues of a processor or a budget are skipped, and a key's line stays out of its queue.
+ */
+import type { OwnReason } from '../../../../base/reason-sentences.js';
+import { retryDelayMsMax } from '../../../../model/job-definition.js';
+import type { taskd } from '../../../../net/wire/generated/messages.js';
+import { DueHeap } from '../../../../runtime/due-heap.js';
+import type { BudgetLedger } from '../budgets/budget-ledger.js';
+import type { App, KeyLine, ReadyQueue, ReadyQueues } from '../dispatch/ready-queue.js';
+import { AppThrottles, Throttle, type ThrottleScope } from '../dispatch/throttle.js';
+import { keyHash } from '../erasure/key-hash.js';
+import type { LogClock } from './rate-window.js';
+import type { RunList } from './run-list.js';
+import type { RunTable } from './run-table.js';
+
+/** How many throttles the statistics of an app list. */
+const shownMax = 20;
+
+/** What `Throttles` uses of `ShardState`. */
+interface ThrottleState {
+  readonly runs: RunTable;
+  readonly queues: ReadyQueues;
+  readonly budgets: BudgetLedger;
+  readonly logClock: LogClock;
+  readonly appendMs: number;
+  readonly observer: { throttled(throttle: Throttle): void };
+}
+
+/** A RunHurry has ended the throttle of a processor. */
+export interface Hurried {
+  readonly appId: number;
+  readonly processor: string;
+  readonly appendMs: number;
+}
+
+export class Throttles {
+  /** For the other shards of a split app. split/shared-throttles.ts empties this list. */
+  readonly hurried: Hurried[] = [];
+  readonly #state: ThrottleState;
+  readonly #byVersion = new Map<number, Throttle>();
+  /** The lines that the throttles of keys hold, and the queue of each. */
+  readonly #lines = new Map<Throttle, Map<KeyLine, ReadyQueue>>();
+  readonly #hashes = new WeakMap<taskd.RunPolicy, string>();
+  /** Undefined unless this process owns the shard. */
+  #timers: DueHeap<Throttle> | undefined;
+
+  constructor(state: ThrottleState) {
+    this.#state = state;
+  }
+
+  // Replay.
+
+  /** Applies `RunReport.throttle` for a leased run. Returns false if the run doesn't use the budget that it names. */
+  reported(row: number, budget: string, delayMs: number, offset: number): boolean {
+    const { runs, queues } = this.#state;
+    const { app, processor } = queues.of(row);
+    if (app.isDeleted || (budget !== '' && !this.#uses(row, budget))) return false;
+    const key = this.#keyOf(row);
+    const [scope, name]: [ThrottleScope, string] =
+      budget !== '' ? ['budget', budget] : key === undefined ? ['processor', processor] : ['key', key];
+    this.#prolong(app, { scope, name }, delayMs, offset).token = runs.lease.get(row);
+    return true;
+  }
+
+  copied({ appId, processor, leftMs }: taskd.ThrottleCopy, offset: number): boolean {
+    this.#prolong(this.#state.queues.app(appId), { scope: 'processor', name: processor }, leftMs, offset);
+    return true;
+  }
+
+  ended({ version }: taskd.ThrottleEnded): boolean {
+    const throttle = this.#byVersion.get(version);
+    if (throttle !== undefined) this.#end(throttle);
+    return throttle !== undefined;
+  }
+
+  /** Ends the throttles that hold the run. Returns false if there is none. */
+  hurry(row: number): boolean {
+    const isHeld = this.holds(row);
+    for (let throttle = this.#of(row); throttle !== undefined; throttle = this.#of(row)) {
+      const { scope, appId, name } = throttle;
+      if (scope === 'processor') this.hurried.push({ appId, processor: name, appendMs: this.#state.appendMs });
+      this.#end(throttle);
+    }
+    return isHeld;
+  }
+
+  appDeleted(app: App): void {
+    for (const throttle of app.throttles?.all() ?? []) this.#end(throttle);
+  }
+
+  *saved(): Generator<taskd.SavedThrottle.$Properties> {
+    for (const { appId, scope, name, version, sinceMs, untilMs, token } of this.#byVersion.values()) {
+      yield { appId, scope, name, version, sinceMs, untilMs, token };
+    }
+  }
+
+  restore({ appId, scope, name, version, sinceMs, untilMs, token }: taskd.SavedThrottle): void {
+    const throttle = this.#add(this.#state.queues.app(appId), scope as ThrottleScope, name);
+    this.#byVersion.set(version, Object.assign(throttle, { version, sinceMs, untilMs, token }));
+  }
+
+  #prolong(app: App, { scope, name }: Pick<Throttle, 'scope' | 'name'>, delayMs: number, offset: number): Throttle {
+    const { appendMs, observer } = this.#state;
+    const existing = app.throttles?.[scope].get(name);
+    const throttle = existing ?? this.#add(app, scope, name);
+    const lastsMs = Math.max(0, Math.min(delayMs, retryDelayMsMax));
+    throttle.untilMs = appendMs + Math.max(throttle.leftMs(appendMs), lastsMs);
+    throttle.sinceMs = appendMs;
+    this.#byVersion.delete(throttle.version);
+    this.#byVersion.set((throttle.version = offset), throttle);
+    this.#setTimer(throttle, Math.max(throttle.dueMs, this.#state.logClock.elapsedMs + lastsMs));
+    if (existing === undefined) observer.throttled(throttle);
+    return throttle;
+  }
+
+  #add(app: App, scope: ThrottleScope, name: string): Throttle {
+    const throttle = new Throttle(app.id, scope, name);
+    (app.throttles ??= new AppThrottles())[scope].set(name, throttle);
+    return throttle;
+  }
+
+  #end(throttle: Throttle): void {
+    const { appId, scope, name, version } = throttle;
+    const app = this.#state.queues.app(appId);
+    this.#byVersion.delete(version);
+    this.#timers?.remove(throttle);
+    app.throttles![scope].delete(name);
+    if (app.throttles!.size === 0) app.throttles = undefined;
+    for (const [line, queue] of this.#lines.get(throttle) ?? []) queue.releaseLine(this.#state.runs, line);
+    this.#lines.delete(throttle);
+  }
+
+  // Queries.
+
+  holds(row: number): boolean {
+    return this.#byVersion.size > 0 && this.#of(row) !== undefined;
+  }
+
+  covers({ appId, scope, name }: Throttle, row: number): boolean {
+    const queue = this.#state.queues.of(row);
+    if (queue.app.id !== appId) return false;
+    if (scope === 'budget') return this.#uses(row, name);
+    return name === (scope === 'key' ? this.#keyOf(row) : queue.processor);
+  }
+
+  ofProcessors(appId: number): ReadonlyMap<string, Throttle> | undefined {
+    return this.#state.queues.apps.get(appId)?.throttles?.processor;
+  }
+
+  /** How much of the throttle's time is left, by the log's clock. */
+  leftMs(throttle: Throttle): number {
+    return Math.ceil(throttle.leftMs(this.#state.logClock.nowMs));
+  }
+
+  /** Names the throttle that holds the run longest, if any. */
+  waitReason(row: number): OwnReason | undefined {
+    const throttle = this.#of(row);
+    if (throttle === undefined) return undefined;
+    const { scope, name, untilMs } = throttle;
+    // biome-ignore lint/style/noRestrictedGlobals: this formats a time, and reads no clock
+    const time = new Date(untilMs).toISOString();
+    if (scope === 'key') return { code: 'keyThrottled', key: this.#state.runs.policyOf(row)!.key, time };
+    return scope === 'budget'
+      ? { code: 'budgetThrottled', budget: name, time }
+      : { code: 'processorThrottled', processor: name, time };
+  }
+
+  /** Yields the runs that have left their queues because their key is throttled. No list is empty. */
+  *heldLines(): Generator<RunList> {
+    for (const lines of this.#lines.values()) {
+      for (const { behind } of lines.keys()) if (behind.size > 0) yield behind;
+    }
+  }
+
+  /** A key's name is known only while one of its runs waits in a held line. */
+  shown({ throttles }: App): taskd.ThrottleView.$Properties[] {
+    const shown: taskd.ThrottleView.$Properties[] = [];
+    for (const throttle of throttles?.all() ?? []) {
+      const { scope, name, untilMs } = throttle;
+      const row = [...(this.#lines.get(throttle)?.keys() ?? [])].find(({ behind }) => behind.size > 0)?.behind.head;
+      const key = row === undefined ? '' : this.#state.runs.policyOf(row)!.key;
+      if (shown.push({ scope, name: scope === 'key' ? key : name, untilMs }) === shownMax) break;
+    }
+    return shown;
+  }
+
+  /** The throttle that holds the run longest. */
+  #of(row: number): Throttle | undefined {
+    const { app, processor } = this.#state.queues.of(row);
+    if (app.throttles === undefined) return undefined;
+    const found = [app.throttles.processor.get(processor), this.#ofKey(row)];
+    for (const { name } of this.#state.budgets.usesOf(row)) found.push(app.throttles.budget.get(name));
+    return found.reduce((a, b) => ((b?.untilMs ?? 0) > (a?.untilMs ?? 0) ? b : a));
+  }
+
+  #uses(row: number, budget: string): boolean {
+    return this.#state.budgets.usesOf(row).some(({ name }) => name === budget);
+  }
+
+  #ofKey(row: number): Throttle | undefined {
+    const byKey = this.#state.queues.of(row).app.throttles?.key;
+    return byKey?.size ? byKey.get(this.#keyOf(row) ?? '') : undefined;
+  }
+
+  /** A throttle outlasts the runs of its key, which may be erased. So it has only the key's hash. */
+  #keyOf(row: number): string | undefined {
+    const policy = this.#state.runs.policyOf(row);
+    if (!policy?.key) return undefined;
+    if (!this.#hashes.has(policy)) this.#hashes.set(policy, keyHash(policy.key));
+    return this.#hashes.get(policy);
+  }
+
+  // The owner.
+
+  /** Call this when this process acquires the shard. `logMs` is the append time of its Acquire. */
+  activate(elapsedMs: number, logMs: number): void {
+    this.#timers = new DueHeap();
+    for (const throttle of this.#byVersion.values()) {
+      throttle.index = -1;
+      this.#setTimer(throttle, elapsedMs + throttle.leftMs(logMs));
+    }
+  }
+
+  /** Call this when this process loses the shard. */
+  drop(): void {
+    this.#timers = undefined;
+  }
+
+  /** Checks a run in a ready queue, just before its lease. If its key is throttled, holds its line and returns false. */
+  mayLease(row: number): boolean {
+    const throttle = this.#byVersion.size === 0 ? undefined : this.#ofKey(row);
+    if (throttle === undefined) return true;
+    const queue = this.#state.queues.of(row);
+    const lines = this.#lines.get(throttle) ?? new Map<KeyLine, ReadyQueue>();
+    for (const line of lines.keys()) if (line.listed + line.behind.size === 0) lines.delete(line);
+    this.#lines.set(throttle, lines.set(queue.holdLine(this.#state.runs, row), queue));
+    return false;
+  }
+
+  /** The elapsed time at which `takeDue` must be called next. */
+  get nextDueMs(): number {
+    return this.#timers?.peek()?.dueMs ?? Number.POSITIVE_INFINITY;
+  }
+
+  /** Returns the `version` of the next throttle whose time is over. */
+  takeDue(): number {
+    return this.#timers!.pop()!.version;
+  }
+
+  /** Makes a throttle due now, because an operator has ended it in another shard. */
+  expire({ appId, processor, appendMs }: Hurried): void {
+    const throttle = this.ofProcessors(appId)?.get(processor);
+    if (throttle !== undefined && throttle.sinceMs <= appendMs) this.#setTimer(throttle, 0);
+  }
+
+  #setTimer(throttle: Throttle, dueMs: number): void {
+    if (this.#timers === undefined) return;
+    this.#timers.remove(throttle);
+    throttle.dueMs = dueMs;
+    this.#timers.push(throttle);
+  }
+}

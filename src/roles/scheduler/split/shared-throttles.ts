@@ -1,0 +1,74 @@
+/**
+ * Carries the throttle of a processor from the shard in which a run has reported it to the other shards of a split app.
+ * Runs with a key or a budget are all in the home shard, so other throttles need no copy.
+ *
+ * The owner of each shard compares it with the others, and writes a ThrottleCopy for each report that it has not copied.
+ * A copy is not copied again, and each shard ends its own throttle. A new owner copies again, which does no harm.
+ */
+import { replayRulesBudgets } from '../../../model/replay-rules.js';
+import { taskd } from '../../../net/wire/generated/messages.js';
+import { BatchClass } from '../../../storage/batch/header.js';
+import type { SplitTable } from '../apps/split-table.js';
+import type { Throttle } from '../core/dispatch/throttle.js';
+import type { ShardDriver } from '../shard/shard-driver.js';
+
+interface Copy {
+  /** The last `Throttle.token` that was copied. */
+  token: number;
+  isWriting: boolean;
+}
+
+export class SharedThrottles {
+  readonly #splits: SplitTable;
+  readonly #drivers: () => readonly ShardDriver[];
+  /** The copies of each throttle, by the shard that has them. */
+  readonly #copies = new WeakMap<Throttle, Copy[]>();
+
+  constructor(splits: SplitTable, drivers: () => readonly ShardDriver[]) {
+    this.#splits = splits;
+    this.#drivers = drivers;
+  }
+
+  /** Call this in each turn of a driver, before its decisions. */
+  turn(driver: ShardDriver): void {
+    const { hurried } = driver.core.throttles;
+    for (const { app, used } of this.#splits.all()) {
+      if (app.shard !== driver.shard && !used.includes(driver.shard)) continue;
+      for (const shard of [app.shard, ...used]) {
+        const other = this.#drivers()[shard]!;
+        if (other === driver) continue;
+        for (const each of hurried) if (each.appId === app.appId) other.core.throttles.expire(each);
+        if (hurried.length > 0) other.planEffects();
+        this.#copy(driver, other, app.appId);
+        this.#copy(other, driver, app.appId);
+      }
+    }
+    if (hurried.length > 0) hurried.length = 0;
+  }
+
+  #copy(from: ShardDriver, to: ShardDriver, appId: number): void {
+    const throttles = from.core.throttles.ofProcessors(appId);
+    if (throttles === undefined || from.state === 'reading') return;
+    if (to.state !== 'active' || to.core.rules < replayRulesBudgets) return;
+    for (const throttle of throttles.values()) {
+      if (!this.#copies.has(throttle)) this.#copies.set(throttle, []);
+      const copy = (this.#copies.get(throttle)![to.shard] ??= { token: 0, isWriting: false });
+      const { name: processor, token } = throttle;
+      const leftMs = from.core.throttles.leftMs(throttle);
+      if (copy.token === token || copy.isWriting || leftMs === 0) continue;
+      const { epoch } = to.core;
+      const value = taskd.ThrottleCopy.encode({ epoch, appId, processor, leftMs }).finish();
+      copy.isWriting = true;
+      to.log.append([{ type: taskd.RecordType.THROTTLE_COPY, value }], BatchClass.OWNER, [to.log, from.log]).then(
+        () => {
+          copy.isWriting = false;
+          // The record is void if the shard was acquired before it.
+          if (to.core.epoch === epoch) copy.token = token;
+          to.planEffects();
+        },
+        // A later turn tries again.
+        () => (copy.isWriting = false),
+      );
+    }
+  }
+}
