@@ -242,6 +242,7 @@ export function fakeClient(calls: unknown[][], failure?: Error): ControlClient {
       stats: answer('apps.stats', stats),
     },
     bulk: { runs: answer('bulk.runs', { ids: [run.id] }) } as unknown as ControlClient['bulk'],
+    budgets: {} as ControlClient['budgets'],
     calendars: {} as ControlClient['calendars'],
     // test/e2e/artifacts.long.test.ts tries these commands with a real server.
     artifacts: {} as ControlClient['artifacts'],

@@ -26,6 +26,8 @@ export const rate: Shape<RunPolicy>['rate'] = namedObject('Rate', { count: z.int
 
 export const labels: z.ZodType<Labels> = z.record(text, text).meta({ id: 'Labels' });
 
+export const costs: Shape<RunPolicy>['uses'] = z.record(text, z.int()).meta({ id: 'Costs' });
+
 const capitalized = (words: string): string => words[0]!.toUpperCase() + words.slice(1);
 
 function schemaOf({ name, kind, choices }: NamedSetting): z.ZodType {
@@ -34,6 +36,7 @@ function schemaOf({ name, kind, choices }: NamedSetting): z.ZodType {
   if (kind === 'choice') return namedEnum(`${capitalized(name)}Policy`, choices);
   if (kind === 'texts' || kind === 'names') return z.array(text);
   if (kind === 'labels') return labels;
+  if (kind === 'costs') return costs;
   if (kind === 'start' || kind === 'end') return instant;
   if (kind !== 'jobs') return kind === 'rate' ? rate : text;
   return z.array(

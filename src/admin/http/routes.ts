@@ -4,6 +4,7 @@ import { alarmRoutes } from './routes/alarms.js';
 import { appEventRoutes } from './routes/app-events.js';
 import { appSettingRoutes } from './routes/app-settings.js';
 import { auditRoutes } from './routes/audit.js';
+import { budgetRoutes } from './routes/budgets.js';
 import { bulkRoutes } from './routes/bulk.js';
 import { chartRoutes } from './routes/chart.js';
 import { appRoutes, clusterRoutes } from './routes/cluster.js';
@@ -39,7 +40,7 @@ export const routesByTag: Readonly<Record<string, readonly Route[]>> = {
     ...runHistoryRoutes,
     ...runSearchRoutes,
   ],
-  Apps: [...appRoutes, ...appSettingRoutes, ...bulkRoutes, ...appEventRoutes, ...erasureRoutes],
+  Apps: [...appRoutes, ...appSettingRoutes, ...budgetRoutes, ...bulkRoutes, ...appEventRoutes, ...erasureRoutes],
   Workers: [...workerRoutes, ...workerStepRoutes],
   Topics: [...topicRoutes, ...recordRoutes],
   Groups: groupRoutes,

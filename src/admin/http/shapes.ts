@@ -4,10 +4,12 @@ import { z } from 'zod';
 import type { Debounce } from '../../model/debounce.js';
 import type { RunPolicy } from '../../model/policy.js';
 import { runStates } from '../../model/run.js';
+import { submissionOverlap } from '../../model/setting-catalogue.js';
 import { stepKinds, stepStates } from '../operations/steps.js';
 import { instant } from './instant-shape.js';
 import { namedEnum, namedObject } from './named-shapes.js';
 import {
+  costs,
   type JobPolicyJson,
   jobPolicy,
   jobPolicyAnswer,
@@ -85,6 +87,7 @@ const oneOffShape = {
 
 export interface SubmissionBody extends OneOffBody {
   readonly debounce?: Debounce | undefined;
+  readonly overlap?: (typeof submissionOverlap.choices)[number] | undefined;
   readonly runAt?: string | undefined;
   readonly delayMs?: number | undefined;
 }
@@ -93,6 +96,7 @@ const submissionShape = namedObject('Submission', {
   ...oneOffShape,
   runAt: instant.optional().describe('Earliest start. Default: now'),
   delayMs: z.int().optional().describe('Delay before the start, instead of runAt'),
+  overlap: namedEnum('RunOverlap', submissionOverlap.choices).optional().describe(submissionOverlap.httpHelp!),
   debounce: namedObject('Debounce', {
     key: text.describe('Each processor of the app has its own keys'),
     delayMs: z.int().describe('The run is due when the key has had no submission for this long'),
@@ -184,7 +188,9 @@ export const submitted: z.ZodType = namedObject('Submitted', {
   isDuplicate: z
     .boolean()
     .optional()
-    .describe('Set if an earlier run has the idempotency key. "id" then refers to that run'),
+    .describe(
+      'Set if an earlier run has the idempotency key, or made "overlap" skip this one. "id" then refers to that run',
+    ),
 });
 
 const reason = z.looseObject({ code: text }).meta({
@@ -205,6 +211,8 @@ export const run: z.ZodObject = namedObject('Run', {
   waitReason: reason.optional().describe('"waitsFor" as data'),
   replayOf: text.nullable(),
   key: text.optional(),
+  ordered: z.boolean().optional().describe("Set if the run keeps its place in its key's order"),
+  uses: costs.optional().describe('The budgets that the run uses, with its cost in each'),
   labels: labels.optional(),
   isErased: z.boolean().optional().describe('Set if the arguments, result, error, steps, log and labels were erased'),
   fire: time.optional().describe("The time in the job's schedule that the run is for"),

@@ -6,6 +6,7 @@ import type { ConsumerOptions } from '../../client/consumer/consumer-options.js'
 import type { DeadRecords } from '../../client/dead-records/dead-records.js';
 import type { Alarms } from '../../client/jobs/alarms.js';
 import type { Apps } from '../../client/jobs/apps.js';
+import type { Budgets } from '../../client/jobs/budgets.js';
 import type { Bulk } from '../../client/jobs/bulk.js';
 import type { Calendars } from '../../client/jobs/calendars.js';
 import type { DeadLetters } from '../../client/jobs/dead-letters.js';
@@ -21,6 +22,7 @@ export interface ControlClient {
   readonly runs: Pick<Runs, Exclude<keyof Runs, 'find'>>;
   readonly dead: Pick<DeadLetters, keyof DeadLetters>;
   readonly bulk: Pick<Bulk, keyof Bulk>;
+  readonly budgets: Pick<Budgets, keyof Budgets>;
   readonly calendars: Pick<Calendars, keyof Calendars>;
   readonly deadRecords: Pick<DeadRecords, 'list' | 'get' | 'replay' | 'purge'>;
   readonly groups: Pick<Groups, 'list' | 'describe' | 'reset' | 'remove' | 'removeAndListKept' | 'move'>;

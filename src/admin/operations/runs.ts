@@ -36,6 +36,8 @@ export function runJson(run: Run): Record<string, unknown> {
     ...(run.waitReason === undefined ? {} : { waitReason: run.waitReason }),
     replayOf: run.replayOf ?? null,
     ...(run.key === undefined ? {} : { key: run.key }),
+    ...(run.ordered ? { ordered: true } : {}),
+    ...(run.uses === undefined ? {} : { uses: run.uses }),
     ...(run.labels === undefined ? {} : { labels: run.labels }),
     ...(run.isErased ? { isErased: true } : {}),
     ...(run.fireMs === undefined ? {} : { fire: isoInstant(run.fireMs) }),

@@ -230,6 +230,27 @@ t.test('policies are answered as described', async (t) => {
   t.same((await call('listApps')).body.apps.length, 1);
 });
 
+t.test('budgets, order and overlap are answered as described', async (t) => {
+  const [app, budget] = ['calls', 'a/b'];
+  const limits = { rate: { count: 10, perMs: 1_000 }, concurrency: 4 };
+  const idle = { name: budget, spent: 0, inUse: 0, waiting: 0 };
+  t.strictSame((await call('putBudget', { app, budget }, limits)).body, { ...idle, ...limits });
+  await call('putBudget', { app, budget }, { rate: null, concurrency: 3 });
+  t.strictSame((await call('listBudgets', { app })).body, { budgets: [{ ...idle, concurrency: 3 }] });
+  const settings = { key: 'k', ordered: true, uses: { [budget]: 3 } };
+  t.has((await call('putJob', { app, job: 'j' }, { processor: 'p', ...settings })).body, settings);
+  const { id } = (await call('submitRun', { app }, { processor: 'p', ...settings })).body;
+  t.has((await call('getRun', { id })).body, settings);
+  const skipped = await call('submitRun', { app }, { processor: 'p', key: 'k', overlap: 'skip' });
+  t.strictSame(skipped.body, { id, isDuplicate: true });
+  await call('cancelRun', { id });
+  t.notOk('uses' in (await call('changeJob', { app, job: 'j' }, { uses: null })).body);
+  await call('getBudget', { app, budget });
+  await call('deleteBudget', { app, budget });
+  t.equal((await server.ask('GET', `/apps/${app}/budgets/a%2Fb`, { headers })).status, 404);
+  await call('deleteApp', { app });
+});
+
 t.test('steps and signals are answered as described', async (t) => {
   const app = 'flow';
   let charges = 0;

@@ -33,7 +33,8 @@ export const appSettingRoutes: readonly Route[] = [
     method: 'DELETE',
     path: '/apps/{app}',
     id: 'deleteApp',
-    summary: "Cancel an app's runs, and delete its jobs, dead runs, calendars, limits, pauses and idempotency keys.",
+    summary:
+      "Cancel an app's runs, and delete its jobs, dead runs, calendars, limits, budgets, pauses and idempotency keys.",
     query: z.strictObject({ erase: z.enum(['true', 'false']).optional().describe('Also erase all runs of the app') }),
     status: 204,
     handle: ({ client, path, query }) => client.apps.remove(path['app']!, { erase: query.erase === 'true' }),

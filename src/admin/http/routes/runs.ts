@@ -38,7 +38,10 @@ const page = namedObject('RunPage', {
 
 const outcome = namedObject('SubmitOutcome', {
   id: z.string().optional().describe('Id of the run, unless it was refused'),
-  isDuplicate: z.boolean().optional().describe('Set if an earlier run has the idempotency key'),
+  isDuplicate: z
+    .boolean()
+    .optional()
+    .describe('Set if an earlier run has the idempotency key, or made "overlap" skip this one'),
   error: errorDetail.optional().describe('Why the run was refused'),
 });
 
