@@ -5,11 +5,12 @@
  */
 
 import { jobEndMs } from '../base/option-values.js';
+import { costMax } from '../model/budget-rules.js';
 import type { Labels } from '../model/labels.js';
 import { newNameProblem } from '../model/name-rules.js';
 import type { JobReference, Rate } from '../model/policy.js';
 import { pluginPrefix, rateCountMax, ratePerMsMax } from '../model/policy-rules.js';
-import { allSettings, inGroupOrder, jobStrategies, type NamedSetting } from '../model/setting-catalogue.js';
+import { allSettings, type Costs, inGroupOrder, jobStrategies, type NamedSetting } from '../model/setting-catalogue.js';
 import { InputError } from './input-error.js';
 import { type JobTime, type JobZone, jobInstant, parseJobTime } from './instants.js';
 import { jsonText } from './json.js';
@@ -172,23 +173,24 @@ const references: Form = {
   show: (entries: readonly JobReference[]) => entries.map(referenceText).join(', '),
 };
 
-const rateCount = parseCount(1, rateCountMax);
-
-const rate: Form = {
+export const rateForm = (countMax: number): Form => ({
   placeholder: '<count/period>',
   parse(text) {
     const [, starts, per] = /^([^/]+)\/ ?([^/]+)$/.exec(plainText(text)) ?? [];
     if (starts === undefined || per === undefined) {
       throw new InputError('a rate must be a count and a period, such as 10/1s or 500/h.');
     }
-    return { count: rateCount(starts), perMs: period(1, ratePerMsMax).parse(/^[\dP]/.test(per) ? per : `1${per}`) };
+    return {
+      count: parseCount(1, countMax)(starts),
+      perMs: period(1, ratePerMsMax).parse(/^[\dP]/.test(per) ? per : `1${per}`),
+    };
   },
   fromFields(fields) {
     checkFields(fields, ['count', 'perMs'], '{ count: 10, perMs: 1000 }, or write 10/1s');
-    return { count: rateCount(fields['count']!), perMs: parseCount(1, ratePerMsMax)(fields['perMs']!) };
+    return { count: parseCount(1, countMax)(fields['count']!), perMs: parseCount(1, ratePerMsMax)(fields['perMs']!) };
   },
   show: (value: Rate) => `${value.count}/${exactDuration(value.perMs)}`,
-};
+});
 
 /**
  * Parses `name=value` or a JSON object, and adds it to the labels of the flags before it. Text that looks like a mistake
@@ -223,20 +225,22 @@ function plainLabel(text: string): [string, string] {
 }
 
 function jsonLabels(text: string): [string, string][] {
-  let fields: object;
-  try {
-    fields = JSON.parse(text);
-  } catch {
-    throw new InputError(`it is not a JSON object: write tenant=acme or ${jsonLabelExample}.`);
-  }
-  return Object.entries(fields).map(([name, value]) => [name, jsonString(value)]);
+  return jsonEntries(text, 'tenant=acme', jsonLabelExample).map(([name, value]) => [name, jsonString(value)]);
 }
 
-/** Formats labels for people. Text that could pass for a further label, or that has invisible characters, gets quotes. */
-export function labelsText(all: Labels): string {
+function jsonEntries(text: string, ...examples: string[]): [string, unknown][] {
+  try {
+    return Object.entries(JSON.parse(text));
+  } catch {
+    throw new InputError(`it is not a JSON object: write ${examples.join(' or ')}.`);
+  }
+}
+
+/** Formats labels or costs for people. Text that could pass for a further entry, or has invisible characters, gets quotes. */
+export function labelsText(all: Labels | Costs): string {
   const quoted = (text: string): string => (/[,"\p{C}]|^\s|\s$/u.test(text) ? jsonText(text) : text);
   return Object.entries(all)
-    .map(([name, value]) => `${quoted(name)}=${quoted(value)}`)
+    .map(([name, value]) => `${quoted(name)}=${quoted(String(value))}`)
     .join(', ');
 }
 
@@ -245,6 +249,44 @@ const labels: Form = {
   parse: parseLabel,
   repeated: { flag: 'label', parse: parseLabel },
   fromFields: (fields) => fields,
+  show: labelsText,
+};
+
+const parseCost = parseCount(1, costMax);
+const costExample = 'tokens=500';
+
+/**
+ * Parses `budget=cost`, a list of these, or a JSON object, and adds it to the costs of the flags before it. The client
+ * library checks the limits.
+ */
+function parseCosts(text: string, before: Costs = {}): Costs {
+  const entries = /^\s*\{/.test(text)
+    ? jsonEntries(text, costExample, `'{"tokens":500}'`).map(([name, cost]) => [name, JSON.stringify(cost)] as const)
+    : splitList(parseKey(text)).map(plainCost);
+  return withCosts(before, entries);
+}
+
+function plainCost(text: string): [string, string] {
+  const [, name, cost] = /^(.*\S)\s*=\s*([^=]+)$/s.exec(text) ?? [];
+  if (name !== undefined) return [name, cost!];
+  throw new InputError(`write each budget with its cost, such as ${costExample}, without separators in the number.`);
+}
+
+function withCosts(before: Costs, entries: readonly (readonly [name: string, cost: string])[]): Costs {
+  const all = new Map(Object.entries(before));
+  for (const [typed, cost] of entries) {
+    const name = parseName(typed);
+    if (all.has(name)) throw new InputError(`the budget ${name} is given twice: give it one cost.`);
+    all.set(name, parseCost(cost));
+  }
+  return Object.fromEntries(all);
+}
+
+const costs: Form = {
+  placeholder: '<budget=cost>',
+  parse: parseCosts,
+  repeated: { flag: 'uses', parse: parseCosts },
+  fromFields: (fields) => withCosts({}, Object.entries(fields)),
   show: labelsText,
 };
 
@@ -269,7 +311,7 @@ const forms: Readonly<Record<NamedSetting['kind'], (setting: Required<NamedSetti
   texts: () => names(parseText),
   names: () => names(parseName),
   labels: () => labels,
-  costs: () => labels,
+  costs: () => costs,
   // These texts may be empty.
   about: () => ({ placeholder: '<text>', isFreeText: true, parse: (text) => text, parseFlag: undamaged }),
   cron: () => ({ placeholder: '<expression>', parse: parseCronText }),
@@ -277,7 +319,7 @@ const forms: Readonly<Record<NamedSetting['kind'], (setting: Required<NamedSetti
   start: () => instant,
   end: () => instant,
   jobs: () => references,
-  rate: () => rate,
+  rate: () => rateForm(rateCountMax),
   strategy: () => strategy,
   delays: ({ max }) => ({
     placeholder: '<list>',

@@ -71,7 +71,8 @@ async function check(client: ControlClient, entry: JobFileEntry): Promise<Step> 
   const name = before?.name ?? newName('the job', entry.name);
   const processor =
     before?.processor === job.processor ? job.processor : await processorName(client, app, job.processor);
-  for (const calendar of job.calendars ?? []) await checkCalendar(client, app, calendar);
+  for (const calendar of job.calendars ?? []) await checkExists(client, app, 'calendar', calendar);
+  for (const budget of Object.keys(job.uses ?? {})) await checkExists(client, app, 'budget', budget);
   const step = { place, app, name, upstream: upstreamOf(app, job.after), sharedWith: job.sharedWith ?? [], before };
   if (isFormat1 && cron !== undefined) {
     if (before?.dialect !== 'format-1' || before.cron !== cron || before.zone !== zone) {
@@ -91,13 +92,18 @@ async function check(client: ControlClient, entry: JobFileEntry): Promise<Step> 
   return { ...step, apply: () => client.jobs.put(app, name, { ...job, processor }) };
 }
 
-async function checkCalendar(client: ControlClient, app: string, name: string): Promise<void> {
+async function checkExists(
+  client: ControlClient,
+  app: string,
+  kind: 'calendar' | 'budget',
+  name: string,
+): Promise<void> {
   try {
-    if ((await needing('manage', client.calendars.list(app))).includes(name)) return;
+    await needing<unknown>('manage', client[`${kind}s`].get(app, name));
   } catch (error) {
     if (!isTaskdError(error, ErrorCode.NOT_FOUND)) throw error;
+    throw new TaskdError(ErrorCode.INVALID, `${app} has no ${kind} ${name}: create it with "taskctl ${kind}s put"`);
   }
-  throw new TaskdError(ErrorCode.INVALID, `${app} has no calendar ${name}: create it with "taskctl calendars put"`);
 }
 
 /**

@@ -25,6 +25,7 @@ import { addArtifacts } from './commands/artifacts.js';
 import { addAudit } from './commands/audit.js';
 import { addBackup, addRestore, type SecretSources } from './commands/backups.js';
 import { addBrokers } from './commands/brokers.js';
+import { addBudgets } from './commands/budgets.js';
 import { addCalendars } from './commands/calendars.js';
 import { addCluster } from './commands/cluster.js';
 import { addConnections } from './commands/connections.js';
@@ -180,6 +181,7 @@ export async function control(argv: readonly string[], world: ControlWorld): Pro
   addRunHistory(runs, withSession);
   addRunSearch(runs, withSession);
   addRunErase(runs, withSession);
+  addBudgets(program, withSession);
   addCalendars(program, withSession);
   addDeadLetters(program, withSession);
   addAlarms(program, withSession);

@@ -197,7 +197,7 @@ function addRemove(apps: Command, withSession: WithSession): void {
     .command('rm <app>')
     .alias('remove')
     .description(
-      'cancel all runs of an app, and delete its jobs, dead letters, calendars, limits, pauses and idempotency keys',
+      'cancel all runs of an app, and delete its jobs, dead letters, calendars, limits, budgets, pauses and idempotency keys',
     )
     .option('--erase', 'also erase all its runs, including the ended ones; works for a deleted app too')
     .option(

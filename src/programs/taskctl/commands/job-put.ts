@@ -68,7 +68,7 @@ Examples:
 
 The value "none" restores a setting's default. A job without a schedule runs only with "jobs run".
 ${jobTimeHelp}
-The labels that you give replace all labels of the job.
+The labels that you give replace all labels of the job, and the budgets of --uses all its budgets.
 If a job has no --key, then --concurrency and --rate apply to that job's runs only.
 If a name in a list contains "," or "::", write JSON: --after '["a,b", {"app":"billing","job":"export"}]'
 
@@ -92,6 +92,7 @@ except that --args is called "arguments", and --label "labels":
     after: [nightly, { app: billing, job: export }]
     afterWithin: 12h
     rate: 10/1s
+    uses: { mails: 20 }
 The output of "jobs ls --json" and "jobs get --json" is a valid file, too.`,
     )
     .action(async (app: string | undefined, name: string | undefined, flags: PutFlags, command: Command) => {

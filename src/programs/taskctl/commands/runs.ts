@@ -6,6 +6,7 @@ import { aheadMsMax } from '../../../model/job-definition.js';
 import { debounceMsMax } from '../../../model/policy-rules.js';
 import type { Run, RunState, Submitted } from '../../../model/run.js';
 import { runStates } from '../../../model/run.js';
+import { submissionOverlap } from '../../../model/setting-catalogue.js';
 import { InputError } from '../../../text/input-error.js';
 import { parseInstant } from '../../../text/instants.js';
 import { clientOptions, labelsText, parseKey, settingNames } from '../../../text/job-settings.js';
@@ -13,7 +14,7 @@ import { parseArguments, payloadValue } from '../../../text/json.js';
 import type { Column } from '../../../text/output.js';
 import { duration, parseCount, parseDuration, parseDurationTo, parseRunId } from '../../../text/quantities.js';
 import { distance, isoInstant, pastDistance, shownInstant } from '../../../text/shown-instants.js';
-import { plainText } from '../../../text/typed-text.js';
+import { parseChoice, plainText } from '../../../text/typed-text.js';
 import { ExitCode } from '../../exit-codes.js';
 import { appName, jobNames, processorName } from '../new-names.js';
 import { addRunFilter, applyInBulk, type BulkFlags, type RunFilterFlags, selectRuns } from './bulk.js';
@@ -29,6 +30,8 @@ interface SubmitFlags {
   readonly debounceKey?: string;
   readonly debounceDelay?: number;
   readonly debounceMaxDelay?: number;
+  readonly overlap?: (typeof submissionOverlap.choices)[number];
+  readonly idempotencyKey?: string;
   readonly wait?: number | true;
 }
 
@@ -74,6 +77,11 @@ export function addRuns(program: Command, withSession: WithSession): Command {
       'but at most this long after the first submission',
       parseDurationTo(debounceMsMax),
     )
+    .option(
+      '--overlap <name>',
+      `${submissionOverlap.help}: ${submissionOverlap.choices.join(' or ')}`,
+      parseChoice(submissionOverlap.choices),
+    )
     .option('--wait [duration]', 'wait until the run has ended, at most this long (default: 60s)', parseDuration);
   addSettingFlags(submit, settingNames('run'))
     .addHelpText(
@@ -86,9 +94,11 @@ Examples:
   taskctl runs submit mail send --args @message.json --wait 30s    exit code 7 unless it succeeds
   taskctl runs submit shop charge --key customer-7 --concurrency 1 --idempotency-key order-17
   taskctl runs submit shop reindex --args 7 --debounce-key product-7 --debounce-delay 2s
+  taskctl runs submit chat answer --key thread-7 --ordered --uses requests=1 --uses tokens=1200
+  taskctl runs submit chat suggest --key thread-7 --overlap cancel-previous
   taskctl runs submit shop clear-cache --broadcast
 
---concurrency, --rate and --share apply to the runs with the same --key.`,
+--concurrency, --rate, --share and --ordered apply to the runs with the same --key.`,
     )
     .action(async (app: string, processor: string, flags: SubmitFlags, command: Command) => {
       if (flags.at !== undefined && flags.after !== undefined) {
@@ -105,11 +115,12 @@ Examples:
           ...(at === undefined ? {} : { runAtMs: at }),
           ...(flags.after === undefined ? {} : { delayMs: flags.after }),
           ...(debounce && { debounce }),
+          ...(flags.overlap && { overlap: flags.overlap }),
           ...clientOptions(flags, settingNames('run')),
         };
         const run = await withFlagNames(client.runs.submit(name, { ...submission, byHand: true }));
         if (at !== undefined && !run.isDuplicate) output.understood(`due ${shownInstant(at, nowMs)}`);
-        return showSubmitted(session, run, flags.wait);
+        return showSubmitted(session, run, flags.wait, duplicateCauseOf(flags));
       });
     });
 
@@ -256,6 +267,13 @@ function debounceOf(flags: SubmitFlags, command: Command): Debounce | undefined 
 
 export const argumentsHelp = 'arguments for the processor: JSON, @FILE with JSON in it, or - for standard input';
 
+const hasKey = 'has this idempotency key';
+
+function duplicateCauseOf({ overlap, idempotencyKey }: SubmitFlags): string {
+  if (overlap !== 'skip') return hasKey;
+  return `has this --key and is unfinished${idempotencyKey === undefined ? '' : `, or ${hasKey}`}`;
+}
+
 /** After this long, `--wait` checks once whether the run is waiting for something, and if so prints what. */
 const explainWaitMs = 2_000;
 
@@ -267,9 +285,10 @@ export async function showSubmitted(
   { client, output, nowMs }: CommandContext,
   { id, isDuplicate }: Submitted,
   wait: number | true | undefined,
+  duplicateCause: string = hasKey,
 ): Promise<ExitCode | undefined> {
   const duplicate = isDuplicate ? { isDuplicate } : {};
-  if (isDuplicate) output.understood(`the earlier run ${id} has this idempotency key, so no new run was created`);
+  if (isDuplicate) output.understood(`the earlier run ${id} ${duplicateCause}, so no new run was created`);
   if (wait === undefined) {
     output.done(id, { id, ...duplicate });
     return undefined;
@@ -326,6 +345,8 @@ export function runFields(run: Run, nowMs: number): Record<string, unknown> {
     result: payloadValue(run.result),
     argumentsBase64: '',
     waitReason: '',
+    ordered: run.ordered && 'yes',
+    uses: run.uses && labelsText(run.uses),
     labels: run.labels && labelsText(run.labels),
     ...{ isErased: '', erased: run.isErased && 'yes' },
     tries: `${run.attempt} of ${run.attemptsMax}`,

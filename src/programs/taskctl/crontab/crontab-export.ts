@@ -44,6 +44,8 @@ const losses: readonly (readonly [has: (job: Job) => unknown, reason: string, re
   [(job) => job.startWithinMs, 'cron has no deadline to start', 'let the command check the time'],
   [(job) => job.jitterMs, 'the line has no jitter', 'let the command sleep first'],
   [(job) => job.concurrency ?? job.rate, 'cron has no limits', 'start the command with flock(1)'],
+  [(job) => job.uses, 'cron has no budgets', 'let the command limit its own calls'],
+  [(job) => job.ordered, "cron doesn't keep runs in order", 'start the command with flock(1)'],
   [hasOwnQueueMax, "cron doesn't limit the number of unfinished runs", 'start the command with flock -n'],
   [(job) => job.tags?.length, 'cron has no tags', 'install the line only on a machine with these tags'],
   [(job) => job.labels, 'cron has no labels', 'let the command log what they say'],
