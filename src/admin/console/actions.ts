@@ -148,7 +148,7 @@ export async function performAll<T>(
   return true;
 }
 
-export type Startable = Pick<Run, 'app' | 'job' | 'processor' | 'priority' | 'key' | 'labels'> &
+export type Startable = Pick<Run, 'app' | 'job' | 'processor' | 'priority' | 'key' | 'ordered' | 'uses' | 'labels'> &
   Pick<Submission, 'attemptsMax' | 'delaysMs' | 'timeoutMs'>;
 
 /**
@@ -156,13 +156,13 @@ export type Startable = Pick<Run, 'app' | 'job' | 'processor' | 'priority' | 'ke
  * request fails, shows the error and resolves with undefined.
  */
 export async function startRun(
-  { app, job, processor, attemptsMax, delaysMs, timeoutMs, priority, key, labels }: Startable,
+  { app, job, processor, attemptsMax, delaysMs, timeoutMs, priority, key, ordered, uses, labels }: Startable,
   given: { arguments?: unknown; labels?: unknown },
 ): Promise<string | undefined> {
   const path = job === null ? pathOf(['apps', app, 'runs']) : pathOf(['apps', app, 'jobs', job, 'run']);
   const body =
     job === null
-      ? { processor, attemptsMax, delaysMs, timeoutMs, priority, key, labels, byHand: true, ...given }
+      ? { processor, attemptsMax, delaysMs, timeoutMs, priority, key, ordered, uses, labels, byHand: true, ...given }
       : given;
   return (await attempt(() => send<{ id: string }>('POST', path, body)))?.id;
 }

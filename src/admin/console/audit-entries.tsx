@@ -1,13 +1,13 @@
 /** The columns that the audit trail and the versions of a job share. */
 
 import type { VNode } from 'preact';
-import type { AuditEntry, AuditPage, Labels } from './generated/api.js';
+import type { AuditEntry, AuditPage, Costs, Labels } from './generated/api.js';
 import { jsonText } from './json.js';
 import type { Column } from './list.js';
 import { size } from './quantities.js';
 import { labelTexts } from './run-filter.js';
 import { RunLink } from './run-link.js';
-import { type Setting, settings } from './settings.js';
+import { costTexts, type Setting, settings } from './settings.js';
 import { messageText, type TextKey, text } from './texts.js';
 import { timeText } from './time-text.js';
 import { durationText, Time } from './times.js';
@@ -96,6 +96,7 @@ function valueText(field: string, value: unknown): string {
   if (typeof value === 'number' && field.endsWith('Ms')) return durationText(value);
   if (value === true) return text('yes');
   if (field === 'labels') return labelTexts(value as Labels).join(', ');
+  if (field === 'uses') return costTexts(value as Costs).join(', ');
   if (field === 'rate') return settings.rate.kind.format(value as never);
   if (field === 'omitted') {
     const { bytes, sha256 } = value as { bytes: number; sha256: string };

@@ -18,7 +18,7 @@ const periodsMs = new Map<TextKey, number>([
 ]);
 const kinds: Readonly<Record<string, TextKey>> = {
   ...{ job: 'jobs', run: 'runs', app: 'apps' },
-  ...{ calendar: 'calendars', limits: 'auditLimits', token: 'tokens' },
+  ...{ calendar: 'calendars', budget: 'budgets', limits: 'auditLimits', token: 'tokens' },
 };
 
 /** Who changed what, in all apps that the user may see. */
@@ -105,7 +105,7 @@ const subjectColumn: Column<AuditEntry> = { title: 'auditSubject', cell: (entry)
 
 function Subject({ of: { action, app, name, run } }: { of: AuditEntry }): VNode {
   if (app === null) return <span>{name}</span>;
-  const isJob = name !== null && !action.startsWith('calendar.');
+  const isJob = name !== null && !/^(calendar|budget)\./.test(action);
   const label = name === null ? app : `${app} / ${name}`;
   return (
     <span>

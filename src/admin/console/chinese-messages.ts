@@ -16,6 +16,7 @@ export const chineseMessages: Readonly<Record<string, string>> = {
   'cancelled before it started': '开始前已被取消',
   'cancelled before its next attempt': '下一次尝试前已被取消',
   'cancelled by a newer run of its job': '已被同一任务更新的运行取消',
+  'cancelled by a newer run with the same key': '已被键相同的更新运行取消',
   'cancelled because its app was deleted': '因应用被删除而取消',
   'cancelled because its caller has stopped waiting for it': '因调用方不再等待而取消',
   'cancelled with its parts': '已连同各分片一起取消',

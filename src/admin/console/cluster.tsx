@@ -10,7 +10,7 @@ const refreshMs = 5_000;
 
 export const workerColumns: readonly Column<Worker>[] = [
   { title: 'worker', cell: ({ workerId }) => workerId },
-  { title: 'load', cell: ({ busy, slots }) => <Load used={busy} of={slots} /> },
+  { title: 'load', cell: ({ busy, slots }) => <Load title="load" used={busy} of={slots} /> },
   { title: 'processors', cell: (worker) => <Processors worker={worker} /> },
   { title: 'tags', cell: ({ tags }) => tags?.join(', ') },
   { title: 'zoneOfWorker', cell: ({ zone }) => zone },
@@ -45,10 +45,10 @@ function Processors({ worker: { processors, anyProcessor, lacks, heldBack = [] }
   );
 }
 
-function Load({ used, of }: { used: number; of: number }): VNode {
+export function Load({ title, used, of }: { title: TextKey; used: number; of: number }): VNode {
   return (
     <span class="load">
-      <meter aria-label={text('load')} max={Math.max(1, of)} value={used} /> {used} / {of}
+      <meter aria-label={text(title)} max={Math.max(1, of)} value={used} /> {count(used)} / {count(of)}
     </span>
   );
 }

@@ -145,6 +145,7 @@ const workerCodes = [
 function causeOf(reason: Reason, run: KnownRun, steps: readonly TimelineStep[]): [TextKey, string][] {
   const { id, app, job, key } = run;
   if (workerCodes.includes(reason.code)) return [['showWorkers', linkTo(['apps', app, 'workers'])]];
+  if (reason.code.startsWith('budget')) return [['showBudgets', linkTo(['apps', app, 'settings'])]];
   switch (reason.code) {
     case 'child': {
       const child = steps.find(({ name }) => name === reason['name'])?.child?.id;
@@ -152,6 +153,8 @@ function causeOf(reason: Reason, run: KnownRun, steps: readonly TimelineStep[]):
     }
     case 'jobTurn':
     case 'debounceTurn':
+    case 'orderTurn':
+    case 'overlapTurn':
       return [['openThatRun', linkTo(['runs', `${id.split(':')[0]}:${reason['run']}`])]];
     case 'concurrency':
     case 'rate':

@@ -17,6 +17,7 @@ import { RunLog } from './run-log.js';
 import { markUnlisted } from './run-search.js';
 import { isActive, isDeadLetter, isOver, type KnownRun } from './run-states.js';
 import { RunStatus, waitsForSignal } from './run-status.js';
+import { costTexts } from './settings.js';
 import { SignalDialog } from './signal-dialog.js';
 import { messageText, text } from './texts.js';
 import { TimelineRows, useFlow } from './timeline.js';
@@ -179,13 +180,19 @@ function Contents({ of: run }: { of: Run }): VNode {
   );
 }
 
-/** Renders a run's key, fire time and related runs, as entries of a `<dl>`. */
-function Links({ of: { app, key, fire, part, caller, after } }: { of: Run }): VNode {
+/** Renders a run's key, budgets, fire time and related runs, as entries of a `<dl>`. */
+function Links({ of: { app, key, ordered, uses, fire, part, caller, after } }: { of: Run }): VNode {
   return (
     <>
       {key !== undefined && (
         <Pair title={text('key')}>
           <a href={linkTo(['runs'], { app, key })}>{plainText(key)}</a>
+          {ordered && <span class="quiet"> {text('inOrder')}</span>}
+        </Pair>
+      )}
+      {uses && (
+        <Pair title={text('uses')}>
+          <a href={linkTo(['apps', app, 'settings'])}>{plainText(costTexts(uses).join(', '))}</a>
         </Pair>
       )}
       {fire && (

@@ -1,7 +1,7 @@
 import type { VNode } from 'preact';
 import { ArgumentsField } from './arguments-field.js';
 import type { UpstreamJob } from './generated/api.js';
-import { type SettingName, settings } from './settings.js';
+import { type Setting, type SettingName, settings } from './settings.js';
 import { text } from './texts.js';
 
 interface FieldProps {
@@ -11,13 +11,15 @@ interface FieldProps {
 
 interface SettingFieldProps extends FieldProps {
   readonly name: SettingName;
+  /** Replaces the setting of jobs that has this name. */
+  readonly setting?: Setting;
   /** Further attributes of the input element. */
   readonly more?: Readonly<Record<string, unknown>> | undefined;
 }
 
 /** The labelled input for one setting. */
-export function SettingField({ name, value, onChange, more }: SettingFieldProps): VNode {
-  const { title, kind, example, hint, choices } = settings[name];
+export function SettingField({ name, setting = settings[name], value, onChange, more }: SettingFieldProps): VNode {
+  const { title, kind, example, hint, choices } = setting;
   const { control } = kind;
   if (control === 'jobs') return <JobRows value={value} onChange={onChange} />;
   if (control === 'arguments') return <ArgumentsField value={value} rows={4} onChange={onChange} />;

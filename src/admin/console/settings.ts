@@ -1,7 +1,7 @@
 /** The settings of a job: how forms show them, and how their text becomes a value of the HTTP API. */
 
 import type { SettingName as CatalogueName } from '../../model/generated/settings.js';
-import { allSettings, jsonName, type Labels, type NamedSetting } from '../../model/setting-catalogue.js';
+import { allSettings, type Costs, jsonName, type Labels, type NamedSetting } from '../../model/setting-catalogue.js';
 import { argumentsText, readArguments } from './arguments.js';
 import { english } from './english.js';
 import type { Job, Rate, UpstreamJob } from './generated/api.js';
@@ -76,6 +76,20 @@ function parseLabels(given: string): Labels {
   return Object.fromEntries(entries);
 }
 
+/** Parses lines of `budget=cost`. */
+function parseCosts(given: string): Costs {
+  const costs = new Map<string, number>();
+  for (const line of given.split('\n').flatMap((each) => each.trim() || [])) {
+    const [, name, cost] = /^(.*\S)\s*[=＝]([^=＝]+)$/.exec(line) ?? [];
+    if (name === undefined || /[=＝]\s*\d+\s*[,，、]/.test(name)) throw new Error(text('badCost', line));
+    if (costs.has(name)) throw new Error(text('budgetTwice', name));
+    costs.set(name, parseCount(cost!));
+  }
+  return Object.fromEntries(costs);
+}
+
+export const costTexts = (all: Costs): string[] => Object.entries(all).map(([name, cost]) => `${name}=${cost}`);
+
 export function parseDurationWithin(given: string, { min, max }: { min: number; max: number }): number {
   const ms = parseDuration(given);
   if (ms >= min && ms <= max) return ms;
@@ -127,11 +141,12 @@ const names: Kind = {
   parse: (given) => given.split('\n').flatMap((line) => parseNames(line.trim())),
 };
 const labels: Kind = { control: 'lines', format: (all: Labels) => labelTexts(all).join('\n'), parse: parseLabels };
+const costs: Kind = { control: 'lines', format: (all) => costTexts(all).join('\n'), parse: parseCosts };
 
 const kinds: Readonly<Record<NamedSetting['kind'], Kind>> = {
   ...{ count: number, duration, flag, choice: exact, text: exact, name: exact, texts: names, names },
   ...{ labels, about: trimmed, cron: trimmed, zone: trimmed, strategy: trimmed },
-  ...{ start: time, end: time, jobs, rate, delays: durations },
+  ...{ start: time, end: time, jobs, rate, costs, delays: durations },
 };
 
 /** The settings in the main part of the job form, which lays them out itself. */
@@ -184,6 +199,7 @@ const extras: Readonly<Partial<Record<SettingName, Partial<Setting>>>> = {
   key: { hint: 'none' },
   concurrency: { hint: 'noLimit' },
   rate: { hint: 'rateNote' },
+  uses: { hint: 'usesNote' },
 };
 
 const nameOf = (setting: NamedSetting): SettingName => jsonName(setting) as SettingName;
@@ -217,6 +233,12 @@ export const settings = {
   arguments: { title: 'arguments', kind: jsonOrText },
   ...Object.fromEntries([...allSettings.filter(isMain), ...advanced].map((each) => [nameOf(each), fieldOf(each)])),
 } as Readonly<Record<SettingName, Setting>>;
+
+/** The limits of a budget. They may be higher than those of a key. */
+export const budgetLimits: Readonly<Record<'rate' | 'concurrency', Setting>> = {
+  rate: { ...settings.rate, title: 'budgetRate' },
+  concurrency: { ...settings.concurrency, title: 'budgetConcurrency', kind: number },
+};
 
 type Section = { readonly title: TextKey; readonly note: TextKey; readonly names: readonly SettingName[] };
 
@@ -260,8 +282,7 @@ export function fieldsOf(values: Partial<Job>): Fields {
  * Returns the value for a field's text, or null for the default. If the text is invalid, throws an error that names the
  * field.
  */
-export function parseField(name: SettingName, given: string): unknown {
-  const { title, kind } = settings[name];
+export function parseField(name: SettingName, given: string, { title, kind }: Setting = settings[name]): unknown {
   try {
     return given.trim() === '' ? null : kind.parse(given);
   } catch (error) {

@@ -63,6 +63,15 @@ t.test('a value out of range is refused in the units of the form', async (t) => 
   t.throws(() => parseField('parts', '10001'), { message: /from 1 to 10000/ });
 });
 
+t.test('budgets are lines with a name and a cost', async (t) => {
+  t.equal(JSON.stringify(parseField('uses', ' tokens = 500\n\n模型＝２')), '{"tokens":500,"模型":2}');
+  for (const given of ['tokens', '=5', 'tokens=', 'a=1, b=2']) {
+    t.throws(() => parseField('uses', given), { message: /is not a budget with a cost/ }, given);
+  }
+  t.throws(() => parseField('uses', 'a=1.000'), { message: /only digits/ });
+  t.throws(() => parseField('uses', 'a=1\na=2'), { message: /“a” appears twice/ });
+});
+
 t.test('labels are lines with a name and a value', async (t) => {
   t.equal(JSON.stringify(parseField('labels', ' tenant = a=b, c\n\nd=7')), '{"tenant":"a=b, c","d":"7"}');
   t.throws(() => parseField('labels', 'acme'), { message: /“acme” is not a label/ });
