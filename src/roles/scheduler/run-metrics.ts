@@ -133,6 +133,43 @@ export function addRunMetrics(
       for (const processor of paused?.processors ?? []) yield { labels: { ...labels, processor }, value: 1 };
     }),
   });
+  const perBudget = (rows: (budget: taskd.BudgetView, labels: Record<string, string>) => Iterable<MetricRow>) =>
+    function* (): Iterable<MetricRow> {
+      for (const { core, shard } of drivers()) {
+        for (const appId of core.views.appIds()) {
+          for (const budget of core.views.budgetsOf(appId, clock.monotonicMs()) as taskd.BudgetView[]) {
+            yield* rows(budget, Object.assign(appLabels(shard, appId), { budget: budget.name }));
+          }
+        }
+      }
+    };
+  metrics.family({
+    name: 'budget_limit',
+    help: "A budget's size, by app, budget and limit (rate: cost per window; concurrency: cost at the same time)",
+    kind: 'gauge',
+    read: perBudget((budget, labels) => {
+      const { rate, concurrency } = budget.limits!;
+      return byLimit(budget, labels, { rate: rate?.count ?? 0, concurrency: concurrency ?? 0 });
+    }),
+  });
+  metrics.family({
+    name: 'budget_used',
+    help: 'The cost that counts against a budget now, by app, budget and limit (rate, concurrency)',
+    kind: 'gauge',
+    read: perBudget((budget, labels) => byLimit(budget, labels, { rate: budget.spent, concurrency: budget.inUse })),
+  });
+  metrics.family({
+    name: 'budget_waiting_runs',
+    help: 'Due runs that use a budget, and wait for a budget or a worker, by app and budget',
+    kind: 'gauge',
+    read: perBudget(({ waiting }, labels) => [{ labels, value: waiting }]),
+  });
+  metrics.family({
+    name: 'budget_throttled',
+    help: '1 while a budget is throttled, by app and budget',
+    kind: 'gauge',
+    read: perBudget(({ throttledUntilMs }, labels) => [{ labels, value: Number(throttledUntilMs != null) }]),
+  });
   metrics.family({
     name: 'app_workers',
     help: 'Connected workers, by app',
@@ -140,6 +177,17 @@ export function addRunMetrics(
     // Count workers only in the app's home shard (the row without a `shard` label). Every worker has a session there.
     read: perApp(({ workers }, labels) => ('shard' in labels ? [] : [{ labels, value: workers.length }])),
   });
+}
+
+/** Returns a row for each limit that the budget has. */
+function byLimit(
+  { limits }: taskd.BudgetView,
+  labels: Record<string, string>,
+  values: { readonly rate: number; readonly concurrency: number },
+): MetricRow[] {
+  return (['rate', 'concurrency'] as const)
+    .filter((limit) => limits![limit])
+    .map((limit) => ({ labels: { ...labels, limit }, value: values[limit] }));
 }
 
 function histogram({ counts, sumMs }: Times, labels: Record<string, string>): MetricRow[] {
