@@ -125,6 +125,7 @@ export type { HistoryFilter, HistoryPage, HistoryPageOptions } from './jobs/run-
 export type { RunLogLine, RunLogOptions, RunLogPage, RunLogPageOptions, RunLogSource } from './jobs/run-logs.js';
 export type { FoundRun, RunSearch, RunSearchPage, RunSearchPageOptions } from './jobs/run-search.js';
 export type { KeyedRun, SignalOptions } from './jobs/run-steps.js';
+export type { RunOutput, WatchOptions } from './jobs/run-output.js';
 export type { RunEvent } from './jobs/run-watch.js';
 export type { MapOptions, PartsOptions, ResultOptions, RunFilter, SubmissionFor } from './jobs/runs.js';
 export type { AnyLogger } from './logger-option.js';

@@ -61,6 +61,17 @@ export async function runFromHistory(brokers: Ask, id: string, deadline?: Deadli
   return entry && wholeRun(brokers, entry, deadline);
 }
 
+/** An ended run with the place of its output, for a scheduler. @internal */
+export interface PastRun extends Run {
+  readonly outputLeases?: readonly taskd.OutputLease[];
+}
+
+/** Like `runFromHistory`, but doesn't load large arguments and results. @internal */
+export async function pastRun(brokers: Ask, id: string): Promise<PastRun | undefined> {
+  const view = (await entryFromHistory(brokers, id))?.run as taskd.RunView | undefined;
+  return view && { ...runOf(view), outputLeases: view.outputLeases as taskd.OutputLease[] };
+}
+
 /**
  * Returns the run of an entry with its whole arguments and result. If the history has only the start of one of them,
  * the run has its full size and a `warning`.

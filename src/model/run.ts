@@ -83,7 +83,9 @@ export interface Run extends RunLinks {
   readonly ordered?: true;
   /** The budgets that the run uses, with its costs. Absent if there are none. */
   readonly uses?: Costs | undefined;
-  /** Set if the run was erased. It then has no arguments, result, error, key, labels, steps or log. */
+  /** The number of values that the run has emitted, in all attempts. Absent if there are none. */
+  readonly outputCount?: number;
+  /** Set if the run was erased. It then has no arguments, result, error, key, labels, steps, log or output. */
   readonly isErased?: true;
   /** A message for the user. Set if `arguments` or `result` is empty or cut, because it is no longer stored. */
   readonly warning?: string;
@@ -177,6 +179,7 @@ export function runOf(view: taskd.RunView): Run {
     ...(view.argumentsArtifact ? { argumentsArtifact: view.argumentsArtifact } : {}),
     ...(view.resultArtifact ? { resultArtifact: view.resultArtifact } : {}),
     ...(view.replayOf == null ? {} : { replayOf: formatRunId(view.shard, view.replayOf) }),
+    ...(view.outputCount ? { outputCount: view.outputCount } : undefined),
     ...(view.isErased ? { isErased: true as const } : undefined),
     ...linksOf(view.shard, view.links),
     ...(view.links?.ordered ? { ordered: true as const } : undefined),

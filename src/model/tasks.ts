@@ -4,10 +4,11 @@
  * at compile time. Nothing here exists at run time.
  */
 
-/** The arguments of a processor, and the result that it returns. */
+/** The arguments of a processor, the result that it returns, and the values that it emits. */
 export interface Task {
   readonly args: unknown;
   readonly result: unknown;
+  readonly output?: unknown;
 }
 
 /**
@@ -86,6 +87,15 @@ export type ResultValue<R, K = unknown> =
 export type ValueOf<T extends TaskMap<T>, P extends ProcessorName<T>> = [P] extends [never]
   ? unknown
   : ResultValue<T[P]['result'], T[P]>;
+
+/** What the processor with the entry `K` of a task map may emit: anything, unless the entry has `output`. */
+// biome-ignore lint/suspicious/noExplicitAny: a processor that declares what it emits must fit an entry that doesn't
+export type Emitted<K> = K extends { readonly output: infer V } ? V : any;
+
+/** The type of the values that watchers get from processor `P`; `unknown` if it is not declared. */
+export type OutputOf<T extends TaskMap<T>, P extends ProcessorName<T>> = [P] extends [never]
+  ? unknown
+  : ResultValue<Emitted<T[P]>, T[P]>;
 
 /**
  * The id of a run, `shard:offset`. Any string is assignable to this type. For an id from `submit`, `P` is the

@@ -24,6 +24,7 @@ import { OwnThrottles } from './attempts/throttles.js';
 import { Batching } from './batching.js';
 import { isRunning, isStuck, LeaseCore } from './lease-core.js';
 import { LogFallback } from './log-fallback.js';
+import { SessionOutput } from './output/session-output.js';
 import type { AppLocation, OwnerLink } from './owner-link.js';
 import { OwnerSession, type SessionEvents, type WorkerProfile } from './owner-session.js';
 import type { Processor } from './processors/processor.js';
@@ -115,6 +116,7 @@ export class LeaseDriver {
   readonly #fallback: LogFallback;
   readonly #runner: AttemptRunner;
   readonly #steps: SessionSteps;
+  readonly #output: SessionOutput;
   readonly #pace = new StartPace();
   /** Only that of the home shard's driver is used. */
   readonly #throttles = new OwnThrottles();
@@ -162,6 +164,13 @@ export class LeaseDriver {
       leaseLost: (attempt) => this.#runner.stop(attempt, 'lease-lost'),
     });
     this.#batching = options.batches?.size ? new Batching(runtime, options.batches, () => this.wake()) : undefined;
+    this.#output = new SessionOutput(runtime, this.core, () => this.session, {
+      leaseLost: (attempt) => this.#runner.stop(attempt, 'lease-lost'),
+      stalled: (attempt) => {
+        attempt.stop('worker-stops');
+        this.#runner.suspend(attempt);
+      },
+    });
     this.adopter = options.adoption && new Adopter(options.adoption, runtime.random);
     const profile = {
       ...options,
@@ -369,6 +378,7 @@ export class LeaseDriver {
       if (this.session.lacksSteps) dispatch.journal ??= { originMs: 0 };
       const attempt = new Attempt(dispatch, shard, processor, this.logs, this.#options.codec);
       attempt.stepHost = this.#steps;
+      attempt.outputHost = this.#output;
       attempt.app = this.#options.app ?? '';
       this.#ownerLimitsPrefetch = dispatch.number !== 0;
       this.#shards.home.#throttles.check(attempt);

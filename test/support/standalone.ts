@@ -15,6 +15,7 @@ export interface StandaloneOptions {
   readonly memoryGauge?: RolesOptions['memoryGauge'];
   readonly alarms?: RolesOptions['alarms'];
   readonly writesHistory?: boolean;
+  readonly endedRunsMax?: number;
   readonly cleanerPace?: RolesOptions['cleanerPace'];
 }
 

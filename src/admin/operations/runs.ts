@@ -2,7 +2,8 @@
 
 import type { AppEvent } from '../../client/events/app-events.js';
 import type { RunLogLine } from '../../client/jobs/run-logs.js';
-import type { RunEvent } from '../../client/jobs/run-watch.js';
+import type { RunOutput } from '../../client/jobs/run-output.js';
+import type { EncodedEvent } from '../../client/jobs/run-watch.js';
 import type { Part, Run, RunState } from '../../model/run.js';
 import { isClear } from '../../text/job-views.js';
 import { rawPayload } from '../../text/raw-json.js';
@@ -39,6 +40,7 @@ export function runJson(run: Run): Record<string, unknown> {
     ...(run.ordered ? { ordered: true } : {}),
     ...(run.uses === undefined ? {} : { uses: run.uses }),
     ...(run.labels === undefined ? {} : { labels: run.labels }),
+    ...(run.outputCount === undefined ? {} : { outputCount: run.outputCount }),
     ...(run.isErased ? { isErased: true } : {}),
     ...(run.fireMs === undefined ? {} : { fire: isoInstant(run.fireMs) }),
     ...(run.part === undefined ? {} : { part: run.part }),
@@ -82,7 +84,12 @@ export function logLineJson({ timeMs, attempt, source, text, progress }: RunLogL
   return { time: isoInstant(timeMs), attempt, source, text, progress: progress ?? null };
 }
 
+export function outputJson(output: RunOutput<Uint8Array>): Record<string, unknown> {
+  return { ...output, value: rawPayload(output.value) };
+}
+
 /** Converts an event of `runs.watch` for JSON output. */
-export function runEventJson(event: RunEvent): Record<string, unknown> {
+export function runEventJson(event: EncodedEvent): Record<string, unknown> {
+  if (event.type === 'output') return outputJson(event);
   return 'run' in event ? { ...event, run: runJson(event.run) } : { type: event.type, ...logLineJson(event) };
 }

@@ -1,6 +1,7 @@
 /**
- * Implements `runs.watch` with two long polls: one for the run's next state, and one for its next log lines. A scheduler
- * has few places for waiting readers of logs, so the second poll is open only while the run executes.
+ * Implements `runs.watch` with long polls: one for the run's next state, one for its next log lines, and once it has
+ * output, one for its next values. A scheduler has few places for waiting readers of logs, so the last two polls are open
+ * only while the run executes.
  */
 import { onAbort } from '../../base/abortable.js';
 import { ErrorCode, isTaskdError, mayRepeat } from '../../base/errors.js';
@@ -21,9 +22,10 @@ import { getRun } from '../../net/wire/methods.js';
 import type { Clock } from '../../runtime/clock.js';
 import { elapse } from '../../runtime/waiting.js';
 import { logPage, type RunLogLine, type RunLogPage } from './run-logs.js';
+import { OutputReader, type RunOutput, type WatchOptions } from './run-output.js';
 
-/** What `runs.watch` yields. `R` is the type of the run's result. */
-export type RunEvent<R = unknown> =
+/** What `runs.watch` yields. `R` is the type of the run's result, and `V` that of its output. */
+export type RunEvent<R = unknown, V = unknown> =
   | {
       readonly type: 'state';
       readonly run: Run;
@@ -32,7 +34,11 @@ export type RunEvent<R = unknown> =
     }
   | ({ readonly type: 'progress'; readonly progress: number } & RunLogLine)
   | ({ readonly type: 'log' } & RunLogLine)
+  | RunOutput<V>
   | { readonly type: 'end'; readonly run: SucceededRun<R> | UnsuccessfulRun };
+
+/** An event whose output is not decoded. @internal */
+export type EncodedEvent = RunEvent<unknown, Uint8Array>;
 
 const longPollMs = 30_000;
 /** The last lines of an attempt can arrive after its report. They are awaited this long. */
@@ -65,8 +71,9 @@ export class RunWatch {
     this.#id = id;
   }
 
-  async *events(stop: AbortSignal): AsyncGenerator<RunEvent, void, undefined> {
+  async *events(after: WatchOptions['after'], stop: AbortSignal): AsyncGenerator<EncodedEvent, void, undefined> {
     let run = await this.#patiently(() => this.#runs.find(this.#id), stop);
+    const output = new OutputReader(this.#schedulers, run, after);
     /** The start of the latest attempt that was shown as under way. */
     let begunMs = 0;
     for (let shown: Run | undefined; !finalStates.has(run.state); ) {
@@ -79,31 +86,63 @@ export class RunWatch {
         next.then(endRound, endRound);
         const isExecuting = run.state === 'RUNNING' || run.state === 'CANCELLING';
         const hasStarted = run.startedMs > 0 || run.lost > 0 || run.stops !== undefined;
-        // The lines of an attempt come before the state that follows it.
+        // The output and the lines of an attempt come before the state that follows it.
+        while (!isExecuting && output.index < (run.outputCount ?? 0)) yield* await this.#values(output, stop);
         if (hasStarted && !isExecuting) yield* this.#lines(stop);
         if (shown === undefined || isNews(run, shown)) {
           const isResumed = run.state === 'RUNNING' && run.startedMs === begunMs;
           if (run.state === 'RUNNING' || run.state === 'SCHEDULED') begunMs = run.startedMs;
           yield { type: 'state', run: (shown = run), ...(isResumed && { isResumed }) };
         }
-        if (hasStarted || isExecuting) yield* this.#lines(round.signal, isExecuting ? longPollMs : lateLinesMs);
+        const lines = this.#lines(round.signal, isExecuting ? longPollMs : lateLinesMs);
+        if (isExecuting && run.outputCount !== undefined) yield* merged(this.#liveOutput(output, round.signal), lines);
+        else if (hasStarted || isExecuting) yield* lines;
         run = await next;
       } finally {
         forget();
         endRound();
       }
     }
+    while (output.index !== (run.outputCount ?? 0)) yield* await this.#values(output, stop);
     yield* this.#lastLines(run, stop);
     yield { type: 'end', run: await this.#runs.result(this.#id, { signal: stop }) };
   }
 
-  /** Resolves with the run once its state, attempt or number of ended parts has changed, or after a long poll. Waits through outages. */
+  /** Resolves with the next values, which the run is known to have. Waits through outages. */
+  async #values(output: OutputReader, signal: AbortSignal): Promise<readonly EncodedEvent[]> {
+    const { values } = await this.#patiently(() => output.page(0, signal), signal);
+    if (values.length === 0) throw dataReplaced();
+    return values;
+  }
+
+  /** Yields new values until `signal` is aborted, or the run has ended. */
+  async *#liveOutput(output: OutputReader, signal: AbortSignal): AsyncGenerator<EncodedEvent, void, undefined> {
+    while (!signal.aborted) {
+      const page = await this.#patiently(() => output.page(longPollMs, signal), signal).catch((error: unknown) => {
+        if (!signal.aborted) throw error;
+      });
+      yield* page?.values ?? [];
+      if (page?.isComplete) return;
+    }
+  }
+
+  /**
+   * Resolves with the run once its state, attempt or number of ended parts has changed, once it has its first output, or
+   * after a long poll. Waits through outages.
+   */
   async #next(seen: Run, signal: AbortSignal): Promise<Run> {
     const { shard, run } = parseRunId(this.#id);
     // An older scheduler ignores what we have seen, and answers only at the end. `find` then gets the state.
     const known = { seenState: stateNumber(seen.state), seenAttempt: seen.attempt, seenParts: endedParts(seen.parts) };
     if (known.seenParts > 0) await elapse(this.#clock, partsMs, signal);
-    const request = { shard, run, atLeast: run, untilFinal: true, ...known };
+    const request = {
+      shard,
+      run,
+      atLeast: run,
+      untilFinal: true,
+      untilOutput: seen.outputCount === undefined,
+      ...known,
+    };
     const poll = async (): Promise<Run> => {
       try {
         const answer = await this.#schedulers.ask(shard, getRun, request, longPollMs, { tryMs: longPollMs, signal });
@@ -121,7 +160,7 @@ export class RunWatch {
   }
 
   /** Repeats `read` for as long as the cluster is unavailable. */
-  async #patiently(read: () => Promise<Run>, signal: AbortSignal): Promise<Run> {
+  async #patiently<T>(read: () => Promise<T>, signal: AbortSignal): Promise<T> {
     for (;;) {
       try {
         return await read();
@@ -133,7 +172,7 @@ export class RunWatch {
   }
 
   /** Yields new lines. With `longPollMs`, continues until `signal` is aborted; otherwise until none came for `waitMs`. */
-  async *#lines(signal: AbortSignal, waitMs = 0): AsyncGenerator<RunEvent, void, undefined> {
+  async *#lines(signal: AbortSignal, waitMs = 0): AsyncGenerator<EncodedEvent, void, undefined> {
     while (!signal.aborted) {
       const page = await this.#page(signal, waitMs).catch(async (error: unknown) => {
         if (!signal.aborted && !mayRepeat(error)) throw error;
@@ -145,7 +184,7 @@ export class RunWatch {
   }
 
   /** Yields the remaining lines of an ended run. */
-  async *#lastLines({ attempt, endedMs }: Run, stop: AbortSignal): AsyncGenerator<RunEvent, void, undefined> {
+  async *#lastLines({ attempt, endedMs }: Run, stop: AbortSignal): AsyncGenerator<EncodedEvent, void, undefined> {
     for (let failures = 0; ; ) {
       let page: RunLogPage | undefined;
       try {
@@ -172,13 +211,38 @@ export class RunWatch {
   }
 }
 
+/** Yields the values of all sources as they come. If the caller stops early, it must end the sources by their signal. */
+async function* merged<T>(...sources: AsyncIterator<T>[]): AsyncGenerator<T, void, undefined> {
+  const settled: [AsyncIterator<T>, Promise<IteratorResult<T>>][] = [];
+  let wake = (): void => {};
+  const pull = (source: AsyncIterator<T>): void => {
+    const next = source.next();
+    const note = (): void => {
+      settled.push([source, next]);
+      wake();
+    };
+    next.then(note, note);
+  };
+  sources.forEach(pull);
+  for (let open = sources.length; open > 0; ) {
+    if (settled.length === 0) await new Promise<void>((resolve) => (wake = resolve));
+    const [source, next] = settled.shift()!;
+    const { done, value } = await next;
+    if (done) open--;
+    else {
+      yield value;
+      pull(source);
+    }
+  }
+}
+
 function isNews(run: Run, shown: Run): boolean {
   if (endedParts(run.parts) !== endedParts(shown.parts)) return true;
   // A run that waits in a worker's queue is still READY, but already has the number of its next attempt.
   return run.state !== shown.state || (run.attempt !== shown.attempt && run.state !== 'READY');
 }
 
-function eventOf(line: RunLogLine): RunEvent {
+function eventOf(line: RunLogLine): EncodedEvent {
   return line.progress === undefined
     ? { type: 'log', ...line }
     : { type: 'progress', ...line, progress: line.progress };

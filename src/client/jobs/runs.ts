@@ -6,7 +6,7 @@ import type { Deadline } from '../../link/deadline.js';
 import { appFields, type Schedulers } from '../../link/schedulers.js';
 import { callersAwaitedRuns, waitsForSlot } from '../../model/awaited-runs.js';
 import { checkName, runSubmit, type Submission, submissionNames, type WorkFor } from '../../model/job-definition.js';
-import { encodePayload, itemsDigest, type Payload } from '../../model/payload.js';
+import { encodePayload, itemsDigest, type Payload, resultValue } from '../../model/payload.js';
 import { checkedText } from '../../model/policy.js';
 import { mapItemsMax } from '../../model/policy-rules.js';
 import {
@@ -25,7 +25,7 @@ import {
 } from '../../model/run.js';
 import { formatRunId, parseRunId } from '../../model/run-id.js';
 import type { RunStep, RunTimeline } from '../../model/steps.js';
-import type { AnyTasks, ProcessorName, RunId, TaskMap, ValueOf } from '../../model/tasks.js';
+import type { AnyTasks, OutputOf, ProcessorName, RunId, TaskMap, ValueOf } from '../../model/tasks.js';
 import { needing } from '../../net/rpc/access.js';
 import { taskd } from '../../net/wire/generated/messages.js';
 import { findRun, getRun } from '../../net/wire/methods.js';
@@ -52,6 +52,7 @@ import {
   type RunLogPageOptions,
 } from './run-logs.js';
 import { RunLookup, type RunSources } from './run-lookup.js';
+import { type OutputPage, OutputReader, type WatchOptions } from './run-output.js';
 import { runParts } from './run-parts.js';
 import { runResult } from './run-result.js';
 import {
@@ -63,7 +64,7 @@ import {
   type RunSearchPageOptions,
 } from './run-search.js';
 import { type KeyedRun, RunSteps, type SignalOptions, type StoredTimeline } from './run-steps.js';
-import { type RunEvent, RunWatch } from './run-watch.js';
+import { type EncodedEvent, type RunEvent, RunWatch } from './run-watch.js';
 import { foundRunOf, searchPages } from './search-pages.js';
 import type { ShardLog } from './shard-log.js';
 import { manyRunsMax, submitMany } from './submit-many.js';
@@ -101,7 +102,7 @@ export interface PartsOptions extends AbortOptions {
 
 const resultNames: OptionNames<ResultOptions> = { timeoutMs: true, signal: true };
 const partsNames: OptionNames<PartsOptions> = { from: true, signal: true };
-const watchNames: OptionNames<AbortOptions> = { signal: true };
+const watchNames: OptionNames<WatchOptions> = { after: true, signal: true };
 const filterNames: OptionNames<RunFilter> = {
   states: true,
   job: true,
@@ -427,7 +428,7 @@ export class Runs<T extends TaskMap<T> = AnyTasks> {
 
   /**
    * Erases a run with its children and parts, in any app. When the call resolves, no call returns their arguments,
-   * result, error, steps, signals, log, key or labels. Their ids, times and states stay. The bytes leave the disks within
+   * result, error, steps, signals, log, output, key or labels. Their ids, times and states stay. The bytes leave the disks within
    * a day, or with `apps.wipe`.
    *
    * An unfinished run is cancelled first, and has 10 s to compensate. The token needs `manage` for the app of the run and
@@ -501,19 +502,41 @@ export class Runs<T extends TaskMap<T> = AnyTasks> {
    * - `state`: the current state, and then each change of the state or the attempt. A state that is over before the
    *   client has asked again can be skipped.
    * - `progress` and `log`: each line of the run's log, from its first one.
+   * - `output`: each value that the processor has emitted, from the first one, or from the one behind the cursor `after`.
    * - `end`: always the last event. It has the run as `result` returns it.
    *
-   * A run that has already ended yields its lines and the end. Throws NOT_FOUND if the run is unknown.
+   * A run that has already ended yields its output, its lines and the end. Throws NOT_FOUND if the run is unknown, INVALID
+   * if `after` is no cursor of this run, and OFFSET_OUT_OF_RANGE if output that it would yield has expired.
    */
   watch<P extends ProcessorName<T> = never>(
     id: RunId<P>,
-    options: AbortOptions = {},
-  ): AsyncIterable<RunEvent<ValueOf<T, P>>> {
+    options: WatchOptions = {},
+  ): AsyncIterable<RunEvent<ValueOf<T, P>, OutputOf<T, P>>> {
+    const { codec } = this.#sources;
+    const events = this.#watch(id, options, (bytes) => resultValue(bytes, codec));
+    return events as AsyncIterable<RunEvent<ValueOf<T, P>, OutputOf<T, P>>>;
+  }
+
+  /** Like `watch`, but doesn't decode the output. @internal */
+  watchEncoded(id: string, options: WatchOptions): AsyncIterable<EncodedEvent> {
+    return this.#watch(id, options, (bytes) => bytes);
+  }
+
+  #watch<V>(id: string, options: WatchOptions, decode: (bytes: Uint8Array) => V): AsyncIterable<RunEvent<unknown, V>> {
     const watch = new RunWatch(this.#schedulers, this.#sources.clock, this, id);
     return abortableIterator(options, async function* (stop) {
       checkOptions(options, 'runs.watch', watchNames);
-      yield* watch.events(stop);
-    }) as AsyncIterable<RunEvent<ValueOf<T, P>>>;
+      for await (const event of watch.events(options.after, stop)) {
+        yield event.type === 'output' ? { ...event, value: decode(event.value) } : event;
+      }
+    });
+  }
+
+  /** Returns the next values of a run's output, not decoded. If there is none, waits up to `waitMs` for one. @internal */
+  outputPage(id: string, { after, waitMs = 0, signal }: WatchOptions & { waitMs?: number }): Promise<OutputPage> {
+    return abortable(signal, async () =>
+      new OutputReader(this.#schedulers, await this.find(id), after).page(waitMs, signal),
+    );
   }
 
   /**

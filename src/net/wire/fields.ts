@@ -158,6 +158,12 @@ export class FieldWriter {
     this.#at += length;
   }
 
+  /** Writes fields that are encoded already. */
+  encoded(fields: Uint8Array): void {
+    this.#slab.set(fields, this.#at);
+    this.#at += fields.length;
+  }
+
   text(tag: number, value: string): void {
     const { length } = value;
     if (length === 0) return;

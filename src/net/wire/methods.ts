@@ -473,6 +473,13 @@ export const readRunLogs: MethodOf<typeof taskd.ReadRunLogsRequest, typeof taskd
   taskd.ReadRunLogsResponse,
   { role: 'observer', idempotent: true, size: 'data', deadlineMs: 60_000 },
 );
+export const readOutput: MethodOf<typeof taskd.ReadOutputRequest, typeof taskd.ReadOutputResponse> = method(
+  0x04a0,
+  'scheduler.readOutput',
+  taskd.ReadOutputRequest,
+  taskd.ReadOutputResponse,
+  { role: 'observer', idempotent: true, size: 'data', deadlineMs: 60_000 },
+);
 export const checkShardMarks: MethodOf<typeof taskd.CheckMarksRequest, typeof taskd.CheckMarksResponse> = method(
   0x040b,
   'scheduler.checkMarks',
@@ -664,6 +671,13 @@ export const storeRunLogs: MethodOf<typeof taskd.StoreRunLogsRequest, typeof tas
   taskd.StoreRunLogsRequest,
   taskd.StoreRunLogsResponse,
   { role: 'worker' },
+);
+export const storeOutput: MethodOf<typeof taskd.StoreOutputRequest, typeof taskd.StoreOutputResponse> = method(
+  0x05a0,
+  'worker.storeOutput',
+  taskd.StoreOutputRequest,
+  taskd.StoreOutputResponse,
+  { role: 'worker', idempotent: true, size: 'data' },
 );
 export const storeSteps: MethodOf<typeof taskd.StoreStepsRequest, typeof taskd.StoreStepsResponse> = method(
   0x050b,

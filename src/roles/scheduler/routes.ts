@@ -149,6 +149,8 @@ function addShardRoutes(services: ServiceRegistry, deps: SchedulerDeps, schedule
   on(methods.appendRecords, ({ commands }, driver, request, call) => commands.append(driver, request, call));
   on(methods.readRunLogs, ({ logs }, driver, request, call) => logs.read(driver, request, call));
   on(methods.storeRunLogs, ({ logs }, driver, request, call) => logs.store(driver, request, call));
+  on(methods.readOutput, ({ output }, driver, request, call) => output.read(driver, request, call));
+  on(methods.storeOutput, ({ output }, driver, request, call) => output.store(driver, request, call));
   on(methods.readSteps, ({ steps }, driver, request, call) => steps.read(driver, request, call));
   on(methods.readEvents, ({ events }, driver, request, call) => events.read(driver, request, call));
   on(methods.storeSteps, (set, { shard, steps, sessions }, request, call) => {

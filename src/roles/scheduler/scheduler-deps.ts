@@ -1,5 +1,5 @@
 import type { TopicConfig } from '../../base/topic-config.js';
-import type { Run } from '../../model/run.js';
+import type { PastRun } from '../../link/history-search.js';
 import type { ServerCall } from '../../net/rpc/service.js';
 import type { taskd } from '../../net/wire/generated/messages.js';
 import type { TaskLog } from '../../storage/state-machine/task-log.js';
@@ -35,7 +35,7 @@ export interface SchedulerDeps {
   /** Signals that the scheduler is idle, so that a broker in the same process can use the time to index the history. */
   indexHistory?(): void;
   /** Returns a run from the history, or undefined if the history doesn't have it. */
-  pastRun(id: string): Promise<Run | undefined>;
+  pastRun(id: string): Promise<PastRun | undefined>;
   group(scheduler: AssignedScheduler): SchedulerGroup;
   /**
    * Takes the batches from the payload of `call`, appends them to the partition that `request` names, and answers

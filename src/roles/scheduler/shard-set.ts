@@ -14,6 +14,7 @@ import { HistoryWriter } from './history/history-writer.js';
 import { RunLogs } from './history/run-logs.js';
 import { Forgetter } from './memory/forgetter.js';
 import type { MemoryWatch } from './memory/memory-watch.js';
+import { OutputService } from './output/output-service.js';
 import { EventService } from './queries/event-service.js';
 import { FailureService } from './queries/failure-service.js';
 import { QueryService } from './queries/query-service.js';
@@ -71,6 +72,7 @@ export class ShardSet {
   readonly commands: CommandService;
   readonly audit: AuditService;
   readonly logs: RunLogs;
+  readonly output: OutputService;
   readonly steps: StepReader;
   readonly deadlocks: CallDeadlocks;
   readonly events: EventService;
@@ -139,6 +141,7 @@ export class ShardSet {
     const cores = drivers.map(({ core }) => core);
     logEntries(runtime.logger, apps, cores);
     this.logs = new RunLogs(deps, runtime.clock, apps, this.queries);
+    this.output = new OutputService(this.logs, apps, this.queries);
     this.steps = new StepReader(runtime.clock, apps, this.queries, new AppPlaces(runtime.clock, apps, drivers));
     this.deadlocks = new CallDeadlocks(runtime.clock, apps, drivers);
     const meter = new LoadMeter(runtime, drivers);

@@ -1,7 +1,7 @@
 import { AskOrder } from '../../discovery/ask-order.js';
 import { brokerService } from '../../discovery/instance.js';
 import type { Registry } from '../../discovery/registry.js';
-import { runFromHistory } from '../../link/history-search.js';
+import { pastRun } from '../../link/history-search.js';
 import { LeadingBroker } from '../../link/leading-broker.js';
 import { Producer } from '../../link/producer/producer.js';
 import { type CallerSource, fixedBrokers, TopicDirectory } from '../../link/topic-directory.js';
@@ -51,7 +51,7 @@ export function localLogs(
     taskLog: (topicId, partition) => broker.taskLog(topicId, partition),
     historyEnds: () => broker.historyEnds(),
     indexHistory: () => broker.indexHistory(),
-    pastRun: (id) => runFromHistory(topics, id),
+    pastRun: (id) => pastRun(topics, id),
     group: (scheduler) => ({ member: (rank) => new BrokerGroupMember({ runtime, callers, topics }, scheduler, rank) }),
     produce: (request, call) => broker.produce(request, call),
     checkMarks: (request) => broker.checkMarks(request),
@@ -119,5 +119,5 @@ export async function kafkaLogs(
 ): Promise<SchedulerLogs> {
   const { openKafkaLogs } = await import('../kafka/kafka-logs.js');
   const self = new TopicDirectory(cluster.client.runtime, connections, fixedBrokers(listen));
-  return { ...(await openKafkaLogs(cluster, { ...options, connections })), pastRun: (id) => runFromHistory(self, id) };
+  return { ...(await openKafkaLogs(cluster, { ...options, connections })), pastRun: (id) => pastRun(self, id) };
 }

@@ -5,12 +5,14 @@ import { describeThrown } from '../../base/thrown.js';
 import { stepsInBatch } from '../../model/batches.js';
 import type { Retry } from '../../model/job-definition.js';
 import type { Labels } from '../../model/labels.js';
-import { type PayloadCodec, payloadText, resultValue } from '../../model/payload.js';
+import { encodePayload, type PayloadCodec, payloadText, resultValue } from '../../model/payload.js';
 import { byInput, linksOf } from '../../model/run-links.js';
 import { logLineBytesMax } from '../../model/run-log-limits.js';
 import { taskd } from '../../net/wire/generated/messages.js';
 import { isTracing, Span } from '../../runtime/node/tracing.js';
 import { HeldLease } from '../lease-core.js';
+import { Emitter, tooLateToEmit } from '../output/emitter.js';
+import type { OutputHost, OutputLink } from '../output/output-link.js';
 import { parseJsonArguments } from '../processors/json-arguments.js';
 import type { Processor, ProcessorContext, Related, RunContext } from '../processors/processor.js';
 import { Slots } from '../slots.js';
@@ -114,6 +116,11 @@ export class Attempt extends HeldLease {
   lines: AttemptLog | undefined;
   /** Must be set before the processor uses a step. */
   stepHost: StepHost<Attempt> | undefined;
+  /** Must be set before the processor emits. */
+  outputHost: OutputHost<Attempt> | undefined;
+  #outputLink: OutputLink | undefined;
+  /** Created when the processor first emits. */
+  #emitter: Emitter | undefined;
   #journal: taskd.JournalHead.$Properties | null | undefined;
   #journalLink: JournalLink | undefined;
   /** Created when the processor first uses a step. */
@@ -236,6 +243,44 @@ export class Attempt extends HeldLease {
     return (this.#journalLink ??= this.stepHost.linkOf(this));
   }
 
+  get outputLink(): OutputLink {
+    assert(this.outputHost !== undefined, 'an attempt that emits has a host for its output');
+    return (this.#outputLink ??= this.outputHost.linkOf(this));
+  }
+
+  get hasOutput(): boolean {
+    return this.#outputLink !== undefined;
+  }
+
+  /** See `ProcessorContext.emit`. */
+  emit(value: unknown): Promise<void> {
+    const execution = this.#execution;
+    // The next execution repeats this code, and emits the value then.
+    if (execution?.isSuspended) return Promise.resolve();
+    if (this.#hasEnded || this.report !== undefined) return tooLateToEmit(this.#stopped ?? this.#lateEmit());
+    this.#emitter ??= new Emitter(this.outputLink, this.outputHost!.isSupported);
+    return this.#emitter.emit(
+      () => {
+        const bytes = encodePayload(value, 'the emitted values', this.stepHost!.codec, this.processorName);
+        return { value: bytes, ...execution?.originOfOutput() };
+      },
+      () => execution?.mayWaitForOutput ?? true,
+    );
+  }
+
+  #lateEmit(): Error {
+    const problem = 'emit was called after the processor had returned or thrown, so its value is not in the output';
+    const error = invalid(`${problem}: await the code that emits`);
+    this.stepHost!.warn?.(this, error.message);
+    return error;
+  }
+
+  /** Throws the error of a call of `emit` that no code has awaited. */
+  checkOutput(): void {
+    const unseen = this.#emitter?.takeUnseen();
+    if (unseen !== undefined) throw unseen.error;
+  }
+
   /** Calls the function `kind` of the context. */
   ask(kind: keyof Steps, name: string, second?: unknown, third?: unknown): Promise<unknown> {
     if (this.#hasEnded && this.#deferred !== undefined && isInDeferredFunction()) {
@@ -292,10 +337,20 @@ export class Attempt extends HeldLease {
     if (this.#hasEnded) void this.#deferred.run();
   }
 
-  /** Call this when the execution has ended. Calls the deferred functions, or returns undefined if there are none. */
+  /**
+   * Call this when the execution has ended. Calls the deferred functions, and waits until the output is stored.
+   * Returns undefined if there is nothing to do.
+   */
   cleanUp(): Promise<void> | undefined {
     this.#hasEnded = true;
-    return this.#deferred?.run();
+    const cleaned = this.#deferred?.run();
+    return this.#outputLink === undefined ? cleaned : this.#storeOutput(cleaned);
+  }
+
+  async #storeOutput(cleaned: Promise<void> | undefined): Promise<void> {
+    await Promise.all([cleaned, this.#emitter?.flush()]);
+    // The link also has the values from a thread or process, which may have died.
+    await this.#outputLink!.flush();
   }
 
   wentOn(busyMs: number): void {
@@ -330,7 +385,7 @@ export class Attempt extends HeldLease {
     this.#writeRepeated();
     const cleaned = this.cleanUp();
     if (error === undefined && cleaned === undefined) return undefined;
-    return Promise.resolve(cleaned).then(() => (error === undefined ? undefined : { error }));
+    return Promise.resolve(cleaned).then(() => (error === undefined ? this.#emitter?.takeFailure() : { error }));
   }
 
   /** The processor has returned or thrown after its suspension. That wakes the run, and the result never settles. */
@@ -583,6 +638,14 @@ export class AttemptContext extends SignalContext implements ProcessorContext {
     return (fn) => this.#source.defer(fn);
   }
 
+  set emit(value: ProcessorContext['emit']) {
+    replace(this, 'emit', value);
+  }
+
+  get emit(): ProcessorContext['emit'] {
+    return (value) => this.#source.emit(value);
+  }
+
   readonly log: RunContext['log'] = (...values) =>
     this.#source.log({ source: taskd.LogSource.LOG_SOURCE_LOG, text: values.map(textOf).join(' '), timeMs: 0 });
 
@@ -598,7 +661,15 @@ function replace(context: AttemptContext, name: keyof ProcessorContext, value: u
   Object.defineProperty(context, name, { value, writable: true, enumerable: true, configurable: true });
 }
 
-const contextTraps = copyTraps(AttemptContext.prototype, ['step', 'sleep', 'waitFor', 'call', 'patched', 'defer']);
+const contextTraps = copyTraps(AttemptContext.prototype, [
+  'step',
+  'sleep',
+  'waitFor',
+  'call',
+  'patched',
+  'defer',
+  'emit',
+]);
 
 /** Converts a logged value to text. Processors may log any value, such as an error. */
 function textOf(value: unknown): string {

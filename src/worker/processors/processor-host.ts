@@ -15,6 +15,7 @@ import { failureReport, originalOf, type Report, resultReport } from '../attempt
 import { AttemptStopped, type StopCause } from '../attempts/run-error.js';
 import { RemoteJournal } from './host-journal.js';
 import { HostLog } from './host-log.js';
+import { RemoteOutput } from './host-output.js';
 import { decodingWith, type Related } from './processor.js';
 import { loadCodec, loadProcessor } from './processor-file.js';
 import type {
@@ -31,6 +32,8 @@ const [url = '', name = '', codecUrl = ''] = sideArguments();
 let present: Attempt | undefined;
 /** The link to the journal of `present`, once it has used a step. */
 let link: RemoteJournal | undefined;
+/** The link to the output of `present`. */
+let output: RemoteOutput | undefined;
 /** The working folder after the processor was loaded. Undefined until then. */
 let folder: string | undefined;
 let isOutputEnded = false;
@@ -56,6 +59,7 @@ const answer = listenToParent((received) => {
     return;
   }
   if (message.kind === 'journal') link?.answered(message);
+  else if (message.kind === 'flushed') output?.flushed(message);
   else if (message.kind === 'hold') void present?.holdSteps().then(() => link?.held());
   else if (message.kind === 'final cancel') present?.cancelFinally();
   else {
@@ -104,6 +108,7 @@ async function run({
   span,
   journal,
   stepRetry,
+  takesOutput,
 }: HostRun): Promise<Pick<HostReport, 'report' | 'thrown' | 'throttle'>> {
   let attempt: Attempt | undefined;
   try {
@@ -129,6 +134,9 @@ async function run({
     attempt.related = decoded(context, codec);
     attempt.journalStart = journal;
     attempt.stepRetry = stepRetry;
+    const ownOutput = new RemoteOutput(token, answer);
+    attempt.outputHost = { isSupported: takesOutput, linkOf: () => ownOutput };
+    output = ownOutput;
     present = attempt;
     log.begin(attempt);
     if (stopCause !== undefined) throw new AttemptStopped(stopCause);

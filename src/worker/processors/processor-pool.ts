@@ -27,6 +27,7 @@ import { Slots } from '../slots.js';
 import type { JournalStart } from '../steps/journal-link.js';
 import { HostSteps, type JournalCall, type StepsMessage } from './host-journal.js';
 import { OutputLines } from './host-log.js';
+import { type OutputCall, type OutputFlushed, performOutput } from './host-output.js';
 import { aroundHost, type Middleware } from './middleware.js';
 import type { BytesProcessor, FileProcessor, RunContext } from './processor.js';
 import { checkFileProcessor, codecUrl } from './processor-file.js';
@@ -46,6 +47,8 @@ export interface HostRun {
   readonly span: string;
   readonly journal: JournalStart;
   readonly stepRetry: Retry | undefined;
+  /** See `OutputHost.isSupported`. */
+  readonly takesOutput: boolean;
 }
 
 /**
@@ -99,6 +102,7 @@ export interface HostLoss {
 export type HostMessage =
   | HostRun
   | StepsMessage
+  | OutputFlushed
   | { readonly kind: 'stop'; readonly cause: StopCause; readonly reason: string };
 
 /**
@@ -114,6 +118,7 @@ interface Host {
   awaits: (run: AwaitedRun | undefined) => void;
   warned: (text: string) => void;
   called: (call: JournalCall) => void;
+  emitted: (call: OutputCall) => void;
   failed: (error: Error) => void;
   /** The latest attempts that were suspended here, by their lease tokens. Their code may still be at work. */
   readonly suspended: Map<number, Attempt>;
@@ -225,6 +230,7 @@ export class ProcessorPool implements BytesProcessor<Uint8Array> {
           awaitedBy.set(source, awaited);
         };
         host.called = (call) => steps.called(call);
+        host.emitted = (call) => performOutput(source.outputLink, call, (message) => host.script.post(message));
         host.failed = reject;
         host.leaseToken = leaseToken;
         host.runsTotal++;
@@ -248,6 +254,7 @@ export class ProcessorPool implements BytesProcessor<Uint8Array> {
           span,
           journal,
           stepRetry: this.#stepRetry,
+          takesOutput: source.outputHost?.isSupported ?? false,
         } satisfies HostMessage);
       });
       // If the run was stopped, kill its process. This also ends any child processes that the processor has started.
@@ -291,7 +298,14 @@ export class ProcessorPool implements BytesProcessor<Uint8Array> {
       arguments: [this.#url, this.#name, this.#codecUrl],
       onOutput: (stream, text) => output.add(stream, text),
       onMessage: (message) => {
-        const answer = (message ?? {}) as HostReport | HostLines | HostLoss | HostAwaits | HostWentOn | JournalCall;
+        const answer = (message ?? {}) as
+          | HostReport
+          | HostLines
+          | HostLoss
+          | HostAwaits
+          | HostWentOn
+          | JournalCall
+          | OutputCall;
         if (answer.kind === 'taskd went on') {
           // The report of the suspension may still be waiting for the host's output.
           script.afterOutput(() =>
@@ -301,6 +315,7 @@ export class ProcessorPool implements BytesProcessor<Uint8Array> {
         if (answer.leaseToken !== host.leaseToken) return;
         if (answer.kind === 'taskd log') host.logged(answer.lines);
         else if (answer.kind === 'taskd journal') host.called(answer);
+        else if (answer.kind === 'taskd output') host.emitted(answer);
         else if (answer.kind === 'taskd awaits') host.awaits(answer.run);
         else if (answer.kind === 'taskd loss') host.warned(answer.text);
         else if (answer.kind === 'taskd report') {
@@ -329,6 +344,7 @@ export class ProcessorPool implements BytesProcessor<Uint8Array> {
       awaits: () => {},
       warned: () => {},
       called: () => {},
+      emitted: () => {},
       failed: () => {},
       suspended: new Map(),
       runsTotal: 0,

@@ -7,7 +7,7 @@ import type { Labels } from '../../model/labels.js';
 import { decodePayload, type PayloadCodec } from '../../model/payload.js';
 import type { RunLinks } from '../../model/run-links.js';
 import type { StandardSchema } from '../../model/standard-schema.js';
-import type { AnyTasks, Arriving, ProcessorName, TaskMap } from '../../model/tasks.js';
+import type { AnyTasks, Arriving, Emitted, ProcessorName, TaskMap } from '../../model/tasks.js';
 import { tracedIfDraining } from '../drain-callers.js';
 import type { Steps } from '../steps/step-context.js';
 import { isStandardSchema, withParsed } from './schema-check.js';
@@ -62,8 +62,9 @@ export interface RunContext extends RunLinks {
   readonly progress: (done: number, text?: string) => void;
 }
 
-/** The second argument of a processor. With a task map `T`, the compiler checks the children of `call`. */
-export interface ProcessorContext<T extends TaskMap<T> = AnyTasks> extends RunContext, Steps<T> {
+/** The second argument of a processor. With a task map `T`, the compiler checks the children of `call`. `V` is what it emits. */
+// biome-ignore lint/suspicious/noExplicitAny: a context without `V` must fit each entry of a task map
+export interface ProcessorContext<T extends TaskMap<T> = AnyTasks, V = any> extends RunContext, Steps<T> {
   // Optional in `RunContext` only so that tests can build one without them.
   readonly createdMs: number;
   readonly processor: string;
@@ -78,6 +79,15 @@ export interface ProcessorContext<T extends TaskMap<T> = AnyTasks> extends RunCo
    * logged, and don't change the run's outcome. They can't use steps.
    */
   readonly defer: (fn: () => unknown) => void;
+  /**
+   * Adds a value to the run's output, which `runs.watch` yields. It is encoded like a result. The call resolves when the
+   * value is buffered, and waits while the buffer is full. All values are stored before the step or the run ends.
+   *
+   * Rejects with TOO_LARGE for a value above 64 KiB, and with QUOTA when the run has emitted 16 MiB in all its attempts.
+   * Each value counts with 32 bytes more, and with the name of its step. If no code awaits a call that rejects, the step
+   * or the attempt fails. So it does if a buffered value is refused.
+   */
+  readonly emit: (value: V) => Promise<void>;
 }
 
 /** A setting that workers and all processors that are objects can have. */
@@ -250,15 +260,15 @@ type Decoding<A, R, C> =
 export type ProcessorOf<T extends TaskMap<T>, P extends ProcessorName<T>> =
   | (T[P] extends { readonly parsed: infer O }
       ?
-          | SchemaProcessor<T[P]['args'], O, T[P]['result'], ProcessorContext<T>>
+          | SchemaProcessor<T[P]['args'], O, T[P]['result'], ProcessorContext<T, Emitted<T[P]>>>
           | (BatchProcessor<O, T[P]['result']> & { readonly schema: StandardSchema<T[P]['args'], O> })
       : Uint8Array extends T[P]['args']
         ? unknown extends T[P]['args']
-          ? Decoding<T[P]['args'], T[P]['result'], ProcessorContext<T>>
+          ? Decoding<T[P]['args'], T[P]['result'], ProcessorContext<T, Emitted<T[P]>>>
           : never
-        : Decoding<Arriving<T[P]['args'], T[P]>, T[P]['result'], ProcessorContext<T>>)
+        : Decoding<Arriving<T[P]['args'], T[P]>, T[P]['result'], ProcessorContext<T, Emitted<T[P]>>>)
   // Among optional properties, the compiler tells the two kinds of `run` apart only by `schema`.
-  | (BytesProcessor<T[P]['result'], ProcessorContext<T>> & { readonly schema?: undefined })
+  | (BytesProcessor<T[P]['result'], ProcessorContext<T, Emitted<T[P]>>> & { readonly schema?: undefined })
   | NotBytes<FileProcessor>;
 
 /** A processor without a task map. `O` is the output of its schema, if it has one. */

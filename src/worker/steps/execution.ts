@@ -21,6 +21,7 @@ import { failureReport, JudgedFailure, type Report } from '../attempts/report.js
 import { AttemptStopped, NonRetryable } from '../attempts/run-error.js';
 import { ExecutionCore, type Hand, type Slot, type SlotKind } from './execution-core.js';
 import type { JournalLink, JournalStart, Refusal, Step, StoreAnswer } from './journal-link.js';
+import { OutputOrigin } from './output-origin.js';
 import type { ChildRun, StepInfo, StepOptions, WaitOptions } from './step-context.js';
 import { failureStep, StepFailed, storedError } from './step-errors.js';
 import { callStepFunction, isInStepFunction, LazyStepInfo } from './step-function.js';
@@ -81,7 +82,9 @@ interface Owner extends TracedRun {
   warn(text: string): void;
   /** The processor is about to get an outcome. */
   advanced(): void;
-  /** Calls the deferred functions. Returns undefined if there are none. */
+  /** Throws the error of a call of `emit` that no code has awaited. */
+  checkOutput(): void;
+  /** Calls the deferred functions, and waits until the output is stored. Returns undefined if there is nothing to do. */
   cleanUp(): Promise<void> | undefined;
   /** See `StepHost.wentOn`. */
   wentOn(busyMs: number): void;
@@ -98,6 +101,7 @@ export class Execution {
   readonly #verdict: Verdict<Ask>;
   /** Undefined if the run isn't traced. */
   readonly #spans: StepSpans | undefined;
+  readonly #origin: OutputOrigin;
   readonly #names = new Set<string>();
   /** The latest wait for each signal, and its number. */
   #signalWaits: Map<string, { readonly ask: Ask; readonly number: number }> | undefined;
@@ -141,6 +145,7 @@ export class Execution {
     this.#codec = codec;
     this.#core = new ExecutionCore(start, () => this.#mayBegin());
     this.#verdict = new Verdict(this.#core);
+    this.#origin = new OutputOrigin(start.seenEntries ?? 0);
     const span = attempt.span ?? (attempt.traceparent ? Span.remote(attempt.traceparent) : undefined);
     this.#core.observer = this.#spans = span && new StepSpans(attempt, span, start, clock);
     this.#activeMs = clock.monotonicMs();
@@ -159,6 +164,16 @@ export class Execution {
   /** True while the processor repeats what earlier executions have done. */
   get isRepeating(): boolean {
     return this.#state === 'running' && this.#core.isRepeating;
+  }
+
+  /** Says which code is calling `emit`. */
+  originOfOutput(): ReturnType<OutputOrigin['ofCaller']> {
+    return this.#origin.ofCaller();
+  }
+
+  /** False if code outside steps may be calling `emit` beside open waits: its run could be suspended while it waits. */
+  get mayWaitForOutput(): boolean {
+    return this.#unsettled.size === 0 || this.#origin.isStepAtWork;
   }
 
   step(name: string, fn: unknown, options?: StepOptions): Promise<unknown> {
@@ -533,6 +548,7 @@ export class Execution {
     this.#hands++;
     this.#stopLooking();
     this.#attempt.advanced();
+    this.#origin.handed(slot.dueMs);
     this.#unsettled.delete(ask);
     try {
       if (outcome.kind !== StepKind.STEP_KIND_FAILURE) ask.resolve(this.#valueOf(slot, outcome));
@@ -579,21 +595,25 @@ export class Execution {
    */
   async #makeTries(ask: Ask): Promise<void> {
     const { fn } = ask.request as StepWork;
-    const call = (): Promise<unknown> => callStepFunction(this.#attempt, fn, this.#infoOf(ask));
+    let lane = 0;
+    const call = (): Promise<unknown> => callStepFunction(this.#attempt, fn, this.#infoOf(ask), lane);
     for (;;) {
       await new Promise<void>((resolve) => {
         ask.begin = resolve;
       });
+      lane = this.#origin.began(ask.name);
       const beganMs = this.#clock.monotonicMs();
       const ranMs = (): number => Math.round(this.#clock.monotonicMs() - beganMs);
       try {
         const value: unknown = await (this.#spans?.aroundTry(ask.name, ask.slot!.failedTries + 1, call) ?? call());
         // The function may have caught the rejection of its call, so its value may not be the real one.
         if (this.#broken !== undefined) throw this.#broken;
+        this.#attempt.checkOutput();
         this.#core.store(ask.slot!, this.#resultStep(ask.name, value, ranMs()));
       } catch (thrown) {
         this.#tryFailed(ask, thrown, ranMs());
       }
+      this.#origin.ended(lane);
       ask.controller = undefined;
       this.#plan();
     }

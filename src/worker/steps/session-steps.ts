@@ -34,7 +34,7 @@ const readsMax = 2_048;
 const warningMs = 10_000;
 const notStored = "steps can't be stored; their runs wait, and the worker tries again";
 /** How long a draining worker repeats a call that an execution needs. It then hands the run back. */
-const drainGraceMs = 10_000;
+export const drainGraceMs = 10_000;
 /** An attempt lingers only in this first part of its timeout, so that its steps have the rest. */
 const lingerShare = 0.1;
 
@@ -223,6 +223,9 @@ export class SessionSteps implements StepHost<Attempt> {
 
   async #store(lease: Lease, given: readonly Step[]): Promise<StoreAnswer> {
     this.ended(lease.attempt);
+    // A stored step is not executed again, so its output must be stored first.
+    const refusal = lease.attempt.hasOutput ? (await lease.attempt.outputLink.flush()).refusal : undefined;
+    if (refusal !== undefined) return { indexes: [], ids: [], length: 0, refusal };
     const steps: Step[] = [];
     let bytes = 0;
     for (let step of given) {
@@ -411,7 +414,7 @@ export class SessionSteps implements StepHost<Attempt> {
 
   #isPassing(error: unknown): boolean {
     if (isTaskdError(error, ErrorCode.STORAGE_FULL)) this.#warn({ error: thrownMessage(error) }, notStored);
-    return mayRepeat(error) || isTaskdError(error, ErrorCode.NOT_READY, ...passingCodes);
+    return isPassing(error);
   }
 
   #warn(fields: object, message: string): void {
@@ -420,6 +423,11 @@ export class SessionSteps implements StepHost<Attempt> {
     this.#warnedMs = nowMs;
     this.#runtime.logger.warn(fields, message);
   }
+}
+
+/** True if a call to the owner should be repeated after this error. */
+export function isPassing(error: unknown): boolean {
+  return mayRepeat(error) || isTaskdError(error, ErrorCode.NOT_READY, ...passingCodes);
 }
 
 function refusalOf(error: unknown, what: string): Refusal {

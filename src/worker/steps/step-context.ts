@@ -63,7 +63,7 @@ export interface Call<T extends TaskMap<T> = AnyTasks> {
 /**
  * A run that uses these functions may be executed many times, each time from the processor's first line. Finished steps
  * then give their stored outcomes, in the order in which they were stored. Code outside steps is repeated, so put all
- * I/O into steps. Only its calls of `log` and `progress` are not repeated.
+ * I/O into steps. Only its calls of `log`, `progress` and `emit` are not repeated.
  *
  * Each `name` has 1 to 256 characters, and may be used once in a run, except by `waitFor` and `patched`. The function of a
  * step can't use these functions. If it awaits a wait or a call that the processor has begun, the run keeps its slot.

@@ -34,11 +34,20 @@ export class LazyStepInfo implements StepInfo {
   }
 }
 
-/** In `fn`, `callingHandler` returns `attempt`, and `isInStepFunction` returns true. */
-export function callStepFunction(attempt: object, fn: (info: StepInfo) => unknown, info: StepInfo): Promise<unknown> {
+/**
+ * In `fn`, `callingHandler` returns `attempt`, `isInStepFunction` returns true, and `laneOfStepFunction` returns `lane`,
+ * which tells apart the steps of an attempt that execute at the same time.
+ */
+export function callStepFunction(
+  attempt: object,
+  fn: (info: StepInfo) => unknown,
+  info: StepInfo,
+  lane: number,
+): Promise<unknown> {
+  const caller = lane === 0 ? taskdStepFunction : numberedStepFunction(lane);
   return new Promise((resolve, reject) => {
     callHandler(attempt, {
-      call: () => taskdStepFunction(fn, info),
+      call: () => caller(fn, info),
       returned: (_, value) => resolve(value),
       threw: (_, error) => reject(error),
     });
@@ -47,6 +56,20 @@ export function callStepFunction(attempt: object, fn: (info: StepInfo) => unknow
 
 async function taskdStepFunction(fn: (info: StepInfo) => unknown, info: StepInfo): Promise<unknown> {
   return await fn(info);
+}
+
+/** Like `taskdStepFunction`, with the lane in the name that a stack trace shows. */
+function numberedStepFunction(lane: number): typeof taskdStepFunction {
+  const name = `${lane}:${taskdStepFunction.name}`;
+  return { [name]: async (fn: (info: StepInfo) => unknown, info: StepInfo) => await fn(info) }[name]!;
+}
+
+const laneInStack = new RegExp(`(?:(\\d+):)?${taskdStepFunction.name.replaceAll('$', '\\$')} \\(`);
+
+/** Undefined unless the function of a step has called or awaits the current code. */
+export function laneOfStepFunction(): number | undefined {
+  const found = laneInStack.exec(asyncStack());
+  return found === null ? undefined : Number(found[1] ?? 0);
 }
 
 export function isInStepFunction(): boolean {
@@ -73,10 +96,14 @@ export function leadsToStepFunction(settle: (value: unknown) => unknown): Promis
  * slow down all promises of the process. A call from a timer or a listener is not found.
  */
 export function isAwaitedBy(caller: { readonly name: string }): boolean {
+  return asyncStack().includes(`${caller.name} (`);
+}
+
+function asyncStack(): string {
   const { stackTraceLimit } = Error;
   try {
     Error.stackTraceLimit = 50;
-    return String(new Error('where').stack).includes(`${caller.name} (`);
+    return String(new Error('where').stack);
   } finally {
     Error.stackTraceLimit = stackTraceLimit;
   }

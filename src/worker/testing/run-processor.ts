@@ -75,6 +75,7 @@ const attemptOptions: OptionNames<AttemptOptions> = {
   runId: true,
   onLog: true,
   onProgress: true,
+  onOutput: true,
   signals: true,
   children: true,
   stepRetry: true,

@@ -2,7 +2,7 @@
 import { invalid } from '../../base/errors.js';
 import { codecOf } from '../../client/logger-option.js';
 import { checkedLabels, childLabels, labelsIn } from '../../model/labels.js';
-import type { PayloadCodec } from '../../model/payload.js';
+import { type PayloadCodec, resultValue } from '../../model/payload.js';
 import { formatRunId, parseRunId } from '../../model/run-id.js';
 import { taskd } from '../../net/wire/generated/messages.js';
 import type { Clock, Timer } from '../../runtime/clock.js';
@@ -25,6 +25,7 @@ import {
 } from '../processors/processor.js';
 import { stepRetryOf, withStepRetry } from '../processors/step-retry.js';
 import { type ChildEnd, MemoryJournal } from './memory-journal.js';
+import { MemoryOutput } from './memory-output.js';
 
 const { Outcome, StepKind } = taskd;
 
@@ -59,6 +60,8 @@ export interface AttemptOptions extends Related, StepDefaults {
   readonly onLog?: (text: string) => void;
   /** Gets the arguments of each call of `context.progress`. */
   readonly onProgress?: (done: number, text: string) => void;
+  /** Gets each value of `context.emit`, as a watcher would. A resumption repeats none. */
+  readonly onOutput?: (value: unknown, about: { readonly step?: string; readonly isRestart?: true }) => void;
   /** The signals that the run gets, for its `waitFor`. Children get none. */
   readonly signals?: readonly TestSignal[];
   /**
@@ -106,6 +109,7 @@ export class TestRun {
   readonly #options: AttemptOptions;
   readonly #family: Family;
   readonly #createdMs: number;
+  readonly #output: MemoryOutput;
   #token = 1;
   #seenEntries = 0;
 
@@ -121,6 +125,12 @@ export class TestRun {
     this.#options = options;
     this.#family = family;
     this.#createdMs = nowMs;
+    this.#output = new MemoryOutput(({ value, step, isRestart }) =>
+      options.onOutput?.(resultValue(value!, options.codec), {
+        ...(step && { step }),
+        ...(isRestart && { isRestart }),
+      }),
+    );
     this.journal = new MemoryJournal(family.clock, nowMs, (...call) => this.#runChild(...call), family.newRunId);
   }
 
@@ -133,6 +143,7 @@ export class TestRun {
       const isCancelDue = (): boolean => !isCancelled && this.#options.cancel?.aborted === true;
       if (outcome === Outcome.OUTCOME_SUSPENDED) {
         this.#seenEntries = knownEntries!;
+        this.#output.suspended();
         await journal.childrenEnded();
         if (!isCancelDue() && !(await journal.advance(knownEntries!))) return undefined;
       } else if (outcome === Outcome.OUTCOME_SUCCEEDED || !isCancelDue() || journal.entries.length === 0) return ending;
@@ -197,6 +208,7 @@ export class TestRun {
     });
     if (this.batch !== undefined) (attempt.batch = this.batch).leases.add(attempt);
     attempt.related = options;
+    attempt.outputHost = this.#output;
     attempt.stepRetry = options.stepRetry;
     attempt.app = options.app ?? 'test';
     // With a fixed time, the idempotency keys of steps depend only on the run's id.

@@ -6,6 +6,7 @@ import t from '../../support/tap.js';
 function textOf(event: RunEvent): string {
   if (event.type === 'end') return `end ${event.run.state} ${event.run.value}`;
   if (event.type === 'state') return event.run.state;
+  if (event.type === 'output') return String(event.value);
   return event.type === 'progress' ? `${event.progress}` : event.text;
 }
 

@@ -1,7 +1,9 @@
 import { z } from 'zod';
+import { ErrorCode, isTaskdError } from '../../../base/errors.js';
 import { definedFields } from '../../../base/options.js';
-import { logLineJson, runEventJson } from '../../operations/runs.js';
+import { logLineJson, outputJson, runEventJson } from '../../operations/runs.js';
 import { namedEnum, namedObject } from '../named-shapes.js';
+import { HttpProblem } from '../problems.js';
 import { type Route, route } from '../route.js';
 import { run, waitMs } from '../shapes.js';
 
@@ -14,6 +16,25 @@ const line = namedObject('LogLine', {
   text: z.string(),
   progress: z.number().nullable().describe('Fraction of the run completed, 0 to 1; only for the source "progress"'),
 });
+
+const output = namedObject('RunOutput', {
+  value: z.unknown().describe('What the processor has emitted, in the form of a result'),
+  cursor: z.string().describe('Value of "after" to go on with the next value'),
+  attempt: z.int().min(1),
+  step: z.string().optional().describe('The step whose function has emitted the value'),
+  isRestart: z
+    .boolean()
+    .optional()
+    .describe('The code of this value runs again: drop the earlier values with the same step, or likewise without one'),
+  type: z.literal('output'),
+});
+const after = z.string().optional().describe('The cursor of the last output that you have');
+
+/** Gives expired output the status 410. */
+function problemOfOutput(error: unknown): never {
+  if (!isTaskdError(error, ErrorCode.OFFSET_OUT_OF_RANGE)) throw error;
+  throw new HttpProblem(410, error.codeName, error.message);
+}
 
 export const runLogRoutes: readonly Route[] = [
   route({
@@ -37,22 +58,47 @@ export const runLogRoutes: readonly Route[] = [
   }),
   route({
     method: 'GET',
+    path: '/runs/{id}/output',
+    id: 'getRunOutput',
+    summary: 'Show the values that a run has emitted, page by page, oldest first.',
+    query: z.strictObject({ after, waitMs: waitMs('Maximum time to wait if there are no values yet') }),
+    status: 200,
+    answer: namedObject('OutputPage', {
+      values: z.array(output).describe('Empty: there are no more values now'),
+      isComplete: z.boolean().describe('The run has ended, and no value follows'),
+    }),
+    handle: async ({ client, path, query, gone }) => {
+      const options = { ...definedFields(query), signal: gone };
+      const { values, isComplete } = await client.runs.outputPage(path['id']!, options).catch(problemOfOutput);
+      return { values: values.map(outputJson), isComplete };
+    },
+  }),
+  route({
+    method: 'GET',
     path: '/runs/{id}/watch',
     id: 'watchRun',
-    summary: "Stream a run's states, progress and log lines as server-sent events. The last event is named end.",
+    summary:
+      "Stream a run's states, progress, log lines and output as server-sent events. The last event is named end. The id of an output is its cursor, and the header Last-Event-ID replaces after.",
+    query: z.strictObject({ after }),
     status: 200,
     event: namedObject('RunEvent', {
-      type: namedEnum('RunEventType', ['state', 'end', 'progress', 'log']),
-      run: run.optional().describe('For "state" and "end". The other types have the fields of a log line'),
+      ...output.partial().shape,
+      type: namedEnum('RunEventType', ['state', 'end', 'progress', 'log', 'output']),
+      run: run.optional().describe('For "state" and "end". "progress" and "log" have the fields of a log line'),
       isResumed: z.boolean().optional().describe('For "state": the run is RUNNING again after a wait of its attempt'),
       ...line.partial().shape,
     }),
-    handle: ({ client, path, gone, relay }) =>
+    handle: ({ client, path, query, lastEventId, gone, relay }) =>
       relay(async function* () {
         // A watch would wait for a cluster that is down, and the client would get no status meanwhile.
         await client.runs.get(path['id']!);
-        for await (const event of client.runs.watch(path['id']!, { signal: gone })) {
-          yield { name: event.type, data: runEventJson(event) };
+        const events = client.runs.watchEncoded(path['id']!, { after: lastEventId ?? query.after, signal: gone });
+        try {
+          for await (const event of events) {
+            yield { name: event.type, data: runEventJson(event), ...(event.type === 'output' && { id: event.cursor }) };
+          }
+        } catch (error) {
+          problemOfOutput(error);
         }
       }),
   }),

@@ -1,6 +1,7 @@
 import { Argument, type Command } from 'commander';
 import { logLineJson, runEventJson } from '../../../admin/operations/runs.js';
 import type { RunLogLine } from '../../../client/jobs/run-logs.js';
+import type { RunOutput } from '../../../client/jobs/run-output.js';
 import type { Run } from '../../../model/run.js';
 import { jsonText, payloadValue } from '../../../text/json.js';
 import { cut } from '../../../text/output.js';
@@ -47,7 +48,8 @@ Examples:
   runs
     .command('watch')
     .addArgument(new Argument('<id>', "a run's id, such as 3:1742").argParser(parseRunId))
-    .description("show a run's states, progress and log lines until it has ended")
+    .description("show a run's states, progress, log lines and output until it has ended")
+    .option('--after <cursor>', 'show only the output behind this cursor, which --json shows')
     .addHelpText(
       'after',
       `
@@ -57,12 +59,13 @@ Examples:
   taskctl runs watch 3:1742
   taskctl runs watch "$(taskctl runs submit reports build)"`,
     )
-    .action((id: string) =>
+    .action((id: string, { after }: { readonly after?: string }) =>
       withSession(async (session) => {
         const { client, output } = session;
         const signal = stopSignal(session);
-        for await (const event of untilStopped(client.runs.watch(id, { signal }), signal)) {
+        for await (const event of untilStopped(client.runs.watchEncoded(id, { after, signal }), signal)) {
           if (output.isJson) output.jsonLine(runEventJson(event));
+          else if (event.type === 'output') output.text(outputText(event));
           else output.text('run' in event ? stateText(event.run, 'isResumed' in event) : logLineText(event));
           if (event.type === 'end' && event.run.state !== 'SUCCEEDED') return ExitCode.RUN_FAILED;
         }
@@ -86,6 +89,11 @@ function stateText({ state, attempt, workerId, waitsFor, error, endedMs, result 
   const outcome =
     state !== 'SUCCEEDED' ? error.split('\n', 1)[0]! : result.length === 0 ? '' : jsonText(payloadValue(result));
   return outcome === '' ? state : `${state}: ${cut(outcome.slice(0, 1_000), 200)}`;
+}
+
+function outputText({ attempt, step, isRestart, value }: RunOutput<Uint8Array>): string {
+  const origin = step === undefined ? '' : ` of step ${jsonText(step)}`;
+  return `#${attempt} output${origin}${isRestart ? ', restarted' : ''}: ${jsonText(payloadValue(value))}`;
 }
 
 function logLineText({ timeMs, attempt, source, text, progress }: RunLogLine): string {

@@ -95,6 +95,7 @@ const recordTypes: readonly (readonly [type: taskd.RecordType, writers: number, 
   [RecordType.RUN_STEP, byOwner, replayRulesSteps],
   [RecordType.STEP_DUE, byOwner],
   [RecordType.RUN_WOKEN, byOwner, replayRulesResumptions],
+  [RecordType.RUN_OUTPUT, byOwner, replayRulesBudgets],
   [RecordType.CALL_TAKEN, byOwner, replayRulesSteps],
   [RecordType.CALL_ANSWERED, byOwner, replayRulesSteps],
   [RecordType.CALL_DROPPED, byOwner, replayRulesSteps],
@@ -251,6 +252,10 @@ export class Replayer {
         if (message === undefined) return false;
         if (message.isSecond && this.runs.cancelledAgain(message.run, offset, appendMs)) return true;
         return this.runs.cancelled(message.run, offset, appendMs);
+      }
+      case RecordType.RUN_OUTPUT: {
+        const message = tryDecode(taskd.RunOutput, value);
+        return message !== undefined && state.outputs.stored(message);
       }
       case RecordType.RUN_HURRY: {
         const message = this.#command(taskd.RunHurry, value, offset);

@@ -35,6 +35,7 @@ import { overlapOf } from './runs/rivals.js';
 import { Mark } from './runs/run-table.js';
 import type { Throttles } from './runs/throttles.js';
 import { ShardMemory } from './shard-memory.js';
+import type { RunOutputs } from './runs/run-outputs.js';
 import { ShardState } from './shard-state.js';
 import type { Shortage } from './shortage.js';
 import type { Calls } from './steps/calls.js';
@@ -116,6 +117,7 @@ export class ShardCore {
   readonly erasures: Erasures;
   /** For the other shards of a split app. */
   readonly throttles: Throttles;
+  readonly outputs: Pick<RunOutputs, 'plan' | 'answer'>;
   readonly memory: ShardMemory;
   /** For a test server. */
   readonly skips: TimeSkips;
@@ -138,6 +140,7 @@ export class ShardCore {
     this.#jobs = jobs;
     this.#decider = new Decider(this.#state, this.#owner, waiting, jobs, allowance);
     this.calls = this.#state.calls;
+    this.outputs = this.#state.outputs;
     this.erasures = this.#state.erasures;
     this.throttles = this.#state.throttles;
     this.memory = new ShardMemory(this.#state);

@@ -33,6 +33,7 @@ import { Gates } from './runs/gates.js';
 import { Duplicates, IdempotencyKeys, IdempotencyStore } from './runs/idempotency-keys.js';
 import { KeyLines } from './runs/key-lines.js';
 import { RunRelations } from './runs/part-group.js';
+import { RunOutputs } from './runs/run-outputs.js';
 import { PastAttempts } from './runs/past-attempts.js';
 import { LogClock } from './runs/rate-window.js';
 import { type RunSpec, runSpec } from './runs/retry-policy.js';
@@ -190,6 +191,7 @@ export class ShardState {
   readonly deadlines: StartDeadlines = new StartDeadlines(this);
   readonly traces: Traces = new Traces();
   readonly pastAttempts: PastAttempts = new PastAttempts(this.runs, (row) => this.#keepTimeline(row));
+  readonly outputs: RunOutputs = new RunOutputs(this.runs);
   readonly logClock: LogClock = new LogClock();
   /** True on a test server, from before its first run. No other server ever replays its log. */
   skipsTime = false;

@@ -4,6 +4,7 @@ import { FieldWriter, fieldBytesMax, textBytesMax } from '../../../net/wire/fiel
 import { taskd } from '../../../net/wire/generated/messages.js';
 import { noBytes } from '../core/hot-records.js';
 import type { RunSnapshot } from '../core/queries/snapshots.js';
+import { type OutputLease, outputCount } from '../core/runs/run-outputs.js';
 import type { RunDetails } from '../queries/run-view.js';
 
 const fields = new FieldWriter();
@@ -27,7 +28,8 @@ export function historyEntry(
   const textBytes = textBytesMax(error) + textBytesMax(argumentsArtifact) + textBytesMax(resultArtifact);
   const digests = digestsIfCut(given) + digestsIfCut(result);
   const links = run.links == null ? noBytes : taskd.RunLinks.encode(run.links).finish();
-  const payloadBytes = givenBytes + resultBytes + textBytesMax(digests) + links.length;
+  const output = run.outputLeases === undefined ? noBytes : outputFields(run.outputLeases);
+  const payloadBytes = givenBytes + resultBytes + textBytesMax(digests) + links.length + output.length;
   fields.begin((31 + run.delaysMs.length) * fieldBytesMax + nameBytes + payloadBytes + textBytes);
   const view = fields.open(0x0a);
   fields.number(0x08, shard);
@@ -56,6 +58,7 @@ export function historyEntry(
   fields.bytes(0xca, links);
   fields.number(0xd8, run.stops);
   if (run.isErased) fields.number(0xe8, 1);
+  if (output.length > 0) fields.encoded(output);
   fields.close(view);
   fields.number(0x10, run.causeAt);
   if (givenBytes < given.length) fields.number(0x18, given.length);
@@ -63,6 +66,10 @@ export function historyEntry(
   fields.text(0x2a, digests);
   fields.optional(0x30, pieces);
   return fields.finish();
+}
+
+function outputFields(leases: readonly OutputLease[]): Uint8Array {
+  return taskd.RunView.encode({ outputCount: outputCount(leases), outputLeases: [...leases] }).finish();
 }
 
 /**

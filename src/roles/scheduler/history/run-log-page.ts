@@ -92,8 +92,11 @@ class PageReader {
       this.#searchedBytes += size;
       if (isPast) this.#pastBytes += size;
       if (record.key !== undefined && Buffer.compare(record.key, key) === 0) {
-        this.#parts.push(taskd.RunLogPart.decode(record.value ?? new Uint8Array(0)));
-        this.#bytes += size;
+        const part = taskd.RunLogPart.decode(record.value ?? new Uint8Array(0));
+        if (part.output == null) {
+          this.#parts.push(part);
+          this.#bytes += size;
+        }
       }
       this.#next = record.offset + 1;
       if (this.#bytes >= logPageBytes) break;

@@ -24,7 +24,7 @@ import type { Peer, ServerCall } from '../../../net/rpc/service.js';
 import { taskd } from '../../../net/wire/generated/messages.js';
 import type { Clock } from '../../../runtime/clock.js';
 import { BatchClass } from '../../../storage/batch/header.js';
-import type { NewRecord } from '../../../storage/batch/record.js';
+import type { TaskLog } from '../../../storage/state-machine/task-log.js';
 import type { AppDirectory } from '../apps/app-directory.js';
 import type { RunSnapshot } from '../core/queries/snapshots.js';
 import type { QueryService } from '../queries/query-service.js';
@@ -42,7 +42,14 @@ const lateMs = 60_000;
 /** The fields needed to find a run's lines. */
 type LoggedRun = Pick<RunSnapshot, 'run' | 'attempt' | 'lost' | 'stops' | 'createdMs' | 'startedMs' | 'endedMs'> & {
   readonly isErased?: boolean;
+  readonly outputLeases?: RunSnapshot['outputLeases'];
 };
+
+/** A `RunLogPart` of a run. */
+interface EncodedPart {
+  readonly run: number;
+  readonly value: Uint8Array;
+}
 
 export class RunLogs {
   readonly #deps: SchedulerDeps;
@@ -70,7 +77,7 @@ export class RunLogs {
     { parts }: taskd.StoreRunLogsRequest,
     call: ServerCall<taskd.IStoreRunLogsResponse>,
   ): void {
-    const records: { readonly run: number; readonly record: NewRecord }[] = [];
+    const records: EncodedPart[] = [];
     let bytes = 0;
     for (const part of parts as taskd.RunLogPart[]) {
       const run = driver.core.views.run(part.run);
@@ -78,19 +85,20 @@ export class RunLogs {
       checkMayWork(this.#apps.nameOf(run.appId), call.peer);
       this.#noteMore(driver.shard, part);
       if (part.lines.length === 0) continue;
+      part.output = null;
       const value = taskd.RunLogPart.encode(part).finish();
       if (value.length > 2 * logPartBytesMax) {
         const message = `a part has ${value.length} bytes of lines; at most ${2 * logPartBytesMax} are allowed`;
         throw new TaskdError(ErrorCode.TOO_LARGE, message);
       }
       bytes += value.length;
-      records.push({ run: part.run, record: { key: keyOf(driver.shard, part.run), value } });
+      records.push({ run: part.run, value });
     }
     if (this.#storingBytes + bytes > logStoringBytesMax) {
       throw busy('too many log lines are being stored', 1_000);
     }
     this.#storingBytes += bytes;
-    this.#append(driver, records)
+    this.append(driver, records)
       .then(
         () => {
           for (const part of parts as taskd.RunLogPart[]) if (part.position > 0) driver.core.logStored(part);
@@ -112,7 +120,7 @@ export class RunLogs {
         throw busy(`${readersMax} run logs are already being read`, 1_000);
       }
       this.#readers++;
-      Promise.resolve(run ?? this.#pastRun(driver.shard, request.run, call.peer))
+      Promise.resolve(run ?? this.pastRun(driver.shard, request.run, call.peer))
         .then((found) => this.#read(driver, found, request, call))
         .then(
           (page) => call.reply(page),
@@ -125,7 +133,7 @@ export class RunLogs {
   }
 
   /** Looks up a run in the history. Used for runs that are no longer in the shard's state. */
-  async #pastRun(shard: number, run: number, peer: Peer): Promise<LoggedRun> {
+  async pastRun(shard: number, run: number, peer: Peer): Promise<LoggedRun> {
     const id = formatRunId(shard, run);
     const found = await this.#deps.pastRun(id);
     if (found === undefined) {
@@ -191,27 +199,32 @@ export class RunLogs {
     });
   }
 
-  async #append(
-    driver: ShardDriver,
-    records: readonly { readonly run: number; readonly record: NewRecord }[],
-  ): Promise<void> {
+  /** Resolves with the offset of each part, once all are on disk. */
+  async append(driver: ShardDriver, parts: readonly EncodedPart[]): Promise<number[]> {
     const { topicId, partitions } = await this.#needTopic();
-    const byPartition = new Map<number, NewRecord[]>();
-    for (const { run, record } of records) {
+    const byPartition = new Map<number, number[]>();
+    for (const [index, { run }] of parts.entries()) {
       const partition = partitionOf(run, partitions);
-      const list = byPartition.get(partition);
-      if (list === undefined) byPartition.set(partition, [record]);
-      else list.push(record);
+      if (byPartition.get(partition)?.push(index) === undefined) byPartition.set(partition, [index]);
     }
-    const appends = [...byPartition].map(([partition, list]) => {
-      const append = this.#deps.taskLog(topicId, partition).append(list, BatchClass.OWNER, [driver.log]);
+    const offsets = parts.map(() => 0);
+    const appends = [...byPartition].map(async ([partition, indexes]) => {
+      const records = indexes.map((i) => ({ key: keyOf(driver.shard, parts[i]!.run), value: parts[i]!.value }));
+      const append = this.#deps.taskLog(topicId, partition).append(records, BatchClass.OWNER, [driver.log]);
       this.#appends.set(
         partition,
         append.catch(() => {}),
       );
-      return append;
+      for (const [i, offset] of (await append).entries()) offsets[indexes[i]!] = offset;
     });
     await Promise.all(appends);
+    return offsets;
+  }
+
+  /** The partition that has the run's lines and output. */
+  async logOf(run: number): Promise<TaskLog> {
+    const { topicId, partitions } = await this.#needTopic();
+    return this.#deps.taskLog(topicId, partitionOf(run, partitions));
   }
 
   /** Returns the topic taskd.run-logs. Creates it on first use. */
@@ -225,7 +238,7 @@ export class RunLogs {
   }
 }
 
-function keyOf(shard: number, run: number): Uint8Array {
+export function keyOf(shard: number, run: number): Uint8Array {
   return Buffer.from(formatRunId(shard, run));
 }
 

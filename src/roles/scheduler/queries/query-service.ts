@@ -324,6 +324,7 @@ export class QueryService {
       run?.state !== request.seenState ||
       run.attempt !== request.seenAttempt ||
       hasOtherParts ||
+      (request.untilOutput && run.outputLeases !== undefined) ||
       isFinal(run.state)
     ) {
       then();

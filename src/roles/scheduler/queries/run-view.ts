@@ -12,6 +12,7 @@ import type { JobSnapshot, RunSnapshot } from '../core/queries/snapshots.js';
 import { argumentsOf, digestIn } from '../core/runs/arguments-cache.js';
 import { orphanError } from '../core/runs/orphans.js';
 import { lostMax, lostWorkerRemedy } from '../core/runs/retry-policy.js';
+import { outputCount } from '../core/runs/run-outputs.js';
 
 type RunView = taskd.RunView.$Properties;
 
@@ -41,6 +42,7 @@ export function runView(shard: number, app: string, run: RunSnapshot): RunView {
     delaysMs: [...run.delaysMs],
     links: run.links,
     isErased: run.isErased || null,
+    outputCount: outputCount(run.outputLeases) || null,
   };
 }
 

@@ -2,9 +2,8 @@ import { ErrorCode, isTaskdError, notReady, Retry, TaskdError } from '../../../b
 import { loggedText } from '../../../base/logged-error.js';
 import type { TopicConfig } from '../../../base/topic-config.js';
 import { isTokenRefused } from '../../../base/unverified.js';
-import { runFromHistory } from '../../../link/history-search.js';
+import { type PastRun, pastRun } from '../../../link/history-search.js';
 import type { TopicMetadata } from '../../../link/topic-directory.js';
-import type { Run } from '../../../model/run.js';
 import type { taskd } from '../../../net/wire/generated/messages.js';
 import { checkMarks, historyEnds, produce } from '../../../net/wire/methods.js';
 import type { Runtime } from '../../../runtime/runtime.js';
@@ -69,8 +68,8 @@ export class RemoteLogs implements SchedulerDeps {
     return (await this.#clients.topics.ask(historyEnds, {})).obeysErasures;
   }
 
-  pastRun(id: string): Promise<Run | undefined> {
-    return runFromHistory(this.#clients.topics, id);
+  pastRun(id: string): Promise<PastRun | undefined> {
+    return pastRun(this.#clients.topics, id);
   }
 
   group(scheduler: AssignedScheduler): SchedulerGroup {

@@ -57,6 +57,7 @@ function sectionsOf(state: ShardState, waiting: RunWaiting): { [F in Field]: Sec
     inputs: inputSection(state),
     runKeys: runKeySection(state),
     attempts: state.pastAttempts,
+    outputs: state.outputs,
     traces: textSection(state.traces.byRun),
     problems: textSection(state.bad),
     requestIds: state.requests,

@@ -1,5 +1,6 @@
 import type { OwnReason, ReasonCode } from '../../../../base/reason-sentences.js';
 import type { taskd } from '../../../../net/wire/generated/messages.js';
+import type { OutputLease } from '../runs/run-outputs.js';
 
 /** A read-only copy of a run's state, used to answer queries. */
 export interface RunSnapshot {
@@ -51,6 +52,8 @@ export interface RunSnapshot {
   readonly links: taskd.RunLinks.$Properties | null;
   /** True for a map that waits for items to be submitted. */
   readonly lacksItems: boolean;
+  /** The leases that have added output, oldest first. Absent if there is none. */
+  readonly outputLeases?: readonly OutputLease[] | undefined;
 }
 
 /** The fields of `JobView` that `jobView` adds or converts. */

@@ -571,6 +571,7 @@ export class Views {
       causeAt: runs.cause.get(row),
       waitReason: isLive && !isErased ? waitReason(this.#state, this.#owner, row) : undefined,
       links: isErased && links !== null ? { ...links, key: '', labels: [] } : links,
+      outputLeases: isErased ? undefined : this.#state.outputs.leasesOf(row),
       lacksItems: isLive && (this.#state.relations.groups.get(row)?.missing ?? 0) > 0,
     };
   }

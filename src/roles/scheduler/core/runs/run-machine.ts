@@ -482,6 +482,7 @@ export class RunMachine {
     }
     journal.isResumed = true;
     this.steps.attemptRests(row);
+    this.#state.outputs.suspended(row);
     this.#endLease(row);
     runs.clearFlag(row, Flag.TIMED_OUT);
     if (mustWait) {
@@ -510,7 +511,10 @@ export class RunMachine {
     if (journal !== undefined) journal.isResumed = false;
     if (journal?.length) {
       this.steps.attemptRests(row);
-      if (knownEntries > 0) journal.saw(knownEntries);
+      if (knownEntries > 0) {
+        journal.saw(knownEntries);
+        this.#state.outputs.suspended(row);
+      }
       const sinceMs = journal.at(journal.length - 1).appendMs;
       runs.due.set(row, Math.max(runs.due.get(row), sinceMs));
       deadlines.postpone(row, sinceMs);
@@ -665,6 +669,7 @@ export class RunMachine {
     erasures.unfinished.delete(runs.id.get(row));
     runs.arguments.set(row, 0);
     journals.remove(row);
+    this.#state.outputs.evict(row);
     pastAttempts.evict(row);
     relations.erase(row);
     runs.terms.setLabels(row, []);
@@ -823,6 +828,7 @@ export class RunMachine {
     relations.evict(row);
     this.#state.journals.remove(row);
     this.#state.pastAttempts.evict(row);
+    this.#state.outputs.evict(row);
     runs.remove(row);
   }
 }

@@ -60,6 +60,7 @@ export class StepMachine {
     const journal = journals.of(row);
     if (journal === undefined || !runs.isLive(row)) return false;
     journal.busyMs = Math.max(journal.busyMs, busyMs);
+    this.#state.outputs.woken(row);
     // Code that goes on each time, and never gets further, must not keep its run busy for ever.
     if (journal.idleSuspensions >= stopsMax) return true;
     if (runs.isLeased(row)) journal.isWoken = true;

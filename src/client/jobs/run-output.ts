@@ -1,0 +1,99 @@
+/** Reads the output of a run: the values that its processor has emitted. */
+import type { AbortOptions } from '../../base/abortable.js';
+import { crc32 } from '../../base/crc32.js';
+import { ErrorCode, invalid, isTaskdError } from '../../base/errors.js';
+import { shown } from '../../base/options.js';
+import type { Schedulers } from '../../link/schedulers.js';
+import type { Run } from '../../model/run.js';
+import { parseRunId } from '../../model/run-id.js';
+import type { taskd } from '../../net/wire/generated/messages.js';
+import { readOutput } from '../../net/wire/methods.js';
+
+/** A value that a processor has emitted. */
+export interface RunOutput<V = unknown> {
+  readonly type: 'output';
+  /** Decoded from JSON or by the codec. A value in another format is left as bytes. */
+  readonly value: V;
+  /** Pass it as `after` to go on with the next value. */
+  readonly cursor: string;
+  /** 1 for the first attempt. */
+  readonly attempt: number;
+  /** The step whose function has emitted it. Absent for code outside steps. */
+  readonly step?: string;
+  /**
+   * Set on the first value of code that runs again after it had emitted, for example after a failure or a lost worker.
+   * Drop the earlier values with the same `step`, or without one if this value has none.
+   */
+  readonly isRestart?: true;
+}
+
+export interface WatchOptions extends AbortOptions {
+  /** The `cursor` of the last output that you have. Default: the output begins with its first value. */
+  readonly after?: string | undefined;
+}
+
+/** Successive values, not decoded. @internal */
+export interface OutputPage {
+  readonly values: readonly RunOutput<Uint8Array>[];
+  /** True if the run has ended, and no value follows. */
+  readonly isComplete: boolean;
+}
+
+const answerMs = 10_000;
+
+/** A position in the output of one run. A cursor is its index, its offset, and a checksum that includes the run. @internal */
+export class OutputReader {
+  /** The number of values before this position. */
+  index = 0;
+  #offset = 0;
+  readonly #schedulers: Schedulers;
+  readonly #run: Pick<Run, 'id' | 'createdMs'>;
+
+  /** Throws INVALID unless `after` is undefined or a cursor of this run. */
+  constructor(schedulers: Schedulers, { id, createdMs }: Run, after: unknown) {
+    this.#schedulers = schedulers;
+    this.#run = { id, createdMs };
+    if (after === undefined) return;
+    const [, index, offset] = (typeof after === 'string' && /^(\d{1,9})-(\d{1,15})-/.exec(after)) || [];
+    this.index = Number(index);
+    this.#offset = Number(offset);
+    if (index === undefined || after !== this.#cursor(this.index, this.#offset)) {
+      throw invalid(`after is ${shown(after)}, which is no cursor of run ${id}: give one from its output, or none`);
+    }
+  }
+
+  /** Returns the next values, and moves behind them. If the run has no more, waits up to `waitMs` for one. */
+  async page(waitMs: number, signal: AbortSignal | undefined): Promise<OutputPage> {
+    const { shard, run } = parseRunId(this.#run.id);
+    // A short wait could end before the values that exist are read, so it begins only after a look at them.
+    for (let wait = waitMs >= answerMs; ; ) {
+      const request = { shard, run, index: this.index, offset: this.#offset, wait };
+      const limitMs = wait ? waitMs : answerMs;
+      let answer: taskd.ReadOutputResponse;
+      try {
+        answer = await this.#schedulers.ask(shard, readOutput, request, limitMs, { tryMs: limitMs, signal });
+      } catch (error) {
+        if (wait && isTaskdError(error, ErrorCode.DEADLINE)) return { values: [], isComplete: false };
+        throw error;
+      }
+      const values = (answer.values as taskd.OutputValue[]).map((value) => this.#next(value));
+      this.#offset = answer.offset;
+      const isAtEnd = this.index === answer.count;
+      const isComplete = isAtEnd && answer.hasEnded;
+      if (values.length > 0 || isComplete || (isAtEnd && waitMs === 0)) return { values, isComplete };
+      wait = isAtEnd;
+    }
+  }
+
+  #next({ value, attempt, step, isRestart, offset }: taskd.OutputValue): RunOutput<Uint8Array> {
+    const cursor = this.#cursor(++this.index, offset);
+    // Copy the bytes, which are a view of a receive buffer.
+    const output = { type: 'output', value: new Uint8Array(value), cursor, attempt } as const;
+    return { ...output, ...(step !== '' && { step }), ...(isRestart && { isRestart }) };
+  }
+
+  #cursor(index: number, offset: number): string {
+    const checked = `${this.#run.id} ${this.#run.createdMs} ${index} ${offset}`;
+    return `${index}-${offset}-${crc32(Buffer.from(checked)).toString(36)}`;
+  }
+}

@@ -1,0 +1,98 @@
+/** Finds a run's output in its partition of taskd.run-logs. */
+import { ErrorCode, TaskdError } from '../../../base/errors.js';
+import { logSearchBytesMax } from '../../../model/run-log-limits.js';
+import { type OutputValue, outputBytes, outputPageBytes } from '../../../model/run-output.js';
+import { taskd } from '../../../net/wire/generated/messages.js';
+import type { TaskLog } from '../../../storage/state-machine/task-log.js';
+import type { OutputLease } from '../core/runs/run-outputs.js';
+
+/** Collects successive values from parts. Leaves out those that it has, and those that the shard has not counted. */
+export class OutputPage {
+  readonly values: OutputValue[] = [];
+  /** No part with the next value is below this offset. */
+  offset: number;
+  /** The index of the next value. */
+  index: number;
+  /** The lease of the next value. A page has values of one lease, because the next lease may begin much later. */
+  readonly #lease: OutputLease;
+  readonly #beginsLease: boolean;
+  #bytes = 0;
+
+  /** `leases` must have the value at `index`. */
+  constructor(leases: readonly OutputLease[], index: number, offset: number) {
+    const at = leases.findIndex(({ end }) => end > index);
+    this.#lease = leases[at]!;
+    this.#beginsLease = index === (leases[at - 1]?.end ?? 0);
+    this.index = index;
+    this.offset = this.#beginsLease ? this.#lease.offset : Math.max(offset, this.#lease.offset);
+  }
+
+  get isFull(): boolean {
+    return this.index === this.#lease.end || this.#bytes >= outputPageBytes;
+  }
+
+  /** `bytes` is a record of the run. Returns false if it shows that the next value is missing. */
+  add(bytes: Uint8Array, offset: number): boolean {
+    const { attempt, output } = taskd.RunLogPart.decode(bytes);
+    if (output?.token !== this.#lease.token) return true;
+    const { index, values } = output as taskd.OutputPart;
+    if (index > this.index) return false;
+    for (const { value = null, step, isRestart } of values.slice(this.index - index, this.#lease.end - index)) {
+      const found = { value, step: step || null, isRestart: isRestart || null, attempt, offset };
+      this.values.push(found);
+      this.#bytes += outputBytes(found);
+      this.index++;
+      this.offset = offset;
+    }
+    return true;
+  }
+
+  /**
+   * Reads the log until the page is full, or `logSearchBytesMax` were searched. Rejects with OFFSET_OUT_OF_RANGE if the
+   * page's first value is missing.
+   */
+  search(log: TaskLog, key: Uint8Array, onCancel: (callback: () => void) => void): Promise<void> {
+    return new Promise((resolve, reject) => {
+      let searchedBytes = 0;
+      let isOver = false;
+      const end = (error?: TaskdError): void => {
+        isOver = true;
+        subscription.close();
+        if (error === undefined || this.values.length > 0) resolve();
+        else reject(error);
+      };
+      const subscription = log.read(this.offset, {
+        batch: ({ records }) => {
+          for (const { key: its, value, offset } of records) {
+            if (isOver) return;
+            searchedBytes += value?.length ?? 0;
+            const isOfRun = value !== undefined && its !== undefined && Buffer.compare(its, key) === 0;
+            if (isOfRun && !this.add(value, offset)) end(expired(key));
+            else if (this.isFull) end();
+            else {
+              this.offset = offset + 1;
+              if (searchedBytes >= logSearchBytesMax) end();
+            }
+          }
+        },
+        caughtUp: () => end(expired(key)),
+        lost: (logStart, error) => {
+          if (error.code !== ErrorCode.OFFSET_OUT_OF_RANGE) end(error);
+          else if (this.#beginsLease || logStart <= this.offset) end(expired(key));
+          else {
+            // Retention has deleted the previous value, but perhaps not this one.
+            this.offset = logStart;
+            end();
+          }
+        },
+      });
+      onCancel(() => end());
+    });
+  }
+}
+
+function expired(key: Uint8Array): TaskdError {
+  const problem = `output of run ${Buffer.from(key).toString()} is no longer stored`;
+  const cause = 'it expires with the logs of runs, and earlier if the disk is nearly full';
+  return new TaskdError(ErrorCode.OFFSET_OUT_OF_RANGE, `${problem}, because ${cause}: get the run's result instead`);
+}

@@ -1,0 +1,187 @@
+/**
+ * Stores and reads the output of runs. A store goes through these stages:
+ * 1. The core plans a part and a `RunOutput` for each lease.
+ * 2. The parts are appended to taskd.run-logs.
+ * 3. When they are on disk, the `RunOutput` records are appended to the shard's log.
+ * 4. When those have been replayed, the answer is read from the core's state.
+ *
+ * A failure between these stages leaves a part that nothing counts, and the worker sends its values again.
+ *
+ * A reader waits on the shard's state, and not on the log, so many may wait. Those that keep up get their values from
+ * the parts in memory.
+ */
+import { busy, ErrorCode, invalid, notReady, TaskdError } from '../../../base/errors.js';
+import { replayRulesBudgets } from '../../../model/replay-rules.js';
+import { isFinal } from '../../../model/run.js';
+import { formatRunId } from '../../../model/run-id.js';
+import type { ServerCall } from '../../../net/rpc/service.js';
+import { taskd } from '../../../net/wire/generated/messages.js';
+import { BatchClass } from '../../../storage/batch/header.js';
+import type { AppDirectory } from '../apps/app-directory.js';
+import { type OutputLease, type OutputPlan, outputCount } from '../core/runs/run-outputs.js';
+import { keyOf, type RunLogs } from '../history/run-logs.js';
+import { forgetOnCancel, type QueryService, waiterOf } from '../queries/query-service.js';
+import { checkMayWork } from '../rights.js';
+import type { ShardDriver } from '../shard/shard-driver.js';
+import { OutputPage } from './output-page.js';
+
+/** Maximum size of the parts that are being appended. */
+const storingBytesMax = 16 * 1024 * 1024;
+/** Size of the latest parts that stay in memory. Each counts with `recentOverhead` more. */
+const recentBytesMax = 8 * 1024 * 1024;
+const recentOverhead = 256;
+/** Maximum number of readers that search the log at the same time. */
+const searchesMax = 64;
+
+type StoreCall = ServerCall<taskd.IStoreOutputResponse>;
+type ReadCall = ServerCall<taskd.IReadOutputResponse>;
+
+interface ReadRun {
+  readonly outputLeases?: readonly OutputLease[] | undefined;
+  readonly isErased?: boolean;
+  readonly hasEnded: boolean;
+}
+
+export class OutputService {
+  readonly #logs: RunLogs;
+  readonly #apps: AppDirectory;
+  readonly #queries: QueryService;
+  /** The runs whose values are being appended. Otherwise each repetition would queue them again while a disk is full. */
+  readonly #storing = new Set<string>();
+  #storingBytes = 0;
+  /** The latest parts, oldest first, by run and index of their first value. */
+  readonly #recent = new Map<string, { readonly bytes: Uint8Array; readonly offset: number }>();
+  #recentBytes = 0;
+  #searches = 0;
+
+  constructor(logs: RunLogs, apps: AppDirectory, queries: QueryService) {
+    this.#logs = logs;
+    this.#apps = apps;
+    this.#queries = queries;
+  }
+
+  store(driver: ShardDriver, request: taskd.StoreOutputRequest, call: StoreCall): void {
+    const { core, shard } = driver;
+    if (!core.isActive) throw driver.notOwner();
+    if (core.rules < replayRulesBudgets) {
+      throw new TaskdError(ErrorCode.UNKNOWN_METHOD, 'a scheduler of an older release is running');
+    }
+    if (this.#storingBytes > storingBytesMax) throw busy('too much output is being stored', 200);
+    const leases = request.leases as taskd.LeaseOutput[];
+    const ids = new Set<string>();
+    const plans = leases.map((lease): OutputPlan => {
+      if (lease.token >= core.nextOffset) throw notReady(`the lease ${lease.token} is not known here yet`, 50);
+      const appId = core.views.appOf(lease.run);
+      if (appId !== undefined) checkMayWork(this.#apps.nameOf(appId), call.peer);
+      const id = formatRunId(shard, lease.run);
+      const plan = core.outputs.plan(lease);
+      if (plan.record === undefined) return plan;
+      if (this.#storing.has(id) || ids.has(id)) return {};
+      ids.add(id);
+      return plan;
+    });
+    const answer = (): void => call.reply({ leases: leases.map((lease, i) => core.outputs.answer(lease, plans[i]!)) });
+    if (ids.size === 0) {
+      answer();
+      return;
+    }
+    for (const id of ids) this.#storing.add(id);
+    this.#append(driver, plans)
+      .finally(() => {
+        for (const id of ids) this.#storing.delete(id);
+      })
+      .then((offset) => this.#queries.whenApplied(driver, offset, call, answer))
+      .catch((error: unknown) => call.fail(error));
+  }
+
+  /** Resolves with the offset of the last `RunOutput`. Encodes the parts at once: they point into a receive buffer. */
+  async #append(driver: ShardDriver, plans: readonly OutputPlan[]): Promise<number> {
+    const parts = plans.flatMap(({ part, record }) => {
+      if (part === undefined) return [];
+      return { record: record!, run: record!.run, index: part.output!.index!, value: encoded(part) };
+    });
+    const bytes = parts.reduce((sum, { value }) => sum + value.length, 0);
+    this.#storingBytes += bytes;
+    const offsets = await this.#logs.append(driver, parts).finally(() => {
+      this.#storingBytes -= bytes;
+    });
+    for (const [i, { record, run, index, value }] of parts.entries()) {
+      record.offset = offsets[i]!;
+      this.#remember(recentKey(driver.shard, run, index), value, record.offset);
+    }
+    const records = plans.flatMap(({ record }) =>
+      record === undefined ? [] : { type: taskd.RecordType.RUN_OUTPUT, value: taskd.RunOutput.encode(record).finish() },
+    );
+    return (await driver.log.append(records, BatchClass.OWNER)).at(-1)!;
+  }
+
+  #remember(key: string, bytes: Uint8Array, offset: number): void {
+    this.#forget(key);
+    this.#recent.set(key, { bytes, offset });
+    this.#recentBytes += bytes.length + recentOverhead;
+    for (const oldest of this.#recent.keys()) {
+      if (this.#recentBytes <= recentBytesMax) break;
+      this.#forget(oldest);
+    }
+  }
+
+  #forget(key: string): void {
+    const part = this.#recent.get(key);
+    if (this.#recent.delete(key)) this.#recentBytes -= part!.bytes.length + recentOverhead;
+  }
+
+  read(driver: ShardDriver, request: taskd.ReadOutputRequest, call: ReadCall): void {
+    const look = (): void => {
+      const run = driver.core.views.run(request.run);
+      if (run !== undefined) this.#queries.checkMayView(run.appId, call.peer);
+      if (run !== undefined && request.wait && !isFinal(run.state) && request.index === outputCount(run.outputLeases)) {
+        forgetOnCancel(call, driver.waiters.awaitChanged(request.run, waiterOf(call, look)));
+        driver.core.watchJournal(request.run);
+        driver.planEffects();
+        return;
+      }
+      const found: Promise<ReadRun> =
+        run === undefined
+          ? this.#logs.pastRun(driver.shard, request.run, call.peer).then((past) => ({ ...past, hasEnded: true }))
+          : Promise.resolve({ ...run, hasEnded: isFinal(run.state) });
+      found
+        .then((each) => this.#page(driver.shard, each, request, call))
+        .then((page) => call.reply(page))
+        .catch((error: unknown) => call.fail(error));
+    };
+    this.#queries.whenApplied(driver, request.run, call, look);
+  }
+
+  async #page(
+    shard: number,
+    { outputLeases = [], isErased, hasEnded }: ReadRun,
+    { run, index, offset }: taskd.ReadOutputRequest,
+    call: ReadCall,
+  ): Promise<taskd.ReadOutputResponse.$Properties> {
+    const id = formatRunId(shard, run);
+    if (isErased) throw new TaskdError(ErrorCode.NOT_FOUND, `run ${id} was erased, with its output`);
+    const count = outputCount(outputLeases);
+    if (index > count)
+      throw invalid(`the cursor is after value ${index}, but run ${id} has ${count}: begin without it`);
+    if (index === count) return { offset, count, hasEnded };
+    const page = new OutputPage(outputLeases, index, offset);
+    for (let before = -1; page.index > before && !page.isFull; ) {
+      before = page.index;
+      const recent = this.#recent.get(recentKey(shard, run, before));
+      if (recent !== undefined) page.add(recent.bytes, recent.offset);
+    }
+    if (page.values.length === 0) {
+      const log = await this.#logs.logOf(run);
+      if (this.#searches >= searchesMax) throw busy(`the output of ${searchesMax} runs is already being searched`, 50);
+      this.#searches++;
+      await page.search(log, keyOf(shard, run), (callback) => call.onCancel(callback)).finally(() => this.#searches--);
+    }
+    return { values: page.values, offset: page.offset, count, hasEnded };
+  }
+}
+
+const recentKey = (shard: number, run: number, index: number): string => `${shard}:${run}:${index}`;
+
+/** Copies the encoder's result, which may be a view of a pool that it would keep in memory. */
+const encoded = (part: taskd.RunLogPart.$Properties): Uint8Array =>
+  new Uint8Array(taskd.RunLogPart.encode(part).finish());
