@@ -55,6 +55,7 @@ const pages = [
   'guide/steps.md',
   'guide/stopping.md',
   'guide/testing.md',
+  'guide/throttling.md',
   'guide/time-limits.md',
   'guide/topics.md',
   'guide/types.md',

@@ -1,7 +1,7 @@
 import { inEnglish } from '../../src/base/reason-sentences.js';
 import { TaskdClient } from '../../src/client/client.js';
 import { startTestServer } from '../../src/worker/testing.js';
-import { type ProcessorContext, Worker, type WorkerOptions } from '../../src/worker/worker.js';
+import { type ProcessorContext, Throttled, Worker, type WorkerOptions } from '../../src/worker/worker.js';
 import t, { type Test } from '../support/tap.js';
 
 const hourMs = 3_600_000;
@@ -38,6 +38,16 @@ t.test('a test server', async (t) => {
     t.same(seen, Array.from({ length: 7 }, () => ['report', 'send']).flat());
     t.equal(fires[6]! - fires[0]!, 6 * dayMs);
     await client.jobs.pause('nightly', 'report');
+  });
+
+  await t.test('skips a throttle', async (t) => {
+    let calls = 0;
+    await work(t, 'throttled', { ask: () => (++calls === 1 ? new Throttled(hourMs) : calls) });
+    const { id } = await client.runs.submit('throttled', { processor: 'ask' });
+    await advance(hourMs / 2);
+    t.equal(await stateOf(id), 'READY');
+    await advance(hourMs / 2);
+    t.equal(await stateOf(id), 'SUCCEEDED');
   });
 
   await t.test('counts delays and retries from its own time, and times no attempt out', async (t) => {

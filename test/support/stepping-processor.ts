@@ -1,7 +1,7 @@
 /** Processors for test/worker/host-steps.long.test.ts. They run in their own thread or process. */
 import { threadId } from 'node:worker_threads';
 import { TaskdClient } from '../../src/client/client.js';
-import type { ProcessorContext } from '../../src/worker/worker.js';
+import { type ProcessorContext, Throttled } from '../../src/worker/worker.js';
 
 interface Order {
   readonly way: string;
@@ -10,6 +10,7 @@ interface Order {
 
 let tries = 0;
 let hasWorked = false;
+let asks = 0;
 
 export async function stepping({ way, servers }: Order, context: ProcessorContext): Promise<unknown> {
   const { step, waitFor, call, defer } = context;
@@ -17,6 +18,10 @@ export async function stepping({ way, servers }: Order, context: ProcessorContex
   if (way === 'host') return host;
   if (way === 'fail') return step('pay', () => Promise.reject(new Error('no money')), { retry: { attemptsMax: 1 } });
   if (way === 'flaky') return step('pay', () => (++tries < 3 ? Promise.reject(new Error('down')) : tries));
+  if (way === 'throttled') {
+    if (++asks === 1) throw new Throttled(1);
+    return step('ask', () => (asks === 2 ? Promise.reject(new Throttled(1)) : asks)).catch(() => 'caught');
+  }
   if (way === 'busy') {
     // The first execution's work outlasts its suspension.
     const work = new Promise((done) => (hasWorked ? done(1) : defer(() => done((hasWorked = true)))));

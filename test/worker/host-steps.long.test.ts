@@ -43,6 +43,9 @@ for (const runIn of ['thread', 'process'] as const) {
     t.match((await runs.steps(cancelled)).slice(3), [{ state: 'cancelled' }, { value: 'undone' }]);
 
     t.match(await runs.result(await submit('flaky')), { attempt: 1, value: 3 });
+    const throttled = await submit('throttled');
+    t.match(await runs.result(throttled), { attempt: 1, value: 3 });
+    t.match(await runs.timeline(throttled), { throttles: { count: 2 } });
     t.match(await runs.result(await submit('busy')), { attempt: 1, value: 1 });
 
     const failure = new Promise((resolve) => worker.on('failed', (_, error) => resolve(error)));

@@ -454,9 +454,10 @@ export class Runs<T extends TaskMap<T> = AnyTasks> {
   /**
    * Ends the wait of a run that is delayed, or waits for a retry, also that of a step. The run is then due, and waits for
    * its limits and a worker like any other. It gets no extra attempt. For a delayed run, `startWithinMs` counts from now.
+   * If the run is due and a `Throttled` holds it, this ends that throttle, for all runs.
    *
-   * Rejects with CONFLICT if the run is due already, executes, has ended, or waits only for a sleep, a signal or a child.
-   * The message says which.
+   * Rejects with CONFLICT if the run is due and not throttled, executes, has ended, or waits only for a sleep, a signal
+   * or a child. The message says which.
    */
   retryNow(id: string): Promise<Run> {
     return retryNow(this.#schedulers, this.#log, id, (deadline) => this.find(id, deadline));

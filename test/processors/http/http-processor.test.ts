@@ -21,6 +21,7 @@ const server = createServer((request, response) => {
   seen.push(`${request.method} ${request.url}`);
   const [, step, ...rest] = request.url!.split('/');
   if (step === 'silent') return;
+  if (step === 'limited') return void response.writeHead(429, JSON.parse(decodeURIComponent(rest[0]!))).end();
   if (step === 'cut') return void request.socket.destroy();
   if (step === 'half') return void response.writeHead(201).write('half', () => request.socket.destroy());
   const location = rest[0] === 'away' ? `http://localhost:${port}/200` : `/${rest.join('/')}`;
@@ -47,7 +48,11 @@ async function run(path: string, args: object = {}, environment = {}, context: P
     httpProcessor(reach, undefined).run(bytes, whole as unknown as RunContext),
   ).then(
     (value) => ({ value }),
-    ({ report }: ReportedFailure) => ({ error: report.error, isFinal: report.nonRetryable === true }),
+    ({ report }: ReportedFailure) => ({
+      error: report.error,
+      isFinal: report.nonRetryable === true,
+      ...(report.throttle != null && { throttle: [report.throttle, report.retryAfterMs] }),
+    }),
   );
   return { ...outcome, seen: seen.splice(0) };
 }
@@ -83,6 +88,24 @@ t.test('a request that was accepted with 303 succeeds, whatever becomes of its r
     value: { status: 303, notes: [/did not answer/] },
   });
   t.match(await run('/303/503', { body: null }), { isFinal: false }, 'a GET is judged by its last answer');
+});
+
+t.test('with `throttle`, 429 throttles for the time in Retry-After', async (t) => {
+  const limited = (headers: object): string => `/limited/${encodeURIComponent(JSON.stringify(headers))}`;
+  const date = 'Mon, 01 Jan 2024 10:00:00 GMT';
+  const cases: [object, number][] = [
+    [{ 'retry-after': '30' }, 30_000],
+    [{ date, 'retry-after': 'Mon, 01 Jan 2024 10:02:00 GMT' }, 120_000],
+    [{ date, 'retry-after': 'Mon, 01 Jan 2024 09:00:00 GMT' }, 5_000],
+    [{ 'retry-after': '31536000' }, 7 * 86_400_000],
+    [{}, 5_000],
+  ];
+  for (const [headers, ms] of cases)
+    t.match(await run(limited(headers), { throttle: 'crm' }), { throttle: ['crm', ms], error: /answered 429/ });
+  t.match(await run('/429', { throttle: true, retry: [] }), { throttle: { 0: /^$/ }, isFinal: false });
+  t.match(await run('/429'), { throttle: undefined, isFinal: false });
+  t.match(await run('/503', { throttle: true }), { throttle: undefined, isFinal: false });
+  t.match(await run('/429', { throttle: 5 }), { error: /throttle must be true, false, or the name/, isFinal: true });
 });
 
 t.test('an accepted request succeeds although its answer is cut off', async (t) => {

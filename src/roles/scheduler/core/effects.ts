@@ -161,7 +161,6 @@ const noSteps: taskd.JournalHead.$Properties = { originMs: 0 };
 /** Returns the effect that sends a leased run to the session. */
 export function dispatchOf(state: ShardState, row: number, session: Session): DispatchEffect {
   const { runs, queues, specs, jobs, ownership } = state;
-  const uses = state.budgets.usesOf(row);
   const links = state.relations.links(runs, row);
   // A part can be replayed while the summary waits for a worker. Its result is still missing, so it counts as failed.
   if (links?.parts?.succeeded != null) links.parts.failed = links.parts.total! - links.parts.succeeded;
@@ -185,7 +184,7 @@ export function dispatchOf(state: ShardState, row: number, session: Session): Di
     startByMs: state.deadlines.startByMs(row),
     traceparent: state.traces.of(runs.id.get(row)),
     links,
-    budgets: uses.length === 0 ? null : uses.map(({ name }) => name),
+    budgets: queues.of(row).route?.budgets?.slice() ?? null,
     arguments: state.argumentsOf(row),
     argumentsAt: runs.argumentsAt(row),
   };

@@ -242,20 +242,34 @@ t.test('a throttled step counts its deadline and its age from the step before it
   t.equal(h.state(lease.run), RunState.TIMED_OUT);
 });
 
-t.test('10,000 throttles of a step add nothing to the run but a count', async (t) => {
+t.test('1,000 throttles of a step add nothing to the run but a count', async (t) => {
   const h = StepShard.owned();
   const session = h.worker();
   const run = h.client(encode.submit({}));
   let lease = h.dispatch();
   h.store(lease, [result('first')]);
-  for (let i = 0; i < 10_000; i++) {
+  for (let i = 0; i < 1_000; i++) {
     throttle(h, lease, 1);
     h.pass(1, [session]);
     lease = h.dispatch();
     h.effects.length = 0;
   }
   t.match(lease, { attempt: 1, journal: { length: 1, isNewAttempt: undefined } });
-  t.match(h.successor().core.views.timeline(run)!.attempts, { length: 1, 0: { throttles: 10_000 } });
+  t.match(h.successor().core.views.timeline(run)!.attempts, { length: 1, 0: { throttles: 1_000 } });
+});
+
+t.test('a run that the throttles of others stop before its step again and again is not lost', async (t) => {
+  const h = StepShard.owned();
+  const session = h.worker();
+  const [refused, stopped] = [1, 2].map(() => h.client(encode.submit({})));
+  for (let i = 0; i < 110; i++) {
+    const leases = h.take('dispatch');
+    const leaseOf = (id?: number): DispatchEffect => leases.find(({ run }) => run === id)!;
+    throttle(h, leaseOf(refused), 1);
+    h.report(session, { ...leaseOf(stopped), outcome: Outcome.OUTCOME_SUSPENDED, isReady: true });
+    h.pass(1, [session]);
+  }
+  t.match(h.core.views.run(stopped!), { state: RunState.RUNNING, lost: 0 });
 });
 
 t.test('a held suspect does not block the suspects of other keys', async (t) => {

@@ -489,7 +489,8 @@ export class RunMachine {
       journal.isSuspended = true;
       this.waiting.setState(row, RunState.SCHEDULED);
     } else {
-      journal.idleSuspensions++;
+      // A throttle makes the worker suspend, however often that is.
+      if (!this.#state.throttles.holds(row)) journal.idleSuspensions++;
       this.waiting.startSoon(row, appendMs);
     }
   }

@@ -12,7 +12,6 @@ import type { OwnReason } from '../../../../base/reason-sentences.js';
 import { retryDelayMsMax } from '../../../../model/job-definition.js';
 import type { taskd } from '../../../../net/wire/generated/messages.js';
 import { DueHeap } from '../../../../runtime/due-heap.js';
-import type { BudgetLedger } from '../budgets/budget-ledger.js';
 import type { App, KeyLine, ReadyQueue, ReadyQueues } from '../dispatch/ready-queue.js';
 import { AppThrottles, Throttle, type ThrottleScope } from '../dispatch/throttle.js';
 import { keyHash } from '../erasure/key-hash.js';
@@ -27,7 +26,6 @@ const shownMax = 20;
 interface ThrottleState {
   readonly runs: RunTable;
   readonly queues: ReadyQueues;
-  readonly budgets: BudgetLedger;
   readonly logClock: LogClock;
   readonly appendMs: number;
   readonly observer: { throttled(throttle: Throttle): void };
@@ -60,8 +58,8 @@ export class Throttles {
   /** Applies `RunReport.throttle` for a leased run. Returns false if the run doesn't use the budget that it names. */
   reported(row: number, budget: string, delayMs: number, offset: number): boolean {
     const { runs, queues } = this.#state;
-    const { app, processor } = queues.of(row);
-    if (app.isDeleted || (budget !== '' && !this.#uses(row, budget))) return false;
+    const { app, processor, route } = queues.of(row);
+    if (app.isDeleted || (budget !== '' && !route?.budgets?.includes(budget))) return false;
     const key = this.#keyOf(row);
     const [scope, name]: [ThrottleScope, string] =
       budget !== '' ? ['budget', budget] : key === undefined ? ['processor', processor] : ['key', key];
@@ -146,7 +144,7 @@ export class Throttles {
   covers({ appId, scope, name }: Throttle, row: number): boolean {
     const queue = this.#state.queues.of(row);
     if (queue.app.id !== appId) return false;
-    if (scope === 'budget') return this.#uses(row, name);
+    if (scope === 'budget') return queue.route?.budgets?.includes(name) === true;
     return name === (scope === 'key' ? this.#keyOf(row) : queue.processor);
   }
 
@@ -193,15 +191,11 @@ export class Throttles {
 
   /** The throttle that holds the run longest. */
   #of(row: number): Throttle | undefined {
-    const { app, processor } = this.#state.queues.of(row);
+    const { app, processor, route } = this.#state.queues.of(row);
     if (app.throttles === undefined) return undefined;
     const found = [app.throttles.processor.get(processor), this.#ofKey(row)];
-    for (const { name } of this.#state.budgets.usesOf(row)) found.push(app.throttles.budget.get(name));
+    for (const name of route?.budgets ?? []) found.push(app.throttles.budget.get(name));
     return found.reduce((a, b) => ((b?.untilMs ?? 0) > (a?.untilMs ?? 0) ? b : a));
-  }
-
-  #uses(row: number, budget: string): boolean {
-    return this.#state.budgets.usesOf(row).some(({ name }) => name === budget);
   }
 
   #ofKey(row: number): Throttle | undefined {
