@@ -41,6 +41,7 @@ const pages = [
   'guide/limits.md',
   'guide/load-balancing.md',
   'guide/middleware.md',
+  'guide/order.md',
   'guide/overlap.md',
   'guide/parts.md',
   'guide/pause.md',

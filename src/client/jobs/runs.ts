@@ -30,6 +30,7 @@ import { needing } from '../../net/rpc/access.js';
 import { taskd } from '../../net/wire/generated/messages.js';
 import { findRun, getRun } from '../../net/wire/methods.js';
 import { parseFailureId } from './failures.js';
+import { KeyTurns } from './key-turns.js';
 import { OwnResults } from './own-results.js';
 import { retryNow } from './retry-now.js';
 import { type Chart, type ChartOptions, runChart } from './run-chart.js';
@@ -168,6 +169,7 @@ export class Runs<T extends TaskMap<T> = AnyTasks> {
   readonly #submitter: Submitter;
   readonly #results: OwnResults;
   readonly #steps: RunSteps;
+  readonly #turns = new KeyTurns();
 
   /** @internal */
   constructor(sources: Omit<RunSources, 'folders'>, log: ShardLog) {
@@ -181,7 +183,7 @@ export class Runs<T extends TaskMap<T> = AnyTasks> {
 
   #submitterTo(log: ShardLog): Submitter {
     const { clock, schedulers, payloads, folders } = this.#sources;
-    return new Submitter(clock, schedulers, log, payloads, folders, this.#results);
+    return new Submitter(clock, schedulers, log, payloads, folders, this.#results, this.#turns);
   }
 
   /** Checks a submission and returns its record. The submitter fills in the app's id. */

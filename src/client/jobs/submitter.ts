@@ -12,7 +12,7 @@ import { taskd } from '../../net/wire/generated/messages.js';
 import { getRun } from '../../net/wire/methods.js';
 import type { Clock } from '../../runtime/clock.js';
 import { type LargePayloads, needsArtifact } from '../artifacts/large-payloads.js';
-import { KeyTurns, type Turn } from './key-turns.js';
+import type { KeyTurns, Turn } from './key-turns.js';
 import type { OwnResults } from './own-results.js';
 import { RunFinder } from './run-finder.js';
 import type { RunFolders } from './run-folders.js';
@@ -33,7 +33,7 @@ export class Submitter {
   readonly #results: OwnResults;
   readonly #spreader: Spreader;
   readonly #finder: RunFinder;
-  readonly #turns = new KeyTurns();
+  readonly #turns: KeyTurns;
 
   constructor(
     clock: Clock,
@@ -42,7 +42,9 @@ export class Submitter {
     payloads: LargePayloads,
     folders: RunFolders,
     results: OwnResults,
+    turns: KeyTurns,
   ) {
+    this.#turns = turns;
     this.#clock = clock;
     this.#schedulers = schedulers;
     this.#log = log;

@@ -99,7 +99,7 @@ export function waitStep(name: string, number: number, options: WaitOptions = {}
 export function callStep(name: string, run: ChildRun, clock: Clock, codec: PayloadCodec | undefined): Step {
   checkOptions(run, `the run of call "${name}"`, childOptions, childRemedies);
   const { app, ...submission } = run;
-  if ((run as Submission).overlap === 'skip') throw invalid(`call "${name}" has overlap 'skip': ${ownChild}`);
+  if ((run.overlap as string) === 'skip') throw invalid(`call "${name}" has overlap 'skip': ${ownChild}`);
   if (app !== undefined) checkName(app, `the app of call "${name}"`);
   return { kind: StepKind.STEP_KIND_CALL, name, app: app ?? '', child: runSubmit(0, submission, clock, codec) };
 }

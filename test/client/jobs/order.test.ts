@@ -14,7 +14,7 @@ t.test('calls that are not awaited keep their order, through uploads, retries an
       runs.submit('a', { ...inOrder(0, large), retry: { delaysMs: [5_000] } }),
       runs.submitMany('a', [inOrder(1), inOrder(2, large), ...others, inOrder(3)]),
       runs.submit('a', inOrder(4, large)),
-      runs.submit('a', inOrder(5)),
+      runs.submit('a', { ...inOrder(5), byHand: true }),
     ]);
     t.match(await runs.get(last.id), { ordered: true, waitsFor: /ordered key "k" to end; the first is run \d+:\d+$/ });
     await outage(100);

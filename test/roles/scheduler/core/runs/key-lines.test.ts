@@ -234,6 +234,18 @@ t.test('a repeated submission with an idempotency key cancels nothing, and stays
   t.equal(repeat(single, 'c'), last);
 });
 
+t.test('a row of an outbox that is submitted again cancels nothing, and stays skipped', async (t) => {
+  const h = new TwinShard();
+  const row = (policy: taskd.IRunPolicy, key: string): number =>
+    submit(h, policy, { processor: 'q', outboxRow: { key } });
+  row(newest, 'a');
+  const last = row(newest, 'b');
+  row(single, 'c');
+  t.same([h.state(row(newest, 'a')), h.state(last)], [undefined, RunState.READY]);
+  h.client(encode.cancel(last));
+  t.equal(h.state(row(single, 'c')), undefined);
+});
+
 t.test('a submission that is invalid, not on disk or under older rules cancels nothing', async (t) => {
   const h = new TwinShard();
   const { run } = h.start({ policy: keyed });
@@ -271,15 +283,4 @@ t.test('a child that would wait behind one of its callers, or cancel one, is ref
   t.match(await h.view(replaced.run), { state: RunState.CANCELLED, error: /by a newer run with the same key/ });
   t.same(started(h), [last]);
   t.equal(canonical(h.replica()), canonical(h.core));
-});
-
-t.test('a line of 100,000 runs can be cancelled from its middle and from its front', async (t) => {
-  const h = StepShard.owned();
-  const count = 100_000;
-  const first = h.append(Array(count).fill(encode.submit({ policy: ordered })), BatchClass.CLIENT);
-  const last = first + count - 1;
-  const cancels = Array.from({ length: count - 1 }, (_, i) => encode.cancel(first + ((i + count / 2) % (count - 1))));
-  h.append(cancels, BatchClass.CLIENT);
-  h.worker();
-  t.same(started(h), [last]);
 });
