@@ -32,10 +32,10 @@ import { Replayer } from './replayer.js';
 import { deadLettersMax } from './runs/dead-letters.js';
 import { endedRunsMaxDefault, type UnwrittenRuns } from './runs/ended-runs.js';
 import { overlapOf } from './runs/rivals.js';
+import type { RunOutputs } from './runs/run-outputs.js';
 import { Mark } from './runs/run-table.js';
 import type { Throttles } from './runs/throttles.js';
 import { ShardMemory } from './shard-memory.js';
-import type { RunOutputs } from './runs/run-outputs.js';
 import { ShardState } from './shard-state.js';
 import type { Shortage } from './shortage.js';
 import type { Calls } from './steps/calls.js';
@@ -216,7 +216,8 @@ export class ShardCore {
    * A crash can safely lose the batch: it causes no effects, leases take effect only when read back, and queries hide
    * uncommitted runs. The exception is a batch with a request id (stored as a record's key), so such a batch is
    * refused. Otherwise a client's retry of the request could be acknowledged before the original is on disk. So is a
-   * batch that may update a debounced run or cancel a rival, which queries don't hide, or add to the audit trail. See `LogReader.preview`.
+   * batch that may update a debounced run or cancel a rival, which queries don't hide, or add to the audit trail. See
+   * `LogReader.preview`.
    */
   preview(batch: CommittedBatch, monoMs: number): boolean {
     if (!this.#owner.isActive) return false;

@@ -38,7 +38,7 @@ export class Bridges {
   readonly lostRuns: Set<number> = new Set<number>();
   /** Runs that were still unfinished after the latest gap, because they got a lease. */
   readonly leasedRuns: Set<number> = new Set<number>();
-  /** Runs that have ended in a gap, because a run behind them in their line (see key-lines.ts) got a lease. */
+  /** Runs that have ended in a gap, because a run behind them in their line (see run-lines.ts) got a lease. */
   readonly overtakenRuns: Set<number> = new Set<number>();
   /** Jobs that later records name, but that the state lacks. */
   readonly lostJobs: JobName[] = [];

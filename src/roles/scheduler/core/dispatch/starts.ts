@@ -113,7 +113,7 @@ export class Starts {
    * - Runs whose lease is being written, and leased runs that wait for a free slot at their worker. Users see both
    *   kinds as READY.
    * - Broadcasts (runs with one part for each worker) that wait until at least one worker is connected.
-   * - The second run of each line that is held up (see key-lines.ts), so that a stuck key raises the alarm on old runs.
+   * - The second run of each line that is held up (see run-lines.ts), so that a stuck key raises the alarm on old runs.
    *
    * If `appId` is given, visits only the runs of that app.
    */

@@ -8,8 +8,8 @@ import { aboutProblem, jobPolicyProblem, runPolicyProblem } from '../../../../mo
 import { replayRulesErasure } from '../../../../model/replay-rules.js';
 import { taskd } from '../../../../net/wire/generated/messages.js';
 import { type CronDialect as DialectName, planCron } from '../../../../timer/cron-plan.js';
-import { runSpec } from '../runs/retry-policy.js';
 import { budgetsProblem } from '../budgets/budget-ledger.js';
+import { runSpec } from '../runs/retry-policy.js';
 import type { ShardState } from '../shard-state.js';
 import { isSameSchedule, jobPolicyOf, remembering, type Schedule, scheduleOf } from './job-schedule.js';
 import type { Job, Proposal } from './job-table.js';
@@ -330,7 +330,7 @@ function putProblem(put: taskd.JobPut): string {
   return runSpec(retry, put.timeoutMs).problem;
 }
 
-/** A client updates a job by reading it and putting it again, so an older client would drop the settings that it doesn't know. */
+/** An update reads the job and puts it again, so an older client would drop the settings that it doesn't know. */
 function droppedSetting(job: Job, put: taskd.JobPut): string {
   if (!put.expectedVersion) return '';
   const name = settingBeyond(job.put?.policy, Math.max(put.knowsRules, replayRulesErasure))?.name;

@@ -8,7 +8,7 @@
  * while it waits.
  *
  * A run that is suspended between two steps keeps the turn. An ordered run requests it only when it is the first of its
- * line (see key-lines.ts). Otherwise it could hold the turn that the run before it needs for a retry.
+ * line (see run-lines.ts). Otherwise it could hold the turn that the run before it needs for a retry.
  *
  * Two kinds of run don't need the turn: runs of a job that allows overlaps, and parts (see part-group.ts). A part's
  * parent holds the turn for it. If a job stops allowing overlaps, several of its runs may be executing. Those without the

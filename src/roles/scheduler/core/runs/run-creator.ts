@@ -59,9 +59,9 @@ export class RunCreator {
   }
 
   /**
-   * RunSubmit: creates a run, unless an earlier run has the same idempotency key, or the record updates a debounced
-   * run or is skipped. An invalid run is created too, but never starts: the owner later refuses it with RunRefused. A `refusal` makes
-   * the run invalid.
+   * RunSubmit: creates a run, unless an earlier run has the same idempotency key, or the record updates a debounced run
+   * or is skipped. An invalid run is created too, but never starts: the owner later refuses it with RunRefused. A
+   * `refusal` makes the run invalid.
    */
   submitted(record: Submission, appendMs: number, refusal = ''): boolean {
     return this.#submitted(record, readSubmit(record.value ?? noBytes, this.#submit), appendMs, refusal);
@@ -194,7 +194,7 @@ export class RunCreator {
     return '';
   }
 
-  /** Gives an earlier run the submission's idempotency key, if any, so that a repeat finds that run. False if there is no room. */
+  /** Gives an earlier run the submission's idempotency key, if any. Returns false if the app has too many keys. */
   #addKey(key: string, run: number, appendMs: number): boolean {
     const { appId, idempotencyMs } = this.#submit;
     if (key === '') return true;

@@ -63,7 +63,7 @@ export const Place = {
   /** The run is in a ready queue, behind other runs with its key. See `ReadyQueue`. */
   BEHIND_KEY: 4,
   /**
-   * The run is due, but stays SCHEDULED. It waits in a line (see key-lines.ts), or is a parent that waits for its parts.
+   * The run is due, but stays SCHEDULED. It waits in a line (see run-lines.ts), or is a parent that waits for its parts.
    * Such a parent holds its job's turn (see job-turns.ts).
    */
   HELD: 8,

@@ -7,10 +7,9 @@ import { Flag, Mark, Place, Trait } from './run-table.js';
 const { RunState } = taskd;
 
 /**
- * Moves a run through the stages of waiting. In order, a run waits for its due time, earlier runs with its
- * key (key-lines.ts), its turn among the runs of its job
- * (job-turns.ts) or debounce key (debounces.ts), its parts (part-group.ts), a permit from its gate (gates.ts), and a
- * worker (ready-queue.ts).
+ * Moves a run through the stages of waiting. In order, a run waits for its due time, earlier runs with its key
+ * (run-lines.ts), its turn among the runs of its job (job-turns.ts) or debounce key (debounces.ts), its parts
+ * (part-group.ts), a permit from its gate (gates.ts), and a worker (ready-queue.ts).
  */
 export class RunWaiting {
   readonly turns: JobTurns;

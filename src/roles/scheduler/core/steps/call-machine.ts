@@ -1,8 +1,8 @@
 import { replayRulesBudgets, replayRulesTiming } from '../../../../model/replay-rules.js';
 import { callDepthMax } from '../../../../model/steps.js';
 import { taskd } from '../../../../net/wire/generated/messages.js';
-import { callerConflict } from '../runs/key-lines.js';
 import type { RunCreator } from '../runs/run-creator.js';
+import { callerConflict } from '../runs/run-lines.js';
 import type { RunMachine } from '../runs/run-machine.js';
 import type { ShardState } from '../shard-state.js';
 import { type CallId, callKey, type Guest, heldKey } from './calls.js';

@@ -8,8 +8,8 @@ import { replayRulesBudgets } from '../../../../model/replay-rules.js';
 import { taskd } from '../../../../net/wire/generated/messages.js';
 import { inParts } from '../checkpoints/section.js';
 import type { ReadyQueues } from '../dispatch/ready-queue.js';
-import type { KeyLines } from '../runs/key-lines.js';
 import type { RunRelations } from '../runs/part-group.js';
+import type { RunLines } from '../runs/run-lines.js';
 import { Flag, type RunTable } from '../runs/run-table.js';
 import type { Journal, Journals } from './journal.js';
 
@@ -54,7 +54,7 @@ interface CallState {
   readonly queues: ReadyQueues;
   readonly relations: RunRelations;
   readonly journals: Journals;
-  readonly lines: KeyLines;
+  readonly lines: RunLines;
   readonly rules: number;
 }
 

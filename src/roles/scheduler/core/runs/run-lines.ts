@@ -19,7 +19,7 @@ import { scopeOf } from './debounces.js';
 import type { RunRelations } from './part-group.js';
 import { Flag, Place, type RunTable, Trait } from './run-table.js';
 
-/** What `KeyLines` uses of `ShardState`. */
+/** What `RunLines` uses of `ShardState`. */
 interface LineState {
   readonly runs: RunTable;
   readonly queues: ReadyQueues;
@@ -94,7 +94,7 @@ class Lines {
 
 const orderedName = (appId: number, key: string): string => `${appId} ${key}`;
 
-export class KeyLines {
+export class RunLines {
   readonly #state: LineState;
   readonly #ordered = new Lines((row) => orderedName(this.#appOf(row).id, this.#keyOf(row)));
   readonly #rivals = new Lines((row) => this.#rivalsName(row));

@@ -100,6 +100,16 @@ t.test('a run can expire in its line, and a line that is held up counts for the 
   t.match([...h.core.facts.queues()], [{ oldestDueMs: dueMs + 500 }]);
 });
 
+t.test('a throttled run keeps its place', async (t) => {
+  const h = new TwinShard();
+  const first = h.start({ policy: ordered });
+  const second = submit(h, ordered);
+  h.end(first, failed, { throttle: '', retryAfterMs: 1_000 });
+  h.pass(1_200, [h.session]);
+  h.end(leaseOf(h, first.run), succeeded);
+  t.same(started(h), [second]);
+});
+
 t.test('a new owner goes on with the lines, also if its clock is behind', async (t) => {
   const h = StepShard.owned();
   const runs = [0, 10, 0].map((delayMs) => submit(h, ordered, { delayMs }));
@@ -249,11 +259,10 @@ t.test('a row of an outbox that is submitted again cancels nothing, and stays sk
 t.test('a submission that is invalid, not on disk or under older rules cancels nothing', async (t) => {
   const h = new TwinShard();
   const { run } = h.start({ policy: keyed });
-  const invalid = [newest, single].map((policy) => submit(h, { ...policy, parts: 2 }));
-  t.same(
-    [...invalid, run].map((each) => h.state(each)),
-    [RunState.REFUSED, RunState.REFUSED, RunState.RUNNING],
-  );
+  for (const fault of [{ parts: 2 }, { uses: [{ name: 'unknown', cost: 1 }] }]) {
+    for (const policy of [newest, single]) t.equal(h.state(submit(h, { ...policy, ...fault })), RunState.REFUSED);
+  }
+  t.equal(h.state(run), RunState.RUNNING);
   const baseOffset = h.nextOffset;
   const records = [stored(encode.submit({ policy: newest }), baseOffset)];
   const batch = { baseOffset, appendTimestampMs: h.wallMs, batchClass: BatchClass.CLIENT, records };
