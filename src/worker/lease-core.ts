@@ -535,6 +535,11 @@ export class LeaseCore<L extends HeldLease> {
     });
   }
 
+  /** Like `takeStuck`, for the queued leases that match, however briefly they have waited. */
+  takeQueued(matches: (lease: L) => boolean): L[] {
+    return this.#forgetAll(LeasePhase.QUEUED, matches);
+  }
+
   /** Like `takeStuck`, for the guarded leases that `isReady` of `takeBeginning` has refused for too long. */
   takeUnready(nowMs: number): L[] {
     return this.#forgetAll(LeasePhase.BEGINNING, (lease) => lease.requestedMs === undefined && isStuck(lease, nowMs));

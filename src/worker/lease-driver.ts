@@ -341,6 +341,9 @@ export class LeaseDriver {
 
   #returnStuck(now: number): void {
     for (const stuck of this.core.takeStuck(now)) this.#returnLease(stuck);
+    // A throttled run would be returned only when its batch starts, and would then have to wait for another.
+    if (this.#batching !== undefined)
+      for (const held of this.core.takeQueued(({ isHeld }) => isHeld === true)) this.#returnLease(held);
     if (this.adopter !== undefined) for (const unready of this.core.takeUnready(now)) this.#returnLease(unready);
     // Keep the first, so that runs start even if each confirmation is slow.
     for (const attempt of this.#begun.splice(1).filter(isRunning)) {

@@ -8,7 +8,7 @@ import t from '../support/tap.js';
 const day = z.string().transform((text) => new Date(text));
 
 interface Tasks {
-  measure: { args: { text: string }; result: number };
+  measure: { args: { text: string }; result: number; output: string };
   year: TaskOf<ReturnType<typeof daySchema>, number>;
   flow: { args: undefined; result: number };
 }
@@ -37,6 +37,12 @@ export async function compiles(): Promise<void> {
   new Worker<Tasks>({ app: 'a', processors: { measure: { batch, run: (items) => items.map(({ text }) => text) } } });
   // @ts-expect-error: this task needs its schema
   new Worker<Tasks>({ app: 'a', processors: { year: { batch, run: (days: Date[]) => days.map(Number) } } });
+  new Worker<Tasks>({
+    app: 'a',
+    processors: { measure: { batch, run: (_, [one]) => one!.emit('x').then(() => [1]) } },
+  });
+  // @ts-expect-error: the output is text
+  new Worker<Tasks>({ app: 'a', processors: { measure: { batch, run: (_, [one]) => one!.emit(1).then(() => [1]) } } });
   // @ts-expect-error: a batch has no steps
   new Worker({ app: 'a', processors: { p: { batch, run: (_, [context]) => [context!.step] } } });
   new Worker({
@@ -45,6 +51,9 @@ export async function compiles(): Promise<void> {
       plain: { batch: { size: 10, waitMs: 5 }, run: (items, contexts) => items.map((_, i) => contexts[i]!.attempt) },
       checked: { batch: { size: 10, waitMs: 5 }, schema: day, run: (days: Date[], _: RunContext[]) => days },
       single: { schema: day, run: (date, { step }) => step('year', () => date.getFullYear()) },
+      // @ts-expect-error: beside batches, the argument is still inferred from the schema
+      wrong: { schema: day, run: (date) => date.length },
+      ownField: { bytes: true, batch: 100, run: (bytes: Uint8Array) => bytes.byteLength },
       bytes: { bytes: true, run: (bytes) => bytes.byteLength },
     },
   });
@@ -58,8 +67,6 @@ export async function compiles(): Promise<void> {
   if (first?.outcome === 'succeeded') first.value satisfies number;
   const [inferred] = await runProcessor({ batch, run: (texts: string[]) => texts.map((x) => x || new Error()) }, ['x']);
   if (inferred?.outcome === 'succeeded') inferred.value satisfies string;
-  // @ts-expect-error: a list of items
-  await runProcessor(measure, 'x');
 }
 
 t.test('the compiler checks this file', async (t) => t.equal(typeof compiles, 'function'));

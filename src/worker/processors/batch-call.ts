@@ -2,7 +2,7 @@
  * Makes one call of a batch processor from the attempts of a batch. Each attempt starts like any other: it loads its
  * arguments, and passes the middleware and the schema. It then *joins* the call, and waits for its entry of the list.
  *
- * The call is made when each attempt of the batch has joined or ended, or `joinMsMax` after the first has joined. Attempts
+ * The call is made when each attempt of the batch has joined or ended, or when it has waited too long for the rest. Attempts
  * that join later get a further call, after the attempts of the first have ended, because the batch has only one slot.
  */
 import { isError } from '../../base/credentials.js';
@@ -15,8 +15,12 @@ import type { LeaseBatch } from '../batch-queue.js';
 import type { HeldLease } from '../lease-core.js';
 import type { RunContext } from './processor.js';
 
-/** Limits the wait for a slow transfer or confirmation, and for middleware that lets only a few runs through at a time. */
-const joinMsMax = 250;
+/**
+ * The wait for missing attempts goes on in rounds, as long as each round brings one. It is limited, because a transfer or
+ * a confirmation may hang, and middleware may let only a few runs through at a time.
+ */
+const roundMs = 250;
+const roundsMax = 4;
 
 type BatchRun<A> = (items: A[], contexts: RunContext[]) => unknown;
 
@@ -63,10 +67,15 @@ class Gathering<A> {
   join(member: Member<A>): void {
     this.#joined.set(member.attempt, member);
     this.#callIfReady();
-    if (this.#joined.size === 0) return;
-    this.#timer ??= this.#clock.timer(joinMsMax, () => {
-      this.#isOverdue = true;
-      this.#callIfReady();
+    if (this.#joined.size > 0 && this.#timer === undefined) this.#wait(1);
+  }
+
+  #wait(round: number): void {
+    const before = this.#joined.size;
+    this.#timer = this.#clock.timer(roundMs, () => {
+      this.#isOverdue = round === roundsMax || this.#joined.size <= before;
+      if (this.#isOverdue) this.#callIfReady();
+      else this.#wait(round + 1);
     });
   }
 

@@ -1,4 +1,3 @@
-import { isPlain } from '../../base/credentials.js';
 import { invalid } from '../../base/errors.js';
 import { isGeneratorFunction, shown } from '../../base/options.js';
 import type { BatchSettings } from '../../model/batches.js';
@@ -128,8 +127,6 @@ export type JsonProcessor<A = any, R = unknown, C = RunContext> = (args: A, cont
 /** A processor that gets its arguments as bytes instead of JSON. */
 export interface BytesProcessor<R = unknown, C = RunContext> extends StepDefaults {
   readonly bytes: true;
-  readonly batch?: undefined;
-  readonly schema?: unknown;
   readonly run: (args: Uint8Array, context: C) => R | Promise<R>;
 }
 
@@ -146,7 +143,8 @@ export interface SchemaProcessor<I = unknown, O = I, R = unknown, C = RunContext
   readonly schema: StandardSchema<I, O>;
   readonly run: (args: O, context: C) => R | Promise<R>;
   readonly bytes?: undefined;
-  readonly batch?: undefined;
+  /** With a `size` and a `waitMs` here, this is a `BatchProcessor`. */
+  readonly batch?: unknown;
 }
 
 /**
@@ -155,7 +153,7 @@ export interface SchemaProcessor<I = unknown, O = I, R = unknown, C = RunContext
  * its result. A batch processor runs in the worker's own thread and can't use steps, but a flow can `call` it.
  */
 // biome-ignore lint/suspicious/noExplicitAny: as in `JsonProcessor`
-export interface BatchProcessor<A = any, R = unknown> {
+export interface BatchProcessor<A = any, R = unknown, C = ProcessorContext> {
   readonly batch: BatchSettings;
   readonly bytes?: undefined;
   readonly stepRetry?: undefined;
@@ -172,8 +170,11 @@ export interface BatchProcessor<A = any, R = unknown> {
    *
    * `contexts[i]` belongs to `items[i]`. Its `signal` concerns that run alone, so don't abort the whole call with it.
    */
-  readonly run: (items: A[], contexts: RunContext[]) => BatchResults<R> | Promise<BatchResults<R>>;
+  readonly run: (items: A[], contexts: BatchContext<C>[]) => BatchResults<R> | Promise<BatchResults<R>>;
 }
+
+/** A run's context, without the functions for steps. */
+type BatchContext<C> = Omit<C, keyof Steps>;
 
 type BatchResults<R> = readonly (R | Error | Promise<R | Error>)[];
 
@@ -233,12 +234,10 @@ export type ProcessorType<S, A = any, R = unknown, C = RunContext> = (settings: 
  * Several kinds of processors have a `run`. The compiler tells them apart by these properties, and so infers the
  * parameters of `run`, only if each member of the union declares them.
  */
-type NotBytes<P> = P & {
-  readonly bytes?: unknown;
-  readonly batch?: unknown;
-  readonly schema?: unknown;
-  readonly stepRetry?: unknown;
-};
+type NotBytes<P> = NotBatch<P> & { readonly bytes?: unknown };
+export type NotBatch<P> = P & { readonly batch?: unknown };
+/** The same for the properties whose absence shows that a `run` is that of a batch processor. */
+type BesideBatch<P> = P & { readonly schema?: unknown; readonly stepRetry?: unknown };
 
 export type WithoutRun<A, R, C> = NotBytes<JsonProcessor<A, R, C> | ManagedProcessor<A, R, C> | FileProcessor>;
 
@@ -246,10 +245,10 @@ export type WithoutRun<A, R, C> = NotBytes<JsonProcessor<A, R, C> | ManagedProce
 type AnyInput = any;
 
 type Decoding<A, R, C> =
-  | WithoutRun<A, R, C>
+  | BesideBatch<WithoutRun<A, R, C>>
   | SchemaProcessor<AnyInput, A, R, C>
   | FlowProcessor<A, R, C>
-  | BatchProcessor<A, R>;
+  | BatchProcessor<A, R, C>;
 
 /**
  * The type of the processor named `P`. The task map `T` declares the argument and result types of each processor.
@@ -261,21 +260,22 @@ export type ProcessorOf<T extends TaskMap<T>, P extends ProcessorName<T>> =
   | (T[P] extends { readonly parsed: infer O }
       ?
           | SchemaProcessor<T[P]['args'], O, T[P]['result'], ProcessorContext<T, Emitted<T[P]>>>
-          | (BatchProcessor<O, T[P]['result']> & { readonly schema: StandardSchema<T[P]['args'], O> })
+          | (BatchProcessor<O, T[P]['result'], ProcessorContext<T, Emitted<T[P]>>> & {
+              readonly schema: StandardSchema<T[P]['args'], O>;
+            })
       : Uint8Array extends T[P]['args']
         ? unknown extends T[P]['args']
           ? Decoding<T[P]['args'], T[P]['result'], ProcessorContext<T, Emitted<T[P]>>>
           : never
         : Decoding<Arriving<T[P]['args'], T[P]>, T[P]['result'], ProcessorContext<T, Emitted<T[P]>>>)
   // Among optional properties, the compiler tells the two kinds of `run` apart only by `schema`.
-  | (BytesProcessor<T[P]['result'], ProcessorContext<T, Emitted<T[P]>>> & { readonly schema?: undefined })
-  | NotBytes<FileProcessor>;
+  | (NotBatch<BytesProcessor<T[P]['result'], ProcessorContext<T, Emitted<T[P]>>>> & { readonly schema?: undefined })
+  | (BesideBatch<NotBytes<FileProcessor>> & { readonly batch?: undefined });
 
 /** A processor without a task map. `O` is the output of its schema, if it has one. */
 type Untyped<O> =
   // biome-ignore lint/suspicious/noExplicitAny: as in `JsonProcessor`
-  | WithoutRun<any, unknown, ProcessorContext>
-  | BytesProcessor<unknown, ProcessorContext>
+  | BesideBatch<WithoutRun<any, unknown, ProcessorContext> | NotBatch<BytesProcessor<unknown, ProcessorContext>>>
   | FlowProcessor<O>
   | BatchProcessor
   | SchemaProcessor<unknown, O, unknown, ProcessorContext>;
@@ -348,14 +348,12 @@ function problemOf(given: unknown): string {
   return 'is an object with a run() method but without bytes: true; add that property or a schema, or give a function to get arguments as JSON';
 }
 
-/** A processor may have a field `batch` for its own use, such as a list, a method, or the settings of a managed one. */
+/** What is a valid processor without `batch` may have such a field for its own use, unless that has both settings. */
 export function isBatch(given: unknown): given is BatchProcessor {
   if (typeof given !== 'object' || given === null) return false;
-  const { batch } = given as { readonly batch?: unknown };
-  if (isManaged(given)) return 'size' in Object(batch) && 'waitMs' in Object(batch);
-  return typeof batch === 'object'
-    ? batch !== null && !Array.isArray(batch) && isPlain(batch)
-    : typeof batch === 'number';
+  const { batch, bytes } = given as Record<string, unknown>;
+  if (!isManaged(given) && !hasJsonRun(given) && bytes !== true) return batch !== undefined;
+  return 'size' in Object(batch) && 'waitMs' in Object(batch);
 }
 
 export function isManaged(given: unknown): given is ManagedProcessor {

@@ -7,6 +7,7 @@ import { invalid } from '../../base/errors.js';
 import { checkInteger } from '../../base/option-values.js';
 import { checkOptions, type OptionNames, shown } from '../../base/options.js';
 import { stepList } from '../../client/jobs/step-list.js';
+import type { BatchSettings } from '../../model/batches.js';
 import { checkedLabels } from '../../model/labels.js';
 import { checkCodecOption, encodePayload, type PayloadCodec, resultValue } from '../../model/payload.js';
 import { formatRunId, parseRunId } from '../../model/run-id.js';
@@ -27,6 +28,7 @@ import {
   type FlowProcessor,
   isBatch,
   isManaged,
+  type NotBatch,
   type Processor,
   type ProcessorContext,
   type SchemaProcessor,
@@ -86,9 +88,11 @@ const signalNames: OptionNames<TestSignal> = { name: true, value: true, afterMs:
 
 type AnyProcessor<A, R, O> =
   | WithoutRun<A, R, ProcessorContext>
-  | BytesProcessor<R, ProcessorContext>
+  | NotBatch<BytesProcessor<R, ProcessorContext>>
   | FlowProcessor<O, R>
-  | SchemaProcessor<A, O, R, ProcessorContext>;
+  | SchemaProcessor<A, O, R, ProcessorContext>
+  // For a value of the type `ProcessorOf`, which may be any kind of processor.
+  | { readonly batch: BatchSettings; readonly bytes?: undefined };
 
 /**
  * Runs one attempt of `processor`. Pass `args` as you would when submitting a run. Resolves with the outcome, even if the
@@ -103,6 +107,11 @@ type AnyProcessor<A, R, O> =
  * For a `BatchProcessor`, pass the items of one batch as a list. You get a list with the outcome of each. Their runs have
  * consecutive ids, and share the other options.
  */
+export function runProcessor<A, R>(
+  processor: BatchProcessor<A, R>,
+  items: readonly NoInfer<A>[],
+  options?: AttemptOptions,
+): Promise<AttemptOutcome<ResultValue<Exclude<R, Error>>>[]>;
 export function runProcessor<A, R, O = unknown>(
   processor: AnyProcessor<A, R, O>,
   args: NoInfer<A> | Uint8Array,
@@ -113,14 +122,9 @@ export function runProcessor<A, R, O = unknown>(
   args?: NoInfer<A> | Uint8Array,
   options?: AttemptOptions,
 ): Promise<AttemptOutcome<ResultValue<Awaited<R>>>>;
-export function runProcessor<A, R>(
-  processor: BatchProcessor<A, R>,
-  items: readonly NoInfer<A>[],
-  options?: AttemptOptions,
-): Promise<AttemptOutcome<ResultValue<Exclude<R, Error>>>[]>;
 export async function runProcessor(
   // biome-ignore lint/suspicious/noExplicitAny: as in `JsonProcessor`
-  processor: AnyProcessor<any, unknown, any> | BatchProcessor,
+  processor: AnyProcessor<any, unknown, any>,
   args?: unknown,
   options: AttemptOptions = {},
 ): Promise<AttemptOutcome<unknown> | AttemptOutcome<unknown>[]> {
