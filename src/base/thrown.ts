@@ -12,7 +12,7 @@ const own: ReadonlySet<string> = new Set(['name', 'message', 'stack', 'cause']);
 /** The errors with which user code decides about a retry. */
 export type RetryErrorName = 'NonRetryable' | 'RetryAfter';
 
-/** The key of a `RetryErrorName` or 'Throttled' on the prototype of its class. The same in every copy of this package. */
+/** The key of a `RetryErrorName` or 'Throttled' on its class's prototype. The same in every copy of this package. */
 export const retryErrorKey: symbol = Symbol.for('taskd.retryError');
 
 /**

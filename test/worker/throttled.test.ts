@@ -112,7 +112,7 @@ t.test('a step waits for the steps beside it, is not caught, and keeps its key a
   }),
 );
 
-t.test('a step that awaits a throttled step, a budget that the run does not use, and a cancel', (t) =>
+t.test('a step that awaits a throttled step, an unknown budget, and a cancel', (t) =>
   onStage(async ({ client: { runs }, worker, elapse }) => {
     const inner = once(new Throttled(1_000));
     const nested = (_: unknown, { step }: ProcessorContext): Promise<unknown> => {
@@ -131,7 +131,7 @@ t.test('a step that awaits a throttled step, a budget that the run does not use,
     await worker({ nested, misnamed, booking });
     const submit = async (processor: string) => (await runs.submit('a', { processor, retry: { attemptsMax: 1 } })).id;
     t.match(await runs.result(await submit('nested')), { state: 'SUCCEEDED', value: 2 });
-    t.match(await runs.result(await submit('misnamed')), { state: 'DEAD', error: /"ia", but the run uses none/ });
+    t.match(await runs.result(await submit('misnamed')), { state: 'DEAD', error: /"ia", which the app doesn't have/ });
     const id = await submit('booking');
     await elapse(500);
     await runs.cancel(id);
@@ -168,8 +168,15 @@ t.test("a processor's throttle holds in all shards, also in those of a later spl
       starts++;
       if (shardOf(runId) === refusing) throw new Throttled(dayMs);
     };
-    await stage.worker({ noop: () => {}, work });
-    let refusing = (await stage.split(2)).at(-1);
+    let asker = '';
+    const ask = (_: unknown, { runId }: ProcessorContext): void => {
+      if (asker !== '' || shardOf(runId) === home) return;
+      asker = runId;
+      throw new Throttled(dayMs, 'ai');
+    };
+    await stage.worker({ noop: () => {}, work, ask });
+    const [home, extra] = await stage.split(2);
+    let refusing = extra;
     const ids = await stage.submit(10, { processor: 'work' });
     const before = starts;
     refusing = undefined;
@@ -180,5 +187,15 @@ t.test("a processor's throttle holds in all shards, also in those of a later spl
     t.match(await apps.stats('a'), { throttledTotal: 1, throttles: [{ scope: 'processor', name: 'work' }] });
     await runs.retryNow(ids.at(-1)!);
     t.same(new Set(await stage.states(ids)), new Set(['SUCCEEDED']));
+
+    await stage.client.budgets.put('a', 'ai', { concurrency: 1 });
+    const askers = await stage.submit(3, { processor: 'ask', retry: { attemptsMax: 1 } });
+    await stage.elapse(100);
+    askers.push(...(await stage.submit(1, { processor: 'noop', uses: { ai: 1 } })));
+    const code = 'budgetThrottled';
+    t.match(await runs.get(asker), { waitReason: { code } }, 'a run of an extra shard throttles a budget');
+    t.match(await runs.get(askers.at(-1)!), { waitReason: { code } });
+    await runs.retryNow(askers.at(-1)!);
+    t.same(new Set(await stage.states(askers)), new Set(['SUCCEEDED']));
   }),
 );

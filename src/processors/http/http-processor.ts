@@ -44,7 +44,7 @@ const statuses = z.array(
   z.union([z.int().transform(String), z.string()], statusRule).pipe(z.string().regex(/^[2-5](?:\d\d|xx)$/, statusRule)),
   must('a list of status codes'),
 );
-const throttleRule = must('true, false, or the name of a budget that the run uses');
+const throttleRule = must('true, false, or the name of a budget');
 const schema = z.strictObject({
   url: z
     .string(must('text'))

@@ -117,6 +117,11 @@ export class ShardSet {
           throttles.turn(driver);
         },
       },
+      hasBudget: (appId, name) => {
+        const app = apps.withId(appId);
+        const home = app && this.drivers[app.shard];
+        return home?.state === 'reading' || home?.core.views.app(appId)?.budgets.has(name) === true;
+      },
       allowance: (shard, appId) => limits.allowance(shard, appId),
       shortage: (driver) => {
         const diskLeases = disk.of(driver);

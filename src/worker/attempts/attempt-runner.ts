@@ -34,7 +34,6 @@ import {
 } from './report.js';
 import { decideRetry, type RetryRule } from './retry-rule.js';
 import type { StopCause } from './run-error.js';
-import { checkedThrottle } from './throttles.js';
 
 /** How long a processor may take to stop after its signal was aborted. After that, its attempt is reported anyway. */
 const stopGraceMs = 10_000;
@@ -285,15 +284,13 @@ export class AttemptRunner {
   }
 
   #failed(attempt: Attempt, thrown: unknown): void {
-    const given = failureReport(thrown, attempt.stopCause);
-    const report = checkedThrottle(given, attempt);
+    const report = failureReport(thrown, attempt.stopCause);
     if (!this.#finishFailed(attempt, report, thrown)) return;
     const throttle = throttleOf(report);
     const isCompensated = attempt.report!.outcome === taskd.Outcome.OUTCOME_CANCELLED;
     const { stopCause = isCompensated ? 'cancelled' : 'timed-out' } = attempt;
     if (throttle !== undefined) this.#events.suspended(attempt, throttle);
-    else if (stopCause === 'timed-out')
-      this.#events.failed(attempt, report === given ? originalOf(thrown) : new ReportedFailure(report));
+    else if (stopCause === 'timed-out') this.#events.failed(attempt, originalOf(thrown));
     else this.#events.stopped(attempt, stopCause);
   }
 

@@ -137,7 +137,7 @@ export class Attempt extends HeldLease {
   declare span?: Span;
   /** True after `holdSteps`. If the attempt hasn't started, it must not. */
   declare isHeld?: true;
-  /** The names of the budgets that the run uses. */
+  /** See `Dispatch.budgets`. */
   declare budgets?: readonly string[];
   /** Set before a suspension if a step was throttled. It is reported instead of the suspension. */
   declare throttle?: Report | undefined;

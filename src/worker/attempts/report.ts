@@ -30,7 +30,7 @@ export function handBackReport(error: string): Report {
 /** How long a throttle lasts if the service has named no time in the future. */
 const throttleMsDefault = 5_000;
 
-/** Returns the report of an attempt that was throttled. A scheduler that knows no throttles takes it for `RetryAfter`. */
+/** Returns the report of a throttled attempt. A scheduler that knows no throttles takes it for `RetryAfter`. */
 export function throttleReport(error: string, delayMs: number, budget = ''): Report {
   const retryAfterMs = delayMs > 0 ? Math.min(Math.ceil(delayMs), retryDelayMsMax) : throttleMsDefault;
   return { outcome: taskd.Outcome.OUTCOME_FAILED, error: error.slice(0, errorTextMax), retryAfterMs, throttle: budget };

@@ -26,8 +26,8 @@ shareClass('RetryAfter', RetryAfter);
 
 /**
  * Throw this in a processor or a step if a service says "not now". It uses no attempt, and no try of the step. For
- * `delayMs`, no worker starts a run that uses the budget `name`, which must be one of this run's. Without a name, that
- * holds for the runs with this run's key, or else with its processor.
+ * `delayMs`, no worker starts this run, or one that uses the budget `name`. Without a name, that holds for the runs
+ * with this run's key, or else with its processor. If the app has no such budget, the attempt fails.
  *
  * A delay above 7 days becomes 7 days. NaN, 0 or less, as from a missing header, becomes 5 s. The code around a step
  * doesn't get this error: the run leaves the worker, and calls the step's function again later. An error that has a

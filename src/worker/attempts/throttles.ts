@@ -4,17 +4,6 @@
  */
 import { LeasePhase } from '../lease-core.js';
 import type { Attempt } from './attempt.js';
-import type { Report } from './report.js';
-import { errorTextMax } from './run-error.js';
-
-/** Returns an ordinary failure if the report throttles a budget that its run doesn't use. */
-export function checkedThrottle(report: Report, { budgets = [] }: Attempt): Report {
-  const { throttle, error } = report;
-  if (!throttle || budgets.includes(throttle)) return report;
-  const used = budgets.length === 0 ? 'none' : budgets.join(', ');
-  const problem = `Throttled names the budget "${throttle}", but the run uses ${used}: submit the run with that budget in uses, or omit the name`;
-  return { ...report, throttle: null, error: `${problem}\n${error}`.slice(0, errorTextMax) };
-}
 
 /** The throttles that a worker has reported, until their reports are acknowledged. */
 export class OwnThrottles {

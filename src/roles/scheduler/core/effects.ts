@@ -3,6 +3,7 @@ import type { StoredRecord } from '../../../storage/batch/record.js';
 import { externalIdOf } from './dispatch/external-ids.js';
 import type { LeaseNote } from './dispatch/lease-notes.js';
 import { isSuspect } from './dispatch/ready-queue.js';
+import { heldBy } from './dispatch/route.js';
 import type { Session } from './dispatch/session.js';
 import { noBytes } from './hot-records.js';
 import type { Replayer } from './replayer.js';
@@ -118,7 +119,7 @@ export interface DispatchEffect {
   readonly alone: boolean | null;
   /** The attempt must not start after this time, on the owner's monotonic clock. */
   readonly startByMs: number | null;
-  /** The names of the budgets that the run uses. */
+  /** See `Dispatch.budgets`. */
   readonly budgets: string[] | null;
   /** The submitter's trace context, or empty. */
   readonly traceparent: string;
@@ -184,7 +185,7 @@ export function dispatchOf(state: ShardState, row: number, session: Session): Di
     startByMs: state.deadlines.startByMs(row),
     traceparent: state.traces.of(runs.id.get(row)),
     links,
-    budgets: queues.of(row).route?.budgets?.slice() ?? null,
+    budgets: heldBy(queues.of(row).route)?.slice() ?? null,
     arguments: state.argumentsOf(row),
     argumentsAt: runs.argumentsAt(row),
   };

@@ -339,8 +339,8 @@ export class Owner implements Observer {
   }
 
   /**
-   * Dispatches a run once its lease is on disk. If a control or a throttle has overtaken the lease, or the worker has no
-   * usable session, queues a LeaseReturned.
+   * Dispatches a run once its lease is on disk. If a control or a throttle has overtaken the lease, or the worker has
+   * no usable session, queues a LeaseReturned.
    */
   #leased(row: number, picked: Session, isOvertaken: boolean): void {
     if (isOvertaken || this.#state.throttles.holds(row) || !this.#canRead(row, picked)) {

@@ -1,4 +1,5 @@
 import { sameBytes } from '../../../base/bytes.js';
+import { nameLengthMax } from '../../../base/limits.js';
 import type { LabelList } from '../../../model/labels.js';
 import { taskd } from '../../../net/wire/generated/messages.js';
 import { BatchClass } from '../../../storage/batch/header.js';
@@ -71,6 +72,8 @@ export interface ShardCoreOptions {
   readonly pickers?: PickerSource;
   /** If omitted, only the limits stored in this shard's own log apply. */
   readonly allowance?: Allowance;
+  /** True if the app's home shard may have the budget. If omitted, only the budgets of this shard exist. */
+  readonly hasBudget?: ((appId: number, name: string) => boolean) | undefined;
 }
 
 /**
@@ -121,6 +124,7 @@ export class ShardCore {
   readonly memory: ShardMemory;
   /** For a test server. */
   readonly skips: TimeSkips;
+  readonly #hasBudget: ShardCoreOptions['hasBudget'];
   readonly #writer: HotWriter = new HotWriter();
   /** The nonce of the Acquire record that this process is appending. Cleared when that record is read back. */
   #nonce: Uint8Array | undefined;
@@ -132,6 +136,7 @@ export class ShardCore {
     const { allowance = () => Number.POSITIVE_INFINITY } = options;
     this.#owner = new Owner(this.#state, this.#effects, options.pickers ?? (() => undefined), allowance);
     this.#state.observer = this.#owner;
+    this.#hasBudget = options.hasBudget;
     this.#replayer = new Replayer(this.#state);
     const planner = new JobPlanner(options.planner, this.#state);
     const dependencies = new Dependencies(options.directory ?? { nameOf: () => '', find: () => undefined });
@@ -393,12 +398,21 @@ export class ShardCore {
     const records: NewRecord[] = [];
     const session = this.#owner.sessions.find(sessionId);
     if (session === undefined) return records;
-    for (const report of reports) {
+    for (const given of reports) {
+      const report = given.throttle ? this.#checkedThrottle(session.info.appId, given) : given;
       if (this.#owner.takeReport(session, report)) {
         records.push({ type: RecordType.RUN_REPORT, value: this.#writer.workerReport(report) });
       }
     }
     return records;
+  }
+
+  /** Returns an ordinary failure with the same delay if the report throttles an unknown budget. */
+  #checkedThrottle(appId: number, report: Report): Report {
+    const name = report.throttle!;
+    if (this.#state.queues.apps.get(appId)?.budgets.has(name) || this.#hasBudget?.(appId, name)) return report;
+    const problem = `Throttled names the budget "${name.slice(0, nameLengthMax)}", which the app doesn't have`;
+    return { ...report, throttle: null, error: `${problem}: create it, or omit the name\n${report.error ?? ''}` };
   }
 
   /** Takes back runs that the worker hasn't started. The next `decide` ends their leases, and counts no attempt. */

@@ -75,6 +75,8 @@ export interface SchedulerProcess {
   readonly relay: { turn(driver: ShardDriver): void };
   /** Returns how many leases the owner of `shard` is allowed to grant for the app now. See `SharedLimits.allowance`. */
   readonly allowance: (shard: number, appId: number) => number;
+  /** See `ShardCoreOptions.hasBudget`. */
+  readonly hasBudget?: (appId: number, name: string) => boolean;
   /** See `MemoryWatch`. */
   readonly memory?: { readonly isCritical: boolean; check(): void; admit(newRuns: () => number): void } | undefined;
   /** See `ShardCoreOptions.argumentsBytesMax`. */
@@ -156,6 +158,7 @@ export class ShardDriver {
       endedRunsMax: owner.endedRunsMax,
       argumentsBytesMax: owner.argumentsBytesMax,
       directory: owner.jobs,
+      hasBudget: owner.hasBudget,
       allowance: (appId) => owner.allowance(shard, appId),
       pickers: (name) => (pickerNames().includes(name) ? pickerNamed(name, runtime) : undefined),
     });

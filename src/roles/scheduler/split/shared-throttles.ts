@@ -1,9 +1,10 @@
 /**
- * Carries the throttle of a processor from the shard in which a run has reported it to the other shards of a split app.
- * Runs with a key or a budget are all in the home shard, so other throttles need no copy.
+ * Carries the throttle of a processor or a budget from the shard in which a run has reported it to the other shards of
+ * a split app. Runs with a key are all in the home shard, so a key's throttle needs no copy.
  *
- * The owner of each shard compares it with the others, and writes a ThrottleCopy for each report that it has not copied.
- * A copy is not copied again, and each shard ends its own throttle. A new owner copies again, which does no harm.
+ * The owner of each shard compares it with the others, and writes a ThrottleCopy for each report that it has not
+ * copied. A copy is not copied again, and each shard ends its own throttle. A new owner copies again, which does no
+ * harm.
  */
 import { replayRulesBudgets } from '../../../model/replay-rules.js';
 import { taskd } from '../../../net/wire/generated/messages.js';
@@ -47,17 +48,17 @@ export class SharedThrottles {
   }
 
   #copy(from: ShardDriver, to: ShardDriver, appId: number): void {
-    const throttles = from.core.throttles.ofProcessors(appId);
+    const throttles = from.core.throttles.ofApp(appId);
     if (throttles === undefined || from.state === 'reading') return;
     if (to.state !== 'active' || to.core.rules < replayRulesBudgets) return;
-    for (const throttle of throttles.values()) {
+    for (const throttle of [...throttles.processor.values(), ...throttles.budget.values()]) {
       if (!this.#copies.has(throttle)) this.#copies.set(throttle, []);
       const copy = (this.#copies.get(throttle)![to.shard] ??= { token: 0, isWriting: false });
-      const { name: processor, token } = throttle;
+      const { scope, name, token } = throttle;
       const leftMs = from.core.throttles.leftMs(throttle);
       if (copy.token === token || copy.isWriting || leftMs === 0) continue;
       const { epoch } = to.core;
-      const value = taskd.ThrottleCopy.encode({ epoch, appId, processor, leftMs }).finish();
+      const value = taskd.ThrottleCopy.encode({ epoch, appId, isBudget: scope === 'budget', name, leftMs }).finish();
       copy.isWriting = true;
       to.log.append([{ type: taskd.RecordType.THROTTLE_COPY, value }], BatchClass.OWNER, [to.log, from.log]).then(
         () => {

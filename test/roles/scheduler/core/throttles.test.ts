@@ -98,6 +98,18 @@ t.test('a budget is held for all keys, and its runs keep nothing of their other 
   t.same([before, after!.sort((a, b) => a - b)], [[], [lease.run, both]]);
 });
 
+t.test('a run that throttles a budget without using it waits too, and takes nothing of it', async (t) => {
+  const h = withBudgets('ai');
+  const lease = h.start();
+  throttle(h, lease, 3_000, 'ai');
+  const users = ['a', 'b'].map((key) => h.client(encode.submit(using(key, 'ai'))));
+  h.end(h.start(), Outcome.OUTCOME_SUCCEEDED);
+  t.match(reasonOf(h, lease.run), { code: 'budgetThrottled', budget: 'ai' });
+  t.equal(Math.min(...[...h.core.facts.queues()].map(({ oldestDueMs }) => oldestDueMs)), lease.dueMs);
+  const [before, after] = startsAround(h, h.session, 3_000);
+  t.same([before, after!.sort((a, b) => a - b)], [[], [lease.run, ...users]]);
+});
+
 t.test('a throttled key does not hold up a budget', async (t) => {
   const h = withBudgets('ai');
   const lease = h.start(using('a', 'ai'));
@@ -289,7 +301,7 @@ t.test('a held suspect does not block the suspects of other keys', async (t) => 
   t.equal(suspect('b').links?.key, 'b');
 });
 
-t.test('the report is a RetryAfter under older rules, and for a budget that the run does not use', async (t) => {
+t.test('the report is a RetryAfter under older rules, and for an unknown budget', async (t) => {
   for (const [rules, budget] of [
     [replayRulesBudgets - 1, ''],
     [replayRulesBudgets, 'mail'],

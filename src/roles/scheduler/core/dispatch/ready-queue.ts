@@ -9,7 +9,7 @@ import { RateWindow } from '../runs/rate-window.js';
 import { RunList } from '../runs/run-list.js';
 import { Place, type RunTable } from '../runs/run-table.js';
 import type { Pauses } from './pauses.js';
-import { type Route, withBudgets, withSteps } from './route.js';
+import { heldBy, type Route, withBudgets, withSteps, withThrottledBudget } from './route.js';
 import type { AppThrottles } from './throttle.js';
 
 const { RunState } = taskd;
@@ -193,7 +193,7 @@ export class ReadyQueue {
   get isClosed(): boolean {
     const { throttles } = this.app;
     if (throttles?.processor.has(this.processor)) return true;
-    if (throttles !== undefined && this.route?.budgets?.some((name) => throttles.budget.has(name))) return true;
+    if (throttles !== undefined && heldBy(this.route)?.some((name) => throttles.budget.has(name))) return true;
     return this.isPaused;
   }
 
@@ -475,6 +475,12 @@ export class ReadyQueues {
   /** Gives the run the queue for the budgets of its policy. The run must not be in a queue. */
   routeBudgets(row: number): void {
     this.#reroute(row, withBudgets(this.of(row).route, this.#runs.policyOf(row)!));
+  }
+
+  /** Gives the run a queue that the budget's throttle holds. The run must not be leased or in a queue. */
+  routeThrottled(row: number, budget: string): void {
+    const { route } = this.of(row);
+    if (!heldBy(route)?.includes(budget)) this.#reroute(row, withThrottledBudget(route, budget));
   }
 
   #reroute(row: number, route: Route | undefined): void {

@@ -1,6 +1,6 @@
 /**
- * Makes a *control* hold at the workers. A control is a pause, or stricter limits of an app, a job or a budget. It *outdates* the
- * leases that were granted without it.
+ * Makes a *control* hold at the workers. A control is a pause, or stricter limits of an app, a job or a budget. It
+ * *outdates* the leases that were granted without it.
  *
  * Only the worker knows which of its runs have started, so the owner *recalls* its session: it pushes `not_owner`.
  * Workers of every release then stop starting runs, open a new session, and claim the attempts that are running. So a

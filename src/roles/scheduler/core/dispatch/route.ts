@@ -24,6 +24,8 @@ export interface Route {
   readonly steps?: 'stored' | 'resumed' | undefined;
   /** The names of the budgets that the runs use, sorted. Undefined if they use none. See budgets/budget-turns.ts. */
   readonly budgets?: readonly string[] | undefined;
+  /** A budget that the runs don't use, but have throttled. They wait while it is throttled, and take nothing of it. */
+  readonly throttledBudget?: string | undefined;
 }
 
 export function stepsRouteOf(journal: Journal | undefined): Route['steps'] {
@@ -41,12 +43,25 @@ export function withBudgets(route: Route | undefined, policy: taskd.RunPolicy): 
   return normalized({ ...route, budgets: budgetsOf(policy) });
 }
 
+export function withThrottledBudget(route: Route | undefined, throttledBudget: string): Route | undefined {
+  return normalized({ ...route, throttledBudget });
+}
+
+/** The names of the budgets whose throttles hold the runs. Undefined if there are none. */
+export function heldBy(route: Route | undefined): readonly string[] | undefined {
+  return route?.throttledBudget === undefined ? route?.budgets : [...(route.budgets ?? []), route.throttledBudget];
+}
+
 /** A queue is identified by the JSON of its route, so the fields must always have the same order. */
 function normalized(route: Partial<Route>): Route | undefined {
-  const { strategy = '', tags = [], worker = '', zone = '', bucket = 0, steps, budgets } = route;
+  const { strategy = '', tags = [], worker = '', zone = '', bucket = 0, steps, budgets, throttledBudget } = route;
   const isPlain =
-    (steps ?? budgets) === undefined && strategy === '' && worker === '' && zone === '' && tags.length === 0;
-  return isPlain ? undefined : { strategy, tags, worker, zone, bucket, steps, budgets };
+    (steps ?? budgets ?? throttledBudget) === undefined &&
+    strategy === '' &&
+    worker === '' &&
+    zone === '' &&
+    tags.length === 0;
+  return isPlain ? undefined : { strategy, tags, worker, zone, bucket, steps, budgets, throttledBudget };
 }
 
 function budgetsOf({ uses }: taskd.RunPolicy): string[] | undefined {

@@ -34,9 +34,9 @@ export interface RunFact {
 
 /**
  * A summary of one ready queue. `ready` and `oldestDueMs` also include the runs that have left the queue but haven't
- * started, such as leased runs that wait at a worker (see `Starts.eachUnstarted`) and throttled ones.
- * An app has one or more ready queues
- * for each processor in use. Paused queues are left out, and `oldestDueMs` is never before the last resume.
+ * started, such as leased runs that wait at a worker (see `Starts.eachUnstarted`) and throttled ones. An app has one or
+ * more ready queues for each processor in use. Paused queues are left out, and `oldestDueMs` is never before the last
+ * resume.
  */
 export interface QueueFact {
   readonly appId: number;

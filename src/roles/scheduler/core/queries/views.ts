@@ -225,7 +225,10 @@ export class Views {
   app(
     appId: number,
   ):
-    | Pick<App, 'limits' | 'limitedAt' | 'pauses' | 'calendars' | 'isDeleted' | 'retention' | 'hasForgotten'>
+    | Pick<
+        App,
+        'limits' | 'limitedAt' | 'pauses' | 'budgets' | 'calendars' | 'isDeleted' | 'retention' | 'hasForgotten'
+      >
     | undefined {
     return this.#state.queues.apps.get(appId);
   }

@@ -6,9 +6,9 @@ import type { RunWaiting } from './run-waiting.js';
 const { RunState, StepKind } = taskd;
 
 /**
- * RunHurry: makes a run due that waits for its start time or for a retry, also of a step. If it is due, ends
- * the throttles that hold it. Returns why that is impossible, or ''. The answer doesn't depend on whether the owner has made the run READY, because the log
- * doesn't say so.
+ * RunHurry: makes a run due that waits for its start time or for a retry, also of a step. If it is due, ends the
+ * throttles that hold it. Returns why that is impossible, or ''. The answer doesn't depend on whether the owner has
+ * made the run READY, because the log doesn't say so.
  */
 export function hurry(state: ShardState, waiting: RunWaiting, run: number, appendMs: number): string {
   const { runs, journals, relations, deadlines, pastAttempts } = state;

@@ -502,12 +502,12 @@ export class RunMachine {
   }
 
   /**
-   * Puts the run back where it was before its lease, with its due time. Its next lease is a new start, for rates and for
-   * its deadline. A run with steps may have been at work for long, so it counts as due since its latest entry.
+   * Puts the run back where it was before its lease, with its due time. Its next lease is a new start, for rates and
+   * for its deadline. A run with steps may have been at work for long, so it counts as due since its latest entry.
    */
   #awaitThrottle(row: number, { value, offset }: StoredRecord, appendMs: number): void {
     const { runs, queues, journals, deadlines, traces } = this.#state;
-    const { knownEntries, error, traceparent } = this.report;
+    const { knownEntries, error, traceparent, throttle } = this.report;
     const journal = journals.of(row);
     if (journal !== undefined) journal.isResumed = false;
     if (journal?.length) {
@@ -521,6 +521,7 @@ export class RunMachine {
       deadlines.postpone(row, sinceMs);
     }
     this.#endLease(row);
+    if (throttle) queues.routeThrottled(row, throttle);
     deadlines.failed(row, value!.subarray(error.start, error.end));
     traces.add(runs.id.get(row), value!, traceparent);
     this.#state.pastAttempts.throttled(row, offset, appendMs);

@@ -1,8 +1,8 @@
 /**
  * A *throttle* holds back the runs of one budget, key or processor, because a service has said "not now".
  *
- * Only records change throttles: a RunReport or a ThrottleCopy begins or prolongs one, and a ThrottleEnded or a RunHurry
- * ends it. So replay reads no clock. The owner writes ThrottleEnded when its timer fires. That timer follows
+ * Only records change throttles: a RunReport or a ThrottleCopy begins or prolongs one, and a ThrottleEnded or a
+ * RunHurry ends it. So replay reads no clock. The owner writes ThrottleEnded when its timer fires. That timer follows
  * `LogClock.elapsedMs`, so setting a wall clock neither shortens nor prolongs a throttle.
  *
  * A held run is READY, and keeps its due time and its permit. To begin or end a throttle costs the same whatever the
@@ -13,6 +13,7 @@ import { retryDelayMsMax } from '../../../../model/job-definition.js';
 import type { taskd } from '../../../../net/wire/generated/messages.js';
 import { DueHeap } from '../../../../runtime/due-heap.js';
 import type { App, KeyLine, ReadyQueue, ReadyQueues } from '../dispatch/ready-queue.js';
+import { heldBy } from '../dispatch/route.js';
 import { AppThrottles, Throttle, type ThrottleScope } from '../dispatch/throttle.js';
 import { keyHash } from '../erasure/key-hash.js';
 import type { LogClock } from './rate-window.js';
@@ -31,10 +32,11 @@ interface ThrottleState {
   readonly observer: { throttled(throttle: Throttle): void };
 }
 
-/** A RunHurry has ended the throttle of a processor. */
+/** A RunHurry has ended the throttle of a processor or a budget. */
 export interface Hurried {
   readonly appId: number;
-  readonly processor: string;
+  readonly scope: ThrottleScope;
+  readonly name: string;
   readonly appendMs: number;
 }
 
@@ -55,11 +57,11 @@ export class Throttles {
 
   // Replay.
 
-  /** Applies `RunReport.throttle` for a leased run. Returns false if the run doesn't use the budget that it names. */
+  /** Applies `RunReport.throttle` for a leased run. Returns false if the app is deleted. */
   reported(row: number, budget: string, delayMs: number, offset: number): boolean {
     const { runs, queues } = this.#state;
-    const { app, processor, route } = queues.of(row);
-    if (app.isDeleted || (budget !== '' && !route?.budgets?.includes(budget))) return false;
+    const { app, processor } = queues.of(row);
+    if (app.isDeleted) return false;
     const key = this.#keyOf(row);
     const [scope, name]: [ThrottleScope, string] =
       budget !== '' ? ['budget', budget] : key === undefined ? ['processor', processor] : ['key', key];
@@ -67,8 +69,8 @@ export class Throttles {
     return true;
   }
 
-  copied({ appId, processor, leftMs }: taskd.ThrottleCopy, offset: number): boolean {
-    this.#prolong(this.#state.queues.app(appId), { scope: 'processor', name: processor }, leftMs, offset);
+  copied({ appId, isBudget, name, leftMs }: taskd.ThrottleCopy, offset: number): boolean {
+    this.#prolong(this.#state.queues.app(appId), { scope: isBudget ? 'budget' : 'processor', name }, leftMs, offset);
     return true;
   }
 
@@ -83,7 +85,7 @@ export class Throttles {
     const isHeld = this.holds(row);
     for (let throttle = this.#of(row); throttle !== undefined; throttle = this.#of(row)) {
       const { scope, appId, name } = throttle;
-      if (scope === 'processor') this.hurried.push({ appId, processor: name, appendMs: this.#state.appendMs });
+      if (scope !== 'key') this.hurried.push({ appId, scope, name, appendMs: this.#state.appendMs });
       this.#end(throttle);
     }
     return isHeld;
@@ -144,12 +146,12 @@ export class Throttles {
   covers({ appId, scope, name }: Throttle, row: number): boolean {
     const queue = this.#state.queues.of(row);
     if (queue.app.id !== appId) return false;
-    if (scope === 'budget') return queue.route?.budgets?.includes(name) === true;
+    if (scope === 'budget') return heldBy(queue.route)?.includes(name) === true;
     return name === (scope === 'key' ? this.#keyOf(row) : queue.processor);
   }
 
-  ofProcessors(appId: number): ReadonlyMap<string, Throttle> | undefined {
-    return this.#state.queues.apps.get(appId)?.throttles?.processor;
+  ofApp(appId: number): AppThrottles | undefined {
+    return this.#state.queues.apps.get(appId)?.throttles;
   }
 
   /** How much of the throttle's time is left, by the log's clock. */
@@ -194,7 +196,7 @@ export class Throttles {
     const { app, processor, route } = this.#state.queues.of(row);
     if (app.throttles === undefined) return undefined;
     const found = [app.throttles.processor.get(processor), this.#ofKey(row)];
-    for (const name of route?.budgets ?? []) found.push(app.throttles.budget.get(name));
+    for (const name of heldBy(route) ?? []) found.push(app.throttles.budget.get(name));
     return found.reduce((a, b) => ((b?.untilMs ?? 0) > (a?.untilMs ?? 0) ? b : a));
   }
 
@@ -227,7 +229,7 @@ export class Throttles {
     this.#timers = undefined;
   }
 
-  /** Checks a run in a ready queue, just before its lease. If its key is throttled, holds its line and returns false. */
+  /** Checks a queued run just before its lease. If its key is throttled, holds its line and returns false. */
   mayLease(row: number): boolean {
     const throttle = this.#byVersion.size === 0 ? undefined : this.#ofKey(row);
     if (throttle === undefined) return true;
@@ -249,8 +251,8 @@ export class Throttles {
   }
 
   /** Makes a throttle due now, because an operator has ended it in another shard. */
-  expire({ appId, processor, appendMs }: Hurried): void {
-    const throttle = this.ofProcessors(appId)?.get(processor);
+  expire({ appId, scope, name, appendMs }: Hurried): void {
+    const throttle = this.ofApp(appId)?.[scope].get(name);
     if (throttle !== undefined && throttle.sinceMs <= appendMs) this.#setTimer(throttle, 0);
   }
 
