@@ -44,7 +44,7 @@ export interface NewLog {
 /** Something that a repair could not keep as it was. */
 export interface Loss {
   /** `jobs` stands for all jobs that a gap may have changed. */
-  readonly kind: 'job' | 'jobs' | 'run' | 'app' | 'topic' | 'group' | 'artifact' | 'file' | 'records';
+  readonly kind: 'job' | 'jobs' | 'run' | 'app' | 'budget' | 'topic' | 'group' | 'artifact' | 'file' | 'records';
   readonly name: string;
   /** What has become of it, and what the operator can do. */
   readonly effect: string;

@@ -445,7 +445,7 @@ export class Execution {
     void this.#link.awaitsInStep?.(ids).then(() => {
       const call = calls.find((each) => this.#unsettled.has(each));
       if (call === undefined || ids.join() !== this.#callsInSteps) return;
-      const problem = `the function of a step awaits call "${call.name}", so this run keeps the slot that its child needs`;
+      const problem = `the function of a step awaits call "${call.name}", so this run keeps the slot or budget that its child needs`;
       this.#break(new Error(`${problem}: await the call in the processor, before the step`));
     });
   }

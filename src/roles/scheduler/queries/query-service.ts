@@ -350,7 +350,7 @@ const noSuchRun = (): TaskdError => new TaskdError(ErrorCode.NOT_FOUND, 'the app
 
 /** Returns the run that the record at `offset` has created, repeated or updated, or the reason why there is none. */
 function runOfRecord(
-  { core: { views } }: ShardDriver,
+  { shard, core: { views } }: ShardDriver,
   appId: number,
   offset: number,
 ): taskd.IFindRunResponse | TaskdError {
@@ -358,7 +358,12 @@ function runOfRecord(
   if (verdict?.accepted === false) return refusalOf(verdict);
   const run = views.original(offset);
   if (run !== offset) return { run, isUpdate: views.isUpdate(offset) };
-  return views.appOf(run) === appId ? { run } : noSuchRun();
+  if (views.appOf(run) !== appId) return noSuchRun();
+  if (!views.mayLackVerdict(offset) || !views.isRefused(run)) return { run };
+  return new TaskdError(
+    ErrorCode.INVALID,
+    `the scheduler has refused the run ${formatRunId(shard, run)}: read its error`,
+  );
 }
 
 /** Adds results and errors to the parts. Returns only as many parts as fit into a page. */

@@ -63,6 +63,7 @@ export class Bridges {
     const state = this.#state;
     this.gaps.push(gap);
     this.leasedRuns.clear();
+    state.budgets.mayLackRecords = true;
     if (state.ownership.generation === 0) state.rules = replayRulesNewest;
     state.ownership.epoch = Math.max(0, state.ownership.epoch);
     for (const job of [...state.jobs.proposed]) while (job.proposals.length > 0) this.#answer(job);

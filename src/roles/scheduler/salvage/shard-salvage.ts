@@ -49,6 +49,7 @@ const effects = {
   outdatedJob: 'has lost a change, and may have an earlier definition: put it again',
   recoveredJob: 'was recovered from a copy that may be outdated or deleted, and is paused: check it, then resume it',
   unsureJob: 'may have fired in the lost records, and fires again for the same time or input, even with one attempt',
+  lostBudget: 'is lost: put it again. Until then, the runs that use it wait',
   unlistedJobs:
     'that were put or changed at these times may be lost or outdated, even if this list does not name them. Put them ' +
     'again, for example with taskctl jobs put --file',
@@ -224,6 +225,7 @@ export class ShardSalvage {
       for (const id of fired) bridges.lostRuns.add(id);
     }
     for (const each of bridges.outdatedJobs.keys()) if (each.isInForce) job(each, effects.outdatedJob);
+    for (const name of this.#lostBudgets(appName)) losses.push({ kind: 'budget', name, effect: effects.lostBudget });
     for (const each of this.#recoveredJobs) job(each, effects.recoveredJob);
     for (const each of this.#unsureJobs) job(each, effects.unsureJob);
     for (const id of this.#endings.keys()) if (isLost(bridges, id) && runs.find(id) === 0) bridges.lostRuns.add(id);
@@ -239,6 +241,22 @@ export class ShardSalvage {
       losses.push({ kind: 'records', name, effect: effects.lostRecords, ...this.#times[i]! });
     });
     return losses;
+  }
+
+  /** The names of the budgets that jobs or unfinished runs use, but that the state lacks. */
+  #lostBudgets(appName: (appId: number) => string): Set<string> {
+    const { runs, queues, jobs } = this.#state;
+    const lost = new Set<string>();
+    const check = (appId: number, policy: taskd.RunPolicy.$Properties | null | undefined): void => {
+      for (const { name } of policy?.uses ?? []) {
+        if (!queues.app(appId).budgets.has(name!)) lost.add(`${appName(appId)}/${name}`);
+      }
+    };
+    for (const job of jobs.all()) if (job.isInForce) check(job.appId, job.put!.policy);
+    runs.each((row) => {
+      if (runs.isLive(row)) check(queues.of(row).app.id, runs.policyOf(row));
+    });
+    return lost;
   }
 
   async #replay(nowMs: number): Promise<void> {

@@ -5,13 +5,18 @@ import type { ShardDriver } from '../shard/shard-driver.js';
 /** The need for a place can arise in any shard of an app. Polling for it costs the other runs nothing. */
 const checkMs = 50;
 
-/** Watches the places in the concurrency limits of apps, over all shards, so that lingering runs can give theirs up. */
+interface Watcher {
+  readonly isBudgetNeeded: () => boolean;
+  readonly needed: () => void;
+}
+
+/** Watches the places in the concurrency limits of apps, over all shards, and of budgets, so that lingering runs can give theirs up. */
 export class AppPlaces {
   readonly #clock: Clock;
   readonly #apps: AppDirectory;
   readonly #drivers: readonly ShardDriver[];
   /** By app id. */
-  readonly #watchers = new Map<number, Set<() => void>>();
+  readonly #watchers = new Map<number, Set<Watcher>>();
   #timer: Timer | undefined;
 
   constructor(clock: Clock, apps: AppDirectory, drivers: readonly ShardDriver[]) {
@@ -30,13 +35,13 @@ export class AppPlaces {
     return leases >= limit && cores.some(({ slots }) => slots.hasStartable(appId));
   }
 
-  /** Calls `needed` whenever a check finds `areNeeded`. Returns a function that stops that. */
-  watch(appId: number, needed: () => void): () => void {
+  /** Calls `needed` whenever a check finds `areNeeded` or `isBudgetNeeded`. Returns a function that stops that. */
+  watch(appId: number, watcher: Watcher): () => void {
     const watchers = this.#watchers.get(appId) ?? new Set();
-    this.#watchers.set(appId, watchers.add(needed));
+    this.#watchers.set(appId, watchers.add(watcher));
     this.#timer ??= this.#clock.timer(checkMs, this.#check);
     return () => {
-      if (watchers.delete(needed) && watchers.size === 0) this.#watchers.delete(appId);
+      if (watchers.delete(watcher) && watchers.size === 0) this.#watchers.delete(appId);
       if (this.#watchers.size > 0) return;
       this.#timer?.cancel();
       this.#timer = undefined;
@@ -45,6 +50,9 @@ export class AppPlaces {
 
   readonly #check = (): void => {
     this.#timer = this.#clock.timer(checkMs, this.#check);
-    for (const [appId, watchers] of this.#watchers) if (this.areNeeded(appId)) for (const needed of watchers) needed();
+    for (const [appId, watchers] of this.#watchers) {
+      const areNeeded = this.areNeeded(appId);
+      for (const { isBudgetNeeded, needed } of watchers) if (areNeeded || isBudgetNeeded()) needed();
+    }
   };
 }

@@ -36,7 +36,8 @@ export class StepReader {
   }
 
   read(driver: ShardDriver, request: taskd.ReadStepsRequest, call: ReadCall): void {
-    const isNeeded = ({ appId }: JournalView): boolean => request.holdsPlace && this.#places.areNeeded(appId);
+    const isNeeded = ({ appId, run }: JournalView): boolean =>
+      request.holdsPlace && (this.#places.areNeeded(appId) || driver.core.slots.isBudgetNeeded(run));
     const answer = (view: JournalView): void => {
       const need = view.entries.length === 0 && isNeeded(view) ? { isPlaceNeeded: true } : undefined;
       this.#page(driver, request, view).then(
@@ -76,7 +77,8 @@ export class StepReader {
     };
     const timer = this.#clock.timer(Math.min(waitMsMax, Math.max(0, waitShare * call.remainingMs())), () => done());
     stops.push(() => timer.cancel());
-    if (holdsPlace) stops.push(this.#places.watch(appId, done));
+    const isBudgetNeeded = (): boolean => driver.core.slots.isBudgetNeeded(run);
+    if (holdsPlace) stops.push(this.#places.watch(appId, { isBudgetNeeded, needed: done }));
     stops.push(driver.waiters.awaitStepped(run, { done }));
     forgetOnCancel(call, forget);
     driver.core.watchJournal(run);

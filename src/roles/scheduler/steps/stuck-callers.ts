@@ -3,6 +3,7 @@
  * assumes that all callers are stuck. It then removes each one that awaits a child that could still end, until there
  * is none. Whatever this process can't see counts as able to end.
  */
+import type { Budget, Charge } from '../core/budgets/budget.js';
 import type { ReadyQueue } from '../core/dispatch/ready-queue.js';
 import type { SessionInfo } from '../core/dispatch/session.js';
 import type { Needs, RunAddress, SlotFacts, Taker } from '../core/queries/slot-facts.js';
@@ -41,6 +42,8 @@ class Standstill {
   readonly #callers = new Set<string>();
   /** The number of callers by app, by app and worker, and by app, worker and processor. */
   readonly #counts = new Map<string, number>();
+  /** What the callers hold of each budget. */
+  readonly #costs = new Map<Budget, number>();
   readonly #workers = new Map<ReadyQueue, Taker[]>();
 
   constructor(shards: Shards, callers: readonly Caller[]) {
@@ -48,7 +51,9 @@ class Standstill {
     for (const caller of callers) {
       this.#callers.add(`${caller.shard}:${caller.run}`);
       const { appId, workerId } = caller.worker;
-      const { processor } = shards.at(caller.shard)!.needs(caller)!.queue;
+      const { queue, charges } = shards.at(caller.shard)!.needs(caller)!;
+      const { processor } = queue;
+      for (const { budget, cost } of charges) this.#costs.set(budget, (this.#costs.get(budget) ?? 0) + cost);
       for (const key of [`${appId}`, `${appId} ${workerId}`, `${appId} ${workerId} ${processor}`]) {
         this.#counts.set(key, (this.#counts.get(key) ?? 0) + 1);
       }
@@ -69,7 +74,8 @@ class Standstill {
     return runs.length > 0;
   }
 
-  #hasNoRoom({ queue, lease }: Needs): boolean {
+  #hasNoRoom({ queue, lease, charges }: Needs): boolean {
+    if (lease === undefined && charges.some((charge) => this.#exhausts(charge))) return true;
     const home = this.#shards.homeOf(queue.app.id);
     if (home === undefined) return false;
     if (lease === undefined && this.#fills(`${queue.app.id}`, home.concurrency(queue.app.id))) return true;
@@ -86,6 +92,11 @@ class Standstill {
   #isFull({ appId, workerId, slots, processors, processorSlots }: SessionInfo, { processor }: ReadyQueue): boolean {
     const poolSlots = processorSlots?.[processors.indexOf(processor)];
     return this.#fills(`${appId} ${workerId}`, slots) || this.#fills(`${appId} ${workerId} ${processor}`, poolSlots);
+  }
+
+  #exhausts({ budget, cost }: Charge): boolean {
+    const held = this.#costs.get(budget);
+    return held !== undefined && budget.concurrency > 0 && held + cost > budget.concurrency;
   }
 
   #fills(key: string, limit = 0): boolean {

@@ -208,6 +208,18 @@ t.test('an ordered run whose end is lost does not run again after the later runs
   t.ok(losses.includes(`0:${first} has ended`));
 });
 
+t.test('the runs of a lost budget keep their results, or wait for it', async (t) => {
+  const log = begun();
+  const put = log.add(RecordType.BUDGET_PUT, taskd.BudgetPut, { appId, name: 'api', limits: { concurrency: 1 } });
+  const submit = { appId, processor: 'p', policy: { uses: [{ name: 'api', cost: 1 }] } };
+  const [done, waiting] = [1, 2].map(() => log.add(RecordType.RUN_SUBMIT, taskd.RunSubmit, submit));
+  log.report(done!, log.lease(done!));
+  const { core, losses } = await log.repair(put);
+  t.equal(core.views.stateOf(done!), RunState.SUCCEEDED);
+  t.match(core.views.run(waiting!)!.waitReason, { code: 'budgetMissing' });
+  t.same(losses, ['app/api is lost']);
+});
+
 t.test('a job keeps firing after its lost answer, fire or change', async (t) => {
   const log = begun();
   const [job, answer] = log.put('hourly');

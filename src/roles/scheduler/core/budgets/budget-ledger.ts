@@ -27,6 +27,8 @@ interface LedgerState {
 const noUses: readonly taskd.Use[] = [];
 
 export class BudgetLedger {
+  /** Set by the repair of a log with gaps. A lost BudgetPut may have allowed a run, so `problem` then finds none. */
+  mayLackRecords = false;
   readonly #state: LedgerState;
   /** The charges of the leases that the owner has decided but not read back, by run id. */
   readonly #granted = new Map<number, readonly Charge[]>();
@@ -53,15 +55,32 @@ export class BudgetLedger {
 
   /** What the run's next lease takes. Leaves out budgets that don't exist: see `misfit`. */
   chargesOf(row: number): Charge[] {
-    const { queues, journals } = this.#state;
-    const { budgets } = queues.of(row).app;
-    const paysRate = !journals.isResumed(row);
+    const { budgets } = this.#state.queues.of(row).app;
+    const paysRate = this.#paysRate(row);
     const charges: Charge[] = [];
     for (const { name, cost } of this.usesOf(row)) {
       const budget = budgets.get(name);
       if (budget !== undefined) charges.push({ budget, cost, rateCost: paysRate && budget.rate ? cost : 0 });
     }
     return charges;
+  }
+
+  /** Returns why the app's budgets don't allow a new run or job with this policy, or ''. */
+  problem({ budgets }: App, policy: taskd.RunPolicy.$Properties | null | undefined): string {
+    if (this.mayLackRecords) return '';
+    for (const { name, cost } of (policy?.uses ?? noUses) as readonly taskd.Use[]) {
+      const budget = budgets.get(name);
+      if (budget === undefined) return `the app has no budget "${name}": create it first, or remove it from uses`;
+      const exceeded = budget.exceededBy({ budget, cost, rateCost: cost });
+      if (exceeded === undefined) continue;
+      const { rate, concurrency } = budget;
+      const limit =
+        exceeded === 'rate' ? `rate of ${rate!.count} per ${rate!.perMs} ms` : `concurrency of ${concurrency}`;
+      const problem = `the cost ${cost} for the budget "${name}" is above its ${limit}: lower the cost, or raise the budget`;
+      if (rate === undefined || concurrency === 0) return problem;
+      return `${problem}. A cost counts against both limits, so use two budgets for two units, such as tokens and requests`;
+    }
+    return '';
   }
 
   /** Says why the run can't get a lease until one of its budgets is created or raised. */
@@ -117,7 +136,10 @@ export class BudgetLedger {
   /** Gives back the rate of a lease whose attempt never started. Call this before `leaseEnded`. */
   refund(row: number): void {
     const isUnstarted = this.#unstarted.delete(row);
-    for (const { budget, rateCost } of this.#held.get(row) ?? []) {
+    const charges = this.#held.get(row);
+    // A checkpoint restores its leases before the journals, which tell whether a lease has paid.
+    if (charges === undefined || !(isUnstarted || this.#paysRate(row))) return;
+    for (const { budget, rateCost } of charges) {
       if (isUnstarted) budget.starting -= rateCost;
       else budget.window.remove(rateCost, this.#state.runs.started.get(row));
     }
@@ -136,6 +158,10 @@ export class BudgetLedger {
     for (const row of this.#unstarted) this.#started(row);
   }
 
+  #paysRate(row: number): boolean {
+    return !this.#state.journals.isResumed(row);
+  }
+
   #started(row: number): void {
     const nowMs = Math.ceil(this.#state.logClock.nowMs);
     this.#unstarted.delete(row);
@@ -151,21 +177,4 @@ function count(charges: readonly Charge[], sign: 1 | -1): void {
     budget.inUse += sign * cost;
     budget.starting += sign * rateCost;
   }
-}
-
-/** Returns why the app's budgets don't allow a new run or job with this policy, or ''. */
-export function budgetsProblem({ budgets }: App, policy: taskd.RunPolicy.$Properties | null | undefined): string {
-  for (const { name, cost } of (policy?.uses ?? noUses) as readonly taskd.Use[]) {
-    const budget = budgets.get(name);
-    if (budget === undefined) return `the app has no budget "${name}": create it first, or remove it from uses`;
-    const exceeded = budget.exceededBy({ budget, cost, rateCost: cost });
-    if (exceeded === undefined) continue;
-    const { rate, concurrency } = budget;
-    const limit =
-      exceeded === 'rate' ? `rate of ${rate!.count} per ${rate!.perMs} ms` : `concurrency of ${concurrency}`;
-    const problem = `the cost ${cost} for the budget "${name}" is above its ${limit}: lower the cost, or raise the budget`;
-    if (rate === undefined || concurrency === 0) return problem;
-    return `${problem}. A cost counts against both limits, so use two budgets for two units, such as tokens and requests`;
-  }
-  return '';
 }

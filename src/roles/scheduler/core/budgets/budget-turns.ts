@@ -155,8 +155,9 @@ export class BudgetTurns {
   isAwaited(row: number): boolean {
     const { queues, budgets } = this.#state;
     const kept = this.#lines.get(queues.of(row).app)?.kept;
+    if (kept === undefined) return false;
     return budgets.chargesOf(row).some(({ budget }) => {
-      const wanted = kept?.get(budget)?.concurrency ?? 0;
+      const wanted = kept.get(budget)?.concurrency ?? 0;
       return wanted > 0 && budget.concurrency > 0 && budget.inUse + wanted > budget.concurrency;
     });
   }

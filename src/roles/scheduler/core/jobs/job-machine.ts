@@ -235,10 +235,6 @@ export class JobMachine {
 
   #putInForce(job: Job, put: taskd.JobPut, version: number): void {
     const { jobs, queues, specs, runs } = this.#state;
-    // A client that doesn't know budgets must not take the job out of them.
-    const uses = job.isInForce ? job.put!.policy?.uses : undefined;
-    if (uses?.length && !put.knowsLabels && !put.policy?.uses?.length)
-      put.policy = new taskd.RunPolicy({ ...put.policy, uses });
     const policy = put.policy == null ? noBytes : encodedWithoutLabels(put.policy);
     const runPolicy = policy.length === 0 ? 0 : runs.policies.intern(policy, 0, policy.length, 1);
     const queue = queues.internName(job.appId, put.processor, put.argumentsArtifact !== '');

@@ -8,7 +8,6 @@ import { aboutProblem, jobPolicyProblem, runPolicyProblem } from '../../../../mo
 import { replayRulesErasure } from '../../../../model/replay-rules.js';
 import { taskd } from '../../../../net/wire/generated/messages.js';
 import { type CronDialect as DialectName, planCron } from '../../../../timer/cron-plan.js';
-import { budgetsProblem } from '../budgets/budget-ledger.js';
 import { runSpec } from '../runs/retry-policy.js';
 import type { ShardState } from '../shard-state.js';
 import { isSameSchedule, jobPolicyOf, remembering, type Schedule, scheduleOf } from './job-schedule.js';
@@ -276,7 +275,7 @@ export class JobPlanner {
     return (
       (put.policy == null ? '' : runPolicyProblem(put.policy as taskd.RunPolicy, true)) ||
       jobPolicyProblem(policy, put.cron, put.name) ||
-      budgetsProblem(this.#state.queues.app(job.appId), put.policy) ||
+      this.#state.budgets.problem(this.#state.queues.app(job.appId), put.policy) ||
       (missing === undefined ? '' : `the app has no calendar ${missing}: create the calendar first`)
     );
   }

@@ -1,6 +1,7 @@
 /** An app's *demand* is the number of worker slots that its runs could use now. Autoscalers read it as a metric. */
 import { taskd } from '../../../../net/wire/generated/messages.js';
-import type { App } from '../dispatch/ready-queue.js';
+import type { Budget } from '../budgets/budget.js';
+import type { App, ReadyQueue } from '../dispatch/ready-queue.js';
 import { Place } from '../runs/run-table.js';
 import type { ShardState } from '../shard-state.js';
 
@@ -9,12 +10,8 @@ const { RunState } = taskd;
 const horizonMs = 60_000;
 
 /** Yields the demand of each app in this shard. Doesn't visit the runs of a backlog. */
-export function* demands({
-  runs,
-  queues,
-  relations,
-  detached,
-}: ShardState): Iterable<readonly [appId: number, slots: number]> {
+export function* demands(state: ShardState): Iterable<readonly [appId: number, slots: number]> {
+  const { runs, queues, relations, detached } = state;
   const count = (counts: Map<App, number>, row: number): void => {
     const { app } = queues.of(row);
     counts.set(app, (counts.get(app) ?? 0) + 1);
@@ -29,20 +26,44 @@ export function* demands({
   for (const app of queues.apps.values()) {
     const leases = app.counts[RunState.RUNNING]! + app.counts[RunState.CANCELLING]! + app.leasing;
     const room = Math.max(0, (app.limits?.concurrency || Number.POSITIVE_INFINITY) - leases);
-    const slots = leases - (outside.get(app) ?? 0) + Math.min(room, startable(app, unsplit.get(app) ?? 0));
+    const slots = leases - (outside.get(app) ?? 0) + Math.min(room, startable(state, app, unsplit.get(app) ?? 0));
     // Detached leases use no slot, but one worker must stay to receive their callbacks.
     yield [app.id, Math.max(slots, Number(outside.has(app)))];
   }
 }
 
-/** The due runs that no pause and no rate of the app holds back. Runs that wait at a gate are in no queue. */
-function startable({ busy, suspectQueues, limits }: App, unsplit: number): number {
+/** The due runs that no pause, budget or rate of the app holds back. Runs that wait at a gate are in no queue. */
+function startable(state: ShardState, { busy, suspectQueues, limits }: App, unsplit: number): number {
   let [fresh, resumed] = [unsplit, 0];
-  for (const { isPaused, route, size, suspects } of new Set([...busy, ...suspectQueues])) {
+  const taken = new Map<Budget, number>();
+  for (const queue of new Set([...busy, ...suspectQueues])) {
+    const { isPaused, route, size, suspects } = queue;
     if (isPaused) continue;
-    if (route?.steps === 'resumed') resumed += size + suspects.size;
-    else fresh += size + suspects.size;
+    const count = route?.budgets === undefined ? size + suspects.size : withinBudgets(state, queue, taken);
+    if (route?.steps === 'resumed') resumed += count;
+    else fresh += count;
   }
   const rate = limits?.rate as taskd.Rate | null | undefined;
   return resumed + (rate ? Math.min(fresh, rate.count * Math.ceil(horizonMs / rate.perMs)) : fresh);
+}
+
+/** How many runs of the queue its budgets allow, if all cost as much as the first. Adds their costs to `taken`. */
+function withinBudgets({ budgets, logClock }: ShardState, queue: ReadyQueue, taken: Map<Budget, number>): number {
+  const charges = budgets.chargesOf(queue.first() || queue.suspects.head);
+  let count = queue.size + queue.suspects.size;
+  for (const { budget, cost, rateCost } of charges) {
+    const { concurrency, rate, inUse, window, closedUntilMs } = budget;
+    let room = concurrency === 0 ? Number.POSITIVE_INFINITY : concurrency - inUse;
+    if (rateCost > 0) {
+      const isRenewed = window.waitMs(logClock.nowMs) <= horizonMs;
+      const ofRate = isRenewed
+        ? rate!.count * Math.ceil(horizonMs / rate!.perMs)
+        : rate!.count - budget.spent(logClock.nowMs);
+      room = Math.min(room, ofRate);
+    }
+    if (closedUntilMs > logClock.nowMs + horizonMs) room = 0;
+    count = Math.min(count, Math.max(0, Math.floor((room - (taken.get(budget) ?? 0)) / cost)));
+  }
+  for (const { budget, cost } of charges) taken.set(budget, (taken.get(budget) ?? 0) + count * cost);
+  return count;
 }

@@ -1,3 +1,4 @@
+import type { Charge } from '../budgets/budget.js';
 import type { ReadyQueue } from '../dispatch/ready-queue.js';
 import { offers, type Session, type SessionInfo } from '../dispatch/session.js';
 import type { Owner } from '../owner.js';
@@ -14,13 +15,15 @@ export interface Needs {
   readonly queue: ReadyQueue;
   /** Undefined unless the run is leased. */
   readonly lease: { readonly token: number; readonly workerId: string } | undefined;
+  /** What the run's lease takes from its budgets. */
+  readonly charges: readonly Charge[];
   /** The children or parts of a run that waits for nothing else. */
   readonly awaited: readonly RunAddress[];
 }
 
 export type Taker = Pick<Session, 'info' | 'isDraining'>;
 
-/** Tells which runs need a slot or a place in their app's limit. Changes nothing. */
+/** Tells which runs need a slot, or a place in their app's limit or in a budget. Changes nothing. */
 export class SlotFacts {
   readonly #state: ShardState;
   readonly #owner: Owner;
@@ -39,12 +42,19 @@ export class SlotFacts {
     return this.#state.queues.apps.get(appId)?.limits?.concurrency ?? 0;
   }
 
-  /** True if the app has a ready run that is not paused, and not known to lack a worker. */
+  /** True if the app has a ready run that is not paused, and not known to lack a budget or a worker. */
   hasStartable(appId: number): boolean {
     const { isActive, router } = this.#owner;
     const app = this.#state.queues.apps.get(appId);
-    const mayStart = (queue: ReadyQueue): boolean => !queue.isClosed && (!isActive || router.serving(queue).length > 0);
+    const mayStart = (queue: ReadyQueue): boolean =>
+      !queue.isClosed && !queue.lacksBudget && (!isActive || router.serving(queue).length > 0);
     return app !== undefined && [...app.busy, ...app.suspectQueues].some(mayStart);
+  }
+
+  /** True if the run has a lease, and other runs wait for the concurrency of one of its budgets. */
+  isBudgetNeeded(run: number): boolean {
+    const row = this.#state.runs.find(run);
+    return row !== 0 && this.#state.runs.isLeased(row) && this.#owner.budgetTurns.isAwaited(row);
   }
 
   /** The child of a call in this shard, whose number is `shard`. `run` is -1 if the call is closed or has no child yet. */
@@ -60,15 +70,16 @@ export class SlotFacts {
     if (row === 0 || !runs.isLive(row) || detached.has(row)) return undefined;
     if (deadlines.applies(row) && (!runs.isLeased(row) || this.#owner.starts.isWaiting(row))) return undefined;
     const queue = queues.of(row);
+    const charges = this.#state.budgets.chargesOf(row);
     if (runs.isLeased(row)) {
       const { workerId } = workers.at(runs.worker.get(row));
-      return { queue, lease: { token: runs.lease.get(row), workerId }, awaited: [] };
+      return { queue, lease: { token: runs.lease.get(row), workerId }, charges, awaited: [] };
     }
     const parts = relations.groups.get(row)?.parts ?? [];
     const awaited = journals.isSuspended(row)
       ? Array.from(journals.of(row)!.waits!.values(), ({ id }) => this.childOf(shard, id))
       : parts.flatMap((part) => (part?.state === 0 ? [{ shard, run: part.run }] : []));
-    return { queue, lease: undefined, awaited };
+    return { queue, lease: undefined, charges, awaited };
   }
 
   /**

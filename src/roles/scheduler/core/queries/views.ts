@@ -103,6 +103,11 @@ export class Views {
     return this.#state.verdicts.mayHaveDropped(offset);
   }
 
+  /** True if the owner has refused the run, or is about to. */
+  isRefused(run: number): boolean {
+    return this.#state.bad.has(run) || this.stateOf(run) === RunState.REFUSED;
+  }
+
   /** The offset of the first client record with this request id. Undefined if the id is unknown or was forgotten. */
   requestOffset(id: string): number | undefined {
     return this.#state.requests.find(id);

@@ -3,7 +3,6 @@ import { checkedPolicy } from '../../../../model/policy-rules.js';
 import { replayRulesBudgets } from '../../../../model/replay-rules.js';
 import { FieldReader } from '../../../../net/wire/fields.js';
 import { taskd } from '../../../../net/wire/generated/messages.js';
-import { budgetsProblem } from '../budgets/budget-ledger.js';
 import type { ReadyQueue } from '../dispatch/ready-queue.js';
 import type { SubmitFields } from '../hot-records.js';
 import type { ShardState } from '../shard-state.js';
@@ -37,7 +36,7 @@ export function skippedFor(
   if (overlapOf(value, fields) !== Overlap.OVERLAP_SKIP || state.rules < replayRulesBudgets) return undefined;
   if (keysProblem(fields) !== '') return undefined;
   const { policy, problem } = checkedPolicy(value.subarray(fields.policy.start, fields.policy.end), 0);
-  if (problem !== '' || budgetsProblem(app, policy) !== '') return undefined;
+  if (problem !== '' || state.budgets.problem(app, policy) !== '') return undefined;
   // A cancelled run won't do the work.
   for (const row of state.lines.rivals(app, processor, policy.key)) {
     if (!isCancelled(state, row)) return state.runs.id.get(row);

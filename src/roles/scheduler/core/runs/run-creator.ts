@@ -11,7 +11,6 @@ import {
 } from '../../../../model/replay-rules.js';
 import { taskd } from '../../../../net/wire/generated/messages.js';
 import type { StoredRecord } from '../../../../storage/batch/record.js';
-import { budgetsProblem } from '../budgets/budget-ledger.js';
 import { routeOf } from '../dispatch/route.js';
 import { newSubmitFields, noBytes, readSubmit, type SubmitFields, tryDecode } from '../hot-records.js';
 import { isFireTaken, liveRunOfFire } from '../jobs/backfills.js';
@@ -470,7 +469,7 @@ export class RunCreator {
     const index = end === start ? 0 : runs.policies.intern(rest ?? value, start, end, 0);
     let problem = index === 0 ? '' : runs.policies.at(index).problem;
     if (problem === '' && index !== 0) {
-      problem = budgetsProblem(app, runs.policies.at(index).policy);
+      problem = this.#state.budgets.problem(app, runs.policies.at(index).policy);
       // The client couldn't check this, so it waits for a verdict.
       if (problem !== '') this.#state.refuse(runs.id.get(row), ErrorCode.INVALID, problem);
     }

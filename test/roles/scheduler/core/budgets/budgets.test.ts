@@ -291,15 +291,13 @@ t.test('the limits hold after a takeover, also from a checkpoint', async (t) => 
   }
 });
 
-t.test('the runs of a job follow its uses, and an older client does not drop them', async (t) => {
+t.test('the runs of a job follow its uses', async (t) => {
   const shard = new Shard({ a: { concurrency: 1 }, b: { concurrency: 1 } });
-  const put = (costs: Costs, knowsLabels = true): number =>
-    shard.client(encode.put({ policy: { uses: usesOf(costs) }, knowsLabels }));
+  const put = (costs: Costs): number => shard.client(encode.put({ policy: { uses: usesOf(costs) } }));
   t.match(shard.core.views.verdict(put({ c: 1 })), { accepted: false, message: /no budget "c"/ });
   shard.submit({ a: 1 });
   put({ a: 1 });
   const run = shard.client(encode.run());
-  put({}, false);
   t.match(shard.waitsFor(run), /budget "a"/);
   t.match(shard.core.views.verdict(shard.client(budgetPut({ name: 'a', remove: true }))), { message: /the job j/ });
   shard.started();
@@ -332,4 +330,35 @@ t.test('replay refuses what no budget allows', async (t) => {
   old.acquire('me', replayRulesErasure);
   old.client(budgetPut({ name: 'a', limits: { concurrency: 1 } }));
   t.same(old.core.views.budgetsOf(appId, old.nowMs), []);
+});
+
+t.test('the demand for slots counts only the runs that the budgets allow', async (t) => {
+  const shard = new Shard({ db: { concurrency: 6 }, daily: { rate: { count: 1, perMs: 86_400_000 } } });
+  for (let i = 0; i < 5; i++) {
+    for (const processor of ['r', 's']) shard.submit({ db: 2 }, { processor });
+    shard.submit({ daily: 1 });
+  }
+  shard.end(shard.started()[0]!);
+  t.same([...shard.core.views.demands()], [[appId, 3]]);
+});
+
+t.test('a suspect waits for its budget, and gets its turn', async (t) => {
+  const shard = new Shard({ db: { concurrency: 1 } });
+  const suspect = shard.submit({ db: 1 });
+  for (let i = 0; i < 4; i++) {
+    shard.wait(60_000);
+    t.same(shard.started(), [suspect]);
+    if (i === 3) for (let n = 0; n < 2; n++) shard.submit({ db: 1 });
+    shard.end(suspect, { outcome: Outcome.OUTCOME_ABANDONED });
+  }
+  const [other] = shard.started();
+  shard.worker('idle');
+  shard.pass(60_000, [shard.session, shard.session + 1]);
+  t.match(shard.waitsFor(suspect), /budget "db"/);
+  const order: number[] = [];
+  for (let last = other!; order.length < 2; order.push(last)) {
+    shard.end(last);
+    last = shard.started()[0]!;
+  }
+  t.ok(order.includes(suspect));
 });
