@@ -201,7 +201,6 @@ export class Decider {
   #leaseAlone(app: App): void {
     for (const queue of app.suspectQueues) {
       while (this.#findSuspect(queue) && this.#leasesLeft > 0 && this.#decisions.room > 0 && !this.#isLimited(app)) {
-        if (queue.route?.budgets !== undefined && this.#owner.budgetTurns.next(queue, queue.suspects) === 0) break;
         if (!this.#state.gates.mayLease(queue.suspects.head)) continue;
         const { avoidance, sessions } = this.#owner;
         const row = queue.suspects.head;
@@ -215,15 +214,16 @@ export class Decider {
     }
   }
 
-  /** Moves the first suspect that no pause or throttle holds to the front. Returns false if there is none. */
-  #findSuspect({ isClosed, suspects }: ReadyQueue): boolean {
+  /** Moves the first suspect that no pause or throttle holds to the front. Returns false if there is none, or it lacks a budget. */
+  #findSuspect(queue: ReadyQueue): boolean {
+    const { isClosed, suspects, route } = queue;
     const { runs, throttles } = this.#state;
     let row = isClosed ? 0 : suspects.head;
     while (row !== 0 && throttles.holds(row)) row = runs.next.get(row);
     if (row === 0) return false;
     suspects.remove(runs, row);
     suspects.insertBefore(runs, row, suspects.head);
-    return true;
+    return route?.budgets === undefined || this.#owner.budgetTurns.next(queue, suspects) !== 0;
   }
 
   /** If a limit or a throttle forbids the lease, the run leaves its place in the queue. */

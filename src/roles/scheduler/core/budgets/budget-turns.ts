@@ -16,8 +16,7 @@
  */
 
 import type { OwnReason } from '../../../../base/reason-sentences.js';
-import type { App, ReadyQueue } from '../dispatch/ready-queue.js';
-import { isSuspect } from '../dispatch/ready-queue.js';
+import { type App, isSuspect, type ReadyQueue } from '../dispatch/ready-queue.js';
 import type { Router } from '../dispatch/router.js';
 import { rateReason } from '../runs/rate-window.js';
 import type { RunList } from '../runs/run-list.js';
@@ -27,6 +26,8 @@ import { type Budget, type Charge, type Kept, nothingKept } from './budget.js';
 const keepMsMin = 100;
 /** Each level of priority lets a turn pass this many earlier ones. In a queue, one lease in so many goes to the oldest run. */
 const passesMax = 16;
+/** A review visits each turn, so a line with more turns than this pauses between two reviews: 1 ms for so many. */
+const turnsPerPauseMs = 10;
 
 /** A queue's suspects need an idle worker, so they have a turn of their own. */
 type Lane = ReadyQueue | RunList;
@@ -61,6 +62,9 @@ class Line {
   readonly turns: Map<Lane, Turn> = new Map<Lane, Turn>();
   readonly kept: Map<Budget, Kept> = new Map<Budget, Kept>();
   tickets = 0;
+  /** When a rate may have room again, or a keep ends. */
+  dueMs: number = Number.POSITIVE_INFINITY;
+  pausedUntilMs = 0;
   lastRank: number = Number.NEGATIVE_INFINITY;
 
   keep(charges: readonly Charge[], sign: 1 | -1): void {
@@ -72,8 +76,6 @@ class Line {
 }
 
 export class BudgetTurns {
-  /** When `review` must be called next, as `LogClock.elapsedMs`. */
-  dueMs: number = Number.POSITIVE_INFINITY;
   readonly #state: ShardState;
   readonly #router: Router;
   readonly #lines = new Map<App, Line>();
@@ -83,11 +85,18 @@ export class BudgetTurns {
     this.#router = router;
   }
 
+  /** When `review` must be called next, as `LogClock.elapsedMs`. */
+  get dueMs(): number {
+    let dueMs = Number.POSITIVE_INFINITY;
+    for (const line of this.#lines.values()) dueMs = Math.min(dueMs, line.dueMs);
+    return dueMs;
+  }
+
   /** Call this before granting leases. */
   review(): void {
-    this.dueMs = Number.POSITIVE_INFINITY;
     for (const [app, line] of this.#lines) {
-      this.#review(line);
+      if (this.#state.logClock.elapsedMs < line.pausedUntilMs) line.dueMs = line.pausedUntilMs;
+      else this.#review(line);
       if (line.turns.size === 0) this.#lines.delete(app);
     }
   }
@@ -169,6 +178,8 @@ export class BudgetTurns {
       else this.#rank(turn, row);
     }
     line.kept.clear();
+    line.dueMs = Number.POSITIVE_INFINITY;
+    line.pausedUntilMs = this.#state.logClock.elapsedMs + Math.floor(line.turns.size / turnsPerPauseMs);
     line.lastRank = Number.NEGATIVE_INFINITY;
     for (const turn of [...line.turns.values()].sort((a, b) => a.rank - b.rank)) this.#weigh(line, turn);
   }
@@ -192,10 +203,10 @@ export class BudgetTurns {
       if (budget === turn.blocker) break;
     }
     if (blocking?.budget !== turn.blocker) this.#move(turn, blocking?.budget, waitMs);
-    if (waitMs > 0) this.dueMs = Math.min(this.dueMs, elapsedMs + Math.ceil(waitMs));
+    if (waitMs > 0) line.dueMs = Math.min(line.dueMs, elapsedMs + Math.ceil(waitMs));
     for (const [budget, untilMs] of turn.keepsUntilMs) {
       if (untilMs <= elapsedMs || budget === turn.blocker) turn.keepsUntilMs.delete(budget);
-      else this.dueMs = Math.min(this.dueMs, untilMs);
+      else line.dueMs = Math.min(line.dueMs, untilMs);
     }
     if (blocking === undefined) turn.keeps = turn.keepsUntilMs.size > 0 ? charges : [];
     else turn.keeps = [blocking, ...charges.filter(({ budget }) => turn.keepsUntilMs.has(budget))];

@@ -52,7 +52,7 @@ function withinBudgets({ budgets, logClock }: ShardState, queue: ReadyQueue, tak
   const charges = budgets.chargesOf(queue.first() || queue.suspects.head);
   let count = queue.size + queue.suspects.size;
   for (const { budget, cost, rateCost } of charges) {
-    const { concurrency, rate, inUse, window, closedUntilMs } = budget;
+    const { concurrency, rate, inUse, window } = budget;
     let room = concurrency === 0 ? Number.POSITIVE_INFINITY : concurrency - inUse;
     if (rateCost > 0) {
       const isRenewed = window.waitMs(logClock.nowMs) <= horizonMs;
@@ -61,7 +61,6 @@ function withinBudgets({ budgets, logClock }: ShardState, queue: ReadyQueue, tak
         : rate!.count - budget.spent(logClock.nowMs);
       room = Math.min(room, ofRate);
     }
-    if (closedUntilMs > logClock.nowMs + horizonMs) room = 0;
     count = Math.min(count, Math.max(0, Math.floor((room - (taken.get(budget) ?? 0)) / cost)));
   }
   for (const { budget, cost } of charges) taken.set(budget, (taken.get(budget) ?? 0) + count * cost);

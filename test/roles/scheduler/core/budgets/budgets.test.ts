@@ -362,3 +362,34 @@ t.test('a suspect waits for its budget, and gets its turn', async (t) => {
   }
   t.ok(order.includes(suspect));
 });
+
+t.test('a suspect that waits for its budget reserves no worker', async (t) => {
+  const shard = new Shard({ db: { concurrency: 1 } });
+  const suspect = shard.submit({ db: 1 });
+  for (let i = 0; i < 4; i++) {
+    shard.wait(60_000);
+    shard.started();
+    if (i === 3) shard.submit({});
+    shard.end(suspect, { outcome: Outcome.OUTCOME_ABANDONED });
+  }
+  shard.wait(60_000);
+  shard.started();
+  shard.put('db', { rate: { count: 1, perMs: 3_600_000 } });
+  shard.worker('other', { processors: ['r'] });
+  shard.submit({ db: 1 }, { processor: 'r' });
+  const plain = shard.submit({});
+  t.ok(shard.started().includes(plain));
+});
+
+t.test('many budgets with waiting runs are reviewed less often, but not forgotten', async (t) => {
+  const names = Array.from({ length: 40 }, (_, i) => `b${i}`);
+  const shard = new Shard(Object.fromEntries(names.map((name) => [name, { concurrency: 1 }])));
+  const runs = names.flatMap((name) => [shard.submit({ [name]: 1 }), shard.submit({ [name]: 1 })]);
+  shard.started();
+  shard.wait(10);
+  shard.end(runs[0]!);
+  t.same(shard.started(), []);
+  t.equal(shard.core.nextWakeMs(shard.wallMs, shard.nowMs), 4);
+  shard.wait(4);
+  t.same(shard.started(), [runs[1]]);
+});
