@@ -28,7 +28,19 @@ groups:
         expr: max by (app) (taskd_oldest_due_run_seconds) > 300
         for: 1m
         annotations:
-          summary: "A run of app {{ $labels.app }} has waited for a worker for more than 5 minutes: start more workers"
+          summary: "A run of app {{ $labels.app }} has been due for more than 5 minutes: check its workers, budgets and throttles"
+      - alert: TaskdBudgetUsedUp
+        expr: >-
+          max by (app, budget) (taskd_budget_used / taskd_budget_limit) > 0.9
+          and max by (app, budget) (taskd_budget_waiting_runs) > 0
+        for: 15m
+        annotations:
+          summary: "Runs of {{ $labels.app }} wait for the budget {{ $labels.budget }}: see taskctl budgets ls {{ $labels.app }}"
+      - alert: TaskdThrottled
+        expr: max by (app, scope) (max_over_time(taskd_app_throttles{scope!="key"}[2m])) > 0
+        for: 15m
+        annotations:
+          summary: "A service keeps throttling a {{ $labels.scope }} of {{ $labels.app }}: see taskctl apps ls"
       # A job's counters appear with its first ended run, and increase() misses a counter that starts above 0. So the
       # next two alerts compare with the value of 10 minutes ago, or with 0 if there was none. The counters are
       # computed from the log, so a restart doesn't reset them.

@@ -71,6 +71,9 @@ export const cancelRun: Action<Run> = {
 /** The reasons of a run that waits until it is due. */
 export const delayCodes: readonly string[] = ['time', 'retry', 'debounceQuiet'];
 
+/** The reasons of other waits that "Try now" ends. */
+const endableCodes: readonly string[] = ['stepRetry', 'budgetThrottled', 'keyThrottled', 'processorThrottled'];
+
 export const retryNow: Action<Run> = {
   name: 'retryNow',
   isAllowed: maySubmit,
@@ -78,7 +81,7 @@ export const retryNow: Action<Run> = {
   // A sleep, and a wait for a signal or a child, can't be cut short.
   applies: ({ waitReason, due }) =>
     reasonsIn(waitReason).some(
-      ({ code }) => code === 'stepRetry' || (delayCodes.includes(code) && Date.parse(due!) > Date.now()),
+      ({ code }) => endableCodes.includes(code) || (delayCodes.includes(code) && Date.parse(due!) > Date.now()),
     ),
   perform: ({ id }) => send('POST', pathOf(['runs', id, 'retry-now'])),
 };

@@ -12,6 +12,7 @@ import { may } from './rights.js';
 import { linkTo } from './router.js';
 import { recentFailuresLink } from './runs.js';
 import { type TextKey, text } from './texts.js';
+import { ThrottleMark } from './throttles.js';
 
 const refreshMs = 5_000;
 /** Maximum number of apps shown, because each app costs one request. Users can filter to find the remaining apps. */
@@ -149,7 +150,8 @@ export function Overview(): VNode {
                   title: 'app',
                   cell: ({ name, stats }) => (
                     <>
-                      <a href={linkTo(['apps', name, 'jobs'])}>{name}</a> <PauseMark of={stats.paused} />
+                      <a href={linkTo(['apps', name, 'jobs'])}>{name}</a> <PauseMark of={stats.paused} />{' '}
+                      <ThrottleMark app={name} of={stats.throttles} />
                     </>
                   ),
                 },

@@ -480,6 +480,13 @@ export const chinese: Readonly<Record<TextKey, string>> = {
   appLimits: '所有运行的限流',
   saveLimits: '保存限流',
   limitsSaved: '限流已保存。',
+  throttled: '被限流',
+  throttledNote:
+    '外部服务要求稍后再试，因此这些运行在等待。最多列出 20 项。要提前结束限流，请打开一个等待中的运行并选择“立即尝试”。',
+  throttledTimes: '{0} 次，最近一次',
+  throttleScope: '范围',
+  inBatches: '{0}（每批 {1} 个）',
+  budget: '预算',
   budgets: '预算',
   newBudget: '新建预算',
   noBudgets: '还没有预算。预算是多个运行共用的限制，例如某个 API 的用量上限。',

@@ -31,10 +31,15 @@ export function Workers({ app }: { app: string }): VNode {
   );
 }
 
-function Processors({ worker: { processors, anyProcessor, lacks, heldBack = [] } }: { worker: Worker }): VNode {
+function Processors({ worker }: { worker: Worker }): VNode {
+  const { processors, batches, anyProcessor, lacks, heldBack = [] } = worker;
+  const shown = (name: string): string => {
+    const size = batches?.find(({ processor }) => processor === name)?.size;
+    return size === undefined ? name : text('inBatches', name, count(size));
+  };
   return (
     <>
-      {[...processors, ...(anyProcessor ? [text('anyProcessor')] : [])].join(', ')}
+      {[...processors.map(shown), ...(anyProcessor ? [text('anyProcessor')] : [])].join(', ')}
       {lacks !== undefined && <p class="problem">{text('lacks', lacks.join(', '))}</p>}
       {heldBack.map(({ processor, failures, error }) => (
         <p key={processor} class="problem">

@@ -483,6 +483,13 @@ export const english = {
   appLimits: 'Limits for all runs',
   saveLimits: 'Save limits',
   limitsSaved: 'The limits are saved.',
+  throttled: 'Throttled',
+  throttledNote:
+    'A service has said “not now”, so these runs wait. At most 20 throttles are listed. To end one early, open a waiting run and choose “Try now”.',
+  throttledTimes: '{0} ×, last at',
+  throttleScope: 'Applies to',
+  inBatches: '{0} (batches of {1})',
+  budget: 'Budget',
   budgets: 'Budgets',
   newBudget: 'New budget',
   noBudgets: 'No budgets. A budget is a limit that runs share, such as the quota of an API.',

@@ -2,13 +2,13 @@ import type { ComponentChildren, VNode } from 'preact';
 import { useEffect, useState } from 'preact/hooks';
 import { cancelRun, eraseRun } from './actions.js';
 import { get, pathOf } from './api.js';
-import type { Run } from './generated/api.js';
+import type { Run, Timeline } from './generated/api.js';
 import { jsonText } from './json.js';
 import { ActionButton, Answer } from './list.js';
 import { useLoaded } from './loading.js';
 import { Parts } from './parts.js';
-import { plainText } from './plain-text.js';
-import { size } from './quantities.js';
+import { firstLine, plainText } from './plain-text.js';
+import { count, size } from './quantities.js';
 import { may } from './rights.js';
 import { linkTo, type Place } from './router.js';
 import { RunDialog } from './run-dialog.js';
@@ -86,7 +86,7 @@ function Details({ of: run, place, reload }: { of: KnownRun; place: Place; reloa
         <ActionButton action={eraseRun} row={run} name={run.id} onDone={onChanged} />
       </header>
       <RunStatus run={run} flow={flow.value} onSignal={setSignalled} onChanged={onChanged} />
-      <Facts of={run} />
+      <Facts of={run} throttles={flow.value?.timeline.throttles} />
       {run.parts && <Parts id={run.id} counts={run.parts} isOver={isOver(run)} place={place} />}
       <section class="timeline" aria-label={text('timeline')}>
         <header class="subtitle">
@@ -119,7 +119,7 @@ function awaitedSignals({ timeline: { steps } }: Flow): string[] {
   ];
 }
 
-function Facts({ of: run }: { of: Run }): VNode {
+function Facts({ of: run, throttles }: { of: Run; throttles: Timeline['throttles'] }): VNode {
   const { app, worker } = run;
   return (
     <dl class="facts">
@@ -141,6 +141,12 @@ function Facts({ of: run }: { of: Run }): VNode {
         <Pair title={text('attempt')}>
           {text('attemptOf', run.attempt, run.attemptsMax)}
           {run.lost > 0 && <span class="quiet"> {text('lostWorkers', run.lost)}</span>}
+        </Pair>
+      )}
+      {throttles && (
+        <Pair title={text('throttled')}>
+          <span title={firstLine(throttles.error)}>{text('throttledTimes', count(throttles.count))}</span>{' '}
+          <Time at={throttles.last} />
         </Pair>
       )}
       {worker !== null && (

@@ -273,6 +273,17 @@ export const appStats: z.ZodType = namedObject('AppStats', {
   ...{ scheduled: count, ready: count, running: count, retryWait: count, dead: count },
   ...{ submittedTotal: count, succeededTotal: count, failedAttemptsTotal: count },
   ...{ lostTotal: count, cancelledTotal: count, expiredTotal: count, replayedTotal: count, paused },
+  throttledTotal: count.optional().describe('How often a run was throttled. Absent if none was'),
+  throttles: z
+    .array(
+      namedObject('Throttle', {
+        scope: namedEnum('ThrottleScope', ['budget', 'key', 'processor']),
+        name: text.describe('Empty for a key of which no run is next in line'),
+        untilMs: count,
+      }),
+    )
+    .optional()
+    .describe('At most 20 of the budgets, keys and processors whose runs are held back. Absent if there is none'),
   workers: z.array(
     namedObject('Worker', {
       ...{ workerId: text, incarnation: count },
@@ -281,6 +292,10 @@ export const appStats: z.ZodType = namedObject('AppStats', {
       capacity: count.describe('Its slots and its prefetch'),
       leases: count.describe('The runs that it executes or has prefetched'),
       ...{ processors: z.array(text), peer: text },
+      batches: z
+        .array(namedObject('BatchProcessor', { processor: text, size: count, waitMs: count }))
+        .optional()
+        .describe('The processors that it runs in batches. A batch takes one slot'),
       anyProcessor: z.boolean().optional().describe('It gets the runs of all processors that no other worker names'),
       lacks: z.array(text).optional().describe('The processors that such a worker lacked when it last got their runs'),
       ...{ tags: z.array(text).optional(), zone: text.optional() },

@@ -91,6 +91,8 @@ export interface AttachedWorker {
   /** Current number of leases: the runs that the worker executes, and those that it has prefetched. */
   readonly leases: number;
   readonly processors: readonly string[];
+  /** The processors that the worker runs in batches, each of which takes one slot. Absent if there are none. */
+  readonly batches?: readonly { readonly processor: string; readonly size: number; readonly waitMs: number }[];
   /** Set if the worker gets the runs of all processors that no other worker names, as an executor of XXL-JOB does. */
   readonly anyProcessor?: true;
   /** The processors that such a worker lacked when it last got a run of them. Absent if there are none. */
@@ -417,6 +419,11 @@ function workersOf(answers: readonly taskd.AppStatsResponse[]): AttachedWorker[]
       else {
         const placement = { ...(tags.length === 0 ? {} : { tags }), ...(zone === '' ? {} : { zone }) };
         const orphaned = view.isOrphaned ? { isOrphaned: true as const } : {};
+        const batches = (view.batches as taskd.ProcessorBatch[]).map(({ processor, size, waitMs }) => ({
+          processor,
+          size,
+          waitMs,
+        }));
         workers.push({
           workerId,
           incarnation,
@@ -428,6 +435,7 @@ function workersOf(answers: readonly taskd.AppStatsResponse[]): AttachedWorker[]
           peer,
           ...placement,
           ...orphaned,
+          ...(batches.length > 0 && { batches }),
         });
       }
       const worker = known ?? workers.at(-1)!;

@@ -133,6 +133,26 @@ export function addRunMetrics(
       for (const processor of paused?.processors ?? []) yield { labels: { ...labels, processor }, value: 1 };
     }),
   });
+  metrics.family({
+    name: 'runs_throttled_total',
+    help: 'Times that a run was throttled, since the start of the log, by app',
+    kind: 'counter',
+    read: perApp(({ throttledTotal = 0 }, labels) => [{ labels, value: throttledTotal }]),
+  });
+  metrics.family({
+    name: 'app_throttles',
+    help: 'Throttles in force, by app and scope (budget, key, processor)',
+    kind: 'gauge',
+    *read() {
+      for (const { core, shard } of drivers()) {
+        for (const appId of core.views.appIds()) {
+          for (const scope of ['budget', 'key', 'processor'] as const) {
+            yield { labels: { ...appLabels(shard, appId), scope }, value: core.views.throttleCount(appId, scope) };
+          }
+        }
+      }
+    },
+  });
   const perBudget = (rows: (budget: taskd.BudgetView, labels: Record<string, string>) => Iterable<MetricRow>) =>
     function* (): Iterable<MetricRow> {
       for (const { core, shard } of drivers()) {

@@ -5,7 +5,7 @@ import { routes } from '../../../src/admin/http/routes.js';
 import { TaskdClient } from '../../../src/client/client.js';
 import type { AlarmOutlet } from '../../../src/model/alarm-rules.js';
 import { payloadBytesMax } from '../../../src/model/artifact-limits.js';
-import { NonRetryable, Worker } from '../../../src/worker/worker.js';
+import { NonRetryable, Throttled, Worker } from '../../../src/worker/worker.js';
 import { type Answer, openHttpServer } from '../../support/http-server.js';
 import { openProvider } from '../../support/oidc-provider.js';
 import t from '../../support/tap.js';
@@ -250,6 +250,26 @@ t.test('budgets, order and overlap are answered as described', async (t) => {
   await call('deleteBudget', { app, budget });
   t.equal((await server.ask('GET', `/apps/${app}/budgets/a%2Fb`, { headers })).status, 404);
   await call('deleteApp', { app });
+});
+
+t.test('throttles and batch processors are answered as described', async (t) => {
+  const app = 'busy';
+  const run = (): never => {
+    throw new Throttled(3_600_000, 'api');
+  };
+  const worker = new Worker({ servers, app, processors: { p: { batch: { size: 5, waitMs: 0 }, run } } });
+  await worker.start();
+  t.teardown(() => worker.stop());
+  await call('putBudget', { app, budget: 'api' }, { concurrency: 1 });
+  const { id } = (await call('submitRun', { app }, { processor: 'p', uses: { api: 1 } })).body;
+  while ((await server.ask('GET', `/apps/${app}`, { headers })).body.throttles === undefined);
+  t.match((await call('getApp', { app })).body, {
+    throttledTotal: 1,
+    throttles: [{ scope: 'budget', name: 'api' }],
+    workers: [{ batches: [{ processor: 'p', size: 5, waitMs: 0 }] }],
+  });
+  t.match((await call('getBudget', { app, budget: 'api' })).body, { waiting: 1, throttledUntil: /Z$/ });
+  t.match((await call('getTimeline', { id })).body, { throttles: { count: 1 } });
 });
 
 t.test('steps and signals are answered as described', async (t) => {

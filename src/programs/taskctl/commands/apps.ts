@@ -3,10 +3,10 @@ import { appOwners, moveApp } from '../../../admin/operations/apps.js';
 import { ErrorCode, isTaskdError, TaskdError } from '../../../base/errors.js';
 import { appShardsMax } from '../../../base/limits.js';
 import type { Paused } from '../../../client/jobs/app-pauses.js';
-import type { AppSplit, AttachedWorker } from '../../../client/jobs/apps.js';
+import type { AppSplit, AppThrottle, AttachedWorker } from '../../../client/jobs/apps.js';
 import { needing } from '../../../net/rpc/access.js';
 import { shownSettings } from '../../../text/job-settings.js';
-import { counted, parseCount } from '../../../text/quantities.js';
+import { counted, duration, parseCount } from '../../../text/quantities.js';
 import { ExitCode } from '../../exit-codes.js';
 import { appName, processorName } from '../new-names.js';
 import { appByApp } from './app-by-app.js';
@@ -25,7 +25,7 @@ export function addApps(program: Command, withSession: WithSession): void {
     .addHelpText('after', '\nExample:\n  taskctl apps ls')
     .action(() =>
       withSession(async (session) => {
-        const { client, output } = session;
+        const { client, output, nowMs } = session;
         const { found: rows, exitCode } = await appByApp(session, async ({ name, shard, split }) => {
           const stats = await client.apps.stats(name);
           return {
@@ -39,6 +39,7 @@ export function addApps(program: Command, withSession: WithSession): void {
             dead: stats.dead,
             workers: stats.workers.length,
             ...(stats.paused && { paused: stats.paused }),
+            ...(stats.throttles && { throttles: stats.throttles }),
           };
         });
         const columns = [
@@ -52,7 +53,16 @@ export function addApps(program: Command, withSession: WithSession): void {
           ['WORKERS', (row: (typeof rows)[number]) => row.workers],
         ] as const;
         const pausedColumn = ['PAUSED', (row: (typeof rows)[number]) => shownPaused(row.paused)] as const;
-        const shown = rows.some(({ paused }) => paused) ? [...columns, pausedColumn] : columns;
+        const throttledColumn = [
+          'THROTTLED',
+          (row: (typeof rows)[number]) => shownThrottles(row.throttles, nowMs),
+          'prose',
+        ] as const;
+        const shown = [
+          ...columns,
+          ...(rows.some(({ paused }) => paused) ? [pausedColumn] : []),
+          ...(rows.some(({ throttles }) => throttles) ? [throttledColumn] : []),
+        ];
         output.list(rows, shown, (row) => row, exitCode === undefined ? 'no apps' : 'no other apps');
         return exitCode;
       }),
@@ -90,6 +100,14 @@ export function addApps(program: Command, withSession: WithSession): void {
   addWipe(apps, withSession);
 }
 
+function shownProcessors({ processors, batches, anyProcessor }: AttachedWorker): string {
+  const shown = (name: string): string => {
+    const size = batches?.find(({ processor }) => processor === name)?.size;
+    return size === undefined ? name : `${name} (batches of ${size})`;
+  };
+  return [...processors.map(shown), ...(anyProcessor ? ['(any)'] : [])].join(',');
+}
+
 function addWorkers(apps: Command, withSession: WithSession): void {
   const stateOf = ({ heldBack = [], lacks, isOrphaned }: AttachedWorker): string =>
     [
@@ -113,10 +131,7 @@ function addWorkers(apps: Command, withSession: WithSession): void {
           ['ADDRESS', (row: AttachedWorker) => row.peer],
           ['BUSY', (row: AttachedWorker) => `${row.busy}/${row.slots}`],
           ['RUNS', (row: AttachedWorker) => row.leases],
-          [
-            'PROCESSORS',
-            (row: AttachedWorker) => [...row.processors, ...(row.anyProcessor ? ['(any)'] : [])].join(','),
-          ],
+          ['PROCESSORS', shownProcessors],
           ['STATE', stateOf, 'prose'],
         ] as const;
         output.list(workers, columns, (row) => ({ ...row }), 'no worker is connected');
@@ -154,6 +169,13 @@ function addPause(apps: Command, withSession: WithSession): void {
 function shownPaused(paused: Paused | undefined): string {
   if (paused === undefined) return '-';
   return paused.app ? 'whole app' : paused.processors.join(',');
+}
+
+/** Such as `budget openai for 30s, key acme for 2m`. */
+function shownThrottles(throttles: readonly AppThrottle[] | undefined, nowMs: number): string {
+  const shown = ({ scope, name, untilMs }: AppThrottle): string =>
+    `${name === '' ? `a ${scope}` : `${scope} ${name}`} for ${duration(Math.max(0, untilMs - nowMs))}`;
+  return throttles?.map(shown).join(', ') ?? '-';
 }
 
 function addLimits(apps: Command, withSession: WithSession): void {

@@ -112,12 +112,11 @@ const rateText = ({ rate }: Budget): string | undefined => shownSettings({ rate 
 
 async function show({ client, output, nowMs }: CommandContext, app: string, name: string): Promise<undefined> {
   const budget = await client.budgets.get(app, name);
-  const { rate, spent, throttledUntilMs } = budget;
+  const { rate, spent, concurrency, inUse, waiting, throttledUntilMs } = budget;
   const forPeople = {
-    rate: rateText(budget),
-    spent: rate && spent,
+    ...{ name, rate: rateText(budget), spent: rate && spent, concurrency, inUse, waiting },
     throttledUntil: throttledUntilMs && shownInstant(throttledUntilMs, nowMs),
   };
-  output.one({ app, ...budgetJson(budget), ...(!output.isJson && forPeople) });
+  output.one({ app, ...(output.isJson ? budgetJson(budget) : forPeople) });
   return undefined;
 }

@@ -38,7 +38,7 @@ Examples:
     )
     .action((id: string) =>
       withSession(async ({ client, output, nowMs }) => {
-        const { steps, inbox } = await client.runs.storedTimeline(id);
+        const { steps, inbox, throttles } = await client.runs.storedTimeline(id);
         const json = new Map<StoredStep, unknown>();
         if (output.isJson) for (const step of steps) json.set(step, await stepJson(step));
         output.list(steps, stepColumns(nowMs), (step) => json.get(step), `run ${id} has no stored steps`);
@@ -46,6 +46,11 @@ Examples:
           const names = [...new Set(inbox.map(({ name }) => name))];
           const shown = [...names.slice(0, namesMax), ...(names.length > namesMax ? ['…'] : [])].join(', ');
           output.note(`the inbox has ${counted(inbox.length, 'signal')} that no wait has taken: ${shown}`);
+        }
+        if (throttles !== undefined) {
+          const { count, lastMs, error } = throttles;
+          const when = `${counted(count, 'time')}, last ${pastDistance(lastMs, nowMs)}`;
+          output.note(`the run was throttled ${when}: ${error.split('\n', 1)[0]}`);
         }
         return undefined;
       }),

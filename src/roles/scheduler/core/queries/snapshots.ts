@@ -121,6 +121,8 @@ export interface WorkerSnapshot {
   /** Number of leases that the worker has started. */
   readonly busy: number;
   readonly processors: readonly string[];
+  /** Absent if the worker has no batch processor. */
+  readonly batches?: taskd.WorkerView['batches'];
   readonly anyProcessor: boolean;
   /** See lacks.ts. */
   readonly lacks: readonly string[];

@@ -5,6 +5,7 @@ import { budgetViews } from '../budgets/budget-views.js';
 import type { Control } from '../dispatch/control.js';
 import type { App } from '../dispatch/ready-queue.js';
 import type { Unconfirmed } from '../dispatch/recalls.js';
+import type { ThrottleScope } from '../dispatch/throttle.js';
 import { heldBack } from '../dispatch/worker-health.js';
 import { auditedRuns, type ExpiryQuery, expiredRuns } from '../erasure/expiry.js';
 import { backfillEndMs } from '../jobs/backfills.js';
@@ -244,6 +245,10 @@ export class Views {
     return app === undefined ? [] : budgetViews(app, name, this.logTimeMs(monoMs));
   }
 
+  throttleCount(appId: number, scope: ThrottleScope): number {
+    return this.#state.queues.apps.get(appId)?.throttles?.[scope].size ?? 0;
+  }
+
   /** What became of these rows of an outbox. */
   outboxRows(appId: number, keys: readonly string[], readAt: number): taskd.OutboxRowsResponse.$Properties {
     const { queues, committedEnd } = this.#state;
@@ -462,6 +467,7 @@ export class Views {
         slots: Math.min(info.slots || capacity, capacity),
         busy: this.#owner.starts.startedBy(session),
         processors,
+        ...(info.batches?.length && { batches: [...info.batches] }),
         anyProcessor: info.anyProcessor === true,
         lacks: session.lacks?.names(this.#owner.monoMs) ?? [],
         tags,

@@ -1,0 +1,53 @@
+import type { VNode } from 'preact';
+import type { AppStats, Throttle } from './generated/api.js';
+import { type Column, List } from './list.js';
+import { plainText } from './plain-text.js';
+import { linkTo } from './router.js';
+import { text } from './texts.js';
+import { Time } from './times.js';
+
+interface ThrottlesProps {
+  readonly app: string;
+  readonly of: AppStats['throttles'];
+}
+
+/** Says that something in an app is throttled, and links to the list. */
+export function ThrottleMark({ app, of }: ThrottlesProps): VNode | null {
+  if (of === undefined) return null;
+  return (
+    <a class="state waiting" href={linkTo(['apps', app, 'settings'])}>
+      {text('throttled')}
+    </a>
+  );
+}
+
+/** Lists the budgets, keys and processors of an app that are throttled, if there are any. */
+export function Throttles({ app, of }: ThrottlesProps): VNode | null {
+  if (of === undefined) return null;
+  const columns: Column<Throttle>[] = [
+    { title: 'throttleScope', cell: ({ scope }) => text(scope) },
+    {
+      title: 'name',
+      cell: ({ scope, name }) =>
+        scope === 'budget' || name === '' ? (
+          plainText(name) || <span class="quiet">–</span>
+        ) : (
+          <a href={linkTo(['runs'], { app, [scope]: name, state: 'waiting' })}>{plainText(name)}</a>
+        ),
+    },
+    { title: 'throttledUntil', cell: ({ untilMs }) => <Time at={untilMs} withDistance /> },
+  ];
+  return (
+    <>
+      <h2>{text('throttled')}</h2>
+      <p class="quiet">{text('throttledNote')}</p>
+      <List
+        rows={of}
+        // A key of which no run waits has no name.
+        nameOf={(throttle) => `${throttle.scope}/${throttle.name}/${throttle.name ? '' : of.indexOf(throttle)}`}
+        empty="none"
+        columns={columns}
+      />
+    </>
+  );
+}
