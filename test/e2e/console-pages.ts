@@ -24,7 +24,7 @@ const dialogs: Readonly<Record<string, readonly string[]>> = {
   'apps/*/jobs': ['Many at once'],
   'apps/*/runs': ['Many at once'],
   'apps/*/jobs/*': ['Run', 'Backfill'],
-  'apps/*/settings': ['Edit', 'Delete app'],
+  'apps/*/settings': ['New budget', 'New calendar', 'Delete app'],
   tokens: ['New token'],
 };
 
@@ -33,8 +33,8 @@ async function fill(t: Test, client: TaskdClient, servers: string): Promise<stri
   const worker = new Worker({
     ...{ servers, app, workerId: markup('worker'), tags: [markup('tag')], logger: new MemoryLogger() },
     processors: {
-      [processor]: async (_, { step, log, progress }) => {
-        await step(markup('step'), () => markup('result'));
+      [processor]: async (_, { step, log, progress, emit }) => {
+        await step(markup('step'), () => emit(markup('output')).then(() => markup('result')));
         for (let line = 0; line < 30; line++) log(markup('log'));
         progress(0.5, markup('progress'));
         throw new Error(markup('error'));
@@ -44,10 +44,19 @@ async function fill(t: Test, client: TaskdClient, servers: string): Promise<stri
   await worker.start();
   t.teardown(() => worker.stop());
   await client.calendars.put(app, markup('calendar'), ['12-25']);
+  await client.budgets.put(app, markup('budget'), { rate: { count: 10, perMs: 1_000 }, concurrency: 5 });
   const common = { processor, arguments: markup('arguments'), retry: { attemptsMax: 1 } };
   const about = { description: markup('description'), owner: markup('owner') };
   const labels = { label: markup('label') };
-  const policy = { labels, key: markup('key'), tags: [markup('tag')], calendars: [markup('calendar')] };
+  const uses = { [markup('budget')]: 1 };
+  const policy = {
+    labels,
+    uses,
+    ordered: true,
+    key: markup('key'),
+    tags: [markup('tag')],
+    calendars: [markup('calendar')],
+  };
   await client.jobs.put(app, job, { ...common, ...policy, ...about, cron: '0 3 29 2 *' });
   await client.jobs.put(app, markup('next'), { ...common, after: [job] });
   const { id } = await client.jobs.run(app, job);

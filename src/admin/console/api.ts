@@ -18,7 +18,7 @@ export class ApiError extends Error {
 
   /** True if the same request would be refused again. */
   get isFinal(): boolean {
-    return [400, 403, 404].includes(this.status) && !this.needsSignIn;
+    return [400, 403, 404, 410].includes(this.status) && !this.needsSignIn;
   }
 }
 

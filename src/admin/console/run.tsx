@@ -14,6 +14,7 @@ import { linkTo, type Place } from './router.js';
 import { RunDialog } from './run-dialog.js';
 import { Labels, State, Took } from './run-facts.js';
 import { RunLog } from './run-log.js';
+import { RunOutput } from './run-output.js';
 import { markUnlisted } from './run-search.js';
 import { isActive, isDeadLetter, isOver, type KnownRun } from './run-states.js';
 import { RunStatus, waitsForSignal } from './run-status.js';
@@ -165,10 +166,11 @@ function Facts({ of: run, throttles }: { of: Run; throttles: Timeline['throttles
   );
 }
 
-/** The log, the arguments and the result. */
+/** The output, the log, the arguments and the result. */
 function Contents({ of: run }: { of: Run }): VNode {
   return (
     <>
+      {run.outputCount !== undefined && <RunOutput id={run.id} />}
       <RunLog id={run.id} />
       {run.warning !== undefined && <p class="why">{messageText(run.warning)}</p>}
       <div class="values">

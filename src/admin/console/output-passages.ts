@@ -1,0 +1,60 @@
+/** Collects the output of a run into passages of text, and keeps only the newest. */
+
+import type { RunOutput } from './generated/api.js';
+import { jsonText } from './json.js';
+
+export const charactersMax = 200_000;
+export const passagesMax = 500;
+
+/** Values that one execution of a step, or of the code outside steps, has emitted in a row. */
+export interface Passage {
+  /** Counts the passages of the run from 0. */
+  readonly index: number;
+  readonly attempt: number;
+  readonly step: string | undefined;
+  /** Strings follow each other without a gap, as a model's tokens do. Any other value is a line of JSON. */
+  text: string;
+  /** The code begins again here. */
+  readonly isRestart: boolean;
+  /** The code has begun again later, so watchers drop this. */
+  isReplaced: boolean;
+}
+
+export class OutputPassages {
+  readonly passages: Passage[] = [];
+  /** True if the beginning of the output was dropped. */
+  isCut = false;
+  /** The cursor of the last value. */
+  cursor: string | undefined;
+  #characters = 0;
+  #isInLine = false;
+
+  add({ value, cursor, attempt, step, isRestart = false }: RunOutput): void {
+    const { passages } = this;
+    this.cursor = cursor;
+    if (isRestart) for (const earlier of passages) earlier.isReplaced ||= earlier.step === step;
+    let last = passages.at(-1);
+    if (last === undefined || isRestart || last.attempt !== attempt || last.step !== step) {
+      last = { index: (last?.index ?? -1) + 1, attempt, step, text: '', isRestart, isReplaced: false };
+      passages.push(last);
+    }
+    const text = typeof value === 'string' ? value : `${this.#isInLine && last.text ? '\n' : ''}${jsonText(value)}\n`;
+    if (text !== '') this.#isInLine = !text.endsWith('\n');
+    last.text += text;
+    this.#characters += text.length;
+    this.#trim();
+  }
+
+  #trim(): void {
+    const { passages } = this;
+    while (passages.length > passagesMax || this.#characters > charactersMax) {
+      const first = passages[0]!;
+      // Cut a tenth more than necessary, so that the text isn't copied for each token.
+      const excess = passages.length > passagesMax ? first.text.length : this.#characters - 0.9 * charactersMax;
+      this.#characters -= Math.min(excess, first.text.length);
+      first.text = first.text.slice(excess);
+      if (first.text === '') passages.shift();
+      this.isCut = true;
+    }
+  }
+}
