@@ -13,7 +13,8 @@ import { may } from './rights.js';
 import { SettingField } from './setting-field.js';
 import { budgetLimits, fieldsOf, parseField } from './settings.js';
 import { text } from './texts.js';
-import { durationText, Time } from './times.js';
+import { timeText } from './time-text.js';
+import { durationText } from './times.js';
 
 const refreshMs = 2_000;
 const limitNames = ['rate', 'concurrency'] as const;
@@ -24,7 +25,19 @@ type Edited = Pick<Budget, 'name' | (typeof limitNames)[number]>;
 const budgetPath = (app: string, name: string): string => pathOf(['apps', app, 'budgets', name]);
 
 const columns: readonly Column<Budget>[] = [
-  { title: 'name', cell: ({ name }) => plainText(name) },
+  {
+    title: 'name',
+    cell: ({ name, throttledUntil }) => (
+      <span>
+        {plainText(name)}{' '}
+        {throttledUntil && (
+          <span class="state waiting" title={`${text('throttledUntil')} ${timeText(throttledUntil)}`}>
+            {text('throttled')}
+          </span>
+        )}
+      </span>
+    ),
+  },
   {
     title: 'budgetRate',
     cell: ({ rate, spent }) =>
@@ -43,10 +56,6 @@ const columns: readonly Column<Budget>[] = [
   {
     title: 'waitingRuns',
     cell: ({ waiting }) => <span class={waiting ? 'count waiting' : 'quiet'}>{count(waiting)}</span>,
-  },
-  {
-    title: 'throttledUntil',
-    cell: ({ throttledUntil }) => throttledUntil && <Time at={throttledUntil} withDistance />,
   },
 ];
 

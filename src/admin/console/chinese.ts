@@ -389,7 +389,7 @@ export const chinese: Readonly<Record<TextKey, string>> = {
   missedWithinMs: '超过此延迟则跳过',
   labels: '标记',
   groupLimits: '键与限流',
-  groupLimitsNote: '限制适用于具有此键的所有运行。没有键时，适用于此任务的运行。',
+  groupLimitsNote: '限制适用于具有此键的所有运行。没有键时，适用于此任务的运行。预算在应用的设置中管理。',
   key: '键',
   concurrency: '最大并发数',
   rate: '速率',

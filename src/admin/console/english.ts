@@ -391,7 +391,8 @@ export const english = {
   missedWithinMs: 'Skip fires that are late by more than',
   labels: 'Labels',
   groupLimits: 'Key and limits',
-  groupLimitsNote: 'The limits apply to all runs with the key. Without a key, they apply to the runs of this job.',
+  groupLimitsNote:
+    'The limits apply to all runs with the key. Without a key, they apply to the runs of this job. Budgets are in the settings of the app.',
   key: 'Key',
   concurrency: 'Runs at the same time',
   rate: 'Rate',

@@ -417,6 +417,11 @@ t.test("a report's result is described with the limit of a payload", async (t) =
   );
 });
 
+t.test('maps are described with the type of their values', async (t) => {
+  const { Costs, Labels } = description.components.schemas;
+  t.match([Costs.additionalProperties, Labels.additionalProperties], [{ type: 'integer' }, { type: 'string' }]);
+});
+
 t.test('many runs are answered as described', async (t) => {
   const runs = [
     { procesor: 'add' },
