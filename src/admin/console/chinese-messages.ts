@@ -36,7 +36,7 @@ export const chineseMessages: Readonly<Record<string, string>> = {
   '{cause}: the processor did not stop within {ms} ms after its signal, so the worker no longer waits for it': '处理器在收到停止信号（{cause}）后 {ms} 毫秒内没有停止，执行器不再等待',
   'AttemptStopped: {error}[ { stopCause: {cause} }]': '尝试已停止：{error}',
   'attempt {attempt} failed on {worker}: {error}': '第 {attempt} 次尝试在 {worker} 上失败：{error}',
-  'attempt {attempt} was throttled on {worker}: {error}': '第 {attempt} 次尝试在 {worker} 上被限流：{error}',
+  'attempt {attempt} was throttled[ on] {worker}: {error}': '第 {attempt} 次尝试在 {worker} 上被限流：{error}',
   'the run was cancelled': '运行已被取消',
   "the attempt's time is over": '本次尝试的时间已用完',
   'the lease of this attempt was lost; another attempt may run': '本次尝试的租约已丢失，可能已有另一次尝试在执行',
