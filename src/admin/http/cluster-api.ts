@@ -62,6 +62,7 @@ export function clusterApi(
         succession: worker.succession,
         lookahead: worker.lookahead,
         processors: new Map(processors.map((name) => [name, worker.processorOf(name)])),
+        batches: worker.batches,
         slots,
         ...placement,
         prefetch,

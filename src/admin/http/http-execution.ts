@@ -2,6 +2,7 @@ import { ErrorCode, invalid, TaskdError } from '../../base/errors.js';
 import type { Clock, Timer } from '../../runtime/clock.js';
 import { elapse } from '../../runtime/waiting.js';
 import { type Attempt, AttemptContext } from '../../worker/attempts/attempt.js';
+import type { Report } from '../../worker/attempts/report.js';
 import { LeasePhase } from '../../worker/lease-core.js';
 import type { RunContext } from '../../worker/processors/processor.js';
 import { schedulerTooOld } from '../../worker/steps/execution.js';
@@ -77,15 +78,17 @@ export class HttpExecution {
     return this.#mayGoOn() ? isPatched : this.#dismiss();
   }
 
-  /** Rejects with INVALID if the run has no reason to be suspended. */
-  async checkSuspension(): Promise<void> {
-    if ((await this.steps.isAwaiting()) || this.#isReady) return;
+  /** Resolves after the earlier requests. Rejects with INVALID if the run has no reason to be suspended. */
+  async checkSuspension(throttle: Report | undefined): Promise<void> {
+    if ((await this.steps.isAwaiting()) || this.#isReady || throttle !== undefined) return;
     throw invalid('no step of the run is waiting: open a sleep, a wait or a call first, or report the run');
   }
 
-  suspend(): void {
+  /** `throttle`: the report of a step that was throttled. */
+  suspend(throttle?: Report): void {
     this.end();
     if (this.#attempt.phase !== LeasePhase.RUNNING) return;
+    if (throttle !== undefined) this.#attempt.throttle = { ...throttle, knownEntries: this.steps.known };
     this.#attempt.journalLink.suspend(this.steps.known, this.#isReady);
   }
 

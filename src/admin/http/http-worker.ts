@@ -1,4 +1,6 @@
 import { ErrorCode, invalid, TaskdError } from '../../base/errors.js';
+import { type BatchSettings, stepsInBatch } from '../../model/batches.js';
+import type { OutputValue } from '../../model/run-output.js';
 import { taskd } from '../../net/wire/generated/messages.js';
 import { NodeClock } from '../../runtime/node/node-clock.js';
 import { failAfter, wokenWithin } from '../../runtime/waiting.js';
@@ -6,6 +8,7 @@ import { type Attempt, AttemptContext } from '../../worker/attempts/attempt.js';
 import { handBackReport, type Report, ReportedFailure } from '../../worker/attempts/report.js';
 import { errorTextMax } from '../../worker/attempts/run-error.js';
 import { LeasePhase } from '../../worker/lease-core.js';
+import { batched } from '../../worker/processors/batch-call.js';
 import type { BytesProcessor, RunContext } from '../../worker/processors/processor.js';
 import type { Succession } from '../../worker/proxy.js';
 import type { StandInDriver } from '../../worker/stand-in-driver.js';
@@ -23,6 +26,13 @@ const dismissalPollMs = 500;
  */
 const tokensPerShard = 2 ** 42;
 
+/** The codes with which an HTTP worker learns that output is refused. Those of the scheduler would invite a repeat. */
+const outputCodes: Partial<Record<ErrorCode, ErrorCode>> = {
+  [ErrorCode.CONFLICT]: ErrorCode.NOT_FOUND,
+  [ErrorCode.QUOTA]: ErrorCode.TOO_LARGE,
+  [ErrorCode.NOT_READY]: ErrorCode.UNSUPPORTED_VERSION,
+};
+
 /** Returns -1 for a token of the home shard. */
 const extraShardOf = (token: number): number => Math.floor(token / tokensPerShard) - 1;
 
@@ -36,6 +46,8 @@ export interface HttpRun {
   stored?: readonly ToldStep[];
   /** True if the worker had no free slot when the run was sent. */
   isAhead?: boolean;
+  /** For a batch processor: the number that the runs of one batch share. */
+  readonly batch?: number | undefined;
 }
 
 interface HeldRun extends HttpRun {
@@ -55,6 +67,7 @@ export interface StepUse {
 
 interface HttpWorkerOptions extends StepUse {
   readonly slots?: number;
+  readonly batches?: ReadonlyMap<string, BatchSettings> | undefined;
   /** Only for a resumable worker. `running`: the lease tokens that it brings from an earlier login. */
   readonly resumption?: (Omit<Succession, 'inherited'> & { readonly running: readonly number[] }) | undefined;
 }
@@ -68,6 +81,8 @@ export interface HttpFailure {
   readonly traceparent?: string | undefined;
   readonly isFinal: boolean;
   readonly retryAfterMs: number | undefined;
+  /** The report of a throttle, which replaces the other fields. */
+  readonly throttle?: Report | undefined;
 }
 
 /**
@@ -95,6 +110,7 @@ export class HttpWorker {
   readonly id: string;
   readonly succession: Succession | undefined;
   readonly lookahead: RunsAhead = new RunsAhead();
+  readonly batches: ReadonlyMap<string, BatchSettings>;
   readonly #driver: StandInDriver;
   readonly #slots: number;
   readonly #inherited: readonly number[];
@@ -108,17 +124,25 @@ export class HttpWorker {
   #lostWhy: string | undefined;
   #stopsInOrder = false;
   #isDraining = false;
+  #lastBatch = 0;
 
   /** `create` builds the driver, which must use this worker's `processorOf`, `mayStart` and `sessionEnded`. */
   constructor(
     id: string,
     create: (worker: HttpWorker) => StandInDriver,
-    { steps = false, announcesSteps = false, slots = Number.POSITIVE_INFINITY, resumption }: HttpWorkerOptions = {},
+    {
+      steps = false,
+      announcesSteps = false,
+      slots = Number.POSITIVE_INFINITY,
+      batches,
+      resumption,
+    }: HttpWorkerOptions = {},
   ) {
     this.id = id;
     this.#usesSteps = steps;
     this.#announcesSteps = announcesSteps;
     this.#slots = slots;
+    this.batches = batches ?? new Map();
     this.#inherited = resumption?.running ?? [];
     this.succession = resumption && {
       ...resumption,
@@ -140,7 +164,12 @@ export class HttpWorker {
   };
 
   processorOf(name: string): BytesProcessor {
-    return { bytes: true, run: (bytes, context) => this.#hold(name, bytes, context) };
+    if (!this.batches.has(name)) return { bytes: true, run: (bytes, context) => this.#hold(name, bytes, context) };
+    const run = batched(name, (items, contexts) => {
+      const batch = ++this.#lastBatch;
+      return items.map((bytes, i) => this.#hold(name, bytes, contexts[i]!, batch));
+    });
+    return { bytes: true, run };
   }
 
   /** Resolves with the lease tokens of the inherited runs that the worker keeps. */
@@ -191,9 +220,12 @@ export class HttpWorker {
         this.#lose(run.leaseToken, run, 'it is too late to start the run');
     }
     const runs = this.#deliverable();
-    let free = this.#slots - (this.#runs.size - this.#undelivered().length);
+    // A batch takes one slot, and is never ahead.
+    const taken = new Set<number | HeldRun>();
+    for (const run of this.#runs.values()) if (run.isGiven || run.batch !== undefined) taken.add(run.batch ?? run);
+    let free = this.#slots - taken.size;
     for (const run of runs) {
-      run.isAhead = isExchange && free-- <= 0;
+      run.isAhead = isExchange && run.batch === undefined && free-- <= 0;
       if (run.isAhead) this.lookahead.given();
       run.isGiven = true;
       run.execution?.permits.given();
@@ -240,9 +272,20 @@ export class HttpWorker {
     else context.progress(progress, text);
   }
 
+  /** Like `OutputLink.storeAt`. Resolves with the bytes that the run may still emit. */
+  async emit(token: number, from: number, values: readonly OutputValue[]): Promise<number> {
+    const { outputLink } = AttemptContext.attemptOf(this.#requireRun(token).context);
+    const text = `the output is not on disk after ${storeMsMax} ms: send it again`;
+    const late = (): Error => new TaskdError(ErrorCode.OUTCOME_UNKNOWN, text);
+    const { roomBytes, refusal } = await failAfter(clock, storeMsMax, outputLink.storeAt!(from, values), late);
+    if (refusal !== undefined) throw new TaskdError(outputCodes[refusal.code] ?? refusal.code, refusal.message);
+    return roomBytes;
+  }
+
   /** Calls `work` with the execution of a run. Rejects with OUTCOME_UNKNOWN if it takes longer than `storeMsMax`. */
   async withSteps<T>(token: number, work: (execution: HttpExecution) => Promise<T>): Promise<T> {
-    const { execution, context } = this.#requireRun(token);
+    const { execution, context, batch } = this.#requireRun(token);
+    if (batch !== undefined) throw invalid(stepsInBatch);
     if (execution === undefined) throw invalid('this worker uses no steps: create it with "steps": true');
     if (AttemptContext.attemptOf(context).phase !== LeasePhase.RUNNING) {
       throw new TaskdError(ErrorCode.NOT_FOUND, `the run with the lease token ${token} was stopped: give it up`);
@@ -254,11 +297,11 @@ export class HttpWorker {
     });
   }
 
-  /** Reports that a run only waits, or may not begin its next step. Resolves and rejects like `succeeded`. */
-  async suspend(token: number): Promise<void> {
-    await this.withSteps(token, (execution) => execution.checkSuspension());
+  /** Reports that a run only waits, may not begin its next step, or was throttled in one. Settles like `succeeded`. */
+  async suspend(token: number, throttle?: Report): Promise<void> {
+    await this.withSteps(token, (execution) => execution.checkSuspension(throttle));
     const run = this.#removeForReport(token);
-    run.execution!.suspend();
+    run.execution!.suspend(throttle);
     await this.#stored(run);
   }
 
@@ -283,7 +326,7 @@ export class HttpWorker {
     return this.#stored(this.#fail(token, failure));
   }
 
-  #fail(token: number, { error, errorCopy, isFinal, retryAfterMs, traceparent }: HttpFailure): HeldRun {
+  #fail(token: number, { error, errorCopy, isFinal, retryAfterMs, traceparent, throttle }: HttpFailure): HeldRun {
     const run = this.#removeForReport(token);
     const report: Report = { outcome: taskd.Outcome.OUTCOME_FAILED, error: error.slice(0, errorTextMax) };
     if (errorCopy) report.errorCopy = errorCopy;
@@ -293,8 +336,8 @@ export class HttpWorker {
     const redoStep = run.execution?.steps.redoStep;
     if (redoStep !== undefined) report.redoSteps = [redoStep];
     // The error may be the dismissal itself.
-    if (run.execution?.isDismissed) run.execution.suspend();
-    else run.reject(new ReportedFailure(report));
+    if (run.execution?.isDismissed) run.execution.suspend(throttle);
+    else run.reject(new ReportedFailure(throttle ?? report));
     return run;
   }
 
@@ -350,7 +393,11 @@ export class HttpWorker {
   }
 
   #deliverable(): HeldRun[] {
-    return this.#undelivered().filter(({ stored }) => stored !== undefined || !this.#usesSteps);
+    return this.#undelivered().filter((run) => run.stored !== undefined || !this.#hasSteps(run));
+  }
+
+  #hasSteps({ batch }: HeldRun): boolean {
+    return this.#usesSteps && batch === undefined;
   }
 
   #requireRun(token: number): HeldRun {
@@ -372,13 +419,13 @@ export class HttpWorker {
     );
   }
 
-  #hold(processor: string, bytes: Uint8Array, context: RunContext): Promise<Uint8Array> {
+  #hold(processor: string, bytes: Uint8Array, context: RunContext, batch?: number): Promise<Uint8Array> {
     return new Promise((resolve, reject) => {
       const attempt = AttemptContext.attemptOf(context);
       const { shard } = attempt;
       const token = context.leaseToken + (this.#driver.isExtra(shard) ? (shard + 1) * tokensPerShard : 0);
       const isGiven = attempt.isAdopted === true;
-      const run: HeldRun = { leaseToken: token, processor, arguments: bytes, context, isGiven, resolve, reject };
+      const run: HeldRun = { leaseToken: token, processor, arguments: bytes, context, batch, isGiven, resolve, reject };
       this.#runs.set(token, run);
       if (this.#lostWhy !== undefined && !isGiven) this.#lose(token, run, this.#lostWhy);
       context.signal.addEventListener('abort', () => {
@@ -396,7 +443,7 @@ export class HttpWorker {
         },
       };
       if (attempt.isHeld) void attempt.remoteSteps.hold();
-      if (this.#usesSteps && this.#runs.has(token)) void this.#load(run);
+      if (this.#hasSteps(run) && this.#runs.has(token)) void this.#load(run);
       else this.#poll?.end();
     });
   }

@@ -1,6 +1,8 @@
 import { randomBytes } from 'node:crypto';
-import { ErrorCode, TaskdError } from '../../base/errors.js';
+import { ErrorCode, invalid, TaskdError } from '../../base/errors.js';
 import { nameLengthMax } from '../../base/limits.js';
+import { shown } from '../../base/options.js';
+import { type BatchSettings, checkBatch } from '../../model/batches.js';
 import { checkName } from '../../model/job-definition.js';
 import { NodeClock } from '../../runtime/node/node-clock.js';
 import { failAfter } from '../../runtime/waiting.js';
@@ -12,6 +14,8 @@ import { HttpProblem } from './problems.js';
 const workersMax = 2_560;
 /** Maximum number of slots across all HTTP workers. Bounds the memory used for run arguments. */
 const slotsMax = 10_240;
+/** Maximum number of runs that one worker executes at once, with a full batch in each slot. */
+export const runsAtOnceMax = 20_000;
 /** Time limit for connecting to the app's scheduler. */
 const startMsMax = 10_000;
 /** How long a stopping server waits for the reports and log lines of a resumable worker. */
@@ -26,6 +30,8 @@ export interface HttpWorkerProfile extends StepUse {
   readonly name: string;
   readonly processors: readonly string[];
   readonly slots: number;
+  /** The batch processors, by name. */
+  readonly batches?: Readonly<Record<string, BatchSettings>> | undefined;
   readonly placement: Placement;
   /** The worker is lost if it sends no request for this long. */
   readonly silentMsMax?: number | undefined;
@@ -67,6 +73,7 @@ export class HttpWorkers {
     if (profile.announcesSteps && !profile.steps) {
       throw new TaskdError(ErrorCode.INVALID, '"announcesSteps" is only for workers with steps: add "steps": true');
     }
+    const batches = checkedBatches(profile);
     const suffix = `-${randomBytes(8).toString('hex')}`;
     const [bytes, bytesMax] = [Buffer.byteLength(name), nameLengthMax - suffix.length];
     if (bytes > bytesMax) {
@@ -99,6 +106,7 @@ export class HttpWorkers {
       : undefined;
     const worker = new HttpWorker(workerId, (created) => this.#create(token, created, profile), {
       ...profile,
+      batches,
       resumption,
     });
     const silentMs = profile.silentMsMax ?? this.#silentMs;
@@ -176,6 +184,19 @@ export class HttpWorkers {
     clearTimeout(entry?.timer);
     return entry;
   }
+}
+
+function checkedBatches({ batches = {}, processors, slots }: HttpWorkerProfile): Map<string, BatchSettings> {
+  for (const [name, batch] of Object.entries(batches)) {
+    const what = `processor ${shown(name)}`;
+    if (!processors.includes(name)) throw invalid(`"batches" names the ${what}: add it to "processors"`);
+    checkBatch(batch, what);
+    if (slots * batch.size > runsAtOnceMax) {
+      const cause = `${slots} slots with batches of ${batch.size} for the ${what} exceed ${runsAtOnceMax} runs at once`;
+      throw invalid(`${cause}: use fewer slots, or smaller batches`);
+    }
+  }
+  return new Map(Object.entries(batches));
 }
 
 function gone(id: string): HttpProblem {

@@ -13,7 +13,7 @@ type Fields = Record<Key, unknown>;
 
 const payloadFields = new Set<Key>(['arguments', 'result', 'value']);
 /** Fields of a body whose members have payloads. */
-const nestingFields = new Set<Key>(['run', 'runs', 'submit', 'reports', 'items']);
+const nestingFields = new Set<Key>(['run', 'runs', 'submit', 'reports', 'items', 'values']);
 
 /**
  * Parses the JSON of a request. Its payloads (arguments, items, results and values) become `RawJson`, unless they are

@@ -130,6 +130,7 @@ t.test('jobs, runs and workers are answered as described', async (t) => {
   const [{ id, leaseToken }] = taken.runs;
   await call('logRun', { worker: opened.id }, { leaseToken, text: 'one\ntwo' });
   await call('logRun', { worker: opened.id }, { leaseToken, progress: 0.5 });
+  await call('emitOutput', { worker: opened.id }, { leaseToken, index: 0, values: [{ value: 1 }] });
   await call('reportRun', { worker: opened.id }, { leaseToken, result: 1 });
   await call('exchangeRuns', { worker: opened.id }, { reports: [{ leaseToken }], waitMs: 0 });
   await call('drainWorker', { worker: opened.id });

@@ -19,6 +19,7 @@ import { namedObject } from '../named-shapes.js';
 import { HttpProblem } from '../problems.js';
 import { type ApiCall, type Route, route } from '../route.js';
 import { childSubmission, payload, stepKind, stepState } from '../shapes.js';
+import { throttleFields, throttleIn } from '../throttle-shapes.js';
 import { jsonBytes, workOf } from '../work-body.js';
 
 const { StepKind } = taskd;
@@ -272,10 +273,20 @@ export const workerStepRoutes: readonly Route[] = [
     path: '/workers/{worker}/suspensions',
     id: 'suspendRun',
     summary:
-      'Give up a run that only waits, or whose next step may not begin. A worker gets it again when it can go on.',
-    body: namedObject('SuspendRequest', { leaseToken }),
+      'Give up a run that only waits, whose next step may not begin, or whose step was throttled. A worker gets it again when it can go on.',
+    body: namedObject('SuspendRequest', {
+      leaseToken,
+      ...throttleFields,
+      retryAfterMs: duration.optional().describe('Only with "throttle". How long the service takes no calls'),
+      error: z.string().optional().describe('Only with "throttle". What the service has answered'),
+    }),
     status: 204,
-    handle: ({ workers, token, path, body }) =>
-      workers.use(path['worker']!, token, (worker) => worker.suspend(body.leaseToken)),
+    handle: async ({ workers, token, path, body }) => {
+      const throttle = throttleIn(body);
+      if (throttle === undefined && (body.retryAfterMs ?? body.error) !== undefined) {
+        throw invalidBody('retryAfterMs and error need "throttle": true');
+      }
+      await workers.use(path['worker']!, token, (worker) => worker.suspend(body.leaseToken, throttle));
+    },
   }),
 ];

@@ -9,7 +9,7 @@ import { schedulerTooOld } from '../../../worker/steps/execution.js';
 import { idempotencyBase } from '../../../worker/steps/step-keys.js';
 import { type ErrorFields, errorCopyOf, errorFields } from '../error-fields.js';
 import type { HttpFailure, HttpRun } from '../http-worker.js';
-import { silentMsMax } from '../http-workers.js';
+import { runsAtOnceMax, silentMsMax } from '../http-workers.js';
 import { namedObject } from '../named-shapes.js';
 import { partCounts, partOf, labels as runLabels } from '../policy-shapes.js';
 import { HttpProblem } from '../problems.js';
@@ -17,7 +17,9 @@ import { isResumed } from '../resumed-log.js';
 import { type Route, route } from '../route.js';
 import { beginWithinMs } from '../runs-ahead.js';
 import { waitMsMax } from '../shapes.js';
+import { type ThrottleBody, throttleFields, throttleIn } from '../throttle-shapes.js';
 import { jsonBytes } from '../work-body.js';
+import { workerOutputRoute } from './worker-output.js';
 import { storedStep, storedStepJson, workerSpan } from './worker-steps.js';
 
 const processorsMax = 1_000;
@@ -43,7 +45,12 @@ const takenRun = namedObject('TakenRun', {
   deadline: instant.describe('When the attempt times out; null if it has no time limit'),
   traceparent: z.string().nullable().describe("The submitter's span, if there is one"),
   beginWithinMs: z.int().optional().describe('The run was sent ahead. Begin it within this time, or else return it'),
+  batch: z
+    .int()
+    .optional()
+    .describe('For a batch processor. The runs of a batch have the same number, and are adjacent in one answer'),
   key: z.string().optional(),
+  budgets: z.array(z.string()).optional().describe('The names of the budgets that the run uses'),
   labels: runLabels.optional(),
   fire: instant.optional().describe("The time in the job's schedule that the run is for"),
   part: partOf.optional(),
@@ -103,6 +110,7 @@ function takenJson({
   context,
   stored,
   isAhead,
+  batch,
 }: HttpRun): z.infer<typeof takenRun> {
   const { runId, job, attempt, dueMs, deadline, traceparent, key, labels = {}, fireMs, part, parts, caller } = context;
   return {
@@ -112,7 +120,7 @@ function takenJson({
     ...definedFields({ key, fire: fireMs === undefined ? undefined : isoInstant(fireMs), part, parts, caller }),
     ...(Object.keys(labels).length > 0 && { labels }),
     ...(isAhead && { beginWithinMs }),
-    ...definedFields({ after: afterJson(context) }),
+    ...definedFields({ batch, budgets: AttemptContext.attemptOf(context).budgets?.slice(), after: afterJson(context) }),
     ...(stored && AttemptContext.attemptOf(context).journalStart.originMs === 0 && { stepsError: schedulerTooOld }),
     ...(stored && { steps: stored.map(storedStepJson), ...journalJson(context) }),
   };
@@ -131,14 +139,12 @@ function journalJson(context: HttpRun['context']): {
   };
 }
 
-interface ReportBody {
+interface ReportBody extends ThrottleBody {
   readonly leaseToken: number;
   readonly result?: unknown;
-  readonly error?: string | null | undefined;
   readonly errorFields?: ErrorFields | undefined;
   readonly traceparent?: string | undefined;
   readonly final?: boolean | undefined;
-  readonly retryAfterMs?: number | undefined;
 }
 
 const report: z.ZodType<ReportBody> = namedObject('Report', {
@@ -148,24 +154,29 @@ const report: z.ZodType<ReportBody> = namedObject('Report', {
   errorFields,
   traceparent: workerSpan,
   final: z.boolean().optional().describe('Only with "error". If true, the run is not retried'),
-  retryAfterMs: z.int().min(0).max(aheadMsMax).optional().describe('Only with "error". Delay before the next attempt'),
+  retryAfterMs: z
+    .int()
+    .min(0)
+    .max(aheadMsMax)
+    .optional()
+    .describe('Only with "error" or "throttle". Delay before the run starts again'),
+  ...throttleFields,
 });
 
-function endOf({
-  result,
-  error,
-  errorFields,
-  final = false,
-  retryAfterMs,
-  traceparent,
-}: ReportBody): Uint8Array | HttpFailure {
-  if (error != null && result == null)
+function endOf(body: ReportBody): Uint8Array | HttpFailure {
+  const { result, error, errorFields, final = false, retryAfterMs, traceparent } = body;
+  const throttle = throttleIn(body);
+  if (throttle !== undefined && (result != null || final)) {
+    throw new HttpProblem(400, 'INVALID', 'the body is invalid: a throttled run has neither a result nor "final"');
+  }
+  if ((error ?? throttle) != null && result == null)
     return {
       error: error || 'failed without a message',
       errorCopy: errorCopyOf(errorFields),
       isFinal: final,
       traceparent,
       retryAfterMs,
+      throttle,
     };
   if (error == null && !final && retryAfterMs === undefined) {
     return result === undefined ? new Uint8Array(0) : jsonBytes(result);
@@ -182,7 +193,17 @@ export const workerRoutes: readonly Route[] = [
     summary: 'Create a worker that takes runs over HTTP.',
     body: namedObject('WorkerProfile', {
       processors: z.array(z.string()).min(1).max(processorsMax).describe('Processors that the worker can run'),
-      slots: z.int().min(1).max(slotsMax).default(1).describe('Maximum number of runs at the same time'),
+      slots: z.int().min(1).max(slotsMax).default(1).describe('Maximum number of runs or batches at the same time'),
+      batches: z
+        .record(
+          z.string(),
+          namedObject('BatchSettings', {
+            size: z.int().describe('Maximum number of runs in a batch'),
+            waitMs: z.int().describe('How long the first run of a batch waits for others'),
+          }),
+        )
+        .optional()
+        .describe('The processors that take their runs in batches, by name. Report each run as usual'),
       name: z.string().default('http').describe("Prefix for the worker's id, such as the name of its machine"),
       tags: z.array(z.string()).nullish().describe('Runs with "tags" go only to workers that have all of them'),
       zone: z.string().optional().describe('Runs with this "workerZone" prefer this worker'),
@@ -241,7 +262,7 @@ export const workerRoutes: readonly Route[] = [
     body: namedObject('TakeRequest', {
       running: z
         .array(leaseToken)
-        .max(slotsMax)
+        .max(runsAtOnceMax)
         .default([])
         .describe('Lease tokens of the runs still in progress. Any other unreported run counts as lost'),
       waitMs: z.int().min(0).max(waitMsMax).default(waitMsMax).describe('How long to wait for a run'),
@@ -324,6 +345,7 @@ export const workerRoutes: readonly Route[] = [
     handle: ({ workers, token, path, body }) =>
       workers.use(path['worker']!, token, async (worker) => worker.log(body.leaseToken, body.text, body.progress)),
   }),
+  workerOutputRoute,
   route({
     method: 'POST',
     path: '/workers/{worker}/reports',
