@@ -68,6 +68,7 @@ t.test("Python's options are those of the catalogue", async (t) => {
     ...{ count: 'int', duration: 'Duration', flag: 'bool', start: 'datetime', end: 'datetime' },
     ...{ texts: 'Sequence[str]', names: 'Sequence[str]', jobs: 'Sequence[str]' },
     ...{ delays: 'Sequence[Duration]', rate: 'tuple[int, Duration]', labels: 'Mapping[str, str]' },
+    costs: 'Mapping[str, int]',
   };
   const snakeName = ({ name }: NamedSetting): string => name.replace(/Ms$/, '').replace(/[A-Z]/g, '_$&').toLowerCase();
   const expected = (...interfaces: NamedSetting['of'][]): object =>

@@ -94,3 +94,14 @@ def pay(ctx: taskd.Context) -> None:
         ctx.wait_for("never")
     except taskd.Cancelled:
         ctx.step("refund", lambda key: Path("refunded").write_text(charge), cancellable=False)
+
+
+@worker.processor(batch=taskd.Batch(size=4, wait=600))
+def batch(contexts: list[taskd.Context], items: list[str]) -> list[Any]:
+    for context, item in zip(contexts, items, strict=True):
+        context.log.info(item)
+        context.emit(item)
+        context.emit("again")
+    say(os.getpid())
+    contexts[0].stopping.wait(60)
+    return [ValueError("stopped"), object(), taskd.Throttled(600), [each.stopping.is_set() for each in contexts]]

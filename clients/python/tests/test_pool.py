@@ -294,3 +294,13 @@ def test_each_flow_is_one_trace(start: Start, tmp_path: Path, method: str | None
         "request"
     }
     assert [each["attributes"].get("error.type") for each in spans].count("ZeroDivisionError") == 4
+
+
+def test_a_batch_with_output(server: Taskd, client: taskd.Client, app: str, start: Start) -> None:
+    ids = [client.submit(app, "batch", each, attempts_max=1, key=each) for each in "abcd"]
+    pids(start())
+    client.cancel(ids[0])
+    assert client.result(ids[3], timeout=60) == [True, False, False, False]
+    assert [each.value or each.text for each in client.watch(ids[3])] == ["d", "again", "d", ""]
+    until(lambda: [client.get(each).state for each in ids[:2]] == ["CANCELLED", "DEAD"])
+    until(lambda: "throttle" in str(client.get(ids[2]).waits_for))

@@ -1,5 +1,7 @@
 """Client and worker for the task scheduler taskd, over its HTTP API."""
 
+from ._batch import Batch
+from ._budgets import Budget
 from ._client import AsyncClient, Client
 from ._context import AsyncContext, Context
 from ._errors import (
@@ -17,6 +19,7 @@ from ._errors import (
     RunFailed,
     StepFailed,
     TaskdError,
+    Throttled,
     Unavailable,
     WaitTimeout,
 )
@@ -33,6 +36,8 @@ from ._worker import Worker
 __all__ = [
     "AsyncClient",
     "AsyncContext",
+    "Batch",
+    "Budget",
     "Cancelled",
     "CertificateError",
     "Client",
@@ -60,6 +65,7 @@ __all__ = [
     "Submission",
     "SubmitManyFailed",
     "TaskdError",
+    "Throttled",
     "Unavailable",
     "WaitTimeout",
     "Worker",

@@ -2,13 +2,16 @@
 
 from __future__ import annotations
 
+import asyncio
 import math
 import time
 from collections.abc import AsyncIterator, Generator, Iterable, Iterator, Mapping, Sequence
 from contextlib import suppress
 from typing import TYPE_CHECKING, Any, TypeVar, cast
 from urllib.parse import quote
+from weakref import WeakValueDictionary
 
+from ._budgets import AsyncBudgets, Budgets
 from ._errors import NotFound, ResultTimeout, RunFailed, TaskdError
 from ._http import AsyncHttp, Http, Request, Server, path_of
 from ._many_runs import (
@@ -50,6 +53,10 @@ class Client:
         self._http = Http(Server(url))
         self._retry_for = seconds(retry_for)
 
+    @property
+    def budgets(self) -> Budgets:
+        return Budgets(self._send)
+
     def submit(
         self,
         app: str,
@@ -59,7 +66,10 @@ class Client:
         idempotency_key: str | None = None,
         **options: Unpack[RunOptions],
     ) -> str:
-        """Returns the id of the new run once it is on disk, or of the run that has the `idempotency_key` already."""
+        """Returns the id of the new run once it is on disk, or of the run that has the `idempotency_key` already.
+
+        With `overlap="skip"`, returns the id of the key's unfinished run, if there is one.
+        """
         return str(self._send(_submit(app, processor, arguments, idempotency_key, options))["id"])
 
     def submit_many(self, app: str, runs: Iterable[Submission]) -> list[str]:
@@ -89,12 +99,13 @@ class Client:
             pass
         return run.result
 
-    def watch(self, run_id: str) -> Iterator[RunEvent]:
-        """Yields a run's states, progress and log lines, and last an event of the type "end".
+    def watch(self, run_id: str, *, after: str | None = None) -> Iterator[RunEvent]:
+        """Yields a run's states, progress, log lines and output, and last an event of the type "end".
 
-        It reads twice a second, so it can skip a short state, but no line.
+        Output comes at once: from its first value, or from behind the `cursor` given as `after`. The rest is read twice
+        a second, so it can skip a short state, but no line.
         """
-        steps, answer = watch(run_id), None
+        steps, answer = watch(run_id, after), None
         with suppress(StopIteration):
             while True:
                 if isinstance(step := steps.send(answer), Request):
@@ -213,6 +224,11 @@ class AsyncClient:
     def __init__(self, url: str | Sequence[str] | None = None, *, retry_for: Duration = 30) -> None:
         self._http = AsyncHttp(Server(url))
         self._retry_for = seconds(retry_for)
+        self._turns: WeakValueDictionary[object, asyncio.Lock] = WeakValueDictionary()
+
+    @property
+    def budgets(self) -> AsyncBudgets:
+        return AsyncBudgets(self._send)
 
     async def submit(
         self,
@@ -223,7 +239,12 @@ class AsyncClient:
         idempotency_key: str | None = None,
         **options: Unpack[RunOptions],
     ) -> str:
-        return str((await self._send(_submit(app, processor, arguments, idempotency_key, options)))["id"])
+        request = _submit(app, processor, arguments, idempotency_key, options)
+        if not (options.get("ordered") or options.get("overlap")):
+            return str((await self._send(request))["id"])
+        # Requests on separate connections can overtake each other, so those of one key take turns.
+        async with self._turns.setdefault((asyncio.get_running_loop(), app, str(options.get("key"))), asyncio.Lock()):
+            return str((await self._send(request))["id"])
 
     async def submit_many(self, app: str, runs: Iterable[Submission]) -> list[str]:
         many = ManySubmissions(app, runs)
@@ -243,8 +264,8 @@ class AsyncClient:
             pass
         return run.result
 
-    async def watch(self, run_id: str) -> AsyncIterator[RunEvent]:
-        steps, answer = watch(run_id), None
+    async def watch(self, run_id: str, *, after: str | None = None) -> AsyncIterator[RunEvent]:
+        steps, answer = watch(run_id, after), None
         with suppress(StopIteration):
             while True:
                 if isinstance(step := steps.send(answer), Request):

@@ -52,7 +52,10 @@ class _BaseContext:
         self._lease.set_progress(done, text)
 
     def check(self) -> None:
-        """Raises `Interrupted` if the run was cancelled or has timed out, or if the worker has given it up."""
+        """Raises `Interrupted` if the run was cancelled or has timed out, or if the worker has given it up.
+
+        In a batch, it raises only when that holds for all runs.
+        """
         self._lease.check()
 
     def _typed(self, name: str, value: Any, returns: Any, source: object = None) -> Any:
@@ -74,8 +77,18 @@ class Context(_BaseContext):
 
     @property
     def stopping(self) -> threading.Event:
-        """Set once `check` would raise. `stopping.wait(5)` is a pause that ends early."""
+        """Set once this run must stop. `stopping.wait(5)` is a pause that ends early."""
         return self._lease.stopping
+
+    def emit(self, value: object) -> None:
+        """Adds a value to the run's output, which `Client.watch` yields. Waits only while the buffer is full.
+
+        The value is stored before the run's next step, wait or end. Past 64 KiB for a value or 16 MiB for a run, raises
+        `InvalidRequest`. Outside steps, it also does `check`.
+        """
+        one = self._journal.emitted(value)
+        if not self._journal.output.offer(one):
+            self._on_loop(self._journal.output.add(one))
 
     def step(
         self,
@@ -95,7 +108,7 @@ class Context(_BaseContext):
         journal, retry = self._journal, checked_retry(retry) or self._processor.step_retry
         step = self._on_loop(journal.begin(name, cancellable=cancellable, parks=False))
         while isinstance(step, Try):
-            with journal.in_step():
+            with journal.in_step(step):
                 try:
                     with journal.spans.step(name, step.number):
                         result = work(step.key)
@@ -136,7 +149,7 @@ class Context(_BaseContext):
         return self._typed(name, value, returns, processor)
 
     def _on_loop(self, coroutine: Coroutine[Any, Any, T]) -> T:
-        if not self._lease.is_abandoned:
+        if not (self._lease.batch or self._lease).is_abandoned:
             try:
                 return asyncio.run_coroutine_threadsafe(coroutine, self._lease.loop).result()
             except concurrent.futures.CancelledError:
@@ -147,6 +160,11 @@ class Context(_BaseContext):
 
 class AsyncContext(_BaseContext):
     """The context of an `async` function. Its methods are those of `Context`, and work with `asyncio.gather`."""
+
+    async def emit(self, value: object) -> None:
+        one = self._journal.emitted(value)
+        if not self._journal.output.offer(one):
+            await self._journal.output.add(one)
 
     async def step(
         self,
@@ -160,7 +178,7 @@ class AsyncContext(_BaseContext):
         journal, retry = self._journal, checked_retry(retry) or self._processor.step_retry
         step = await journal.begin(name, cancellable=cancellable, parks=True)
         while isinstance(step, Try):
-            with journal.working(), journal.in_step():
+            with journal.working(), journal.in_step(step):
                 try:
                     with journal.spans.step(name, step.number):
                         result = work(step.key)

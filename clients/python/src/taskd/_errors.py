@@ -3,10 +3,14 @@
 from __future__ import annotations
 
 import asyncio
+from datetime import timedelta
 from typing import TYPE_CHECKING
 
 if TYPE_CHECKING:
     from ._model import Duration, Run
+
+_NAME_LENGTH_MAX = 128
+_CAUSES_MAX = 5
 
 
 class TaskdError(Exception):
@@ -104,6 +108,29 @@ class RetryAfter(Exception):
         return self.message or f"retry after {self.delay}"
 
 
+class Throttled(Exception):
+    """Raise this in a processor or a step when a service says "not now". It uses no attempt, and no try of the step.
+
+    For `delay`, no worker starts a run that uses the budget `name`. Without a name, that holds for the runs with this
+    run's key, or else with its processor.
+
+    A delay above 7 days becomes 7 days. None, 0 or less, as from a missing header, becomes 5 s. The code around a step
+    doesn't get this error: the run leaves the worker, and calls the step's function again later. An error that is
+    raised `from` a `Throttled` counts too.
+    """
+
+    def __init__(self, delay: Duration | None, name: str | None = None) -> None:
+        if not isinstance(delay, timedelta | int | float | None):
+            raise TypeError(f"Throttled has the delay {delay!r}: give a timedelta, or a number of seconds")
+        if name is not None and not (isinstance(name, str) and 0 < len(name) <= _NAME_LENGTH_MAX):
+            raise TypeError(f"Throttled has the name {name!r}: give the name of a budget, or none")
+        super().__init__(delay, name)
+        self.delay, self.name = delay, name
+
+    def __str__(self) -> str:
+        return "the service takes no calls now"
+
+
 FINAL = (NonRetryable, StepFailed, WaitTimeout, InvalidRequest)
 
 
@@ -125,6 +152,20 @@ def cause_of(error: BaseException | None) -> BaseException | None:
     """Returns the error that decides: of an exception group, a final one first, and `Cancelled` last."""
     members = getattr(error, "exceptions", None)  # Python 3.10 has no class for groups.
     causes = map(cause_of, members) if isinstance(members, tuple) else ()
-    return max(
-        causes, key=lambda e: [is_final(e), isinstance(e, RetryAfter), not isinstance(e, Cancelled)], default=error
-    )
+    return max(causes, key=_weight, default=error)
+
+
+def _weight(error: BaseException | None) -> list[bool]:
+    is_throttle = throttled_in(error) is not None
+    return [is_final(error), is_throttle, isinstance(error, RetryAfter), not isinstance(error, Cancelled)]
+
+
+def throttled_in(error: BaseException | None) -> Throttled | None:
+    """Returns the first `Throttled` among the error and its causes, unless an earlier one decides about a retry."""
+    for _ in range(_CAUSES_MAX):
+        if error is None or is_final(error) or isinstance(error, RetryAfter):
+            break
+        if isinstance(error, Throttled):
+            return error
+        error = error.__cause__
+    return None

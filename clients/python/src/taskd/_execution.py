@@ -1,16 +1,17 @@
-"""Executes one run: calls its processor, sends the rest of its log, and then reports how it has ended."""
+"""Executes one run or one batch: calls its processor, sends the rest of its log, and then reports how it has ended."""
 
 from __future__ import annotations
 
 import asyncio
 import contextlib
 import contextvars
-import functools
 import inspect
+import threading
 import traceback
 from collections.abc import Callable, Sequence
 from typing import Any
 
+from ._batch import BatchLease
 from ._context import AsyncContext, Context
 from ._error_fields import error_fields
 from ._errors import (
@@ -23,6 +24,7 @@ from ._errors import (
     cause_of,
     is_final,
     stored_step_of,
+    throttled_in,
 )
 from ._journal import Journal
 from ._lease import Lease, logger
@@ -30,8 +32,10 @@ from ._middleware import Middleware, around, around_async
 from ._model import Json, milliseconds
 from ._processor import Processor
 from ._threads import Job, start_alone
+from ._throttle import Throttle
 
 _ERROR_LENGTH_MAX = 4_000
+_REPORTS_AT_ONCE_MAX = 32
 STOP_GRACE = 10.0
 
 Outcome = tuple[Any, BaseException | None]
@@ -54,10 +58,12 @@ async def perform(
     middleware: Sequence[Middleware],
     start: Callable[[Job], None],
     grace: float | None,
-) -> Ending:
-    """Calls the processor. `start` gives a plain function a thread. After a stop, waits only `grace` seconds."""
-    journal, context = _begin(lease, processor)
-    call = functools.partial(_call, processor, context)
+) -> list[Ending]:
+    """Calls the processor, and returns an ending for each member of the lease.
+
+    `start` gives a plain function a thread. After a stop, waits only `grace` seconds.
+    """
+    call = _begin(lease, processor)
 
     async def call_wrapper() -> Any:
         # A plain function that wraps an async one may block, and may return the coroutine or its result.
@@ -72,29 +78,29 @@ async def perform(
         lease.check()
         return await result
 
-    with journal.spans.active():
-        if isinstance(context, AsyncContext):
+    with call.journals[0].spans.active():
+        if call.is_async:
             inner = call if inspect.iscoroutinefunction(processor.function) else call_wrapper
-            ended = _in_task(lease, lambda: around_async(middleware, context, inner))
+            ended = _in_task(lease, lambda: around_async(middleware, call.contexts, inner))
         else:
-            ended = _in_thread(lease, lambda: around(middleware, context, call), start)
+            ended = _in_thread(lease, lambda: around(middleware, call.contexts, call), start)
     if await ends_in_time(lease, ended, grace):
-        await journal.close()
-        return _ending(lease, journal, ended.result())
+        await call.close()
+        return call.endings(ended.result())
     text = "run %s has not stopped within %g s (%s). Its function still executes, but its slot is free again: %s"
     logger.warning(text, lease.run["id"], grace, lease.why, 'let it call ctx.check(), or use pool="process"')
-    return _ending(lease, journal, None)
+    return call.endings(None)
 
 
 def perform_here(
-    lease: Lease, processor: Processor[..., Any], middleware: Sequence[Middleware], close: Callable[[Journal], None]
-) -> Ending:
+    lease: Lease, processor: Processor[..., Any], middleware: Sequence[Middleware], close: Callable[[Call], None]
+) -> list[Ending]:
     """Calls a plain function in this thread, which is not that of the lease's loop."""
-    journal, context = _begin(lease, processor)
-    with journal.spans.active():
-        outcome = _outcome(lease, lambda: around(middleware, context, lambda: _call(processor, context)))
-    close(journal)
-    return _ending(lease, journal, outcome)
+    call = _begin(lease, processor)
+    with call.journals[0].spans.active():
+        outcome = _outcome(lease, lambda: around(middleware, call.contexts, call))
+    close(call)
+    return call.endings(outcome)
 
 
 def is_async(processor: Processor[..., Any]) -> bool:
@@ -122,7 +128,18 @@ async def ends_in_time(lease: Lease, ended: asyncio.Future[Any], grace: float | 
     return ended.done()
 
 
-async def report(lease: Lease, ending: Ending) -> None:
+async def report(lease: Lease, endings: Sequence[Ending]) -> None:
+    left = zip(lease.members, endings, strict=True)
+
+    async def send() -> None:
+        for member, ending in left:
+            await _send_ending(member, ending)
+
+    # A large result needs a request of its own, which waits for the disk.
+    await (send() if len(endings) == 1 else asyncio.gather(*(send() for _ in endings[:_REPORTS_AT_ONCE_MAX])))
+
+
+async def _send_ending(lease: Lease, ending: Ending) -> None:
     await lease.close_log()
     if lease.is_abandoned:
         return
@@ -143,14 +160,77 @@ def failure(lease: Lease, error: BaseException) -> Ending:
     return "reports", _report(lease, None, error)
 
 
-def _begin(lease: Lease, processor: Processor[..., Any]) -> tuple[Journal, Context | AsyncContext]:
-    journal = Journal(lease)
-    return journal, (AsyncContext if is_async(processor) else Context)(lease, journal, processor)
+def all_failed(lease: Lease, text: str) -> list[Ending]:
+    return [("reports", {"error": text}) for _ in lease.members]
 
 
-def _call(processor: Processor[..., Any], context: Context | AsyncContext) -> Any:
-    args, kwargs = processor.bind(context.raw["arguments"])
-    return processor.function(context, *args, **kwargs)
+class Call:
+    """The call of a processor for one run."""
+
+    def __init__(self, lease: Lease, processor: Processor[..., Any]) -> None:
+        self._leases, self._processor = lease.members, processor
+        self.is_async = is_async(processor)
+        self.journals = [Journal(each) for each in self._leases]
+        kind = AsyncContext if self.is_async else Context
+        self.contexts = [kind(*each, processor) for each in zip(self._leases, self.journals, strict=True)]
+
+    def __call__(self) -> Any:
+        [context], [journal] = self.contexts, self.journals
+        journal.thread = None if self.is_async else threading.get_ident()
+        args, kwargs = self._processor.bind(context.raw["arguments"])
+        return self._processor.function(context, *args, **kwargs)
+
+    async def close(self) -> None:
+        for each in self.journals:
+            await each.close()
+
+    def endings(self, outcome: Outcome | None) -> list[Ending]:
+        """`outcome` is None if the function still executes."""
+        return [_ending(self._leases[0], self.journals[0], outcome)]
+
+
+class _BatchCall(Call):
+    """The call of a processor for a batch. A run that has stopped, or whose arguments don't fit, is left out."""
+
+    def __init__(self, lease: Lease, processor: Processor[..., Any]) -> None:
+        super().__init__(lease, processor)
+        self._left_out: dict[Lease, BaseException] = {}
+
+    def __call__(self) -> Any:
+        contexts, items = [], []
+        for lease, context in zip(self._leases, self.contexts, strict=True):
+            try:
+                if lease.stopping.is_set():
+                    raise Interrupted(lease.why)
+                [item], _ = self._processor.bind(lease.run["arguments"])
+                items.append(item)
+                contexts.append(context)
+            except (Exception, Interrupted) as error:
+                self._left_out[lease] = error
+        if not items:
+            raise self._left_out[self._leases[0]]
+        return self._processor.function(contexts, items)
+
+    def endings(self, outcome: Outcome | None) -> list[Ending]:
+        outcomes = iter(self._split(outcome, len(self._leases) - len(self._left_out)))
+        return [
+            _ending(lease, journal, (None, self._left_out[lease]) if lease in self._left_out else next(outcomes))
+            for lease, journal in zip(self._leases, self.journals, strict=True)
+        ]
+
+    def _split(self, outcome: Outcome | None, count: int) -> Sequence[Outcome | None]:
+        if outcome is None or outcome[1] is not None:
+            return [outcome] * count
+        values = outcome[0]
+        if isinstance(values, list | tuple) and len(values) == count:
+            return [(None, each) if isinstance(each, BaseException) else (each, None) for each in values]
+        what = f"{len(values)} values" if isinstance(values, list | tuple) else f"a {type(values).__name__}"
+        text = f"the processor has returned {what} for {count} runs: return a list with a value or an error for each"
+        return [(None, InvalidRequest(text))] * count
+
+
+def _begin(lease: Lease, processor: Processor[..., Any]) -> Call:
+    return (_BatchCall if isinstance(lease, BatchLease) else Call)(lease, processor)
 
 
 def _outcome(lease: Lease, call: Callable[[], Any]) -> Outcome:
@@ -162,9 +242,13 @@ def _outcome(lease: Lease, call: Callable[[], Any]) -> Outcome:
 
 
 def _ending(lease: Lease, journal: Journal, outcome: Outcome | None) -> Ending:
-    if journal.is_suspended:
+    if refusal := journal.output.untold_refusal:
+        outcome = None, refusal
+    elif journal.is_suspended or journal.throttle:
         journal.spans.end(None)
-        return "suspensions", {}
+        if journal.throttle:
+            lease.note_error(journal.throttle.error)
+        return "suspensions", journal.throttle.fields() if journal.throttle else {}
     journal.spans.end(Interrupted(lease.why) if outcome is None else outcome[1])
     body = {"error": lease.why} if outcome is None or lease.is_abandoned else _report(lease, *outcome)
     return "reports", (body | journal.spans.fields("reports") if "error" in body else body)
@@ -172,12 +256,19 @@ def _ending(lease: Lease, journal: Journal, outcome: Outcome | None) -> Ending:
 
 def _report(lease: Lease, result: Any, error: BaseException | None) -> Json:
     run, cause = lease.run, cause_of(error)
-    if error is None or (run["isCancelled"] and isinstance(cause, Cancelled)):
+    if error is None or (isinstance(cause, Cancelled) and run.get("isCancelled")):
         return {"result": result}
+    lease.note_error(error)
     if lease.stopping.is_set() and isinstance(cause, asyncio.CancelledError):
         logger.info("run %s has stopped: %s", run["id"], lease.why)
         return {"error": lease.why}
-    logger.warning("run %s of %s has failed at attempt %d", run["id"], run["processor"], run["attempt"], exc_info=error)
+    if throttled := throttled_in(cause):
+        logger.info("run %s of %s was throttled", run["id"], run["processor"])
+        return {"error": f"{type(error).__name__}: {error_fields(error)['message']}", **Throttle(throttled).fields()}
+    # The runs of a batch may share an error. Log its traceback once.
+    is_new = lease.batch is None or vars(error).setdefault("_taskd_run", run["id"]) == run["id"]
+    text = "run %s of %s has failed at attempt %d"
+    logger.warning(text, run["id"], run["processor"], run["attempt"], exc_info=error if is_new else None)
     text = "".join(traceback.format_exception(error)).rstrip()
     if len(text) > _ERROR_LENGTH_MAX:  # The server keeps the start of a long text, but the message is at its end.
         text = f"{''.join(traceback.format_exception_only(error))[:1_000].rstrip()}\n…{text[-2_900:]}"

@@ -6,6 +6,7 @@ import asyncio
 import json
 import math
 import random
+import re
 import time
 from collections.abc import Sequence
 from dataclasses import dataclass
@@ -41,6 +42,7 @@ _ERRORS: dict[int, type[TaskdError]] = {
     503: Unavailable,
     504: OutcomeUnknown,
 }
+_RECENT_FIELD = re.compile(r"there is no field (?:\w+ or )*(ordered|overlap|uses|batches|resumable)\b")
 
 
 @dataclass(frozen=True)
@@ -58,6 +60,14 @@ class Request:
     """Seconds for which the request asks the server to wait. They don't count towards `retry_for`."""
     is_recent: bool = False
     """Release 0.2 lacks the path. Its 404 must not raise `NotFound`, which would say that there is nothing to erase."""
+    is_optional: bool = False
+    """It is tried once, and the answer is None if that fails."""
+
+
+def explained(refusal: str) -> str:
+    """Names the remedy if the server has refused a field because of its own age."""
+    lacking = _RECENT_FIELD.search(refusal)
+    return f"the server runs an older release, which lacks {lacking[1]!r}: update it" if lacking else refusal
 
 
 @lru_cache(256)
@@ -122,8 +132,8 @@ class _Tries:
             code = None
             message = f"{self._endpoint.address} has answered {response.status}, but not as taskd's API does"
         if self._request.is_recent and response.status == 404 and message.startswith("there is no /api/v1/"):
-            raise TaskdError(f"{self._endpoint.address} runs an older release, which can't search or erase: update it")
-        error = _ERRORS.get(response.status, TaskdError)(message)
+            raise TaskdError(f"{self._endpoint.address} runs an older release, which lacks this call: update it")
+        error = _ERRORS.get(response.status, TaskdError)(explained(message))
         error.code = code
         raise error
 
@@ -165,6 +175,8 @@ class Http:
             try:
                 return tries.value_of(self.transport.request(*tries.next()))
             except TaskdError as error:
+                if request.is_optional:
+                    return None
                 pause = tries.pause_after(error)
             time.sleep(pause)
 
@@ -180,5 +192,7 @@ class AsyncHttp:
             try:
                 return tries.value_of(await self.transport.request(*tries.next()))
             except TaskdError as error:
+                if request.is_optional:
+                    return None
                 pause = tries.pause_after(error)
             await asyncio.sleep(pause)

@@ -9,6 +9,7 @@ from __future__ import annotations
 import asyncio
 import contextlib
 import itertools
+import threading
 import uuid
 from collections.abc import Iterator
 from contextvars import ContextVar
@@ -28,16 +29,23 @@ from ._errors import (
     WaitTimeout,
     cause_of,
     mark_stored,
+    throttled_in,
 )
 from ._lease import Lease, logger
 from ._model import Json
+from ._output import Emitted, Output, emitted
 from ._retry import Retry, next_delay_ms
+from ._throttle import Throttle
 from ._tracing import spans_of
 
 _OPERATIONS = {"sleep": "sleeps", "waitFor": "waits", "call": "calls"}
 _NAME_LENGTH_MAX = 256
+_QUIET_TURNS = 20
+_THROTTLED: Json = {"state": "waiting", "isDue": False}
+"""A throttled try is not stored. Its step waits for the rest of the execution."""
 
 _in_step_of: ContextVar[Journal | None] = ContextVar("taskd step", default=None)
+_current_try: ContextVar[Try] = ContextVar("taskd try")
 
 
 @dataclass(frozen=True)
@@ -54,16 +62,23 @@ class Try:
 class Journal:
     def __init__(self, lease: Lease) -> None:
         self.is_suspended = False
+        self.throttle: Throttle | None = None
+        """Of the throttles that steps have raised, the one that lasts longest."""
         self.spans = spans_of(lease.run)
+        self.output = Output(lease)
+        self.thread: int | None = None
+        """The thread of a plain function."""
+        self._tries: list[Try] = []
+        """Those that are executing."""
         self._lease = lease
-        steps = lease.run["steps"]
+        steps = lease.run.get("steps", ())
         self._stored: dict[str, Json] = {each["name"]: each for each in steps}
         self._stored |= {entry_name(each["signal"], each["number"]): each for each in steps if "signal" in each}
         self._used: set[str] = set()
         self._numbers: dict[tuple[str, str], int] = {}
         self._caught: list[tuple[str, Exception]] = []
         self._committing = asyncio.Lock()
-        self._owes_cancel: bool = lease.run["isCancelled"]
+        self._owes_cancel: bool = lease.run.get("isCancelled", False)
         earlier = itertools.takewhile(lambda each: each["state"] != "cancelled", steps)
         self._before_cancel = {each["name"] for each in earlier}
         self._busy = 0
@@ -72,9 +87,12 @@ class Journal:
         self._parked: set[asyncio.Future[None]] = set()
         self._watcher: asyncio.Task[None] | None = None
         self._has_ended = False
+        self._is_replaying = bool(steps)
+        self._replay: asyncio.Task[None] | None = None
 
     async def begin(self, name: str, *, cancellable: bool, parks: bool) -> Try | Json:
         """Returns the step's stored result, raises its stored error, or returns its next try."""
+        self._check(name)
         key = str(uuid.uuid5(uuid.UUID(self._lease.run["idempotencyBase"]), name))
         while True:
             entry, stored = self._claim("step", name, cancellable)
@@ -83,6 +101,7 @@ class Journal:
             if cancellable or stored.get("state") != "cancelled":
                 break
             self._free("step", name)
+        await self._let_others_repeat(stored, parks)
         if stored.get("errorFields", {}).get("python", {}).get("isCaught"):
             self._free("step", name)
             raise mark_stored(error_from(stored["errorFields"]), entry)
@@ -93,6 +112,9 @@ class Journal:
         cause = cause_of(error)
         if isinstance(cause, NonRetryable):
             return {**_failure(cause), "error": str(cause)}
+        if throttled := throttled_in(cause):
+            self.throttle = max(filter(None, (self.throttle, Throttle(throttled))), key=lambda each: each.end)
+            return _THROTTLED
         if retry is None or isinstance(cause, Cancelled) or self._lease.stopping.is_set():
             self._free("step", tried.name)
             if not isinstance(cause, Cancelled):
@@ -104,12 +126,12 @@ class Journal:
         return _failure(error) | ({} if delay_ms is None else {"retryAfterMs": delay_ms})
 
     async def store(self, tried: Try, fields: Json) -> Json:
-        return await self._post("steps", {"name": tried.entry, **fields})
+        return fields if fields is _THROTTLED else await self._post("steps", {"name": tried.entry, **fields})
 
     async def after(self, last: Try, stored: Json, *, parks: bool) -> Try | Json:
         """Like `begin`, after a try was stored."""
         if stored and stored["state"] != "waiting":
-            return _succeeded(stored)
+            return self._handed(stored)
         if stored and not stored["isDue"]:
             await self._park(parks)
         await self._announce(last.entry, parks)
@@ -118,6 +140,7 @@ class Journal:
     async def wait(self, kind: str, name: str, fields: Json, *, parks: bool) -> Any:
         """Opens a sleep, a wait or a call. With `parks`, other tasks of the processor get time to open theirs."""
         _, stored = self._claim(kind, name, True)
+        await self._let_others_repeat(stored, parks)
         if not stored:
             await (self._announce(name, parks) if kind == "call" else self._commit())
             number = {"number": self._numbers.get((kind, name), 1)} if kind == "waitFor" else {}
@@ -128,7 +151,7 @@ class Journal:
             await self._park(parks)
         if kind == "waitFor":
             self._free(kind, name)
-        return _succeeded(stored)["value"]
+        return self._handed(stored)["value"]
 
     async def patched(self, name: str) -> bool:
         self._check(name)
@@ -141,15 +164,28 @@ class Journal:
         self._used.add(entry)
         return bool(self._stored[entry]["value"])
 
+    def emitted(self, value: object) -> Emitted:
+        """Prepares a value for `output`, on the caller's thread."""
+        step = _current_try.get() if _in_step_of.get() is self else None
+        # A thread that a step has started lacks its context variables.
+        if step is None and self.thread not in (None, threading.get_ident()):
+            step = next(iter(self._tries[-1:]), None)
+        if step is None or self._lease.is_abandoned:
+            self._lease.check()
+        return emitted(value, step)
+
     @contextlib.contextmanager
-    def in_step(self) -> Iterator[None]:
+    def in_step(self, tried: Try) -> Iterator[None]:
         """Surrounds a try and its storing, on the step's thread."""
-        token = _in_step_of.set(self)
+        token, try_token = _in_step_of.set(self), _current_try.set(tried)
+        self._tries.append(tried)
         self._lease.count_steps(1)
         try:
             yield
         finally:
             self._lease.count_steps(-1)
+            self._tries.remove(tried)
+            _current_try.reset(try_token)
             _in_step_of.reset(token)
 
     @contextlib.contextmanager
@@ -162,16 +198,19 @@ class Journal:
             self._add_busy(-1)
 
     async def close(self) -> None:
-        """Waits for the steps that other tasks of the processor have begun."""
+        """Waits for the steps that other tasks of the processor have begun, and stores the rest of the output."""
         self._has_ended = True
         await self._idle.wait()
         self._watch()
         for never in self._parked:
             never.cancel()
+        await self.output.close()
 
     def _check(self, name: str) -> None:
         if _in_step_of.get() is not self or self._lease.is_abandoned:
             self._lease.check()
+        if self._lease.batch is not None:
+            raise InvalidRequest(f"a batch has no steps or waits, such as {name!r}: use a processor without batch")
         if self._has_ended:
             raise Interrupted(f"{name!r} began after the processor had ended: await each step")
         if problem := self._lease.run.get("stepsError"):
@@ -195,6 +234,23 @@ class Journal:
         self._used.add(entry)
         return entry, stored
 
+    async def _let_others_repeat(self, stored: Json, parks: bool) -> None:
+        """Before anything new, lets the other tasks emit their values again: the scheduler knows those by position."""
+        if parks and self._is_replaying and not stored.get("isSeen"):
+            self._replay = self._replay or asyncio.create_task(self._await_replay())
+            with self.working():
+                await asyncio.shield(self._replay)
+
+    async def _await_replay(self) -> None:
+        for _ in range(_QUIET_TURNS):
+            await asyncio.sleep(0)
+            await self.output.store_all()
+        self._is_replaying = False
+
+    def _handed(self, stored: Json) -> Json:
+        self.output.is_new |= not stored.get("isSeen")
+        return _succeeded(stored)
+
     def _free(self, kind: str, name: str) -> None:
         """Lets the processor use a name again, for a new entry."""
         self._numbers[kind, name] = self._numbers.get((kind, name), 1) + 1
@@ -203,7 +259,9 @@ class Journal:
         with self.working():
             await self._commit()
             # A nested step is a part of the outer one, which could not end without it.
-            if _in_step_of.get() is self or (await self._post("starts", {"name": entry}))["mayBegin"]:
+            if _in_step_of.get() is self:
+                return
+            if self.throttle is None and (await self._post("starts", {"name": entry}))["mayBegin"]:
                 return
         await self._park(parks)
 
@@ -223,17 +281,21 @@ class Journal:
 
     async def _post(self, operation: str, body: Json) -> Json:
         # Finished work is stored even if the run is being stopped, so that it is not repeated and can be undone.
-        request = asyncio.create_task(self._lease.post(operation, body | self.spans.fields(operation)))
+        request = asyncio.create_task(self._post_after_output(operation, body | self.spans.fields(operation)))
         self._add_busy(1)
         request.add_done_callback(lambda _: self._add_busy(-1))
         try:
             stored: Json = await asyncio.shield(request)
         except (NotFound, OutcomeUnknown, Unavailable) as error:
             if not self._lease.stopping.is_set():
-                logger.warning("run %s is given up, and will be executed again: %s", self._lease.run["id"], error)
-                self._lease.abandon(str(error))
+                self._lease.give_up(error)
             raise Interrupted(str(error)) from None
         return stored
+
+    async def _post_after_output(self, operation: str, body: Json) -> Any:
+        if operation != "starts":
+            await self.output.flush()
+        return await self._lease.post(operation, body)
 
     async def _park(self, parks: bool) -> NoReturn:
         await self._commit()
@@ -265,7 +327,7 @@ class Journal:
 
     async def _suspend_when_quiet(self) -> None:
         # Count turns of the loop as well as time: on a busy loop, nested tasks need several turns to reach a step.
-        for _ in range(20):
+        for _ in range(_QUIET_TURNS):
             await asyncio.sleep(0.001)
         if self._parked and self._caught:
             await asyncio.shield(self._commit())  # A request replaces this watcher.

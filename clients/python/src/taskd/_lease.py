@@ -7,7 +7,7 @@ import contextlib
 import logging
 import threading
 from collections import deque
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from typing import TYPE_CHECKING, Any
 
 from ._errors import Interrupted, TaskdError
@@ -29,6 +29,7 @@ class Lease:
     steps_executing = 0
     may_finish_step = False
     """The stop is a first cancel, so the server waits for the steps that are executing."""
+    batch: Lease | None = None
 
     def __init__(self, session: Session, run: Json) -> None:
         self._session, self.run = session, run
@@ -47,6 +48,11 @@ class Lease:
         self._is_closed = False
         self._sender: asyncio.Task[None] | None = None
 
+    @property
+    def members(self) -> Sequence[Lease]:
+        """The leases of the runs that the processor's call is for."""
+        return (self,)
+
     def stop(self, why: str) -> None:
         if not self.stopping.is_set():
             self.why = why
@@ -58,11 +64,20 @@ class Lease:
         self.is_abandoned = True
         self.stop(why)
 
+    def give_up(self, error: TaskdError) -> None:
+        """Abandons the run, because a request for it has failed."""
+        if not self.stopping.is_set():
+            logger.warning("run %s is given up, and will be executed again: %s", self.run["id"], error)
+        self.abandon(str(error))
+
+    def note_error(self, error: BaseException) -> None:
+        """Gets the error that ends the execution. Tests raise it again."""
+
     def count_steps(self, change: int) -> None:
         self.steps_executing += change
 
     def check(self) -> None:
-        if self.stopping.is_set():
+        if (self.batch or self).stopping.is_set():
             raise Interrupted(self.why)
 
     async def post(self, operation: str, body: Json, *, retry_for: float = 30) -> Any:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import itertools
 from collections.abc import Awaitable, Callable, Sequence
 from contextlib import AbstractAsyncContextManager, AbstractContextManager, AsyncExitStack, ExitStack
 from typing import Any
@@ -10,16 +11,18 @@ Middleware = Callable[[Any], AbstractContextManager[Any] | AbstractAsyncContextM
 """Gets the context of a run, and returns a context manager. It is entered where the processor executes."""
 
 
-def around(middleware: Sequence[Middleware], context: Any, call: Callable[[], Any]) -> Any:
+def around(middleware: Sequence[Middleware], contexts: Sequence[Any], call: Callable[[], Any]) -> Any:
     with ExitStack() as stack:
-        for each in middleware:
+        for context, each in itertools.product(contexts, middleware):
             stack.enter_context(_plain(each, each(context)))
         return call()
 
 
-async def around_async(middleware: Sequence[Middleware], context: Any, call: Callable[[], Awaitable[Any]]) -> Any:
+async def around_async(
+    middleware: Sequence[Middleware], contexts: Sequence[Any], call: Callable[[], Awaitable[Any]]
+) -> Any:
     async with AsyncExitStack() as stack:
-        for each in middleware:
+        for context, each in itertools.product(contexts, middleware):
             if isinstance(manager := each(context), AbstractAsyncContextManager):
                 await stack.enter_async_context(manager)
             else:

@@ -37,6 +37,8 @@ class WorkOptions(TypedDict, total=False):
     concurrency: int | None
     rate: tuple[int, Duration] | None
     share: int | None
+    ordered: bool
+    uses: Mapping[str, int] | None
     strategy: str | None
     tags: Sequence[str]
     worker: str | None
@@ -49,6 +51,7 @@ class WorkOptions(TypedDict, total=False):
 class RunOptions(WorkOptions, total=False):
     delay: Duration
     run_at: datetime
+    overlap: Literal["cancel-previous", "skip"] | None
 
 
 class JobOptions(WorkOptions, total=False):
@@ -193,7 +196,7 @@ def fields_of(options: Mapping[str, Any]) -> Json:
             fields[f"{name}Ms"] = None if value is None else milliseconds(value)
         elif option == "delays":
             fields["delaysMs"] = [milliseconds(each) for each in value]
-        elif option == "labels" and isinstance(value, Mapping):
+        elif option in ("labels", "uses") and isinstance(value, Mapping):
             fields[name] = dict(value)
         elif option == "rate" and value is not None:
             fields[name] = {"count": value[0], "perMs": milliseconds(value[1])}

@@ -5,11 +5,25 @@ from __future__ import annotations
 import functools
 import inspect
 import sys
-from collections.abc import Callable, Coroutine
+from collections.abc import Awaitable, Callable, Coroutine, Sequence
 from inspect import Parameter
-from typing import TYPE_CHECKING, Any, Concatenate, Generic, ParamSpec, Protocol, TypeVar, overload
+from types import UnionType
+from typing import (
+    TYPE_CHECKING,
+    Any,
+    Concatenate,
+    Generic,
+    ParamSpec,
+    Protocol,
+    TypeVar,
+    Union,
+    get_args,
+    get_origin,
+    overload,
+)
 
 from ._annotations import evaluated, locals_around, result_type, signature_of
+from ._batch import Batch
 from ._client import AsyncClient, Client
 from ._model import Duration, RunOptions, with_defaults
 from ._retry import Retry
@@ -21,6 +35,7 @@ if TYPE_CHECKING:
 P = ParamSpec("P")
 R = TypeVar("R", covariant=True)
 T = TypeVar("T")
+Item = TypeVar("Item")
 
 _VARIADIC = (Parameter.VAR_POSITIONAL, Parameter.VAR_KEYWORD)
 
@@ -54,12 +69,14 @@ class Processor(Generic[P, R]):
         options: RunOptions | None = None,
         plain_json: bool = False,
         step_retry: Retry | None = None,
+        batch: Batch | None = None,
     ) -> None:
         self.function: Callable[..., R] = function.function if isinstance(function, Processor) else function
         functools.update_wrapper(self, self.function, updated=())
         self.name, self.plain_json, self._destination = name, plain_json, destination
         self._options, self.step_retry = _checked(options or {}), step_retry
-        self._signature = _Signature(self.function, plain_json)
+        self.batch = batch
+        self._signature = (_Signature if batch is None else _BatchSignature)(self.function, plain_json)
 
     def __call__(self, ctx: Any, /, *args: P.args, **kwargs: P.kwargs) -> R:
         return self.function(ctx, *args, **kwargs)
@@ -77,7 +94,7 @@ class Processor(Generic[P, R]):
                 return self.__qualname__
             to = Destination(self._destination.app, self._destination.url)
             state = {name: each for name, each in vars(self).items() if not name.startswith("_")}
-            return Processor, (self.function, self.name, to, self._options, self.plain_json), state
+            return Processor, (self.function, self.name, to, self._options, self.plain_json, None, self.batch), state
 
     def options(self, *, idempotency_key: str | None = None, **options: Unpack[RunOptions]) -> Self:
         """Returns a copy whose `submit` uses these options, and the defaults for all others."""
@@ -87,7 +104,7 @@ class Processor(Generic[P, R]):
         return changed
 
     def submit(self, /, *args: P.args, **kwargs: P.kwargs) -> str:
-        """Submits a run with the function's arguments after `ctx`, and returns its id."""
+        """Submits a run with the function's arguments after `ctx`, or with one item of a batch. Returns its id."""
         to, arguments = self._destination, self._signature.arguments_of(args, kwargs)
         return to.client.submit(to.app, self.name, arguments, **self._options)
 
@@ -122,6 +139,19 @@ class Decorator(Protocol):
     def __call__(self, function: Callable[Concatenate[Any, P], T], /) -> Processor[P, T]: ...
     @overload  # mypy can't take a named `ctx` off a function with `**kwargs`.
     def __call__(self, function: Callable[..., T], /) -> Processor[..., T]: ...  # type: ignore[overload-cannot-match]
+
+
+class BatchDecorator(Protocol):
+    """The result has the types of one run: `submit` takes an item, and `result` returns its value."""
+
+    @overload
+    def __call__(
+        self, function: Callable[[Any, list[Item]], Awaitable[Sequence[T | BaseException]]], /
+    ) -> Processor[[Item], T]: ...
+    @overload
+    def __call__(
+        self, function: Callable[[Any, list[Item]], Sequence[T | BaseException]], /
+    ) -> Processor[[Item], T]: ...
 
 
 def _checked(options: RunOptions) -> RunOptions:
@@ -194,3 +224,35 @@ class _Signature:
             written = Any if self._is_plain else parameter.annotation
             self._types[parameter.name] = evaluated(written, self._function, self._names)
         return self._types[parameter.name]
+
+
+class _BatchSignature(_Signature):
+    """The arguments of a run are one item of the function's list, and its result is one item of the returned list."""
+
+    def __init__(self, function: Callable[..., Any], plain_json: bool) -> None:
+        super().__init__(function, plain_json)
+        try:
+            inspect.Signature(self._all).bind([])
+        except TypeError:
+            if not self._all or not hasattr(function, "__wrapped__"):  # A decorator may add arguments of its own.
+                raise TypeError("a batch processor gets two lists: give it the parameters (contexts, items)") from None
+
+    def arguments_of(self, args: tuple[Any, ...], kwargs: dict[str, Any]) -> Any:
+        if len(args) != 1 or kwargs:
+            raise TypeError("a run of a batch processor has one item: pass it alone, and without a name")
+        return args[0]
+
+    def bind(self, given: Any) -> tuple[tuple[Any, ...], dict[str, Any]]:
+        return (self._converter.convert(given, _item_type(self._type_of(self._all[0])), "the item"),), {}
+
+    def result_of(self, value: Any) -> Any:
+        if "return" not in self._types:
+            item = Any if self._is_plain else _item_type(result_type(self._function, self._names))
+            kinds = get_args(item) if get_origin(item) in (Union, UnionType) else (item,)
+            values = tuple(each for each in kinds if not (isinstance(each, type) and BaseException in each.__mro__))
+            self._types["return"] = Union[values or Any]  # noqa: UP007
+        return super().result_of(value)
+
+
+def _item_type(annotation: Any) -> Any:
+    return (*get_args(annotation), Any)[0]

@@ -12,11 +12,13 @@ import json
 from collections.abc import Callable, Coroutine
 from typing import Any
 
+from ._batch import in_batches
 from ._errors import InvalidRequest, NotAllowed, NotFound, OutcomeUnknown, TaskdError, Unavailable
 from ._http import AsyncHttp, Request, path_of
 from ._lease import Lease, logger
 from ._model import Json, encode
 from ._slots import AHEAD_MAX, Slots
+from ._throttle import Scope, scope_of, scopes_of
 
 _BATCH_MAX = 200
 _BATCHED_BYTES_MAX = 4_096
@@ -62,6 +64,8 @@ class Session:
         self._leases: dict[int, Lease] = {}
         self._ends: dict[int, bytes | None] = {}
         """The reports that are not known to be on disk. None stands for a run that was given up."""
+        self._throttles: dict[int, Scope] = {}
+        """The throttles that are not known to be on disk, by lease token. The server may still send their runs."""
         self._changed = asyncio.Event()
         self._gathering: asyncio.TimerHandle | None = None
         self._patience_min = _CLUSTER_PATIENCE_SECONDS if len(http.server.endpoints) > 1 else _PATIENCE_SECONDS
@@ -129,6 +133,9 @@ class Session:
     async def post(self, lease: Lease, operation: str, body: Json, retry_for: float) -> Any:
         """Sends a request for a run. Waits through outages, and for `retry_for` seconds while the server is busy."""
         data = encode({"leaseToken": lease.token, **body})
+        if body.get("throttle"):
+            self._throttles[lease.token] = scope_of(lease.run, body)
+            self.slots.return_waiting()
         if operation == "reports" and len(data) <= _BATCHED_BYTES_MAX and self._forget(lease):
             return self._add_end(lease, data)
         logins, end = 0, self._loop.time() + retry_for
@@ -141,7 +148,7 @@ class Session:
             except TaskdError as error:
                 if _ends_login(error) and (logins := logins + 1) <= _LOGINS_PER_REQUEST_MAX:
                     login.end(error)
-                elif isinstance(error, Unavailable) and self._loop.time() < end:
+                elif isinstance(error, Unavailable) and error.code != "UNSUPPORTED_VERSION" and self._loop.time() < end:
                     await asyncio.sleep(1)
                 else:
                     raise
@@ -168,7 +175,7 @@ class Session:
         try:
             answer = await self._http.send(Request("POST", path_of("apps", self._app, "workers"), body, timeout=15), 0)
         except InvalidRequest as error:
-            if "there is no field" in str(error) and "resumable" in str(error):
+            if "older release" in str(error):
                 raise Unavailable("the server is of an older release than this worker: update the server") from None
             raise
         logger.info("waiting for runs of %s as %s", self._app, answer["id"].rpartition("~")[0])
@@ -193,11 +200,11 @@ class Session:
 
     def _release(self, lease: Lease, has_begun: bool) -> None:
         assert self._login
-        if self._forget(lease):
+        for each in filter(self._forget, lease.members):
             if has_begun:
-                self._add_end(lease, None)
+                self._add_end(each, None)
             else:
-                self._login.returned.append(lease.token)
+                self._login.returned.append(each.token)
         self._loop.call_soon(self._plan)
 
     async def _change(self) -> None:
@@ -226,7 +233,7 @@ class Session:
         ends = {token: self._ends[token] for token in tokens}
         for token in ends:
             del login.unsent[token]
-        returned, login.returned = login.returned, []
+        returned, login.returned = login.returned[:_BATCH_MAX], login.returned[_BATCH_MAX:]
         exchange = asyncio.create_task(self._exchange(login, ends, returned))
         login.exchanges.add(exchange)
         exchange.add_done_callback(login.exchanges.discard)
@@ -250,6 +257,9 @@ class Session:
         data = b'{"reports":[%b],%b' % (reports, json.dumps({**fields, "waitMs": wait_ms}).encode()[1:])
         # Exchanges can overtake each other, so the answer says nothing about the ends in the other one.
         covered = login.received.union(ends)
+        earlier = self._throttles = {
+            token: scope for token, scope in self._throttles.items() if token in self._leases or token in self._ends
+        }
         request = Request("POST", f"{login.path}/exchange", data, timeout=wait_ms / 1_000 + self._patience)
         try:
             answer = await self._http.send(request, 0)
@@ -268,16 +278,21 @@ class Session:
             self._ends.pop(token, None)
         if answer["refused"]:
             logger.warning("the server did not take %d reports: their attempts had ended", len(answer["refused"]))
-        for run in answer["runs"]:
-            lease = Lease(self, run)
-            self._leases[lease.token] = lease
-            if self._is_draining:
-                self._release(lease, False)
-            else:
-                self.slots.add(lease)
+        self._take(answer["runs"], {*earlier.values(), *self._throttles.values()})
         for token in self._leases.keys() & answer["stop"]:
             self._leases[token].may_finish_step = token in answer["finishStep"]
             self._leases[token].stop("the run was cancelled or has timed out")
+
+    def _take(self, runs: list[Json], throttled: set[Scope]) -> None:
+        leases = []
+        for run in runs:
+            lease = self._leases[run["leaseToken"]] = Lease(self, run)
+            if self._is_draining or (throttled and throttled & scopes_of(run)):
+                self._release(lease, False)
+            else:
+                leases.append(lease)
+        for lease in in_batches(leases):
+            self.slots.add(lease)
 
 
 def _ends_login(error: TaskdError) -> bool:

@@ -19,13 +19,14 @@ class Slots:
     def __init__(
         self, count: int, execute: Callable[[Lease], Coroutine[Any, Any, None]], release: Callable[[Lease, bool], None]
     ) -> None:
-        """`release` is called once for each lease, with True if its run has begun."""
+        """`release` is called once for each lease, with True if its run has begun. A batch is one lease here."""
         self._count, self._execute, self._release = count, execute, release
         self._loop = asyncio.get_running_loop()
         self.executions: dict[asyncio.Task[None], Lease] = {}
         self.waiting: dict[Lease, float] = {}
         """The latest time at which each run may begin. A pause is confirmed once that time has passed."""
-        self._began: dict[str, float] = {}
+        self._began: dict[Lease, float] = {}
+        self._run_ids: set[str] = set()
         self._durations: deque[float] = deque(maxlen=32)
         self._timer: asyncio.TimerHandle | None = None
 
@@ -54,19 +55,25 @@ class Slots:
     def _fill(self) -> None:
         while len(self.executions) < self._count:
             # The function of a lost attempt may still execute, and the run's next attempt must not overlap it.
-            lease = next((each for each in self.waiting if each.run["id"] not in self._began), None)
+            lease = next((each for each in self.waiting if self._run_ids.isdisjoint(_ids_of(each))), None)
             if lease is None:
                 return
             if (now := self._loop.time()) > self.waiting.pop(lease):
                 self._release(lease, False)
                 continue
-            self._began[lease.run["id"]] = now
+            self._began[lease] = now
+            self._run_ids.update(_ids_of(lease))
             task = asyncio.create_task(self._execute(lease))
             self.executions[task] = lease
             task.add_done_callback(self._ended)
 
     def _ended(self, task: asyncio.Task[None]) -> None:
         lease = self.executions.pop(task)
-        self._durations.append(self._loop.time() - self._began.pop(lease.run["id"]))
+        self._durations.append(self._loop.time() - self._began.pop(lease))
+        self._run_ids.difference_update(_ids_of(lease))
         self._release(lease, True)
         self._fill()
+
+
+def _ids_of(lease: Lease) -> list[str]:
+    return [each.run["id"] for each in lease.members]

@@ -6,7 +6,7 @@ from collections.abc import Iterable, Iterator, Mapping
 from typing import Any, cast
 
 from ._errors import Conflict, InvalidRequest, NotAllowed, NotFound, OutcomeUnknown, TaskdError, Unavailable
-from ._http import Request, path_of
+from ._http import Request, explained, path_of
 from ._model import Json, RunOptions, encode, fields_of
 
 _RUNS_MAX = 2_000
@@ -90,7 +90,7 @@ class ManySubmissions:
     def answered(self, answer: Json) -> None:
         for index, outcome in zip(self._batches.pop(0), answer["outcomes"], strict=True):
             if refusal := outcome.get("error"):
-                self._outcomes[index] = error = _ERRORS.get(refusal["code"], Unavailable)(refusal["message"])
+                self._outcomes[index] = error = _ERRORS.get(refusal["code"], Unavailable)(explained(refusal["message"]))
                 error.code = refusal["code"]
             else:
                 self._outcomes[index] = outcome["id"]

@@ -1,40 +1,98 @@
-"""Follows a run by reading its state and its log in turn.
+"""Follows a run by reading its state, its log and its output in turn.
 
-The log's cursor works on any server, so a restart loses and repeats no line. An event stream would begin again.
+The cursors work on any server, so a restart loses and repeats nothing. An event stream would begin again.
 """
 
 from __future__ import annotations
 
+import math
+import time
 from collections.abc import Generator
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from datetime import datetime
 from typing import Any, Literal
 from urllib.parse import quote
 
 from ._http import Request, path_of
-from ._model import Run, run_of, time_of
+from ._model import Json, Run, run_of, time_of
 
 _POLL_MS = 500
 
 
 @dataclass(frozen=True)
 class RunEvent:
-    """What `Client.watch` yields. The fields after `run` belong to the types "log" and "progress"."""
+    """What `Client.watch` yields. `text` and `time` belong to "log" and "progress", and `value` to "output"."""
 
-    type: Literal["state", "log", "progress", "end"]
+    type: Literal["state", "log", "progress", "output", "end"]
     run: Run
     """The run, as it was last read."""
     text: str = ""
     progress: float | None = None
     time: datetime | None = None
     attempt: int | None = None
+    value: Any = None
+    cursor: str | None = None
+    """Pass it as `after` to go on with the next value."""
+    step: str | None = None
+    """The step that has emitted the value."""
+    is_restart: bool = False
+    """The code runs again after it had emitted. Drop the earlier values that have the same `step`."""
 
 
-def watch(run_id: str) -> Generator[Request | RunEvent, Any, None]:
+class _Output:
+    """Reads a run's output. Its methods yield requests and events, like `watch`."""
+
+    def __init__(self, path: str, cursor: str | None) -> None:
+        self._path, self._cursor = path, cursor
+        self._is_expected = cursor is not None
+        self._may_wait = True
+        self._read: list[Json] = []
+
+    def so_far(self, run: Run) -> Generator[Request | RunEvent, Any, None]:
+        """Yields the values that `wait` has left, and all others if the run has ended."""
+        self._is_expected |= "outputCount" in run.raw
+        yield from self._events(run)
+        is_complete = not (run.has_ended and self._is_expected)
+        while not is_complete:
+            page = yield self._page(_POLL_MS)
+            self._read, is_complete = page["values"], page["isComplete"]
+            yield from self._events(run)
+
+    def wait(self, run: Run) -> Generator[Request | RunEvent, Any, bool]:
+        """Yields new values until the state should be read again. Returns False if it could not wait for them."""
+        end = time.monotonic() + _POLL_MS / 1000
+        while self._is_expected or self._may_wait:
+            request = self._page(max(0, math.ceil(1000 * (end - time.monotonic()))))
+            # An older server has no output, but its runs can still be watched.
+            if (page := (yield replace(request, is_optional=not self._is_expected))) is None:
+                self._may_wait = False
+                break
+            self._read = page["values"]
+            if not self._read or run.state != "RUNNING":  # The event of the new state goes first.
+                return True
+            yield from self._events(run)
+            if time.monotonic() >= end:
+                return True
+        return False
+
+    def _page(self, wait_ms: int) -> Request:
+        after = "" if self._cursor is None else f"&after={quote(self._cursor, safe='')}"
+        path = f"{self._path}/output?waitMs={wait_ms}{after}"
+        return Request("GET", path, repeatable=True, held=wait_ms / 1000, is_recent=True)
+
+    def _events(self, run: Run) -> Generator[RunEvent, Any, None]:
+        values, self._read = self._read, []
+        for each in values:
+            self._cursor, self._is_expected = each["cursor"], True
+            same: Json = {name: each.get(name) for name in ("attempt", "value", "cursor", "step")}
+            yield RunEvent("output", run, **same, is_restart=each.get("isRestart", False))
+
+
+def watch(run_id: str, cursor: str | None) -> Generator[Request | RunEvent, Any, None]:
     """Yields events, and requests whose answers must be sent in."""
     path = path_of("runs", run_id)
     after: str | None = ""
-    shown = None
+    shown, has_waited, output = None, True, _Output(path, cursor)
 
     def lines(run: Run) -> Generator[Request | RunEvent, Any, None]:
         nonlocal after
@@ -50,9 +108,10 @@ def watch(run_id: str) -> Generator[Request | RunEvent, Any, None]:
                 return
 
     while True:
-        run = run_of((yield Request("GET", f"{path}?waitMs={_POLL_MS if shown else 0}", repeatable=True)))
+        run = run_of((yield Request("GET", f"{path}?waitMs={0 if has_waited else _POLL_MS}", repeatable=True)))
         # The lines of an attempt come after RUNNING, and before the next state.
         if run.state != "RUNNING":
+            yield from output.so_far(run)
             yield from lines(run)
         if run.has_ended:
             yield RunEvent("end", run)
@@ -62,4 +121,6 @@ def watch(run_id: str) -> Generator[Request | RunEvent, Any, None]:
             shown = seen
             yield RunEvent("state", run)
         if run.state == "RUNNING":
+            yield from output.so_far(run)
             yield from lines(run)
+        has_waited = yield from output.wait(run)

@@ -13,6 +13,7 @@ from collections.abc import Callable, Coroutine, Sequence
 from concurrent.futures import FIRST_COMPLETED, Future, wait
 from typing import TYPE_CHECKING, Any, Concatenate, Literal, overload
 
+from ._batch import Batch, checked_batch
 from ._http import AsyncHttp, Server
 from ._lease import logger
 from ._middleware import Middleware
@@ -20,7 +21,7 @@ from ._model import Duration, Json, RunOptions, milliseconds, seconds
 from ._pool.processes import InProcesses, ProcessPool
 from ._pool.program import LOG_FORMAT, Program, refuse_start_on_import
 from ._pool.threads import InThreads
-from ._processor import Decorator, Destination, P, Processor, R
+from ._processor import BatchDecorator, Decorator, Destination, P, Processor, R
 from ._retry import Retry, checked_retry
 from ._session import Session
 from ._threads import DaemonExecutor, start_daemon
@@ -103,6 +104,10 @@ class Worker:
     def processor(
         self, /, *, name: str | None = None, step_retry: Retry | None = None, **options: Unpack[RunOptions]
     ) -> Decorator: ...
+    @overload
+    def processor(
+        self, /, *, batch: Batch, name: str | None = None, **options: Unpack[RunOptions]
+    ) -> BatchDecorator: ...
     def processor(
         self,
         function: Any = None,
@@ -110,12 +115,16 @@ class Worker:
         *,
         name: str | None = None,
         step_retry: Retry | None = None,
+        batch: Batch | None = None,
         **options: Unpack[RunOptions],
     ) -> Any:
         """Registers a function under its own name, or under `name`. `options` are the defaults of its `submit`.
 
         It gets a `Context`, or an `AsyncContext` if it is `async`, and then the run's arguments: a JSON object as
         keyword arguments, and any other value except null as one argument. Plain functions run in threads.
+
+        With `batch`, it gets a list of contexts and a list of their runs' arguments, and takes one slot. It returns a
+        list with a result or an exception for each run.
         """
 
         def register(function: Callable[..., Any]) -> Processor[..., Any]:
@@ -127,7 +136,9 @@ class Worker:
             if self._loop is not None:
                 raise RuntimeError(f"the worker has started: register {key!r} before that")
             retry = checked_retry(step_retry) or self._step_retry
-            self._processors[key] = Processor(function, key, self._destination, options, self._plain_json, retry)
+            self._processors[key] = Processor(
+                function, key, self._destination, options, self._plain_json, retry, checked_batch(batch)
+            )
             return self._processors[key]
 
         return register if function is None else register(function)
@@ -195,6 +206,10 @@ class Worker:
 
     async def _work(self) -> None:
         profile = {**self._profile, "processors": list(self._processors)}
+        if batches := {name: each.batch for name, each in self._processors.items() if each.batch}:
+            profile["batches"] = {
+                name: {"size": each.size, "waitMs": milliseconds(each.wait)} for name, each in batches.items()
+            }
         session = Session(self._http, self._app, profile, self._pool.execute)
         tasks = [asyncio.create_task(self._keep(session)), asyncio.create_task(self._drain(session))]
         try:

@@ -32,6 +32,7 @@ from .probe.tasks import (
     flaky,
     hang,
     stepping,
+    talk,
     traceparent,
 )
 
@@ -160,3 +161,15 @@ def test_enqueue_continues_the_active_trace(start: Start) -> None:
         results = [traceparent.enqueue(), asyncio.run(traceparent.aenqueue())]
     start("manage.py taskd_worker --slots 1 --pool thread")
     assert {finished(each).return_value for each in results} == {f"00-{1:032}-{2:016}-00"}
+
+
+def test_order_budgets_and_throttles(client: taskd.Client, app: str) -> None:
+    client.budgets.put(app, "model", concurrency=2)
+    chat = talk.using(key="chat", ordered=True, overlap="skip", uses={"model": 2})
+    first = chat.enqueue(False)
+    assert chat.enqueue(False).id == first.id
+    assert {"ordered": True, "uses": {"model": 2}}.items() <= client.get(first.id).raw.items()
+    with override_settings(TASKS={"default": {"BACKEND": "taskd.django.backends.ImmediateBackend"}}):
+        assert talk.enqueue(False).status == "SUCCESSFUL"
+        with pytest.raises(taskd.Throttled):
+            talk.enqueue(True)

@@ -1,6 +1,7 @@
 """Messages between the supervisor and a child: pickled tuples, each after its length.
 
-To the child's main thread, on `runs`: run, exit. To another thread, on `control`: stop, answer (to a post).
+To the child's main thread, on `runs`: run, exit. To another thread, on `control`: stop, stop member (of a batch), and
+answer (to a post).
 From the child, on `runs`: ready or broken, and then post, lease (a call of the real lease's method), end.
 """
 

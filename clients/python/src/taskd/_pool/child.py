@@ -19,9 +19,9 @@ from collections.abc import Callable, Iterator
 from typing import Any, NoReturn
 
 from .. import _tracing
+from .._batch import in_batches
 from .._errors import InvalidRequest, NotFound, TaskdError
-from .._execution import Ending, failure, is_async, perform, perform_here
-from .._journal import Journal
+from .._execution import Call, Ending, failure, is_async, perform, perform_here
 from .._lease import Lease
 from .._model import Json, encode
 from .._threads import Threads
@@ -78,6 +78,9 @@ class _Child:
         self.loop, self._threads = asyncio.new_event_loop(), Threads()
         self._stop: str | None = None
         """It can overtake its run. It is never cleared, because a child gets no more runs after a stop."""
+        self._member_stops: dict[int, str] = {}
+        """Why runs of the current batch must stop, by lease token. These can overtake their batch too."""
+        self.has_used_loop = False
         self._sending = threading.RLock()
         self._lease: Lease | None = None
         self._answers: dict[int, asyncio.Future[Any]] = {}
@@ -92,13 +95,15 @@ class _Child:
         for kind, *fields in _messages(self._channel):
             if kind == "exit":
                 return
+            [lease] = in_batches([_ChildLease(self, index, run) for index, run in enumerate(fields[0])])
             with self._sending:
-                lease = self._lease = _ChildLease(self, *fields)
-            if self._stop is not None:
-                lease.stop(self._stop)
+                self._lease, self.has_used_loop = lease, False
+                self._stop_members()
+                if self._stop is not None:
+                    lease.stop(self._stop)
             if processor := plain.get(lease.run["processor"]):
                 variables, middleware = contextvars.copy_context(), self._program.middleware
-                self._end(lease, variables.run(perform_here, lease, processor, middleware, lease.close_journal))
+                self._end(lease, variables.run(perform_here, lease, processor, middleware, self._close))
             else:
                 self._task = asyncio.run_coroutine_threadsafe(self._execute_async(lease), self.loop)
 
@@ -107,15 +112,17 @@ class _Child:
         if self._channel.fileno() < 0:  # A processor has forked this process.
             return
         with self._sending, contextlib.suppress(ConnectionError):
-            if lease is self._lease:  # A thread of an earlier run must not write to the current one.
+            if (
+                lease and (lease.batch or lease)
+            ) is self._lease:  # A thread of an earlier run must not write to the current one.
                 self._channel.sendall(pack(*message))
 
-    async def post(self, lease: Lease, *request: object) -> Any:
-        if lease is not self._lease:
+    async def post(self, lease: _ChildLease, *request: object) -> Any:
+        if (lease.batch or lease) is not self._lease:
             raise NotFound("the run has ended")
         number = next(self._numbers)
         answer = self._answers[number] = self.loop.create_future()
-        self.send(lease, "post", number, *request)
+        self.send(lease, "post", lease.index, number, *request)
         value, error = await answer
         if error is not None:
             raise error
@@ -142,9 +149,23 @@ class _Child:
                     lease.is_abandoned |= is_abandoned
                     lease.may_finish_step = may_finish_step
                     lease.stop(why)
+            case ("stop member", token, why):
+                with self._sending:
+                    self._member_stops[token] = why
+                    self._stop_members()
             case ("answer", number, *outcome):
                 if not (answer := self._answers.pop(number)).done():
                     answer.set_result(outcome)
+
+    def _stop_members(self) -> None:
+        for each in self._lease.members if self._lease and self._member_stops else ():
+            if each.token in self._member_stops:
+                each.stop(self._member_stops.pop(each.token))
+
+    def _close(self, call: Call) -> None:
+        # A run without steps or output never wakes the loop's thread. That would cost more than a short run.
+        if self.has_used_loop:
+            asyncio.run_coroutine_threadsafe(call.close(), self.loop).result()
 
     async def _execute_async(self, lease: Lease) -> None:
         try:
@@ -154,20 +175,25 @@ class _Child:
         except BaseException:
             _crash()
 
-    def _end(self, lease: Lease, ending: Ending) -> None:
-        try:
-            body = encode(ending[1])
-        except InvalidRequest as refusal:
-            body = encode(failure(lease, refusal)[1])
+    def _end(self, lease: Lease, endings: list[Ending]) -> None:
+        encoded = list(map(_encoded, lease.members, endings))
         self._runs += 1
         flush_output()
         with self._sending:
-            self.send(lease, "end", ending[0], body, self._is_worn())
+            self.send(lease, "end", encoded, self._is_worn())
             self._lease = None
+            self._member_stops.clear()
 
     def _is_worn(self) -> bool:
         bytes_max = self._program.memory_bytes_max
         return self._runs == self._program.runs_max or (bytes_max is not None and _resident_bytes() > bytes_max)
+
+
+def _encoded(lease: Lease, ending: Ending) -> tuple[str, bytes]:
+    try:
+        return ending[0], encode(ending[1])
+    except InvalidRequest as refusal:
+        return "reports", encode(failure(lease, refusal)[1])
 
 
 def _resident_bytes() -> int:
@@ -183,21 +209,16 @@ def _resident_bytes() -> int:
 class _ChildLease(Lease):
     """Passes everything on to the supervisor's lease."""
 
-    def __init__(self, child: _Child, run: Json) -> None:
-        self._child, self.run = child, run
-        self.stopping, self._has_used_loop = threading.Event(), False
+    def __init__(self, child: _Child, index: int, run: Json) -> None:
+        self._child, self.index, self.run = child, index, run
+        self.token, self.stopping = run["leaseToken"], threading.Event()
         self.why, self.on_stop = "", lambda: None
         self.is_abandoned, self.is_repeating = False, run.get("isResumed", False)
 
     @property
     def loop(self) -> asyncio.AbstractEventLoop:  # type: ignore[override]
-        self._has_used_loop = True
+        self._child.has_used_loop = True
         return self._child.loop
-
-    def close_journal(self, journal: Journal) -> None:
-        # A run without steps never wakes the loop's thread. That would cost more than the rest of a short run.
-        if self._has_used_loop:
-            asyncio.run_coroutine_threadsafe(journal.close(), self.loop).result()
 
     async def post(self, operation: str, body: Json, **options: Any) -> Any:
         return await self._child.post(self, operation, encode(body), options)
@@ -219,4 +240,4 @@ class _ChildLease(Lease):
             self._relay("set_progress", float(done), str(text))
 
     def _relay(self, method: str, *args: object) -> None:
-        self._child.send(self, "lease", method, args)
+        self._child.send(self, "lease", self.index, method, args)

@@ -11,7 +11,7 @@ from dataclasses import dataclass
 from typing import Literal
 
 from .._errors import InvalidRequest, TaskdError
-from .._execution import Ending, failure, report
+from .._execution import Ending, all_failed, failure, report
 from .._lease import Lease
 from . import child
 from .launch import Process
@@ -76,7 +76,7 @@ class InProcesses:
         if self._problem is not None:
             raise TaskdError(self._problem)
 
-    async def _perform(self, lease: Lease) -> Ending:
+    async def _perform(self, lease: Lease) -> list[Ending]:
         while not lease.stopping.is_set():
             if not self._idle and self._problem is not None:
                 lease.abandon("the worker stops")
@@ -85,13 +85,15 @@ class InProcesses:
                 await self._change()
             elif (remote := self._idle.pop()).is_usable:
                 try:
-                    ending = await remote.perform(lease)
+                    endings = await remote.perform(lease)
                 except RecursionError:
-                    ending = failure(lease, InvalidRequest("the run's values are nested too deeply: flatten them"))
+                    error = InvalidRequest("the run's values are nested too deeply: flatten them")
+                    # In a batch, the cause may be another run, so each keeps its attempts.
+                    endings = [failure(lease, error)] if len(lease.members) == 1 else all_failed(lease, str(error))
                 self._offer(remote)
                 if not remote.has_missed_run:
-                    return ending
-        return "reports", {"error": lease.why}
+                    return endings
+        return all_failed(lease, lease.why)
 
     async def _change(self) -> None:
         self._changed.clear()

@@ -15,6 +15,7 @@ from types import ModuleType
 from typing import Any
 
 from .. import django
+from .._batch import Batch
 from .._errors import TaskdError
 from .._middleware import Middleware
 from .._processor import Destination, Processor
@@ -91,18 +92,18 @@ def _main_module() -> dict[str, Any]:
     return {"sys_argv": sys.argv}
 
 
-def _dump_processor(processor: Processor[..., Any]) -> tuple[bytes | str, str, bool, Retry | None]:
+def _dump_processor(processor: Processor[..., Any]) -> tuple[bytes | str, str, bool, Retry | None, Batch | None]:
     # Pickle goes by the function's name. After a decorator, that name holds the processor instead.
     decorated = _pickled(processor)
     pickled = decorated if isinstance(decorated, bytes) else _pickled(processor.function)
-    return pickled, processor._destination.app, processor.plain_json, processor.step_retry
+    return pickled, processor._destination.app, processor.plain_json, processor.step_retry, processor.batch
 
 
 def _load_processor(
-    name: str, pickled: bytes | str, app: str, plain_json: bool, step_retry: Retry | None
+    name: str, pickled: bytes | str, app: str, plain_json: bool, step_retry: Retry | None, batch: Batch | None
 ) -> Processor[..., Any]:
     function = _unpickled(f"the processor {name!r}", pickled)
-    return Processor(function, name, Destination(app), None, plain_json, step_retry)
+    return Processor(function, name, Destination(app), None, plain_json, step_retry, batch)
 
 
 def _pickled(value: object) -> bytes | str:

@@ -6,8 +6,9 @@ import asyncio
 import json
 from typing import Any, cast
 
+from .._batch import BatchLease
 from .._errors import TaskdError
-from .._execution import Ending, ends_in_time
+from .._execution import Ending, all_failed, ends_in_time
 from .._lease import Lease, logger
 from .channel import pack, unpack
 from .launch import Process
@@ -27,7 +28,7 @@ class Remote(asyncio.BufferedProtocol):
         self.gone: asyncio.Future[str] = self._loop.create_future()
         self._received, self._buffer = bytearray(), memoryview(bytearray(65_536))
         self._lease: Lease | None = None
-        self._ended: asyncio.Future[Ending] = self._loop.create_future()
+        self._ended: asyncio.Future[list[Ending]] = self._loop.create_future()
         self._posts: set[asyncio.Task[None]] = set()
         self.has_missed_run = False
         """The child died before it had read its run, so another child can execute that."""
@@ -36,11 +37,16 @@ class Remote(asyncio.BufferedProtocol):
         self._control, _ = await self._loop.create_unix_connection(asyncio.Protocol, sock=self.process.sockets.control)
         await self._loop.create_unix_connection(lambda: self, sock=self.process.sockets.runs)
 
-    async def perform(self, lease: Lease) -> Ending:
-        self._send("run", lease.run)
+    async def perform(self, lease: Lease) -> list[Ending]:
+        self._send("run", [each.run for each in lease.members])
         self._lease, self._ended = lease, self._loop.create_future()
         self.runs += 1
         lease.on_stop = lambda: self._send("stop", lease.why, lease.is_abandoned, lease.may_finish_step)
+        if isinstance(lease, BatchLease):
+            lease.on_member_stop = self._stop_member
+            for each in lease.members:
+                if each.stopping.is_set():
+                    self._stop_member(each)
         try:
             if await ends_in_time(lease, self._ended, STOP_GRACE):
                 return self._ended.result()
@@ -49,7 +55,7 @@ class Remote(asyncio.BufferedProtocol):
             self._lease, self.is_usable = None, False
             self.process.kill()
             await asyncio.wait([self.gone])
-            return "reports", {"error": error}
+            return all_failed(lease, error)
         finally:
             self._lease, lease.on_stop = None, lambda: None
             if lease.stopping.is_set():  # The run may have left threads and programs behind.
@@ -77,16 +83,16 @@ class Remote(asyncio.BufferedProtocol):
         for message in unpack(self._received):
             lease = self._lease
             match message:
-                case ("end", operation, body, is_worn) if lease:
+                case ("end", endings, is_worn) if lease:
                     self._lease = None
-                    self._ended.set_result((operation, json.loads(body)))
+                    self._ended.set_result([(operation, json.loads(body)) for operation, body in endings])
                     if is_worn:
                         self.retire()
-                case ("lease", method, args) if lease:
-                    lease.is_repeating = False  # The child leaves out the lines that it repeats.
-                    getattr(lease, method)(*args)
-                case ("post", *request) if lease:
-                    task = asyncio.create_task(self._post(lease, *request))
+                case ("lease", index, method, args) if lease:
+                    lease.members[index].is_repeating = False  # The child leaves out the lines that it repeats.
+                    getattr(lease.members[index], method)(*args)
+                case ("post", index, *request) if lease:
+                    task = asyncio.create_task(self._post(lease.members[index], *request))
                     self._posts.add(task)
                     task.add_done_callback(self._posts.discard)
                 case ("ready",):
@@ -110,13 +116,17 @@ class Remote(asyncio.BufferedProtocol):
         if self._lease is not None:
             if not self._lease.is_abandoned and not self.has_missed_run:
                 logger.warning("run %s has failed: its process %s", self._lease.run["id"], how)
-            self._ended.set_result(("reports", {"error": f"the run's process {how}"}))
+            self._ended.set_result(all_failed(self._lease, f"the run's process {how}"))
 
     async def _post(self, lease: Lease, number: int, operation: str, body: bytes, options: dict[str, Any]) -> None:
         try:
             self._send("answer", number, await lease.post(operation, json.loads(body), **options), None)
         except Exception as error:
             self._send("answer", number, None, error if isinstance(error, TaskdError) else TaskdError(repr(error)))
+
+    def _stop_member(self, member: Lease) -> None:
+        if self._lease is member.batch:
+            self._send("stop member", member.token, member.why)
 
     def _send(self, kind: str, *fields: object) -> None:
         transport = self._transport if kind in ("run", "exit") else self._control

@@ -21,7 +21,7 @@ from django.utils.module_loading import import_string
 
 from .._annotations import evaluated, result_type, signature_of
 from .._context import AsyncContext, Context
-from .._errors import InvalidRequest
+from .._errors import InvalidRequest, cause_of, throttled_in
 from .._model import Json, RunOptions, time_of, with_defaults
 from .._values import from_json, to_json
 
@@ -128,6 +128,8 @@ def _started(result: TaskResult) -> None:
 
 
 def _failed(result: TaskResult, error: Exception) -> None:
+    if throttled_in(cause_of(error)):  # The task only waits, as it does in a sleep.
+        return
     path = f"{type(error).__module__}.{type(error).__qualname__}"
     result.errors.append(TaskError(exception_class_path=path, traceback="".join(traceback.format_exception(error))))
     _finished(result, status=tasks.TaskResultStatus.FAILED)

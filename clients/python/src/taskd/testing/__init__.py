@@ -1,7 +1,7 @@
 """Tests processors: without a server, or with one whose time can be moved."""
 
 from ._memory import Signal
-from ._run import arun_processor, run_processor
+from ._run import arun_batch, arun_processor, run_batch, run_processor
 from ._server import TestServer
 
-__all__ = ["Signal", "TestServer", "arun_processor", "run_processor"]
+__all__ = ["Signal", "TestServer", "arun_batch", "arun_processor", "run_batch", "run_processor"]

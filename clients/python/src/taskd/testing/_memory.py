@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import math
+import sys
 import threading
 import time
 import uuid
@@ -33,7 +34,7 @@ class Signal:
 
 class MemoryRun:
     def __init__(self, fields: Json, signals: Sequence[Signal], children: Children, cancel: threading.Event) -> None:
-        self._fields = {"id": "0:1", "app": "test", "job": None, "deadline": None, "leaseToken": 1, **fields}
+        self._fields = {"app": "test", "job": None, "deadline": None, "leaseToken": 1, **fields}
         self._fields["idempotencyBase"] = str(uuid.uuid4())
         self._signals = sorted(signals, key=lambda each: milliseconds(each.after))
         self._children, self._cancel = children, cancel
@@ -42,13 +43,22 @@ class MemoryRun:
         """When each open wait ends, and how that changes its step."""
         self._now_ms, self._start_ms = 0.0, time.time() * 1000
         self.is_cancelled = False
+        self.output: list[Json] = []
+        """The values that a watcher would keep."""
+        self._repeats = 0
+        """How many more values outside steps this execution emits again."""
 
     def taken(self) -> Json:
+        self._repeats = sum("step" not in each for each in self.output)
         return {**self._fields, "steps": list(self._steps.values()), "isCancelled": self.is_cancelled}
 
     def answer(self, operation: str, body: Json) -> Json:
         if operation == "starts":
             return {"mayBegin": self.is_cancelled or not self._cancel.is_set()}
+        if operation == "output":
+            for each in body["values"]:
+                self._emit(each)
+            return {"roomBytes": sys.maxsize}
         if operation == "patches":
             return {"patched": True}
         name = entry_name(body["name"], body.get("number", 1))
@@ -76,10 +86,12 @@ class MemoryRun:
 
     def resume(self) -> None:
         """Applies the cancel, or else ends the wait that is due first."""
+        for each in self._steps.values():
+            each["isSeen"] = True
         if self._cancel.is_set() and not self.is_cancelled:
             self.is_cancelled = True
             for name in [name for name, step in self._steps.items() if step["state"] == "waiting"] or ["taskd.cancel"]:
-                self._steps[name] = {**self._steps.pop(name, {"name": name}), "state": "cancelled"}
+                self._steps[name] = {**self._steps.pop(name, {"name": name}), "state": "cancelled", "isSeen": False}
             self._waits.clear()
             return
         name = min(self._waits, key=lambda each: self._waits[each][0])
@@ -88,7 +100,15 @@ class MemoryRun:
             raise AssertionError(f"the run would wait for {name!r} forever: add a Signal to `signals`")
         self._now_ms = max(self._now_ms, due_ms)
         step = self._steps.pop(name)
-        self._steps[name] = step | (change or self._call(step["run"]))
+        self._steps[name] = step | (change or self._call(step["run"])) | {"isSeen": False}
+
+    def _emit(self, emitted: Json) -> None:
+        if emitted.get("isFirst"):
+            self.output = [each for each in self.output if each.get("step") != emitted["step"]]
+        if "step" in emitted or not self._repeats:
+            self.output.append(emitted)
+        else:
+            self._repeats -= 1
 
     def _end_of_wait(self, body: Json) -> tuple[float, Json]:
         end_ms = self._now_ms + body.get("timeoutMs", math.inf)
@@ -113,6 +133,10 @@ class MemoryLease(Lease):
     def __init__(self, memory: MemoryRun) -> None:
         super().__init__(cast(Any, None), to_json(memory.taken()))
         self._memory = memory
+        self.error: BaseException | None = None
+
+    def note_error(self, error: BaseException) -> None:
+        self.error = error
 
     async def post(self, operation: str, body: Json, **options: Any) -> Any:
         return to_json(self._memory.answer(operation, to_json(body)))

@@ -7,9 +7,11 @@ import contextlib
 import math
 import queue
 import threading
-from collections.abc import Callable, Iterator, Mapping, Sequence
-from typing import TYPE_CHECKING, Any, TypedDict
+from collections.abc import Callable, Coroutine, Mapping, Sequence
+from concurrent.futures import Future
+from typing import TYPE_CHECKING, Any, TypedDict, TypeVar
 
+from .._batch import BatchLease
 from .._errors import Cancelled, InvalidRequest
 from .._execution import perform
 from .._middleware import Middleware
@@ -24,6 +26,9 @@ if TYPE_CHECKING:
 
 _EXECUTIONS_MAX = 1_000
 
+T = TypeVar("T")
+Start = Callable[[Job], None]
+
 
 class Options(TypedDict, total=False):
     signals: Sequence[Signal]
@@ -35,19 +40,25 @@ class Options(TypedDict, total=False):
     labels: Mapping[str, str]
     """`ctx.labels` has these, and the processor's default labels."""
     middleware: Sequence[Middleware]
+    output: list[Any]
+    """Gets the emitted values, as JSON. Of a step that was tried again, it gets those of the last try."""
+
+
+class BatchOptions(TypedDict, total=False):
+    attempt: int
+    labels: Mapping[str, str]
+    middleware: Sequence[Middleware]
+    output: list[Any]
+    """Gets one list for each run, with the values that it has emitted."""
 
 
 def run_processor(processor: Callable[..., Any], arguments: Any = None, **options: Unpack[Options]) -> Any:
     """Returns the result of one attempt, or raises its error. Values pass through JSON, and waits take no time.
 
-    A plain function executes on the calling thread, so it shares the test's database transaction.
+    A plain function executes on the calling thread, so it shares the test's database transaction. A batch processor
+    gets `arguments` as its only item. The `Throttled` of a step is raised too.
     """
-    jobs: queue.SimpleQueue[Job | None] = queue.SimpleQueue()
-    ended = start_daemon("taskd test", lambda: asyncio.run(_run(processor, arguments, options, jobs.put)))
-    ended.add_done_callback(lambda _: jobs.put(None))
-    while job := jobs.get():
-        job[1](job[0]())
-    return ended.result()
+    return _on_this_thread(lambda start: _run(processor, arguments, options, start))
 
 
 async def arun_processor(processor: Callable[..., Any], arguments: Any = None, **options: Unpack[Options]) -> Any:
@@ -56,34 +67,72 @@ async def arun_processor(processor: Callable[..., Any], arguments: Any = None, *
         return await _run(processor, arguments, options, threads.start)
 
 
-async def _run(given: Callable[..., Any], arguments: Any, options: Options, start: Callable[[Job], None]) -> Any:
+def run_batch(processor: Processor[..., Any], items: Sequence[Any], **options: Unpack[BatchOptions]) -> list[Any]:
+    """Calls a batch processor once, and returns the result or the error of each run."""
+    return _on_this_thread(lambda start: _run_batch(processor, items, options, start))
+
+
+async def arun_batch(
+    processor: Processor[..., Any], items: Sequence[Any], **options: Unpack[BatchOptions]
+) -> list[Any]:
+    with contextlib.closing(Threads()) as threads:
+        return await _run_batch(processor, items, options, threads.start)
+
+
+def _on_this_thread(run: Callable[[Start], Coroutine[Any, Any, T]]) -> T:
+    jobs: queue.SimpleQueue[Job | None] = queue.SimpleQueue()
+    ended: Future[T] = start_daemon("taskd test", lambda: asyncio.run(run(jobs.put)))
+    ended.add_done_callback(lambda _: jobs.put(None))
+    while job := jobs.get():
+        job[1](job[0]())
+    return ended.result()
+
+
+async def _run(given: Callable[..., Any], arguments: Any, options: Options, start: Start) -> Any:
     if unknown := options.keys() - Options.__optional_keys__:
         raise TypeError(f"there is no option {min(unknown)!r}: pass the run's arguments as one dict")
     processor = given if isinstance(given, Processor) else Processor(given, "test", Destination("test"))
-    fields = {"processor": processor.name, "arguments": arguments, "attempt": options.get("attempt", 1)}
+    memory = _memory_run(processor, 1, arguments, options)
+    try:
+        for _ in range(_EXECUTIONS_MAX):
+            lease = MemoryLease(memory)
+            whole = BatchLease([lease]) if processor.batch else lease
+            [(operation, body)] = await perform(whole, processor, options.get("middleware", ()), start, math.inf)
+            if lease.error or "error" in body:
+                raise lease.error or InvalidRequest(body["error"])
+            if operation == "suspensions":
+                memory.resume()
+            elif memory.is_cancelled:
+                raise Cancelled("the run was cancelled")
+            else:
+                return processor._signature.result_of(to_json(body["result"]))
+    finally:
+        options.get("output", []).extend(each["value"] for each in memory.output)
+    raise AssertionError(f"the run has not ended after {_EXECUTIONS_MAX} waits: let its loop end in this test")
+
+
+async def _run_batch(
+    processor: Processor[..., Any], items: Sequence[Any], options: BatchOptions, start: Start
+) -> list[Any]:
+    if unknown := options.keys() - BatchOptions.__optional_keys__:
+        raise TypeError(f"there is no option {min(unknown)!r} for a batch")
+    if (batch := getattr(processor, "batch", None)) is None:
+        raise TypeError("this is no batch processor: register it with batch=taskd.Batch(…), or use run_processor")
+    if not 1 <= len(items) <= batch.size:
+        raise ValueError(f"there are {len(items)} items: pass 1 to {batch.size}, as the processor's batch allows")
+    runs = [_memory_run(processor, number, item, options) for number, item in enumerate(items, 1)]
+    leases = [MemoryLease(each) for each in runs]
+    endings = await perform(BatchLease(leases), processor, options.get("middleware", ()), start, math.inf)
+    options.get("output", []).extend([each["value"] for each in run.output] for run in runs)
+    return [
+        lease.error or processor._signature.result_of(to_json(body["result"]))
+        for lease, (_, body) in zip(leases, endings, strict=True)
+    ]
+
+
+def _memory_run(processor: Processor[..., Any], number: int, arguments: Any, options: Mapping[str, Any]) -> MemoryRun:
+    fields = {"id": f"0:{number}", "processor": processor.name, "arguments": arguments}
+    fields["attempt"] = options.get("attempt", 1)
     fields["labels"] = with_defaults(processor._options, options).get("labels") or {}
     cancel = options.get("cancel", threading.Event())
-    memory = MemoryRun(fields, options.get("signals", ()), options.get("children", {}), cancel)
-    raised: list[BaseException] = []
-
-    @contextlib.contextmanager
-    def keep_error(_: object) -> Iterator[None]:
-        try:
-            yield
-        except BaseException as error:
-            raised.append(error)
-            raise
-
-    middleware = [keep_error, *options.get("middleware", ())]
-    for _ in range(_EXECUTIONS_MAX):
-        raised.clear()
-        operation, body = await perform(MemoryLease(memory), processor, middleware, start, math.inf)
-        if operation == "suspensions":
-            memory.resume()
-        elif "error" in body:
-            raise raised[0] if raised else InvalidRequest(body["error"])
-        elif memory.is_cancelled:
-            raise Cancelled("the run was cancelled")
-        else:
-            return processor._signature.result_of(to_json(body["result"]))
-    raise AssertionError(f"the run has not ended after {_EXECUTIONS_MAX} waits: let its loop end in this test")
+    return MemoryRun(fields, options.get("signals", ()), options.get("children", {}), cancel)

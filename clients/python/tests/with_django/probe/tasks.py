@@ -8,6 +8,7 @@ from asgiref.sync import sync_to_async
 from django.db import connection
 from django.tasks import task
 
+from taskd import Throttled
 from taskd.django.backends import submission
 
 
@@ -73,3 +74,10 @@ def chain(context: Any) -> Any:
 @task(takes_context=True)
 def traceparent(context: Any) -> Any:
     return context.taskd.raw["traceparent"]
+
+
+@task(takes_context=True)
+def talk(context: Any, is_refused: bool) -> None:
+    context.taskd.emit("hello")
+    if is_refused:
+        raise Throttled(1)

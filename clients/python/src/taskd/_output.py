@@ -1,0 +1,155 @@
+"""The values that one execution emits, until the server has stored them.
+
+Values are numbered from 0 in each lease, so a request can be repeated at any server. The scheduler drops the numbers
+that it has, and what a resumed run emits again. `emit` waits only if the buffer is full, or if the run's limit may be
+near. The limit is unknown at first, so the first value waits too.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import concurrent.futures
+import itertools
+import json
+import threading
+from collections import deque
+from typing import TYPE_CHECKING, NamedTuple
+
+from ._errors import Interrupted, InvalidRequest, TaskdError
+from ._lease import Lease
+from ._model import Json
+from ._values import json_text
+
+if TYPE_CHECKING:
+    from ._journal import Try
+
+_VALUE_BYTES_MAX = 64 * 1024
+_BUFFER_BYTES_MAX = 256 * 1024
+_OVERHEAD_BYTES = 64
+"""At least what the request and the run's limit add to a value."""
+_REQUEST_VALUES_MAX = 1_000
+_GATHER_SECONDS = 0.04
+
+
+class Emitted(NamedTuple):
+    value: object
+    step: Try | None
+    size: int
+
+
+def emitted(value: object, step: Try | None) -> Emitted:
+    """Copies the value, because the processor may change it before it is sent."""
+    text = json_text(value)
+    if (size := len(text.encode(errors="backslashreplace"))) > _VALUE_BYTES_MAX:
+        raise InvalidRequest(f"the emitted value has {size} bytes, above {_VALUE_BYTES_MAX}: emit it in pieces")
+    return Emitted(json.loads(text), step, size + _OVERHEAD_BYTES + (6 * len(step.name) if step else 0))
+
+
+class Output:
+    """Only `offer` may be called from other threads than that of the event loop."""
+
+    def __init__(self, lease: Lease) -> None:
+        self._lease = lease
+        self._changing, self._sending = threading.Lock(), asyncio.Lock()
+        self._unstored: deque[tuple[Json, int]] = deque()
+        self._added = self._stored = self._unstored_bytes = self._room_bytes = 0
+        self._tries: dict[str, Try] = {}
+        """The latest try of each step that has emitted."""
+        self.is_new = False
+        """The code has got an outcome that it lacked at its last suspension, so no later value is a repeat."""
+        self._sender: concurrent.futures.Future[None] | None = None
+        self._refusal: TaskdError | None = None
+        self._is_told = self._is_lost = self._is_closed = False
+
+    @property
+    def untold_refusal(self) -> TaskdError | None:
+        """Why values are missing, unless `emit` has raised that. The attempt must then fail."""
+        return None if self._is_told else self._refusal
+
+    def offer(self, one: Emitted) -> bool:
+        """Returns False if the caller must use `add` instead."""
+        with self._changing:
+            if self._is_closed or self._unstored_bytes + one.size > min(self._room_bytes, _BUFFER_BYTES_MAX):
+                return False
+            self._append(one)
+            self._sender = self._sender or asyncio.run_coroutine_threadsafe(self._send_later(), self._lease.loop)
+        return True
+
+    async def add(self, one: Emitted) -> None:
+        """Stores the earlier values, and then this one, so that a refusal costs none of those."""
+        await self.store_all()
+        if self._is_closed:
+            raise Interrupted("emit was called after the processor had ended: await the code that emits")
+        if not (self._refusal or self._is_lost):
+            with self._changing:
+                self._append(one)
+            await self.store_all()
+        if self._refusal:
+            self._is_told = True
+            raise self._refusal.with_traceback(None)
+        if self._is_lost:
+            self._lease.check()  # The other runs of a batch go on.
+
+    async def store_all(self) -> None:
+        if self._unstored:  # Another step may keep emitting, so don't wait for an empty buffer.
+            await asyncio.shield(self._store_up_to(self._added))
+
+    async def flush(self) -> None:
+        """Stores the values so far. Raises if a step must not be stored, because its output may be missing."""
+        await self.store_all()
+        if self._is_lost:
+            raise Interrupted(self._lease.why)
+        if refusal := self.untold_refusal:
+            raise refusal
+
+    async def close(self) -> None:
+        with self._changing:
+            self._is_closed = True
+        await self.store_all()
+        if self._sender is not None:
+            self._sender.cancel()
+
+    def _append(self, one: Emitted) -> None:
+        fields: Json = {"value": one.value}
+        if step := one.step:
+            fields |= {"step": step.name, "isFirst": self._tries.get(step.name) is not step}
+            self._tries[step.name] = step
+        elif self.is_new:
+            fields["isNew"] = True
+        self._unstored.append((fields, one.size))
+        self._added += 1
+        self._unstored_bytes += one.size
+
+    async def _send_later(self) -> None:
+        while True:
+            await asyncio.sleep(_GATHER_SECONDS)
+            await self.store_all()
+            with self._changing:
+                if not self._unstored:
+                    self._sender = None
+                    return
+
+    async def _store_up_to(self, count: int) -> None:
+        async with self._sending:
+            while self._stored < count and self._unstored:
+                await self._store_next()
+
+    async def _store_next(self) -> None:
+        with self._changing:
+            values = [fields for fields, _ in itertools.islice(self._unstored, _REQUEST_VALUES_MAX)]
+        try:
+            answer = await self._lease.post("output", {"index": self._stored, "values": values})
+        except TaskdError as error:
+            with self._changing:
+                self._room_bytes = 0
+                self._unstored.clear()
+            if isinstance(error, InvalidRequest) or error.code == "UNSUPPORTED_VERSION":
+                self._refusal = error
+            else:
+                self._is_lost = True
+                self._lease.give_up(error)
+            return
+        with self._changing:
+            self._stored += len(values)
+            self._unstored_bytes -= sum(self._unstored.popleft()[1] for _ in values)
+            self._room_bytes = answer["roomBytes"]

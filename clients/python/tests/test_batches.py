@@ -1,0 +1,130 @@
+import asyncio
+import signal
+import threading
+from dataclasses import dataclass
+from decimal import Decimal
+from typing import Any, cast
+
+import pytest
+from conftest import Taskd, until
+
+import taskd
+from taskd.testing import run_batch, run_processor
+
+FULL = taskd.Batch(size=3, wait=600)
+
+
+@dataclass
+class Line:
+    price: Decimal
+
+
+def test_each_run_has_its_own_end(server: Taskd, client: taskd.Client, app: str) -> None:
+    worker, calls = taskd.Worker(app, url=server.url, slots=1), []
+
+    @worker.processor(batch=taskd.Batch(size=4, wait=600), attempts_max=1)
+    def double(contexts: list[taskd.Context], lines: list[Line]) -> list[Decimal | Exception]:
+        calls.append([each.run_id for each in contexts])
+        contexts[0].log.info("only here")
+        return [2 * each.price if each.price else ValueError("no price") for each in lines]
+
+    first, second = double.submit(Line(Decimal("1.5"))), double.submit(Line(Decimal(0)))
+    unfit, last = client.submit(app, "double", {"price": "much"}), double.submit(Line(Decimal(4)))
+    with worker:
+        prices: list[Decimal] = [double.result(each, timeout=60) for each in (first, last)]
+        for run_id, error in (second, "no price"), (unfit, "the item"):
+            with pytest.raises(taskd.RunFailed, match=error):
+                client.result(run_id, timeout=60)
+    assert prices == [Decimal(3), Decimal(8)] and calls == [[first, second, last]]
+    assert [each.text for run_id in (first, last) for each in client.watch(run_id) if each.text] == ["only here"]
+
+
+def test_batches_stay_full_beside_other_processors(client: taskd.Client, worker: taskd.Worker, app: str) -> None:
+    async def sizes(contexts: list[taskd.AsyncContext], texts: list[str]) -> list[list[Any]]:
+        return [[len(texts), each] for each in texts]
+
+    worker.processor(batch=taskd.Batch(size=12, wait=600), name="large")(sizes)
+    worker.processor(batch=FULL, name="small")(sizes)
+    worker.processor(name="single")(lambda ctx, text: [1, text])
+    # Results of this length need requests of their own.
+    runs = [("large", 12, "x" * 5_000), ("small", 3, "y"), ("single", 1, "z")] * 24
+    ids = client.submit_many(app, [{"processor": name, "arguments": text} for name, _, text in runs])
+    with worker:
+        assert [client.result(each, timeout=60) for each in ids] == [[size, text] for _, size, text in runs]
+
+
+def test_a_cancel_stops_the_call_only_with_its_last_run(client: taskd.Client, worker: taskd.Worker, app: str) -> None:
+    started = threading.Semaphore(0)
+
+    @worker.processor(batch=FULL)
+    def some(contexts: list[taskd.Context], items: list[int]) -> list[bool]:
+        started.release()
+        contexts[0].stopping.wait(60)
+        contexts[0].check()
+        return [each.stopping.is_set() for each in contexts]
+
+    @worker.processor(batch=FULL)
+    async def every(contexts: list[taskd.AsyncContext], items: list[int]) -> list[int]:
+        started.release()
+        try:
+            await asyncio.Event().wait()
+        finally:
+            started.release()
+        return items
+
+    kept, ended = [some.submit(each) for each in range(3)], [every.submit(each) for each in range(3)]
+    with worker:
+        assert started.acquire(timeout=60) and started.acquire(timeout=60)
+        for each in kept[0], *ended:
+            client.cancel(each)
+        assert [some.result(each, timeout=60) for each in kept[1:]] == [False, False]
+        assert started.acquire(timeout=60)
+        until(lambda: all(client.get(each).state == "CANCELLED" for each in ended))
+
+
+@pytest.mark.heavy
+def test_a_batch_outlasts_its_server(server: Taskd, client: taskd.Client, worker: taskd.Worker, app: str) -> None:
+    started, may_end = threading.Semaphore(0), threading.Event()
+
+    @worker.processor(batch=FULL, attempts_max=1)
+    def echo(contexts: list[taskd.Context], items: list[int]) -> list[int]:
+        for context, item in zip(contexts, items, strict=True):
+            context.emit(item)
+        started.release()
+        may_end.wait(60)
+        for context, item in zip(contexts, items, strict=True):
+            context.emit(-item)
+        return items
+
+    ids = [echo.submit(each) for each in (1, 2, 3)]
+    with worker:
+        assert started.acquire(timeout=60)
+        server.stop(signal.SIGKILL)
+        may_end.set()
+        server.start()
+        assert [echo.result(each, timeout=60) for each in ids] == [1, 2, 3]
+    assert not started.acquire(blocking=False)
+    assert [each.value for each in client.watch(ids[1]) if each.type == "output"] == [2, -2]
+
+
+def test_without_a_server() -> None:
+    worker = taskd.Worker("test")
+
+    @worker.processor(batch=FULL)
+    def work(contexts: list[taskd.Context], items: list[str]) -> list[str | Exception]:
+        contexts[-1].emit("last")
+        if "step" in items:
+            contexts[0].step("a", str)
+        return [taskd.Throttled(1) if each == "busy" else each.upper() for each in items if each != "omitted"]
+
+    output: list[Any] = []
+    done, throttled = run_batch(work, ["a", "busy"], output=output)
+    assert (done, type(throttled), output) == ("A", taskd.Throttled, [[], ["last"]])
+    assert run_processor(work, "b") == "B"
+    assert all("1 values for 2 runs" in str(each) for each in run_batch(work, ["a", "omitted"]))
+    with pytest.raises(taskd.InvalidRequest, match="a batch has no steps"):
+        run_processor(work, "step")
+    with pytest.raises(TypeError, match="contexts, items"):
+        worker.processor(batch=FULL, name="one")(cast(Any, lambda items: items))
+    with pytest.raises(taskd.InvalidRequest, match=r"taskd\.Batch"):
+        worker.processor(batch=100, name="number")(work)  # type: ignore[call-overload]

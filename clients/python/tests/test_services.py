@@ -1,0 +1,165 @@
+"""Order, overlap, budgets and throttles."""
+
+import asyncio
+import threading
+from datetime import timedelta
+from typing import Any
+
+import pytest
+from conftest import Taskd, until
+from test_connections import answering, mock
+
+import taskd
+from taskd._http import AsyncHttp, Request
+from taskd.testing import run_processor
+
+
+def test_an_ordered_key_keeps_the_order_of_the_calls(
+    server: Taskd, client: taskd.Client, worker: taskd.Worker, app: str, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    send, seen = AsyncHttp.send, []
+
+    async def delay_the_first(http: AsyncHttp, request: Request, retry_for: float) -> Any:
+        if "'number': 0" in str(request.body):
+            await asyncio.sleep(0.05)
+        return await send(http, request, retry_for)
+
+    @worker.processor(key="chat", ordered=True, delays=[0])
+    def post(ctx: taskd.Context, number: int) -> None:
+        seen.append(number)
+        assert number > 0 or ctx.attempt > 1
+
+    async def submit() -> list[str]:
+        return await asyncio.gather(*(post.asubmit(number) for number in range(4)))
+
+    monkeypatch.setattr(AsyncHttp, "send", delay_the_first)
+    ids = asyncio.run(submit())
+    with worker:
+        client.result(ids[-1], timeout=60)
+    assert seen == [0, 0, 1, 2, 3]
+    with pytest.raises(taskd.InvalidRequest, match="key"):
+        client.submit(app, "post", ordered=True)
+
+
+def test_overlap(client: taskd.Client, app: str) -> None:
+    first = client.submit(app, "p", key="k")
+    assert client.submit(app, "p", key="k", overlap="skip") == first
+    assert client.submit(app, "p", key="k", overlap="cancel-previous") != first
+    assert client.get(first).state == "CANCELLED"
+
+
+def test_budgets(server: Taskd, client: taskd.Client, worker: taskd.Worker, app: str) -> None:
+    worker.processor(name="ask")(lambda ctx: ctx.raw["budgets"])
+    client.budgets.put(app, "model", rate=(10, timedelta(hours=1)))
+    with worker:
+        assert client.result(client.submit(app, "ask", uses={"model": 7}), timeout=60) == ["model"]
+        waiting = client.submit(app, "ask", uses={"model": 7})
+        until(lambda: client.budgets.get(app, "model").waiting == 1)
+    [budget] = client.budgets.list(app)
+    assert (budget.rate, budget.concurrency, budget.spent, budget.in_use) == ((10, timedelta(hours=1)), None, 7, 0)
+    with pytest.raises(taskd.Conflict):
+        client.budgets.remove(app, "model")
+    with pytest.raises(taskd.InvalidRequest, match="model"):
+        client.submit(app, "ask", uses={"model": 11})
+    client.cancel(waiting)
+
+    async def replace_and_remove() -> None:
+        budgets = taskd.AsyncClient(server.url).budgets
+        await budgets.put(app, "model", concurrency=2)
+        assert (await budgets.get(app, "model")).rate is None
+        await budgets.remove(app, "model")
+        assert await budgets.list(app) == []
+
+    asyncio.run(replace_and_remove())
+    with pytest.raises(taskd.NotFound):
+        client.budgets.get(app, "model")
+
+
+def test_a_throttle_holds_back_a_budget(server: Taskd, client: taskd.Client, worker: taskd.Worker, app: str) -> None:
+    @worker.processor(uses={"model": 1}, attempts_max=1)
+    def ask(ctx: taskd.Context, budget: str = "") -> None:
+        if budget:
+            raise RuntimeError("429") from taskd.Throttled(timedelta(hours=1), budget)
+
+    worker.processor(name="free")(lambda ctx: None)
+    client.budgets.put(app, "model", concurrency=5)
+    with worker:
+        refused = ask.submit("model")
+        until(lambda: client.budgets.get(app, "model").throttled_until)
+        other = ask.submit()
+        client.result(client.submit(app, "free"), timeout=60)
+        assert not client.get(refused).has_ended and "throttle" in str(client.get(other).waits_for)
+        with pytest.raises(taskd.RunFailed, match="misspelled"):
+            client.result(ask.options(uses=None).submit("misspelled"), timeout=60)
+
+
+@pytest.mark.parametrize("kind", ["plain", "async"])
+def test_a_throttled_step_uses_no_attempt_and_no_try(
+    client: taskd.Client, worker: taskd.Worker, app: str, kind: str
+) -> None:
+    calls: list[str] = []
+
+    def ask(key: str) -> int:
+        calls.append("ask")
+        if calls.count("ask") < 3:
+            raise taskd.Throttled(0.01)
+        return 7
+
+    @worker.processor
+    def plain(ctx: taskd.Context) -> Any:
+        ctx.step("other", lambda key: calls.append("other"))
+        try:
+            return [ctx.step("ask", ask, retry=taskd.Retry(1)), ctx.attempt]
+        except Exception:
+            return "caught"
+
+    @worker.processor(name="async")
+    async def parallel(ctx: taskd.AsyncContext) -> Any:
+        _, answer = await asyncio.gather(ctx.step("other", lambda key: calls.append("other")), ctx.step("ask", ask))
+        return [answer, ctx.attempt]
+
+    with worker:
+        assert client.result(client.submit(app, kind, attempts_max=1), timeout=60) == [7, 1]
+    assert sorted(calls) == ["ask"] * 3 + ["other"]
+
+
+def test_runs_that_are_ahead_do_not_start_after_a_throttle(client: taskd.Client, server: Taskd, app: str) -> None:
+    worker, late, is_throttled = taskd.Worker(app, url=server.url, slots=2), [], threading.Event()
+
+    @worker.processor
+    async def ask(ctx: taskd.AsyncContext, number: int) -> None:
+        if is_throttled.is_set():
+            late.append(number)
+        elif number == 200:
+            is_throttled.set()
+            raise taskd.Throttled(3_600)
+
+    worker.processor(name="free")(lambda ctx: None)
+    client.submit_many(app, [{"processor": "ask", "arguments": each} for each in range(400)])
+    with worker:
+        assert is_throttled.wait(60)
+        client.result(client.submit(app, "free"), timeout=60)
+    assert len(late) <= 1  # The other slot may have got its run already.
+
+
+def test_a_throttle_without_a_server() -> None:
+    def ask(key: str) -> None:
+        raise taskd.Throttled(None, "model")
+
+    with pytest.raises(taskd.Throttled):
+        run_processor(lambda ctx: ctx.step("ask", ask, retry=taskd.Retry()))
+    with pytest.raises(TypeError, match="number of seconds"):
+        taskd.Throttled("30")  # type: ignore[arg-type]
+
+
+def test_an_older_server() -> None:
+    def refusing(status: int, message: str) -> Any:
+        return answering(b'HTTP/1.1 %d No\r\n\r\n{"error":{"code":"X","message":"%b"}}' % (status, message.encode()))
+
+    with mock(
+        refusing(400, "the body is invalid: there is no field ordered"), refusing(404, "there is no /api/v1/")
+    ) as url:
+        with pytest.raises(taskd.InvalidRequest, match="older release, which lacks 'ordered'"):
+            taskd.Client(url).submit("a", "p", key="k", ordered=True)
+        with pytest.raises(taskd.TaskdError, match="older release"):
+            taskd.Client(url).budgets.get("a", "model")
