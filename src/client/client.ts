@@ -105,6 +105,7 @@ export type {
   Retention,
   Wiped,
 } from './jobs/apps.js';
+export type { Budget } from './jobs/budgets.js';
 export type {
   ApplyOptions,
   BulkProgress,
@@ -114,7 +115,6 @@ export type {
   RunSelector,
   Selection,
 } from './jobs/bulk.js';
-export type { Budget } from './jobs/budgets.js';
 export type { DeadReplayOptions } from './jobs/dead-letters.js';
 export type { FailureFilter, FailureGroup, Failures } from './jobs/failures.js';
 export type { JobChange } from './jobs/job-change.js';
@@ -123,9 +123,9 @@ export type { Period } from './jobs/jobs.js';
 export type { Chart, ChartOptions, ChartPoint } from './jobs/run-chart.js';
 export type { HistoryFilter, HistoryPage, HistoryPageOptions } from './jobs/run-history.js';
 export type { RunLogLine, RunLogOptions, RunLogPage, RunLogPageOptions, RunLogSource } from './jobs/run-logs.js';
+export type { RunOutput, WatchOptions } from './jobs/run-output.js';
 export type { FoundRun, RunSearch, RunSearchPage, RunSearchPageOptions } from './jobs/run-search.js';
 export type { KeyedRun, SignalOptions } from './jobs/run-steps.js';
-export type { RunOutput, WatchOptions } from './jobs/run-output.js';
 export type { RunEvent } from './jobs/run-watch.js';
 export type { MapOptions, PartsOptions, ResultOptions, RunFilter, SubmissionFor } from './jobs/runs.js';
 export type { AnyLogger } from './logger-option.js';

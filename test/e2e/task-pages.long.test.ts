@@ -43,6 +43,7 @@ const pages = [
   'guide/load-balancing.md',
   'guide/middleware.md',
   'guide/order.md',
+  'guide/output.md',
   'guide/overlap.md',
   'guide/parts.md',
   'guide/pause.md',

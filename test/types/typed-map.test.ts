@@ -7,7 +7,7 @@ import { type EndedRun, type Job, type RunState, TaskdClient } from '../../src/c
 import type { Json } from '../../src/model/tasks.js';
 import { taskd } from '../../src/net/wire/generated/messages.js';
 import { runProcessor } from '../../src/worker/testing/run-processor.js';
-import { type ProcessorOf, type Processors, Worker } from '../../src/worker/worker.js';
+import { type ProcessorContext, type ProcessorOf, type Processors, Worker } from '../../src/worker/worker.js';
 import t from '../support/tap.js';
 
 interface Tasks {
@@ -87,6 +87,39 @@ export async function client(): Promise<void> {
 
   const general: TaskdClient = client;
   await general.close();
+}
+
+export async function output(): Promise<void> {
+  interface Chat {
+    answer: { args: string; result: null; output: { text: string; at: Date } };
+    embed: { args: string; result: null; output: number };
+    quiet: { args: string; result: null };
+  }
+  const client = new TaskdClient<Chat>();
+  for await (const event of client.runs.watch<'answer'>('3:17')) {
+    if (event.type === 'output') isTrue<Same<typeof event.value, { text: string; at: string }>>();
+  }
+  for await (const event of client.runs.watch<'quiet'>('3:17')) {
+    if (event.type === 'output') isTrue<Same<typeof event.value, unknown>>();
+  }
+  const untyped = async (_: string, { emit }: ProcessorContext<Chat>) => emit(1).then(() => null);
+  new Worker<Chat>({ app: 'chat', processors: { answer: untyped, quiet: untyped } });
+  new Worker<Chat>({
+    app: 'chat',
+    processors: {
+      async answer(text, { emit }) {
+        await emit({ text, at: new Date() });
+        // @ts-expect-error this is not the declared output
+        await emit(text);
+        return null;
+      },
+      embed: {
+        batch: { size: 10, waitMs: 10 },
+        // @ts-expect-error this is not the declared output
+        run: (items, contexts) => items.map((text, i) => contexts[i]!.emit(text).then(() => null)),
+      },
+    },
+  });
 }
 
 export function worker(): void {

@@ -64,11 +64,11 @@ export class Emitter {
     this.#isSupported = isSupported;
   }
 
-  /** Never throws. `valueOf` may throw. `mayWait`: a full buffer makes the caller wait. */
-  emit(valueOf: () => OutputValue, mayWait: () => boolean): Promise<void> {
+  /** Never throws. `encode` may throw. `mayWait`: a full buffer makes the caller wait. */
+  emit(encode: () => OutputValue, mayWait: () => boolean): Promise<void> {
     try {
       if (this.#broken !== undefined) throw this.#broken;
-      const value = valueOf();
+      const value = encode();
       const refusal = outputRefusal(value, this.#roomBytes);
       if (refusal !== undefined) throw errorOf(refusal);
       const isFirst = this.#addedBytes === 0;

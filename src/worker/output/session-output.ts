@@ -48,7 +48,7 @@ class LeaseOutput implements OutputLink {
   #answer: OutputAnswer = { roomBytes: outputRunBytesMax };
   /** The calls of `flush`, each with the number of values that it waits for. */
   readonly #flushes: { readonly count: number; resolve(answer: OutputAnswer): void }[] = [];
-  #lastStore: Promise<unknown> | undefined;
+  #lastStore: Promise<OutputAnswer> | undefined;
   readonly #plan: (delayMs: number) => void;
 
   constructor(attempt: Attempt, plan: (delayMs: number) => void) {

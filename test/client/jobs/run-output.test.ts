@@ -2,7 +2,7 @@ import { deserialize, serialize } from 'node:v8';
 import { ErrorCode, type RunOutput, type TaskdClient } from '../../../src/client/client.js';
 import { logReadersMax } from '../../../src/model/run-log-limits.js';
 import { outputRunBytesMax, outputValueBytesMax } from '../../../src/model/run-output.js';
-import { Throttled } from '../../../src/worker/worker.js';
+import { type ProcessorContext, Throttled } from '../../../src/worker/worker.js';
 import { onStage, range } from '../../roles/scheduler/policy-world.js';
 import t from '../../support/tap.js';
 
@@ -95,7 +95,7 @@ t.test('a retry and a worker that stops restart the output, and the stale attemp
     let calls = 0;
     let late: Promise<void> | undefined;
     const processors = {
-      async p(_: unknown, { emit }: { emit(value: unknown): Promise<void> }) {
+      async p(_: unknown, { emit }: ProcessorContext) {
         const call = ++calls;
         await emit(`${call}a`);
         if (call === 1) throw new Error('no');
@@ -117,6 +117,22 @@ t.test('a retry and a worker that stops restart the output, and the stale attemp
       [1, 2, 2, 2],
     );
     await t.rejects(late!, { name: 'AttemptStopped' });
+  }),
+);
+
+t.test("a drain doesn't wait for ever for output that can't be stored, and the run doesn't succeed without it", (t) =>
+  onStage(async ({ client, worker, elapse, outage, now }) => {
+    const processors = { p: (_: unknown, { emit }: ProcessorContext) => elapse(2_000).then(() => emit('x')) };
+    const first = await worker(processors);
+    const id = await submit(client);
+    await elapse(1_000);
+    const beganMs = now();
+    const down = outage(30_000);
+    await first.drain();
+    t.ok(now() - beganMs < 30_000);
+    await down;
+    await worker(processors);
+    t.same(await textsOf(client, id), ['x']);
   }),
 );
 
@@ -169,8 +185,13 @@ t.test('the values of parallel steps, and those between them, are told apart', (
         await Promise.all([branch('a', 2_000), branch('b', 1_000), branch('c', 3_000)]);
         await sleep('nap', 60_000);
       },
-      unclear: (_, { emit, step }) =>
-        Promise.all(['a', 'b'].map((name) => step(name, () => (runtime.clock.timer(1, () => emit(1)), elapse(9))))),
+      unclear(_, { emit, step }) {
+        const listen = async (): Promise<void> => {
+          runtime.clock.timer(1, () => void emit(1));
+          await elapse(9);
+        };
+        return Promise.all([step('a', listen), step('b', listen)]);
+      },
     });
     t.same(await textsOf(client, await submit(client)), ['b:1', 'after b', 'a:1', 'after a', 'c:1', 'c:2', 'after c']);
     const { id } = await client.runs.submit('a', { processor: 'unclear', retry: { attemptsMax: 1 } });

@@ -320,6 +320,14 @@ t.test('a run is watched until it ends', (t) =>
     t.match(await taskctl(stage, `runs watch ${id}`), { code: 7, out: /^SCHEDULED.*\nDEAD: [^\n]*no\n$/s });
     const { out } = await taskctl(stage, `runs watch ${id} --json`);
     t.match(JSON.parse(out.trim().split('\n').at(-1)!), { type: 'end', run: { id, state: 'DEAD' } });
+
+    await stage.worker({ talk: (_, { emit, step }) => emit('a').then(() => step('s', () => emit({ b: 1 }))) });
+    const talk = (await stage.client.runs.submit('a', { processor: 'talk' })).id;
+    const { cursor } = (await stage.client.runs.outputPage(talk, { waitMs: 5_000 })).values[0]!;
+    await stage.client.runs.result(talk);
+    t.match(await taskctl(stage, `runs watch ${talk} --after ${cursor}`), {
+      out: /^#1 output of step "s": {"b":1}\nSUCC/,
+    });
   }),
 );
 

@@ -1,0 +1,83 @@
+import { ErrorCode } from '../../../../../src/base/errors.js';
+import { taskd } from '../../../../../src/net/wire/generated/messages.js';
+import type { DispatchEffect } from '../../../../../src/roles/scheduler/core/effects.js';
+import { ShardCore } from '../../../../../src/roles/scheduler/core/shard-core.js';
+import { OutputPage } from '../../../../../src/roles/scheduler/output/output-page.js';
+import { BatchClass } from '../../../../../src/storage/batch/header.js';
+import t from '../../../../support/tap.js';
+import { everyPlanner, Outcome } from '../harness.js';
+import { TwinShard } from '../steps/twin-shard.js';
+
+/** A shard with its partition of taskd.run-logs. It goes through a checkpoint before each plan. */
+class EmittingShard extends TwinShard {
+  readonly parts: Uint8Array[] = [];
+
+  /** Appends the part of a store. Returns a function that does the rest, and returns the answer. */
+  begin({ run, token }: DispatchEffect, from: number, ...texts: string[]): () => taskd.IStoredOutput {
+    const values = texts.map((text) => ({
+      value: Buffer.from(text),
+      step: text.split(':', 2)[1] ?? '',
+      isFirst: true,
+    }));
+    const lease = taskd.LeaseOutput.create({ run, token, from, values });
+    const restored = new ShardCore(this.nowMs, { planner: everyPlanner });
+    restored.checkpoints.load(Buffer.concat(this.core.checkpoints.save()), this.nowMs);
+    const plan = restored.outputs.plan(lease);
+    if (plan.part !== undefined) plan.record!.offset = this.parts.push(taskd.RunLogPart.encode(plan.part).finish()) - 1;
+    return () => {
+      const value = plan.record && taskd.RunOutput.encode(plan.record).finish();
+      if (value !== undefined) this.append([{ type: taskd.RecordType.RUN_OUTPUT, value }], BatchClass.OWNER);
+      return this.core.outputs.answer(lease, plan);
+    };
+  }
+
+  /** `!` marks a restart. */
+  output(run: number): string[] {
+    const leases = this.core.views.run(run)!.outputLeases ?? [];
+    return leases.flatMap((_, i) => {
+      const page = new OutputPage(leases, leases[i - 1]?.end ?? 0, 0);
+      for (let at = page.offset; !page.isFull; at++) page.add(this.parts[at]!, at);
+      return page.values.map(({ value, isRestart }) => `${isRestart ? '!' : ''}${Buffer.from(value!)}`);
+    });
+  }
+}
+
+t.test('a store that is repeated, or overtaken after a takeover, adds each value once', async (t) => {
+  const shard = new EmittingShard();
+  const lease = shard.start();
+  const [first, second] = [shard.begin(lease, 0, 'a', 'b'), shard.begin(lease, 0, 'a', 'b', 'c')];
+  t.match([first(), second()], [{ taken: 2 }, { taken: 2 }]);
+  t.same(shard.output(lease.run), ['a', 'b']);
+  t.match(shard.begin(lease, 0, 'a', 'b', 'c', 'd')(), { taken: 4 });
+  t.match(shard.begin(lease, 5, 'f')(), { taken: 4, code: ErrorCode.INVALID });
+  t.same(shard.output(lease.run), ['a', 'b', 'c', 'd']);
+});
+
+t.test('a lease that ends between the stages of a store adds nothing', async (t) => {
+  const shard = new EmittingShard();
+  const stale = shard.start();
+  shard.begin(stale, 0, 'a', 'x:step')();
+  const finish = shard.begin(stale, 2, 'stale');
+  shard.end(stale, Outcome.OUTCOME_ABANDONED, { workerStops: true });
+  const lease = shard.dispatch();
+  t.match(finish(), { taken: 2 });
+  t.match(shard.begin(stale, 2, 'stale')(), { code: ErrorCode.CONFLICT });
+  shard.begin(lease, 0, 'b', 'y:step')();
+  const late = shard.begin(lease, 2, 'late');
+  shard.end(lease, Outcome.OUTCOME_SUCCEEDED);
+  late();
+  t.same(shard.output(lease.run), ['a', 'x:step', '!b', '!y:step']);
+});
+
+t.test('values from outside steps are skipped after a suspension, and restart if more were added since', async (t) => {
+  const shard = new EmittingShard();
+  let lease = shard.start();
+  shard.begin(lease, 0, 'a')();
+  shard.step(lease, 'one');
+  shard.suspend(lease);
+  lease = shard.dispatch();
+  shard.begin(lease, 0, 'a', 'b')();
+  shard.end(lease, Outcome.OUTCOME_ABANDONED, { workerStops: true });
+  shard.begin(shard.dispatch(), 0, 'a', 'c')();
+  t.same(shard.output(lease.run), ['a', 'b', '!a', 'c']);
+});
