@@ -134,11 +134,12 @@ t.test('record.ts and record-walk.ts read and write Record', async (t) => {
 t.test('history-entry.ts writes EndedRun and RunView', async (t) => {
   const ended = sample('EndedRun');
   const view = ended.run;
+  view.outputLeases.at(-1).end = view.outputCount;
   const entryOf = (details: Fields) =>
     historyEntry(view.shard, view.app, { ...view, causeAt: ended.cause }, details, ended.detailPieces);
   const { run }: Fields = typeOf('EndedRun').decode(entryOf(view));
   t.strictSame(
-    notWritten('RunView', encode('RunView', run)),
+    notWritten('RunView', encode('RunView', run), view),
     ['waitsFor', 'itemsDigest', 'waitReason'],
     'a run that has ended has none of these',
   );
@@ -163,7 +164,8 @@ t.test('entry.ts reads the fields of EndedRun and RunView that the index needs',
   // biome-ignore format: one line for each field would hide the test
   t.strictSame(notRead('RunView', bytes, { ...entry, workerId: entry.worker }), [
     'attempt', 'attemptsMax', 'lost', 'dueMs', 'startedMs', 'priority', 'waitsFor', 'timeoutMs',
-    'delaysMs', 'argumentsArtifact', 'resultArtifact', 'itemsDigest', 'stops', 'waitReason',
+    'delaysMs', 'argumentsArtifact', 'resultArtifact', 'itemsDigest', 'stops', 'waitReason', 'outputCount',
+    'outputLeases',
   ]);
 });
 
