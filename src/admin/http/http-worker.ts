@@ -216,8 +216,9 @@ export class HttpWorker {
     this.#poll = undefined;
     if (gone.aborted) return [];
     for (const run of this.#undelivered()) {
-      if (this.#driver.isLate(AttemptContext.attemptOf(run.context)))
-        this.#lose(run.leaseToken, run, 'it is too late to start the run');
+      const attempt = AttemptContext.attemptOf(run.context);
+      if (attempt.isHeld) this.#lose(run.leaseToken, run, 'the run is throttled');
+      else if (this.#driver.isLate(attempt)) this.#lose(run.leaseToken, run, 'it is too late to start the run');
     }
     const runs = this.#deliverable();
     // A batch takes one slot, and is never ahead.
