@@ -17,6 +17,7 @@ import { parseArgs } from 'node:util';
 import { adoptionMutants } from './adoption.js';
 import { artifactMutants } from './artifacts.js';
 import { badWorkersMutants } from './bad-workers.js';
+import { batchMutants, budgetMutants, orderMutants, outputMutants, throttleMutants } from './budgets.js';
 import { checkpointMutants, cleanerMutants } from './cleaner.js';
 import { clockMutants, suspensionMutants } from './clocks.js';
 import { consumeMutants, slowReleaseMutants } from './consume.js';
@@ -80,6 +81,11 @@ const lists: readonly MutantList[] = [
   pauseMutants,
   debounceMutants,
   deadlineMutants,
+  orderMutants,
+  budgetMutants,
+  throttleMutants,
+  batchMutants,
+  outputMutants,
   stepsMutants,
   policiesMutants,
   badWorkersMutants,

@@ -1,6 +1,7 @@
 import { runAdoptionSeed } from './adoption-scenario.js';
 import { runArtifactsSeed } from './artifacts-scenario.js';
 import { runBadWorkersSeed } from './bad-workers-scenario.js';
+import { runBudgetsSeed } from './budgets-scenario.js';
 import { runConsumeSeed } from './consume-scenario.js';
 import { runDelayedSeed } from './delayed-scenario.js';
 import { runErasureSeed } from './erasure-scenario.js';
@@ -35,6 +36,7 @@ export const worlds: readonly World[] = [
   { name: 'split', run: runSplitSeed },
   { name: 'steps', run: runStepsSeed },
   { name: 'timing', run: runTimingSeed },
+  { name: 'budgets', run: runBudgetsSeed },
   { name: 'policies', run: runPoliciesSeed },
   { name: 'checkpoints', run: runCheckpointsSeed },
   { name: 'bad-workers', run: runBadWorkersSeed },

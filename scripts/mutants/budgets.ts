@@ -1,0 +1,170 @@
+import type { Edit, MutantList } from './mutant.js';
+
+const core = 'roles/scheduler/core';
+const budget = `${core}/budgets/budget.js`;
+const checkpoints = `${core}/checkpoints/checkpoints.js`;
+const runLines = `${core}/runs/run-lines.js`;
+const machine = `${core}/runs/run-machine.js`;
+const outputs = `${core}/runs/run-outputs.js`;
+const readyQueue = `${core}/dispatch/ready-queue.js`;
+const rivals = `${core}/runs/rivals.js`;
+const savedRuns = `${core}/runs/saved-runs.js`;
+const throttles = `${core}/runs/throttles.js`;
+const turns = `${core}/budgets/budget-turns.js`;
+
+const inWorld = { simulation: 'budgets', seeds: 60 };
+
+export const orderMutants: MutantList = {
+  subject: 'order',
+  ...inWorld,
+  mutants: [
+    {
+      name: 'an ordered run waits for the earlier ones',
+      edits: [[runLines, 'policy.ordered && this.#ordered.previous(row) !== 0', 'false']],
+    },
+    { name: 'an end frees the key', edits: [[machine, 'this.waiting.leaveLines(row);', ';']] },
+    { name: 'a checkpoint restores the lines', edits: [[savedRuns, 'state.lines.join(row);', ';']] },
+    { name: 'cancel-previous cancels', edits: [[rivals, 'machine.cancelled(run, id, appendMs);', '']] },
+    {
+      name: 'a new run waits until those that it has cancelled have stopped',
+      edits: [[runLines, 'policy.overlap !== 0 && this.#rivals.previous(row) !== 0', 'false']],
+    },
+    { name: 'skip creates no run', edits: [[rivals, 'if (!isCancelled(state, row))', 'if (false)']] },
+  ],
+};
+
+export const budgetMutants: MutantList = {
+  subject: 'budgets',
+  ...inWorld,
+  mutants: [
+    {
+      name: 'a rate adds up costs',
+      edits: [[budget, 'kept.rate + rateCost > rate.count', 'kept.rate + 1 > rate.count']],
+    },
+    {
+      name: 'a concurrency adds up costs',
+      edits: [[budget, 'kept.concurrency + cost > concurrency', 'kept.concurrency + 1 > concurrency']],
+    },
+    { name: 'a lease counts before it is stored', edits: [[turns, 'this.#state.budgets.granted(row);', '']] },
+    { name: 'an ended lease gives its cost back', edits: [[machine, 'this.#state.budgets.leaseEnded(row);', '']] },
+    {
+      name: 'a new owner knows what is spent',
+      edits: [[`${core}/budgets/budget-ledger.js`, 'budget.window.add(rateCost, appendMs);', ';']],
+    },
+    { name: 'a checkpoint has what is spent', edits: [[budget, 'budget.window.restore(saved);', '']] },
+    { name: 'a checkpoint has what is in use', edits: [[savedRuns, 'state.budgets.leased(row);', '']] },
+    {
+      name: 'a run needs all its budgets',
+      edits: [[turns, 'budgets.chargesOf(row).every(', 'budgets.chargesOf(row).some(']],
+    },
+    {
+      name: 'cheap runs do not pass the run whose turn it is',
+      edits: [
+        [turns, 'line.keep(turn.keeps, 1);', ''],
+        [turns, 'line.keep(turn.keeps, -1);', ''],
+      ],
+    },
+    {
+      name: 'a run with two budgets does not starve',
+      edits: [[turns, 'turn.keepsUntilMs.set(former, elapsedMs + keepMs);', ';']],
+    },
+    { name: 'keys take turns at a budget', edits: [[readyQueue, 'line.listed >= (policy.share || 1)', 'false']] },
+  ],
+};
+
+/** The owner also checks each lease that it has read back, and returns it if a throttle holds its run. */
+const unchecked: Edit = [`${core}/owner.js`, 'this.#state.throttles.holds(row) || ', ''];
+
+export const throttleMutants: MutantList = {
+  subject: 'throttles',
+  ...inWorld,
+  mutants: [
+    {
+      name: 'a throttle uses no attempt',
+      edits: [[machine, 'isThrottled && fields.outcome ===', 'false && fields.outcome ===']],
+    },
+    { name: 'a budget is held', edits: [[readyQueue, 'throttles.budget.has(name)', 'false'], unchecked] },
+    {
+      name: 'a key is held',
+      edits: [[`${core}/decider.js`, 'this.#state.throttles.mayLease(row) && ', ''], unchecked],
+    },
+    {
+      name: 'a processor is held',
+      edits: [[readyQueue, 'throttles?.processor.has(this.processor)', 'false'], unchecked],
+    },
+    {
+      name: 'a throttle ends',
+      edits: [[`${core}/decider.js`, 'this.#endThrottles(elapsedMs);', 'this.#state.throttles.drop();']],
+    },
+    {
+      name: 'a shorter throttle does not end a longer one',
+      edits: [[throttles, 'Math.max(throttle.dueMs, ', 'Math.max(']],
+    },
+    { name: 'a new owner keeps a throttle', edits: [[throttles, 'elapsedMs + throttle.leftMs(logMs)', 'elapsedMs']] },
+    { name: 'a checkpoint has the throttles', edits: [[checkpoints, 'throttles: state.throttles,', '']] },
+    { name: 'prefetched runs are taken back', edits: [[throttles, 'observer.throttled(throttle);', ';']] },
+    {
+      name: 'the worker that threw starts none',
+      edits: [['worker/lease-driver.js', 'this.#throttled(attempt);', ';']],
+    },
+    {
+      name: 'all shards of a split app are held',
+      edits: [['roles/scheduler/shard-set.js', 'throttles.turn(driver);', ';']],
+    },
+  ],
+};
+
+const batchCall = 'worker/processors/batch-call.js';
+
+export const batchMutants: MutantList = {
+  subject: 'batches',
+  ...inWorld,
+  mutants: [
+    {
+      name: 'each run gets its own entry',
+      edits: [[batchCall, 'settle(member, list[index]);', 'settle(member, list[0]);']],
+    },
+    {
+      name: 'an error in the list fails only its run',
+      edits: [[batchCall, 'settle(member, list[index]);', 'settle(member, list.find(isError) ?? list[index]);']],
+    },
+    {
+      name: 'a batch has at most its size',
+      edits: [['worker/batch-queue.js', 'batch.leases.add(lease).size >= size', 'batch.leases.add(lease).size > size']],
+    },
+  ],
+};
+
+export const outputMutants: MutantList = {
+  subject: 'output',
+  ...inWorld,
+  mutants: [
+    { name: 'a value that is sent again is stored once', edits: [[outputs, 'values.slice(taken - from)', 'values']] },
+    {
+      name: 'a watch goes on behind its cursor',
+      edits: [['roles/scheduler/output/output-page.js', 'values.slice(this.index - index, ', 'values.slice(0, ']],
+    },
+    {
+      name: 'output is stored before the end',
+      edits: [['worker/attempts/attempt.js', 'cleaned : this.#storeOutput(cleaned)', 'cleaned : cleaned']],
+    },
+    {
+      name: 'output is stored before its step',
+      edits: [['worker/steps/session-steps.js', 'lease.attempt.hasOutput ?', 'false ?']],
+    },
+    { name: 'a resumption repeats none', edits: [[outputs, 'settledAttempt === attempt ? last.outside : 0', '0']] },
+    {
+      name: 'a new attempt is marked',
+      edits: [[outputs, 'isRestart = record.leaseOutside === 0 && record.outside > 0;', '']],
+    },
+    {
+      name: 'a new try of a step is marked',
+      edits: [[outputs, 'isRestart = steps.has(hash) || record.steps.includes(hash);', '']],
+    },
+    { name: 'a checkpoint has the positions', edits: [[checkpoints, 'outputs: state.outputs,', '']] },
+    {
+      name: 'a watch yields all output before the end',
+      edits: [['client/jobs/run-watch.js', 'while (output.index !== (run.outputCount ?? 0))', 'while (false)']],
+    },
+  ],
+};
