@@ -1,0 +1,61 @@
+import { NonRetryable, Throttled } from 'taskd/worker';
+
+export const app = 'assistant';
+
+/** The settings of a run that sends `text` to the provider. A token is about four characters. */
+export const spending = (text) => ({ uses: { tokens: Math.ceil(text.length / 4) + 1 } });
+
+/** A tenant gets two answers at a time, and tenants take turns. */
+export const completion = (tenant, prompt) => ({
+  processor: 'complete',
+  arguments: prompt,
+  key: `model/${tenant}`,
+  concurrency: 2,
+  ...spending(prompt),
+});
+
+export function processors({ client, providerUrl, sendWebhook }) {
+  async function post(path, body, signal) {
+    const response = await fetch(providerUrl + path, { method: 'POST', body: JSON.stringify(body), signal });
+    if (response.ok) return response;
+    await response.body?.cancel();
+    if (response.status !== 429) throw new Error(`the provider answered ${response.status}`);
+    throw new Throttled(1_000 * (Number(response.headers.get('retry-after')) || 10), 'tokens');
+  }
+
+  async function complete(prompt, { emit, signal }) {
+    const response = await post('/complete', { prompt }, signal);
+    let answer = '';
+    for await (const piece of response.body.pipeThrough(new TextDecoderStream())) {
+      answer += piece;
+      await emit(piece);
+    }
+    return answer;
+  }
+
+  const embed = {
+    batch: { size: 100, waitMs: 200 },
+    async run(texts) {
+      const vectors = await (await post('/embed', { texts })).json();
+      return vectors.map((vector) => vector ?? new NonRetryable('the page has no text'));
+    },
+  };
+
+  // The children inherit the labels `tenant` and `document`.
+  async function ingest(pages, { labels, call, step }) {
+    const notify = (event) =>
+      step(`notify ${event}`, async ({ idempotencyKey }) => {
+        const run = { processor: 'webhook', arguments: { document: labels.document, event }, labels, idempotencyKey };
+        await client.runs.submit(app, { ...run, key: `webhooks/${labels.tenant}`, ordered: true });
+      });
+    await notify('started');
+    const vectors = await Promise.all(
+      pages.map((page, i) => call(`page ${i}`, { processor: 'embed', arguments: page, ...spending(page) })),
+    );
+    const summary = await call('summary', completion(labels.tenant, `Summary of ${pages[0]}`));
+    await notify('ready');
+    return { vectors, summary };
+  }
+
+  return { complete, embed, ingest, webhook: (event, { labels }) => sendWebhook(labels.tenant, event) };
+}

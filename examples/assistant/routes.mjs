@@ -1,0 +1,62 @@
+import { readFile } from 'node:fs/promises';
+import { json } from 'node:stream/consumers';
+import { app, completion } from './processors.mjs';
+
+/** Returns the listener of an HTTP server. A real one would take the tenant from the user's session. */
+export function listener(client) {
+  const routes = {
+    async 'PUT documents'({ tenant, name: document, request }) {
+      const { pages } = await json(request);
+      const newestWins = { key: `documents/${tenant}/${document}`, overlap: 'cancel-previous' };
+      const run = { processor: 'ingest', arguments: pages, labels: { tenant, document }, ...newestWins };
+      return { id: (await client.runs.submit(app, run)).id };
+    },
+
+    async 'POST questions'({ tenant, request }) {
+      const { prompt } = await json(request);
+      return { id: (await client.runs.submit(app, { ...completion(tenant, prompt), labels: { tenant } })).id };
+    },
+
+    // A browser that reconnects sends the last id that it got. One that reloads sends none, and gets all pieces.
+    async 'GET answers'({ tenant, name: id, request, response }) {
+      const gone = new AbortController();
+      response.on('close', () => gone.abort());
+      if ((await client.runs.get(id)).labels?.tenant !== tenant) return undefined;
+      response.writeHead(200, { 'content-type': 'text/event-stream', 'cache-control': 'no-cache' }).flushHeaders();
+      const after = request.headers['last-event-id'];
+      for await (const { type, value, cursor, isRestart, run } of client.runs.watch(id, {
+        after,
+        signal: gone.signal,
+      })) {
+        if (type === 'output') response.write(`id: ${cursor}\ndata: ${JSON.stringify({ value, isRestart })}\n\n`);
+        if (type === 'end') response.write(`event: end\ndata: ${run.state}\n\n`);
+      }
+    },
+
+    async 'GET runs'({ tenant }) {
+      const { runs } = await client.runs.searchPage({ app, labels: { tenant }, withValues: false });
+      return runs.map(({ id, processor, state, waitsFor }) => ({ id, processor, state, waitsFor }));
+    },
+
+    async 'DELETE runs'({ tenant }) {
+      const selection = await client.bulk.runs(app, 'erase', { labels: { tenant } });
+      return { erased: (await selection.apply()).done };
+    },
+  };
+
+  return async (request, response) => {
+    const answer = (status, body) =>
+      response.headersSent ? response.end() : response.writeHead(status).end(JSON.stringify(body));
+    try {
+      const [, tenant, kind, name] = request.url.split('/').map(decodeURIComponent);
+      if (tenant === '') return response.setHeader('content-type', 'text/html').end(await readFile(page));
+      const body = await routes[`${request.method} ${kind}`]?.({ tenant, name, request, response });
+      return answer(body === undefined ? 404 : 200, body);
+    } catch (error) {
+      const status = error instanceof SyntaxError ? 400 : { INVALID: 400, NOT_FOUND: 404 }[error.codeName];
+      return answer(status ?? 500, { error: error.message });
+    }
+  };
+}
+
+const page = new URL('page.html', import.meta.url);
