@@ -5,8 +5,9 @@
  *   open ── full ──► closed ── due, and a slot is free ──► has a slot ── its last lease leaves ──► slot freed
  *     └─────────────────────────────┘
  * ```
- * A lease of a batch is queued like any other until the batch has its slot. So a cancel, a drain or a new session removes
- * it in the usual way, and no attempt is used. An open batch that is due still takes leases while it waits for a slot.
+ * A lease of a batch is queued like any other until the batch has its slot. So a cancel, a drain or a new session
+ * removes it in the usual way, and no attempt is used. An open batch that is due still takes leases while it waits for
+ * a slot.
  */
 
 /** How one lease waits for its batch. Times are on the monotonic clock. */

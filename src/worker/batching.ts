@@ -7,7 +7,9 @@ import type { BatchTerms } from './batch-queue.js';
 
 /** A batch is due this long before the deadline of one of its runs, because that start must first be confirmed. */
 const deadlineMarginMs = 1_000;
-/** A test server can't skip time while a run has a lease. So there a batch is due once no run has come for this long. */
+/**
+ * A test server can't skip time while a run has a lease. So there a batch is due once no run has come for this long.
+ */
 const testQuietMs = 100;
 
 export class Batching {

@@ -312,8 +312,8 @@ export class LeaseCore<L extends HeldLease> {
   }
 
   /**
-   * Handles a dispatch received on the current session. `lease` is kept only if the result is `start`. `terms` are given
-   * for a batch processor.
+   * Handles a dispatch received on the current session. `lease` is kept only if the result is `start`. `terms` are
+   * given for a batch processor.
    */
   dispatched(lease: L, epoch: number, nowMs: number, terms?: BatchTerms): DispatchAction {
     if (this.#currentFolder.byToken.has(lease.token)) return 'repeat';
@@ -344,8 +344,8 @@ export class LeaseCore<L extends HeldLease> {
 
   /**
    * Returns the next lease to start now. Returns undefined if no lease is waiting, no slot is free, or the session must
-   * not start runs. With `isSerial`, also if the next lease is guarded: later leases then don't overtake it. If the lease
-   * has a batch, the other RUNNING leases of that batch must start too.
+   * not start runs. With `isSerial`, also if the next lease is guarded: later leases then don't overtake it. If the
+   * lease has a batch, the other RUNNING leases of that batch must start too.
    */
   next(nowMs: number, isSerial = false): L | undefined {
     if (

@@ -23,6 +23,7 @@ const pages = [
   'operate/audit.md',
   'operate/topics.md',
   'guide/artifacts.md',
+  'guide/batches.md',
   'guide/budgets.md',
   'guide/callbacks.md',
   'guide/commands.md',

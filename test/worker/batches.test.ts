@@ -269,7 +269,8 @@ scene("middleware surrounds each run, can't hold up the call for ever, and lends
     (await s.run(range(4))).map(({ value }) => value),
     ['0 none', '1 none', '2 none', '3 none'],
   );
-  t.same(s.sizes, [3, 1]);
+  t.equal((await s.run([0, 2, 4, 6]))[0]!.value, '0 none');
+  t.same(s.sizes, [3, 1, 4]);
   tenants.disable();
 });
 

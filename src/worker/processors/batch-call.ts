@@ -2,8 +2,9 @@
  * Makes one call of a batch processor from the attempts of a batch. Each attempt starts like any other: it loads its
  * arguments, and passes the middleware and the schema. It then *joins* the call, and waits for its entry of the list.
  *
- * The call is made when each attempt of the batch has joined or ended, or when it has waited too long for the rest. Attempts
- * that join later get a further call, after the attempts of the first have ended, because the batch has only one slot.
+ * The call is made when each attempt of the batch has joined or ended, or when it has waited too long for the rest.
+ * Attempts that join later get a further call, after the attempts of the first have ended, because the batch has only
+ * one slot.
  */
 import { isError } from '../../base/credentials.js';
 import { invalid } from '../../base/errors.js';
@@ -16,8 +17,8 @@ import type { HeldLease } from '../lease-core.js';
 import type { RunContext } from './processor.js';
 
 /**
- * The wait for missing attempts goes on in rounds, as long as each round brings one. It is limited, because a transfer or
- * a confirmation may hang, and middleware may let only a few runs through at a time.
+ * The wait for missing attempts goes on in rounds, as long as each round brings one. It is limited, because a transfer
+ * or a confirmation may hang, and middleware may let only a few runs through at a time.
  */
 const roundMs = 250;
 const roundsMax = 4;

@@ -61,7 +61,10 @@ export interface RunContext extends RunLinks {
   readonly progress: (done: number, text?: string) => void;
 }
 
-/** The second argument of a processor. With a task map `T`, the compiler checks the children of `call`. `V` is what it emits. */
+/**
+ * The second argument of a processor. With a task map `T`, the compiler checks the children of `call`. `V` is what it
+ * emits.
+ */
 // biome-ignore lint/suspicious/noExplicitAny: a context without `V` must fit each entry of a task map
 export interface ProcessorContext<T extends TaskMap<T> = AnyTasks, V = any> extends RunContext, Steps<T> {
   // Optional in `RunContext` only so that tests can build one without them.
@@ -79,12 +82,12 @@ export interface ProcessorContext<T extends TaskMap<T> = AnyTasks, V = any> exte
    */
   readonly defer: (fn: () => unknown) => void;
   /**
-   * Adds a value to the run's output, which `runs.watch` yields. It is encoded like a result. The call resolves when the
-   * value is buffered, and waits while the buffer is full. All values are stored before the step or the run ends.
+   * Adds a value to the run's output, which `runs.watch` yields. It is encoded like a result. The call resolves when
+   * the value is buffered, and waits while the buffer is full. All values are stored before the step or the run ends.
    *
-   * Rejects with TOO_LARGE for a value above 64 KiB, and with QUOTA when the run has emitted 16 MiB in all its attempts.
-   * Each value counts with 32 bytes more, and with the name of its step. If no code awaits a call that rejects, the step
-   * or the attempt fails. So it does if a buffered value is refused.
+   * Rejects with TOO_LARGE for a value above 64 KiB, and with QUOTA when the run has emitted 16 MiB in all its
+   * attempts. Each value counts with 32 bytes more, and with the name of its step. If no code awaits a call that
+   * rejects, the step or the attempt fails. So it does if a buffered value is refused.
    */
   readonly emit: (value: V) => Promise<void>;
 }
@@ -148,9 +151,9 @@ export interface SchemaProcessor<I = unknown, O = I, R = unknown, C = RunContext
 }
 
 /**
- * A processor that gets several runs in one call, which takes one slot. Clients submit single items, and each run keeps its
- * own id, attempts, timeout, log and result. Middleware is called for each run. `A` is the type of an item, and `R` that of
- * its result. A batch processor runs in the worker's own thread and can't use steps, but a flow can `call` it.
+ * A processor that gets several runs in one call, which takes one slot. Clients submit single items, and each run keeps
+ * its own id, attempts, timeout, log and result. Middleware is called for each run. `A` is the type of an item, and `R`
+ * that of its result. A batch processor runs in the worker's own thread and can't use steps, but a flow can `call` it.
  */
 // biome-ignore lint/suspicious/noExplicitAny: as in `JsonProcessor`
 export interface BatchProcessor<A = any, R = unknown, C = ProcessorContext> {

@@ -104,8 +104,8 @@ type AnyProcessor<A, R, O> =
  * wait (the first 100 times), and after a cancel if it has stored steps. Rejects with INVALID if a wait can never end,
  * or if `children` lacks a processor that is called.
  *
- * For a `BatchProcessor`, pass the items of one batch as a list. You get a list with the outcome of each. Their runs have
- * consecutive ids, and share the other options.
+ * For a `BatchProcessor`, pass the items of one batch as a list. You get a list with the outcome of each. Their runs
+ * have consecutive ids, and share the other options.
  */
 export function runProcessor<A, R>(
   processor: BatchProcessor<A, R>,

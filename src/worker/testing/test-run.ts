@@ -66,7 +66,8 @@ export interface AttemptOptions extends Related, StepDefaults {
   readonly signals?: readonly TestSignal[];
   /**
    * What `call` runs, by the name of the child's processor. A function or a `{ schema, run }` is the processor. It gets
-   * one attempt, and can use steps too. A `{ batch, run }` is called for each child separately. Any other value is the child's result.
+   * one attempt, and can use steps too. A `{ batch, run }` is called for each child separately. Any other value is the
+   * child's result.
    */
   readonly children?: Readonly<Record<string, TestChild | object | string | number | boolean | null | undefined>>;
 }

@@ -6,8 +6,8 @@ export const batchLeasesMax = 4_096;
 
 /**
  * Counts a session's leases for one batch processor against the worker's `Credit`, in which a full batch counts as one
- * lease. A batch can begin only if that credit has room, and can then be filled whether or not it has. An incomplete batch
- * counts nothing, because it needs no slot while it collects. So it never keeps other runs from an idle worker.
+ * lease. A batch can begin only if that credit has room, and can then be filled whether or not it has. An incomplete
+ * batch counts nothing, because it needs no slot while it collects. So it never keeps other runs from an idle worker.
  */
 export class BatchCredit {
   readonly settings: BatchSettings;

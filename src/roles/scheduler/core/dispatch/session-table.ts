@@ -238,9 +238,9 @@ export class SessionTable {
    * Counts a lease against the session's limit, and advances the session's position in weighted fair queuing.
    *
    * `session.key` is the session's virtual finish time. The session with the lowest key gets the next run, and each
-   * lease or full batch adds 1 / weight to its key. Before that addition, a key below the app's virtual time (`app.pickedKey`) is
-   * raised to that time. Otherwise a new or idle session would have a far lower key than the others, and would get
-   * every run until it caught up.
+   * lease or full batch adds 1 / weight to its key. Before that addition, a key below the app's virtual time
+   * (`app.pickedKey`) is raised to that time. Otherwise a new or idle session would have a far lower key than the
+   * others, and would get every run until it caught up.
    */
   useCredit(session: Session, queue: ReadyQueue): void {
     const { app } = queue;

@@ -164,8 +164,8 @@ export class Session {
   /** The sum of their leases. */
   #batchLeases = 0;
   /**
-   * True if a worker with batches has returned a lease for want of a slot, until a slot is free. Incomplete batches use no
-   * credit, so it would otherwise get the same runs again.
+   * True if a worker with batches has returned a lease for want of a slot, until a slot is free. Incomplete batches use
+   * no credit, so it would otherwise get the same runs again.
    */
   #isOverrun = false;
   /**
