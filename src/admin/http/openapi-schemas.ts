@@ -30,8 +30,8 @@ export class OpenApiSchemas {
     return Object.fromEntries(
       names.map((name) => {
         const schema = this.#named.get(name)!;
-        const { additionalProperties, ...open } = schema;
-        return [name, this.#inAnswers.has(name) && additionalProperties === false ? open : schema];
+        const { additionalProperties: _, ...open } = schema;
+        return [name, this.#inAnswers.has(name) && schema.properties !== undefined ? open : schema];
       }),
     );
   }
