@@ -153,6 +153,10 @@ t.test('a resumption repeats no output, and a step that is tried again restarts 
         await step('two', write, { retry: { attemptsMax: 3, delaysMs: [5_000] } });
         await emit('end');
       },
+      async stored(_, { emit, step, runId }) {
+        await step('s', () => emit(1).then(() => elapse(100).then(() => void emit(2))));
+        return (await client.runs.get(runId)).outputCount;
+      },
       async beat(_, { emit, step, sleep }) {
         // Only the first execution emits this.
         if (tries++ === 0) await emit('once');
@@ -163,6 +167,7 @@ t.test('a resumption repeats no output, and a step that is tried again restarts 
     });
     const two = ['two:1', 'two:more', '!two:2', 'two:more', '!two:3', 'two:more'];
     t.same(await textsOf(client, await submit(client)), ['start', 'one:x', 'awake', ...two, 'end']);
+    t.match(await client.runs.result(await submit(client, 'stored')), { value: 2 }, 'output precedes its step');
     tries = 0;
     t.same(await textsOf(client, await submit(client, 'beat')), ['once', 'awake']);
   }),
