@@ -148,7 +148,7 @@ export class LeaseDriver {
     const artifacts = new AttemptArtifacts(runtime, link.payloads, checkWaits);
     const signals = (): OwnerSession['signals'] => this.session.signals;
     this.#runner = new AttemptRunner(runtime, this.core, events, artifacts, options, signals, (attempt) => {
-      if (attempt.report!.throttle != null) this.#throttled(attempt);
+      if (attempt.report!.throttle != null) this.#throttled(attempt, attempt.report!.throttle);
       this.logs.noteFailure(attempt, options.workerId);
       this.logs.ended(attempt);
       this.#steps.ended(attempt);
@@ -160,6 +160,7 @@ export class LeaseDriver {
     this.#steps = new SessionSteps(runtime, this.core, () => this.session, link.payloads, options.codec, {
       needsSlot: ({ ownSlots }) => worker.state !== 'working' || this.#slots.isFull || ownSlots?.isFull === true,
       awaitsInStep: (attempt, calls) => callers.awaits(attempt, calls),
+      throttled: (attempt, budget) => this.#throttled(attempt, budget),
       suspended: (attempt, known, isReady) => this.#runner.suspend(attempt, known, isReady),
       leaseLost: (attempt) => this.#runner.stop(attempt, 'lease-lost'),
     });
@@ -412,10 +413,11 @@ export class LeaseDriver {
     this.wake();
   }
 
-  #throttled(attempt: Attempt): void {
+  #throttled(attempt: Attempt, budget: string): void {
     const throttles = this.#shards.home.#throttles;
-    if (!throttles.add(attempt)) return;
-    for (const { core } of this.#shards.all) for (const each of core.held()) throttles.check(each);
+    if (!throttles.add(attempt, budget)) return;
+    for (const { core } of this.#shards.all)
+      for (const each of core.held()) if (each !== attempt) throttles.check(each);
   }
 
   #adopt(attempt: Attempt, lease: taskd.AdoptedLease, now: number): void {

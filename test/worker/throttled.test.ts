@@ -82,6 +82,27 @@ t.test('no worker starts a prefetched run, and none reconnects', (t) =>
   }),
 );
 
+for (const place of ['processor', 'step', 'flow']) {
+  t.test(`the worker holds runs back while a throttled ${place} cleans up`, (t) =>
+    onStage(async ({ client: { runs }, worker, elapse, now }) => {
+      const refuse = once(new Throttled(3_000));
+      const ask = async (isRefused: boolean, { defer, step }: ProcessorContext): Promise<number> => {
+        if (!isRefused) return now();
+        defer(() => elapse(200));
+        if (place === 'flow') await step('prepare', () => {});
+        return place === 'step' ? step('ask', refuse) : refuse();
+      };
+      await worker({ ask });
+      const beganMs = now();
+      const refused = await runs.submit('a', { processor: 'ask', arguments: true });
+      await elapse(100);
+      const { id } = await runs.submit('a', { processor: 'ask', arguments: false });
+      t.ok(((await runs.result(id)).value as number) >= beganMs + 3_000);
+      t.match(await runs.result(refused.id), { state: 'SUCCEEDED', attempt: 1 });
+    }),
+  );
+}
+
 t.test('a step waits for the steps beside it, is not caught, and keeps its key and its only try', (t) =>
   onStage(async ({ client: { runs, budgets }, worker, elapse, now }) => {
     const seen: string[] = [];

@@ -21,7 +21,7 @@ import type { JournalLink, JournalStart, RemoteSteps, StepHost } from '../steps/
 import type { Steps } from '../steps/step-context.js';
 import type { AttemptLog, LogLine } from './attempt-log.js';
 import { Deferred, isInDeferredFunction } from './deferred.js';
-import type { Report } from './report.js';
+import { failureReport, type Report } from './report.js';
 import { AttemptStopped, type StopCause } from './run-error.js';
 import { messagingAttributes } from './span-attributes.js';
 
@@ -343,6 +343,7 @@ export class Attempt extends HeldLease {
    */
   cleanUp(): Promise<void> | undefined {
     this.#hasEnded = true;
+    if (this.throttle !== undefined) this.#holdOthers(this.throttle);
     const cleaned = this.#deferred?.run();
     return this.#outputLink === undefined ? cleaned : this.#storeOutput(cleaned);
   }
@@ -419,8 +420,19 @@ export class Attempt extends HeldLease {
     const execution = this.#execution;
     if (execution?.isSuspended) return this.endedLate(thrown);
     this.#writeRepeated();
-    if (execution === undefined) return this.cleanUp()?.then(() => ({ error: thrown }));
-    return execution.threw(thrown).finally(() => this.cleanUp());
+    if (execution === undefined) return this.#cleanUpAfter(thrown);
+    return execution.threw(thrown).then((failure) => this.#cleanUpAfter(failure.error) ?? failure);
+  }
+
+  #cleanUpAfter(error: unknown): Promise<NonNullable<Failure>> | undefined {
+    const cleaned = this.cleanUp();
+    if (cleaned !== undefined) this.#holdOthers(failureReport(error));
+    return cleaned?.then(() => ({ error }));
+  }
+
+  /** Cleaning up delays the report. If that has a throttle, the worker must not start its runs meanwhile. */
+  #holdOthers({ throttle }: Report): void {
+    if (throttle != null && this.report === undefined) this.stepHost?.throttled?.(this, throttle);
   }
 
   /** True if the processor has accessed its signal or used steps, so that it may react to an abort. */

@@ -1,23 +1,23 @@
 /**
  * The worker's part of a throttle. The scheduler takes back the runs that a throttle covers, but only when it has read
- * the report. Until then, the worker that made the report holds them itself.
+ * the report. Until then, the worker whose processor has thrown holds them itself.
  */
 import { LeasePhase } from '../lease-core.js';
 import type { Attempt } from './attempt.js';
 
-/** The throttles that a worker has reported, until their reports are acknowledged. */
+/** The throttles of a worker's attempts, until their reports are acknowledged. */
 export class OwnThrottles {
-  /** The attempt that has reported each throttle last, oldest report first. */
+  /** The latest attempt with each throttle, oldest first. */
   readonly #byName = new Map<string, Attempt>();
 
-  /** Returns false if an unacknowledged report has the same throttle. */
-  add(attempt: Attempt): boolean {
+  /** `budget` is the `throttle` of the attempt's report. Returns false if another attempt has that throttle already. */
+  add(attempt: Attempt, budget: string): boolean {
     this.#forgetAcknowledged();
-    const budget = attempt.report!.throttle;
     const { key } = attempt.related;
     const unnamed = key ? `key ${key}` : `processor ${attempt.processorName}`;
     const name = budget ? `budget ${budget}` : unnamed;
-    const isNew = !this.#byName.delete(name);
+    const isNew = !isPending(this.#byName.get(name));
+    this.#byName.delete(name);
     this.#byName.set(name, attempt);
     return isNew;
   }
@@ -29,13 +29,18 @@ export class OwnThrottles {
     const { processorName, related, budgets = [] } = attempt;
     const names = [`processor ${processorName}`, ...budgets.map((name) => `budget ${name}`)];
     if (related.key) names.push(`key ${related.key}`);
-    if (names.some((name) => this.#byName.has(name))) void attempt.holdSteps();
+    if (names.some((name) => isPending(this.#byName.get(name)))) void attempt.holdSteps();
   }
 
   #forgetAcknowledged(): void {
-    for (const [name, { phase }] of this.#byName) {
-      if (phase === LeasePhase.UNREPORTED) return;
+    for (const [name, attempt] of this.#byName) {
+      if (isPending(attempt)) return;
       this.#byName.delete(name);
     }
   }
+}
+
+/** A throttled attempt is still running while it stores its output and calls its deferred functions. */
+function isPending(attempt: Attempt | undefined): boolean {
+  return attempt?.phase === LeasePhase.RUNNING || attempt?.phase === LeasePhase.UNREPORTED;
 }

@@ -100,6 +100,8 @@ export interface StepHost<A> {
   linkOf(attempt: A): JournalLink;
   /** The processor has gone on after it was suspended, so it had been at work outside steps, for `busyMs`. */
   wentOn?(attempt: A, busyMs: number): void;
+  /** The attempt will report a throttle, but must clean up first. `budget` is the `throttle` of that report. */
+  throttled?(attempt: A, budget: string): void;
   /** Writes a warning about the processor's code to the worker's log. */
   warn?(attempt: A, message: string): void;
 }

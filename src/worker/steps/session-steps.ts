@@ -53,6 +53,7 @@ export interface StepEvents {
   /** True if a lingering attempt must give up its slot. */
   needsSlot(attempt: Attempt): boolean;
   suspended(attempt: Attempt, known?: number, isReady?: boolean): void;
+  throttled(attempt: Attempt, budget: string): void;
   leaseLost(attempt: Attempt): void;
   awaitsInStep(attempt: Attempt, calls: readonly number[]): Promise<void>;
 }
@@ -156,6 +157,10 @@ export class SessionSteps implements StepHost<Attempt> {
   #notWoken({ runId: run, processorName: processor }: Attempt): void {
     const cause = 'a run was suspended while it did work outside steps, and goes on only when one of its waits ends';
     this.#warn({ run, processor }, `${cause}: put that work into a step, or update all schedulers`);
+  }
+
+  throttled(attempt: Attempt, budget: string): void {
+    this.#events.throttled(attempt, budget);
   }
 
   warn({ runId: run, processorName: processor }: Attempt, message: string): void {
