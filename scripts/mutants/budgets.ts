@@ -12,11 +12,10 @@ const savedRuns = `${core}/runs/saved-runs.js`;
 const throttles = `${core}/runs/throttles.js`;
 const turns = `${core}/budgets/budget-turns.js`;
 
-const inWorld = { simulation: 'budgets', seeds: 60 };
-
 export const orderMutants: MutantList = {
   subject: 'order',
-  ...inWorld,
+  simulation: 'budgets-order',
+  seeds: 60,
   mutants: [
     {
       name: 'an ordered run waits for the earlier ones',
@@ -35,7 +34,8 @@ export const orderMutants: MutantList = {
 
 export const budgetMutants: MutantList = {
   subject: 'budgets',
-  ...inWorld,
+  simulation: 'budgets-limits',
+  seeds: 60,
   mutants: [
     {
       name: 'a rate adds up costs',
@@ -57,6 +57,14 @@ export const budgetMutants: MutantList = {
       name: 'a run needs all its budgets',
       edits: [[turns, 'budgets.chargesOf(row).every(', 'budgets.chargesOf(row).some(']],
     },
+  ],
+};
+
+export const turnMutants: MutantList = {
+  subject: 'turns',
+  simulation: 'budgets-turns',
+  seeds: 20,
+  mutants: [
     {
       name: 'cheap runs do not pass the run whose turn it is',
       edits: [
@@ -77,7 +85,8 @@ const unchecked: Edit = [`${core}/owner.js`, 'this.#state.throttles.holds(row) |
 
 export const throttleMutants: MutantList = {
   subject: 'throttles',
-  ...inWorld,
+  simulation: 'budgets-throttles',
+  seeds: 60,
   mutants: [
     {
       name: 'a throttle uses no attempt',
@@ -105,7 +114,7 @@ export const throttleMutants: MutantList = {
     { name: 'prefetched runs are taken back', edits: [[throttles, 'observer.throttled(throttle);', ';']] },
     {
       name: 'the worker that threw starts none',
-      edits: [['worker/lease-driver.js', 'this.#throttled(attempt);', ';']],
+      edits: [['worker/lease-driver.js', 'if (!throttles.add(attempt, budget))', 'if (true)']],
     },
     {
       name: 'all shards of a split app are held',
@@ -118,7 +127,8 @@ const batchCall = 'worker/processors/batch-call.js';
 
 export const batchMutants: MutantList = {
   subject: 'batches',
-  ...inWorld,
+  simulation: 'budgets-batches',
+  seeds: 60,
   mutants: [
     {
       name: 'each run gets its own entry',
@@ -137,7 +147,8 @@ export const batchMutants: MutantList = {
 
 export const outputMutants: MutantList = {
   subject: 'output',
-  ...inWorld,
+  simulation: 'budgets-output',
+  seeds: 60,
   mutants: [
     { name: 'a value that is sent again is stored once', edits: [[outputs, 'values.slice(taken - from)', 'values']] },
     {

@@ -17,7 +17,7 @@ import { parseArgs } from 'node:util';
 import { adoptionMutants } from './adoption.js';
 import { artifactMutants } from './artifacts.js';
 import { badWorkersMutants } from './bad-workers.js';
-import { batchMutants, budgetMutants, orderMutants, outputMutants, throttleMutants } from './budgets.js';
+import { batchMutants, budgetMutants, orderMutants, outputMutants, throttleMutants, turnMutants } from './budgets.js';
 import { checkpointMutants, cleanerMutants } from './cleaner.js';
 import { clockMutants, suspensionMutants } from './clocks.js';
 import { consumeMutants, slowReleaseMutants } from './consume.js';
@@ -83,6 +83,7 @@ const lists: readonly MutantList[] = [
   deadlineMutants,
   orderMutants,
   budgetMutants,
+  turnMutants,
   throttleMutants,
   batchMutants,
   outputMutants,

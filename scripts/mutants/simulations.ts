@@ -2,6 +2,8 @@ import { runSlowRelease } from '../../test/roles/broker/groups/slow-release.js';
 import { runReturningBroker } from '../../test/roles/broker/history/returning-broker.js';
 import { wipeStories } from '../../test/roles/broker/wipe/stories.js';
 import { type Mode, World } from '../../test/roles/scheduler/core/simulation.js';
+import type { LoadPart } from '../../test/sim/budgets/load.js';
+import { runBudgetsSeed } from '../../test/sim/budgets-scenario.js';
 import { clockSteps, runClockStep } from '../../test/sim/clock-steps.js';
 import { runHostSuspension } from '../../test/sim/host-suspension.js';
 import { growingSeeds, runReplicasSeed } from '../../test/sim/replicas-scenario.js';
@@ -15,6 +17,13 @@ export const simulations: ReadonlyMap<string, Simulation> = new Map<string, Simu
   ...worlds.map(({ name, run }) => [name, async (seed: number) => (await run(seed)).problem?.message] as const),
   // Only those seeds of the world `replicas` in which the cluster grows.
   ['growth', async (seed: number) => (await runReplicasSeed(seed * growingSeeds)).problem?.message],
+  // The world `budgets` with only those parts of its load that concern a subject.
+  ['budgets-order', budgetsWith('order', 'overlap')],
+  ['budgets-limits', budgetsWith('budgets')],
+  ['budgets-turns', budgetsWith('floods')],
+  ['budgets-throttles', budgetsWith('budgets', 'plain runs', 'splits')],
+  ['budgets-batches', budgetsWith('batches')],
+  ['budgets-output', budgetsWith('output')],
   ['slow-release', runSlowRelease],
   ['returning-broker', runReturningBroker],
   ['scheduler-core', (seed: number) => runSchedulerCore(seed, 'faults')],
@@ -25,6 +34,10 @@ export const simulations: ReadonlyMap<string, Simulation> = new Map<string, Simu
   ['wipe', (seed: number) => problemOf(wipeStories[(seed - 1) % wipeStories.length]![1]())],
   ['host-suspension', (seed: number) => problemOf(runHostSuspension(seed))],
 ]);
+
+function budgetsWith(...parts: LoadPart[]): Simulation {
+  return async (seed) => (await runBudgetsSeed(seed, {}, parts)).problem?.message;
+}
 
 function problemOf(run: Promise<unknown>): Promise<string | undefined> {
   return run.then(

@@ -8,7 +8,7 @@ import type { Runtime } from '../../src/runtime/runtime.js';
 import { SeededRandom } from '../../src/runtime/sim/seeded-random.js';
 import { SimWorld } from '../../src/runtime/sim/sim-world.js';
 import { brokenRules, countsOf } from './budgets/check.js';
-import { Load, LoadState, loadParts } from './budgets/load.js';
+import { Load, type LoadPart, LoadState, loadParts } from './budgets/load.js';
 import { type Note, Notes, type Witness } from './budgets/notes.js';
 import { createWorkers } from './budgets/processors.js';
 import { Faults } from './faults.js';
@@ -25,14 +25,18 @@ const settleMs = 180_000;
 const recallMs = 250;
 
 /** Each seed has three parts of the load, which keeps it cheap. Every second one also splits the apps. */
-function partsOf(seed: number): LoadState['parts'] {
+function partsOf(seed: number): LoadPart[] {
   const random = new SeededRandom(seed).fork();
   const parts = loadParts.filter((part) => part !== 'splits');
   while (parts.length > 3) parts.splice(random.below(parts.length), 1);
   return seed % 2 === 0 ? [...parts, 'splits'] : parts;
 }
 
-export async function runBudgetsSeed(seed: number, options: ScenarioOptions = {}): Promise<WorldResult> {
+export async function runBudgetsSeed(
+  seed: number,
+  options: ScenarioOptions = {},
+  parts: readonly LoadPart[] = partsOf(seed),
+): Promise<WorldResult> {
   const world = new SimWorld(seed, { ...options, ...speeds(seed) });
   const layout = layoutOf(seed);
   const addresses = addressesOf(layout.length);
@@ -48,7 +52,7 @@ export async function runBudgetsSeed(seed: number, options: ScenarioOptions = {}
   };
   const areClocksRight = seed % 7 !== 0;
   const written: Note[] = [];
-  const state = new LoadState(partsOf(seed));
+  const state = new LoadState(parts);
   let isOver = false;
 
   const start = (name: string, main: (runtime: Runtime, witness: Witness) => Promise<void>) => {

@@ -20,7 +20,7 @@ export const loadParts = [
   'floods',
   'splits',
 ] as const;
-type LoadPart = (typeof loadParts)[number];
+export type LoadPart = (typeof loadParts)[number];
 
 /** What survives a restart of the client. */
 export class LoadState {

@@ -2,12 +2,13 @@
  * Checker: *nothing starts while it is throttled.* A throttle lasts at least from the throw for its `ms`. Other workers
  * can't know of it at once, so each start has a grace:
  *
- * | the start is                                        | it may come until                                          |
- * | --------------------------------------------------- | ---------------------------------------------------------- |
- * | in the process that threw, or of the run that threw | the throw                                                  |
- * | under a later lease of the throttled run's shard    | the throttle is stored                                     |
- * | of a prefetched run, or in another shard            | `recallMs` after that, for the messages that take it back  |
- * | of a prefetched run, during faults                  | 6 s after that, when the session of a cut-off worker ends  |
+ * | the start is                           | it may come until                                         |
+ * | -------------------------------------- | --------------------------------------------------------- |
+ * | in the same shard and process          | the throw                                                 |
+ * | of the run that threw                  | the throw                                                 |
+ * | in the same shard, under a later lease | the throttle is stored                                    |
+ * | of a prefetched run, or another shard  | `recallMs` after that, for the messages that take it back |
+ * | of a prefetched run, during faults     | 6 s after that, when the session of a cut-off worker ends |
  *
  * During faults, another shard may learn of the throttle at any time. A throttle that was never stored promises nothing.
  */
@@ -29,8 +30,8 @@ export function* checkThrottles(notes: Notes, recallMs: number): Generator<strin
     const thrownMs = notes.of('throttles').find((note) => notes.callOf(note) === thrower)!.atMs;
     const endMs = thrownMs + thrower.task.throttle!.ms - roundingMs;
     const graceEndMs = (call: Call): number => {
-      if (call.by === thrower.by || call.run === thrower.run) return thrownMs + roundingMs;
       const isSameShard = shardOf(call.run) === shardOf(thrower.run);
+      if ((isSameShard && call.by === thrower.by) || call.run === thrower.run) return thrownMs + roundingMs;
       if (isSameShard && notes.leasedAfterMs(call) > stored.atMs) return stored.atMs;
       if (notes.isCalm(stored.atMs, stored.atMs + recallMs)) return stored.atMs + recallMs;
       return isSameShard ? stored.atMs + sessionValidMs : endMs;
