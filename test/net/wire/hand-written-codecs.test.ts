@@ -21,6 +21,7 @@ import {
   readSubmit,
 } from '../../../src/roles/scheduler/core/hot-records.js';
 import { labelledPolicy } from '../../../src/roles/scheduler/core/runs/policy-labels.js';
+import { overlapOf } from '../../../src/roles/scheduler/core/runs/rivals.js';
 import { historyEntry } from '../../../src/roles/scheduler/history/history-entry.js';
 import { readRecords, recordLength, writeRecord } from '../../../src/storage/batch/record.js';
 import { walkRecords } from '../../../src/storage/batch/record-walk.js';
@@ -76,6 +77,13 @@ t.test('policy-labels.ts takes only the labels out of a RunPolicy', async (t) =>
   const { labels, rest } = labelledPolicy(bytes, { start: 0, end: bytes.length })!;
   t.match(labels, [sample('Label')]);
   t.strictSame(notWritten('RunPolicy', rest), ['labels']);
+});
+
+t.test('rivals.ts reads the overlap of a RunSubmit', async (t) => {
+  const [submit, fields] = [sample('RunSubmit'), newSubmitFields()];
+  const bytes = encode('RunSubmit', submit);
+  readSubmit(bytes, fields);
+  t.equal(overlapOf(bytes, fields), submit.policy.overlap);
 });
 
 t.test('hot-records.ts reads RunSubmit, RunLeased and RunReport', async (t) => {
