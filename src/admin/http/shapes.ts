@@ -124,7 +124,10 @@ export interface ChildBody extends Omit<SubmissionBody, 'idempotencyKey' | 'idem
 
 export const childSubmission: z.ZodType<ChildBody> = submissionShape
   .omit({ idempotencyKey: true, idempotencyMs: true, debounce: true })
-  .extend({ app: text.optional().describe("The child's app. Default: the parent's") })
+  .extend({
+    app: text.optional().describe("The child's app. Default: the parent's"),
+    overlap: z.literal('cancel-previous').optional().describe("As in a submission. A child can't be skipped"),
+  })
   .meta({ id: 'ChildSubmission' });
 
 export interface MapBody extends Omit<OneOffBody, 'parts' | 'broadcast'> {

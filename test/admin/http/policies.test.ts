@@ -147,7 +147,7 @@ t.test('wrong settings are answered with the cause', async (t) => {
     ['PATCH', 'jobs/j', { after: [1] }, 400, /after.0: must be a name/],
     ['POST', 'jobs/j/backfill', ages, 413, /more than 10000 fires/],
     ['POST', 'runs', { processor: 'p', concurrency: 1 }, 400, /give a key too/],
-    ['POST', 'runs', { processor: 'p', overlap: 'skip' }, 400, /no field overlap/],
+    ['POST', 'runs', { processor: 'p', overlap: 'skip' }, 400, /give a key too/],
     ['POST', 'workers', { processors: ['p'], weight: 0 }, 400, /weight/],
     ['POST', 'bulk/jobs', { action: 'remove', name: '' }, 400, /name .* not empty/],
     ['POST', 'bulk/runs', { action: 'replay', states: ['READY'] }, 400, /DEAD, TIMED_OUT/],

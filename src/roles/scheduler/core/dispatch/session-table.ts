@@ -214,7 +214,7 @@ export class SessionTable {
     const heap = this.#heaps.get(queue);
     if (heap === undefined) return undefined;
     const { collector } = heap;
-    if (collector?.batchOf(queue)!.isCollecting(monoMs)) {
+    if (collector?.batchOf(queue)?.isCollecting(monoMs)) {
       if (this.mayLease(collector, monoMs) && collector.hasRoom(queue, monoMs)) return collector;
     }
     for (let offer = heap.peek(); offer !== undefined; offer = heap.peek()) {
