@@ -96,6 +96,19 @@ def pay(ctx: taskd.Context) -> None:
         ctx.step("refund", lambda key: Path("refunded").write_text(charge), cancellable=False)
 
 
+@worker.processor
+def throttled(ctx: taskd.Context) -> int:
+    def ask(key: str) -> None:
+        ctx.emit("token")
+        if not Path("asked").exists():
+            Path("asked").touch()
+            raise taskd.Throttled(0.01)
+
+    ctx.emit("before")
+    ctx.step("ask", ask)
+    return ctx.attempt
+
+
 @worker.processor(batch=taskd.Batch(size=4, wait=600))
 def batch(contexts: list[taskd.Context], items: list[str]) -> list[Any]:
     for context, item in zip(contexts, items, strict=True):

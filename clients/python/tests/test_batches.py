@@ -82,6 +82,18 @@ def test_a_cancel_stops_the_call_only_with_its_last_run(client: taskd.Client, wo
         until(lambda: all(client.get(each).state == "CANCELLED" for each in ended))
 
 
+def test_a_drain_loses_no_run_that_waits_for_its_batch(client: taskd.Client, worker: taskd.Worker, app: str) -> None:
+    @worker.processor(batch=FULL, attempts_max=1)
+    def echo(contexts: list[taskd.Context], items: list[int]) -> list[int]:
+        return items
+
+    run_id = echo.submit(1)
+    with worker:
+        until(lambda: "batch" in str(client.get(run_id).waits_for))
+    until(lambda: client.get(run_id).state in ("READY", "SUCCEEDED"))
+    assert client.get(run_id).raw["lost"] == 0
+
+
 @pytest.mark.heavy
 def test_a_batch_outlasts_its_server(server: Taskd, client: taskd.Client, worker: taskd.Worker, app: str) -> None:
     started, may_end = threading.Semaphore(0), threading.Event()

@@ -296,7 +296,7 @@ def test_each_flow_is_one_trace(start: Start, tmp_path: Path, method: str | None
     assert [each["attributes"].get("error.type") for each in spans].count("ZeroDivisionError") == 4
 
 
-def test_a_batch_with_output(server: Taskd, client: taskd.Client, app: str, start: Start) -> None:
+def test_batches_throttles_and_output(server: Taskd, client: taskd.Client, app: str, start: Start) -> None:
     ids = [client.submit(app, "batch", each, attempts_max=1, key=each) for each in "abcd"]
     pids(start())
     client.cancel(ids[0])
@@ -304,3 +304,7 @@ def test_a_batch_with_output(server: Taskd, client: taskd.Client, app: str, star
     assert [each.value or each.text for each in client.watch(ids[3])] == ["d", "again", "d", ""]
     until(lambda: [client.get(each).state for each in ids[:2]] == ["CANCELLED", "DEAD"])
     until(lambda: "throttle" in str(client.get(ids[2]).waits_for))
+    flow = client.submit(app, "throttled", attempts_max=1)
+    assert client.result(flow, timeout=60) == 1
+    output = [(each.value, each.is_restart) for each in client.watch(flow) if each.type == "output"]
+    assert output == [("before", False), ("token", False), ("before", True), ("token", True)]

@@ -131,6 +131,8 @@ def test_runs_that_are_ahead_do_not_start_after_a_throttle(client: taskd.Client,
         if is_throttled.is_set():
             late.append(number)
         elif number == 200:
+            await ctx.emit("the first value waits")
+            await ctx.emit("this one delays the report")
             is_throttled.set()
             raise taskd.Throttled(3_600)
 

@@ -165,7 +165,7 @@ export class HttpWorker {
 
   processorOf(name: string): BytesProcessor {
     if (!this.batches.has(name)) return { bytes: true, run: (bytes, context) => this.#hold(name, bytes, context) };
-    const run = batched(name, (items, contexts) => {
+    const run = batched<Uint8Array>(name, (items, contexts) => {
       const batch = ++this.#lastBatch;
       return items.map((bytes, i) => this.#hold(name, bytes, contexts[i]!, batch));
     });

@@ -13,6 +13,8 @@ from ._errors import InvalidRequest
 from ._lease import Lease
 from ._model import Duration, seconds
 
+_REQUESTS_AT_ONCE_MAX = 32
+
 
 @dataclass(frozen=True)
 class Batch:
@@ -42,6 +44,9 @@ class BatchLease(Lease):
         self.run, self.stopping = members[0].run, threading.Event()
         self.why, self.on_stop, self.is_abandoned = "", lambda: None, False
         self.on_member_stop: Callable[[Lease], object] = lambda _: None
+        self.requests = asyncio.Semaphore(_REQUESTS_AT_ONCE_MAX)
+        """Each run sends its own lines, output and large result, and each open request needs a connection."""
+        self.has_stored_output = False
         for each in members:
             each.batch, each.on_stop = self, functools.partial(self._member_stopped, each)
 

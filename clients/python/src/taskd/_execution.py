@@ -35,7 +35,6 @@ from ._threads import Job, start_alone
 from ._throttle import Throttle
 
 _ERROR_LENGTH_MAX = 4_000
-_REPORTS_AT_ONCE_MAX = 32
 STOP_GRACE = 10.0
 
 Outcome = tuple[Any, BaseException | None]
@@ -85,11 +84,12 @@ async def perform(
         else:
             ended = _in_thread(lease, lambda: around(middleware, call.contexts, call), start)
     if await ends_in_time(lease, ended, grace):
+        outcomes = call.returned(ended.result())
         await call.close()
-        return call.endings(ended.result())
+        return call.endings(outcomes)
     text = "run %s has not stopped within %g s (%s). Its function still executes, but its slot is free again: %s"
     logger.warning(text, lease.run["id"], grace, lease.why, 'let it call ctx.check(), or use pool="process"')
-    return call.endings(None)
+    return call.endings([None] * len(lease.members))
 
 
 def perform_here(
@@ -99,8 +99,9 @@ def perform_here(
     call = _begin(lease, processor)
     with call.journals[0].spans.active():
         outcome = _outcome(lease, lambda: around(middleware, call.contexts, call))
+    outcomes = call.returned(outcome)
     close(call)
-    return call.endings(outcome)
+    return call.endings(outcomes)
 
 
 def is_async(processor: Processor[..., Any]) -> bool:
@@ -129,14 +130,8 @@ async def ends_in_time(lease: Lease, ended: asyncio.Future[Any], grace: float | 
 
 
 async def report(lease: Lease, endings: Sequence[Ending]) -> None:
-    left = zip(lease.members, endings, strict=True)
-
-    async def send() -> None:
-        for member, ending in left:
-            await _send_ending(member, ending)
-
-    # A large result needs a request of its own, which waits for the disk.
-    await (send() if len(endings) == 1 else asyncio.gather(*(send() for _ in endings[:_REPORTS_AT_ONCE_MAX])))
+    sends = list(map(_send_ending, lease.members, endings))
+    await (sends[0] if len(sends) == 1 else asyncio.gather(*sends))
 
 
 async def _send_ending(lease: Lease, ending: Ending) -> None:
@@ -181,12 +176,23 @@ class Call:
         return self._processor.function(context, *args, **kwargs)
 
     async def close(self) -> None:
-        for each in self.journals:
-            await each.close()
+        closes = [each.close() for each in self.journals]
+        await (closes[0] if len(closes) == 1 else asyncio.gather(*closes))
 
-    def endings(self, outcome: Outcome | None) -> list[Ending]:
-        """`outcome` is None if the function still executes."""
-        return [_ending(self._leases[0], self.journals[0], outcome)]
+    def returned(self, outcome: Outcome) -> Sequence[Outcome]:
+        """Returns the outcome of each run. A throttle holds from now on, although its report waits for the output."""
+        outcomes = self._split(outcome)
+        for lease, journal, (_, error) in zip(self._leases, self.journals, outcomes, strict=True):
+            if throttled := journal.throttle.error if journal.throttle else throttled_in(cause_of(error)):
+                lease.throttled(throttled.name)
+        return outcomes
+
+    def endings(self, outcomes: Sequence[Outcome | None]) -> list[Ending]:
+        """An outcome is None if the function still executes."""
+        return list(map(_ending, self._leases, self.journals, outcomes))
+
+    def _split(self, outcome: Outcome) -> Sequence[Outcome]:
+        return [outcome]
 
 
 class _BatchCall(Call):
@@ -211,15 +217,12 @@ class _BatchCall(Call):
             raise self._left_out[self._leases[0]]
         return self._processor.function(contexts, items)
 
-    def endings(self, outcome: Outcome | None) -> list[Ending]:
-        outcomes = iter(self._split(outcome, len(self._leases) - len(self._left_out)))
-        return [
-            _ending(lease, journal, (None, self._left_out[lease]) if lease in self._left_out else next(outcomes))
-            for lease, journal in zip(self._leases, self.journals, strict=True)
-        ]
+    def _split(self, outcome: Outcome) -> Sequence[Outcome]:
+        called = iter(self._of_called(outcome, len(self._leases) - len(self._left_out)))
+        return [(None, self._left_out[each]) if each in self._left_out else next(called) for each in self._leases]
 
-    def _split(self, outcome: Outcome | None, count: int) -> Sequence[Outcome | None]:
-        if outcome is None or outcome[1] is not None:
+    def _of_called(self, outcome: Outcome, count: int) -> Sequence[Outcome]:
+        if outcome[1] is not None:
             return [outcome] * count
         values = outcome[0]
         if isinstance(values, list | tuple) and len(values) == count:

@@ -14,6 +14,7 @@ from ._errors import Interrupted, TaskdError
 from ._model import Json
 
 if TYPE_CHECKING:
+    from ._batch import BatchLease
     from ._session import Session
 
 logger = logging.getLogger("taskd")
@@ -29,7 +30,7 @@ class Lease:
     steps_executing = 0
     may_finish_step = False
     """The stop is a first cancel, so the server waits for the steps that are executing."""
-    batch: Lease | None = None
+    batch: BatchLease | None = None
 
     def __init__(self, session: Session, run: Json) -> None:
         self._session, self.run = session, run
@@ -70,6 +71,10 @@ class Lease:
             logger.warning("run %s is given up, and will be executed again: %s", self.run["id"], error)
         self.abandon(str(error))
 
+    def throttled(self, budget: str | None) -> None:
+        """The worker begins no run that this run's throttle covers, until the server knows of it."""
+        self._session.throttled(self, budget)
+
     def note_error(self, error: BaseException) -> None:
         """Gets the error that ends the execution. Tests raise it again."""
 
@@ -81,7 +86,8 @@ class Lease:
             raise Interrupted(self.why)
 
     async def post(self, operation: str, body: Json, *, retry_for: float = 30) -> Any:
-        return await self._session.post(self, operation, body, retry_for)
+        async with self.batch.requests if self.batch else contextlib.nullcontext():
+            return await self._session.post(self, operation, body, retry_for)
 
     def write(self, text: str) -> None:
         if self.is_repeating:

@@ -2,7 +2,7 @@
 
 Values are numbered from 0 in each lease, so a request can be repeated at any server. The scheduler drops the numbers
 that it has, and what a resumed run emits again. `emit` waits only if the buffer is full, or if the run's limit may be
-near. The limit is unknown at first, so the first value waits too.
+near. The limit is unknown at first, so the first value waits too. In a batch, only the first of all runs does.
 """
 
 from __future__ import annotations
@@ -69,6 +69,8 @@ class Output:
     def offer(self, one: Emitted) -> bool:
         """Returns False if the caller must use `add` instead."""
         with self._changing:
+            if not self._added and (batch := self._lease.batch) and batch.has_stored_output:
+                self._room_bytes = _BUFFER_BYTES_MAX
             if self._is_closed or self._unstored_bytes + one.size > min(self._room_bytes, _BUFFER_BYTES_MAX):
                 return False
             self._append(one)
@@ -153,3 +155,5 @@ class Output:
             self._stored += len(values)
             self._unstored_bytes -= sum(self._unstored.popleft()[1] for _ in values)
             self._room_bytes = answer["roomBytes"]
+        if batch := self._lease.batch:
+            batch.has_stored_output = True

@@ -130,12 +130,13 @@ class Session:
         except TaskdError as error:
             logger.warning("could not log out: %s", error)
 
+    def throttled(self, lease: Lease, budget: str | None) -> None:
+        self._throttles[lease.token] = scope_of(lease.run, budget)
+        self.slots.return_waiting()
+
     async def post(self, lease: Lease, operation: str, body: Json, retry_for: float) -> Any:
         """Sends a request for a run. Waits through outages, and for `retry_for` seconds while the server is busy."""
         data = encode({"leaseToken": lease.token, **body})
-        if body.get("throttle"):
-            self._throttles[lease.token] = scope_of(lease.run, body)
-            self.slots.return_waiting()
         if operation == "reports" and len(data) <= _BATCHED_BYTES_MAX and self._forget(lease):
             return self._add_end(lease, data)
         logins, end = 0, self._loop.time() + retry_for

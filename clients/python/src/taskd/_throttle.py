@@ -30,9 +30,9 @@ class Throttle:
         return {"throttle": True, "retryAfterMs": left_ms} | ({"budget": self.error.name} if self.error.name else {})
 
 
-def scope_of(run: Json, report: Json) -> Scope:
-    if "budget" in report:
-        return "budget", report["budget"]
+def scope_of(run: Json, budget: str | None) -> Scope:
+    if budget:
+        return "budget", budget
     return ("key", run["key"]) if run.get("key") else ("processor", run["processor"])
 
 

@@ -227,6 +227,9 @@ class _ChildLease(Lease):
         self._relay("abandon", why)
         super().abandon(why)
 
+    def throttled(self, budget: str | None) -> None:
+        self._relay("throttled", budget and str(budget))
+
     def count_steps(self, change: int) -> None:
         self._relay("count_steps", change)
         super().count_steps(change)

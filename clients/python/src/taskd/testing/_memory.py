@@ -135,6 +135,9 @@ class MemoryLease(Lease):
         self._memory = memory
         self.error: BaseException | None = None
 
+    def throttled(self, budget: str | None) -> None:
+        pass
+
     def note_error(self, error: BaseException) -> None:
         self.error = error
 
