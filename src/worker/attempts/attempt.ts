@@ -9,6 +9,12 @@ import { encodePayload, type PayloadCodec, payloadText, resultValue } from '../.
 import { byInput, linksOf } from '../../model/run-links.js';
 import { logLineBytesMax } from '../../model/run-log-limits.js';
 import { taskd } from '../../net/wire/generated/messages.js';
+import {
+  asEmittingCode,
+  becomeEmittingCode,
+  followEmittingCode,
+  isEmittingCodeFollowed,
+} from '../../runtime/node/emitting-code.js';
 import { isTracing, Span } from '../../runtime/node/tracing.js';
 import { HeldLease } from '../lease-core.js';
 import { Emitter, tooLateToEmit } from '../output/emitter.js';
@@ -18,6 +24,7 @@ import type { Processor, ProcessorContext, Related, RunContext } from '../proces
 import { Slots } from '../slots.js';
 import { Execution, tooLate } from '../steps/execution.js';
 import type { JournalLink, JournalStart, RemoteSteps, StepHost } from '../steps/journal-link.js';
+import type { StepTry } from '../steps/output-origin.js';
 import type { Steps } from '../steps/step-context.js';
 import type { AttemptLog, LogLine } from './attempt-log.js';
 import { Deferred, isInDeferredFunction } from './deferred.js';
@@ -141,6 +148,8 @@ export class Attempt extends HeldLease {
   declare budgets?: readonly string[];
   /** Set before a suspension if a step was throttled. It is reported instead of the suspension. */
   declare throttle?: Report | undefined;
+  /** What `emittingCode` returns in the processor's code outside steps. Absent if that code isn't followed. */
+  declare outsideCode?: object;
   #isCancelFinal = false;
   // The next fields are only for the option `adoption`: see adoption.ts. With `declare`, other attempts lack them.
   declare note?: Uint8Array;
@@ -252,19 +261,29 @@ export class Attempt extends HeldLease {
     return this.#outputLink !== undefined;
   }
 
-  /** See `ProcessorContext.emit`. */
-  emit(value: unknown): Promise<void> {
+  /** Call this when the processor reads `emit` from its context. */
+  mayEmit(): void {
+    followEmittingCode();
+    if (this.outsideCode === undefined && this.#execution === undefined) becomeEmittingCode((this.outsideCode = {}));
+  }
+
+  /** See `ProcessorContext.emit`, and with `from`, `StepInfo.emit`. */
+  emit(value: unknown, from?: StepTry): Promise<void> {
     const execution = this.#execution;
     // The next execution repeats this code, and emits the value then.
     if (execution?.isSuspended) return Promise.resolve();
     if (this.#hasEnded || this.report !== undefined) return tooLateToEmit(this.#stopped ?? this.#lateEmit());
+    if (from !== undefined && !execution!.origin.isExecuting(from)) {
+      return tooLateToEmit(invalid(`emit was called after its try of a step had ended: await the code that emits`));
+    }
+    const caller = from ?? execution?.origin.caller();
     this.#emitter ??= new Emitter(this.outputLink, this.outputHost!.isSupported);
     return this.#emitter.emit(
       () => {
         const bytes = encodePayload(value, 'the emitted values', this.stepHost!.codec, this.processorName);
-        return { value: bytes, ...execution?.originOfOutput() };
+        return { value: bytes, ...execution?.origin.next(caller) };
       },
-      () => execution?.mayWaitForOutput ?? true,
+      () => caller !== undefined || (execution?.mayWaitForOutput ?? true),
     );
   }
 
@@ -526,6 +545,7 @@ export class Attempt extends HeldLease {
   }
 
   #call(logger: Logger | undefined): unknown {
+    if (this.outsideCode === undefined && isEmittingCodeFollowed()) return this.#callAsOutsideCode(logger);
     const processor = this.processor;
     const context = copyable(new AttemptContext(this), contextTraps);
     if (typeof processor === 'function') {
@@ -537,6 +557,10 @@ export class Attempt extends HeldLease {
     }
     if (processor !== undefined) return processor.run(this.#bytes, context);
     throw new Error(`this worker has no processor "${this.processorName}"`);
+  }
+
+  #callAsOutsideCode(logger: Logger | undefined): unknown {
+    return asEmittingCode((this.outsideCode = {}), () => this.#call(logger));
   }
 }
 
@@ -655,6 +679,7 @@ export class AttemptContext extends SignalContext implements ProcessorContext {
   }
 
   get emit(): ProcessorContext['emit'] {
+    this.#source.mayEmit();
     return (value) => this.#source.emit(value);
   }
 

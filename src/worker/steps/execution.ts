@@ -15,13 +15,14 @@ import { decodePayload, encodePayload, type PayloadCodec, resultValue } from '..
 import { stepsMax } from '../../model/steps.js';
 import { taskd } from '../../net/wire/generated/messages.js';
 import type { Clock, Timer } from '../../runtime/clock.js';
+import { asEmittingCode, followEmittingCode } from '../../runtime/node/emitting-code.js';
 import { Span } from '../../runtime/node/tracing.js';
 import { neverUnhandled } from '../../runtime/node/unhandled.js';
 import { failureReport, JudgedFailure, type Report } from '../attempts/report.js';
 import { AttemptStopped, NonRetryable } from '../attempts/run-error.js';
 import { ExecutionCore, type Hand, type Slot, type SlotKind } from './execution-core.js';
 import type { JournalLink, JournalStart, Refusal, Step, StoreAnswer } from './journal-link.js';
-import { OutputOrigin } from './output-origin.js';
+import { OutputOrigin, type StepTry } from './output-origin.js';
 import type { ChildRun, StepInfo, StepOptions, WaitOptions } from './step-context.js';
 import { failureStep, StepFailed, storedError } from './step-errors.js';
 import { callStepFunction, isInStepFunction, LazyStepInfo } from './step-function.js';
@@ -79,7 +80,9 @@ interface Owner extends TracedRun {
   readonly stepRetry: Retry | undefined;
   readonly deadline: number | undefined;
   throttle?: Report | undefined;
+  readonly outsideCode?: object;
   warn(text: string): void;
+  emit(value: unknown, from: StepTry): Promise<void>;
   /** The processor is about to get an outcome. */
   advanced(): void;
   /** Throws the error of a call of `emit` that no code has awaited. */
@@ -101,7 +104,7 @@ export class Execution {
   readonly #verdict: Verdict<Ask>;
   /** Undefined if the run isn't traced. */
   readonly #spans: StepSpans | undefined;
-  readonly #origin: OutputOrigin;
+  readonly origin: OutputOrigin;
   readonly #names = new Set<string>();
   /** The latest wait for each signal, and its number. */
   #signalWaits: Map<string, { readonly ask: Ask; readonly number: number }> | undefined;
@@ -145,7 +148,7 @@ export class Execution {
     this.#codec = codec;
     this.#core = new ExecutionCore(start, () => this.#mayBegin());
     this.#verdict = new Verdict(this.#core);
-    this.#origin = new OutputOrigin(start.seenEntries ?? 0);
+    this.origin = new OutputOrigin(attempt, start.seenEntries ?? 0);
     const span = attempt.span ?? (attempt.traceparent ? Span.remote(attempt.traceparent) : undefined);
     this.#core.observer = this.#spans = span && new StepSpans(attempt, span, start, clock);
     this.#activeMs = clock.monotonicMs();
@@ -166,14 +169,9 @@ export class Execution {
     return this.#state === 'running' && this.#core.isRepeating;
   }
 
-  /** Says which code is calling `emit`. */
-  originOfOutput(): ReturnType<OutputOrigin['ofCaller']> {
-    return this.#origin.ofCaller();
-  }
-
-  /** False if code outside steps may be calling `emit` beside open waits: its run could be suspended while it waits. */
+  /** False while code outside steps must not wait in `emit`, because its run could be suspended meanwhile. */
   get mayWaitForOutput(): boolean {
-    return this.#unsettled.size === 0 || this.#origin.isStepAtWork;
+    return this.#unsettled.size === 0;
   }
 
   step(name: string, fn: unknown, options?: StepOptions): Promise<unknown> {
@@ -548,7 +546,7 @@ export class Execution {
     this.#hands++;
     this.#stopLooking();
     this.#attempt.advanced();
-    this.#origin.handed(slot.dueMs);
+    this.origin.handed(slot.dueMs);
     this.#unsettled.delete(ask);
     try {
       if (outcome.kind !== StepKind.STEP_KIND_FAILURE) ask.resolve(this.#valueOf(slot, outcome));
@@ -595,13 +593,15 @@ export class Execution {
    */
   async #makeTries(ask: Ask): Promise<void> {
     const { fn } = ask.request as StepWork;
-    let lane = 0;
-    const call = (): Promise<unknown> => callStepFunction(this.#attempt, fn, this.#infoOf(ask), lane);
+    // With `context.emit(…)` in a listener, nothing reads `emit` before the step begins.
+    if (Function.prototype.toString.call(fn).includes('.emit(')) followEmittingCode();
     for (;;) {
       await new Promise<void>((resolve) => {
         ask.begin = resolve;
       });
-      lane = this.#origin.began(ask.name);
+      const begun = this.origin.began(ask.name);
+      const call = (): Promise<unknown> =>
+        asEmittingCode(begun, () => callStepFunction(this.#attempt, fn, this.#infoOf(ask, begun), begun.lane));
       const beganMs = this.#clock.monotonicMs();
       const ranMs = (): number => Math.round(this.#clock.monotonicMs() - beganMs);
       try {
@@ -613,7 +613,7 @@ export class Execution {
       } catch (thrown) {
         this.#tryFailed(ask, thrown, ranMs());
       }
-      this.#origin.ended(lane);
+      this.origin.ended(begun);
       ask.controller = undefined;
       this.#plan();
     }
@@ -623,14 +623,14 @@ export class Execution {
     return key || stepKey(this.#start, name);
   }
 
-  #infoOf(ask: Ask): StepInfo {
+  #infoOf(ask: Ask, begun: StepTry): StepInfo {
     const key = (): string => this.#keyOf(ask.slot!);
     const signal = (): AbortSignal => {
       ask.controller ??= new AbortController();
       if (this.#abortReason !== undefined && !this.#isSpared(ask)) ask.controller.abort(this.#abortReason);
       return ask.controller.signal;
     };
-    return new LazyStepInfo(key, signal);
+    return new LazyStepInfo(key, signal, (value) => this.#attempt.emit(value, begun));
   }
 
   #resultStep(name: string, given: unknown, ranMs: number): Step {

@@ -1,43 +1,58 @@
 /**
- * Finds out which code of an execution calls `emit`: the function of a step, or code outside steps. All of them share one
- * `emit`, and `AsyncLocalStorage` would slow down all promises of the process. So it goes by these rules:
+ * Finds out which code of an execution calls the context's `emit`: a try of a step, or code outside steps.
+ *
+ * The async context says that. It is missing in steps that began before the process was known to emit, and it is another's
+ * in the callbacks of a shared connection or queue. Then these rules hold:
  * 1. If no step executes, the code is outside steps.
- * 2. Code outside steps otherwise runs only in the promise continuations that an outcome triggers.
- * 3. So at any other time, a single step that executes is the caller, also from a timer or a listener.
- * 4. In the remaining cases, the async stack trace shows the step.
+ * 2. A single step that executes is the caller, except in the promise continuations that an outcome triggers.
+ * 3. Otherwise the caller is the step in the async stack trace. Without one, the value counts as from outside steps.
  */
-import { invalid } from '../../base/errors.js';
 import type { OutputValue } from '../../model/run-output.js';
+import { emittingCode } from '../../runtime/node/emitting-code.js';
 import { afterMicrotasks } from '../../runtime/node/microtasks.js';
 import { laneOfStepFunction } from './step-function.js';
 
+export interface StepTry {
+  readonly step: string;
+  readonly lane: number;
+  hasEmitted: boolean;
+}
+
+interface Owner {
+  /** What `emittingCode` returns in code outside steps. */
+  readonly outsideCode?: object;
+  warn(text: string): void;
+}
+
 export class OutputOrigin {
+  readonly #attempt: Owner;
   /** The number of entries that earlier executions have seen. */
   readonly #seenEntries: number;
   /** The tries that execute, by their lanes. */
-  readonly #tries = new Map<number, { readonly step: string; hasEmitted: boolean }>();
+  readonly #tries = new Map<number, StepTry>();
   #isReacting = false;
   #isNew = false;
+  #hasWarned = false;
 
-  constructor(seenEntries: number) {
+  constructor(attempt: Owner, seenEntries: number) {
+    this.#attempt = attempt;
     this.#seenEntries = seenEntries;
   }
 
-  /** True if the code that runs now can only be that of a step. */
-  get isStepAtWork(): boolean {
-    return this.#tries.size > 0 && !this.#isReacting;
-  }
-
-  /** A try of a step begins. Returns its lane. */
-  began(step: string): number {
+  began(step: string): StepTry {
     let lane = this.#tries.size;
     while (this.#tries.has(lane)) lane++;
-    this.#tries.set(lane, { step, hasEmitted: false });
-    return lane;
+    const begun = { step, lane, hasEmitted: false };
+    this.#tries.set(lane, begun);
+    return begun;
   }
 
-  ended(lane: number): void {
+  ended({ lane }: StepTry): void {
     this.#tries.delete(lane);
+  }
+
+  isExecuting(code: object | undefined): code is StepTry {
+    return code !== undefined && this.#tries.get((code as StepTry).lane) === code;
   }
 
   /** The processor is about to get the outcome with this place in the journal. */
@@ -50,22 +65,27 @@ export class OutputOrigin {
     });
   }
 
-  /** Throws INVALID if the caller may be any of several steps. */
-  ofCaller(): Pick<OutputValue, 'step' | 'isFirst' | 'isNew'> {
-    const lane = this.#laneOfCaller();
-    const found = lane === undefined ? undefined : this.#tries.get(lane);
-    if (found === undefined) return { isNew: this.#isNew || null };
-    const isFirst = !found.hasEmitted || null;
-    found.hasEmitted = true;
-    return { step: found.step, isFirst };
+  /** The try that is calling, or undefined for code outside steps. */
+  caller(): StepTry | undefined {
+    if (this.#tries.size === 0) return undefined;
+    const code = emittingCode();
+    if (code !== undefined && code === this.#attempt.outsideCode) return undefined;
+    if (this.isExecuting(code)) return code;
+    if (this.#tries.size === 1 && !this.#isReacting) return this.#tries.values().next().value;
+    const lane = laneOfStepFunction();
+    if (lane !== undefined) return this.#tries.get(lane);
+    if (this.#isReacting || this.#hasWarned) return undefined;
+    this.#hasWarned = true;
+    const problem = 'emit was called from a callback while several steps execute, and its step is unknown';
+    this.#attempt.warn(`${problem}, so its values have none: use the emit in the argument of the step's function`);
+    return undefined;
   }
 
-  #laneOfCaller(): number | undefined {
-    if (this.#tries.size === 0) return undefined;
-    if (this.#tries.size === 1 && !this.#isReacting) return this.#tries.keys().next().value;
-    const lane = laneOfStepFunction();
-    if (lane !== undefined || this.#isReacting) return lane;
-    const problem = 'emit was called from a timer or a listener while several steps execute, so its step is unknown';
-    throw invalid(`${problem}: call it in code that the function of the step awaits, such as a for await loop`);
+  /** Describes the next value of `caller`. */
+  next(caller: StepTry | undefined): Pick<OutputValue, 'step' | 'isFirst' | 'isNew'> {
+    if (caller === undefined) return { isNew: this.#isNew || null };
+    const isFirst = !caller.hasEmitted || null;
+    caller.hasEmitted = true;
+    return { step: caller.step, isFirst };
   }
 }

@@ -12,6 +12,11 @@ export interface StepInfo {
   readonly idempotencyKey: string;
   /** Aborted when the attempt should stop, or when the processor has returned without waiting for this step. */
   readonly signal: AbortSignal;
+  /**
+   * Like the context's `emit`, but its values always belong to this try of this step, whoever calls it. Use it in the
+   * callbacks of a connection or a queue that steps share. It rejects once the try has ended.
+   */
+  readonly emit: (value: unknown) => Promise<void>;
 }
 
 export interface StepOptions {

@@ -9,6 +9,7 @@ import type { StepInfo } from './step-context.js';
 export class LazyStepInfo implements StepInfo {
   declare readonly idempotencyKey: string;
   declare readonly signal: AbortSignal;
+  readonly emit: StepInfo['emit'];
   readonly #key: () => string;
   readonly #signal: () => AbortSignal;
 
@@ -26,7 +27,8 @@ export class LazyStepInfo implements StepInfo {
     },
   };
 
-  constructor(key: () => string, signal: () => AbortSignal) {
+  constructor(key: () => string, signal: () => AbortSignal, emit: StepInfo['emit']) {
+    this.emit = emit;
     this.#key = key;
     this.#signal = signal;
     Object.defineProperty(this, 'idempotencyKey', LazyStepInfo.#keyProperty);

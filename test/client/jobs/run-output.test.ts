@@ -1,7 +1,7 @@
 import { deserialize, serialize } from 'node:v8';
 import { ErrorCode, type RunOutput, type TaskdClient } from '../../../src/client/client.js';
 import { outputRunBytesMax, outputValueBytesMax } from '../../../src/model/run-output.js';
-import { type ProcessorContext, Throttled } from '../../../src/worker/worker.js';
+import { type ProcessorContext, type StepInfo, Throttled } from '../../../src/worker/worker.js';
 import { onStage, range } from '../../roles/scheduler/policy-world.js';
 import t from '../../support/tap.js';
 
@@ -174,7 +174,7 @@ t.test('a resumption repeats no output, and a step that is tried again restarts 
 );
 
 t.test('the values of parallel steps, and those between them, are told apart', (t) =>
-  onStage(async ({ client, worker, elapse, runtime }) => {
+  onStage(async ({ client, worker, elapse, runtime, logged }) => {
     await worker({
       async p(_, { emit, step, sleep }) {
         const branch = async (name: string, ms: number): Promise<void> => {
@@ -189,17 +189,22 @@ t.test('the values of parallel steps, and those between them, are told apart', (
         await Promise.all([branch('a', 2_000), branch('b', 1_000), branch('c', 3_000)]);
         await sleep('nap', 60_000);
       },
+      // The simulated clock calls its timers in no async context of theirs, like a connection that all runs share.
       unclear(_, { emit, step }) {
-        const listen = async (): Promise<void> => {
-          runtime.clock.timer(1, () => void emit(1));
+        const listen = async (info: StepInfo): Promise<void> => {
+          runtime.clock.timer(1, () => void info.emit('own'));
+          runtime.clock.timer(5, () => void emit('shared'));
+          runtime.clock.timer(500, () => void info.emit('late'));
           await elapse(9);
         };
-        return Promise.all([step('a', listen), step('b', listen)]);
+        return Promise.all([step('a', listen), step('b', listen), elapse(1_000)]);
       },
     });
     t.same(await textsOf(client, await submit(client)), ['b:1', 'after b', 'a:1', 'after a', 'c:1', 'c:2', 'after c']);
-    const { id } = await client.runs.submit('a', { processor: 'unclear', retry: { attemptsMax: 1 } });
-    t.match(await client.runs.result(id), { state: 'DEAD', error: /its step is unknown/ });
+    const id = await submit(client, 'unclear');
+    t.same(await textsOf(client, id), ['a:own', 'b:own', 'shared', 'shared']);
+    t.match(await client.runs.result(id), { state: 'SUCCEEDED', attempt: 1 });
+    t.match(logged().join('\n'), /its step is unknown/);
   }),
 );
 
