@@ -31,6 +31,11 @@ export class LeaseBatch<L> {
   /** Told of each lease that leaves. It must not call the core. */
   listener: { left(lease: L): void } | undefined;
 
+  /** Makes the batch due. */
+  stopCollecting(nowMs: number): void {
+    this.dueMs = this.latestMs = Math.min(this.dueMs, nowMs);
+  }
+
   leave(lease: L): void {
     this.leases.delete(lease);
     this.listener?.left(lease);

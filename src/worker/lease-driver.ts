@@ -391,6 +391,7 @@ export class LeaseDriver {
       else if (this.core.dispatched(attempt, dispatch.epoch, now, terms) === 'return') this.#returnLease(attempt);
     }
     for (const token of push.held) void this.core.lease(token)?.holdSteps();
+    for (const token of push.awaited) this.core.lease(token)?.batch?.stopCollecting(now);
     for (const token of push.begun) {
       const attempt = this.core.lease(token);
       if (attempt !== undefined && this.core.begun(attempt, now)) this.#begun.push(attempt);
@@ -402,7 +403,7 @@ export class LeaseDriver {
       else {
         if (isRunning(attempt)) attempt.startedMs = now;
         const error = 'cancelled before it started';
-        this.#runner.finish(attempt, { outcome: taskd.Outcome.OUTCOME_CANCELLED, error });
+        this.#runner.finish(attempt, { outcome: taskd.Outcome.OUTCOME_CANCELLED, error, unstarted: true });
       }
     }
     for (const token of push.finalCancels) {

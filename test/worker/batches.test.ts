@@ -293,3 +293,38 @@ scene('a batch that awaits the drain of its worker ends', async (t, s) => {
   });
   t.same(states(await s.run(range(2))), all(2, 'SUCCEEDED 1'));
 });
+
+scene('a run that is cancelled before its batch starts pays no rate', async (t, s) => {
+  const rate = { count: 2, perMs: 3_600_000 };
+  await s.client.budgets.put(app, 'api', { rate });
+  await s.worker({ size: 10, waitMs: 5_000 });
+  const ids: string[] = [];
+  for (const item of range(3)) {
+    ids.push(...(await s.submit([item], { key: 'k', rate, uses: { api: 1 }, overlap: 'cancel-previous' })));
+    await s.pass(1_000);
+  }
+  t.match(await s.results(ids), [{ state: 'CANCELLED' }, { state: 'CANCELLED' }, { state: 'SUCCEEDED' }]);
+  t.match(await s.client.budgets.get(app, 'api'), { spent: 1 });
+});
+
+for (const limit of ['rate', 'concurrency', "app's concurrency"]) {
+  scene(`a batch starts at once while other runs wait for the ${limit} that it holds`, async (t, s) => {
+    const isBudget = limit !== "app's concurrency";
+    await s.worker({ size: 100, waitMs: 60_000 }, undefined, { processors: { other: () => 0 } });
+    if (!isBudget) await s.client.apps.setLimits(app, { concurrency: 3 });
+    else
+      await s.client.budgets.put(
+        app,
+        'api',
+        limit === 'rate' ? { rate: { count: 3, perMs: 1_000 } } : { concurrency: 3 },
+      );
+    const settings = isBudget ? { uses: { api: 1 } } : {};
+    await s.submit(range(9), settings);
+    await s.pass(5_000);
+    t.same(s.sizes, [3, 3], 'nothing waits for the last batch');
+    if (limit === 'rate') t.ok(s.calls[1]!.atMs - s.calls[0]!.atMs >= 1_000);
+    await s.submit([0], { ...settings, processor: 'other' });
+    await s.pass(500);
+    t.same(s.sizes, [3, 3, 3]);
+  });
+}

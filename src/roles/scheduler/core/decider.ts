@@ -75,6 +75,7 @@ export class Decider {
     this.#state.budgets.noteStarts((row) => this.#owner.starts.isWaiting(row));
     this.#owner.budgetTurns.review();
     this.#lease();
+    this.#owner.awaitedBatches.review();
     return records;
   }
 

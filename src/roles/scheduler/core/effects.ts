@@ -44,6 +44,8 @@ export type Effect =
   | { readonly kind: 'recall'; readonly sessionId: number }
   /** A throttle covers the lease with this token. See `SessionPush.held`. */
   | { readonly kind: 'hold'; readonly sessionId: number; readonly token: number }
+  /** Other runs wait for a limit that this lease holds. See `SessionPush.awaited`. */
+  | { readonly kind: 'awaited'; readonly sessionId: number; readonly token: number }
   /** Our Acquire record was read back from the log and is valid, so this process owns the shard. */
   | { readonly kind: 'active'; readonly epoch: number }
   /** We lost the race for the shard. Another process wrote its Acquire record first, so ours had no effect. */

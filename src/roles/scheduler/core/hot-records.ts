@@ -75,6 +75,7 @@ export interface ReportFields {
   ranMs: number;
   knownEntries: number;
   isReady: boolean;
+  unstarted: boolean;
   redoSteps: number[] | undefined;
   throttle: string | undefined;
 }
@@ -124,6 +125,7 @@ export const newReportFields = (): ReportFields => ({
   ranMs: 0,
   knownEntries: 0,
   isReady: false,
+  unstarted: false,
   redoSteps: undefined,
   throttle: undefined,
 });
@@ -192,7 +194,7 @@ export function readLeased(bytes: Uint8Array, into: LeasedFields): boolean {
 /** Decodes `bytes` and stores the fields in the given object. Returns false if the bytes are not a RunReport. */
 export function readReport(bytes: Uint8Array, into: ReportFields): boolean {
   into.run = into.token = into.outcome = into.ranMs = into.knownEntries = 0;
-  into.nonRetryable = into.workerStops = into.isReady = false;
+  into.nonRetryable = into.workerStops = into.isReady = into.unstarted = false;
   into.retryAfterMs = -1;
   into.redoSteps = into.throttle = undefined;
   clear(into.result);
@@ -217,6 +219,7 @@ export function readReport(bytes: Uint8Array, into: ReportFields): boolean {
     else if (tag === 0x80) into.isReady = reader.number() !== 0;
     else if (tag === 0x92) reader.range(into.traceparent);
     else if (tag === 0x1e2) into.throttle = readText(bytes);
+    else if (tag === 0x1e8) into.unstarted = reader.number() !== 0;
     else reader.skip(tag);
   }
   return reader.isWhole;
@@ -327,6 +330,7 @@ export class HotWriter {
       report.errorCopy && report.errorCopy.length <= errorCopyLengthMax ? report.errorCopy : '',
       report.traceparent ? report.traceparent.slice(0, traceparentLength) : '',
     );
+    if (report.unstarted === true) return Buffer.concat([value, taskd.RunReport.encode({ unstarted: true }).finish()]);
     if (report.throttle == null) return value;
     const throttle = report.throttle.slice(0, nameLengthMax);
     return Buffer.concat([value, taskd.RunReport.encode({ throttle }).finish()]);

@@ -23,6 +23,7 @@ import type { StoredRecord } from '../../../storage/batch/record.js';
 import { BudgetTurns } from './budgets/budget-turns.js';
 import { Decisions } from './decisions.js';
 import { Avoidance } from './dispatch/avoidance.js';
+import { AwaitedBatches } from './dispatch/awaited-batches.js';
 import type { Allowance, Control } from './dispatch/control.js';
 import { HeldStarts } from './dispatch/held-starts.js';
 import { LeaseEnds } from './dispatch/lease-ends.js';
@@ -76,6 +77,7 @@ export class Owner implements Observer {
   readonly avoidance: Avoidance;
   readonly heldStarts: HeldStarts;
   readonly budgetTurns: BudgetTurns;
+  readonly awaitedBatches: AwaitedBatches;
   readonly heartbeats: WorkerHeartbeats;
   readonly #reports: PendingReports;
   readonly #ends: LeaseEnds;
@@ -99,6 +101,7 @@ export class Owner implements Observer {
     this.router = new Router(state, this.sessions, pickers);
     this.heldStarts = new HeldStarts(state);
     this.budgetTurns = new BudgetTurns(state, this.router);
+    this.awaitedBatches = new AwaitedBatches(state, this.sessions, this.starts, this.budgetTurns, effects);
     this.avoidance = new Avoidance(state, this.sessions, this.router, effects);
     this.heartbeats = new WorkerHeartbeats(state, this.sessions);
     this.#reports = new PendingReports(state, this.sessions, effects);
@@ -189,6 +192,7 @@ export class Owner implements Observer {
     this.#state.gates.drop();
     this.#state.budgets.drop();
     this.budgetTurns.clear();
+    this.awaitedBatches.clear();
     for (const app of this.#state.queues.apps.values()) app.leasing = 0;
     for (const job of jobs.all()) {
       job.isPending = false;
@@ -290,7 +294,11 @@ export class Owner implements Observer {
 
   /** Adds a RunLeased. The lease counts against the limits of the worker and the app before it is read back. */
   grant(row: number, queue: ReadyQueue, session: Session, value: Uint8Array): void {
-    session.batchOf(queue)?.granted(this.#monoMs);
+    const batch = session.batchOf(queue);
+    if (batch !== undefined) {
+      batch.granted(this.#monoMs);
+      this.awaitedBatches.granted(row, queue.app);
+    }
     this.sessions.useCredit(session, queue);
     queue.app.leasing++;
     session.leasing++;

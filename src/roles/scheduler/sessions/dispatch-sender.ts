@@ -32,6 +32,9 @@ interface LineEntry {
   dispatch: Complete | undefined;
 }
 
+/** A number is a token for `SessionPush.awaited`. */
+type Line = Set<LineEntry | number>;
+
 /**
  * Sends each session its dispatches in order. Some need a log read first, for the run's arguments or for the results of
  * upstream jobs. If later dispatches overtook these, a busy worker would hand them back again and again.
@@ -42,7 +45,7 @@ export class DispatchSender {
   readonly #jobs: InputReader;
   readonly #append: (reports: readonly NewRecord[]) => void;
   /** The dispatches that wait for a log read, or behind one. Oldest first. */
-  readonly #lines = new Map<SessionStream, Set<LineEntry>>();
+  readonly #lines = new Map<SessionStream, Line>();
 
   constructor(runtime: Runtime, driver: Shard, jobs: InputReader, append: (reports: readonly NewRecord[]) => void) {
     this.#runtime = runtime;
@@ -73,13 +76,21 @@ export class DispatchSender {
     });
   }
 
+  /** Ends the collecting of the lease's batch, behind the dispatches that belong to it. */
+  awaited(session: SessionStream, token: number): void {
+    const line = this.#lines.get(session);
+    if (line === undefined) session.awaited(token);
+    else line.add(token);
+  }
+
   /** Sends the complete dispatches at the front of the session's line. */
   #advance(session: SessionStream): void {
-    const line = this.#lines.get(session) ?? new Set();
+    const line: Line = this.#lines.get(session) ?? new Set();
     for (const entry of line) {
-      if (entry.dispatch === undefined) break;
+      if (typeof entry === 'number') session.awaited(entry);
+      else if (entry.dispatch === undefined) break;
+      else this.#send(session, entry.dispatch);
       line.delete(entry);
-      this.#send(session, entry.dispatch);
     }
     if (line.size === 0) this.#lines.delete(session);
     session.flush();

@@ -64,6 +64,7 @@ export class SessionStream {
   #finalCancels: number[] = [];
   #begun: number[] = [];
   #held: number[] = [];
+  #awaited: number[] = [];
   #acknowledged: number[] = [];
   #acknowledgedOffset = 0;
   #pings: WaitingPing[] = [];
@@ -88,9 +89,8 @@ export class SessionStream {
 
   /** True if messages other than acknowledgements are waiting to be sent. */
   get isUrgent(): boolean {
-    return (
-      this.#dispatches.length + this.#cancels.length + this.#begun.length + this.#held.length > 0 || this.#mustRecall
-    );
+    const tokens = this.#cancels.length + this.#begun.length + this.#held.length + this.#awaited.length;
+    return this.#dispatches.length + tokens > 0 || this.#mustRecall;
   }
 
   /** Converts `dispatch.startByMs` from our monotonic clock to the worker's. */
@@ -122,6 +122,10 @@ export class SessionStream {
 
   hold(token: number): void {
     this.#held.push(token);
+  }
+
+  awaited(token: number): void {
+    this.#awaited.push(token);
   }
 
   /** Makes the worker open a new session. Waiting dispatches are dropped, because its claim decides on their leases. */
@@ -190,6 +194,7 @@ export class SessionStream {
         // Send all dispatches before the cancels, because a worker ignores cancels for unknown leases.
         cancels: isLast ? this.#cancels : [],
         finalCancels: isLast ? this.#finalCancels : [],
+        awaited: isLast ? this.#awaited : [],
         acknowledged: this.#acknowledged,
         acknowledgedOffset: this.#acknowledgedOffset,
         begun: this.#begun,
@@ -212,6 +217,7 @@ export class SessionStream {
         this.#cancels = [];
         this.#finalCancels = [];
         this.#held = [];
+        this.#awaited = [];
       }
       this.#acknowledged = [];
       this.#begun = [];

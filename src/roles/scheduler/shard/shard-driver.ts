@@ -573,6 +573,11 @@ export class ShardDriver {
       case 'hold':
         this.sessions.touch(effect.sessionId)?.hold(effect.token);
         break;
+      case 'awaited': {
+        const session = this.sessions.touch(effect.sessionId);
+        if (session !== undefined) this.#sender.awaited(session, effect.token);
+        break;
+      }
       case 'begun':
         this.sessions.touch(effect.sessionId)?.begin(effect.token);
         break;

@@ -11,6 +11,7 @@ import type { OwnReason } from '../../../../base/reason-sentences.js';
 import { hasParts } from '../../../../model/policy-rules.js';
 import type { taskd } from '../../../../net/wire/generated/messages.js';
 import type { App, ReadyQueues } from '../dispatch/ready-queue.js';
+import type { JobTable } from '../jobs/job-table.js';
 import { type LogClock, rateReason } from '../runs/rate-window.js';
 import { type RunTable, Trait } from '../runs/run-table.js';
 import type { Journals } from '../steps/journal.js';
@@ -20,6 +21,7 @@ import type { Charge } from './budget.js';
 interface LedgerState {
   readonly runs: RunTable;
   readonly queues: ReadyQueues;
+  readonly jobs: JobTable;
   readonly journals: Journals;
   readonly logClock: LogClock;
 }
@@ -117,7 +119,7 @@ export class BudgetLedger {
   /** Counts a replayed lease. Omit `appendMs` for one from a checkpoint, whose windows have its cost already. */
   leased(row: number, appendMs?: number): void {
     if (this.usesOf(row).length === 0) return;
-    const charges = this.chargesOf(row);
+    const charges = appendMs === undefined ? this.#restoredCharges(row) : this.chargesOf(row);
     const isOwn = this.#granted.has(this.#state.runs.id.get(row));
     this.#held.set(row, charges);
     if (isOwn && charges.some(({ rateCost }) => rateCost > 0)) this.#unstarted.add(row);
@@ -139,9 +141,10 @@ export class BudgetLedger {
     const charges = this.#held.get(row);
     // A checkpoint restores its leases before the journals, which tell whether a lease has paid.
     if (charges === undefined || !(isUnstarted || this.#paysRate(row))) return;
+    const { runs, logClock } = this.#state;
     for (const { budget, rateCost } of charges) {
       if (isUnstarted) budget.starting -= rateCost;
-      else budget.window.remove(rateCost, this.#state.runs.started.get(row));
+      else budget.window.remove(rateCost, runs.started.get(row), logClock.nowMs);
     }
   }
 
@@ -156,6 +159,15 @@ export class BudgetLedger {
   /** Call this when this process loses the shard. It won't learn when its leases start. */
   drop(): void {
     for (const row of this.#unstarted) this.#started(row);
+  }
+
+  /** A lease from before stricter limits may never have paid the rate, so it must get no refund. */
+  #restoredCharges(row: number): Charge[] {
+    const { runs, jobs } = this.#state;
+    const jobLimitedAt = runs.job.get(row) === 0 ? 0 : jobs.at(runs.job.get(row)).limitedAt;
+    return this.chargesOf(row).map((charge) =>
+      runs.lease.get(row) < Math.max(jobLimitedAt, charge.budget.limitedAt) ? { ...charge, rateCost: 0 } : charge,
+    );
   }
 
   #paysRate(row: number): boolean {
@@ -176,5 +188,6 @@ function count(charges: readonly Charge[], sign: 1 | -1): void {
   for (const { budget, cost, rateCost } of charges) {
     budget.inUse += sign * cost;
     budget.starting += sign * rateCost;
+    budget.pending += sign * rateCost;
   }
 }

@@ -171,6 +171,13 @@ export class BudgetTurns {
     });
   }
 
+  /** True if a run that a worker could take waits for the rate or the concurrency of this budget. */
+  waitsFor(app: App, budget: Budget): boolean {
+    const { concurrency, rate } = this.#lines.get(app)?.kept.get(budget) ?? nothingKept;
+    const wanted = { budget, cost: concurrency, rateCost: rate };
+    return concurrency + rate > 0 && budget.obstacle(wanted, nothingKept, this.#state.logClock.nowMs) !== undefined;
+  }
+
   #review(line: Line): void {
     for (const turn of line.turns.values()) {
       const row = this.#isServed(turn.queue) ? this.#candidate(turn.queue, turn.lane) : 0;

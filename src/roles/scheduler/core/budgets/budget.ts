@@ -31,6 +31,8 @@ export class Budget {
   inUse = 0;
   /** The cost of the owner's leases whose attempts haven't started. It moves to `window` when they do. */
   starting = 0;
+  /** The part of `starting` whose leases aren't read back. A checkpoint omits it, because replay adds it. */
+  pending = 0;
 
   constructor(name: string) {
     this.name = name;
@@ -44,8 +46,8 @@ export class Budget {
   }
 
   saved(nowMs: number): taskd.SavedBudget.$Properties {
-    const { name, limits, limitedAt, window, starting } = this;
-    return { name, limits, limitedAt, ...window.saved(starting, nowMs) };
+    const { name, limits, limitedAt, window, starting, pending } = this;
+    return { name, limits, limitedAt, ...window.saved(starting - pending, nowMs) };
   }
 
   get limits(): taskd.BudgetLimits.$Properties {

@@ -31,13 +31,19 @@ export class SpendWindow {
     }
   }
 
-  /** Takes back a cost that was added at `atMs`, unless it has left the window. */
-  remove(cost: number, atMs: number): void {
-    for (let i = this.#times.length - 1; i >= this.#first && this.#times[i]! >= atMs; i--) {
-      if (this.#tickOf(this.#times[i]!) !== this.#tickOf(atMs) || this.#costs[i]! < cost) continue;
-      this.#costs[i]! -= cost;
-      this.#sum -= cost;
-      return;
+  /**
+   * Takes back a cost that was added at `sinceMs` or later, unless it may have left the window. Takes it from the oldest
+   * entries that can have it, so that no other cost leaves early.
+   */
+  remove(cost: number, sinceMs: number, nowMs: number): void {
+    if (sinceMs <= nowMs - this.perMs) return;
+    let at = this.#times.length;
+    while (at > this.#first && this.#times[at - 1]! >= sinceMs) at--;
+    for (let left = cost; left > 0 && at < this.#times.length; at++) {
+      const taken = Math.min(left, this.#costs[at]!);
+      this.#costs[at]! -= taken;
+      this.#sum -= taken;
+      left -= taken;
     }
   }
 

@@ -270,6 +270,14 @@ export class RunCreator {
       verdicts.set(id, { accepted: false, code: ErrorCode.CONFLICT, message, hint: 'superseded' });
       return false;
     }
+    const { budgets, queues, jobs } = this.#state;
+    // The replay takes its budgets from a job that is in force.
+    const followsJob = runs.job.get(dead) !== 0 && jobs.at(runs.job.get(dead)).isInForce;
+    const misfit = followsJob ? '' : budgets.problem(queues.of(dead).app, runs.policyOf(dead));
+    if (misfit !== '') {
+      verdicts.set(id, { accepted: false, code: ErrorCode.INVALID, message: misfit });
+      return false;
+    }
     const key = this.#takenKey(dead);
     if (key === undefined && !isFireTaken(this.#state, dead)) {
       this.#state.continueTrace(id, traceparent);

@@ -96,16 +96,14 @@ export class RunMachine {
 
   /** RunExpired: the run becomes a dead letter, because it is too late for its next attempt. */
   expired({ run, token }: taskd.RunExpired, offset: number, appendMs: number): boolean {
-    const { runs, gates, observer } = this.#state;
+    const { runs, observer } = this.#state;
     const row = token == null ? runs.find(run) : this.#leasedRow(run, token);
     if (row === 0 || runs.isCancelled(row) || (token == null && !runs.isWaiting(row))) return false;
     if (token == null) this.waiting.stopWaiting(row);
     else {
       // The worker keeps a slot for the lease until it receives the cancel.
       observer.cancelling(row);
-      this.#state.budgets.refund(row);
-      this.#endLease(row);
-      gates.refund(row);
+      this.#endUnstartedLease(row);
     }
     this.end(row, RunState.TIMED_OUT, offset, appendMs, { isExpired: true });
     return true;
@@ -173,9 +171,7 @@ export class RunMachine {
   takeBack(row: number, offset: number, appendMs: number): void {
     const { runs } = this.#state;
     const isCancelled = runs.isCancelledByCaller(row);
-    this.#state.budgets.refund(row);
-    this.#endLease(row);
-    this.#state.gates.refund(row);
+    this.#endUnstartedLease(row);
     runs.clearFlag(row, Flag.TIMED_OUT);
     runs.lease.set(row, -1);
     if (runs.job.get(row) !== 0) this.#turns.returned(row);
@@ -246,7 +242,8 @@ export class RunMachine {
       this.#endLease(row);
       this.#succeed(row, record.offset, appendMs);
     } else if (runs.isCancelledByCaller(row)) {
-      this.#endLease(row);
+      if (fields.unstarted) this.#endUnstartedLease(row);
+      else this.#endLease(row);
       this.#cancelledAttemptEnded(row, record.offset, appendMs);
     } else if (fields.outcome === Outcome.OUTCOME_CANCELLED && this.#isCompensatingInTime(row)) {
       this.#endLease(row);
@@ -538,6 +535,13 @@ export class RunMachine {
     else if (runs.holder.get(row) === 0) workers.at(runs.worker.get(row)).unclaimed.remove(runs, row);
     runs.holder.set(row, 0);
     runs.clearFlag(row, Flag.UNBEGUN);
+  }
+
+  /** Like `#endLease`, and gives back what the lease has taken from rates. */
+  #endUnstartedLease(row: number): void {
+    this.#state.budgets.refund(row);
+    this.#endLease(row);
+    this.#state.gates.refund(row);
   }
 
   #endLease(row: number): void {

@@ -291,6 +291,33 @@ t.test('the limits hold after a takeover, also from a checkpoint', async (t) => 
   }
 });
 
+t.test('a lease that has waited at its worker comes back unpaid after a takeover, and only once', async (t) => {
+  for (const from of ['checkpoint', 'memory']) {
+    const shard = new Shard({ api: { rate: { count: 10, perMs: 3_600_000 } } }, { announces: true });
+    shard.submit({ api: 1 });
+    shard.end(shard.started()[0]!);
+    shard.submit({ api: 2 });
+    shard.wait(2_000);
+    shard.append([encode.submit({ policy: { uses: usesOf({ api: 4 }) } })], BatchClass.CLIENT);
+    t.equal(shard.core.decide(shard.wallMs, shard.nowMs).length, 1, 'a lease that never reaches the log');
+    if (from === 'checkpoint') shard.restored();
+    else shard.acquire();
+    shard.worker('w', { processors: ['other'] });
+    t.match(shard.budget('api'), { spent: 1, inUse: 0 }, from);
+  }
+});
+
+t.test('a returned lease whose cost has left the window takes no later cost with it', async (t) => {
+  const shard = new Shard({ api: perSecond(10) });
+  const old = shard.submit({ api: 2 }, { processor: 'q' });
+  shard.wait(1_500);
+  shard.submit({ api: 3 });
+  shard.started();
+  shard.core.returned(shard.session, [old], [shard.leaseOf(old).token]);
+  shard.settle();
+  t.match(shard.budget('api'), { spent: 5 });
+});
+
 t.test('the runs of a job follow its uses', async (t) => {
   const shard = new Shard({ a: { concurrency: 1 }, b: { concurrency: 1 } });
   const put = (costs: Costs): number => shard.client(encode.put({ policy: { uses: usesOf(costs) } }));
@@ -321,9 +348,9 @@ t.test('replay refuses what no budget allows', async (t) => {
   shard.started();
   shard.end(run, { outcome: Outcome.OUTCOME_FAILED });
   t.equal(refusal(shard.client(remove)), undefined);
-  const replay = shard.client(encode.replay(run));
-  t.match(shard.waitsFor(replay), /"both", which doesn't exist/);
+  t.match(refusal(shard.client(encode.replay(run))), { code: ErrorCode.INVALID, message: /no budget "both"/ });
   shard.put('both', { concurrency: 1 });
+  const replay = shard.client(encode.replay(run));
   t.same(shard.started(), [replay]);
 
   const old = new Harness();

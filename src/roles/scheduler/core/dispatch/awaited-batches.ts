@@ -1,0 +1,77 @@
+import type { Budget } from '../budgets/budget.js';
+import type { BudgetTurns } from '../budgets/budget-turns.js';
+import type { EffectQueue } from '../effects.js';
+import { Mark } from '../runs/run-table.js';
+import type { ShardState } from '../shard-state.js';
+import type { App } from './ready-queue.js';
+import type { SessionTable } from './session-table.js';
+import type { Starts } from './starts.js';
+
+/**
+ * The runs of a batch hold their budgets and their app's concurrency while the batch collects. Once other runs wait for
+ * such a limit, the owner tells the worker to stop collecting. The limits of keys don't count: one busy key would end
+ * each batch that runs of other keys could still fill.
+ */
+export class AwaitedBatches {
+  readonly #state: ShardState;
+  readonly #sessions: SessionTable;
+  readonly #starts: Starts;
+  readonly #turns: BudgetTurns;
+  readonly #effects: EffectQueue;
+  /** For each limit, the rows that were leased for batches, oldest first. Some may have started since. */
+  readonly #holders = new Map<Budget | App, { readonly app: App; readonly rows: Set<number> }>();
+
+  constructor(state: ShardState, sessions: SessionTable, starts: Starts, turns: BudgetTurns, effects: EffectQueue) {
+    this.#state = state;
+    this.#sessions = sessions;
+    this.#starts = starts;
+    this.#turns = turns;
+    this.#effects = effects;
+  }
+
+  /** Call this when the owner has decided to lease the run for a batch. */
+  granted(row: number, app: App): void {
+    if (app.limits?.concurrency) this.#add(app, app, row);
+    if (app.budgets.size > 0) for (const { budget } of this.#state.budgets.chargesOf(row)) this.#add(budget, app, row);
+  }
+
+  /** Call this after granting leases. */
+  review(): void {
+    if (this.#holders.size === 0) return;
+    const { runs } = this.#state;
+    const isPending = (row: number): boolean => runs.hasMark(row, Mark.OFF_QUEUE);
+    for (const [limit, { app, rows }] of this.#holders) {
+      for (const row of rows) {
+        if (isPending(row) || this.#collects(row)) break;
+        rows.delete(row);
+      }
+      // A lease that is on its way to the log would miss its batch.
+      if (rows.size > 0 && (!this.#isAwaited(limit, app) || [...rows].some(isPending))) continue;
+      this.#holders.delete(limit);
+      for (const row of rows) {
+        const session = this.#collects(row) ? this.#sessions.at(runs.holder.get(row)) : undefined;
+        if (session === undefined) continue;
+        this.#effects.add({ kind: 'awaited', sessionId: session.info.sessionId, token: runs.lease.get(row) });
+      }
+    }
+  }
+
+  clear(): void {
+    this.#holders.clear();
+  }
+
+  #add(limit: Budget | App, app: App, row: number): void {
+    let holders = this.#holders.get(limit);
+    if (holders === undefined) this.#holders.set(limit, (holders = { app, rows: new Set() }));
+    holders.rows.add(row);
+  }
+
+  #collects(row: number): boolean {
+    return this.#state.runs.isLeased(row) && this.#starts.isWaiting(row);
+  }
+
+  #isAwaited(limit: Budget | App, app: App): boolean {
+    if (limit !== app) return this.#turns.waitsFor(app, limit as Budget);
+    return app.busy.length > 0 && app.limitReached(this.#state.logClock.nowMs) === 'concurrency';
+  }
+}
