@@ -10,6 +10,7 @@ async function sentAfter(readMs: number): Promise<string> {
   const session = {
     dispatch: ({ run }: DispatchEffect) => sent.push(String(run)),
     cancel: (token: number) => sent.push(`cancel ${token}`),
+    awaited: (token: number) => sent.push(`awaited ${token}`),
     flush() {},
   };
   const driver = {
@@ -27,11 +28,12 @@ async function sentAfter(readMs: number): Promise<string> {
     const effect = { run, token: run, arguments: run === 1 ? undefined : new Uint8Array() };
     sender.dispatch(session as never, effect as DispatchEffect);
   }
+  sender.awaited(session as never, 2);
   await clock.advance(5_000);
   return sent.join(', ');
 }
 
 t.test('dispatches keep their order, unless a log read is slow', async (t) => {
-  t.equal(await sentAfter(100), '1, 2, 4, cancel 4');
-  t.equal(await sentAfter(2_000), '2, 4, cancel 4, 1');
+  t.equal(await sentAfter(100), '1, 2, 4, cancel 4, awaited 2');
+  t.equal(await sentAfter(2_000), '2, 4, cancel 4, awaited 2, 1');
 });
