@@ -24,11 +24,8 @@ export function listener(client) {
       if ((await client.runs.get(id)).labels?.tenant !== tenant) return undefined;
       response.writeHead(200, { 'content-type': 'text/event-stream', 'cache-control': 'no-cache' }).flushHeaders();
       const after = request.headers['last-event-id'];
-      for await (const { type, value, cursor, isRestart, run } of client.runs.watch(id, {
-        after,
-        signal: gone.signal,
-      })) {
-        if (type === 'output') response.write(`id: ${cursor}\ndata: ${JSON.stringify({ value, isRestart })}\n\n`);
+      for await (const { type, value, cursor, passage, run } of client.runs.watch(id, { after, signal: gone.signal })) {
+        if (cursor) response.write(`id: ${cursor}\ndata: ${JSON.stringify({ type, value, passage })}\n\n`);
         if (type === 'end') response.write(`event: end\ndata: ${run.state}\n\n`);
       }
     },

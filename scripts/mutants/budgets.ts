@@ -163,14 +163,11 @@ export const outputMutants: MutantList = {
       name: 'output is stored before its step',
       edits: [['worker/steps/session-steps.js', 'lease.attempt.hasOutput ?', 'false ?']],
     },
-    { name: 'a resumption repeats none', edits: [[outputs, 'settledAttempt === attempt ? last.outside : 0', '0']] },
+    { name: 'a resumption repeats none', edits: [[outputs, 'record.leaseOutside < outside', 'false']] },
+    { name: 'a new lease discards what is open', edits: [[machine, 'this.#state.outputs.leased(row);', '']] },
     {
-      name: 'a new attempt is marked',
-      edits: [[outputs, 'isRestart = record.leaseOutside === 0 && record.outside > 0;', '']],
-    },
-    {
-      name: 'a new try of a step is marked',
-      edits: [[outputs, 'isRestart = steps.has(hash) || record.steps.includes(hash);', '']],
+      name: 'a failed try of a step is discarded',
+      edits: [[outputs, 'this.#discard(row, output, ended.passage);', ';']],
     },
     { name: 'a checkpoint has the positions', edits: [[checkpoints, 'outputs: state.outputs,', '']] },
     {

@@ -123,7 +123,7 @@ export type { Period } from './jobs/jobs.js';
 export type { Chart, ChartOptions, ChartPoint } from './jobs/run-chart.js';
 export type { HistoryFilter, HistoryPage, HistoryPageOptions } from './jobs/run-history.js';
 export type { RunLogLine, RunLogOptions, RunLogPage, RunLogPageOptions, RunLogSource } from './jobs/run-logs.js';
-export type { RunOutput, WatchOptions } from './jobs/run-output.js';
+export type { RunDiscard, RunOutput, WatchOptions } from './jobs/run-output.js';
 export type { FoundRun, RunSearch, RunSearchPage, RunSearchPageOptions } from './jobs/run-search.js';
 export type { KeyedRun, SignalOptions } from './jobs/run-steps.js';
 export type { RunEvent } from './jobs/run-watch.js';

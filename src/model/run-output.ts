@@ -11,7 +11,7 @@ const KIB = 1024;
 export const outputValueBytesMax: number = 64 * KIB;
 /** The output of all attempts of a run, as `outputBytes` counts it. */
 export const outputRunBytesMax: number = 16 * KIB * KIB;
-/** Maximum number of a run's attempts and resumptions that add output. The shard and the history list them. */
+/** Maximum number of a run's discards, and attempts and resumptions that add output. The shard and the history list them. */
 export const outputLeasesMax: number = 10_000;
 /** A part, which is one record of the topic, ends with the value that reaches this size. */
 export const outputPartBytes: number = 128 * KIB;

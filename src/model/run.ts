@@ -83,7 +83,7 @@ export interface Run extends RunLinks {
   readonly ordered?: true;
   /** The budgets that the run uses, with its costs. Absent if there are none. */
   readonly uses?: Costs | undefined;
-  /** The number of values that the run has emitted, in all attempts. Absent if there are none. */
+  /** The number of values and discards in the output, in all attempts. Absent if there are none. */
   readonly outputCount?: number;
   /** Set if the run was erased. It then has no arguments, result, error, key, labels, steps, log or output. */
   readonly isErased?: true;

@@ -78,7 +78,7 @@ export async function followOutput(t: Test, page: Page, client: TaskdClient, ser
   await output.getByText('{"tokens":2}').waitFor();
   t.same(await output.locator('s').allTextContents(), ['<b>try 1']);
   t.same(await output.locator('pre > div').allTextContents(), [
-    'Attempt 1 · replaced below<b>try 1',
-    'Attempt 2 · begins again<b>try 2\n{"tokens":2}\n',
+    'Attempt 1 · discarded<b>try 1',
+    'Attempt 2<b>try 2\n{"tokens":2}\n',
   ]);
 }

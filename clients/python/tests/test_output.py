@@ -16,7 +16,7 @@ from taskd.testing import run_processor
 
 
 def output_of(client: taskd.Client, run_id: str, after: str | None = None) -> list[taskd.RunEvent]:
-    return [each for each in client.watch(run_id, after=after) if each.type == "output"]
+    return [each for each in client.watch(run_id, after=after) if each.cursor]
 
 
 def test_values_share_requests_and_a_repeat_adds_none(
@@ -42,7 +42,7 @@ def test_values_share_requests_and_a_repeat_adds_none(
     with worker:
         values = output_of(client, run_id := count.submit())
     assert [each.value["number"] for each in values] == list(range(1_500))
-    assert 2 < len(requests) < 50 and not any(each.is_restart for each in values)
+    assert 2 < len(requests) < 50 and {each.passage for each in values} == {1}
     assert [each.value for each in output_of(client, run_id, values[-2].cursor)] == [{"number": 1_499}]
     with pytest.raises(taskd.InvalidRequest, match="cursor"):
         output_of(client, run_id, "garbled")
@@ -69,7 +69,7 @@ def test_a_watcher_gets_values_while_the_run_executes(server: Taskd, worker: tas
         assert asyncio.run(watch())[-5:] == ["RUNNING", "a", None, "c", "SUCCEEDED"]
 
 
-def test_a_flow_repeats_nothing_and_marks_a_restart(client: taskd.Client, worker: taskd.Worker, app: str) -> None:
+def test_a_flow_repeats_nothing_and_discards_a_failed_try(client: taskd.Client, worker: taskd.Worker, app: str) -> None:
     tries: list[str] = []
 
     @worker.processor
@@ -89,9 +89,9 @@ def test_a_flow_repeats_nothing_and_marks_a_restart(client: taskd.Client, worker
             ctx.emit("after")
 
     with worker:
-        values = [(each.value, each.step, each.is_restart) for each in output_of(client, flow.submit())]
-    in_step = [("token", "answer", False), (1, "answer", False), ("token", "answer", True), (2, "answer", False)]
-    assert values == [("before", None, False), *in_step, ("after", None, False)]
+        values = [(each.value, each.step, each.passage) for each in output_of(client, flow.submit())]
+    in_step = [("token", "answer", 2), (1, "answer", 2), (None, None, 2), ("token", "answer", 5), (2, "answer", 5)]
+    assert values == [("before", None, 1), *in_step, ("after", None, 7)]
     tries.clear()
     kept: list[Any] = []
     run_processor(flow, output=kept)

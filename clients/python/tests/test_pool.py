@@ -306,5 +306,5 @@ def test_batches_throttles_and_output(server: Taskd, client: taskd.Client, app: 
     until(lambda: "throttle" in str(client.get(ids[2]).waits_for))
     flow = client.submit(app, "throttled", attempts_max=1)
     assert client.result(flow, timeout=60) == 1
-    output = [(each.value, each.is_restart) for each in client.watch(flow) if each.type == "output"]
-    assert output == [("before", False), ("token", False), ("before", True), ("token", True)]
+    output = [(each.value, each.passage) for each in client.watch(flow) if each.cursor]
+    assert output == [("before", 1), ("token", 2), (None, 1), (None, 2), ("before", 5), ("token", 6)]

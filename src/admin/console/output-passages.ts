@@ -6,7 +6,7 @@ import { jsonText } from './json.js';
 export const charactersMax = 200_000;
 export const passagesMax = 500;
 
-/** Values that one execution of a step, or of the code outside steps, has emitted in a row. */
+/** Successive values of one passage. */
 export interface Passage {
   /** Counts the passages of the run from 0. */
   readonly index: number;
@@ -14,10 +14,9 @@ export interface Passage {
   readonly step: string | undefined;
   /** Strings follow each other without a gap, as a model's tokens do. Any other value is a line of JSON. */
   text: string;
-  /** The code begins again here. */
-  readonly isRestart: boolean;
-  /** The code has begun again later, so watchers drop this. */
-  isReplaced: boolean;
+  /** What a discard names. */
+  readonly passage: number;
+  isDiscarded: boolean;
 }
 
 export class OutputPassages {
@@ -29,13 +28,16 @@ export class OutputPassages {
   #characters = 0;
   #isInLine = false;
 
-  add({ value, cursor, attempt, step, isRestart = false }: RunOutput): void {
+  add({ type, value, cursor, attempt = 0, step, passage }: RunOutput): void {
     const { passages } = this;
     this.cursor = cursor;
-    if (isRestart) for (const earlier of passages) earlier.isReplaced ||= earlier.step === step;
+    if (type === 'discard') {
+      for (const earlier of passages) earlier.isDiscarded ||= earlier.passage === passage;
+      return;
+    }
     let last = passages.at(-1);
-    if (last === undefined || isRestart || last.attempt !== attempt || last.step !== step) {
-      last = { index: (last?.index ?? -1) + 1, attempt, step, text: '', isRestart, isReplaced: false };
+    if (last?.passage !== passage) {
+      last = { index: (last?.index ?? -1) + 1, attempt, step, text: '', passage, isDiscarded: false };
       passages.push(last);
     }
     const text = typeof value === 'string' ? value : `${this.#isInLine && last.text ? '\n' : ''}${jsonText(value)}\n`;

@@ -11,12 +11,11 @@ const waitMs = '20000';
 /** The pause between two pages. `tookMs` is 0 after a failure. */
 const pauseMs = (tookMs: number): number => (tookMs === 0 ? 3_000 : 50);
 
-function titleOf({ attempt, step, isRestart, isReplaced }: Passage): string {
+function titleOf({ attempt, step, isDiscarded }: Passage): string {
   return [
     text('attemptNumber', attempt),
     ...(step === undefined ? [] : [text('outputOfStep', plainText(step))]),
-    ...(isRestart ? [text('outputRestart')] : []),
-    ...(isReplaced ? [text('outputReplaced')] : []),
+    ...(isDiscarded ? [text('outputDiscarded')] : []),
   ].join(' · ');
 }
 
@@ -35,7 +34,7 @@ export function RunOutput({ id }: { id: string }): VNode {
   useLayoutEffect(() => {
     if (box.current !== null && isAtEnd.current) box.current.scrollTop = box.current.scrollHeight;
   });
-  const hasTitles = passages.some(({ attempt, step, isRestart }) => attempt > 1 || step !== undefined || isRestart);
+  const hasTitles = passages.some(({ attempt, step, isDiscarded }) => attempt > 1 || step !== undefined || isDiscarded);
   return (
     <section class="block" aria-label={text('output')}>
       <h2>{text('output')}</h2>
@@ -52,9 +51,9 @@ export function RunOutput({ id }: { id: string }): VNode {
           }}
         >
           {passages.map((passage) => (
-            <div key={passage.index} class={passage.isReplaced ? 'quiet' : undefined}>
+            <div key={passage.index} class={passage.isDiscarded ? 'quiet' : undefined}>
               {hasTitles && <strong>{titleOf(passage)}</strong>}
-              {passage.isReplaced ? <s>{plainText(passage.text)}</s> : plainText(passage.text)}
+              {passage.isDiscarded ? <s>{plainText(passage.text)}</s> : plainText(passage.text)}
             </div>
           ))}
         </pre>

@@ -217,7 +217,7 @@ export const run: z.ZodObject = namedObject('Run', {
   ordered: z.boolean().optional().describe("Set if the run keeps its place in its key's order"),
   uses: costs.optional().describe('The budgets that the run uses, with its cost in each'),
   labels: labels.optional(),
-  outputCount: count.optional().describe('The number of values that the run has emitted, if there are any'),
+  outputCount: count.optional().describe('The number of values and discards in the output, if there are any'),
   isErased: z.boolean().optional().describe('Set if the arguments, result, error, steps, log and labels were erased'),
   fire: time.optional().describe("The time in the job's schedule that the run is for"),
   ...{ part: partOf.optional(), parts: partCounts.optional() },

@@ -2,7 +2,7 @@
 
 import type { AppEvent } from '../../client/events/app-events.js';
 import type { RunLogLine } from '../../client/jobs/run-logs.js';
-import type { RunOutput } from '../../client/jobs/run-output.js';
+import type { EncodedOutput } from '../../client/jobs/run-output.js';
 import type { EncodedEvent } from '../../client/jobs/run-watch.js';
 import type { Part, Run, RunState } from '../../model/run.js';
 import { isClear } from '../../text/job-views.js';
@@ -84,12 +84,12 @@ export function logLineJson({ timeMs, attempt, source, text, progress }: RunLogL
   return { time: isoInstant(timeMs), attempt, source, text, progress: progress ?? null };
 }
 
-export function outputJson(output: RunOutput<Uint8Array>): Record<string, unknown> {
-  return { ...output, value: rawPayload(output.value) };
+export function outputJson(output: EncodedOutput): Record<string, unknown> {
+  return output.type === 'discard' ? { ...output } : { ...output, value: rawPayload(output.value) };
 }
 
 /** Converts an event of `runs.watch` for JSON output. */
 export function runEventJson(event: EncodedEvent): Record<string, unknown> {
-  if (event.type === 'output') return outputJson(event);
+  if ('cursor' in event) return outputJson(event);
   return 'run' in event ? { ...event, run: runJson(event.run) } : { type: event.type, ...logLineJson(event) };
 }

@@ -20,21 +20,29 @@ export interface RunOutput<V = unknown> {
   readonly attempt: number;
   /** The step whose function has emitted it. Absent for code outside steps. */
   readonly step?: string;
-  /**
-   * Set on the first value of code that runs again after it had emitted, for example after a failure or a lost worker.
-   * Drop the earlier values with the same `step`, or without one if this value has none.
-   */
-  readonly isRestart?: true;
+  /** The same for the values that a `discard` would drop together, such as those of one try of a step. */
+  readonly passage: number;
 }
 
+/** Values don't count, for example because their step has failed. Drop all that have this `passage`. */
+export interface RunDiscard {
+  readonly type: 'discard';
+  readonly passage: number;
+  /** Pass it as `after` to go on behind this event. */
+  readonly cursor: string;
+}
+
+/** @internal */
+export type EncodedOutput = RunOutput<Uint8Array> | RunDiscard;
+
 export interface WatchOptions extends AbortOptions {
-  /** The `cursor` of the last output that you have. Default: the output begins with its first value. */
+  /** The `cursor` of the last output or discard that you have. Default: the output begins with its first value. */
   readonly after?: string | undefined;
 }
 
 /** Successive values, not decoded. @internal */
 export interface OutputPage {
-  readonly values: readonly RunOutput<Uint8Array>[];
+  readonly values: readonly EncodedOutput[];
   /** True if the run has ended, and no value follows. */
   readonly isComplete: boolean;
 }
@@ -85,11 +93,12 @@ export class OutputReader {
     }
   }
 
-  #next({ value, attempt, step, isRestart, offset }: taskd.OutputValue): RunOutput<Uint8Array> {
+  #next({ value, attempt, step, passage, isDiscard, offset }: taskd.OutputValue): EncodedOutput {
     const cursor = this.#cursor(++this.index, offset);
+    if (isDiscard) return { type: 'discard', passage, cursor };
     // Copy the bytes, which are a view of a receive buffer.
-    const output = { type: 'output', value: new Uint8Array(value), cursor, attempt } as const;
-    return { ...output, ...(step !== '' && { step }), ...(isRestart && { isRestart }) };
+    const output = { type: 'output', value: new Uint8Array(value), cursor, attempt, passage } as const;
+    return { ...output, ...(step !== '' && { step }) };
   }
 
   #cursor(index: number, offset: number): string {

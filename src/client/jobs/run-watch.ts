@@ -22,7 +22,7 @@ import { getRun } from '../../net/wire/methods.js';
 import type { Clock } from '../../runtime/clock.js';
 import { elapse } from '../../runtime/waiting.js';
 import { logPage, type RunLogLine, type RunLogPage } from './run-logs.js';
-import { OutputReader, type RunOutput, type WatchOptions } from './run-output.js';
+import { OutputReader, type RunDiscard, type RunOutput, type WatchOptions } from './run-output.js';
 
 /** What `runs.watch` yields. `R` is the type of the run's result, and `V` that of its output. */
 export type RunEvent<R = unknown, V = unknown> =
@@ -35,6 +35,7 @@ export type RunEvent<R = unknown, V = unknown> =
   | ({ readonly type: 'progress'; readonly progress: number } & RunLogLine)
   | ({ readonly type: 'log' } & RunLogLine)
   | RunOutput<V>
+  | RunDiscard
   | { readonly type: 'end'; readonly run: SucceededRun<R> | UnsuccessfulRun };
 
 /** An event whose output is not decoded. @internal */

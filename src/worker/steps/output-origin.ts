@@ -15,7 +15,6 @@ import { laneOfStepFunction } from './step-function.js';
 export interface StepTry {
   readonly step: string;
   readonly lane: number;
-  hasEmitted: boolean;
 }
 
 interface Owner {
@@ -42,7 +41,7 @@ export class OutputOrigin {
   began(step: string): StepTry {
     let lane = this.#tries.size;
     while (this.#tries.has(lane)) lane++;
-    const begun = { step, lane, hasEmitted: false };
+    const begun = { step, lane };
     this.#tries.set(lane, begun);
     return begun;
   }
@@ -82,10 +81,8 @@ export class OutputOrigin {
   }
 
   /** Describes the next value of `caller`. */
-  next(caller: StepTry | undefined): Pick<OutputValue, 'step' | 'isFirst' | 'isNew'> {
-    if (caller === undefined) return { isNew: this.#isNew || null };
-    const isFirst = !caller.hasEmitted || null;
-    caller.hasEmitted = true;
-    return { step: caller.step, isFirst };
+  next(caller: StepTry | undefined): Pick<OutputValue, 'step' | 'isBesideStep' | 'isNew'> {
+    if (caller !== undefined) return { step: caller.step };
+    return { isNew: this.#isNew || null, isBesideStep: (this.#tries.size > 0 && !this.#isReacting) || null };
   }
 }

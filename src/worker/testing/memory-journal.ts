@@ -65,9 +65,9 @@ export class MemoryJournal {
   }
 
   /** Returns the link of one execution. Call `detach` when that execution has ended. */
-  link(suspended: (known: number) => void): JournalLink {
+  link(suspended: (known: number) => void, stored: (step: Step) => void): JournalLink {
     return {
-      store: async (steps) => this.#store(steps),
+      store: async (steps) => this.#store(steps, stored),
       read: (from) =>
         new Promise((resolve) => {
           this.#read = { from, resolve };
@@ -113,7 +113,7 @@ export class MemoryJournal {
     return texts.join(', and for ');
   }
 
-  #store(steps: readonly Step[]): StoreAnswer {
+  #store(steps: readonly Step[], stored: (step: Step) => void): StoreAnswer {
     const [indexes, ids]: [number[], number[]] = [[], []];
     for (const step of steps) {
       if (this.#stored >= stepsMax) {
@@ -124,6 +124,7 @@ export class MemoryJournal {
       ids.push(++this.#stored);
       const childRun = step.kind === StepKind.STEP_KIND_CALL ? { childRun: this.#newRunId() } : {};
       const entry = { id: this.#stored, step, ...childRun };
+      stored(step);
       this.#add(entry);
       if (step.kind !== StepKind.STEP_KIND_RESULT && step.kind !== StepKind.STEP_KIND_FAILURE) this.#open(entry);
     }

@@ -1,39 +1,75 @@
 /** Takes the scheduler's place for the output of a run in a unit test. Its rules are those of run-outputs.ts there. */
 import { type OutputValue, outputBytes, outputRunBytesMax } from '../../model/run-output.js';
+import { taskd } from '../../net/wire/generated/messages.js';
 import type { OutputHost, OutputLink } from '../output/output-link.js';
+import type { Step } from '../steps/journal-link.js';
 
 /** @internal */
 export class MemoryOutput implements OutputHost<unknown> {
   readonly isSupported = true;
   readonly #take: (value: OutputValue) => void;
-  readonly #steps = new Set<string>();
+  /** The open passages, by their steps. That of code outside steps has the empty name. */
+  readonly #open = new Map<string, number>();
+  #count = 0;
   #roomBytes = outputRunBytesMax;
-  /** The number of values from code outside steps, and how many of them the next execution repeats. */
+  /** The number of values from code outside steps: all, the kept ones, and those at the last suspension. */
   #outside = 0;
-  #settled = 0;
+  #kept = 0;
+  #atSuspension = 0;
 
+  /** `take` also gets the discards. */
   constructor(take: (value: OutputValue) => void) {
     this.#take = take;
   }
 
   linkOf(): OutputLink {
-    const repeats = this.#settled;
     let outside = 0;
     const add = (value: OutputValue): void => {
-      const { step, isFirst, isNew } = value;
-      if (isNew) outside = Math.max(outside, repeats);
-      if (!step && ++outside <= repeats) return;
-      const isRestart = step ? isFirst === true && this.#steps.has(step) : outside === 1 && this.#outside > 0;
-      if (step) this.#steps.add(step);
-      else [this.#outside, this.#settled] = [outside, 0];
+      const step = value.step ?? '';
+      if (value.isNew) outside = Math.max(outside, this.#atSuspension);
+      if (step === '' && ++outside <= this.#outside) return;
+      if (step === '') this.#outside = outside;
+      this.#count++;
+      const passage = this.#open.get(step) ?? this.#count;
+      this.#open.set(step, passage);
       this.#roomBytes -= outputBytes(value);
-      this.#take({ ...value, isRestart });
+      this.#take({ ...value, passage });
     };
     return { add, flush: async () => ({ roomBytes: this.#roomBytes }) };
   }
 
-  /** Call this when an execution was suspended. */
+  /** Call this before each execution. */
+  leased(): void {
+    this.#outside = this.#kept;
+    for (const step of this.#open.keys()) this.#discard(step);
+  }
+
+  stepStored({ kind, name }: Step): void {
+    this.#keepOutside();
+    if (kind === taskd.StepKind.STEP_KIND_RESULT) this.#open.delete(name!);
+    else this.#discard(name!);
+  }
+
   suspended(): void {
-    this.#settled = this.#outside;
+    this.#keepOutside();
+    this.#atSuspension = this.#outside;
+  }
+
+  succeeded(): void {
+    this.#keepOutside();
+    for (const step of this.#open.keys()) this.#discard(step);
+  }
+
+  #keepOutside(): void {
+    this.#kept = this.#outside;
+    this.#open.delete('');
+  }
+
+  #discard(step: string): void {
+    const passage = this.#open.get(step);
+    if (passage === undefined) return;
+    this.#open.delete(step);
+    this.#count++;
+    this.#take({ isDiscard: true, passage });
   }
 }

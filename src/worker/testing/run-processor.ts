@@ -78,6 +78,7 @@ const attemptOptions: OptionNames<AttemptOptions> = {
   onLog: true,
   onProgress: true,
   onOutput: true,
+  onDiscard: true,
   signals: true,
   children: true,
   stepRetry: true,

@@ -61,7 +61,9 @@ export interface AttemptOptions extends Related, StepDefaults {
   /** Gets the arguments of each call of `context.progress`. */
   readonly onProgress?: (done: number, text: string) => void;
   /** Gets each value of `context.emit`, as a watcher would. A resumption repeats none. */
-  readonly onOutput?: (value: unknown, about: { readonly step?: string; readonly isRestart?: true }) => void;
+  readonly onOutput?: (value: unknown, about: { readonly step?: string; readonly passage: number }) => void;
+  /** Gets the `passage` of the values that a watcher would drop, such as those of a step's failed try. */
+  readonly onDiscard?: (passage: number) => void;
   /** The signals that the run gets, for its `waitFor`. Children get none. */
   readonly signals?: readonly TestSignal[];
   /**
@@ -126,12 +128,10 @@ export class TestRun {
     this.#options = options;
     this.#family = family;
     this.#createdMs = nowMs;
-    this.#output = new MemoryOutput(({ value, step, isRestart }) =>
-      options.onOutput?.(resultValue(value!, options.codec), {
-        ...(step && { step }),
-        ...(isRestart && { isRestart }),
-      }),
-    );
+    this.#output = new MemoryOutput(({ value, step, passage, isDiscard }) => {
+      if (isDiscard) options.onDiscard?.(passage!);
+      else options.onOutput?.(resultValue(value!, options.codec), { ...(step && { step }), passage: passage! });
+    });
     this.journal = new MemoryJournal(family.clock, nowMs, (...call) => this.#runChild(...call), family.newRunId);
   }
 
@@ -139,8 +139,10 @@ export class TestRun {
   async finish(): Promise<Ending | undefined> {
     const { journal } = this;
     for (let isCancelled = false; ; ) {
+      this.#output.leased();
       const ending = await this.#execute(isCancelled);
       const { outcome, knownEntries } = ending.report;
+      if (outcome === Outcome.OUTCOME_SUCCEEDED) this.#output.succeeded();
       const isCancelDue = (): boolean => !isCancelled && this.#options.cancel?.aborted === true;
       if (outcome === Outcome.OUTCOME_SUSPENDED) {
         this.#seenEntries = knownEntries!;
@@ -178,7 +180,11 @@ export class TestRun {
           else if (attempt.throttle !== undefined) reject(new ReportedFailure(attempt.throttle));
           else resolve({ report: { outcome: Outcome.OUTCOME_SUSPENDED, knownEntries } });
         };
-        attempt.stepHost = { clock, codec, linkOf: () => this.journal.link(suspended) };
+        attempt.stepHost = {
+          clock,
+          codec,
+          linkOf: () => this.journal.link(suspended, (step) => this.#output.stepStored(step)),
+        };
         attempt
           .execute()
           .then((value) => ({ report: resultReport(value, codec) }))

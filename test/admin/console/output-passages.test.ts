@@ -2,9 +2,9 @@ import t from '../../support/tap.js';
 import { bundled } from './bundled.js';
 
 interface Passages {
-  readonly passages: readonly { text: string; isReplaced: boolean }[];
+  readonly passages: readonly { text: string; isDiscarded: boolean }[];
   readonly isCut: boolean;
-  add(value: { value: unknown; attempt: number; step?: string; isRestart?: true }): void;
+  add(value: { type?: 'discard'; value?: unknown; passage: number }): void;
 }
 
 const { OutputPassages, charactersMax, passagesMax } = await bundled<{
@@ -17,31 +17,34 @@ const textsOf = ({ passages }: Passages): string[] => passages.map(({ text }) =>
 
 t.test('strings are joined, and other values get a line each', async (t) => {
   const output = new OutputPassages();
-  for (const value of ['Hel', 'lo', { a: 1 }, null, '!']) output.add({ value, attempt: 1 });
+  for (const value of ['Hel', 'lo', { a: 1 }, null, '!']) output.add({ value, passage: 1 });
   t.same(textsOf(output), ['Hello\n{"a":1}\nnull\n!']);
 });
 
-t.test('a restart replaces only what the same code has emitted', async (t) => {
+t.test('a discard marks only its passage', async (t) => {
   const output = new OutputPassages();
-  output.add({ value: 'a', attempt: 1 });
-  output.add({ value: 'b', attempt: 1, step: 'done' });
-  output.add({ value: 'c', attempt: 1, step: 'again' });
-  output.add({ value: 'd', attempt: 1, step: 'again', isRestart: true });
-  const kept = (): string[] => output.passages.flatMap(({ text, isReplaced }) => (isReplaced ? [] : text));
-  t.same(kept(), ['a', 'b', 'd']);
-  output.add({ value: 'e', attempt: 2, isRestart: true });
-  t.same(kept(), ['b', 'd', 'e']);
+  for (const [value, passage] of [
+    ['a', 1],
+    ['b', 2],
+    ['c', 1],
+  ] as const)
+    output.add({ value, passage });
+  output.add({ type: 'discard', passage: 1 });
+  t.same(
+    output.passages.flatMap(({ text, isDiscarded }) => (isDiscarded ? [] : text)),
+    ['b'],
+  );
 });
 
 t.test('only the end of long output is kept', async (t) => {
   const long = new OutputPassages();
-  long.add({ value: 'x'.repeat(charactersMax), attempt: 1 });
+  long.add({ value: 'x'.repeat(charactersMax), passage: 1 });
   t.notOk(long.isCut);
-  long.add({ value: `${'y'.repeat(charactersMax)}end`, attempt: 2 });
+  long.add({ value: `${'y'.repeat(charactersMax)}end`, passage: 2 });
   t.match([long.isCut, textsOf(long)], [true, { length: 1, 0: /^y+end$/ }]);
   t.ok(textsOf(long)[0]!.length <= charactersMax);
 
   const many = new OutputPassages();
-  for (let i = 0; i <= passagesMax; i++) many.add({ value: `${i}`, attempt: 1, step: `${i}` });
+  for (let i = 0; i <= passagesMax; i++) many.add({ value: `${i}`, passage: i + 1 });
   t.same([many.isCut, many.passages.length, textsOf(many)[0]], [true, passagesMax, '1']);
 });

@@ -1,5 +1,5 @@
 import { deserialize, serialize } from 'node:v8';
-import { ErrorCode, type RunOutput, type TaskdClient } from '../../../src/client/client.js';
+import { ErrorCode, type RunDiscard, type RunOutput, type TaskdClient } from '../../../src/client/client.js';
 import { outputRunBytesMax, outputValueBytesMax } from '../../../src/model/run-output.js';
 import { type ProcessorContext, type StepInfo, Throttled } from '../../../src/worker/worker.js';
 import { onStage, range } from '../../roles/scheduler/policy-world.js';
@@ -11,11 +11,15 @@ async function outputOf(client: TaskdClient, id: string, after?: string): Promis
   return all;
 }
 
-/** `!` marks a restart. */
-const textOf = ({ value, step, isRestart }: RunOutput): string =>
-  `${isRestart ? '!' : ''}${step === undefined ? '' : `${step}:`}${value}`;
-
-const textsOf = async (client: TaskdClient, id: string): Promise<string[]> => (await outputOf(client, id)).map(textOf);
+/** `!` and a value stand for the discard of the passage that begins with that value. */
+async function textsOf(client: TaskdClient, id: string): Promise<string[]> {
+  const all: (RunOutput | RunDiscard)[] = [];
+  for await (const event of client.runs.watch(id)) if ('cursor' in event) all.push(event);
+  return all.map((event) => {
+    const { value, step } = (event.type === 'output' ? event : all[event.passage - 1]) as RunOutput;
+    return `${event.type === 'output' ? '' : '!'}${step === undefined ? '' : `${step}:`}${value}`;
+  });
+}
 
 const submit = async (client: TaskdClient, processor = 'p'): Promise<string> =>
   (await client.runs.submit('a', { processor, retry: { attemptsMax: 3, delaysMs: [1_000] } })).id;
@@ -89,7 +93,7 @@ t.test('a server that is killed again and again loses and repeats no value', (t)
   }),
 );
 
-t.test('a retry and a worker that stops restart the output, and the stale attempt adds nothing', (t) =>
+t.test('a retry and a worker that stops discard the output, and the stale attempt adds nothing', (t) =>
   onStage(async ({ client, worker, elapse }) => {
     let calls = 0;
     let late: Promise<void> | undefined;
@@ -110,7 +114,7 @@ t.test('a retry and a worker that stops restart the output, and the stale attemp
     await first.stop();
     await worker(processors);
     const output = await outputOf(client, id);
-    t.same(output.map(textOf), ['1a', '!2a', '!3a', '3b']);
+    t.same(await textsOf(client, id), ['1a', '!1a', '2a', '!2a', '3a', '3b']);
     t.same(
       output.map(({ attempt }) => attempt),
       [1, 2, 2, 2],
@@ -135,7 +139,7 @@ t.test("a drain doesn't wait for ever for output that can't be stored, and the r
   }),
 );
 
-t.test('a resumption repeats no output, and a step that is tried again restarts only its own', (t) =>
+t.test('a resumption repeats no output, and a step that is tried again discards only its own', (t) =>
   onStage(async ({ client, worker, elapse }) => {
     let tries = 0;
     await worker({
@@ -165,11 +169,46 @@ t.test('a resumption repeats no output, and a step that is tried again restarts 
         await step('last', () => elapse(1));
       },
     });
-    const two = ['two:1', 'two:more', '!two:2', 'two:more', '!two:3', 'two:more'];
+    const two = ['two:1', 'two:more', '!two:1', 'two:2', 'two:more', '!two:2', 'two:3', 'two:more'];
     t.same(await textsOf(client, await submit(client)), ['start', 'one:x', 'awake', ...two, 'end']);
     t.match(await client.runs.result(await submit(client, 'stored')), { value: 2 }, 'output precedes its step');
     tries = 0;
     t.same(await textsOf(client, await submit(client, 'beat')), ['once', 'awake']);
+  }),
+);
+
+t.test('a watcher keeps exactly the values of the code that counted, in their order', (t) =>
+  onStage(async ({ client, worker, elapse }) => {
+    const fail = (): never => {
+      throw new Error('no');
+    };
+    await worker({
+      async titled(_, { emit, step, attempt }) {
+        await emit('title');
+        await step('one', () => emit(1));
+        await emit('middle');
+        await step('two', () => emit(2).then(() => attempt === 1 && fail()));
+      },
+      async fallback(_, { emit, step }) {
+        await step('big', () => emit('half').then(fail)).catch(() => step('small', () => emit('whole')));
+      },
+      caught: (_, { emit, step }) => step('big', () => emit('half').then(fail)).catch(() => emit('sorry')),
+      quiet: (_, { emit, attempt }) => attempt === 1 && emit('half').then(fail),
+      async beside(_, { emit, step, attempt }) {
+        await Promise.all([step('save', () => elapse(500)), attempt === 1 && elapse(100).then(() => emit('beat'))]);
+        await emit('answer');
+        if (attempt === 1) fail();
+      },
+    });
+    const expected = {
+      titled: ['title', 'one:1', 'middle', 'two:2', '!middle', '!two:2', 'middle', 'two:2'],
+      fallback: ['big:half', '!big:half', 'small:whole'],
+      caught: ['big:half', 'sorry', '!big:half'],
+      quiet: ['half', '!half'],
+      beside: ['beat', 'answer', '!beat', 'answer'],
+    };
+    for (const [name, texts] of Object.entries(expected))
+      t.same(await textsOf(client, await submit(client, name)), texts, name);
   }),
 );
 

@@ -32,7 +32,7 @@ export function countsOf(notes: Notes): Record<string, number> {
     'stored throttles': notes.of('throttle stored').length,
     'batches of several': notes.of('batch').filter(({ runs }) => runs.length > 1).length,
     'values of output': notes.of('output').length,
-    'restarts of output': notes.of('output').filter(({ isRestart }) => isRestart).length,
+    'discards of output': notes.of('output').filter(({ value }) => value === undefined).length,
     'interrupted runs': ends.filter(({ interruptions }) => interruptions > 0).length,
   };
 }

@@ -237,7 +237,7 @@ export class Load {
       try {
         for await (const event of this.#client.runs.watch(run, { signal: reload.signal, ...(after && { after }) })) {
           if (event.type === 'end') return;
-          if (event.type !== 'output') continue;
+          if (!('cursor' in event)) continue;
           this.#state.cursors.set(run, event.cursor);
           this.#witness.note({ type: 'output', run, ...outputOf(event) });
           if (this.#pick(6, true)) break;
@@ -252,7 +252,7 @@ export class Load {
   async #readWhole(run: string): Promise<void> {
     this.#state.awaited = `the output of run ${run}`;
     const outputs: Output[] = [];
-    for await (const event of this.#client.runs.watch(run)) if (event.type === 'output') outputs.push(outputOf(event));
+    for await (const event of this.#client.runs.watch(run)) if ('cursor' in event) outputs.push(outputOf(event));
     this.#witness.note({ type: 'whole output', run, outputs });
   }
 
@@ -294,6 +294,6 @@ function expectOutage(error: unknown): undefined {
   return expectPassing(error);
 }
 
-function outputOf({ value, cursor, step, isRestart }: Omit<Output, 'value'> & { readonly value: unknown }): Output {
-  return { value: value as Word, cursor, step, isRestart };
+function outputOf({ value, cursor, step, passage }: Omit<Output, 'value'> & { readonly value?: unknown }): Output {
+  return { value: value as Word | undefined, cursor, step, passage };
 }

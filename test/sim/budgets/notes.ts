@@ -3,10 +3,11 @@ import { parseRunId } from '../../../src/model/run-id.js';
 import type { Task, Word } from './tasks.js';
 
 export interface Output {
-  readonly value: Word;
+  /** Absent in a discard. */
+  readonly value?: Word | undefined;
   readonly cursor: string;
   readonly step?: string | undefined;
-  readonly isRestart?: boolean | undefined;
+  readonly passage: number;
 }
 
 interface OfLease {

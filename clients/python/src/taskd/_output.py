@@ -53,8 +53,6 @@ class Output:
         self._changing, self._sending = threading.Lock(), asyncio.Lock()
         self._unstored: deque[tuple[Json, int]] = deque()
         self._added = self._stored = self._unstored_bytes = self._room_bytes = 0
-        self._tries: dict[str, Try] = {}
-        """The latest try of each step that has emitted."""
         self.is_new = False
         """The code has got an outcome that it lacked at its last suspension, so no later value is a repeat."""
         self._sender: concurrent.futures.Future[None] | None = None
@@ -114,8 +112,7 @@ class Output:
     def _append(self, one: Emitted) -> None:
         fields: Json = {"value": one.value}
         if step := one.step:
-            fields |= {"step": step.name, "isFirst": self._tries.get(step.name) is not step}
-            self._tries[step.name] = step
+            fields["step"] = step.name
         elif self.is_new:
             fields["isNew"] = True
         self._unstored.append((fields, one.size))

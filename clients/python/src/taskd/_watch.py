@@ -23,7 +23,7 @@ _POLL_MS = 500
 class RunEvent:
     """What `Client.watch` yields. `text` and `time` belong to "log" and "progress", and `value` to "output"."""
 
-    type: Literal["state", "log", "progress", "output", "end"]
+    type: Literal["state", "log", "progress", "output", "discard", "end"]
     run: Run
     """The run, as it was last read."""
     text: str = ""
@@ -35,8 +35,8 @@ class RunEvent:
     """Pass it as `after` to go on with the next value."""
     step: str | None = None
     """The step that has emitted the value."""
-    is_restart: bool = False
-    """The code runs again after it had emitted. Drop the earlier values that have the same `step`."""
+    passage: int | None = None
+    """At a "discard", drop the values that have the same `passage`."""
 
 
 class _Output:
@@ -84,8 +84,8 @@ class _Output:
         values, self._read = self._read, []
         for each in values:
             self._cursor, self._is_expected = each["cursor"], True
-            same: Json = {name: each.get(name) for name in ("attempt", "value", "cursor", "step")}
-            yield RunEvent("output", run, **same, is_restart=each.get("isRestart", False))
+            same: Json = {name: each.get(name) for name in ("attempt", "value", "cursor", "step", "passage")}
+            yield RunEvent(each["type"], run, **same)
 
 
 def watch(run_id: str, cursor: str | None) -> Generator[Request | RunEvent, Any, None]:

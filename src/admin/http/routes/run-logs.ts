@@ -18,17 +18,16 @@ const line = namedObject('LogLine', {
 });
 
 const output = namedObject('RunOutput', {
-  value: z.unknown().describe('What the processor has emitted, in the form of a result'),
+  type: namedEnum('OutputType', ['output', 'discard']).describe(
+    '"discard": drop the values that have this passage. It has no value, attempt or step',
+  ),
+  value: z.unknown().optional().describe('What the processor has emitted, in the form of a result'),
   cursor: z.string().describe('Value of "after" to go on with the next value'),
-  attempt: z.int().min(1),
+  passage: z.int().min(1).describe('The same for the values that a discard would drop together'),
+  attempt: z.int().min(1).optional(),
   step: z.string().optional().describe('The step whose function has emitted the value'),
-  isRestart: z
-    .boolean()
-    .optional()
-    .describe('The code of this value runs again: drop the earlier values with the same step, or likewise without one'),
-  type: z.literal('output'),
 });
-const after = z.string().optional().describe('The cursor of the last output that you have');
+const after = z.string().optional().describe('The cursor of the last output or discard that you have');
 
 /** Gives expired output the status 410. */
 function problemOfOutput(error: unknown): never {
@@ -78,12 +77,12 @@ export const runLogRoutes: readonly Route[] = [
     path: '/runs/{id}/watch',
     id: 'watchRun',
     summary:
-      "Stream a run's states, progress, log lines and output as server-sent events. The last event is named end. The id of an output is its cursor, and the header Last-Event-ID replaces after.",
+      "Stream a run's states, progress, log lines and output as server-sent events. The last event is named end. The id of an output or a discard is its cursor, and the header Last-Event-ID replaces after.",
     query: z.strictObject({ after }),
     status: 200,
     event: namedObject('RunEvent', {
       ...output.partial().shape,
-      type: namedEnum('RunEventType', ['state', 'end', 'progress', 'log', 'output']),
+      type: namedEnum('RunEventType', ['state', 'end', 'progress', 'log', 'output', 'discard']),
       run: run.optional().describe('For "state" and "end". "progress" and "log" have the fields of a log line'),
       isResumed: z.boolean().optional().describe('For "state": the run is RUNNING again after a wait of its attempt'),
       ...line.partial().shape,
@@ -95,7 +94,7 @@ export const runLogRoutes: readonly Route[] = [
         const events = client.runs.watchEncoded(path['id']!, { after: lastEventId ?? query.after, signal: gone });
         try {
           for await (const event of events) {
-            yield { name: event.type, data: runEventJson(event), ...(event.type === 'output' && { id: event.cursor }) };
+            yield { name: event.type, data: runEventJson(event), ...('cursor' in event && { id: event.cursor }) };
           }
         } catch (error) {
           problemOfOutput(error);

@@ -10,7 +10,6 @@ const valuesMax = 1_000;
 const emitted = namedObject('EmittedValue', {
   value: z.unknown().describe('Any JSON value, limited to 64 KiB'),
   step: z.string().min(1).max(stepNameLengthMax).optional().describe('The step that has emitted the value'),
-  isFirst: z.boolean().optional().describe('With "step": this is the first value of this try of the step'),
   isNew: z
     .boolean()
     .optional()

@@ -66,6 +66,7 @@ Examples:
         for await (const event of untilStopped(client.runs.watchEncoded(id, { after, signal }), signal)) {
           if (output.isJson) output.jsonLine(runEventJson(event));
           else if (event.type === 'output') output.text(outputText(event));
+          else if (event.type === 'discard') output.text(`output ${event.passage} is discarded`);
           else output.text('run' in event ? stateText(event.run, 'isResumed' in event) : logLineText(event));
           if (event.type === 'end' && event.run.state !== 'SUCCEEDED') return ExitCode.RUN_FAILED;
         }
@@ -91,9 +92,9 @@ function stateText({ state, attempt, workerId, waitsFor, error, endedMs, result 
   return outcome === '' ? state : `${state}: ${cut(outcome.slice(0, 1_000), 200)}`;
 }
 
-function outputText({ attempt, step, isRestart, value }: RunOutput<Uint8Array>): string {
+function outputText({ attempt, step, passage, value }: RunOutput<Uint8Array>): string {
   const origin = step === undefined ? '' : ` of step ${jsonText(step)}`;
-  return `#${attempt} output${origin}${isRestart ? ', restarted' : ''}: ${jsonText(payloadValue(value))}`;
+  return `#${attempt} output ${passage}${origin}: ${jsonText(payloadValue(value))}`;
 }
 
 function logLineText({ timeMs, attempt, source, text, progress }: RunLogLine): string {

@@ -15,6 +15,8 @@ export class OutputPage {
   index: number;
   /** The lease of the next value. A page has values of one lease, because the next lease may begin much later. */
   readonly #lease: OutputLease;
+  /** The index of the first value of `#lease`. */
+  readonly #leaseIndex: number;
   readonly #beginsLease: boolean;
   #bytes = 0;
 
@@ -22,9 +24,13 @@ export class OutputPage {
   constructor(leases: readonly OutputLease[], index: number, offset: number) {
     const at = leases.findIndex(({ end }) => end > index);
     this.#lease = leases[at]!;
-    this.#beginsLease = index === (leases[at - 1]?.end ?? 0);
+    this.#leaseIndex = leases[at - 1]?.end ?? 0;
+    this.#beginsLease = index === this.#leaseIndex;
     this.index = index;
     this.offset = this.#beginsLease ? this.#lease.offset : Math.max(offset, this.#lease.offset);
+    if (this.#lease.discards === 0) return;
+    this.values.push({ isDiscard: true, passage: this.#lease.discards });
+    this.index++;
   }
 
   get isFull(): boolean {
@@ -36,9 +42,11 @@ export class OutputPage {
     const { attempt, output } = taskd.RunLogPart.decode(bytes);
     if (output?.token !== this.#lease.token) return true;
     const { index, values } = output as taskd.OutputPart;
+    // A discard has taken the index of this part, so its values were stored again.
+    if (index < this.#leaseIndex) return true;
     if (index > this.index) return false;
-    for (const { value = null, step, isRestart } of values.slice(this.index - index, this.#lease.end - index)) {
-      const found = { value, step: step || null, isRestart: isRestart || null, attempt, offset };
+    for (const { value = null, step, passage = null } of values.slice(this.index - index, this.#lease.end - index)) {
+      const found = { value, step: step || null, passage, attempt, offset };
       this.values.push(found);
       this.#bytes += outputBytes(found);
       this.index++;

@@ -65,6 +65,8 @@ class MemoryRun:
         tries = self._steps.pop(name, {}).get("tries", 0) + 1
         step = {**body, "name": name, "kind": _KINDS[operation], "state": "waiting", "value": body.get("result")}
         self._steps[name] = step
+        if "error" in body:
+            self.output = [each for each in self.output if each.get("step") != name]
         if "retryAfterMs" in body:
             step.update(tries=tries, isDue=False)
             self._waits[name] = self._now_ms + body["retryAfterMs"], {"isDue": True}
@@ -103,8 +105,6 @@ class MemoryRun:
         self._steps[name] = step | (change or self._call(step["run"])) | {"isSeen": False}
 
     def _emit(self, emitted: Json) -> None:
-        if emitted.get("isFirst"):
-            self.output = [each for each in self.output if each.get("step") != emitted["step"]]
         if "step" in emitted or not self._repeats:
             self.output.append(emitted)
         else:

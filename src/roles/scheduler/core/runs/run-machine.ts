@@ -137,6 +137,7 @@ export class RunMachine {
     if (runs.worker.get(row) !== 0) workers.release(runs.worker.get(row));
     runs.worker.set(row, worker);
     runs.lease.set(row, offset);
+    this.#state.outputs.leased(row);
     runs.started.set(row, appendMs);
     if (fields.guarded) runs.setFlag(row, Flag.UNBEGUN);
     if (runs.hasTrait(row, Trait.COMPENSATES)) this.#state.compensations.leased(row, appendMs);
@@ -479,7 +480,7 @@ export class RunMachine {
     }
     journal.isResumed = true;
     this.steps.attemptRests(row);
-    this.#state.outputs.suspended(row);
+    if (!journal.isWoken) this.#state.outputs.suspended(row);
     this.#endLease(row);
     runs.clearFlag(row, Flag.TIMED_OUT);
     if (mustWait) {
@@ -561,6 +562,7 @@ export class RunMachine {
     const { runs, queues } = this.#state;
     runs.attempts.set(row, runs.attempts.get(row) + 1);
     queues.of(row).app.succeededTotal++;
+    this.#state.outputs.succeeded(row);
     this.end(row, RunState.SUCCEEDED, offset, appendMs);
   }
 

@@ -39,6 +39,7 @@ export class StepMachine {
     runs.stops.set(row, 0);
     if (step.closes == null) noteTry(journal, step, offset);
     if (step.afterEntries != null) (journal.places ??= new Map()).set(offset, step.afterEntries);
+    this.#state.outputs.stepStored(row, step);
     this.add(row, { at: offset, closes: step.closes ?? -1, appendMs });
     if (opensWait(step.kind)) this.#open(row, journal, waitOf(step, offset, appendMs), appendMs);
     return true;

@@ -17,7 +17,6 @@ class EmittingShard extends TwinShard {
     const values = texts.map((text) => ({
       value: Buffer.from(text),
       step: text.split(':', 2)[1] ?? '',
-      isFirst: true,
     }));
     const lease = taskd.LeaseOutput.create({ run, token, from, values });
     const restored = new ShardCore(this.nowMs, { planner: everyPlanner });
@@ -31,13 +30,13 @@ class EmittingShard extends TwinShard {
     };
   }
 
-  /** `!` marks a restart. */
+  /** A discard is `!` and its passage. */
   output(run: number): string[] {
     const leases = this.core.views.run(run)!.outputLeases ?? [];
     return leases.flatMap((_, i) => {
       const page = new OutputPage(leases, leases[i - 1]?.end ?? 0, 0);
       for (let at = page.offset; !page.isFull; at++) page.add(this.parts[at]!, at);
-      return page.values.map(({ value, isRestart }) => `${isRestart ? '!' : ''}${Buffer.from(value!)}`);
+      return page.values.map(({ value, isDiscard, passage }) => (isDiscard ? `!${passage}` : `${Buffer.from(value!)}`));
     });
   }
 }
@@ -66,10 +65,10 @@ t.test('a lease that ends between the stages of a store adds nothing', async (t)
   const late = shard.begin(lease, 2, 'late');
   shard.end(lease, Outcome.OUTCOME_SUCCEEDED);
   late();
-  t.same(shard.output(lease.run), ['a', 'x:step', '!b', '!y:step']);
+  t.same(shard.output(lease.run), ['a', 'x:step', '!1', '!2', 'b', 'y:step', '!6']);
 });
 
-t.test('values from outside steps are skipped after a suspension, and restart if more were added since', async (t) => {
+t.test('values from outside steps are skipped after a suspension, and later ones are discarded', async (t) => {
   const shard = new EmittingShard();
   let lease = shard.start();
   shard.begin(lease, 0, 'a')();
@@ -79,5 +78,16 @@ t.test('values from outside steps are skipped after a suspension, and restart if
   shard.begin(lease, 0, 'a', 'b')();
   shard.end(lease, Outcome.OUTCOME_ABANDONED, { workerStops: true });
   shard.begin(shard.dispatch(), 0, 'a', 'c')();
-  t.same(shard.output(lease.run), ['a', 'b', '!a', 'c']);
+  t.same(shard.output(lease.run), ['a', 'b', '!2', 'c']);
+});
+
+t.test('a discard between the stages of a store makes the worker send those values again', async (t) => {
+  const shard = new EmittingShard();
+  const lease = shard.start();
+  shard.begin(lease, 0, 'x:fails', 'a:other')();
+  const finish = shard.begin(lease, 2, 'b:other', 'c:other');
+  shard.step(lease, 'fails', { kind: taskd.StepKind.STEP_KIND_FAILURE });
+  t.match(finish(), { taken: 2 });
+  shard.begin(lease, 2, 'b:other', 'c:other')();
+  t.same(shard.output(lease.run), ['x:fails', 'a:other', '!1', 'b:other', 'c:other']);
 });
