@@ -114,7 +114,11 @@ export const throttleMutants: MutantList = {
     { name: 'prefetched runs are taken back', edits: [[throttles, 'observer.throttled(throttle);', ';']] },
     {
       name: 'the worker that threw starts none',
-      edits: [['worker/lease-driver.js', 'if (!throttles.add(attempt, budget))', 'if (true)']],
+      edits: [['worker/lease-driver.js', 'mayGoOn && this.#throttles.covers(each)', 'false']],
+    },
+    {
+      name: 'a throttle does not wait for the step beside it',
+      edits: [[throttles, 'return isLeased && this.reported(', 'return false && this.reported(']],
     },
     {
       name: 'all shards of a split app are held',

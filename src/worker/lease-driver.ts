@@ -118,8 +118,7 @@ export class LeaseDriver {
   readonly #steps: SessionSteps;
   readonly #output: SessionOutput;
   readonly #pace = new StartPace();
-  /** Only that of the home shard's driver is used. */
-  readonly #throttles = new OwnThrottles();
+  readonly #throttles: OwnThrottles;
   /** Undefined if the worker has no batch processor. */
   readonly #batching: Batching | undefined;
   #isClosed = false;
@@ -144,11 +143,12 @@ export class LeaseDriver {
     const checkWaits = (): void => this.waits.check();
     this.logs = new RunLogs(runtime.clock, () => this.session.logTarget, checkWaits);
     this.core = new LeaseCore(this.#slots, runtime.clock.monotonicMs());
+    this.#throttles = new OwnThrottles(runtime.clock, this.core, (thrower) => this.#holdOthers(thrower));
     this.#fallback = new LogFallback(link, this.core, events, options, checkWaits);
     const artifacts = new AttemptArtifacts(runtime, link.payloads, checkWaits);
     const signals = (): OwnerSession['signals'] => this.session.signals;
     this.#runner = new AttemptRunner(runtime, this.core, events, artifacts, options, signals, (attempt) => {
-      if (attempt.report!.throttle != null) this.#throttled(attempt, attempt.report!.throttle);
+      this.#throttles.reported(attempt);
       this.logs.noteFailure(attempt, options.workerId);
       this.logs.ended(attempt);
       this.#steps.ended(attempt);
@@ -160,7 +160,10 @@ export class LeaseDriver {
     this.#steps = new SessionSteps(runtime, this.core, () => this.session, link.payloads, options.codec, {
       needsSlot: ({ ownSlots }) => worker.state !== 'working' || this.#slots.isFull || ownSlots?.isFull === true,
       awaitsInStep: (attempt, calls) => callers.awaits(attempt, calls),
-      throttled: (attempt, budget) => this.#throttled(attempt, budget),
+      throttle: (attempt, budget, delayMs) => {
+        this.wake();
+        return this.#throttles.thrown(attempt, budget, delayMs);
+      },
       suspended: (attempt, known, isReady) => this.#runner.suspend(attempt, known, isReady),
       leaseLost: (attempt) => this.#runner.stop(attempt, 'lease-lost'),
     });
@@ -385,7 +388,7 @@ export class LeaseDriver {
       attempt.outputHost = this.#output;
       attempt.app = this.#options.app ?? '';
       this.#ownerLimitsPrefetch = dispatch.number !== 0;
-      this.#shards.home.#throttles.check(attempt);
+      for (const driver of this.#shards.all) if (driver.#throttles.covers(attempt)) void attempt.holdSteps();
       const terms = this.#batching?.termsOf(dispatch, now, this.session.skipsTime);
       if (dispatch.adopted != null) this.#adopt(attempt, dispatch.adopted as taskd.AdoptedLease, now);
       else if (this.core.dispatched(attempt, dispatch.epoch, now, terms) === 'return') this.#returnLease(attempt);
@@ -414,11 +417,13 @@ export class LeaseDriver {
     this.wake();
   }
 
-  #throttled(attempt: Attempt, budget: string): void {
-    const throttles = this.#shards.home.#throttles;
-    if (!throttles.add(attempt, budget)) return;
-    for (const { core } of this.#shards.all)
-      for (const each of core.held()) if (each !== attempt) throttles.check(each);
+  #holdOthers(thrower: Attempt): void {
+    for (const { core } of this.#shards.all) {
+      for (const each of core.held()) {
+        const mayGoOn = each !== thrower && !each.isHeld && each.report === undefined;
+        if (mayGoOn && this.#throttles.covers(each)) void each.holdSteps();
+      }
+    }
   }
 
   #adopt(attempt: Attempt, lease: taskd.AdoptedLease, now: number): void {
@@ -558,6 +563,7 @@ export class LeaseDriver {
       connection.send(beginLeases, this.adopter ? { ...leases, notes: beginning.map(({ note }) => note!) } : leases);
     }
     this.logs.flushEnded();
+    this.#throttles.flush(connection, shard);
     for (;;) {
       const taken = this.core.takeReports(reportsCountMax);
       if (taken.length === 0) return;

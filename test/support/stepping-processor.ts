@@ -22,6 +22,10 @@ export async function stepping({ way, servers }: Order, context: ProcessorContex
     if (++asks === 1) throw new Throttled(1);
     return step('ask', () => (asks === 2 ? Promise.reject(new Throttled(1)) : asks)).catch(() => 'caught');
   }
+  if (way === 'throttled for long') {
+    const hang = step('hang', ({ signal }) => new Promise((end) => signal.addEventListener('abort', () => end(1))));
+    return Promise.all([hang, step('ask', () => Promise.reject(new Throttled(3_600_000, 'model')))]);
+  }
   if (way === 'busy') {
     // The first execution's work outlasts its suspension.
     const work = new Promise((done) => (hasWorked ? done(1) : defer(() => done((hasWorked = true)))));

@@ -46,6 +46,11 @@ for (const runIn of ['thread', 'process'] as const) {
     const throttled = await submit('throttled');
     t.match(await runs.result(throttled), { attempt: 1, value: 3 });
     t.match(await runs.timeline(throttled), { throttles: { count: 2 } });
+    await client.budgets.put('shop', 'model', { concurrency: 1 });
+    const hanging = await submit('throttled for long');
+    while ((await client.apps.stats('shop')).throttles?.[0]?.name !== 'model');
+    t.match(await runs.get(hanging), { state: 'RUNNING' }, 'the throttle does not wait for the other step');
+    await runs.cancel(hanging);
     t.match(await runs.result(await submit('busy')), { attempt: 1, value: 1 });
 
     const failure = new Promise((resolve) => worker.on('failed', (_, error) => resolve(error)));

@@ -82,26 +82,74 @@ t.test('no worker starts a prefetched run, and none reconnects', (t) =>
   }),
 );
 
-for (const place of ['processor', 'step', 'flow']) {
-  t.test(`the worker holds runs back while a throttled ${place} cleans up`, (t) =>
-    onStage(async ({ client: { runs }, worker, elapse, now }) => {
-      const refuse = once(new Throttled(3_000));
-      const ask = async (isRefused: boolean, { defer, step }: ProcessorContext): Promise<number> => {
-        if (!isRefused) return now();
-        defer(() => elapse(200));
-        if (place === 'flow') await step('prepare', () => {});
-        return place === 'step' ? step('ask', refuse) : refuse();
+type Refuse = (budget: string, ms?: number) => void;
+/** Processors that throttle the budget `a` at once, but whose reports come late, or lack that throttle. */
+const lateReports: Record<string, (context: ProcessorContext, refuse: Refuse, slow: () => Promise<void>) => unknown> = {
+  'a deferred function': ({ defer }, refuse, slow) => {
+    defer(slow);
+    refuse('a');
+  },
+  'a deferred function after a step': ({ defer, step }, refuse, slow) => {
+    defer(slow);
+    return step('ask', () => refuse('a'));
+  },
+  'a slow step beside the step': ({ step }, refuse, slow) =>
+    Promise.all([step('slow', slow), step('ask', () => refuse('a'))]),
+  'a slow step beside the processor': async ({ step }, refuse, slow) => {
+    await new Promise<void>(
+      (begun) => void step('slow', () => Promise.all([begun(), slow()]).then(() => {})).then(begun),
+    );
+    refuse('a');
+  },
+  'a step that hangs': ({ step, attempt }, refuse) =>
+    attempt > 1 || Promise.all([step('hang', () => new Promise(() => {})), step('ask', () => refuse('a'))]),
+  'a longer throttle of another budget': ({ step }, refuse) =>
+    Promise.all([step('ask', () => refuse('a')), step('other', () => refuse('b', 9_000))]),
+};
+
+for (const [cause, flow] of Object.entries(lateReports)) {
+  t.test(`a throttle holds at once, on all workers, in spite of ${cause}`, (t) =>
+    onStage(async ({ client: { runs, budgets }, worker, elapse, now }) => {
+      const thrownMs = new Map<string, number>();
+      const refuse: Refuse = (budget, ms = 3_000) => {
+        if (thrownMs.has(budget)) return;
+        thrownMs.set(budget, now());
+        throw new Throttled(ms, budget);
       };
-      await worker({ ask });
-      const beganMs = now();
-      const refused = await runs.submit('a', { processor: 'ask', arguments: true });
-      await elapse(100);
-      const { id } = await runs.submit('a', { processor: 'ask', arguments: false });
-      t.ok(((await runs.result(id)).value as number) >= beganMs + 3_000);
-      t.match(await runs.result(refused.id), { state: 'SUCCEEDED', attempt: 1 });
+      const ask = (_: unknown, context: ProcessorContext) => flow(context, refuse, () => elapse(4_000));
+      await worker({ ask, here: now }, { workerId: 'one' });
+      await worker({ there: now }, { workerId: 'two' });
+      for (const name of ['a', 'b']) await budgets.put('a', name, { concurrency: 9 });
+      const refused = await runs.submit('a', { processor: 'ask', timeoutMs: 5_000 });
+      await elapse(200);
+      const others = await Promise.all(
+        ['here', 'there'].map((processor) => runs.submit('a', { processor, uses: { a: 1 } })),
+      );
+      for (const { id } of others) {
+        const waitedMs = ((await runs.result(id)).value as number) - thrownMs.get('a')!;
+        t.ok(waitedMs >= 3_000 && waitedMs < 3_300, `a run has waited for ${waitedMs} ms`);
+      }
+      t.match(await runs.result(refused.id), { state: 'SUCCEEDED', attempt: cause.endsWith('hangs') ? 2 : 1 });
+      if (cause.includes('deferred')) t.ok(now() - thrownMs.get('a')! < 8_500, 'the report does not throttle anew');
     }),
   );
 }
+
+t.test('a throttle that was thrown in an outage is stored while its attempt goes on', (t) =>
+  onStage(async ({ client: { runs, apps }, worker, elapse, outage }) => {
+    const refuse = once(new Throttled(60_000));
+    const ask = (_: unknown, { step }: ProcessorContext) =>
+      Promise.all([step('slow', () => elapse(20_000)), step('ask', () => elapse(500).then(refuse))]);
+    await worker({ ask });
+    const { id } = await runs.submit('a', { processor: 'ask' });
+    await elapse(100);
+    await outage(2_000);
+    await elapse(10_000);
+    t.match(await runs.get(id), { state: 'RUNNING' });
+    t.match(await apps.stats('a'), { throttles: [{ scope: 'processor', name: 'ask' }] });
+    await elapse(10_000);
+  }),
+);
 
 t.test('a step waits for the steps beside it, is not caught, and keeps its key and its only try', (t) =>
   onStage(async ({ client: { runs, budgets }, worker, elapse, now }) => {

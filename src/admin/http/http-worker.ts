@@ -283,6 +283,16 @@ export class HttpWorker {
     return roomBytes;
   }
 
+  /** Begins the throttle of `report` while the run goes on. Resolves when it is in force. */
+  async throttle(token: number, { throttle, retryAfterMs }: Report): Promise<void> {
+    const { journalLink } = AttemptContext.attemptOf(this.#requireRun(token).context);
+    const text = `the throttle is not on disk after ${storeMsMax} ms: send it again`;
+    const late = (): Error => new TaskdError(ErrorCode.OUTCOME_UNKNOWN, text);
+    const refusal = await failAfter(clock, storeMsMax, journalLink.throttle!(throttle!, retryAfterMs!), late);
+    if (refusal === undefined) return;
+    throw new TaskdError(refusal.code === ErrorCode.CONFLICT ? ErrorCode.NOT_FOUND : refusal.code, refusal.message);
+  }
+
   /** Calls `work` with the execution of a run. Rejects with OUTCOME_UNKNOWN if it takes longer than `storeMsMax`. */
   async withSteps<T>(token: number, work: (execution: HttpExecution) => Promise<T>): Promise<T> {
     const { execution, context, batch } = this.#requireRun(token);

@@ -28,7 +28,7 @@ import type { StepTry } from '../steps/output-origin.js';
 import type { Steps } from '../steps/step-context.js';
 import type { AttemptLog, LogLine } from './attempt-log.js';
 import { Deferred, isInDeferredFunction } from './deferred.js';
-import { failureReport, type Report } from './report.js';
+import { EarlyThrottle, failureReport, type Report } from './report.js';
 import { AttemptStopped, type StopCause } from './run-error.js';
 import { messagingAttributes } from './span-attributes.js';
 
@@ -362,7 +362,6 @@ export class Attempt extends HeldLease {
    */
   cleanUp(): Promise<void> | undefined {
     this.#hasEnded = true;
-    if (this.throttle !== undefined) this.#holdOthers(this.throttle);
     const cleaned = this.#deferred?.run();
     return this.#outputLink === undefined ? cleaned : this.#storeOutput(cleaned);
   }
@@ -439,19 +438,18 @@ export class Attempt extends HeldLease {
     const execution = this.#execution;
     if (execution?.isSuspended) return this.endedLate(thrown);
     this.#writeRepeated();
-    if (execution === undefined) return this.#cleanUpAfter(thrown);
-    return execution.threw(thrown).then((failure) => this.#cleanUpAfter(failure.error) ?? failure);
+    if (execution !== undefined) return execution.threw(thrown).finally(() => this.cleanUp());
+    const mustCleanUp = this.#deferred !== undefined || this.hasOutput;
+    const error = (mustCleanUp && this.beginThrottle(thrown)) || thrown;
+    return this.cleanUp()?.then(() => ({ error }));
   }
 
-  #cleanUpAfter(error: unknown): Promise<NonNullable<Failure>> | undefined {
-    const cleaned = this.cleanUp();
-    if (cleaned !== undefined) this.#holdOthers(failureReport(error));
-    return cleaned?.then(() => ({ error }));
-  }
-
-  /** Cleaning up delays the report. If that has a throttle, the worker must not start its runs meanwhile. */
-  #holdOthers({ throttle }: Report): void {
-    if (throttle != null && this.report === undefined) this.stepHost?.throttled?.(this, throttle);
+  /** Holds other runs back at once, because the report may be late. Returns undefined unless `thrown` is a `Throttled`. */
+  beginThrottle(thrown: unknown): EarlyThrottle | undefined {
+    const report = failureReport(thrown);
+    if (report.throttle == null) return undefined;
+    void this.journalLink.throttle?.(report.throttle, report.retryAfterMs!);
+    return new EarlyThrottle(report, thrown, this.stepHost!.clock);
   }
 
   /** True if the processor has accessed its signal or used steps, so that it may react to an abort. */

@@ -4,6 +4,7 @@ import { describeThrown, isRetryError, retryErrorKey, throttledIn } from '../../
 import { aheadMsMax, retryDelayMsMax } from '../../model/job-definition.js';
 import { encodePayload, type PayloadCodec, resultsName } from '../../model/payload.js';
 import { taskd } from '../../net/wire/generated/messages.js';
+import type { Clock } from '../../runtime/clock.js';
 import { type ErrorCopy, errorFromCopy, errorOf, namedCopy } from './error-copy.js';
 import { errorTextMax, NonRetryable, type StopCause, type Throttle, type Throttled } from './run-error.js';
 
@@ -102,6 +103,26 @@ export class JudgedFailure extends ReportedFailure {
 
   override get original(): Error {
     return this.#error;
+  }
+}
+
+/** A throttle that has begun before its report. The report has only the time that is left of it. */
+export class EarlyThrottle extends JudgedFailure {
+  /** On the monotonic clock. */
+  readonly untilMs: number;
+  /** Set if a step was throttled. */
+  knownEntries: number | undefined;
+  readonly #clock: Clock;
+
+  constructor(report: Report, thrown: unknown, clock: Clock) {
+    super(report, originalOf(thrown));
+    this.untilMs = clock.monotonicMs() + report.retryAfterMs!;
+    this.#clock = clock;
+  }
+
+  override get report(): Report {
+    const retryAfterMs = Math.max(1, Math.ceil(this.untilMs - this.#clock.monotonicMs()));
+    return { ...super.report, retryAfterMs, ...(this.knownEntries && { knownEntries: this.knownEntries }) };
   }
 }
 

@@ -2,13 +2,14 @@
  * Connects an execution in a processor's thread or process to its run's journal. The execution lives in the host, and
  * only the calls of its `JournalLink` go to the worker.
  */
-import type { JournalLink, JournalPage, RemoteSteps, Step, StoreAnswer } from '../steps/journal-link.js';
+import type { JournalLink, JournalPage, Refusal, RemoteSteps, Step, StoreAnswer } from '../steps/journal-link.js';
 
 type Request =
   | { readonly method: 'permit' }
   | { readonly method: 'held' }
   | { readonly method: 'executes'; readonly isExecuting: boolean }
   | { readonly method: 'awaitsInStep'; readonly callIds: readonly number[] }
+  | { readonly method: 'throttle'; readonly budget: string; readonly delayMs: number }
   | { readonly method: 'store'; readonly steps: readonly Step[] }
   | { readonly method: 'read'; readonly from: number }
   | { readonly method: 'linger'; readonly limitMs: number; readonly mayBeAtWork: boolean };
@@ -65,6 +66,10 @@ export class RemoteJournal implements JournalLink {
 
   awaitsInStep(callIds: readonly number[]): Promise<void> {
     return this.#call({ method: 'awaitsInStep', callIds });
+  }
+
+  throttle(budget: string, delayMs: number): Promise<Refusal | undefined> {
+    return this.#call({ method: 'throttle', budget, delayMs });
   }
 
   executes(isExecuting: boolean): void {
@@ -146,6 +151,8 @@ export class HostSteps implements RemoteSteps {
         return undefined;
       case 'awaitsInStep':
         return link.awaitsInStep?.(request.callIds);
+      case 'throttle':
+        return link.throttle?.(request.budget, request.delayMs);
       case 'store':
         return link.store(request.steps);
       case 'read':

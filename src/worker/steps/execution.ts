@@ -18,7 +18,7 @@ import type { Clock, Timer } from '../../runtime/clock.js';
 import { asEmittingCode, followEmittingCode } from '../../runtime/node/emitting-code.js';
 import { Span } from '../../runtime/node/tracing.js';
 import { neverUnhandled } from '../../runtime/node/unhandled.js';
-import { failureReport, JudgedFailure, type Report } from '../attempts/report.js';
+import { type EarlyThrottle, failureReport, type Report } from '../attempts/report.js';
 import { AttemptStopped, NonRetryable } from '../attempts/run-error.js';
 import { ExecutionCore, type Hand, type Slot, type SlotKind } from './execution-core.js';
 import type { JournalLink, JournalStart, Refusal, Step, StoreAnswer } from './journal-link.js';
@@ -81,6 +81,7 @@ interface Owner extends TracedRun {
   readonly deadline: number | undefined;
   throttle?: Report | undefined;
   readonly outsideCode?: object;
+  beginThrottle(thrown: unknown): EarlyThrottle | undefined;
   warn(text: string): void;
   emit(value: unknown, from: StepTry): Promise<void>;
   /** The processor is about to get an outcome. */
@@ -136,8 +137,9 @@ export class Execution {
   /** The calls that the link was last told of, as text. */
   #callsInSteps = '';
   #hasWarned = false;
-  /** Of the throttles that steps have thrown, the one that lasts longest. `untilMs` is on the monotonic clock. */
-  #throttle: { readonly thrown: unknown; readonly report: Report; readonly untilMs: number } | undefined;
+  /** Of the throttles that the steps and the processor have thrown, the one that lasts longest. */
+  #throttle: EarlyThrottle | undefined;
+  #hasThrottledStep = false;
 
   /** `attempt` is what `callingHandler` returns in the functions of steps. */
   constructor(attempt: Owner, link: JournalLink, start: JournalStart, clock: Clock, codec: PayloadCodec | undefined) {
@@ -266,6 +268,7 @@ export class Execution {
 
   /** The processor has thrown. Resolves with the error to report, once the executing steps have ended and are stored. */
   async threw(thrown: unknown): Promise<{ readonly error: unknown }> {
+    this.#throttled(thrown);
     this.#state = 'failing';
     this.#stopLingering();
     const timer = this.#clock.timer(strandedMs, () => {
@@ -283,11 +286,9 @@ export class Execution {
     return { error: this.#verdict.judged(this.#broken ?? thrown) };
   }
 
-  /** The time that other steps have taken since the throttle is deducted from it. */
-  #throttleFailure(): JudgedFailure {
-    const { thrown, report, untilMs } = this.#throttle!;
-    const retryAfterMs = Math.max(1, Math.ceil(untilMs - this.#clock.monotonicMs()));
-    return new JudgedFailure({ ...report, retryAfterMs, knownEntries: this.#core.known }, thrown);
+  #throttleFailure(): EarlyThrottle {
+    if (this.#hasThrottledStep) this.#throttle!.knownEntries = this.#core.known;
+    return this.#throttle!;
   }
 
   /** The processor has made a request, returned or thrown after its suspension. So it had not only been waiting. */
@@ -420,7 +421,7 @@ export class Execution {
     const found = waiting.filter(({ slot }) => this.#core.awaitedInSteps.has(slot!));
     if (this.#core.isStopped) for (const { reject } of found) reject(neverUnhandled(this.#abortReason!));
     else this.#reportCalls(found.filter(({ kind, slot }) => kind === 'call' && slot!.state === 'open'));
-    for (const { slot, reject } of found) if (slot!.state === 'throttled') reject(this.#throttle!.thrown);
+    for (const { slot, reject } of found) if (slot!.state === 'throttled') reject(this.#throttle!.original);
     this.#lookTimer = undefined;
     this.#lookMs = Math.min(2 * this.#lookMs, lookMsMax);
     // After a stop, the attempt may have ended, and a step that hangs must not keep a timer alive.
@@ -533,8 +534,11 @@ export class Execution {
     this.#core.observer = undefined;
     this.#busyTimer?.cancel();
     const { known } = this.#core;
-    if (this.#throttle !== undefined) this.#attempt.throttle = this.#throttleFailure().report;
-    const report = (): void => this.#link.suspend(known, isReady);
+    const throttle = this.#throttle && this.#throttleFailure();
+    const report = (): void => {
+      if (throttle !== undefined) this.#attempt.throttle = throttle.report;
+      this.#link.suspend(known, isReady);
+    };
     this.#suspension = this.#attempt.cleanUp()?.then(report) ?? Promise.resolve(report());
   }
 
@@ -656,7 +660,11 @@ export class Execution {
       this.#failUnstored(slot, thrown, ranMs);
       return;
     }
-    if (this.#throttled(slot, thrown)) return;
+    if (this.#throttled(thrown)) {
+      this.#hasThrottledStep = true;
+      this.#core.throttled(slot);
+      return;
+    }
     const isStopped = this.#core.isStopped && !this.#isSpared(ask);
     // The execution that compensates ends the step, with the cancel and this error.
     if (isStopped && this.#core.isCancelling) {
@@ -677,13 +685,13 @@ export class Execution {
     this.#core.store(slot, { ...retryEntry({ delayMs }), errorCopy: '' });
   }
 
-  /** Returns false unless `thrown` is a valid `Throttled`. */
-  #throttled(slot: Slot<Ask>, thrown: unknown): boolean {
-    const report = failureReport(thrown);
-    if (report.throttle == null) return false;
-    const untilMs = this.#clock.monotonicMs() + report.retryAfterMs!;
-    if (untilMs > (this.#throttle?.untilMs ?? Number.NEGATIVE_INFINITY)) this.#throttle = { thrown, report, untilMs };
-    this.#core.throttled(slot);
+  /** Begins the throttle. Returns false unless `thrown` is a valid `Throttled`. */
+  #throttled(thrown: unknown): boolean {
+    // The next turn comes before the sending. If it ends the attempt, the throttle needs no record besides the report.
+    this.#plan();
+    const throttle = this.#attempt.beginThrottle(thrown);
+    if (throttle === undefined) return false;
+    if (throttle.untilMs > (this.#throttle?.untilMs ?? Number.NEGATIVE_INFINITY)) this.#throttle = throttle;
     return true;
   }
 

@@ -88,6 +88,11 @@ export interface JournalLink {
    * deadlock. Each call replaces the one before.
    */
   awaitsInStep?(callIds: readonly number[]): Promise<void>;
+  /**
+   * Begins a throttle now, because the attempt's report may be late, or may lack it. `budget` is as `Report.throttle`.
+   * Resolves when the throttle is in force, or with the reason why it isn't.
+   */
+  throttle?(budget: string, delayMs: number): Promise<Refusal | undefined>;
   /** If the worker is elsewhere: a step is about to execute, or all steps that have executed are stored. */
   executes?(isExecuting: boolean): void;
 }
@@ -96,12 +101,10 @@ export interface JournalLink {
 export interface StepHost<A> {
   readonly clock: Clock;
   readonly codec: PayloadCodec | undefined;
-  /** Called at most once by an attempt, when its processor first uses a step. */
+  /** Called at most once by an attempt, when its processor first uses a step, or is throttled. */
   linkOf(attempt: A): JournalLink;
   /** The processor has gone on after it was suspended, so it had been at work outside steps, for `busyMs`. */
   wentOn?(attempt: A, busyMs: number): void;
-  /** The attempt will report a throttle, but must clean up first. `budget` is the `throttle` of that report. */
-  throttled?(attempt: A, budget: string): void;
   /** Writes a warning about the processor's code to the worker's log. */
   warn?(attempt: A, message: string): void;
 }

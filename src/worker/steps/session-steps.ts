@@ -53,7 +53,7 @@ export interface StepEvents {
   /** True if a lingering attempt must give up its slot. */
   needsSlot(attempt: Attempt): boolean;
   suspended(attempt: Attempt, known?: number, isReady?: boolean): void;
-  throttled(attempt: Attempt, budget: string): void;
+  throttle(attempt: Attempt, budget: string, delayMs: number): Promise<Refusal | undefined>;
   leaseLost(attempt: Attempt): void;
   awaitsInStep(attempt: Attempt, calls: readonly number[]): Promise<void>;
 }
@@ -128,6 +128,7 @@ export class SessionSteps implements StepHost<Attempt> {
       store: (steps) => this.#store(lease, steps),
       read: (from) => this.#read(lease, from),
       awaitsInStep: (calls) => this.#events.awaitsInStep(attempt, calls),
+      throttle: (budget, delayMs) => this.#events.throttle(attempt, budget, delayMs),
       linger: (limitMs, mayBeAtWork) => {
         wasAtWork = mayBeAtWork;
         return this.#linger(lease, mayBeAtWork || !(lease.isLeaving || this.#session().skipsTime) ? limitMs : 0);
@@ -157,10 +158,6 @@ export class SessionSteps implements StepHost<Attempt> {
   #notWoken({ runId: run, processorName: processor }: Attempt): void {
     const cause = 'a run was suspended while it did work outside steps, and goes on only when one of its waits ends';
     this.#warn({ run, processor }, `${cause}: put that work into a step, or update all schedulers`);
-  }
-
-  throttled(attempt: Attempt, budget: string): void {
-    this.#events.throttled(attempt, budget);
   }
 
   warn({ runId: run, processorName: processor }: Attempt, message: string): void {

@@ -173,6 +173,7 @@ t.test('the steps of HTTP workers are answered as described', async (t) => {
   const [again] = (await call('takeRuns', { worker }, {})).body.runs;
   t.equal(again.steps.length, 5);
   await call('checkPatch', { worker }, { leaseToken: again.leaseToken, name: 'f', reached: ['a'] });
+  await call('throttleRuns', { worker }, { leaseToken: again.leaseToken, retryAfterMs: 1 });
   await call('reportRun', { worker }, { leaseToken: again.leaseToken });
   await call('closeWorker', { worker });
 });

@@ -38,6 +38,19 @@ t.test('a throttle uses no attempt, in a step or outside, and holds its budget',
   t.match((await ask('GET', '/apps/throttle/budgets/model')).body, { throttledUntil: /^\d{4}-/, inUse: 0 });
 });
 
+t.test('a throttle can begin while its run goes on', async (t) => {
+  const { take, post } = await login(t, 'early');
+  await ask('PUT', '/apps/early/budgets/model', { body: { concurrency: 1 } });
+  const id = await submit('early');
+  const [run] = (await take()) as [Taken];
+  t.match(await post('throttles', run, { budget: 'modle' }), refused(/"modle", which the app doesn't have/));
+  t.match(await post('throttles', run, { budget: 'model', retryAfterMs: 3_600_000 }), { status: 204 });
+  t.match((await ask('GET', '/apps/early/budgets/model')).body, { throttledUntil: /^\d{4}-/ });
+  await post('reports', run, { result: 1 });
+  t.match(await ended(id), { result: 1 });
+  t.match(await post('throttles', run), { status: 404 });
+});
+
 t.test('a batch comes in one answer, takes one slot, and its runs end one by one', async (t) => {
   const ids = await Promise.all([1, 2, 3, 4].map(() => submit('batch', { attemptsMax: 1 })));
   const { take, post } = await login(t, 'batch', { steps: true, batches: { p: { size: 2, waitMs: 600_000 } } });

@@ -154,7 +154,7 @@ export class Load {
         uses,
         ...this.#pick(2, { key: `tenant-${this.#upTo(2)}` }),
         fate: throttle === undefined ? this.#pick(12, 'fails', 'fails', 'is cancelled') : undefined,
-        wait: this.#pick(10, 'sleep', 'sleep', 'call'),
+        wait: this.#pick(throttle ? 5 : 10, 'sleep', 'sleep', 'call'),
         throttle,
       };
       void this.#submit(draft, throttle && this.#pick(3, { retry: { attemptsMax: 1 } }));

@@ -18,6 +18,8 @@ import { batchSize, errorText, type Task, type Word, wordsPerPart } from './task
 /** A cancelled attempt needs this long to stop. */
 const cleanUpMs = 150;
 const pollMs = 500;
+/** The length of the step beside a throttled one. */
+const siblingMs = 1_000;
 
 export function createWorkers(servers: Servers, runtime: Runtime, witness: Witness, workerId: string): Worker[] {
   const service = new Processors(new TaskdClient({ servers, runtime }), runtime, witness);
@@ -68,7 +70,9 @@ class Processors {
     else {
       await context.step('first', ({ signal }) => this.#work(task.workMs, context, signal));
       await (task.wait === 'sleep' ? context.sleep('nap', napMs(task)) : context.call('child', childOf(task)));
-      await context.step('second', ({ signal }) => finish(signal));
+      const slow =
+        task.throttle && context.step('slow', ({ signal }) => elapse(this.#runtime.clock, siblingMs, signal));
+      await Promise.all([slow, context.step('second', ({ signal }) => finish(signal))]);
     }
     const failure = failureOf(task, context);
     if (failure !== undefined) throw failure;

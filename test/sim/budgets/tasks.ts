@@ -39,7 +39,7 @@ export interface Task {
   readonly fate?: 'fails' | 'fails its batch' | 'dies' | 'is cancelled' | undefined;
   /** Between two steps, the run sleeps, or calls a child that needs all of the budget `pool`. */
   readonly wait?: 'sleep' | 'call' | undefined;
-  /** Each process throws this once for the run. With `wait`, it does so in the second step. */
+  /** Each process throws this once for the run. With `wait`, it does so in the second step, beside a slow one. */
   readonly throttle?: { readonly ms: number; readonly name?: string } | undefined;
   /** In the app `turns`: a `flood` run is one of many cheap ones, which must not starve a `rare` one. */
   readonly role?: 'flood' | 'rare';

@@ -11,6 +11,7 @@
  * | of a prefetched run, during faults     | 6 s after that, when the session of a cut-off worker ends |
  *
  * During faults, another shard may learn of the throttle at any time. A throttle that was never stored promises nothing.
+ * Without faults, a throttle is stored within `recallMs`, whatever else its run is doing.
  */
 import { sessionValidMs } from '../../../src/worker/lease-core.js';
 import { type Call, described, type Notes, roundingMs, shardOf } from './notes.js';
@@ -23,6 +24,15 @@ function holds({ app, throttle, key, processor }: Task, other: Task): boolean {
 }
 
 export function* checkThrottles(notes: Notes, recallMs: number): Generator<string> {
+  for (const thrown of notes.of('throttles')) {
+    const thrower = notes.callOf(thrown);
+    const fromMs = thrown.atMs + 2 * recallMs;
+    if (!notes.isCalm(thrower.atMs, fromMs)) continue;
+    const endMs = thrown.atMs + thrower.task.throttle!.ms - roundingMs;
+    const late = notes.calls.find(({ atMs, task }) => atMs > fromMs && atMs < endMs && holds(thrower.task, task));
+    if (late !== undefined)
+      yield `a late throttle: ${described(late)}; thrown at ${thrown.atMs.toFixed(1)} ms for ${described(thrower)}`;
+  }
   for (const stored of notes.of('throttle stored')) {
     const thrower = notes.callOf(stored);
     // After a lost lease, the report counts for nothing, and the run may have waited for another throttle.

@@ -348,6 +348,22 @@ export const workerRoutes: readonly Route[] = [
   workerOutputRoute,
   route({
     method: 'POST',
+    path: '/workers/{worker}/throttles',
+    id: 'throttleRuns',
+    summary: "Hold other runs back at once, if a throttled run can't be reported or suspended yet. The run goes on.",
+    body: namedObject('ThrottleRequest', {
+      leaseToken,
+      budget: throttleFields.budget.describe("The budget to hold back. Default: the run's key, or else its processor"),
+      retryAfterMs: z.int().min(0).optional().describe('How long the service takes no calls. Default: 5,000'),
+    }),
+    status: 204,
+    handle: ({ workers, token, path, body }) =>
+      workers.use(path['worker']!, token, (worker) =>
+        worker.throttle(body.leaseToken, throttleIn({ ...body, throttle: true })!),
+      ),
+  }),
+  route({
+    method: 'POST',
     path: '/workers/{worker}/reports',
     id: 'reportRun',
     summary: 'Report the result or the error of a run.',

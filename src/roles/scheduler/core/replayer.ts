@@ -102,6 +102,7 @@ const recordTypes: readonly (readonly [type: taskd.RecordType, writers: number, 
   [RecordType.COMPENSATION_EXPIRED, byOwner],
   [RecordType.RUNS_EXPIRED, byOwner, replayRulesErasure],
   [RecordType.ERASURES_DONE, byOwner, replayRulesErasure],
+  [RecordType.RUN_THROTTLE, byOwner, replayRulesBudgets],
   [RecordType.THROTTLE_ENDED, byOwner, replayRulesBudgets],
   [RecordType.THROTTLE_COPY, byOwner, replayRulesBudgets],
 ];
@@ -382,6 +383,10 @@ export class Replayer {
       case RecordType.PAUSE_COPY: {
         const message = this.#decision(taskd.PauseCopy, value);
         return message !== undefined && this.#apps.pausesCopied(message);
+      }
+      case RecordType.RUN_THROTTLE: {
+        const message = tryDecode(taskd.RunThrottle, value);
+        return message !== undefined && state.throttles.thrown(message, offset);
       }
       case RecordType.THROTTLE_ENDED: {
         const message = this.#decision(taskd.ThrottleEnded, value);

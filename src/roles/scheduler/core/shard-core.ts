@@ -1,5 +1,4 @@
 import { sameBytes } from '../../../base/bytes.js';
-import { nameLengthMax } from '../../../base/limits.js';
 import type { LabelList } from '../../../model/labels.js';
 import { taskd } from '../../../net/wire/generated/messages.js';
 import { BatchClass } from '../../../storage/batch/header.js';
@@ -35,6 +34,7 @@ import { endedRunsMaxDefault, type UnwrittenRuns } from './runs/ended-runs.js';
 import { overlapOf } from './runs/rivals.js';
 import type { RunOutputs } from './runs/run-outputs.js';
 import { Mark } from './runs/run-table.js';
+import { type CheckedThrottles, checkThrottles, unknownBudget } from './runs/throttle-requests.js';
 import type { Throttles } from './runs/throttles.js';
 import { ShardMemory } from './shard-memory.js';
 import { ShardState } from './shard-state.js';
@@ -410,9 +410,18 @@ export class ShardCore {
   /** Returns an ordinary failure with the same delay if the report throttles an unknown budget. */
   #checkedThrottle(appId: number, report: Report): Report {
     const name = report.throttle!;
-    if (this.#state.queues.apps.get(appId)?.budgets.has(name) || this.#hasBudget?.(appId, name)) return report;
-    const problem = `Throttled names the budget "${name.slice(0, nameLengthMax)}", which the app doesn't have`;
-    return { ...report, throttle: null, error: `${problem}: create it, or omit the name\n${report.error ?? ''}` };
+    if (this.#knowsBudget(appId, name)) return report;
+    return { ...report, throttle: null, error: `${unknownBudget(name)}\n${report.error ?? ''}` };
+  }
+
+  #knowsBudget(appId: number, name: string): boolean {
+    return this.#state.queues.apps.get(appId)?.budgets.has(name) || this.#hasBudget?.(appId, name) === true;
+  }
+
+  /** Like `checkSteps`, for the throttles of attempts that go on. */
+  checkThrottles(appId: number, throttles: readonly taskd.RunThrottle[], monoMs: number): CheckedThrottles {
+    const app = { id: appId, hasBudget: (name: string) => this.#knowsBudget(appId, name) };
+    return checkThrottles(this.#state, app, throttles, this.#state.logClock.elapsedAt(this.#time(monoMs)));
   }
 
   /** Takes back runs that the worker hasn't started. The next `decide` ends their leases, and counts no attempt. */

@@ -180,7 +180,8 @@ export class ShardDriver {
     const admitCalls = (count: () => number): void => {
       if (owner.memory?.isCritical) owner.memory.admit(count);
     };
-    this.steps = new StepStore(this.core, { notOwner: () => this.notOwner(), append, admitCalls });
+    const monotonicMs = (): number => runtime.clock.monotonicMs();
+    this.steps = new StepStore(this.core, { notOwner: () => this.notOwner(), monotonicMs, append, admitCalls });
     this.#sender = new DispatchSender(runtime, this, owner.jobs, append);
   }
 

@@ -14,8 +14,8 @@ import type { Throttle } from '../core/dispatch/throttle.js';
 import type { ShardDriver } from '../shard/shard-driver.js';
 
 interface Copy {
-  /** The last `Throttle.token` that was copied. */
-  token: number;
+  /** The last `Throttle.cause` that was copied. */
+  cause: number;
   isWriting: boolean;
 }
 
@@ -53,10 +53,10 @@ export class SharedThrottles {
     if (to.state !== 'active' || to.core.rules < replayRulesBudgets) return;
     for (const throttle of [...throttles.processor.values(), ...throttles.budget.values()]) {
       if (!this.#copies.has(throttle)) this.#copies.set(throttle, []);
-      const copy = (this.#copies.get(throttle)![to.shard] ??= { token: 0, isWriting: false });
-      const { scope, name, token } = throttle;
+      const copy = (this.#copies.get(throttle)![to.shard] ??= { cause: 0, isWriting: false });
+      const { scope, name, cause } = throttle;
       const leftMs = from.core.throttles.leftMs(throttle);
-      if (copy.token === token || copy.isWriting || leftMs === 0) continue;
+      if (copy.cause === cause || copy.isWriting || leftMs === 0) continue;
       const { epoch } = to.core;
       const value = taskd.ThrottleCopy.encode({ epoch, appId, isBudget: scope === 'budget', name, leftMs }).finish();
       copy.isWriting = true;
@@ -64,7 +64,7 @@ export class SharedThrottles {
         () => {
           copy.isWriting = false;
           // The record is void if the shard was acquired before it.
-          if (to.core.epoch === epoch) copy.token = token;
+          if (to.core.epoch === epoch) copy.cause = cause;
           to.planEffects();
         },
         // A later turn tries again.

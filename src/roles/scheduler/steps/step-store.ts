@@ -5,6 +5,7 @@
  * 3. When the last record has been replayed, the answer is read from the core's state.
  *
  * So an answer says only what is on disk. Steps that are stored already get the same answer again, without a record.
+ * A request may also have the throttles of attempts that can't be reported yet.
  */
 
 import { busy, ErrorCode, invalid, isTaskdError, notReady, type TaskdError } from '../../../base/errors.js';
@@ -31,6 +32,7 @@ interface Apps {
 /** What the store needs from the shard's driver. */
 interface StepStoreDeps {
   notOwner(): TaskdError;
+  monotonicMs(): number;
   /** Queues the records for the next append, and plans a turn. */
   append(records: readonly NewRecord[]): void;
   /** Throws STORAGE_FULL if there is no memory for children. The worker then repeats its request. */
@@ -44,7 +46,8 @@ interface Store {
   readonly leases: readonly taskd.LeaseSteps[];
   /** For each lease: why one of its steps was not written. */
   readonly refusals: readonly (Refusal | undefined)[];
-  /** The tokens of the leases that have records. */
+  readonly throttles: taskd.StoredThrottle.$Properties[];
+  /** The tokens of the leases that have steps among the records. */
   readonly tokens: readonly number[];
   /** The offset of the last record, once it is on disk. */
   offset: number;
@@ -67,14 +70,13 @@ export class StepStore {
 
   /** `appId` is the app of the caller's session. */
   store(request: taskd.StoreStepsRequest, appId: number, apps: Apps, call: StoreCall): void {
-    const leases = request.leases as taskd.LeaseSteps[];
-    const missing = missingApps(leases, apps, call.peer.principal);
+    const missing = missingApps(request.leases as taskd.LeaseSteps[], apps, call.peer.principal);
     if (missing === undefined) {
-      this.#write(leases, appId, apps, call, undefined);
+      this.#write(request, appId, apps, call, undefined);
       return;
     }
     createApps(missing, apps)
-      .then((problems) => this.#write(leases, appId, apps, call, problems))
+      .then((problems) => this.#write(request, appId, apps, call, problems))
       .catch((error: unknown) => call.fail(error));
   }
 
@@ -109,7 +111,7 @@ export class StepStore {
   }
 
   #write(
-    leases: readonly taskd.LeaseSteps[],
+    request: taskd.StoreStepsRequest,
     appId: number,
     apps: Apps,
     call: StoreCall,
@@ -117,15 +119,21 @@ export class StepStore {
   ): void {
     const core = this.#core;
     if (!core.isActive) throw this.#deps.notOwner();
-    for (const { token } of leases) {
+    const leases = request.leases as taskd.LeaseSteps[];
+    const thrown = request.throttles as taskd.RunThrottle[];
+    for (const { token } of [...leases, ...thrown])
       if (token >= core.nextOffset) throw notReady(`the lease ${token} is not known here yet: try again`, 50);
+    for (const { token } of leases) {
       // Otherwise each repetition would queue its records again while the disk is low.
       if (this.#tokens.has(token)) throw busy(`earlier steps of the lease ${token} are still being written`, 20);
     }
     this.#deps.admitCalls?.(
       () => leases.flatMap(({ steps }) => steps).filter(({ kind }) => kind === StepKind.STEP_KIND_CALL).length,
     );
-    const records: NewRecord[] = [];
+    const { records, answers: throttles } =
+      thrown.length === 0
+        ? { records: [] as NewRecord[], answers: [] }
+        : core.checkThrottles(appId, thrown, this.#deps.monotonicMs());
     const tokens: number[] = [];
     const refusals = leases.map((lease) => {
       const refusedCall = prepareCalls(lease, appId, apps, call.peer.principal, problems, core);
@@ -135,7 +143,7 @@ export class StepStore {
       for (const record of checked.records) records.push(record);
       return checked.refusal ?? refusedCall?.refusal;
     });
-    const store = { call, appId, leases, refusals, tokens, offset: -1 };
+    const store = { call, appId, leases, refusals, throttles, tokens, offset: -1 };
     if (records.length === 0) {
       this.#answer(store);
       return;
@@ -145,9 +153,9 @@ export class StepStore {
     this.#deps.append(records);
   }
 
-  #answer({ call, appId, leases, refusals, tokens }: Store): void {
+  #answer({ call, appId, leases, refusals, throttles, tokens }: Store): void {
     for (const token of tokens) this.#tokens.delete(token);
-    call.reply({ leases: leases.map((lease, i) => this.#core.storedSteps(appId, lease, refusals[i])) });
+    call.reply({ leases: leases.map((lease, i) => this.#core.storedSteps(appId, lease, refusals[i])), throttles });
   }
 }
 

@@ -35,6 +35,34 @@ function hurry(h: Harness, run: number): string | undefined {
   return h.core.views.verdict(offset)?.message;
 }
 
+t.test('throttles ahead of their reports need the lease, and a storm of them takes few records', (t) => {
+  const h = new TwinShard();
+  const { run, token } = h.start({});
+  const send = (...all: taskd.IRunThrottle[]) => {
+    const throttles = all.map((each) => new taskd.RunThrottle({ run, token, ...each }));
+    return h.core.checkThrottles(appId, throttles, h.nowMs);
+  };
+  t.match(send({ token: token - 1, delayMs: 9 }, { budget: 'none', delayMs: 9 }), {
+    records: { length: 0 },
+    answers: [{ message: /lease has ended/ }, { message: /"none", which the app doesn't have/ }],
+  });
+  let count = 0;
+  for (let i = 0; i < 100; i++) {
+    const { records } = send({ delayMs: 3_000 }, { delayMs: 4_000 }, { delayMs: 3_500 });
+    if (records.length > 0) h.append(records, BatchClass.OWNER);
+    count += records.length;
+    const leftMs = h.core.views.stats(appId).throttles![0]!.untilMs! - h.wallMs;
+    if (leftMs < 4_000 || leftMs > 4_250) t.fail(`${leftMs} ms are left`);
+    h.pass(10, [h.session]);
+  }
+  t.equal(count, 5);
+  const late = send({ delayMs: dayMs }).records;
+  h.report(h.session, { run, token, outcome: Outcome.OUTCOME_SUCCEEDED });
+  h.append(late, BatchClass.OWNER);
+  t.ok(h.core.views.stats(appId).throttles![0]!.untilMs! <= h.wallMs + 4_250, 'a record after the lease is void');
+  t.end();
+});
+
 t.test('a run without a key holds its processor, and uses not even its only attempt', async (t) => {
   const h = new TwinShard();
   const lease = h.start({ retry: { attemptsMax: 1 } });

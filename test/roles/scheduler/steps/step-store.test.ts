@@ -21,7 +21,11 @@ function start() {
   h.client(encode.submit({}));
   const { run, token } = h.dispatch();
   const queued: NewRecord[] = [];
-  const store = new StepStore(h.core, { notOwner: () => notOwner, append: (records) => queued.push(...records) });
+  const store = new StepStore(h.core, {
+    notOwner: () => notOwner,
+    monotonicMs: () => 0,
+    append: (records) => queued.push(...records),
+  });
   const answers: unknown[] = [];
   const directory = {
     find: (name: string) => ({ shop: { appId }, mail: { appId: appId + 1 } })[name] as BoundApp | undefined,

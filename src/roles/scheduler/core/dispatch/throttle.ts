@@ -10,7 +10,7 @@ export class Throttle implements Due {
   version = -1;
   sinceMs = 0;
   untilMs = 0;
-  token = 0;
+  cause = 0;
   /** When the owner's timer fires, by `LogClock.elapsedMs`. */
   dueMs = 0;
   index = -1;
@@ -22,7 +22,7 @@ export class Throttle implements Due {
   }
 
   get order(): number {
-    return this.token;
+    return this.cause;
   }
 
   /** If the log's clock was set back, it is unknown how much time has passed, so none counts. */

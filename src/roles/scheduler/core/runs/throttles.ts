@@ -1,9 +1,9 @@
 /**
  * A *throttle* holds back the runs of one budget, key or processor, because a service has said "not now".
  *
- * Only records change throttles: a RunReport or a ThrottleCopy begins or prolongs one, and a ThrottleEnded or a
- * RunHurry ends it. So replay reads no clock. The owner writes ThrottleEnded when its timer fires. That timer follows
- * `LogClock.elapsedMs`, so setting a wall clock neither shortens nor prolongs a throttle.
+ * Only records change throttles: a RunReport, a RunThrottle or a ThrottleCopy begins or prolongs one, and a ThrottleEnded
+ * or a RunHurry ends it. So replay reads no clock. The owner writes ThrottleEnded when its timer fires. That timer
+ * follows `LogClock.elapsedMs`, so setting a wall clock neither shortens nor prolongs a throttle.
  *
  * A held run is READY, and keeps its due time and its permit. To begin or end a throttle costs the same whatever the
  * backlog: the queues of a processor or a budget are skipped, and a key's line stays out of its queue.
@@ -57,16 +57,26 @@ export class Throttles {
 
   // Replay.
 
-  /** Applies `RunReport.throttle` for a leased run. Returns false if the app is deleted. */
+  /** Applies `RunReport.throttle` or a RunThrottle for a leased run. Returns false if the app is deleted. */
   reported(row: number, budget: string, delayMs: number, offset: number): boolean {
-    const { runs, queues } = this.#state;
-    const { app, processor } = queues.of(row);
+    const { app } = this.#state.queues.of(row);
     if (app.isDeleted) return false;
-    const key = this.#keyOf(row);
-    const [scope, name]: [ThrottleScope, string] =
-      budget !== '' ? ['budget', budget] : key === undefined ? ['processor', processor] : ['key', key];
-    this.#prolong(app, { scope, name }, delayMs, offset).token = runs.lease.get(row);
+    this.#prolong(app, this.#targetOf(row, budget), delayMs, offset).cause = offset;
     return true;
+  }
+
+  thrown({ run, token, budget, delayMs }: taskd.RunThrottle, offset: number): boolean {
+    const { runs } = this.#state;
+    const row = runs.find(run);
+    const isLeased = row !== 0 && runs.isLeased(row) && runs.lease.get(row) === token;
+    return isLeased && this.reported(row, budget, delayMs, offset);
+  }
+
+  #targetOf(row: number, budget: string): Pick<Throttle, 'scope' | 'name'> {
+    if (budget !== '') return { scope: 'budget', name: budget };
+    const key = this.#keyOf(row);
+    if (key !== undefined) return { scope: 'key', name: key };
+    return { scope: 'processor', name: this.#state.queues.of(row).processor };
   }
 
   copied({ appId, isBudget, name, leftMs }: taskd.ThrottleCopy, offset: number): boolean {
@@ -96,14 +106,14 @@ export class Throttles {
   }
 
   *saved(): Generator<taskd.SavedThrottle.$Properties> {
-    for (const { appId, scope, name, version, sinceMs, untilMs, token } of this.#byVersion.values()) {
-      yield { appId, scope, name, version, sinceMs, untilMs, token };
+    for (const { appId, scope, name, version, sinceMs, untilMs, cause } of this.#byVersion.values()) {
+      yield { appId, scope, name, version, sinceMs, untilMs, cause };
     }
   }
 
-  restore({ appId, scope, name, version, sinceMs, untilMs, token }: taskd.SavedThrottle): void {
+  restore({ appId, scope, name, version, sinceMs, untilMs, cause }: taskd.SavedThrottle): void {
     const throttle = this.#add(this.#state.queues.app(appId), scope as ThrottleScope, name);
-    this.#byVersion.set(version, Object.assign(throttle, { version, sinceMs, untilMs, token }));
+    this.#byVersion.set(version, Object.assign(throttle, { version, sinceMs, untilMs, cause }));
   }
 
   #prolong(app: App, { scope, name }: Pick<Throttle, 'scope' | 'name'>, delayMs: number, offset: number): Throttle {
@@ -222,6 +232,13 @@ export class Throttles {
       throttle.index = -1;
       this.#setTimer(throttle, elapsedMs + throttle.leftMs(logMs));
     }
+  }
+
+  /** Identifies the throttle that `reported` would begin, and says when it ends, by `elapsedMs`: 0 if there is none. */
+  lookUp(row: number, budget: string): { readonly id: string; readonly dueMs: number } {
+    const { scope, name } = this.#targetOf(row, budget);
+    const dueMs = this.#state.queues.of(row).app.throttles?.[scope].get(name)?.dueMs ?? 0;
+    return { id: `${scope} ${name}`, dueMs };
   }
 
   /** Call this when this process loses the shard. */

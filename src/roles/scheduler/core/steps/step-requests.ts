@@ -94,7 +94,11 @@ export function storedSteps(
 }
 
 /** The row of the lease's run, or 0 if the lease has ended or the run is erased. */
-export function leasedRow({ runs, queues }: ShardState, appId: number, { run, token }: taskd.LeaseSteps): number {
+export function leasedRow(
+  { runs, queues }: ShardState,
+  appId: number,
+  { run, token }: Pick<taskd.LeaseSteps, 'run' | 'token'>,
+): number {
   const row = runs.find(run);
   if (row === 0 || runs.isErased(row)) return 0;
   return runs.isLeased(row) && runs.lease.get(row) === token && queues.of(row).app.id === appId ? row : 0;
