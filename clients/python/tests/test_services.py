@@ -123,6 +123,36 @@ def test_a_throttled_step_uses_no_attempt_and_no_try(
     assert sorted(calls) == ["ask"] * 3 + ["other"]
 
 
+@pytest.mark.parametrize("place", ["step", "processor"])
+def test_a_throttle_does_not_wait_for_another_step(
+    client: taskd.Client, worker: taskd.Worker, app: str, place: str
+) -> None:
+    may_end = threading.Event()
+
+    @worker.processor
+    async def flow(ctx: taskd.AsyncContext) -> None:
+        has_begun = asyncio.Event()
+
+        async def slow(key: str) -> None:
+            has_begun.set()
+            await asyncio.to_thread(may_end.wait, 60)
+
+        async def ask(key: str) -> None:
+            await has_begun.wait()
+            raise taskd.Throttled(3_600, "model")
+
+        await asyncio.gather(ctx.step("slow", slow), ctx.step("ask", ask) if place == "step" else ask(""))
+
+    client.budgets.put(app, "model", concurrency=5)
+    with worker:
+        run = flow.submit()
+        until(lambda: client.budgets.get(app, "model").throttled_until)
+        state = client.get(run).state
+        may_end.set()
+        assert state == "RUNNING"
+        until(lambda: "throttle" in str(client.get(run).waits_for))
+
+
 def test_runs_that_are_ahead_do_not_start_after_a_throttle(client: taskd.Client, server: Taskd, app: str) -> None:
     worker, late, is_throttled = taskd.Worker(app, url=server.url, slots=2), [], threading.Event()
 

@@ -32,7 +32,7 @@ from ._middleware import Middleware, around, around_async
 from ._model import Json, milliseconds
 from ._processor import Processor
 from ._threads import Job, start_alone
-from ._throttle import Throttle
+from ._throttle import Throttle, scope_of
 
 _ERROR_LENGTH_MAX = 4_000
 STOP_GRACE = 10.0
@@ -168,6 +168,8 @@ class Call:
         self.journals = [Journal(each) for each in self._leases]
         kind = AsyncContext if self.is_async else Context
         self.contexts = [kind(*each, processor) for each in zip(self._leases, self.journals, strict=True)]
+        self._raised: dict[Lease, Throttle] = {}
+        """The throttles that the processor itself has raised."""
 
     def __call__(self) -> Any:
         [context], [journal] = self.contexts, self.journals
@@ -177,19 +179,28 @@ class Call:
 
     async def close(self) -> None:
         closes = [each.close() for each in self.journals]
+        if self._raised and any(each.is_busy or each.throttle for each in self.journals):
+            by_end = sorted(self._raised.items(), key=lambda each: each[1].end)
+            longest = {scope_of(lease.run, each.error.name): (lease, each) for lease, each in by_end}
+            closes += [each.send(lease) for lease, each in longest.values()]
         await (closes[0] if len(closes) == 1 else asyncio.gather(*closes))
 
     def returned(self, outcome: Outcome) -> Sequence[Outcome]:
         """Returns the outcome of each run. A throttle holds from now on, although its report waits for the output."""
         outcomes = self._split(outcome)
-        for lease, journal, (_, error) in zip(self._leases, self.journals, outcomes, strict=True):
-            if throttled := journal.throttle.error if journal.throttle else throttled_in(cause_of(error)):
+        for lease, (_, error) in zip(self._leases, outcomes, strict=True):
+            if throttled := throttled_in(cause_of(error)):
+                self._raised[lease] = Throttle(throttled)
                 lease.throttled(throttled.name)
         return outcomes
 
     def endings(self, outcomes: Sequence[Outcome | None]) -> list[Ending]:
         """An outcome is None if the function still executes."""
-        return list(map(_ending, self._leases, self.journals, outcomes))
+        endings = list(map(_ending, self._leases, self.journals, outcomes))
+        for lease, (operation, body) in zip(self._leases, endings, strict=True) if self._raised else ():
+            if operation == "reports" and "throttle" in body:
+                body |= self._raised[lease].fields()  # Only the time that is left.
+        return endings
 
     def _split(self, outcome: Outcome) -> Sequence[Outcome]:
         return [outcome]

@@ -107,14 +107,15 @@ class Journal:
             raise mark_stored(error_from(stored["errorFields"]), entry)
         return await self.after(Try(name, entry, key, 0), stored, parks=parks)
 
-    def failed(self, tried: Try, error: Exception, retry: Retry | None) -> Json | None:
+    def failed(self, tried: Try, error: Exception, retry: Retry | None) -> Json | Throttle | None:
         """Returns what to store, or None if the processor gets the error itself. Runs on the step's thread."""
         cause = cause_of(error)
         if isinstance(cause, NonRetryable):
             return {**_failure(cause), "error": str(cause)}
         if throttled := throttled_in(cause):
-            self.throttle = max(filter(None, (self.throttle, Throttle(throttled))), key=lambda each: each.end)
-            return _THROTTLED
+            throttle = Throttle(throttled)
+            self.throttle = max(self.throttle or throttle, throttle, key=lambda each: each.end)
+            return throttle
         if retry is None or isinstance(cause, Cancelled) or self._lease.stopping.is_set():
             self._free("step", tried.name)
             if not isinstance(cause, Cancelled):
@@ -125,8 +126,11 @@ class Journal:
         delay_ms = next_delay_ms(retry, tried.number, error)
         return _failure(error) | ({} if delay_ms is None else {"retryAfterMs": delay_ms})
 
-    async def store(self, tried: Try, fields: Json) -> Json:
-        return fields if fields is _THROTTLED else await self._post("steps", {"name": tried.entry, **fields})
+    async def store(self, tried: Try, fields: Json | Throttle) -> Json:
+        if not isinstance(fields, Throttle):
+            return await self._post("steps", {"name": tried.entry, **fields})
+        await asyncio.shield(fields.send(self._lease))
+        return _THROTTLED
 
     async def after(self, last: Try, stored: Json, *, parks: bool) -> Try | Json:
         """Like `begin`, after a try was stored."""
@@ -196,6 +200,11 @@ class Journal:
             yield
         finally:
             self._add_busy(-1)
+
+    @property
+    def is_busy(self) -> bool:
+        """True if `close` would have to wait."""
+        return self._busy > 0 or self.output.has_unstored
 
     async def close(self) -> None:
         """Waits for the steps that other tasks of the processor have begun, and stores the rest of the output."""

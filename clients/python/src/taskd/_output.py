@@ -64,6 +64,10 @@ class Output:
         """Why values are missing, unless `emit` has raised that. The attempt must then fail."""
         return None if self._is_told else self._refusal
 
+    @property
+    def has_unstored(self) -> bool:
+        return bool(self._unstored)
+
     def offer(self, one: Emitted) -> bool:
         """Returns False if the caller must use `add` instead."""
         with self._changing:

@@ -136,6 +136,15 @@ class Session:
 
     async def post(self, lease: Lease, operation: str, body: Json, retry_for: float) -> Any:
         """Sends a request for a run. Waits through outages, and for `retry_for` seconds while the server is busy."""
+        if operation != "throttles":
+            return await self._post(lease, operation, body, retry_for)
+        self.throttled(lease, body.get("budget"))
+        try:
+            return await self._post(lease, operation, body, retry_for)
+        finally:  # The run may outlast its throttle. An open exchange keeps the old dictionary.
+            self._throttles = {token: scope for token, scope in self._throttles.items() if token != lease.token}
+
+    async def _post(self, lease: Lease, operation: str, body: Json, retry_for: float) -> Any:
         data = encode({"leaseToken": lease.token, **body})
         if operation == "reports" and len(data) <= _BATCHED_BYTES_MAX and self._forget(lease):
             return self._add_end(lease, data)

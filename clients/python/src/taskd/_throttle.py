@@ -2,11 +2,13 @@
 
 from __future__ import annotations
 
+import contextlib
 import math
 import time
 from datetime import timedelta
 
-from ._errors import Throttled
+from ._errors import TaskdError, Throttled
+from ._lease import Lease
 from ._model import Json
 
 _SECONDS_DEFAULT = 5
@@ -28,6 +30,11 @@ class Throttle:
         """Returns the fields of the report or the suspension."""
         left_ms = min(max(1, math.ceil(1000 * (self.end - time.monotonic()))), 1000 * _SECONDS_MAX)
         return {"throttle": True, "retryAfterMs": left_ms} | ({"budget": self.error.name} if self.error.name else {})
+
+    async def send(self, lease: Lease) -> None:
+        """Begins the throttle ahead of a report that may be late. If that fails, the report still has a throttle."""
+        with contextlib.suppress(TaskdError):
+            await lease.post("throttles", {name: value for name, value in self.fields().items() if name != "throttle"})
 
 
 def scope_of(run: Json, budget: str | None) -> Scope:

@@ -59,6 +59,8 @@ class MemoryRun:
             for each in body["values"]:
                 self._emit(each)
             return {"roomBytes": sys.maxsize}
+        if operation == "throttles":
+            return {}
         if operation == "patches":
             return {"patched": True}
         name = entry_name(body["name"], body.get("number", 1))
