@@ -5,7 +5,7 @@ export const app = 'assistant';
 /** The settings of a run that sends `text` to the provider. A token is about four characters. */
 export const spending = (text) => ({ uses: { tokens: Math.ceil(text.length / 4) + 1 } });
 
-/** A tenant gets two answers at a time, and tenants take turns. */
+/** A tenant gets two answers at a time. The limit is on this run, because the key of `ingest` is its document. */
 export const completion = (tenant, prompt) => ({
   processor: 'complete',
   arguments: prompt,

@@ -7,6 +7,7 @@ export function listener(client) {
   const routes = {
     async 'PUT documents'({ tenant, name: document, request }) {
       const { pages } = await json(request);
+      if (!Array.isArray(pages)) throw new SyntaxError('give pages, a list of texts');
       const newestWins = { key: `documents/${tenant}/${document}`, overlap: 'cancel-previous' };
       const run = { processor: 'ingest', arguments: pages, labels: { tenant, document }, ...newestWins };
       return { id: (await client.runs.submit(app, run)).id };
