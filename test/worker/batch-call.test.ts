@@ -42,6 +42,16 @@ t.test('a wrong result and a step fail all runs, with the remedy', async (t) => 
   }
 });
 
+t.test('the refusal of a value is final only for the run that has emitted it', async (t) => {
+  const run = async (sizes: number[], contexts: readonly Pick<ProcessorContext, 'emit'>[]) => {
+    for (const [index, size] of sizes.entries()) await contexts[index]!.emit('x'.repeat(size));
+    return sizes;
+  };
+  const other = { outcome: 'failed', isRetryable: true, error: { message: /a value of its run 0:2 was refused/ } };
+  const refused = { outcome: 'failed', isRetryable: false, error: { codeName: 'TOO_LARGE' } };
+  t.match(await runProcessor({ batch, run }, [1, 70_000, 1]), [other, refused, other]);
+});
+
 t.test('a flow in runProcessor calls a batch processor', async (t) => {
   const flow = (_: unknown, { call }: ProcessorContext) => call('c', { processor: 'double', arguments: 4 });
   const double = { batch, run: (items: number[]) => items.map((item) => item * 2) };

@@ -8,7 +8,7 @@ from pathlib import Path
 from typing import Any
 
 import pytest
-from conftest import ROOT, Taskd
+from conftest import ROOT, Taskd, until
 
 import taskd
 from taskd._http import AsyncHttp, Request
@@ -166,3 +166,152 @@ def test_the_guide(server: Taskd, app: str, tmp_path: Path, monkeypatch: pytest.
     script.write_text("\n".join(re.findall(r"```python\n(.*?)```", page, re.S)).replace('"chat"', f'"{app}"'))
     monkeypatch.setenv("TASKD_HTTP", server.url)
     assert subprocess.check_output([sys.executable, script], text=True, timeout=120) == "you\nsaid\nhello\n[3, 5]\n"
+
+
+def kept_of(client: taskd.Client, run_id: str) -> list[tuple[Any, str | None]]:
+    kept: list[tuple[Any, str | None]] = []
+    for each in output_of(client, run_id):
+        kept = [*(one for one in kept if not each.is_restart or one[1] != each.step), (each.value, each.step)]
+    return kept
+
+
+@pytest.mark.parametrize("way", ["thread", "queue", "named"])
+def test_a_helper_of_a_step_loses_no_value(client: taskd.Client, worker: taskd.Worker, way: str) -> None:
+    errors = [taskd.Throttled(0.01)] if way == "named" else [ConnectionError()]
+
+    @worker.processor(step_retry=taskd.Retry(2, [0.05]))
+    async def flow(ctx: taskd.AsyncContext) -> None:
+        loop, queue = asyncio.get_running_loop(), asyncio.Queue[str]()
+
+        async def consume() -> None:
+            while token := await queue.get():
+                try:
+                    await (ctx.emit(token, step=token[0]) if way == "named" else ctx.emit(token))
+                finally:
+                    queue.task_done()
+
+        def from_thread(token: str) -> None:
+            asyncio.run_coroutine_threadsafe(ctx.emit(token), loop).result()
+
+        async def send(token: str) -> None:
+            if way == "thread":
+                await loop.run_in_executor(None, from_thread, token)
+            else:
+                queue.put_nowait(token)
+                await asyncio.wait_for(queue.join(), 10)
+
+        async def stream(name: str) -> None:
+            await send(f"{name}0")
+            if name == "b" and errors:
+                raise errors.pop()
+            await send(f"{name}1")
+
+        consumer = asyncio.create_task(consume())
+        try:
+            await ctx.step("a", lambda _: stream("a"))
+            await ctx.step("b", lambda _: stream("b"))
+        finally:
+            consumer.cancel()
+
+    with worker:
+        kept = kept_of(client, flow.submit())
+    in_steps = [(each, each[0]) for each in ("a0", "a1", "b0", "b1")]
+    assert kept == ([(each, None) for each in ("a0", "a1", "b0", "b0", "b1")] if way == "queue" else in_steps)
+
+
+def test_a_value_names_only_a_step_that_has_begun(worker: taskd.Worker) -> None:
+    @worker.processor
+    def flow(ctx: taskd.Context) -> None:
+        ctx.emit("early", step="answer")
+
+    with pytest.raises(taskd.InvalidRequest, match="'answer'"):
+        run_processor(flow)
+
+
+def test_threads_with_steps_of_their_own_emit_outside_steps(client: taskd.Client, worker: taskd.Worker) -> None:
+    b_executes, b_has_emitted = threading.Event(), threading.Event()
+
+    @worker.processor
+    def flow(ctx: taskd.Context) -> None:
+        def a() -> None:
+            ctx.step("a", lambda _: b_executes.wait(60))
+            if ctx.raw["steps"]:  # The threads of a resumed run may come in any order.
+                b_has_emitted.wait(60)
+            ctx.emit("a done")
+            try:
+                ctx.sleep("rest", 0.2)
+            finally:
+                ctx.emit("end")
+
+        def until_suspended(key: str) -> None:
+            b_executes.set()
+            ctx.stopping.wait(60)
+
+        def b() -> None:
+            ctx.step("b", until_suspended)
+            ctx.emit("b done")
+            if ctx.raw["steps"]:
+                b_has_emitted.set()
+
+        with ThreadPoolExecutor() as threads:
+            for each in [threads.submit(a), threads.submit(b)]:
+                each.result()
+
+    with worker:
+        assert kept_of(client, flow.submit()) == [("a done", None), ("b done", None), ("end", None)]
+
+
+@pytest.mark.parametrize("kind", ["sleep", "signal", "child"])
+def test_a_wait_that_ends_during_another_step_repeats_nothing(
+    client: taskd.Client, worker: taskd.Worker, server: Taskd, kind: str
+) -> None:
+    @worker.processor
+    def child(ctx: taskd.Context) -> None:
+        pass
+
+    @worker.processor
+    async def flow(ctx: taskd.AsyncContext) -> None:
+        def state_of_short() -> Any:
+            steps = server.get(f"/runs/{ctx.run_id}/steps")["steps"]
+            return next((each["state"] for each in steps if each["name"] == "short"), None)
+
+        def work() -> None:
+            until(state_of_short)
+            client.signal(ctx.run_id, "short")
+            client.signal(ctx.run_id, "early")
+            until(lambda: state_of_short() == "succeeded")
+
+        async def a() -> None:
+            await ctx.step("work", lambda _: asyncio.to_thread(work))
+            await ctx.emit("work done")
+            await ctx.wait_for("early")
+            await ctx.emit("got early")
+
+        async def b() -> None:
+            if kind == "sleep":
+                await ctx.sleep("short", 0.1)
+            else:
+                await (ctx.wait_for("short") if kind == "signal" else ctx.call("short", child))
+            await ctx.emit("b end")
+
+        await asyncio.gather(b(), a())
+
+    with worker:
+        assert sorted(each.value for each in output_of(client, flow.submit())) == ["b end", "got early", "work done"]
+
+
+def test_a_refused_value_is_final_only_for_its_run_of_a_batch(
+    client: taskd.Client, worker: taskd.Worker, app: str
+) -> None:
+    @worker.processor(batch=taskd.Batch(3, 0.05))
+    def talk(contexts: list[taskd.Context], sizes: list[int]) -> list[int]:
+        for ctx, size in zip(contexts, sizes, strict=True):
+            ctx.emit("x" * size)
+        return [ctx.attempt for ctx in contexts]
+
+    ids = [talk.options(delays=[0.01]).submit(size) for size in (1, 70_000, 1)]
+    with worker:
+        with pytest.raises(taskd.RunFailed, match="65536"):
+            talk.result(ids[1], timeout=60)
+        assert [talk.result(each, timeout=60) for each in ids[::2]] == [2, 2]
+    assert client.get(ids[1]).attempt == 1

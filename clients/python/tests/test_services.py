@@ -2,6 +2,7 @@
 
 import asyncio
 import threading
+import time
 from datetime import timedelta
 from typing import Any
 
@@ -181,7 +182,24 @@ def test_a_throttle_without_a_server() -> None:
     with pytest.raises(taskd.Throttled):
         run_processor(lambda ctx: ctx.step("ask", ask, retry=taskd.Retry()))
     with pytest.raises(TypeError, match="number of seconds"):
-        taskd.Throttled("30")  # type: ignore[arg-type]
+        taskd.Throttled([30])  # type: ignore[arg-type]
+
+
+def test_a_throttle_takes_the_text_of_a_header() -> None:
+    assert [taskd.Throttled(each).delay for each in ("20", " 1.5", "", "soon")] == [20, 1.5, None, None]
+    assert taskd.Throttled("Fri, 01 Jan 2100 00:00:00 GMT").delay == pytest.approx(4_102_444_800 - time.time(), abs=60)
+
+
+def test_no_overlap_and_a_rate_without_a_duration(client: taskd.Client, worker: taskd.Worker, app: str) -> None:
+    @worker.processor(key="k", overlap="skip")
+    def single(ctx: taskd.Context) -> None:
+        pass
+
+    first, second = single.submit(), single.options(overlap=None).submit()
+    [third] = client.submit_many(app, [{"processor": "single", "key": "k", "overlap": None}])
+    assert len({first, second, third}) == 3
+    with pytest.raises(taskd.InvalidRequest, match="a count and a duration"):
+        client.budgets.put(app, "model", rate=100)  # type: ignore[arg-type]
 
 
 def test_an_older_server() -> None:

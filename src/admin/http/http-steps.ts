@@ -128,7 +128,7 @@ export class HttpSteps {
 
   find(name: string): ToldStep | undefined {
     if (!this.#byName.has(name)) return undefined;
-    const listed = { ...this.#get(name), isSeen: this.#places.get(name)!.last < (this.#start.seenEntries ?? 0) };
+    const listed = { ...this.#get(name), isSeen: this.#isSeen(name) };
     const entries = this.#byName.get(name)!;
     const [first, last] = [entries[0]!.step!, entries.at(-1)!.step!];
     if (listed.step.kind !== 'waitFor') {
@@ -154,7 +154,8 @@ export class HttpSteps {
 
   /** True if the code had come to this step before the run's latest suspension. */
   wasReached(name: string): boolean {
-    return (this.#places.get(name)?.first ?? Number.POSITIVE_INFINITY) < (this.#start.seenEntries ?? 0);
+    const { seenEntries = 0, answeredEntries = 0 } = this.#start;
+    return (this.#places.get(name)?.first ?? Number.POSITIVE_INFINITY) < Math.max(seenEntries, answeredEntries);
   }
 
   /** Resolves after the earlier requests. True if the worker has heard of a step that is waiting. */
@@ -181,6 +182,17 @@ export class HttpSteps {
 
   #get(name: string): ListedStep {
     return stepList(this.#byName.get(name)!, false)[0]!;
+  }
+
+  #isSeen(name: string): boolean {
+    const { seenEntries = 0, answeredEntries = 0 } = this.#start;
+    const { first, last } = this.#places.get(name)!;
+    if (last < seenEntries) return true;
+    const entries = this.#byName.get(name)!;
+    const { step, appendMs } = entries.at(-1)!;
+    // A wait for a signal that is in the inbox ends with the record that opens it.
+    const isAnswer = step!.closes == null || (last === first + 1 && appendMs === entries[0]!.appendMs);
+    return isAnswer && last < answeredEntries;
   }
 
   #checkWait(name: string, signal: string, number: number): void {

@@ -238,6 +238,7 @@ export class Attempt extends HeldLease {
       originMs: originMs ?? 0,
       isCancelled: isCancelled ?? false,
       seenEntries: seenEntries ?? 0,
+      answeredEntries: this.#journal?.answeredEntries ?? 0,
       busyMs: busyMs ?? 0,
       isNewAttempt: isNewAttempt ?? false,
     };
@@ -292,6 +293,10 @@ export class Attempt extends HeldLease {
     const error = invalid(`${problem}: await the code that emits`);
     this.stepHost!.warn?.(this, error.message);
     return error;
+  }
+
+  isRefusalOfOutput(error: unknown): boolean {
+    return this.#emitter?.hasRefusedWith(error) ?? false;
   }
 
   /** Throws the error of a call of `emit` that no code has awaited. */

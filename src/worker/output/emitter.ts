@@ -58,6 +58,8 @@ export class Emitter {
   #broken: Error | undefined;
   /** The first refused call that no code had looked at by the next one. */
   #refused: { readonly rejection: Rejection; readonly error: unknown } | undefined;
+  /** The errors of the calls that were refused at once. */
+  #refusals: WeakSet<object> | undefined;
 
   constructor(link: OutputLink, isSupported: boolean) {
     this.#link = link;
@@ -81,10 +83,16 @@ export class Emitter {
       if (!this.#isSupported || (isFull && mayWait())) return this.#whenStored();
       return accepted;
     } catch (error) {
+      if (error instanceof Error) (this.#refusals ??= new WeakSet()).add(error);
       const rejection = Rejection.of(error);
       if (this.#refused?.rejection.isSeen !== false) this.#refused = { rejection, error };
       return rejection;
     }
+  }
+
+  /** True if a call of `emit` has rejected with this error. */
+  hasRefusedWith(error: unknown): boolean {
+    return error instanceof Error && (error === this.#broken || this.#refusals?.has(error) === true);
   }
 
   /** Returns the error of a value that was lost without the processor's knowledge, and forgets it. */

@@ -118,7 +118,12 @@ class Gathering<A> {
 /** The first attempt stands for the call when `drain` or the search for deadlocks asks who is calling. */
 function call<A>(name: string, run: BatchRun<A>, members: readonly Member<A>[]): void {
   const failAll = (error: unknown): void => {
-    for (const member of members) member.reject(error);
+    // The refusal of a value may be final, but the other runs can succeed without that run.
+    const emitter = members.find(({ attempt }) => attempt.isRefusalOfOutput(error));
+    const ofOthers = emitter
+      ? new Error(`the batch has failed, because a value of its run ${emitter.context.runId} was refused`)
+      : error;
+    for (const member of members) member.reject(member === emitter ? error : ofOthers);
   };
   callHandler(members[0]!.attempt, {
     call: () =>

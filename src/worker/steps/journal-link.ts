@@ -29,6 +29,7 @@ export interface JournalStart {
   readonly originMs: number;
   readonly isCancelled: boolean;
   readonly seenEntries?: number;
+  readonly answeredEntries?: number;
   readonly busyMs?: number;
   readonly isNewAttempt?: boolean;
 }

@@ -28,7 +28,19 @@ from ._many_runs import (
     search_page,
     wipe_steps,
 )
-from ._model import Duration, Job, JobOptions, Run, RunKey, RunOptions, fields_of, job_of, run_of, seconds
+from ._model import (
+    Duration,
+    Job,
+    JobOptions,
+    Run,
+    RunKey,
+    RunOptions,
+    fields_of,
+    job_of,
+    run_fields_of,
+    run_of,
+    seconds,
+)
 from ._submissions import ManySubmissions, Submission, body_of
 from ._watch import RunEvent, watch
 
@@ -407,7 +419,7 @@ def _keyed_post(path: str, body: dict[str, Any], key: str | None) -> Request:
 
 
 def _submit(app: str, processor: str, arguments: Any, key: str | None, options: RunOptions) -> Request:
-    body = {"processor": processor, "arguments": arguments, **fields_of(options)}
+    body = {"processor": processor, "arguments": arguments, **run_fields_of(options)}
     return _keyed_post(path_of("apps", app, "runs"), body, key)
 
 

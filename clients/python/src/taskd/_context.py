@@ -16,7 +16,7 @@ from ._annotations import result_type
 from ._errors import Interrupted
 from ._journal import Journal, Try
 from ._lease import Lease, RunLogger
-from ._model import Duration, Json, RunOptions, fields_of, time_of, with_defaults
+from ._model import Duration, Json, RunOptions, fields_of, run_fields_of, time_of, with_defaults
 from ._processor import Processor
 from ._retry import Retry, checked_retry
 from ._values import UnknownClass, from_json
@@ -80,13 +80,15 @@ class Context(_BaseContext):
         """Set once this run must stop. `stopping.wait(5)` is a pause that ends early."""
         return self._lease.stopping
 
-    def emit(self, value: object) -> None:
+    def emit(self, value: object, *, step: str | None = None) -> None:
         """Adds a value to the run's output, which `Client.watch` yields. Waits only while the buffer is full.
 
         The value is stored before the run's next step, wait or end. Past 64 KiB for a value or 16 MiB for a run, raises
         `InvalidRequest`. Outside steps, it also does `check`.
+
+        Give `step` in a thread, a callback or a queue's consumer that emits for the step with this name.
         """
-        one = self._journal.emitted(value)
+        one = self._journal.emitted(value, step)
         if not self._journal.output.offer(one):
             self._on_loop(self._journal.output.add(one))
 
@@ -161,8 +163,8 @@ class Context(_BaseContext):
 class AsyncContext(_BaseContext):
     """The context of an `async` function. Its methods are those of `Context`, and work with `asyncio.gather`."""
 
-    async def emit(self, value: object) -> None:
-        one = self._journal.emitted(value)
+    async def emit(self, value: object, *, step: str | None = None) -> None:
+        one = self._journal.emitted(value, step)
         if not self._journal.output.offer(one):
             await self._journal.output.add(one)
 
@@ -228,5 +230,5 @@ def _call(processor: str | Processor[..., Any], arguments: Any, app: str | None,
     if isinstance(processor, Processor):
         options = with_defaults(processor._options, options)
         return _call(processor.name, arguments, app or processor._destination.app, options)
-    run = {"processor": processor, "arguments": arguments, **fields_of(options)}
+    run = {"processor": processor, "arguments": arguments, **run_fields_of(options)}
     return {"run": run if app is None else {**run, "app": app}}

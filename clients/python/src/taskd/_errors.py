@@ -3,7 +3,10 @@
 from __future__ import annotations
 
 import asyncio
+import contextlib
+import time
 from datetime import timedelta
+from email.utils import mktime_tz, parsedate_tz
 from typing import TYPE_CHECKING
 
 if TYPE_CHECKING:
@@ -114,12 +117,14 @@ class Throttled(Exception):
     For `delay`, no worker starts a run that uses the budget `name`. Without a name, that holds for the runs with this
     run's key, or else with its processor.
 
-    A delay above 7 days becomes 7 days. None, 0 or less, as from a missing header, becomes 5 s. The code around a step
-    doesn't get this error: the run leaves the worker, and calls the step's function again later. An error that is
-    raised `from` a `Throttled` counts too.
+    `delay` may be the text of a `Retry-After` header. Above 7 days, it becomes 7 days. None, 0 or less, or a text that
+    is no number and no date, becomes 5 s. The code around a step doesn't get this error: the run leaves the worker, and
+    calls the step's function again later. An error that is raised `from` a `Throttled` counts too.
     """
 
-    def __init__(self, delay: Duration | None, name: str | None = None) -> None:
+    def __init__(self, delay: Duration | str | None, name: str | None = None) -> None:
+        if isinstance(delay, str):
+            delay = _seconds_of_retry_after(delay)
         if not isinstance(delay, timedelta | int | float | None):
             raise TypeError(f"Throttled has the delay {delay!r}: give a timedelta, or a number of seconds")
         if name is not None and not (isinstance(name, str) and 0 < len(name) <= _NAME_LENGTH_MAX):
@@ -129,6 +134,15 @@ class Throttled(Exception):
 
     def __str__(self) -> str:
         return "the service takes no calls now"
+
+
+def _seconds_of_retry_after(text: str) -> float | None:
+    with contextlib.suppress(ValueError):
+        return float(text)
+    with contextlib.suppress(ValueError, OverflowError):
+        if date := parsedate_tz(text):
+            return mktime_tz(date) - time.time()
+    return None
 
 
 FINAL = (NonRetryable, StepFailed, WaitTimeout, InvalidRequest)

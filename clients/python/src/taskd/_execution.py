@@ -6,7 +6,6 @@ import asyncio
 import contextlib
 import contextvars
 import inspect
-import threading
 import traceback
 from collections.abc import Callable, Sequence
 from typing import Any
@@ -30,6 +29,7 @@ from ._journal import Journal
 from ._lease import Lease, logger
 from ._middleware import Middleware, around, around_async
 from ._model import Json, milliseconds
+from ._output import emitter_of
 from ._processor import Processor
 from ._threads import Job, start_alone
 from ._throttle import Throttle, scope_of
@@ -77,7 +77,7 @@ async def perform(
         lease.check()
         return await result
 
-    with call.journals[0].spans.active():
+    with call.journals[0].spans.active(), call.journals[0].in_processor():
         if call.is_async:
             inner = call if inspect.iscoroutinefunction(processor.function) else call_wrapper
             ended = _in_task(lease, lambda: around_async(middleware, call.contexts, inner))
@@ -97,7 +97,7 @@ def perform_here(
 ) -> list[Ending]:
     """Calls a plain function in this thread, which is not that of the lease's loop."""
     call = _begin(lease, processor)
-    with call.journals[0].spans.active():
+    with call.journals[0].spans.active(), call.journals[0].in_processor():
         outcome = _outcome(lease, lambda: around(middleware, call.contexts, call))
     outcomes = call.returned(outcome)
     close(call)
@@ -172,8 +172,7 @@ class Call:
         """The throttles that the processor itself has raised."""
 
     def __call__(self) -> Any:
-        [context], [journal] = self.contexts, self.journals
-        journal.thread = None if self.is_async else threading.get_ident()
+        [context] = self.contexts
         args, kwargs = self._processor.bind(context.raw["arguments"])
         return self._processor.function(context, *args, **kwargs)
 
@@ -229,10 +228,14 @@ class _BatchCall(Call):
         return self._processor.function(contexts, items)
 
     def _split(self, outcome: Outcome) -> Sequence[Outcome]:
-        called = iter(self._of_called(outcome, len(self._leases) - len(self._left_out)))
+        called = iter(self._of_called(outcome, [each for each in self._leases if each not in self._left_out]))
         return [(None, self._left_out[each]) if each in self._left_out else next(called) for each in self._leases]
 
-    def _of_called(self, outcome: Outcome, count: int) -> Sequence[Outcome]:
+    def _of_called(self, outcome: Outcome, leases: Sequence[Lease]) -> Sequence[Outcome]:
+        count = len(leases)
+        if emitter := emitter_of(cause_of(outcome[1])):
+            other = RuntimeError(f"the batch has failed, because a value of its run {emitter} was refused")
+            return [outcome if each.run["id"] == emitter else (None, other) for each in leases]
         if outcome[1] is not None:
             return [outcome] * count
         values = outcome[0]

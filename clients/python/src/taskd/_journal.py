@@ -9,6 +9,7 @@ from __future__ import annotations
 import asyncio
 import contextlib
 import itertools
+import sys
 import threading
 import uuid
 from collections.abc import Iterator
@@ -33,7 +34,7 @@ from ._errors import (
 )
 from ._lease import Lease, logger
 from ._model import Json
-from ._output import Emitted, Output, emitted
+from ._output import Emitted, Output
 from ._retry import Retry, next_delay_ms
 from ._throttle import Throttle
 from ._tracing import spans_of
@@ -46,6 +47,8 @@ _THROTTLED: Json = {"state": "waiting", "isDue": False}
 
 _in_step_of: ContextVar[Journal | None] = ContextVar("taskd step", default=None)
 _current_try: ContextVar[Try] = ContextVar("taskd try")
+_in_processor_of: ContextVar[Journal | None] = ContextVar("taskd processor", default=None)
+"""Tasks inherit these variables. Most threads don't, and neither do the coroutines and callbacks that they schedule."""
 
 
 @dataclass(frozen=True)
@@ -66,10 +69,11 @@ class Journal:
         """Of the throttles that steps have raised, the one that lasts longest."""
         self.spans = spans_of(lease.run)
         self.output = Output(lease)
-        self.thread: int | None = None
-        """The thread of a plain function."""
         self._tries: list[Try] = []
         """Those that are executing."""
+        self._latest_tries: dict[str, Try] = {}
+        self._step_threads: set[int] = set()
+        """The threads without the processor's variables that have executed a step."""
         self._lease = lease
         steps = lease.run.get("steps", ())
         self._stored: dict[str, Json] = {each["name"]: each for each in steps}
@@ -168,20 +172,50 @@ class Journal:
         self._used.add(entry)
         return bool(self._stored[entry]["value"])
 
-    def emitted(self, value: object) -> Emitted:
-        """Prepares a value for `output`, on the caller's thread."""
-        step = _current_try.get() if _in_step_of.get() is self else None
-        # A thread that a step has started lacks its context variables.
-        if step is None and self.thread not in (None, threading.get_ident()):
-            step = next(iter(self._tries[-1:]), None)
-        if step is None or self._lease.is_abandoned:
+    def emitted(self, value: object, name: str | None) -> Emitted:
+        """Prepares a value for `output`, on the caller's thread. `name` is the step that the caller has given."""
+        step = self._try_of_caller() if name is None else self._latest_tries.get(name)
+        if step is None and name is not None:
             self._lease.check()
-        return emitted(value, step)
+            raise InvalidRequest(f"emit names the step {name!r}, which has not begun: name the step that is executing")
+        if self._lease.is_abandoned or (step is None and not self._may_emit_after_suspension()):
+            self._lease.check()
+        return self.output.prepared(value, step)
+
+    def _try_of_caller(self) -> Try | None:
+        """Returns None if the caller is outside steps, or may be. `Output.is_new` then prevents a loss."""
+        if _in_step_of.get() is self:
+            return _current_try.get()
+        # Unless threads execute steps of their own, a thread works for the step that the processor waits for.
+        tries = self._tries.copy()
+        is_helper = _in_processor_of.get() is not self and not self._step_threads
+        return tries[0] if is_helper and len(tries) == 1 else None
+
+    def _may_emit_after_suspension(self) -> bool:
+        """A thread whose step ends after the suspension goes on to its next one, as a task would.
+
+        The next execution counts that step as seen, so it would take the values that follow it for repeats.
+        """
+        is_unwinding = isinstance(sys.exc_info()[1], Interrupted)
+        return self.is_suspended and threading.get_ident() in self._step_threads and not is_unwinding
+
+    @contextlib.contextmanager
+    def in_processor(self) -> Iterator[None]:
+        """Surrounds the call of the processor, or the start of its task or thread."""
+        token = _in_processor_of.set(self)
+        try:
+            yield
+        finally:
+            _in_processor_of.reset(token)
 
     @contextlib.contextmanager
     def in_step(self, tried: Try) -> Iterator[None]:
         """Surrounds a try and its storing, on the step's thread."""
+        if _in_processor_of.get() is not self:
+            self._step_threads.add(threading.get_ident())
         token, try_token = _in_step_of.set(self), _current_try.set(tried)
+        self._latest_tries[tried.name] = tried
+        self.output.is_new = True
         self._tries.append(tried)
         self._lease.count_steps(1)
         try:
@@ -244,15 +278,16 @@ class Journal:
         return entry, stored
 
     async def _let_others_repeat(self, stored: Json, parks: bool) -> None:
-        """Before anything new, lets the other tasks emit their values again: the scheduler knows those by position."""
-        if parks and self._is_replaying and not stored.get("isSeen"):
-            self._replay = self._replay or asyncio.create_task(self._await_replay())
+        """Before anything new, lets other tasks or threads emit their values again, which are known by position."""
+        is_thread = _in_processor_of.get() is not self
+        if (parks or is_thread) and self._is_replaying and (not stored.get("isSeen") or stored.get("isDue")):
+            self._replay = self._replay or asyncio.create_task(self._await_replay(0.001 if is_thread else 0))
             with self.working():
                 await asyncio.shield(self._replay)
 
-    async def _await_replay(self) -> None:
+    async def _await_replay(self, turn_seconds: float) -> None:
         for _ in range(_QUIET_TURNS):
-            await asyncio.sleep(0)
+            await asyncio.sleep(turn_seconds)
             await self.output.store_all()
         self._is_replaying = False
 

@@ -199,6 +199,8 @@ def fields_of(options: Mapping[str, Any]) -> Json:
         elif option in ("labels", "uses") and isinstance(value, Mapping):
             fields[name] = dict(value)
         elif option == "rate" and value is not None:
+            if not isinstance(value, tuple | list) or len(value) != 2:
+                raise InvalidRequest(f"rate is {value!r}: give a count and a duration, such as (100, 60)")
             fields[name] = {"count": value[0], "perMs": milliseconds(value[1])}
         elif isinstance(value, datetime) and option != "arguments":
             if value.utcoffset() is None:
@@ -207,6 +209,11 @@ def fields_of(options: Mapping[str, Any]) -> Json:
         else:
             fields[name] = value
     return fields
+
+
+def run_fields_of(options: Mapping[str, Any]) -> Json:
+    """Like `fields_of`, for a submission. Unlike that of a job, its `overlap` can't be null."""
+    return {name: each for name, each in fields_of(options).items() if name != "overlap" or each is not None}
 
 
 def encode(body: Json) -> bytes:

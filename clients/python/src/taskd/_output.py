@@ -37,16 +37,13 @@ class Emitted(NamedTuple):
     size: int
 
 
-def emitted(value: object, step: Try | None) -> Emitted:
-    """Copies the value, because the processor may change it before it is sent."""
-    text = json_text(value)
-    if (size := len(text.encode(errors="backslashreplace"))) > _VALUE_BYTES_MAX:
-        raise InvalidRequest(f"the emitted value has {size} bytes, above {_VALUE_BYTES_MAX}: emit it in pieces")
-    return Emitted(json.loads(text), step, size + _OVERHEAD_BYTES + (6 * len(step.name) if step else 0))
+def emitter_of(error: BaseException | None) -> str | None:
+    """If the error is the refusal of a value, returns the id of the run that has emitted it."""
+    return getattr(error, "_taskd_emitter", None)
 
 
 class Output:
-    """Only `offer` may be called from other threads than that of the event loop."""
+    """Only `prepared` and `offer` may be called from other threads than that of the event loop."""
 
     def __init__(self, lease: Lease) -> None:
         self._lease = lease
@@ -54,7 +51,7 @@ class Output:
         self._unstored: deque[tuple[Json, int]] = deque()
         self._added = self._stored = self._unstored_bytes = self._room_bytes = 0
         self.is_new = False
-        """The code has got an outcome that it lacked at its last suspension, so no later value is a repeat."""
+        """A step has executed, or the code has got an outcome that it lacked before. No later value may be skipped."""
         self._sender: concurrent.futures.Future[None] | None = None
         self._refusal: TaskdError | None = None
         self._is_told = self._is_lost = self._is_closed = False
@@ -67,6 +64,17 @@ class Output:
     @property
     def has_unstored(self) -> bool:
         return bool(self._unstored)
+
+    def prepared(self, value: object, step: Try | None) -> Emitted:
+        """Copies the value, because the processor may change it before it is sent."""
+        try:
+            text = json_text(value)
+            if (size := len(text.encode(errors="backslashreplace"))) > _VALUE_BYTES_MAX:
+                raise InvalidRequest(f"the emitted value has {size} bytes, above {_VALUE_BYTES_MAX}: emit it in pieces")
+        except InvalidRequest as refusal:
+            self._mark(refusal)
+            raise
+        return Emitted(json.loads(text), step, size + _OVERHEAD_BYTES + (6 * len(step.name) if step else 0))
 
     def offer(self, one: Emitted) -> bool:
         """Returns False if the caller must use `add` instead."""
@@ -113,6 +121,9 @@ class Output:
         if self._sender is not None:
             self._sender.cancel()
 
+    def _mark(self, refusal: TaskdError) -> None:
+        vars(refusal)["_taskd_emitter"] = self._lease.run["id"]
+
     def _append(self, one: Emitted) -> None:
         fields: Json = {"value": one.value}
         if step := one.step:
@@ -148,6 +159,7 @@ class Output:
                 self._unstored.clear()
             if isinstance(error, InvalidRequest) or error.code == "UNSUPPORTED_VERSION":
                 self._refusal = error
+                self._mark(error)
             else:
                 self._is_lost = True
                 self._lease.give_up(error)

@@ -7,7 +7,7 @@ from typing import Any, cast
 
 from ._errors import Conflict, InvalidRequest, NotAllowed, NotFound, OutcomeUnknown, TaskdError, Unavailable
 from ._http import Request, explained, path_of
-from ._model import Json, RunOptions, encode, fields_of
+from ._model import Json, RunOptions, encode, run_fields_of
 
 _RUNS_MAX = 2_000
 _BYTES_MAX = 1_000_000
@@ -50,7 +50,7 @@ class SubmitManyFailed(TaskdError):
 def body_of(run: Submission) -> Json:
     if not isinstance(run, Mapping):
         raise InvalidRequest(f'a {type(run).__name__} is no submission: pass {{"processor": …, "arguments": …}}')
-    body = {"arguments": None, **fields_of(run)}
+    body = {"arguments": None, **run_fields_of(run)}
     if body.get("idempotencyKey", "") is None:
         del body["idempotencyKey"]
     return body

@@ -13,7 +13,9 @@ const emitted = namedObject('EmittedValue', {
   isNew: z
     .boolean()
     .optional()
-    .describe('Without "step": the code has got the outcome of a step whose "isSeen" is false, so this is no repeat'),
+    .describe(
+      'Without "step": the code has executed a step, or got an outcome whose "isSeen" is false, so this is no repeat',
+    ),
 });
 
 export const workerOutputRoute: Route = route({

@@ -107,6 +107,8 @@ class MemoryRun:
         self._steps[name] = step | (change or self._call(step["run"])) | {"isSeen": False}
 
     def _emit(self, emitted: Json) -> None:
+        if emitted.get("isNew"):
+            self._repeats = 0
         if "step" in emitted or not self._repeats:
             self.output.append(emitted)
         else:

@@ -53,6 +53,7 @@ export class Journal {
   originRun: number;
   originMs: number;
   seenEntries: number | null = null;
+  answeredEntries = 0;
   busyMs = 0;
   /** The open waits by their id, oldest first. Undefined if there are none. */
   waits: SmallMap<Wait> | undefined;
@@ -105,9 +106,10 @@ export class Journal {
   }
 
   head(isCancelled: boolean): taskd.JournalHead.$Properties {
-    const { length, originRun, originMs, seenEntries, busyMs } = this;
+    const { length, originRun, originMs, seenEntries, answeredEntries, busyMs } = this;
     const head: taskd.JournalHead.$Properties = { length, originRun, originMs, isCancelled };
     if (seenEntries !== null) head.seenEntries = seenEntries;
+    if (answeredEntries > (seenEntries ?? 0)) head.answeredEntries = answeredEntries;
     if (busyMs > 0) head.busyMs = busyMs;
     if (length > 0 && !this.isResumed && this.began === undefined) head.isNewAttempt = true;
     return head;
@@ -126,6 +128,7 @@ export class Journal {
   /** Call this when an execution suspends. One that was cut short may know fewer entries than an earlier one. */
   saw(knownEntries: number): void {
     this.seenEntries = Math.max(this.seenEntries ?? 0, Math.min(knownEntries, this.length));
+    if (knownEntries > 0 && knownEntries < this.length) this.answeredEntries = this.length;
   }
 
   at(index: number): Entry {
@@ -147,6 +150,7 @@ export class Journal {
     }
     for (const [id, place] of this.places ?? []) this.places!.set(id, keptBefore[place] ?? this.length);
     if (this.seenEntries !== null) this.seenEntries = keptBefore[this.seenEntries] ?? this.length;
+    this.answeredEntries = keptBefore[this.answeredEntries] ?? this.length;
     if (this.waits?.size === 0) this.waits = undefined;
   }
 

@@ -11,7 +11,7 @@ import { SmallMap } from './small-map.js';
 // biome-ignore format: a list of fields
 const plainFields = [
   'originRun', 'originMs', 'isSuspended', 'isResumed', 'idleSuspensions', 'steps',
-  'bytes', 'busyMs', 'isWoken', 'stoppingChildren', 'compensatesSinceMs',
+  'bytes', 'busyMs', 'isWoken', 'stoppingChildren', 'compensatesSinceMs', 'answeredEntries',
 ] as const;
 
 export function journalSection(state: ShardState): Section<taskd.SavedJournal.$Properties> {
