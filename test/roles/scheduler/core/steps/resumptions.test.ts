@@ -37,6 +37,19 @@ t.test('a dispatch says how many entries were seen, without those that a replay 
   t.match(h.dispatch().journal, { length: 1, seenEntries: 1 });
 });
 
+t.test('a dispatch says how far the answers went after an entry that was missed', async (t) => {
+  const h = new TwinShard();
+  const first = waiting(h);
+  h.step(first, 'a');
+  const step = h.step(first, 'b');
+  h.end(first, OUTCOME_SUSPENDED, { knownEntries: 1 });
+  const second = h.dispatch();
+  t.match(second.journal, { seenEntries: 1, answeredEntries: 3 });
+  h.die(second);
+  h.replay(first.run, step);
+  t.match(h.dispatch().journal, { length: 2, answeredEntries: 2 });
+});
+
 t.test('a wake counts before the report, after it, and during a later lease', async (t) => {
   const h = new TwinShard();
   const first = waiting(h);
