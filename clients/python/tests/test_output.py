@@ -169,17 +169,16 @@ def test_the_guide(server: Taskd, app: str, tmp_path: Path, monkeypatch: pytest.
 
 
 def kept_of(client: taskd.Client, run_id: str) -> list[tuple[Any, str | None]]:
-    kept: list[tuple[Any, str | None]] = []
-    for each in output_of(client, run_id):
-        kept = [*(one for one in kept if not each.is_restart or one[1] != each.step), (each.value, each.step)]
-    return kept
+    events = list(client.watch(run_id))
+    discarded = {each.passage for each in events if each.type == "discard"}
+    return [(each.value, each.step) for each in events if each.type == "output" and each.passage not in discarded]
 
 
-@pytest.mark.parametrize("way", ["thread", "queue", "named"])
+@pytest.mark.parametrize("way", ["thread", "queue", "named", "queue and new attempt"])
 def test_a_helper_of_a_step_loses_no_value(client: taskd.Client, worker: taskd.Worker, way: str) -> None:
     errors = [taskd.Throttled(0.01)] if way == "named" else [ConnectionError()]
 
-    @worker.processor(step_retry=taskd.Retry(2, [0.05]))
+    @worker.processor(step_retry=None if "attempt" in way else taskd.Retry(2, [0.05]), delays=[0.01])
     async def flow(ctx: taskd.AsyncContext) -> None:
         loop, queue = asyncio.get_running_loop(), asyncio.Queue[str]()
 
@@ -216,7 +215,8 @@ def test_a_helper_of_a_step_loses_no_value(client: taskd.Client, worker: taskd.W
     with worker:
         kept = kept_of(client, flow.submit())
     in_steps = [(each, each[0]) for each in ("a0", "a1", "b0", "b1")]
-    assert kept == ([(each, None) for each in ("a0", "a1", "b0", "b0", "b1")] if way == "queue" else in_steps)
+    outside = {"queue": ("a0", "a1", "b0", "b0", "b1"), "queue and new attempt": ("b0", "b1")}
+    assert kept == ([(each, None) for each in outside[way]] if way in outside else in_steps)
 
 
 def test_a_value_names_only_a_step_that_has_begun(worker: taskd.Worker) -> None:

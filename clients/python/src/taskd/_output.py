@@ -35,6 +35,8 @@ class Emitted(NamedTuple):
     value: object
     step: Try | None
     size: int
+    is_beside_step: bool
+    """A step was executing. The value may be one of its own, which no later execution emits again."""
 
 
 def emitter_of(error: BaseException | None) -> str | None:
@@ -65,7 +67,7 @@ class Output:
     def has_unstored(self) -> bool:
         return bool(self._unstored)
 
-    def prepared(self, value: object, step: Try | None) -> Emitted:
+    def prepared(self, value: object, step: Try | None, *, is_beside_step: bool) -> Emitted:
         """Copies the value, because the processor may change it before it is sent."""
         try:
             text = json_text(value)
@@ -74,7 +76,8 @@ class Output:
         except InvalidRequest as refusal:
             self._mark(refusal)
             raise
-        return Emitted(json.loads(text), step, size + _OVERHEAD_BYTES + (6 * len(step.name) if step else 0))
+        size += _OVERHEAD_BYTES + (6 * len(step.name) if step else 0)
+        return Emitted(json.loads(text), step, size, is_beside_step)
 
     def offer(self, one: Emitted) -> bool:
         """Returns False if the caller must use `add` instead."""
@@ -129,7 +132,7 @@ class Output:
         if step := one.step:
             fields["step"] = step.name
         elif self.is_new:
-            fields["isNew"] = True
+            fields |= {"isNew": True, "isBesideStep": one.is_beside_step}
         self._unstored.append((fields, one.size))
         self._added += 1
         self._unstored_bytes += one.size

@@ -10,6 +10,10 @@ const valuesMax = 1_000;
 const emitted = namedObject('EmittedValue', {
   value: z.unknown().describe('Any JSON value, limited to 64 KiB'),
   step: z.string().min(1).max(stepNameLengthMax).optional().describe('The step that has emitted the value'),
+  isBesideStep: z
+    .boolean()
+    .optional()
+    .describe('Without "step": a step was executing, so the next execution may not emit this value again'),
   isNew: z
     .boolean()
     .optional()
