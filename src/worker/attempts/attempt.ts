@@ -453,8 +453,9 @@ export class Attempt extends HeldLease {
   beginThrottle(thrown: unknown): EarlyThrottle | undefined {
     const report = failureReport(thrown);
     if (report.throttle == null) return undefined;
-    void this.journalLink.throttle?.(report.throttle, report.retryAfterMs!);
-    return new EarlyThrottle(report, thrown, this.stepHost!.clock);
+    const begun = this.journalLink.throttle?.(report.throttle, report.retryAfterMs!);
+    // Without a scheduler, as in `runProcessor`, the throttle doesn't begin, so none of its time passes.
+    return new EarlyThrottle(report, thrown, begun === undefined ? { monotonicMs: () => 0 } : this.stepHost!.clock);
   }
 
   /** True if the processor has accessed its signal or used steps, so that it may react to an abort. */

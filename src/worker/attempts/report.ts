@@ -112,9 +112,9 @@ export class EarlyThrottle extends JudgedFailure {
   readonly untilMs: number;
   /** Set if a step was throttled. */
   knownEntries: number | undefined;
-  readonly #clock: Clock;
+  readonly #clock: Pick<Clock, 'monotonicMs'>;
 
-  constructor(report: Report, thrown: unknown, clock: Clock) {
+  constructor(report: Report, thrown: unknown, clock: Pick<Clock, 'monotonicMs'>) {
     super(report, originalOf(thrown));
     this.untilMs = clock.monotonicMs() + report.retryAfterMs!;
     this.#clock = clock;
