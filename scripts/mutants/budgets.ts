@@ -114,7 +114,7 @@ export const throttleMutants: MutantList = {
     { name: 'prefetched runs are taken back', edits: [[throttles, 'observer.throttled(throttle);', ';']] },
     {
       name: 'the worker that threw starts none',
-      edits: [['worker/lease-driver.js', 'mayGoOn && this.#throttles.covers(each)', 'false']],
+      edits: [['worker/attempts/throttles.js', 'names.some((name) => this.#isPending(name))', 'false']],
     },
     {
       name: 'a throttle does not wait for the step beside it',
