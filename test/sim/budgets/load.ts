@@ -10,6 +10,9 @@ import { apps, budgets, type Task, type Word } from './tasks.js';
 /** The cheap runs that each budget of the app `turns` gets at once. */
 const floodRuns = 36;
 
+/** With more parts, each is slower. Otherwise a long load would be more than the workers can do. */
+const partsAtFullPace = 4;
+
 export const loadParts = [
   'order',
   'overlap',
@@ -89,7 +92,7 @@ export class Load {
   async #repeat(part: LoadPart, meanMs: number, act: () => unknown): Promise<void> {
     while (this.#state.parts.includes(part) && !this.#state.isClosing) {
       await act();
-      await this.#pause(2 * meanMs);
+      await this.#pause(2 * meanMs * Math.max(1, this.#state.parts.length / partsAtFullPace));
     }
   }
 
