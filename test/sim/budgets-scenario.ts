@@ -53,6 +53,7 @@ export async function runBudgetsSeed(
   const areClocksRight = seed % 7 !== 0;
   const written: Note[] = [];
   const state = new LoadState(parts);
+  let isFaulty = false;
   let isOver = false;
 
   const start = (name: string, main: (runtime: Runtime, witness: Witness) => Promise<void>) => {
@@ -65,6 +66,7 @@ export async function runBudgetsSeed(
         if (!process.isAlive || process.lives !== life) return;
         written.push({ ...fact, by, atMs: world.nowMs });
         options.print?.(`${world.nowMs.toFixed(3)} ${by} ${JSON.stringify(fact)}`);
+        if (fact.type === 'step stored' && isFaulty && world.random.below(8) === 0) process.kill();
         if (fact.type !== 'faults') faults.promised(fact.type === 'submitted');
       };
       return main(runtime, { name: by, nowMs: () => world.nowMs, note });
@@ -101,8 +103,10 @@ export async function runBudgetsSeed(
     await world.run({ until: () => written.length > 0, untilMs: settleMs });
     await world.run({ untilMs: world.nowMs + world.random.unit() * calmMs });
     written.push({ type: 'faults', areOn: true, by: 'world', atMs: world.nowMs });
+    isFaulty = true;
     faults.start();
     await world.run({ untilMs: world.nowMs + faultsMs });
+    isFaulty = false;
     faults.stop();
     state.isClosing = true;
     if (!(await world.run({ untilMs: world.nowMs + settleMs, until: () => isOver })))

@@ -82,6 +82,7 @@ export class Load {
     await this.#awaitEnds();
     this.#witness.note({ type: 'faults', areOn: false });
     if (this.#state.parts.includes('floods')) await this.#flood();
+    if (this.#state.parts.includes('output')) await this.#talk({ wait: 'sleep' });
     // This run starts only if no lost lease has kept a part of a budget.
     void this.#submit({ processor: 'task', uses: { api: 5, pool: 3 } });
     await this.#awaitEnds();
@@ -179,8 +180,11 @@ export class Load {
     }
   }
 
-  async #talking(): Promise<void> {
-    const variety = { fate: this.#pick(3, 'fails'), wait: this.#pick(2, 'sleep'), throttle: this.#throttle(10) };
+  #talking(): Promise<void> {
+    return this.#talk({ fate: this.#pick(3, 'fails'), wait: this.#pick(2, 'sleep'), throttle: this.#throttle(10) });
+  }
+
+  async #talk(variety: Partial<Task>): Promise<void> {
     const run = await this.#submit({ processor: 'talk', workMs: this.#upTo(200), ...variety });
     if (run === undefined) return;
     this.#state.cursors.set(run, undefined);

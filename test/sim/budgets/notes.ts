@@ -21,6 +21,8 @@ interface Facts {
   /** The call begins or ends a piece of work. Between two steps, it does none. */
   works: OfLease;
   rests: OfLease;
+  /** A step that has emitted is on disk. */
+  'step stored': OfLease;
   throttles: OfLease;
   /** After `throttles`, a scheduler has answered that the run waits for a throttle. */
   'throttle stored': OfLease;

@@ -93,7 +93,7 @@ class Processors {
     this.#called(task, context);
     const say = async (part: string): Promise<void> => {
       for (let i = 0; i < wordsPerPart; i++) {
-        await elapse(this.#runtime.clock, task.workMs / wordsPerPart);
+        await elapse(this.#runtime.clock, i === 0 ? task.workMs : task.workMs / 20);
         const word: Word = { text: `${part} ${i}`, stamp: `${this.#witness.name} ${this.#words++}` };
         const emitted = context.emit(word);
         // A step and an attempt must wait for a value that nothing awaits.
@@ -104,6 +104,7 @@ class Processors {
     await say('opening');
     if (task.wait !== undefined) {
       await context.step('first', () => say('first'));
+      this.#witness.note({ type: 'step stored', ...leaseOf(context) });
       await context.sleep('nap', napMs(task));
       const second = async (): Promise<void> => {
         await say('second');
