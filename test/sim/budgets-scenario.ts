@@ -48,7 +48,7 @@ export async function runBudgetsSeed(
     nameServers: servers,
     brokers: servers.length > 1 ? servers : undefined,
     segmentBytes: 16_384 * 2 ** world.random.below(4),
-    cleanerPace: seed % 3 === 0 ? undefined : { ...fastPace(seed), checkMs: 1_500, pieceBytes: 8_192 },
+    cleanerPace: seed % 3 === 0 ? undefined : { ...fastPace(seed), checkMs: 1_000, pieceBytes: 8_192 },
   };
   const areClocksRight = seed % 7 !== 0;
   const written: Note[] = [];
@@ -105,6 +105,8 @@ export async function runBudgetsSeed(
     written.push({ type: 'faults', areOn: true, by: 'world', atMs: world.nowMs });
     isFaulty = true;
     faults.start();
+    // Each seed has a takeover or a restart, whatever its other faults are.
+    world.after(world.random.unit() * faultsMs, () => processes[world.random.below(layout.length)]!.kill());
     await world.run({ untilMs: world.nowMs + faultsMs });
     isFaulty = false;
     faults.stop();

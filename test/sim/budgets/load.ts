@@ -170,6 +170,10 @@ export class Load {
     const draft = this.#pick(3, { processor: 'other', key: 'free' }) ?? { processor: 'plain' };
     for (let i = this.#upTo(5); i > 0; i--)
       void this.#submit({ ...draft, throttle: this.#throttle(20, this.#pick(3, 'api')) });
+    if (!this.#pick(10, true)) return;
+    // After the short runs, the workers prefetch these, which then wait for longer than a throttle's grace.
+    void this.#submit({ ...draft, throttle: { ms: 1_200 } });
+    for (let i = 0; i < 12; i++) void this.#submit({ ...draft, workMs: 600 });
   }
 
   #batched(): void {
