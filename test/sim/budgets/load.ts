@@ -10,8 +10,8 @@ import { apps, budgets, type Task, type Word } from './tasks.js';
 /** The cheap runs that each budget of the app `turns` gets at once. */
 const floodRuns = 36;
 
-/** With more parts, each is slower. Otherwise a long load would be more than the workers can do. */
-const partsAtFullPace = 4;
+/** The load pauses while more runs wait, so that it ends soon on a slow machine too. */
+const backlogMax = 120;
 
 export const loadParts = [
   'order',
@@ -52,6 +52,7 @@ export class Load {
   readonly #state: LoadState;
   /** Submissions, cancels and watchers. */
   readonly #pending: Promise<unknown>[] = [];
+  #isBehind = false;
 
   constructor(client: TaskdClient, runtime: Runtime, witness: Witness, state: LoadState) {
     this.#client = client;
@@ -77,6 +78,7 @@ export class Load {
       this.#repeat('batches', 900, () => this.#batched()),
       this.#repeat('output', 1_000, () => this.#talking()),
       this.#repeat('floods', 8_000, () => this.#flood()),
+      this.#watchBacklog(),
       this.#state.parts.includes('splits') && this.#splitAndMerge(),
     ]);
     await this.#awaitEnds();
@@ -93,7 +95,15 @@ export class Load {
   async #repeat(part: LoadPart, meanMs: number, act: () => unknown): Promise<void> {
     while (this.#state.parts.includes(part) && !this.#state.isClosing) {
       await act();
-      await this.#pause(2 * meanMs * Math.max(1, this.#state.parts.length / partsAtFullPace));
+      await this.#pause(2 * meanMs);
+      while (this.#isBehind && !this.#state.isClosing) await this.#pause(1_000);
+    }
+  }
+
+  async #watchBacklog(): Promise<void> {
+    for (; !this.#state.isClosing; await this.#pause(2_000)) {
+      const all = await Promise.all(apps.map((app) => this.#client.apps.stats(app).catch(expectPassing)));
+      this.#isBehind = all.some((stats) => stats === undefined || stats.ready + stats.scheduled > backlogMax);
     }
   }
 
