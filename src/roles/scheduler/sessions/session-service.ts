@@ -1,8 +1,8 @@
 import { ErrorCode, notReady, Retry, TaskdError } from '../../../base/errors.js';
 import { nameLengthMax } from '../../../base/limits.js';
 import { adoptionRulesMissing } from '../../../model/adoption.js';
-import { tagsMax } from '../../../model/policy-rules.js';
 import { batchSizeMax, batchWaitMsMax } from '../../../model/batches.js';
+import { tagsMax } from '../../../model/policy-rules.js';
 import { replayRulesGateway } from '../../../model/replay-rules.js';
 import { formatRunId } from '../../../model/run-id.js';
 import type { Peer, ServerCall, ServerStream } from '../../../net/rpc/service.js';
