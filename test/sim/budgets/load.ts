@@ -173,6 +173,8 @@ export class Load {
       };
       void this.#submit(draft, throttle && this.#pick(3, { retry: { attemptsMax: 1 } }));
     }
+    // Such a run holds its budget through the restart of a scheduler.
+    if (this.#pick(12, true)) void this.#submit({ processor: 'task', uses: { pool: 1 }, workMs: 4_000 });
   }
 
   /** Runs without limits. In a split app, those without a key are in all shards. */
