@@ -31,6 +31,10 @@ export function* checkOutput(notes: Notes): Generator<string> {
     const shown = shownOf(outputs);
     if (shown.map(({ value }) => value!.text).join() !== words.join())
       yield `output of run ${run}: a gap or a repeat in ${whole}`;
+    // Another execution might have said something else, so its values can't complete an answer.
+    const answers = groupBy(shown, ({ value }) => (task.wait === undefined ? '' : value!.text.split(' ')[0]!));
+    if ([...answers.values()].some((each) => new Set(each.map(({ value }) => value!.lease)).size > 1))
+      yield `output of run ${run}: an answer has values of several executions in ${whole}`;
     const hasRestarted = attempt > 1 || notes.isDisturbed(run) || task.throttle !== undefined;
     if (!hasRestarted && outputs.some((each) => each.value && each.step !== 'second' && !shown.includes(each)))
       yield `output of run ${run}: a resumption has repeated values in ${whole}`;

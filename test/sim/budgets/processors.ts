@@ -94,7 +94,8 @@ class Processors {
     const say = async (part: string): Promise<void> => {
       for (let i = 0; i < wordsPerPart; i++) {
         await elapse(this.#runtime.clock, i === 0 ? task.workMs : task.workMs / 20);
-        const word: Word = { text: `${part} ${i}`, stamp: `${this.#witness.name} ${this.#words++}` };
+        const stamp = `${this.#witness.name} ${this.#words++}`;
+        const word: Word = { text: `${part} ${i}`, stamp, lease: context.leaseToken };
         const emitted = context.emit(word);
         // A step and an attempt must wait for a value that nothing awaits.
         if (i < wordsPerPart - 1) await emitted;

@@ -54,6 +54,7 @@ export interface Word {
   readonly text: string;
   /** Differs between any two calls of `emit`. */
   readonly stamp: string;
+  readonly lease: number;
 }
 
 export function errorText({ number }: Task): string {
