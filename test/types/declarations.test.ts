@@ -21,6 +21,10 @@ import { z } from 'zod';
 const schema = z.object({ n: z.number() });
 new Worker<{ a: TaskOf<typeof schema, number> }>({ app: 'a', processors: { a: { schema, run: ({ n }) => n } } });
 new Worker({ app: 'a', processors: { a: { schema: z.object({ n: z.number() }), run: ({ n }) => n.toFixed() } } });
+interface Plain { a: { args: { n: number }; result: number } }
+new Worker<Plain>({ app: 'a', processors: { a: { schema, run: ({ n }) => n } } });
+const run = (all: { n: number }[]) => all.map(({ n }) => n);
+new Worker<Plain>({ app: 'a', processors: { a: { batch: { size: 9, waitMs: 9 }, schema, run } } });
 `;
 
 t.test('no entry imports the types of the generated messages', (t) => {

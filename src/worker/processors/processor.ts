@@ -247,11 +247,20 @@ export type WithoutRun<A, R, C> = NotBytes<JsonProcessor<A, R, C> | ManagedProce
 // biome-ignore lint/suspicious/noExplicitAny: the map declares what clients submit, and the schema may accept more
 type AnyInput = any;
 
+/**
+ * A `BatchProcessor` whose `run` the compiler checks, but doesn't take the types of parameters from, because it has two
+ * signatures that can't be merged. Otherwise it would infer none for any `{ schema, run }` in a task map.
+ */
+interface UninferredBatch<A, R, C> extends BatchProcessor<A, R, C> {
+  readonly run: BatchProcessor<A, R, C>['run'] & (<_>(items: A[], contexts: BatchContext<C>[]) => unknown);
+}
+
 type Decoding<A, R, C> =
   | BesideBatch<WithoutRun<A, R, C>>
   | SchemaProcessor<AnyInput, A, R, C>
   | FlowProcessor<A, R, C>
-  | BatchProcessor<A, R, C>;
+  | (BatchProcessor<A, R, C> & { readonly schema?: undefined })
+  | UninferredBatch<A, R, C>;
 
 /**
  * The type of the processor named `P`. The task map `T` declares the argument and result types of each processor.
@@ -263,7 +272,7 @@ export type ProcessorOf<T extends TaskMap<T>, P extends ProcessorName<T>> =
   | (T[P] extends { readonly parsed: infer O }
       ?
           | SchemaProcessor<T[P]['args'], O, T[P]['result'], ProcessorContext<T, Emitted<T[P]>>>
-          | (BatchProcessor<O, T[P]['result'], ProcessorContext<T, Emitted<T[P]>>> & {
+          | (UninferredBatch<O, T[P]['result'], ProcessorContext<T, Emitted<T[P]>>> & {
               readonly schema: StandardSchema<T[P]['args'], O>;
             })
       : Uint8Array extends T[P]['args']

@@ -330,10 +330,9 @@ export class HotWriter {
       report.errorCopy && report.errorCopy.length <= errorCopyLengthMax ? report.errorCopy : '',
       report.traceparent ? report.traceparent.slice(0, traceparentLength) : '',
     );
-    if (report.unstarted === true) return Buffer.concat([value, taskd.RunReport.encode({ unstarted: true }).finish()]);
-    if (report.throttle == null) return value;
-    const throttle = report.throttle.slice(0, nameLengthMax);
-    return Buffer.concat([value, taskd.RunReport.encode({ throttle }).finish()]);
+    if (report.throttle == null && report.unstarted !== true) return value;
+    const rare = { throttle: report.throttle?.slice(0, nameLengthMax) ?? null, unstarted: report.unstarted || null };
+    return Buffer.concat([value, taskd.RunReport.encode(rare).finish()]);
   }
 }
 

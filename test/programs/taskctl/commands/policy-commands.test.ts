@@ -326,7 +326,7 @@ t.test('a run is watched until it ends', (t) =>
     const { cursor } = (await stage.client.runs.outputPage(talk, { waitMs: 5_000 })).values[0]!;
     await stage.client.runs.result(talk);
     t.match(await taskctl(stage, `runs watch ${talk} --after ${cursor}`), {
-      out: /^#1 output of step "s": {"b":1}\nSUCC/,
+      out: /^#1 output 2 of step "s": {"b":1}\nSUCC/,
     });
   }),
 );
