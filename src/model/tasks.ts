@@ -95,7 +95,7 @@ export type Emitted<K> = K extends { readonly output: infer V } ? V : any;
 /** The type of the values that watchers get from processor `P`; `unknown` if it is not declared. */
 export type OutputOf<T extends TaskMap<T>, P extends ProcessorName<T>> = [P] extends [never]
   ? unknown
-  : ResultValue<Emitted<T[P]>, T[P]>;
+  : ResultValue<T[P]['output'], T[P]>;
 
 /**
  * The id of a run, `shard:offset`. Any string is assignable to this type. For an id from `submit`, `P` is the

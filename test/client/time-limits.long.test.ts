@@ -153,7 +153,7 @@ const others = {
   'send nothing': 'client.decode client.producer client.consumer consumer.pause consumer.resume',
   'have their own test below': 'client.nodes client.close producer.close consumer.close consumer.commit',
   'reads real files, and then uploads like putBytes': 'artifacts.put',
-  internal: `runs.matching runs.erasing runs.forgetArguments
+  internal: `runs.matching runs.erasing runs.forgetArguments runs.watchEncoded runs.outputPage
     runs.find runs.cancelIn runs.storedTimeline runs.stepId jobs.page jobs.searchPage jobs.backfillFires
     groups.close groups.removeAndListKept consumer.closeAll consumer.waitForOthers`,
 };

@@ -325,7 +325,7 @@ t.test('settings that make no sense are refused with a remedy', (t) =>
       [{ parts: 2, broadcast: true }, /not both/],
       [{ summary: 's' }, /give parts or broadcast/],
       [{ tags: 'gpu' }, /give an array/],
-      [{ overlap: 'skip' }, /only for jobs/],
+      [{ missed: 'skip' }, /only for jobs/],
       [{ idempotencyKey: '' }, /not empty/],
       [{ key: 'k'.repeat(257) }, /at most 256/],
     ] as const)
