@@ -13,8 +13,8 @@ export interface StepInfo {
   /** Aborted when the attempt should stop, or when the processor has returned without waiting for this step. */
   readonly signal: AbortSignal;
   /**
-   * Like the context's `emit`, but its values always belong to this try of this step, whoever calls it. Use it in the
-   * callbacks of a connection or a queue that steps share. It rejects once the try has ended.
+   * Adds a value to the output of this try of the step. Use it instead of the context's `emit` in the callbacks of a
+   * connection or a queue that several steps share. It rejects once the try has ended.
    */
   readonly emit: (value: unknown) => Promise<void>;
 }
