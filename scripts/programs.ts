@@ -101,13 +101,17 @@ export interface Taskd {
 }
 
 /** Starts `taskd` and waits until it is ready. If it ends first, rejects with its output. */
-export async function startTaskd(
+export function startTaskd(
   argv: readonly string[],
   environment: Record<string, string> = {},
   script: string = join(root, 'bin', 'taskd.cjs'),
   launcher: readonly string[] = [],
 ): Promise<Taskd> {
-  const program = new Program('taskd', script, argv, environment, launcher);
+  return whenReady(new Program('taskd', script, argv, environment, launcher));
+}
+
+/** Waits until a `taskd` that was just started is ready. */
+export async function whenReady(program: Program): Promise<Taskd> {
   const ready = await program.waitFor('it was ready', (line) => {
     if (!line.startsWith('{')) return undefined;
     const fields = JSON.parse(line) as Record<string, unknown>;

@@ -6,8 +6,9 @@
  *   --keys               each run has an idempotency key, and one of 1,000 concurrency keys
  *   --labels             each run has two labels: one of 100 tenants, and a unique one. Also measures runs without them
  *   --replicas 3         three brokers, each with a scheduler, instead of one server
+ *   --tls                the servers demand TLS and tokens
  *   --base BUILT_CLONE   also puts the same load, without labels, on the server and the library of that clone
- *   --peer bullmq,restate  also measures these, without keys and on one server
+ *   --peer bullmq,restate  also measures these, always without keys and TLS, and on one server
  */
 import { join, resolve } from 'node:path';
 import { root, startTaskd } from '../programs.js';
@@ -15,7 +16,7 @@ import type { AwaitedFigures } from './awaited-figures.js';
 import type { BenchArguments, BenchResult } from './bench.js';
 import { figuresOf, inFolder } from './load-program.js';
 import { measurePeer, metricsOf, peersOf } from './sides.js';
-import { withThreeBrokers } from './three-brokers.js';
+import { adminOf, withThreeBrokers } from './three-brokers.js';
 
 interface Shape {
   readonly concurrency: number;
@@ -23,11 +24,15 @@ interface Shape {
   readonly keys: 'keys' | 'plain';
   readonly labels: 'labels' | 'none';
   readonly replicas: number;
+  readonly security: 'on' | 'off';
 }
 
 const loadScript = join(root, 'build', 'scripts', 'bench', 'awaited-load.js');
 
-function measure(clone: string, { concurrency, seconds, keys, labels, replicas }: Shape): Promise<AwaitedFigures> {
+function measure(
+  clone: string,
+  { concurrency, seconds, keys, labels, replicas, security }: Shape,
+): Promise<AwaitedFigures> {
   const script = join(clone, 'bin', 'taskd.cjs');
   const load = (server: string, pids: readonly number[]): Promise<AwaitedFigures> =>
     figuresOf('awaited-load', loadScript, [clone, server, concurrency, seconds, keys, labels, ...pids]);
@@ -36,17 +41,17 @@ function measure(clone: string, { concurrency, seconds, keys, labels, replicas }
       return withThreeBrokers(
         folder,
         ['scheduler'],
-        ({ ports, programs }) =>
+        ({ server, programs }) =>
           load(
-            `127.0.0.1:${ports[0]}`,
+            server,
             programs.map(({ pid }) => pid),
           ),
-        script,
+        { script, isProtected: security === 'on' },
       );
     }
-    const flags = ['--data', folder, '--port', '0', '--admin-port', '0'];
+    const flags = ['--data', folder, '--port', '0', '--admin-port', '0', '--security', security];
     const { listen, program } = await startTaskd(['standalone', ...flags], {}, script);
-    return load(listen, [program.pid]).finally(() => program.stop());
+    return load(security === 'on' ? adminOf(folder) : listen, [program.pid]).finally(() => program.stop());
   });
 }
 
@@ -57,13 +62,11 @@ export async function run(args: BenchArguments): Promise<BenchResult> {
     keys: args['keys'] === undefined ? 'plain' : 'keys',
     labels: args['labels'] === undefined ? 'none' : 'labels',
     replicas: Number(args['replicas'] ?? 1),
+    security: args['tls'] === undefined ? 'off' : 'on',
   };
   if (shape.replicas !== 1 && shape.replicas !== 3) throw new Error('--replicas takes 1 or 3');
   if (args['base'] === true) throw new Error('--base needs the folder of a built clone');
   const peers = peersOf(args, ['bullmq', 'restate']);
-  if (peers.length > 0 && (shape.keys === 'keys' || shape.replicas > 1)) {
-    throw new Error('the peers run without keys and on one server: leave out --peer, or --keys and --replicas');
-  }
   const mine = await measure(root, shape);
   const metrics: Record<string, number> = { ...mine };
   const compareWith = async (side: string, clone: string): Promise<void> => {

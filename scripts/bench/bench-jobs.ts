@@ -13,7 +13,6 @@
  *                     warm-up; also measures a server that does nothing but one synced write
  */
 import { spawn, spawnSync } from 'node:child_process';
-import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { settingsFor } from '../../src/server/kafka/topic-rules.js';
 import { kafkaProblem, LocalKafka } from '../kafka/local-kafka.js';
@@ -21,7 +20,7 @@ import { freePort, isListening, Program, root, startTaskd } from '../programs.js
 import type { BenchArguments, BenchResult } from './bench.js';
 import { figuresOf, inFolder } from './load-program.js';
 import { steadyStarts } from './steady-starts.js';
-import { threeBrokersDurability, withThreeBrokers } from './three-brokers.js';
+import { adminOf, threeBrokersDurability, withThreeBrokers } from './three-brokers.js';
 
 interface Figures {
   readonly runsPerSec: number;
@@ -66,7 +65,7 @@ function withTaskd<T>(
     if (log !== undefined) flags.push('--log', log);
     const taskd = await startTaskd(['standalone', ...flags, '--history', history]);
     try {
-      const server = isProtected ? readFileSync(join(folder, 'security', 'admin'), 'utf8').trim() : taskd.listen;
+      const server = isProtected ? adminOf(folder) : taskd.listen;
       return await work(server);
     } finally {
       await taskd.program.stop();
@@ -180,8 +179,8 @@ export async function run(args: BenchArguments): Promise<BenchResult> {
   if (args['replicas'] !== undefined) {
     if (Number(args['replicas']) !== 3) throw new Error('bench jobs: --replicas takes only 3');
     const replicated = await inFolder((folder) =>
-      withThreeBrokers(folder, ['scheduler'], ({ ports }) =>
-        load('jobs-load', loadScript, [`127.0.0.1:${ports[0]}`, concurrency, seconds, lightSeconds, computeMs]),
+      withThreeBrokers(folder, ['scheduler'], ({ server }) =>
+        load('jobs-load', loadScript, [server, concurrency, seconds, lightSeconds, computeMs]),
       ),
     );
     for (const name of ['runsPerSec', 'startP50ms', 'startP99ms'] as const) {
