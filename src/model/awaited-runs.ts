@@ -15,11 +15,17 @@ export type AwaitedRun = Pick<Run, 'id' | 'app' | 'processor' | 'waitsFor' | 'wa
 export type Look = () => Promise<AwaitedRun>;
 
 export class AwaitedRuns {
+  /** The id of the processor's own run. Undefined for a consumer's handler. */
+  readonly runId: string | undefined;
   /** One for each pending call of `runs.result`. */
   readonly pending: Set<Look> = new Set<Look>();
   /** Set while the processor polls a run: its last two questions were about the same run. */
   #polled: Look | undefined;
   #askedId = '';
+
+  constructor(handler: { readonly runId?: string }) {
+    this.runId = handler.runId;
+  }
 
   get isEmpty(): boolean {
     return this.pending.size === 0 && this.#polled === undefined;
@@ -52,6 +58,12 @@ export function waitsForSlot({ waitReason, waitsFor }: AwaitedRun): boolean {
   return hasCode(waitReason ?? olderReason(waitsFor), 'slot', 'batch', 'freeSlot', 'otherSlot', 'noWorker');
 }
 
+/** True if the run can't start until the run with the id `runId` has ended. */
+export function waitsBehind({ waitReason }: AwaitedRun, runId: string): boolean {
+  if (!hasCode(waitReason, 'orderTurn', 'debounceTurn', 'jobTurn')) return false;
+  return `${waitReason!['shard']}:${waitReason!['run']}` === runId;
+}
+
 /** The runs that each handler waits for. A handler that has never waited has no entry. */
 export const awaitedBy: WeakMap<object, AwaitedRuns> = sharedValue('awaitedBy', new WeakMap<object, AwaitedRuns>());
 
@@ -67,6 +79,6 @@ export function callersAwaitedRuns(): AwaitedRuns | undefined {
   if (soleHandler.current !== undefined) return soleHandler.current();
   const handler = callingHandler();
   if (handler === undefined) return undefined;
-  if (!awaitedBy.has(handler)) awaitedBy.set(handler, new AwaitedRuns());
+  if (!awaitedBy.has(handler)) awaitedBy.set(handler, new AwaitedRuns(handler));
   return awaitedBy.get(handler);
 }

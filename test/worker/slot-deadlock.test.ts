@@ -82,6 +82,43 @@ t.test('there is no warning while a slot does real work, or if the awaited runs 
   }
 });
 
+for (const [what, settings] of Object.entries({
+  'an ordered key': { key: 'k', ordered: true },
+  'a debounce key': { debounce: { key: 'k', delayMs: 0 } },
+})) {
+  t.test(`a processor can't await a run that waits for it, with ${what}`, (t) =>
+    onStage(async (stage) => {
+      const { client, elapse } = stage;
+      let later = '';
+      const work = async (isFirst: unknown): Promise<unknown> => {
+        if (!isFirst) return 'done';
+        later = (await client.runs.submit('a', { processor: 'work', arguments: false, ...settings })).id;
+        return (await client.runs.result(later)).value;
+      };
+      (await stage.worker({ work })).on('failed', () => {});
+      const { id } = await client.runs.submit('a', { processor: 'work', arguments: true, ...settings });
+      await elapse(5_000);
+      const error = new RegExp(`run ${later} can't start until this processor's run ${id} has ended`);
+      t.match(await client.runs.get(id), { state: 'DEAD', error });
+      t.match(await client.runs.get(later), { state: 'SUCCEEDED', value: 'done' });
+    }),
+  );
+}
+
+t.test('a processor can await a run that waits for its turn behind another run', (t) =>
+  onStage(async (stage) => {
+    const { client, elapse } = stage;
+    const inOrder = { processor: 'slow', key: 'k', ordered: true };
+    const waiter = async (): Promise<unknown> => {
+      await client.runs.submit('a', inOrder);
+      return (await client.runs.result((await client.runs.submit('a', inOrder)).id)).state;
+    };
+    await stage.worker({ waiter, slow: () => elapse(5_000) });
+    const { id } = await client.runs.submit('a', { processor: 'waiter' });
+    t.match(await client.runs.result(id), { value: 'SUCCEEDED', attempt: 1 });
+  }),
+);
+
 await t.test('the deadlock is found while processors run in spans', (t) =>
   onStage(async (stage) => {
     registerTracer();

@@ -42,6 +42,16 @@ def test_an_ordered_key_keeps_the_order_of_the_calls(
         client.submit(app, "post", ordered=True)
 
 
+def test_a_run_cannot_await_a_later_run_of_its_key(client: taskd.Client, worker: taskd.Worker, app: str) -> None:
+    @worker.processor(key="chat", ordered=True)
+    def work(ctx: taskd.Context, is_first: bool) -> None:
+        if is_first:
+            client.result(work.submit(False), timeout=20)
+
+    with worker, pytest.raises(taskd.RunFailed, match="can't start until this processor's run"):
+        client.result(work.submit(True), timeout=10)
+
+
 def test_overlap(client: taskd.Client, app: str) -> None:
     first = client.submit(app, "p", key="k")
     assert client.submit(app, "p", key="k", overlap="skip") == first

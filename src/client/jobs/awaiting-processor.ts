@@ -1,10 +1,11 @@
-import { type AwaitedRuns, callersAwaitedRuns, type Look } from '../../model/awaited-runs.js';
+import { invalid } from '../../base/errors.js';
+import { type AwaitedRuns, callersAwaitedRuns, type Look, waitsBehind } from '../../model/awaited-runs.js';
 import type { Clock } from '../../runtime/clock.js';
 import { orAfter } from '../../runtime/waiting.js';
 
 /** After this long, `result` finds out whether a processor awaits it. That is too slow to do for each call. */
 const longWaitMs = 1_000;
-const no = (): boolean => false;
+const nothing = (): undefined => undefined;
 
 /**
  * Tells the processor that awaits a call of `runs.result`, if there is one, which run it waits for. Its worker uses that
@@ -22,13 +23,23 @@ export class AwaitingProcessor {
     if (clock.monotonicMs() - beganMs >= longWaitMs) this.#awaited = callersAwaitedRuns();
   }
 
-  /** Records the wait for a poll, until `pollEnded`. Await this, because the processor is found in the stack trace. */
+  /**
+   * Records the wait for a poll, until `pollEnded`. Await this, because the processor is found in the stack trace.
+   * Rejects with INVALID if the awaited run waits for the processor's own run.
+   */
   async pollBegan(answer: Promise<unknown>): Promise<void> {
-    if (this.#awaited === undefined) {
-      const isSlow = orAfter(this.#clock, longWaitMs, answer.then(no, no), () => true);
-      if (await isSlow) this.#awaited = callersAwaitedRuns();
+    const answered = answer.then(nothing, nothing);
+    if (this.#awaited === undefined && (await orAfter(this.#clock, longWaitMs, answered, () => true))) {
+      this.#awaited = callersAwaitedRuns();
     }
     this.#awaited?.pending.add(this.#look);
+    const ownId = this.#awaited?.runId;
+    if (ownId === undefined) return;
+    const run = await Promise.race([answered, this.#look().catch(nothing)]);
+    if (run !== undefined && waitsBehind(run, ownId)) {
+      const cause = `run ${run.id} can't start until this processor's run ${ownId} has ended`;
+      throw invalid(`${cause}, so runs.result would wait for ever: don't wait for it, or give it another key or job`);
+    }
   }
 
   pollEnded(): void {

@@ -90,7 +90,7 @@ attributeWaits(() => {
 
 /** Until the attempt ends, tells the worker whether it waits for other runs. See slot-deadlock.ts. */
 async function reportWaits(attempt: Attempt): Promise<void> {
-  const awaited = new AwaitedRuns();
+  const awaited = new AwaitedRuns(attempt);
   awaitedBy.set(attempt, awaited);
   await elapse(clock, 0);
   while (present === attempt) {

@@ -12,8 +12,9 @@ from urllib.parse import quote
 from weakref import WeakValueDictionary
 
 from ._budgets import AsyncBudgets, Budgets
-from ._errors import NotFound, ResultTimeout, RunFailed, TaskdError
+from ._errors import InvalidRequest, NotFound, ResultTimeout, RunFailed, TaskdError
 from ._http import AsyncHttp, Http, Request, Server, path_of
+from ._journal import calling_run_id
 from ._many_runs import (
     BulkAction,
     Retention,
@@ -379,13 +380,24 @@ class _ResultWait:
     def __init__(self, run_id: str, timeout: Duration | None) -> None:
         self._path = path_of("runs", run_id)
         self._end = math.inf if timeout is None else time.monotonic() + seconds(timeout)
+        self._own_id = calling_run_id()
+        # In a processor the first answer comes early, because it shows whether the wait can end at all.
+        self._poll_seconds = 1 if self._own_id else 30
 
     def request(self) -> Request:
-        wait_ms = math.ceil(1000 * max(0, min(30, self._end - time.monotonic())))
+        wait_ms = math.ceil(1000 * max(0, min(self._poll_seconds, self._end - time.monotonic())))
+        self._poll_seconds = 30
         return Request("GET", f"{self._path}?waitMs={wait_ms}", repeatable=True, end=self._end, held=wait_ms / 1000)
 
     def is_over(self, run: Run) -> bool:
         if not run.has_ended:
+            reason = run.raw.get("waitReason", {})
+            is_in_line = reason.get("code") in ("orderTurn", "debounceTurn", "jobTurn")
+            if is_in_line and f"{reason.get('shard')}:{reason.get('run')}" == self._own_id:
+                raise InvalidRequest(
+                    f"run {run.id} can't start until this processor's run {self._own_id} has ended, so result() would"
+                    " wait for ever: don't wait for it, or give it another key or job"
+                )
             if time.monotonic() >= self._end:
                 raise ResultTimeout(
                     f"run {run.id} is still {run.state}" + (f": {run.waits_for}" if run.waits_for else "")

@@ -51,6 +51,12 @@ _in_processor_of: ContextVar[Journal | None] = ContextVar("taskd processor", def
 """Tasks inherit these variables. Most threads don't, and neither do the coroutines and callbacks that they schedule."""
 
 
+def calling_run_id() -> str | None:
+    """Returns the id of the run whose processor or step executes the current code."""
+    journal = _in_step_of.get() or _in_processor_of.get()
+    return journal.run_id if journal else None
+
+
 @dataclass(frozen=True)
 class Try:
     """A step whose function may be called now."""
@@ -64,6 +70,7 @@ class Try:
 
 class Journal:
     def __init__(self, lease: Lease) -> None:
+        self.run_id: str = lease.run["id"]
         self.is_suspended = False
         self.throttle: Throttle | None = None
         """Of the throttles that steps have raised, the one that lasts longest."""
