@@ -2,18 +2,18 @@ import { TaskdClient } from 'taskd/client';
 import { startServer } from 'taskd/server';
 import { Worker } from 'taskd/worker';
 
-const { servers, close } = await startServer({ data: './taskd-data', port: 7400, adminPort: 7401 });
+async function welcome({ name }, { step, sleep }) {
+  const account = await step('create', () => ({ name, number: 7 })); // stored, so a restart doesn't repeat it
+  await sleep('pause', 1_000); // could be days: a sleeping run needs no worker
+  return `welcome, ${account.name}`;
+}
+const tidy = () => console.log('tidying up');
 
-const worker = new Worker({
-  servers,
-  app: 'hello',
-  processors: { greet: async ({ name }, context) => `hello ${name}, at try ${context.attempt}` },
-});
+const { servers } = await startServer({ data: './taskd-data', port: 7400, adminPort: 7401 });
+await new Worker({ servers, app: 'hello', processors: { welcome, tidy } }).start();
+
 const client = new TaskdClient({ servers });
-// Works until SIGTERM or Ctrl-C.
-void worker.run({ drainTimeoutMs: 5_000 }).finally(() => client.close().then(close));
-
-await client.jobs.put('hello', 'each-minute', { processor: 'greet', arguments: { name: 'cron' }, cron: '* * * * *' });
-const { id } = await client.runs.submit('hello', { processor: 'greet', arguments: { name: 'you' } });
+await client.jobs.put('hello', 'nightly', { processor: 'tidy', cron: '0 3 * * *', zone: 'Europe/Berlin' });
+const { id } = await client.runs.submit('hello', { processor: 'welcome', arguments: { name: 'Ada' } });
 const run = await client.runs.result(id);
 console.log(run.state, run.value);

@@ -91,13 +91,13 @@ t.test("the README's example keeps its data through a kill, and standalone opens
   for (const signal of ['SIGKILL', 'SIGTERM'] as const) {
     const app = new Program('app.mjs', script, [], {});
     t.teardown(() => app.stop('SIGKILL'));
-    t.equal(await app.waitFor('the run ended', (line) => line), 'SUCCEEDED hello you, at try 1');
+    t.equal(await app.waitFor('the run ended', (line) => line), 'SUCCEEDED welcome, Ada');
     if (signal === 'SIGKILL') {
       const environment = { TASKD_SERVER: `127.0.0.1:${port}` };
-      t.match((await runProgram('taskctl', ['jobs', 'ls', 'hello'], { environment })).out, 'each-minute');
+      t.match((await runProgram('taskctl', ['jobs', 'ls', 'hello'], { environment })).out, 'nightly');
       t.match(await (await fetch(`http://127.0.0.1:${adminPort}/api/v1/apps`)).text(), '"hello"');
     }
-    t.has(await app.stop(signal), signal === 'SIGKILL' ? { signal } : { code: 0 });
+    t.has(await app.stop(signal), { signal });
   }
   const { program, listen } = await startTaskd(['standalone', '--data', data, '--port', '0', '--admin-port', '0']);
   const client = new TaskdClient({ servers: [listen] });
