@@ -258,7 +258,8 @@ t.test('the examples in the manual are accepted or refused as shown', (t) => {
       row.split('|').map((cell) => cell.trim().replaceAll('`', '')),
     );
   };
-  const [examples, refused] = [rowsOf('guide/cron.md', 'Examples'), rowsOf('internals/cron.md', 'What is refused')];
+  const examples = rowsOf('guide/cron.md', 'Examples');
+  const refused = rowsOf('guide/cron-syntax.md', 'What is refused');
   for (const [, expression, dialect] of examples)
     t.ok(planCron(expression!, 'UTC', dialect as CronDialect), expression!);
   for (const [, expression] of refused) t.not(refusal(expression!, 'cron'), 'it was accepted', expression!);
