@@ -154,7 +154,7 @@ export class LocalKafka {
         .map((pair) => pair.join(':'))
         .join(','),
       'log.cleaner.dedupe.buffer.size': 2 ** 21,
-      // The settings of docs/internals/kafka.md for a quick change of leader.
+      // The settings of docs/operate/kafka.md for a quick change of leader.
       'broker.session.timeout.ms': 1_500,
       'broker.heartbeat.interval.ms': 300,
       'controller.quorum.fetch.timeout.ms': 1_000,

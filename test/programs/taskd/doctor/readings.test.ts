@@ -240,11 +240,11 @@ t.test('doctor: without /proc, every check is "not available here", and none fai
     [],
   );
   t.ok(isHealthy);
-  const page = readFileSync(join(root, 'docs', 'internals', 'doctor.md'), 'utf8');
+  const page = readFileSync(join(root, 'docs', 'operate', 'doctor.md'), 'utf8');
   t.same(
     Array.from(page.matchAll(/^\| `([a-z][a-z-]+)` .*\|.*\|.*\|$/gm), ([, id]) => id),
     findings.map(({ id }) => id),
-    'docs/internals/doctor.md lists the same checks',
+    'docs/operate/doctor.md lists the same checks',
   );
 });
 
