@@ -62,7 +62,7 @@ export interface ServiceOptions extends BalancerOptions {
   /** Default: the empty group. */
   readonly group?: string;
   /**
-   * Selects instances, for example `zone=east,!canary`; see "Selectors" in docs/internals/protocol.md. Default: all instances.
+   * Selects instances, for example `zone=east,!canary`; see "Selectors" in docs/guide/discovery.md. Default: all instances.
    */
   readonly selector?: string;
   /**

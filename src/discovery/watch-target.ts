@@ -7,7 +7,7 @@ export interface WatchScope {
   /** Default: the group whose name is the empty string. */
   readonly group?: string;
   /**
-   * Selects instances, for example `zone=east,!canary`; see "Selectors" in docs/internals/protocol.md. Default: all instances.
+   * Selects instances, for example `zone=east,!canary`; see "Selectors" in docs/guide/discovery.md. Default: all instances.
    */
   readonly selector?: string;
 }

@@ -32,6 +32,7 @@ const pages = [
   'guide/cron.md',
   'guide/dead-letters.md',
   'guide/debounce.md',
+  'guide/delayed-records.md',
   'guide/dependencies.md',
   'guide/discovery.md',
   'guide/embedded.md',

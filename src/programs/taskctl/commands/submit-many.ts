@@ -26,6 +26,7 @@ export function addSubmitMany(runs: Command, withSession: WithSession): void {
 Each line is a JSON object with the fields of a submission in the HTTP API:
   {"processor":"send","arguments":{"to":"me@example.org"},"idempotencyKey":"welcome-17"}
 A bad line doesn't stop the others. The exit code is 1 unless all runs were submitted.
+The file may have up to 256 MiB.
 
 Examples:
   taskctl runs submit-many mail runs.jsonl
