@@ -32,8 +32,13 @@ export function withoutCredentials(key: string, value: unknown): unknown {
   if (isError(value)) return value;
   if (secretName.test(key)) return '[redacted]';
   if (headersName.test(key)) return isObject ? usefulHeaders(value) : '[redacted]';
-  if (!isObject) return (value as string).replace(urlUser, '');
+  if (!isObject) return withoutUrlLogins(value as string);
   return isTransport(value) ? summaryOf(value) : value;
+}
+
+/** Removes `user:password@` from the URLs in a text. */
+export function withoutUrlLogins(text: string): string {
+  return text.replace(urlUser, '');
 }
 
 function usefulHeaders(headers: object): object {

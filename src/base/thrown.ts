@@ -1,6 +1,6 @@
 /** Formats thrown values. */
 import { inspect } from 'node:util';
-import { isError, isPlain, withoutCredentials } from './credentials.js';
+import { isError, isPlain, withoutCredentials, withoutUrlLogins } from './credentials.js';
 
 const causesMax = 5;
 const errorsMax = 5;
@@ -49,7 +49,7 @@ export function thrownMessage(thrown: unknown): string {
 /**
  * Returns a thrown value as text of at most `lengthMax` characters. An error is shown as Node.js prints it: message,
  * stack, fields, causes, and the errors of an `AggregateError`. If that is too long, the stacks are shortened. If it is
- * still too long, they are omitted. Credentials in fields are left out. Accepts any value and never throws.
+ * still too long, they are omitted. Credentials in fields and in URLs are left out. Accepts any value and never throws.
  */
 export function describeThrown(thrown: unknown, lengthMax: number, framesMax = 10): string {
   let text = '';
@@ -63,7 +63,7 @@ export function describeThrown(thrown: unknown, lengthMax: number, framesMax = 1
 function describe(thrown: unknown, frames: number, lengthMax: number, seen: Set<unknown>): string {
   try {
     if (isError(thrown)) return describeError(thrown, frames, lengthMax, seen);
-    if (typeof thrown === 'string' && thrown !== '') return thrown.slice(0, lengthMax + 1);
+    if (typeof thrown === 'string' && thrown !== '') return withoutUrlLogins(thrown).slice(0, lengthMax + 1);
     return shown(thrown, lengthMax);
   } catch {
     return `a value of type ${typeof thrown} that can't be shown`;
@@ -74,7 +74,7 @@ function describeError(error: Error, frames: number, lengthMax: number, seen: Se
   if (seen.has(error)) return '[the same error again]';
   seen.add(error);
   const name = textOf(error, 'name') || 'Error';
-  const message = textOf(error, 'message').slice(0, lengthMax);
+  const message = withoutUrlLogins(textOf(error, 'message')).slice(0, lengthMax);
   const lines = [message === '' ? name : `${name}: ${message}`];
   if (frames > 0) {
     // Keep only lines that look like stack frames, because user code may have overwritten `stack`.

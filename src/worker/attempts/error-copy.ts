@@ -1,5 +1,5 @@
 /** Turns thrown values into errors, and copies errors for another thread or process, a journal, or a child's caller. */
-import { isError, isPlain, withoutCredentials } from '../../base/credentials.js';
+import { isError, isPlain, withoutCredentials, withoutUrlLogins } from '../../base/credentials.js';
 import { errorCopyLengthMax } from '../../base/limits.js';
 import { shortened } from '../../base/shortened.js';
 import { describeThrown } from '../../base/thrown.js';
@@ -75,7 +75,7 @@ class Copier {
       if (given === undefined || this.#parents.includes(given)) return undefined;
       // Validation errors have their messages under the names of the fields, as in `errors.password`.
       const isMessage = key === 'message' || (this.#parents.at(-2) as AggregateError | undefined)?.errors === object;
-      const value = isMessage && typeof given === 'string' ? given : withoutCredentials(key, given);
+      const value = isMessage && typeof given === 'string' ? withoutUrlLogins(given) : withoutCredentials(key, given);
       const budget = outer ?? { length: 8 * errorCopyLengthMax };
       budget.length -= key.length + (typeof value === 'string' ? Math.min(value.length, errorTextMax) : 8);
       if (typeof value !== 'object') return copyOfPrimitive(value);

@@ -97,6 +97,16 @@ t.test('wrong steps are refused, and a replay does the failed step again', async
   t.match(await replay.post('waits', { name: 'a' }), refused(/stored as a step, not as a waitFor/));
 });
 
+t.test("the password of a URL in a worker's error is not stored", async (t) => {
+  const take = await login(t, 'secret');
+  const id = await submit('secret');
+  const { post } = await take();
+  const error = 'no answer from redis://:hush@cache.test';
+  t.equal((await post('steps', { name: 'a', error })).body.error, 'no answer from redis://cache.test');
+  await post('reports', { error, final: true });
+  t.match((await ended(id)).error, 'no answer from redis://cache.test');
+});
+
 t.test('a cancel ends the open waits once, and the worker compensates', async (t) => {
   const take = await login(t, 'cancel');
   const id = await submit('cancel');

@@ -84,6 +84,15 @@ t.test("an HTTP client's error keeps the answer, and neither its copy nor its te
   t.strictSame(stored(failure({ request: { id: 7 } })).request, { id: 7 });
 });
 
+t.test("the password of a URL in an error's message is not stored", async (t) => {
+  const message = "can't connect to postgres://me:hush@db.test/x";
+  const refused = new Error(message);
+  const invalid = failure({ errors: { uri: message } });
+  for (const thrown of [refused, message, new Error('outer', { cause: refused }), failure({ refused }), invalid])
+    t.notMatch(JSON.stringify(failureStep('s', thrown)), /hush/);
+  t.equal(stored(refused).message, "can't connect to postgres://db.test/x");
+});
+
 t.test('a huge error loses only the ends of its largest parts', async (t) => {
   let shared: object = {};
   for (const _ of range(30)) shared = Object.fromEntries(range(8).map((i) => [i, shared]));

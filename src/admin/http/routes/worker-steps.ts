@@ -1,6 +1,7 @@
 /** The operations with which an HTTP worker stores the steps of its runs. */
 
 import { z } from 'zod';
+import { withoutUrlLogins } from '../../../base/credentials.js';
 import { definedFields } from '../../../base/options.js';
 import { traceparentFormat, traceparentLength } from '../../../base/traceparent.js';
 import type { ListedStep } from '../../../client/jobs/step-list.js';
@@ -172,7 +173,7 @@ export const workerStepRoutes: readonly Route[] = [
         return add(call, 'step', { kind: StepKind.STEP_KIND_RESULT, value });
       }
       if (result != null) throw invalidBody('send either a result or an error');
-      const text = error.slice(0, errorTextMax) || 'failed without a message';
+      const text = withoutUrlLogins(error).slice(0, errorTextMax) || 'failed without a message';
       if (retryAfterMs !== undefined) {
         const delayMs = Math.min(retryAfterMs, retryDelayMsMax);
         return add(call, 'step', { kind: StepKind.STEP_KIND_RETRY, error: text, delayMs });

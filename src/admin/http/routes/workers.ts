@@ -1,4 +1,5 @@
 import { z } from 'zod';
+import { withoutUrlLogins } from '../../../base/credentials.js';
 import { definedFields } from '../../../base/options.js';
 import { aheadMsMax } from '../../../model/job-definition.js';
 import { rawPayload } from '../../../text/raw-json.js';
@@ -171,7 +172,7 @@ function endOf(body: ReportBody): Uint8Array | HttpFailure {
   }
   if ((error ?? throttle) != null && result == null)
     return {
-      error: error || 'failed without a message',
+      error: withoutUrlLogins(error ?? '') || 'failed without a message',
       errorCopy: errorCopyOf(errorFields),
       isFinal: final,
       traceparent,
