@@ -62,7 +62,13 @@ t.test('taskctl stores a folder, sends only what is new, and fetches an equal co
   t.equal(fs.statSync(join(folder, 'copy', 'bin', 'run')).mode & 0o100, 0o100);
   t.match(await taskctl('artifacts', 'get', 'shop', digest, 'copy'), { code: 0 }, 'an equal folder is left as it is');
   fs.writeFileSync(join(tree, 'new'), 'new');
-  t.match(await taskctl('artifacts', 'get', 'shop', digest, 'tree'), { err: /other content: remove it/ });
+  const refusalOf = async (path: string) => (await taskctl('artifacts', 'get', 'shop', digest, path)).err;
+  t.match(await refusalOf('tree'), /other content \("new" was added\): remove it/);
+  await client.artifacts.get('shop', digest, join(folder, 'changed'));
+  fs.chmodSync(join(folder, 'changed', 'bin', 'run'), 0o644);
+  t.match(await refusalOf('changed'), /"bin\/run" differs/);
+  fs.rmSync(join(folder, 'changed', 'bin', 'run'));
+  t.match(await refusalOf('changed'), /"bin\/run" is missing/);
   const second = await client.artifacts.put('shop', tree);
   t.ok(second.sentBytes > 3 && second.sentBytes < 1_000, `${second.sentBytes} bytes were sent`);
   t.match(await taskctl('artifacts', 'get', 'shop', digestOf('new'), '-'), { out: 'new' });

@@ -11,7 +11,7 @@ import type { taskd } from '../../net/wire/generated/messages.js';
 import { addArtifactFolder, collectArtifacts, listArtifacts, verifyArtifacts } from '../../net/wire/methods.js';
 import { absolutePath, pathExists, readRange, Staged } from '../../runtime/node/local-files.js';
 import { realPath } from '../../runtime/node/log-files.js';
-import { decodeFolder, encodeFolder, type FolderEntry, hasContent } from './folder-list.js';
+import { decodeFolder, encodeFolder, type FolderEntry, firstDifference, hasContent } from './folder-list.js';
 import { LocalTrees } from './local-trees.js';
 import {
   bytesSource,
@@ -174,13 +174,13 @@ export class Artifacts {
     if (!info.isFolder && /\/\.?$/.test(path)) {
       throw invalid(`${path} names a folder, but the artifact is a file without a name: add a file name to the path`);
     }
-    if (await this.#isThere(root, info, options)) return artifactOf(info);
+    if (await this.#isThere(app, root, info, options)) return artifactOf(info);
     const staged = new Staged(root);
     try {
       if (info.isFolder) await this.#getFolder(app, digest, staged);
       else await this.#getFile(app, { ...info, path: '', kind: 'file' }, staged);
       // Another process may have fetched the same folder meanwhile.
-      if (!staged.publish() && !(await this.#isThere(root, info, options))) throw occupied(root, 'another folder');
+      if (!staged.publish() && !(await this.#isThere(app, root, info, options))) throw occupied(root, 'another folder');
     } finally {
       await staged.discard();
     }
@@ -303,14 +303,15 @@ export class Artifacts {
   }
 
   /** True if `root` already has the artifact's content. Throws ALREADY_EXISTS if `root` must not be overwritten. */
-  async #isThere(root: string, info: taskd.ArtifactInfo, { digestCache }: CacheOptions): Promise<boolean> {
+  async #isThere(app: string, root: string, info: taskd.ArtifactInfo, { digestCache }: CacheOptions): Promise<boolean> {
     if (!pathExists(root)) return false;
     const [own, ...entries] = await this.#trees.entries(root, digestCache);
     const isFolder = own!.kind === 'folder';
     if (isFolder !== info.isFolder) throw occupied(root, isFolder ? 'a folder, but the artifact is a file' : 'a file');
     const isSame = Buffer.compare(isFolder ? digestOf(encodeFolder(entries)) : own!.digest, info.digest) === 0;
-    if (!isSame && entries.length > 0) throw occupied(root, 'a folder with other content');
-    return isSame;
+    if (isSame || entries.length === 0) return isSame;
+    const stored = decodeFolder(await this.#transfers.load(app, formatDigest(info.digest), folderListBytesMax));
+    throw occupied(root, `a folder with other content (${firstDifference(entries, stored)})`);
   }
 
   async #getFolder(app: string, digest: string, staged: Staged): Promise<void> {

@@ -34,6 +34,20 @@ export function encodeFolder(entries: readonly FolderEntry[]): Uint8Array {
   }).finish();
 }
 
+/** Says how a folder on disk differs from a stored one, by naming one entry. */
+export function firstDifference(onDisk: readonly FolderEntry[], stored: readonly FolderEntry[]): string {
+  const unseen = new Map(stored.map((entry) => [entry.path, entry]));
+  for (const entry of onDisk) {
+    const original = unseen.get(entry.path);
+    if (original === undefined) return `${JSON.stringify(entry.path)} was added`;
+    if (Buffer.compare(encodeFolder([entry]), encodeFolder([original])) !== 0)
+      return `${JSON.stringify(entry.path)} differs`;
+    unseen.delete(entry.path);
+  }
+  const [missing] = unseen.keys();
+  return missing === undefined ? 'its entries are in another order' : `${JSON.stringify(missing)} is missing`;
+}
+
 /**
  * Decodes and checks a folder's list. Throws MALFORMED if the list is damaged or an entry lies outside the folder. An
  * entry's parent must come earlier in the list, and must have the kind `folder`. A parent therefore can't be a symbolic
