@@ -180,6 +180,9 @@ t.test('an attempt stays open for its callback while the worker and the server r
   server = await startServer();
   worker = await startWorker();
   t.equal(await callBack('{}', (url) => url.replace(/\.(\d+)(\.[^.]+)$/, '.1$1$2')), 404);
+  const url = seen.findLast(({ headers }) => headers['taskd-run'] === id)!.headers['taskd-callback'] as string;
+  const withOtherKey = await fetch(url.replace(/[^.]+$/, 'x'.repeat(43)), { method: 'POST' });
+  t.match([withOtherKey.status, await withOtherKey.text()], [404, /--callback-key/]);
   t.equal(await callBack('{"eror":"x"}'), 400);
   t.equal(await callBack('{"error":"x","result":1}'), 400);
   t.equal(await callBack(`{"result":"${'x'.repeat(70_000)}"}`), 413);

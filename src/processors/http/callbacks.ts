@@ -45,6 +45,11 @@ const schema = z.strictObject({
 
 type Answer = readonly [status: number, message: string];
 
+const unknownUrl: Answer = [
+  404,
+  'this URL is unknown: use the exact URL from the Taskd-Callback header. ' +
+    'If you do, this worker needs the same --callback-key as the worker that made the call',
+];
 const tooLarge: Answer = [413, `the body has more than ${runArgumentsBytesMax} bytes: send a shorter result`];
 
 /** Returns the key in the file. Creates the file, with a random key, if it doesn't exist. */
@@ -139,7 +144,7 @@ export class Callbacks {
 
   async #handle(request: IncomingMessage): Promise<Answer> {
     const lease = this.#leaseOf(request.url ?? '');
-    if (lease === undefined) return [404, 'this URL is unknown: use the exact URL from the Taskd-Callback header'];
+    if (lease === undefined) return unknownUrl;
     if (request.method !== 'POST') return [405, 'use the method POST'];
     if (!admitBody(request, runArgumentsBytesMax)) return tooLarge;
     const chunks: Buffer[] = [];
