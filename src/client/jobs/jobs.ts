@@ -61,7 +61,10 @@ const periodNames: OptionNames<Period> = { fromMs: true, toMs: true };
 const listNames: OptionNames<ListOptions> = { after: true, limit: true, signal: true };
 const runNames: OptionNames<RunOptions<unknown>> = { arguments: true, traceparent: true };
 
-/** Manages the jobs of an app. Each change resolves once the scheduler has applied it, so a later `get` shows it. */
+/**
+ * Manages the jobs of an app. Each change resolves once the scheduler has applied it, so a later `get` shows it. Calls
+ * that overlap may take effect in any order, so await one change of a job before you make the next.
+ */
 export class Jobs<T extends TaskMap<T> = AnyTasks> {
   readonly #schedulers: Schedulers;
   readonly #log: ShardLog;
