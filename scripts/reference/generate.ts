@@ -22,7 +22,7 @@ try {
     await taskctlPage(),
     await taskdPage(),
     await metricsPage(scratch),
-    ...(await libraryPages(join(scratch, 'typedoc'))),
+    ...(await libraryPages(join(scratch, 'typedoc.json'))),
   ];
   mkdirSync(target, { recursive: true });
   for (const { file, text } of pages) writeFileSync(join(target, file), text);

@@ -22,20 +22,20 @@ function schemaName(body: Body | undefined): string[] {
 function inputsOf({ parameters, requestBody }: Operation): string {
   const query = parameters.filter((each) => each.in === 'query');
   const names = query.map(({ name, required }) => (required ? `**${code(name)}**` : code(name)));
-  return [...names, ...schemaName(requestBody)].join(', ');
+  return [...names, ...schemaName(requestBody)].join(', ') || 'none';
 }
 
 export function httpPage(): Page {
   const { paths } = openApi(routesByTag) as { paths: Record<string, Record<string, Operation>> };
   const rows = Object.values(routesByTag)
     .flat()
-    .map(({ method, path, summary, status }) => {
+    .map(({ method, path, summary, status, event }) => {
       const operation = paths[path]![method.toLowerCase()]!;
       return [
         code(`${method} ${path}`),
         plain(summary),
         inputsOf(operation),
-        schemaName(operation.responses[status]).join(),
+        event === undefined ? (schemaName(operation.responses[status])[0] ?? 'no body') : 'server-sent events',
       ];
     });
   return page('http.md', 'HTTP operations', 'the routes', [

@@ -1,82 +1,118 @@
-/**
- * One page for each entry point of the package. TypeDoc writes them from the published type declarations.
- */
-import { execFile } from 'node:child_process';
+/** One page for each entry point of the package, from the doc comments in the published type declarations. */
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { promisify } from 'node:util';
 import { root } from '../programs.js';
-import { type Page, page } from './markdown.js';
+import { replacements } from './helper-types.js';
+import { LibrarySections } from './library-sections.js';
+import { anchorOf, type Page, page } from './markdown.js';
+import { Kind, type Reflection, readModules } from './typedoc.js';
 
-const cwd = join(root, 'scripts', 'tools');
+const typeParameters =
+  'In signatures, `T` is your [task map](../guide/types.md), and `P` is the name of a processor. With a task map, the\n' +
+  'compiler also checks `processor` and `arguments`; the signatures here leave that out.';
 
 /** Where a reader of each page begins. A name that several entry points export is described on the first page. */
 const introductions: Readonly<Record<string, string>> = {
-  client: 'Begin with [`TaskdClient`](#taskdclient). The settings of a job are in [`JobDefinition`](#jobdefinition).',
-  worker: 'Begin with [`WorkerOptions`](#workeroptions). A processor gets a [`RunContext`](#runcontext).',
+  client: `Begin with [\`TaskdClient\`](#taskdclient). The settings of a job are in [\`JobDefinition\`](#jobdefinition).\n\n${typeParameters}`,
+  worker: `Begin with [\`WorkerOptions\`](#workeroptions). A processor gets a [\`ProcessorContext\`](#processorcontext).\n\n${typeParameters}`,
   outbox: 'Begin with [`Outbox`](#outbox).',
   discovery: 'Begin with [`Discovery`](#discovery).',
   testing: 'Begin with [`runProcessor`](#runprocessor) or [`startTestServer`](#starttestserver).',
   server: 'Begin with [`startServer`](#startserver).',
 };
+const entries = Object.keys(introductions);
 
-export async function installTypeDoc(): Promise<void> {
-  await promisify(execFile)(process.execPath, ['install.cjs'], { cwd });
-}
+/** The chapters of a page, in their order. The last one takes all other kinds. */
+const chapters = [
+  { title: 'Classes', kind: Kind.CLASS },
+  { title: 'Functions', kind: Kind.FUNCTION },
+  { title: 'Constants', kind: Kind.VARIABLE },
+  { title: 'Types', kind: undefined },
+];
 
-/** True for the sections that repeat a signature, and for the constructors that only taskd calls. */
-const isNoise = (section: string): boolean =>
-  /^#+ (Type Parameters|Inherited from|Overrides|Implementation of)\n/.test(section) ||
-  /^#+ Returns\n\n.*\n*$/.test(section) ||
-  /^#+ Constructor\n\n> .*\(\): .*\n*$/.test(section) ||
-  /^#+ Parameters\n\n\| Parameter \| Type \|\n/.test(section);
-
-/**
- * Shortens a page of TypeDoc, and gives it anchors that other pages can rely on. TypeDoc numbers equal headings, so a
- * new method `runs` would change the anchor of the class `Runs`. Here a member's heading includes its owner.
- */
-function tidied(text: string): string {
-  const [own, references = ''] = text.replace(/<a id="[^"]*"><\/a> ?|^\*\*\*\n\n/gm, '').split('\n## References\n');
-  const others = [...references.matchAll(/^Re-exports (.*)$/gm)].map(([, link]) => link);
-  let owner = '';
-  const sections = own!
-    .split(/^(?=#+ )/m)
-    .filter((section) => !isNoise(section))
-    .map((section) =>
-      section
-        .replace(/^#+ (Accessors|Constructors|Methods|Properties|(Call|Get) Signature)\n\n/, '')
-        .replace(/^(#{3,}) (.*)/, (heading, { length }: string, name: string) => {
-          if (length === 3) owner = name;
-          if (/^(Extends|Extended by|Implements|Parameters|Returns|Type \w+|Union Members)$/.test(name))
-            return `${name}:`;
-          return length === 3 ? heading : `#### ${owner}: ${name}`;
-        }),
-    );
-  return [sections.join('').trim(), ...(others.length === 0 ? [] : ['## Also exported', others.join(', ')])]
-    .join('\n\n')
-    .replace(/\[(`\w+`)\]\([\w.]*#type-parameter-[^)]*\)/g, '$1')
-    .replace(/\]\((?:[\w.]*\b(\w+\.md))?(#\w+)(?:-\d+)?\)/g, ']($1$2)');
-}
-
-/** TypeDoc writes its files into `folder`. */
-export async function libraryPages(folder: string): Promise<Page[]> {
-  await installTypeDoc();
+/** The declaration file of each of `entries`. */
+function declarationFiles(): string[] {
   const { exports } = JSON.parse(readFileSync(join(root, 'package.json'), 'utf8')) as {
     exports: Record<string, { import?: { types: string } }>;
   };
-  const entries = Object.entries(exports).flatMap(([key, { import: files }]) => {
-    const name = key.slice('./'.length);
-    if (files !== undefined && !(name in introductions)) throw new Error(`taskd/${name} needs an introduction`);
-    return files === undefined ? [] : { name, path: files.types };
-  });
-  const order = Object.keys(introductions);
-  entries.sort((a, b) => order.indexOf(a.name) - order.indexOf(b.name));
-  const argv = ['node_modules/typedoc/bin/typedoc', '--out', folder, ...entries.map(({ path }) => `../../${path}`)];
-  await promisify(execFile)(process.execPath, argv, { cwd });
-  return entries.map(({ name, path }) => {
-    // TypeDoc names a file after the module's path, such as worker.testing.md.
-    const written = path.replace('./build/src/', '').replace('.d.ts', '.md').replaceAll('/', '.');
-    const text = tidied(readFileSync(join(folder, written), 'utf8'));
-    return page(`${name}.md`, `taskd/${name}`, 'the doc comments', [introductions[name]!, text]);
-  });
+  for (const [key, { import: files }] of Object.entries(exports)) {
+    if (files !== undefined && !(key.slice('./'.length) in introductions))
+      throw new Error(`the entry point ${key} needs an introduction`);
+  }
+  return entries.map((entry) => exports[`./${entry}`]!.import!.types);
+}
+
+/** Decides which page describes a declaration, and under which heading. */
+class Library {
+  readonly byId = new Map<unknown, Reflection>();
+  readonly exported = new Set<Reflection>();
+  /** The entry point of each declaration that has a section. One that isn't exported goes where it is first used. */
+  readonly #homes = new Map<Reflection, string>();
+  readonly #modules: readonly Reflection[];
+  readonly #sections = new LibrarySections(this);
+  /** The entry point whose page is being written. */
+  #entry = '';
+
+  constructor(modules: readonly Reflection[]) {
+    this.#modules = modules;
+    for (const [i, { children = [] }] of modules.entries()) {
+      for (const child of children) {
+        if (child.target !== undefined || replacements.has(child.name)) continue;
+        for (const each of child.kind === Kind.MODULE ? child.children! : [child]) this.byId.set(each.id, each);
+        if (child.kind === Kind.MODULE) continue;
+        this.exported.add(child);
+        this.#homes.set(child, entries[i]!);
+      }
+    }
+  }
+
+  readonly link = (declaration: Reflection): string => {
+    const home = this.#homes.get(declaration) ?? this.#entry;
+    this.#homes.set(declaration, home);
+    return `[${declaration.name}](${home === this.#entry ? '' : `${home}.md`}#${anchorOf(this.#heading(declaration))})`;
+  };
+
+  pages(): Page[] {
+    const pages = entries.map((entry, i) => this.#page(entry, this.#modules[i]!));
+    const { undescribed } = this.#sections;
+    if (undescribed.size > 0) throw new Error(`these need a doc comment:\n${[...undescribed].join('\n')}`);
+    return pages;
+  }
+
+  /** Anchors ignore case and parentheses, so `json()` needs another heading beside the type `Json`. */
+  #heading({ name, kind }: Reflection): string {
+    if (kind !== Kind.FUNCTION) return name;
+    const isTaken = [...this.exported].some((other) => other.name !== name && anchorOf(other.name) === anchorOf(name));
+    return `${isTaken ? 'Function ' : ''}${name}()`;
+  }
+
+  #page(entry: string, { children = [] }: Reflection): Page {
+    this.#entry = entry;
+    // A constant and a type with one name share a section.
+    const sections = new Map<string, { kinds: number[]; blocks: string[] }>();
+    // This loop also reaches the declarations that its own links add.
+    for (const [declaration, home] of this.#homes) {
+      if (home !== entry) continue;
+      const heading = this.#heading(declaration);
+      const { kinds, blocks } = sections.get(heading) ?? { kinds: [], blocks: [] as string[] };
+      const own = this.#sections.blocksOf(declaration).filter((block) => !blocks.includes(block));
+      sections.set(heading, { kinds: [...kinds, declaration.kind], blocks: [...blocks, ...own] });
+    }
+    const sorted = [...sections].sort(([a], [b]) => a.localeCompare(b, 'en'));
+    const text = chapters.flatMap((chapter) => {
+      const own = sorted.filter(
+        ([, { kinds }]) => chapters.find(({ kind }) => kind === undefined || kinds.includes(kind)) === chapter,
+      );
+      if (own.length === 0) return [];
+      return [`## ${chapter.title}`, ...own.flatMap(([heading, { blocks }]) => [`### ${heading}`, ...blocks])];
+    });
+    const others = new Set(children.flatMap(({ target }) => this.byId.get(target) ?? []).map(this.link));
+    if (others.size > 0) text.push('## Also exported', [...others].join(', '));
+    return page(`${entry}.md`, `The module taskd/${entry}`, 'the doc comments', [introductions[entry]!, ...text]);
+  }
+}
+
+/** TypeDoc writes its JSON to `file`. */
+export async function libraryPages(file: string): Promise<Page[]> {
+  return new Library(await readModules(declarationFiles(), file)).pages();
 }

@@ -2,11 +2,7 @@
 import { type ControlWorld, control } from '../../src/programs/taskctl/control.js';
 import { settings } from '../../src/programs/taskd/settings.js';
 import { runProgram } from '../programs.js';
-import { code, codeBlock, type Page, page, plain, table } from './markdown.js';
-
-/** Removes what all commands have in common. */
-const helpBlock = (help: string): string =>
-  codeBlock(help.replace(/^ {2}(-h, --help|help \[command\]) .*\n/gm, '').replace(/^Options:\n(\n|$(?!.))/m, ''));
+import { code, helpBlock, type Page, page, plain, table } from './markdown.js';
 
 export async function taskdPage(): Promise<Page> {
   const rows = Object.values(settings).map(({ flag, env, help, commands }) => [

@@ -2,6 +2,7 @@
 import { invalid } from './errors.js';
 import { shown } from './options.js';
 
+/** The option with which you can abort a call that waits or reads for a long time. */
 export interface AbortOptions {
   /** Aborting this signal ends the call or the iteration at once. It then rejects with the signal's reason. */
   readonly signal?: AbortSignal | undefined;

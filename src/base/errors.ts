@@ -102,6 +102,7 @@ export interface LostRange {
   readonly isGivenUp: boolean;
 }
 
+/** The optional fields of a new `TaskdError`. */
 export interface TaskdErrorOptions {
   /** Default `NEVER`. */
   readonly retry?: Retry;
@@ -111,6 +112,7 @@ export interface TaskdErrorOptions {
   readonly hint?: string;
   /** Only with DATA_LOSS. @internal */
   readonly lost?: LostRange | undefined;
+  /** The error that led to this one. It becomes the standard property `cause`. */
   readonly cause?: unknown;
 }
 
@@ -120,9 +122,13 @@ export interface TaskdErrorOptions {
  */
 export class TaskdError extends Error {
   override readonly name = 'TaskdError';
+  /** What went wrong, as a value of `ErrorCode`. Decide by this, never by the message. */
   readonly code: ErrorCode;
+  /** Whether and where the call may be repeated, as a value of `Retry`. */
   readonly retry: Retry;
+  /** With `retry: AFTER`: how long to wait before you repeat the call. Otherwise 0. */
   readonly retryAfterMs: number;
+  /** A detail for programs, such as the leader's address. Empty if there is none. */
   readonly hint: string;
   /** The lost offsets. Only set with DATA_LOSS, and only if they are known. @internal */
   declare readonly lost?: LostRange;
@@ -136,6 +142,7 @@ export class TaskdError extends Error {
     if (options.lost !== undefined) this.lost = options.lost;
   }
 
+  /** The name of `code`, such as 'NOT_FOUND'. A code that this release doesn't know gives `CODE_n`. */
   get codeName(): string {
     return errorCodeName(this.code);
   }

@@ -3,6 +3,7 @@
  * as in `{ code: 'noWorker', processor: 'send' }`. Newer releases may add codes and fields.
  */
 export interface Reason {
+  /** The kind of reason, such as 'noWorker'. It determines which other properties are set. */
   readonly code: string;
   readonly [field: string]: string | number | Reason | readonly Reason[] | readonly string[] | undefined;
 }

@@ -23,6 +23,7 @@ export interface TopicConfig {
   readonly retryDelaysMs?: readonly number[];
 }
 
+/** A topic's effective settings: each has the value that was set, or else its default. */
 export type FullTopicConfig = Required<TopicConfig>;
 export type TopicSetting = keyof TopicConfig;
 

@@ -21,6 +21,7 @@ import { SchedulerRelay } from './jobs/scheduler-relay.js';
 import type { RecordSender } from './jobs/shard-log.js';
 import { type AnyLogger, runtimeOf } from './logger-option.js';
 
+/** The options of `new TaskdClient`. Without any, the client connects to TASKD_SERVER or to this machine. */
 export interface ClientOptions {
   /**
    * The cluster's connection string (`taskd://…`), or addresses of name servers, as `host:port`. Default: the
@@ -66,10 +67,15 @@ const closeWaitMs = 5_000;
 
 /** A registered instance of a service. */
 export interface NodeInfo {
+  /** The service under which the process has registered. For a server of taskd, it stands for one role. */
   readonly service: string;
+  /** Identifies the process among the instances of its service. */
   readonly instanceId: string;
+  /** Where the process accepts calls, each as `host:port`. */
   readonly addresses: readonly string[];
+  /** 'up', 'suspect' if the name server hasn't heard from it lately, or 'draining' or 'disabled' by an operator. */
   readonly health: string;
+  /** The names and values that the process has registered about itself. */
   readonly metadata: Readonly<Record<string, string>>;
 }
 

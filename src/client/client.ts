@@ -163,16 +163,27 @@ export type Retry = RetryPolicy;
  * If you pass it, the compiler checks processor names, arguments and results.
  */
 export class TaskdClient<T extends TaskMap<T> = AnyTasks> {
+  /** Creates, changes, pauses and starts jobs: work that has a name, and usually a schedule. */
   readonly jobs: Jobs<T>;
+  /** Submits runs, waits for their results, and finds, signals and cancels them. */
   readonly runs: Runs<T>;
+  /** Lists, replays and purges dead letters: runs that have failed and won't be retried. */
   readonly dead: DeadLetters;
+  /** Shows an app's statistics and events, and pauses, limits or removes a whole app. */
   readonly apps: Apps<T>;
+  /** Manages the lists of days on which jobs don't fire. */
   readonly calendars: Calendars;
+  /** Manages named limits on rate and concurrency, which runs share through their setting `uses`. */
   readonly budgets: Budgets;
+  /** Applies one action, such as cancel or replay, to all jobs or runs that match a filter. */
   readonly bulk: Bulk;
+  /** Lists the active alarms, and sends a test message to a receiver. */
   readonly alarms: Alarms;
+  /** Reads the audit trail: who changed what, and when. */
   readonly audit: Audit;
+  /** Creates, changes and deletes topics. To write and read records, use `producer` and `consumer`. */
   readonly topics: Topics;
+  /** Uploads and downloads files and folders, which are identified by their digest. */
   readonly artifacts: Artifacts;
   /** @internal */
   readonly payloads: LargePayloads;

@@ -10,9 +10,13 @@ import type { Runtime } from '../runtime/runtime.js';
 /** Any logger with these four functions, such as pino, winston or the console. */
 export interface AnyLogger {
   // biome-ignore-start lint/suspicious/noExplicitAny: each logger declares its own parameters
+  /** Gets details that only help to find a fault. */
   debug(...line: any[]): unknown;
+  /** Gets normal events that need no action. */
   info(...line: any[]): unknown;
+  /** Gets problems that taskd works around or retries. */
   warn(...line: any[]): unknown;
+  /** Gets failures that may need your attention. */
   error(...line: any[]): unknown;
   // biome-ignore-end lint/suspicious/noExplicitAny: see above
 }

@@ -5,6 +5,7 @@ import type { Clock } from '../runtime/clock.js';
 import { type OutlierOptions, Outliers, outlierDefaults } from './outliers.js';
 import { type Candidate, isEnabled, type Picker, type PickOutcome } from './picker.js';
 
+/** How the weight of a new candidate rises to its full value. */
 export interface SlowStartOptions {
   /** Time after which a new candidate reaches its full weight. 0 turns slow start off. Default 30,000. */
   readonly windowMs: number;
@@ -14,8 +15,11 @@ export interface SlowStartOptions {
   readonly floor: number;
 }
 
+/** Says how a balancer treats new candidates and failing ones. */
 export interface BalancerOptions {
+  /** Gives a new candidate little load at first, so that it can warm up. Omitted fields have their defaults. */
   readonly slowStart?: Partial<SlowStartOptions>;
+  /** Takes a candidate whose calls keep failing out of use for a while. Omitted fields have their defaults. */
   readonly outliers?: Partial<OutlierOptions>;
   /**
    * If the fraction of healthy candidates falls below this threshold, the balancer *panics*: it also tries unhealthy

@@ -33,6 +33,7 @@ export type { Plugin, PluginApi, WorkerCandidate, WorkerPicker, WorkerPickerFact
 export type { InstancesListener, Registration, Registry, Watch, WatchScope } from './registry.js';
 export type { Service } from './service.js';
 
+/** The options of `new Discovery`. */
 export interface DiscoveryOptions {
   /**
    * The cluster's connection string (`taskd://…`), or addresses of name servers, as `host:port`. Default: the
@@ -54,6 +55,7 @@ export interface DiscoveryOptions {
   readonly runtime?: Runtime;
 }
 
+/** The options of `discovery.service`: which instances to call, and how to choose among them. */
 export interface ServiceOptions extends BalancerOptions {
   /** Name of the load-balancing strategy, one of `pickerNames()`. Default `p2c`. */
   readonly picker?: string;

@@ -3,6 +3,7 @@ import type { Candidate } from './picker.js';
 
 /** A registered instance, in the form that pickers work with. */
 export interface InstanceCandidate extends Candidate {
+  /** The instance that this candidate stands for, with the addresses to call. */
   readonly instance: Instance;
 }
 

@@ -34,6 +34,7 @@ export function listedBrokers(registered: readonly Pick<Instance, 'metadata'>[])
 
 /** An instance to register. */
 export interface NewInstance {
+  /** The name under which callers look the instance up. */
   readonly service: string;
   /** Must be unique within the service. */
   readonly instanceId: string;
@@ -43,9 +44,11 @@ export interface NewInstance {
   readonly namespace?: string;
   /** Services with the same name in two groups are independent of each other. Default: the empty group. */
   readonly group?: string;
+  /** Where the instance runs, such as a data center. The picker `zone-first` prefers the caller's zone. */
   readonly zone?: string;
   /** Relative share of the load, from 0 to 10,000; fractions are allowed. With 0, it gets no calls. Default 100. */
   readonly weight?: number;
+  /** Words by which callers can select the instance, as in the selector `tag=gpu`. */
   readonly tags?: readonly string[];
   /** At most 64 entries and 4 KiB in total. */
   readonly metadata?: Readonly<Record<string, string>>;
@@ -53,18 +56,27 @@ export interface NewInstance {
 
 /** An instance as the registry reports it. Immutable: a change creates a new object. */
 export interface Instance {
+  /** The namespace in which the instance has registered: `taskd`, unless it chose another. */
   readonly namespace: string;
+  /** The group in which the instance has registered. Empty if it chose none. */
   readonly group: string;
+  /** The name under which callers look the instance up. */
   readonly service: string;
+  /** Identifies the instance among those of its service. */
   readonly instanceId: string;
+  /** Where the instance accepts calls. There is at least one address. */
   readonly addresses: readonly Address[];
+  /** Where the instance runs, such as a data center. Empty if it has registered no zone. */
   readonly zone: string;
   /** The registered weight, unless an operator has overridden it. */
   readonly weight: number;
+  /** The words with which the instance has registered, for selectors such as `tag=gpu`. */
   readonly tags: readonly string[];
+  /** The names and values with which the instance has registered. Selectors can test them. */
   readonly metadata: Readonly<Record<string, string>>;
   /** Changes with each start of the process. */
   readonly incarnation: number;
+  /** Says whether callers should use the instance now. */
   readonly health: InstanceHealth;
 }
 

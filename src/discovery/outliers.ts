@@ -1,3 +1,4 @@
+/** Says when a candidate whose calls fail is taken out of load balancing, and for how long. */
 export interface OutlierOptions {
   /**
    * A candidate is ejected (taken out of load balancing) after this many failed calls in a row. 0 turns ejection off.

@@ -47,7 +47,9 @@ export interface Picker {
   done?(id: string, outcome: PickOutcome): void;
 }
 
+/** How a call to a picked candidate went. Pass it to `done`, so that slow and failing candidates get less load. */
 export interface PickOutcome {
+  /** How long the call took, until its answer or its failure. */
   readonly latencyMs: number;
   /**
    * False if the candidate failed: there was no answer, or the answer says that the candidate can't serve calls now.

@@ -7,6 +7,7 @@ import type { PickerDeps } from './pickers/picker-names.js';
  * false.
  */
 export interface WorkerCandidate extends Candidate {
+  /** The worker's option `tags`. Empty if it has none. */
   readonly tags: readonly string[];
   /** Number of attempts that are leased to the worker and haven't ended. */
   readonly leases: number;
@@ -22,8 +23,10 @@ export interface WorkerPicker {
   pick(key: string | undefined, workers: readonly WorkerCandidate[]): WorkerCandidate | undefined;
 }
 
+/** Creates the picker of a plugin's strategy. Pass it to `registerPicker` of the `PluginApi`. */
 export type WorkerPickerFactory = (deps: Pick<PickerDeps, 'random' | 'clock'>) => WorkerPicker;
 
+/** What a scheduler passes to a plugin when it loads it. */
 export interface PluginApi {
   /** Adds the strategy `plugin:NAME`. A name has lower-case letters, digits and hyphens. */
   readonly registerPicker: (name: string, factory: WorkerPickerFactory) => void;

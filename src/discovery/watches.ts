@@ -35,11 +35,13 @@ const creditPushes = 16;
  */
 const againMs = 1_000;
 
+/** A subscription to a service's instances, as `registry.watch` returns it. */
 export interface Watch {
   /** Stops calling the listener. */
   close(): void;
 }
 
+/** Gets a service's complete list of instances: once it is known, and again after each change. */
 export type InstancesListener = (instances: readonly Instance[]) => void;
 
 interface ListenerEntry {

@@ -5,6 +5,7 @@ import { checkInteger } from '../base/option-values.js';
 import { checkOptions, shown } from '../base/options.js';
 import { startOwnServer } from './own-servers.js';
 
+/** The options of `startServer`. Only `data` is required. */
 export interface ServerOptions {
   /**
    * The data folder. It is created if it is missing. A relative path starts at the working directory. Only one server
@@ -17,6 +18,7 @@ export interface ServerOptions {
   readonly adminPort?: number | undefined;
 }
 
+/** A server that runs in this process, as `startServer` returns it. */
 export interface EmbeddedServer {
   /** The option `servers` of clients and workers. */
   readonly servers: string[];

@@ -7,6 +7,7 @@ import { checkOptions } from '../base/options.js';
 import { aheadMsMax } from '../model/job-definition.js';
 import { ServerThread } from './server-thread.js';
 
+/** A server whose time a test can move, as `startTestServer` returns it. */
 export interface TestServer {
   /** The option `servers` of clients and workers. */
   readonly servers: string[];

@@ -40,6 +40,7 @@ export const timeoutMsMax: number = catalogue.timeoutMs.max!;
 /** How far ahead a run may be scheduled. */
 export const aheadMsMax: number = 10 * 366 * dayMs;
 
+/** The option `retry` says how often a run or a step is tried, and how long it waits between the tries. */
 export interface Retry {
   /** Total number of attempts, 1 to 100. Default 14. */
   readonly attemptsMax?: number;

@@ -21,6 +21,7 @@ export const mergedMax = 1_000;
 
 /** Consecutive fires that created no run. */
 export interface Skip {
+  /** Why these fires created no run. */
   readonly reason: SkipReason;
   /**
    * Time of the first skipped fire. If `reason` is 'merged', one run replaces all the skipped fires, and this is
@@ -28,43 +29,60 @@ export interface Skip {
    * counted.
    */
   readonly fireMs: number;
+  /** Number of fires in a row that were skipped for this reason. */
   readonly count: number;
 }
 
 /** A run in the snapshot of its job. `runs.get` has the details. */
 export interface RecentRun {
+  /** The run's id, in the form `shard:offset`. */
   readonly id: string;
+  /** The run's state when the snapshot was taken. */
   readonly state: RunState;
 }
 
 /** A snapshot of a job, as reported by the scheduler. Empty texts and default policies are omitted. */
 export interface Job extends JobAbout, RunPolicy, JobPolicy {
+  /** The name of the app that the job belongs to. */
   readonly app: string;
+  /** Identifies the job within its app. */
   readonly name: string;
+  /** The number of the shard that stores the job. */
   readonly shard: number;
   /** Offset of the record that created the job. */
   readonly generation: number;
   /** Log offset of the current definition. Pass it as `expectedVersion` to detect concurrent changes. */
   readonly version: number;
+  /** The name of the processor that the job's runs call. */
   readonly processor: string;
+  /** The processor's arguments, encoded. `client.decode` gives their value. Empty if there are none. */
   readonly arguments: Uint8Array;
   /**
    * Set if the arguments are stored as an artifact: the digest of that artifact. The field `arguments` is then empty,
    * except in a job returned by `jobs.get`.
    */
   readonly argumentsArtifact?: string;
+  /** The cron expression. Empty if the job has another kind of schedule, or none. */
   readonly cron: string;
   /** Determines how the fields `cron` and `zone` are interpreted. */
   readonly dialect: JobDialect;
+  /** The IANA time zone in which `cron` is evaluated. Empty means UTC. */
   readonly zone: string;
+  /** How many attempts each run may use: the setting `retry.attemptsMax`, or its default. */
   readonly attemptsMax: number;
+  /** The delays before successive retries: the setting `retry.delaysMs`. Empty if the job has the default delays. */
   readonly delaysMs: readonly number[];
+  /** The time limit for one attempt. 0 if there is none. */
   readonly timeoutMs: number;
+  /** The priority of the job's runs, from 0 to 9. Higher priorities start first. */
   readonly priority: number;
+  /** True from `jobs.pause` until `jobs.resume`. A paused job doesn't fire. */
   readonly paused: boolean;
   /** Next time at which the job fires, in milliseconds since 1970; undefined if there is none. */
   readonly nextFireMs?: number;
+  /** How often the job has fired and created a run. Runs from `jobs.run` and `jobs.backfill` don't count. */
   readonly fires: number;
+  /** Number of fires that created no run. `skippedBy` has the reasons. */
   readonly skipped: number;
   /** The last 20 skips, oldest first. Absent if no fire was skipped. */
   readonly skips?: readonly Skip[];

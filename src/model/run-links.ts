@@ -9,12 +9,15 @@ export interface PartOf {
   readonly parent: string;
   /** From 0 to `total - 1`. */
   readonly index: number;
+  /** Number of parts that the parent has, including this one. */
   readonly total: number;
 }
 
 /** Counts a run's parts, and their outcomes so far. */
 export interface PartCounts {
+  /** Number of parts that the run has, ended or not. */
   readonly total: number;
+  /** Parts that ended as SUCCEEDED. */
   readonly succeeded: number;
   /** Parts that ended in a state other than SUCCEEDED. */
   readonly failed: number;
@@ -22,7 +25,9 @@ export interface PartCounts {
 
 /** A run's key, labels, scheduled time and related runs. Each property is absent if it doesn't apply. */
 export interface RunLinks {
+  /** The setting `key`, which groups related runs for fairness, limits and order. It is not the idempotency key. */
   readonly key?: string | undefined;
+  /** The run's names with values, by which `runs.search` finds it. Absent if it has none. */
   readonly labels?: Labels | undefined;
   /**
    * The planned time of the fire, if a job's schedule created the run or the run is a backfill. Retries and replays of

@@ -12,6 +12,15 @@ import type { RunId } from './tasks.js';
 /** States that a run never leaves. Replaying a dead letter creates a new run. */
 export type FinalState = 'SUCCEEDED' | 'CANCELLED' | 'TIMED_OUT' | 'DEAD' | 'REFUSED';
 
+/**
+ * Where a run is in its life. The states in which it has ended are in `FinalState`.
+ *
+ * - SCHEDULED: it is not due yet, or waits in a step for a time, a signal or a child.
+ * - READY: it is due, and waits for a worker or a limit.
+ * - RUNNING: a worker executes it.
+ * - RETRY_WAIT: it waits for its next attempt.
+ * - CANCELLING: it was cancelled, but its processor has not stopped yet.
+ */
 export type RunState = 'SCHEDULED' | 'READY' | 'RUNNING' | 'RETRY_WAIT' | 'CANCELLING' | FinalState;
 
 const liveStates: readonly RunState[] = ['SCHEDULED', 'READY', 'RUNNING', 'RETRY_WAIT', 'CANCELLING'];
@@ -29,12 +38,20 @@ export const deadStates: readonly RunState[] = ['DEAD', 'TIMED_OUT'];
 export interface Run extends RunLinks {
   /** The run's id, in the form `shard:offset`. */
   readonly id: string;
+  /** The name of the app that the run belongs to. */
   readonly app: string;
   /** The job that created the run; empty for a run from `runs.submit`. */
   readonly job: string;
+  /** The name of the processor that executes the run. */
   readonly processor: string;
+  /** Whether the run waits, runs or has ended, and how. While it waits, `waitsFor` says why. */
   readonly state: RunState;
+  /**
+   * Number of attempts that have succeeded or failed, plus the one in progress. 0 before the first start. Attempts that
+   * were lost or handed back count in `lost` and `stops` instead.
+   */
   readonly attempt: number;
+  /** How many attempts the run may use: the setting `retry.attemptsMax`, or its default. */
   readonly attemptsMax: number;
   /** The delays between attempts. Set only if the run doesn't have the default delays. */
   readonly delaysMs?: readonly number[];
@@ -44,12 +61,17 @@ export interface Run extends RunLinks {
   readonly lost: number;
   /** Number of attempts that a stopping worker has handed back. Absent if there were none. */
   readonly stops?: number;
+  /** The earliest start of the next attempt. Once an attempt has begun, the time at which that attempt was due. */
   readonly dueMs: number;
+  /** When the run was submitted, or when its job created it. */
   readonly createdMs: number;
   /** When the latest attempt began, or 0. A run with steps keeps this time when it resumes. */
   readonly startedMs: number;
+  /** When the run reached its final state. 0 until then. */
   readonly endedMs: number;
+  /** The id of the worker that has the run, or had it last. Empty if no worker has had it. */
   readonly workerId: string;
+  /** From 0 to 9. Runs with a higher priority start first. */
   readonly priority: number;
   /** Error of the last failed attempt, or why the run was refused. */
   readonly error: string;
@@ -115,14 +137,19 @@ export interface EndedRun extends Run {
   readonly value: unknown;
 }
 
+/** A run whose processor has returned. `R` is the type of its result. */
 export interface SucceededRun<R = unknown> extends EndedRun {
+  /** Compare this with 'SUCCEEDED', and the compiler knows the type of `value`. */
   readonly state: 'SUCCEEDED';
+  /** What the processor returned, decoded from JSON or by the codec. */
   readonly value: R;
 }
 
 /** A run that ended without a result; `error` says why. */
 export interface UnsuccessfulRun extends EndedRun {
+  /** How the run ended. DEAD and TIMED_OUT runs are dead letters, which can be replayed. */
   readonly state: Exclude<FinalState, 'SUCCEEDED'>;
+  /** Always undefined, because the run has no result. */
   readonly value: undefined;
 }
 
@@ -215,6 +242,7 @@ export function stateNumber(state: RunState): taskd.RunState {
 
 /** The result of a submission. */
 export interface Submitted<P extends string = string> {
+  /** The run's id. Pass it to `runs.result`, `runs.get` or `runs.cancel`. */
   readonly id: RunId<P>;
   /**
    * Set if an earlier run has the idempotency key, or has made `overlap: 'skip'` skip the submission. `id` is then the id

@@ -17,7 +17,9 @@ import {
 
 /** A rate limit: at most `count` runs start in any window of `perMs`. */
 export interface Rate {
+  /** Maximum number of starts in one window. For a budget, the maximum sum of their costs. */
   readonly count: number;
+  /** The length of the sliding window, in milliseconds. */
   readonly perMs: number;
 }
 

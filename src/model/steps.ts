@@ -21,11 +21,15 @@ export const childCancelled = 'ChildCancelled';
 
 /** One step, wait or call of a run. Times are milliseconds since 1970. */
 export interface RunStep {
+  /** The name that the processor passed. A repeated `waitFor` gets a number, as in `name #2`. */
   readonly name: string;
+  /** The function of the context that the processor called. */
   readonly kind: 'step' | 'sleep' | 'waitFor' | 'call';
   /** A step is `waiting` between two of its tries. Only `waitFor` can be `timed-out`. */
   readonly state: 'waiting' | 'succeeded' | 'failed' | 'timed-out' | 'cancelled';
+  /** When the step, the wait or the call began. */
   readonly startedMs: number;
+  /** When it got its outcome. Absent while it waits. */
   readonly endedMs?: number;
   /** While it waits: when the sleep ends, the wait times out, or the next try is due. */
   readonly dueMs?: number;
@@ -41,19 +45,27 @@ export interface RunStep {
 
 /** An attempt that has failed or was lost. */
 export interface PastAttempt {
+  /** 1 for the first attempt. A lost attempt has the same number as the one that repeats it. */
   readonly attempt: number;
+  /** When the attempt began, in milliseconds since 1970. */
   readonly startedMs: number;
+  /** When its failure or loss was stored, in milliseconds since 1970. */
   readonly endedMs: number;
   /** When the next attempt was due. */
   readonly retryMs?: number;
+  /** True if the worker disappeared before it reported an outcome. */
   readonly isLost: boolean;
+  /** Why the attempt ended, such as the error that the processor threw. */
   readonly error: string;
 }
 
 /** How often a run has waited because it threw `Throttled`. */
 export interface PastThrottles {
+  /** Number of throttles, in all attempts of the run. */
   readonly count: number;
+  /** When the run was first throttled, in milliseconds since 1970. */
   readonly firstMs: number;
+  /** When the run was last throttled, in milliseconds since 1970. */
   readonly lastMs: number;
   /** What it threw last. */
   readonly error: string;

@@ -6,14 +6,18 @@
 
 /** The arguments of a processor, the result that it returns, and the values that it emits. */
 export interface Task {
+  /** The type of the arguments that clients submit. */
   readonly args: unknown;
+  /** The type that the processor returns. Write `void` if it returns nothing. */
   readonly result: unknown;
+  /** The type of the values that the processor passes to `context.emit`, and that `runs.watch` yields. */
   readonly output?: unknown;
 }
 
 /**
- * Requires every entry of the task map `T` to be a `Task`. This is a mapped type rather than an index signature, so
- * that `T` can be an `interface`.
+ * A *task map* is a type of your own that maps each processor's name to a `Task`. Pass it as `T` to `TaskdClient` and
+ * `Worker`, and the compiler checks names, arguments and results. It may be an `interface`. In generic code, write
+ * `T extends TaskMap<T>`.
  */
 export type TaskMap<T> = { readonly [P in keyof T]: Task };
 

@@ -1,7 +1,10 @@
 import type { Piece, RegionStats } from './file-region.js';
 
+/** Where a process accepts connections. */
 export interface Address {
+  /** A host name or an IP address. */
   readonly host: string;
+  /** The number of the TCP port. */
   readonly port: number;
 }
 

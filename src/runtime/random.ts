@@ -9,5 +9,6 @@ export interface Random {
   below(bound: number): number;
   /** A number from 0 up to but not including 1. */
   unit(): number;
+  /** Returns `length` random bytes. */
   bytes(length: number): Uint8Array;
 }

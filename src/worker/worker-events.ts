@@ -12,6 +12,7 @@ import { errorTextMax, type StopCause, type Throttle } from './attempts/run-erro
 export interface AttemptInfo {
   /** The run's id, `shard:offset`. */
   readonly id: string;
+  /** The name of the processor that the attempt calls. */
   readonly processor: string;
   /** The job's name; empty if the run belongs to no job. */
   readonly job: string;
@@ -27,7 +28,9 @@ export interface AttemptInfo {
 export interface WorkerEvents {
   /** The worker has connected for the first time. */
   ready: [];
+  /** An attempt has got a slot and begins, or a suspended run goes on. */
   started: [run: AttemptInfo];
+  /** The processor has returned `result`. The server may not have stored it yet. */
   completed: [run: AttemptInfo, result: unknown];
   /**
    * `error` is what the processor threw. If the attempt timed out and the processor didn't stop, `error` is an

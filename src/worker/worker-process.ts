@@ -7,6 +7,7 @@ import { serveReadiness } from '../runtime/node/readiness-server.js';
 import { onStopSignals } from '../runtime/node/stop-signals.js';
 import type { WorkerDriver } from './worker-driver.js';
 
+/** The options of `worker.run`: how it ends, and where it answers readiness probes. */
 export interface WorkerRunOptions {
   /**
    * This long after the first signal, the attempts that still run are aborted and handed back. Choose at least 3 s less

@@ -86,6 +86,7 @@ const prefetchDefault = 256;
 const offlineMsMin = 3_000;
 const processorsMax = 1_000;
 
+/** The options of `new Worker`. Only `app` and `processors` are required. */
 export interface WorkerOptions<T extends TaskMap<T> = AnyTasks, O = never> extends StepDefaults {
   /**
    * The cluster's connection string (`taskd://…`), or addresses of name servers, as `host:port`. Default: the
@@ -94,7 +95,7 @@ export interface WorkerOptions<T extends TaskMap<T> = AnyTasks, O = never> exten
   readonly servers?: Servers;
   /** The app whose runs this worker executes. */
   readonly app: string;
-  /** The processors by name. See `Processor`. */
+  /** The processors by name. `ProcessorOf` lists the forms that a processor can have. */
   readonly processors: [O] extends [never] ? Processors<T> : InferredProcessors<O>;
   /** Functions around each call of a processor. The first one is the outermost. See `Middleware`. */
   readonly middleware?: readonly Middleware[];
@@ -136,6 +137,7 @@ export interface WorkerOptions<T extends TaskMap<T> = AnyTasks, O = never> exten
   readonly runtime?: Runtime;
 }
 
+/** Limits how long `worker.drain` waits. */
 export interface DrainOptions {
   /**
    * After this long, the attempts that still run are aborted and handed back, as by `stop`. Choose at least 3 s less than
@@ -177,6 +179,7 @@ const workerRemedies = {
  * a task map, it holds the outputs of the processors' schemas.
  */
 export class Worker<T extends TaskMap<T> = AnyTasks, O = never> {
+  /** The option `workerId`, or the random name that the worker chose. Runs and statistics show it. */
   readonly workerId: string;
   readonly #driver: WorkerDriver;
   readonly #logger: Logger;
@@ -240,6 +243,7 @@ export class Worker<T extends TaskMap<T> = AnyTasks, O = never> {
     return this;
   }
 
+  /** Removes a listener that `on` has added. */
   off<E extends keyof WorkerEvents>(event: E, listener: (...details: WorkerEvents[E]) => unknown): this {
     this.#driver.events.off(event, listener);
     return this;

@@ -3,6 +3,7 @@
 import { existsSync, readdirSync, readFileSync } from 'node:fs';
 import { join, posix } from 'node:path';
 import { root } from '../../scripts/programs.js';
+import { anchorOf, proseOf } from '../../scripts/reference/markdown.js';
 import t from '../support/tap.js';
 
 const read = (path: string): string => readFileSync(join(root, path), 'utf8');
@@ -13,19 +14,9 @@ function filesIn(folder: string, name: RegExp): string[] {
     .filter((path) => name.test(path) && !path.includes('/node_modules/'));
 }
 
-/** A page without its code blocks, in which `#` starts no heading. */
-const proseOf = (page: string): string => read(page).replace(/^ *```.*?^ *```/gms, '');
-
-/** The anchor that GitHub gives a heading. */
-const anchorOf = (heading: string): string =>
-  heading
-    .toLowerCase()
-    .replace(/[^\p{L}\p{N}_ -]/gu, '')
-    .replaceAll(' ', '-');
-
 function anchorsOf(page: string): Set<string> {
   const anchors = new Set<string>();
-  for (const [, heading] of proseOf(page).matchAll(/^#+ (.+)$/gm)) {
+  for (const [, heading] of proseOf(read(page)).matchAll(/^#+ (.+)$/gm)) {
     const first = anchorOf(heading!);
     let anchor = first;
     for (let count = 1; anchors.has(anchor); count++) anchor = `${first}-${count}`;
@@ -45,7 +36,7 @@ function exists(path: string, anchor: string | undefined): boolean {
 
 /** The relative links of a page. Their paths start at the root of the repository. */
 function linksOf(page: string): { path: string; anchor: string | undefined }[] {
-  return [...proseOf(page).matchAll(/\]\(([^\s)#:]*)(?:#([^\s)]+))?\)/g)].map(([, target, anchor]) => ({
+  return [...proseOf(read(page)).matchAll(/\]\(([^\s)#:]*)(?:#([^\s)]+))?\)/g)].map(([, target, anchor]) => ({
     path: target === '' ? page : posix.join(page, '..', target!),
     anchor,
   }));

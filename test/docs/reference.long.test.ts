@@ -3,7 +3,7 @@ import { mkdtempSync, readdirSync, readFileSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { Program, root } from '../../scripts/programs.js';
-import { installTypeDoc } from '../../scripts/reference/library-pages.js';
+import { installTypeDoc } from '../../scripts/reference/typedoc.js';
 import t from '../support/tap.js';
 
 const reference = join(root, 'docs', 'reference');

@@ -27,9 +27,11 @@ import {
 export interface Artifact {
   /** `sha256:` followed by the content's SHA-256 in hex. For a folder, the content is the list of its entries. */
   readonly digest: string;
+  /** Whether the artifact is a single file, or a folder with files and other folders. */
   readonly kind: 'file' | 'folder';
   /** Size of the content, in bytes. For a folder, this is the size of the list, not of the files. */
   readonly size: number;
+  /** When the broker stored the artifact. */
   readonly createdMs: number;
   /**
    * End of the artifact's *lease*: it is kept at least until this time. Using the artifact renews the lease. An
@@ -38,8 +40,11 @@ export interface Artifact {
   readonly keepUntilMs: number;
 }
 
+/** What `artifacts.put` or `artifacts.putBytes` has stored. */
 export interface StoredArtifact {
+  /** `sha256:` and the content's SHA-256 in hex. Use it to fetch the artifact, or to pass it to a run. */
   readonly digest: string;
+  /** Whether a single file or a whole folder was stored. */
   readonly kind: 'file' | 'folder';
   /** Number of files. */
   readonly files: number;
@@ -49,11 +54,13 @@ export interface StoredArtifact {
   readonly sentBytes: number;
 }
 
+/** Says how long the broker keeps an artifact that nothing refers to. */
 export interface KeepOptions {
   /** Keep the artifact at least this long, even if it isn't used. Default: the broker's `--artifact-time`, 48 hours. */
   readonly keepMs?: number;
 }
 
+/** The option of `artifacts.put` and `artifacts.get` that avoids reading unchanged local files again. */
 export interface CacheOptions {
   /**
    * A folder for caching the digests of local files, so that later processes don't reread files whose size, times and
@@ -62,13 +69,15 @@ export interface CacheOptions {
   readonly digestCache?: string;
 }
 
+/** Selects the bytes that `artifacts.read` and `artifacts.stream` return. */
 export interface RangeOptions extends AbortOptions {
-  /** Default 0. */
+  /** Position of the first byte to read. Default: 0. */
   readonly offset?: number;
-  /** Default: to the end. */
+  /** Number of bytes to read. Default: up to the end. */
   readonly length?: number;
 }
 
+/** What `artifacts.list` returns: an app's newest artifacts, and how much of its quota it uses. */
 export interface ArtifactList {
   /** Newest first. */
   readonly artifacts: readonly Artifact[];
@@ -80,8 +89,11 @@ export interface ArtifactList {
   readonly quotaBytes: number | undefined;
 }
 
+/** What `artifacts.collect` or `artifacts.remove` has deleted, and what it had to keep. */
 export interface RemovedArtifacts {
+  /** Number of artifacts that were deleted. */
   readonly removed: number;
+  /** Total size of the deleted artifacts. */
   readonly removedBytes: number;
   /** Number of artifacts that were kept because a job, a run, the history or a folder references them. */
   readonly inUse: number;
@@ -89,8 +101,11 @@ export interface RemovedArtifacts {
   readonly unfinishedBytes: number;
 }
 
+/** The result of `artifacts.verify`, which compares stored content with its digest. */
 export interface VerifiedArtifacts {
+  /** Number of artifacts that the broker has checked. */
   readonly checked: number;
+  /** Total size of the checked artifacts. */
   readonly checkedBytes: number;
   /** Digests of the damaged artifacts. They were deleted, so that the next upload replaces them. */
   readonly damaged: readonly string[];

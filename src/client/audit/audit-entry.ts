@@ -13,6 +13,7 @@ export type JobVersion = Omit<Job, 'shard' | 'generation' | 'fires' | 'skipped' 
 
 /** What an action has replaced, or has put in its place. Only the fields that concern the action are set. */
 export interface AuditValue {
+  /** The settings of the job that was created, changed or deleted. */
   readonly job?: JobVersion;
   /** The arguments that a run was given, or the value of a signal. */
   readonly payload?: Uint8Array;
@@ -22,12 +23,15 @@ export interface AuditValue {
   readonly limits?: AppLimits;
   /** The days of a calendar. */
   readonly days?: readonly string[];
+  /** What is paused in the app: all of it, or some processors. */
   readonly paused?: Paused;
   /** The number of shards that `apps.split` has set. */
   readonly shards?: number;
   /** The state of a run. */
   readonly state?: 'waiting' | 'running' | 'cancelling' | 'dead' | 'ended';
+  /** The name of the run's processor. */
   readonly processor?: string;
+  /** For `runs.retryNow`: when the run is due, in milliseconds since 1970. */
   readonly dueMs?: number;
   /** The time that a backfill is for. */
   readonly fireMs?: number;
@@ -37,7 +41,9 @@ export interface AuditValue {
   readonly newRun?: string;
   /** The number of runs that were erased together, if they are too many for an entry each. */
   readonly count?: number;
+  /** How long the app's ended runs are kept, as in `apps.setRetention`. */
   readonly retention?: { readonly succeededMs?: number; readonly failedMs?: number };
+  /** The id, rights and expiry of a token. Its secret is never recorded. */
   readonly token?: {
     readonly id: string;
     readonly rights: readonly string[];
@@ -51,6 +57,7 @@ export interface AuditValue {
 export interface AuditEntry {
   /** Pass it as `before` to list the older entries. */
   readonly id: string;
+  /** When the action took effect, in milliseconds since 1970. */
   readonly timeMs: number;
   /** The name of the token or of the person who was signed in, as the server has verified it. Empty without security. */
   readonly who: string;
@@ -58,6 +65,7 @@ export interface AuditEntry {
   readonly tokenId: string;
   /** What the client has said about itself, such as `HTTP API`, `taskctl ann@laptop` or its `clientId`. Not verified. */
   readonly via: string;
+  /** What was done, such as 'job.change' or 'run.cancel'. */
   readonly action: AuditAction;
   /** Empty for a token. */
   readonly app: string;

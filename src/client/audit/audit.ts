@@ -15,7 +15,9 @@ import { tokenChanges } from './token-changes.js';
 
 /** An entry must meet all conditions that are given. */
 export interface AuditFilter {
+  /** Only entries about this app. */
   readonly app?: string;
+  /** Only entries about this kind of thing, such as 'job' or 'token'. */
   readonly kind?: AuditKind;
   /** The name of a job, calendar, budget or token. A job's name also finds what was done to its runs. */
   readonly name?: string;
@@ -33,6 +35,7 @@ export interface AuditFilter {
   readonly limit?: number;
 }
 
+/** One page of the audit trail, as `audit.list` returns it. */
 export interface AuditPage {
   /** Newest first. */
   readonly entries: readonly AuditEntry[];

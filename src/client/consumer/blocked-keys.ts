@@ -8,10 +8,13 @@ import { aheadMax, type PartitionWork, type Task } from './work-queue.js';
  * wait until it is done.
  */
 export interface BlockingRecord {
+  /** The key that the failed record shares with the records that wait. */
   readonly key: Buffer | undefined;
+  /** The failed record's position in its partition. */
   readonly offset: number;
   /** Number of failed attempts. */
   readonly attempts: number;
+  /** What the handler threw in the latest attempt, as text. */
   readonly lastError: string;
   /** Number of fetched records that wait behind it. */
   readonly waiting: number;

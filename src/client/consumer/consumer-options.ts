@@ -23,11 +23,13 @@ export interface LostData extends TopicPartition {
   readonly from: number;
   /** Offset after the last lost record. Equal to `from` if the size of the loss is unknown. */
   readonly to: number;
+  /** Says why these records can't be read. */
   readonly error: TaskdError;
   /** True if an operator has accepted the loss with `taskctl log repair`. */
   readonly isGivenUp: boolean;
 }
 
+/** The options of `client.consumer`. Only `topics` is required. */
 export interface ConsumerOptions {
   /**
    * Name of the consumer group. The members of a group share the partitions. Without a group, the consumer reads all

@@ -2,6 +2,7 @@ import { invalid } from '../../base/errors.js';
 import type { RecordHeader } from '../../storage/batch/record.js';
 import type { Failure } from './failure.js';
 
+/** A record's headers by name. If a name occurs several times, the last value counts. */
 export type RecordHeaders = Readonly<Record<string, Buffer>>;
 
 interface StoredFields {
@@ -28,6 +29,7 @@ export class ConsumerRecord {
   readonly partition: number;
   /** The record's offset in that partition. */
   readonly offset: number;
+  /** The key that the producer gave the record, as bytes. Undefined if it gave none. */
   readonly key: Buffer | undefined;
   /** Undefined if the record was sent without a value. An empty value is an empty buffer. */
   readonly value: Buffer | undefined;

@@ -25,6 +25,7 @@ import type { OpenPartition, TopicPartition } from './open-partition.js';
 
 /** The current state of a consumer. */
 export interface ConsumerStats {
+  /** 'new' until the consumer is started. 'closing' while it waits for its handlers and leaves its group. */
   readonly state: ConsumerState;
   /** Number of running handlers. */
   readonly running: number;
@@ -38,14 +39,17 @@ export interface ConsumerStats {
   readonly failed: number;
   /** Number of times the consumer reset its position because the next offset was out of range. */
   readonly resets: number;
+  /** The progress in each partition that this consumer reads now. */
   readonly partitions: readonly PartitionStats[];
 }
 
+/** A consumer's progress in one partition, and what holds it up. */
 export interface PartitionStats extends TopicPartition {
   /** All records below this offset are processed. */
   readonly doneOffset: number | undefined;
   /** The group's committed offset; undefined if it has committed nothing. */
   readonly committedOffset: number | undefined;
+  /** True if `consumer.pause` has paused this partition, or the whole consumer. */
   readonly isPaused: boolean;
   /** True while reading waits, because the partition has reached its limit of records or bytes in memory. */
   readonly isFull: boolean;
@@ -57,6 +61,7 @@ export interface PartitionStats extends TopicPartition {
 
 /** The offset of the next record to consume in a partition. */
 export interface PartitionOffset extends TopicPartition {
+  /** The next record to consume: one more than the offset of the last processed record. */
   readonly offset: number;
 }
 
@@ -223,6 +228,7 @@ export class Consumer {
       .map(({ topic, partition }) => ({ topic, partition }));
   }
 
+  /** A snapshot of the consumer's counters and partitions. It is computed in this process, without a call. */
   get stats(): ConsumerStats {
     const driver = this.#driver;
     return {

@@ -22,9 +22,13 @@ export interface Failure {
   readonly timestampMs?: number;
   /** Number of failed attempts. */
   readonly attempts: number;
+  /** What the handler threw in the first failed attempt, as text. */
   readonly firstError: string;
+  /** What the handler threw in the latest failed attempt, as text. */
   readonly lastError: string;
+  /** When the first attempt failed, in milliseconds since 1970. */
   readonly firstFailedAtMs: number;
+  /** When the latest attempt failed, in milliseconds since 1970. */
   readonly lastFailedAtMs: number;
   /** Set if this record was created by replaying a dead letter: the dead letter's id, as `topic/partition:offset`. */
   readonly replayOf?: string;

@@ -12,6 +12,7 @@ export type AbortCause = 'timed-out' | 'revoked' | 'lost' | 'closing';
 /** The abort reason of `context.signal`; `context.signal.throwIfAborted()` throws it. */
 export class HandlingStopped extends Error {
   override readonly name = 'HandlingStopped';
+  /** Says whether the handler timed out, its partition was revoked or lost, or the consumer is closing. */
   readonly why: AbortCause;
 
   constructor(cause: AbortCause) {
@@ -46,6 +47,7 @@ export interface HandlerContext {
 
 /** Passed to a `runBatch` handler. The rules of `HandlerContext` apply. */
 export interface BatchContext {
+  /** Aborted when the handler should stop. Its reason is a `HandlingStopped`. */
   readonly signal: AbortSignal;
   /**
    * Retries one record of the batch later. When the handler returns, all records that were not passed to `retry` or
@@ -56,7 +58,9 @@ export interface BatchContext {
   deadLetter(record: ConsumerRecord, reason?: unknown): void;
 }
 
+/** The function that `consumer.run` calls for each record. If it throws or rejects, the attempt has failed. */
 export type RecordHandler = (record: ConsumerRecord, context: HandlerContext) => unknown;
+/** The function that `consumer.runBatch` calls with several records at once. It may return a promise. */
 export type BatchHandler = (records: readonly ConsumerRecord[], context: BatchContext) => unknown;
 
 /** A handler's request to retry a record or to make it a dead letter. */

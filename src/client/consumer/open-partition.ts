@@ -5,7 +5,9 @@ import type { PartitionWork } from './work-queue.js';
 
 /** A partition of a topic. */
 export interface TopicPartition {
+  /** The name of the topic that has the partition. */
   readonly topic: string;
+  /** The partition's number within its topic, from 0. */
   readonly partition: number;
 }
 

@@ -9,9 +9,11 @@ export interface DeadRecord extends Failure {
   readonly id: string;
   /** When the dead letter was stored, in milliseconds since 1970. */
   readonly deadAtMs: number;
+  /** The key of the original record. Undefined if it had none. */
   readonly key: Buffer | undefined;
   /** The record's value. Undefined if it had none, or if `isValueLeftOut` is set. */
   readonly value: Buffer | undefined;
+  /** The headers of the original record, by name. */
   readonly headers: RecordHeaders;
 }
 

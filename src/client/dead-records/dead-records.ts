@@ -13,6 +13,7 @@ import { type DeadRecord, deadRecordOf, parseDeadId } from './dead-record.js';
 import { DeadReplay } from './dead-replay.js';
 import { checkFilter, type DeadFilter, DeadTopic } from './dead-topic.js';
 
+/** The options of `deadRecords.replay`. */
 export interface ReplayOptions extends AbortOptions {
   /** Maximum number of records replayed per second. Default 100. */
   readonly perSecond?: number;
@@ -20,6 +21,7 @@ export interface ReplayOptions extends AbortOptions {
   readonly dryRun?: boolean;
 }
 
+/** What `deadRecords.replay` has done with each dead letter. */
 export interface Replayed {
   /** Ids of the dead letters that were sent back to the group. */
   readonly replayed: readonly string[];

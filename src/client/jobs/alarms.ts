@@ -20,6 +20,7 @@ export interface Alarm {
   readonly app: string;
   /** The job's name, or empty. */
   readonly job: string;
+  /** The processor that the alarm is about. Empty if it concerns no single processor. */
   readonly processor: string;
   /** The run's id, or empty. */
   readonly run: string;
@@ -43,10 +44,13 @@ export interface Alarm {
   readonly limit: number;
   /** Number of ready runs when the alarm began. */
   readonly ready: number;
+  /** The names of the receivers that are notified of this alarm. */
   readonly receivers: readonly string[];
 }
 
+/** A destination of alarm messages, such as a webhook or an email address, and the state of its deliveries. */
 export interface AlarmReceiver {
+  /** The receiver's name in the configuration of the alarms. `alarms.test` takes it. */
   readonly name: string;
   /** Why the last message could not be delivered. Empty if delivery succeeded. */
   readonly error: string;
@@ -56,11 +60,13 @@ export interface AlarmReceiver {
   readonly waiting: number;
 }
 
+/** What `alarms.list` returns: the active alarms, and whether their messages are delivered. */
 export interface AlarmList {
   /** Alarms about the cluster and the responding scheduler come first. Alarms about apps follow, newest first. */
   readonly alarms: readonly Alarm[];
   /** Number of older alarms omitted from `alarms`. */
   readonly more: number;
+  /** The configured receivers, each with the state of its deliveries. */
   readonly receivers: readonly AlarmReceiver[];
 }
 
@@ -73,6 +79,7 @@ export class Alarms {
     this.#schedulers = schedulers;
   }
 
+  /** Returns the alarms that are active now, and says for each receiver whether messages reach it. */
   async list(): Promise<AlarmList> {
     const { alarms, more, receivers, schedulerAlarms } = await this.#schedulers.ask(anyShard, listAlarms, {});
     const allReceivers = (receivers as taskd.ReceiverState[]).map(({ receiver }) => receiver);

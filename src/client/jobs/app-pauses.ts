@@ -21,6 +21,7 @@ export interface Paused {
   readonly processors: readonly string[];
 }
 
+/** What `apps.pause` and `apps.resume` return. */
 export interface PauseResult {
   /** What is paused after the call. Absent if nothing is. */
   readonly paused?: Paused;

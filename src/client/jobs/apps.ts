@@ -32,11 +32,13 @@ export interface Retention {
   readonly failedMs?: number | undefined;
 }
 
+/** The options of `apps.remove`. */
 export interface RemoveAppOptions {
   /** Also erases all runs of the app and their children, as `runs.erase` does. Default: false. */
   readonly erase?: boolean | undefined;
 }
 
+/** What `apps.wipe` returns. */
 export interface Wiped {
   /** What taskd could not remove, such as the records that Kafka keeps, as sentences for people. */
   readonly left: readonly string[];
@@ -45,8 +47,11 @@ export interface Wiped {
 const retentionNames: OptionNames<Retention> = { succeededMs: true, failedMs: true };
 const removeNames: OptionNames<RemoveAppOptions> = { erase: true };
 
+/** An app as `apps.list` returns it: its name, and the shards that store its jobs and runs. */
 export interface AppPlacement {
+  /** The name that clients and workers use for the app. */
   readonly name: string;
+  /** The number that stands for the app in taskd's own records. */
   readonly appId: number;
   /** The app's home shard. */
   readonly shard: number;
@@ -59,6 +64,7 @@ export interface AppPlacement {
   readonly paused?: Paused;
 }
 
+/** The shards over which an app's runs are spread. */
 export interface AppSplit {
   /** The shards that accept new runs, home shard first. */
   readonly shards: readonly number[];
@@ -70,6 +76,7 @@ export interface AppSplit {
 
 /** A processor that a worker fails where other workers succeed. The worker gets only probes of it, until one succeeds. */
 export interface HeldBack {
+  /** The name of the processor that keeps failing on this worker. */
   readonly processor: string;
   /** Number of attempts that have failed in a row. */
   readonly failures: number;
@@ -79,8 +86,11 @@ export interface HeldBack {
   readonly error: string;
 }
 
+/** A connected worker as the scheduler sees it: what it can run, and how busy it is. */
 export interface AttachedWorker {
+  /** The worker's option `workerId`, or the random name that it chose. */
   readonly workerId: string;
+  /** Changes with each start of the worker, so it tells a restarted worker from the earlier one. */
   readonly incarnation: number;
   /** Number of runs that the worker can execute at once. */
   readonly slots: number;
@@ -90,6 +100,7 @@ export interface AttachedWorker {
   readonly capacity: number;
   /** Current number of leases: the runs that the worker executes, and those that it has prefetched. */
   readonly leases: number;
+  /** The names of the processors that the worker can run. */
   readonly processors: readonly string[];
   /** The processors that the worker runs in batches, each of which takes one slot. Absent if there are none. */
   readonly batches?: readonly { readonly processor: string; readonly size: number; readonly waitMs: number }[];
@@ -114,9 +125,11 @@ export interface AttachedWorker {
 
 /** A budget, key or processor whose runs wait because of a `Throttled`. */
 export interface AppThrottle {
+  /** Whether `name` is that of a budget, a key or a processor. */
   readonly scope: 'budget' | 'key' | 'processor';
   /** Empty for a key of which no run is next in line. */
   readonly name: string;
+  /** When the runs may start again, in milliseconds since 1970. */
   readonly untilMs: number;
 }
 
@@ -125,24 +138,35 @@ export interface AppThrottle {
  * workers.
  */
 export interface AppStats {
+  /** Number of runs that are not due yet, or that wait in a step for a time, a signal or a child. */
   readonly scheduled: number;
+  /** Number of runs that are due, and wait for a worker or a limit. */
   readonly ready: number;
+  /** Number of runs that workers execute now, including those that are being cancelled. */
   readonly running: number;
+  /** Number of runs that wait for their next attempt. */
   readonly retryWait: number;
+  /** Number of dead letters: DEAD and TIMED_OUT runs that can still be replayed. */
   readonly dead: number;
+  /** Number of runs that were created, by submissions and by jobs. Each part counts as a run. */
   readonly submittedTotal: number;
+  /** Number of runs that have ended as SUCCEEDED. */
   readonly succeededTotal: number;
+  /** Number of attempts that have failed or timed out, whether or not they were retried. */
   readonly failedAttemptsTotal: number;
   /** Number of attempts whose worker disappeared. */
   readonly lostTotal: number;
+  /** Number of runs that have ended as CANCELLED. */
   readonly cancelledTotal: number;
   /** Number of runs that ended because of their `startWithinMs`. */
   readonly expiredTotal: number;
+  /** Number of runs that were created by replaying a dead letter. */
   readonly replayedTotal: number;
   /** How often a run has waited because it threw `Throttled`. Absent if none has. */
   readonly throttledTotal?: number;
   /** At most 20 of the throttles in force. Absent if there is none. */
   readonly throttles?: readonly AppThrottle[];
+  /** The workers that are connected for this app now. */
   readonly workers: readonly AttachedWorker[];
   /** Absent if nothing in the app is paused. */
   readonly paused?: Paused;
@@ -173,6 +197,7 @@ export class Apps<T extends TaskMap<T> = AnyTasks> {
     this.#schedulers = schedulers;
   }
 
+  /** Returns the apps, each with its shards and with what is paused in it. */
   async list(): Promise<readonly AppPlacement[]> {
     const { apps } = await this.#schedulers.ask(anyShard, listApps, {});
     return (apps as taskd.AppInfo[]).map((app) => {
@@ -205,6 +230,7 @@ export class Apps<T extends TaskMap<T> = AnyTasks> {
     return this.#pauses.change('resume', appName, options);
   }
 
+  /** Returns the limits on all runs of the app together, as `setLimits` has set them. */
   async limits(appName: string): Promise<AppLimits> {
     const { limits } = await this.#schedulers.queryApp(appName, (app, deadline) =>
       this.#schedulers.ask(app.shard, appSettings, appFields(app), deadline),

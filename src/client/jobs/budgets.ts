@@ -11,6 +11,7 @@ import type { ShardLog } from './shard-log.js';
 
 /** A budget's limits, and how much of it is used now. */
 export interface Budget extends BudgetLimits {
+  /** The name by which runs refer to the budget in their setting `uses`. */
   readonly name: string;
   /** The cost that counts against `rate` now. 0 if the budget has no rate. */
   readonly spent: number;

@@ -21,24 +21,32 @@ const pageRuns = 10_000;
 
 export const jobActions = ['pause', 'resume', 'remove'] as const;
 export const runActions = ['cancel', 'replay', 'purge', 'erase'] as const;
+/** What `bulk.jobs` can do to the selected jobs. */
 export type JobAction = (typeof jobActions)[number];
+/** What `bulk.runs` can do to the selected runs. 'replay' and 'purge' apply to dead letters. */
 export type RunAction = (typeof runActions)[number];
 
 /** The verb of the right that an action needs. @internal */
 export const verbFor = (action: RunAction): 'manage' | 'submit' =>
   action === 'purge' || action === 'erase' ? 'manage' : 'submit';
 
+/** Selects jobs for `bulk.jobs`. A job must meet all conditions that are given. */
 export interface JobSelector {
   /** A pattern for the job's name, in which `*` matches any text. */
   readonly name?: string;
+  /** Only jobs that run this processor. */
   readonly processor?: string;
 }
 
+/** Selects runs for `bulk.runs`. A run must meet all conditions that are given. */
 export interface RunSelector {
   /** Default: all states to which the action applies. */
   readonly states?: readonly RunState[];
+  /** Only runs of the job with this name. */
   readonly job?: string;
+  /** Only runs of this processor. */
   readonly processor?: string;
+  /** Only runs whose setting `key` has this value. */
   readonly key?: string;
   /** Only runs that have all of these labels. */
   readonly labels?: Labels;
@@ -52,13 +60,17 @@ export interface RunSelector {
   readonly diedUntilMs?: number;
 }
 
+/** How far `Selection.apply` has got. */
 export interface BulkProgress {
+  /** Number of jobs or runs in the selection. */
   readonly total: number;
+  /** Number of jobs or runs that were changed so far. */
   readonly done: number;
   /** Number of jobs or runs to which the action no longer applied, for example because another client changed them. */
   readonly skipped: number;
 }
 
+/** The options with which `Selection.apply` can be slowed down, followed and stopped. */
 export interface ApplyOptions {
   /** `apply` makes its changes in steps of up to 200, or 1,000 for an erasure, and calls this after each step. */
   readonly onProgress?: (progress: BulkProgress) => unknown;
@@ -76,6 +88,10 @@ export interface Selection {
   readonly ids: readonly string[];
   /** When the last of the selected runs died, or 0. @internal */
   readonly lastDiedMs?: number;
+  /**
+   * Applies the action to the selected jobs or runs, and resolves with the counts. One that is gone, or whose state no
+   * longer allows the action, is skipped. Any other error rejects the call; the changes made until then remain.
+   */
   apply(options?: ApplyOptions): Promise<BulkProgress>;
 }
 

@@ -11,6 +11,7 @@ import { type FailureFilter, type Failures, failuresOf } from './failures.js';
 import type { RunFilter, Runs } from './runs.js';
 import type { ShardLog } from './shard-log.js';
 
+/** The options of `dead.replay`. */
 export interface DeadReplayOptions {
   /**
    * The name of a step. That step and all steps that began after it are done again, with new idempotency keys. Default:

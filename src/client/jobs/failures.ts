@@ -12,9 +12,11 @@ const groupsMax = 100;
 /** How long to wait for one shard. The other shards' failures matter most while one is down. */
 const shardDeadlineMs = 4_000;
 
+/** Selects the dead letters that `dead.failures` groups. */
 export interface FailureFilter {
   /** Default: all apps that the token may see. */
   readonly app?: string;
+  /** Only dead letters of the job with this name. */
   readonly job?: string;
 }
 
@@ -22,21 +24,27 @@ export interface FailureFilter {
 export interface FailureGroup {
   /** Identifies the group within its app. Pass it as `failure` to `dead.list` or `bulk.runs`. */
   readonly id: string;
+  /** The name of the app that these runs belong to. */
   readonly app: string;
   /** Empty if the runs have no job. */
   readonly job: string;
+  /** The name of the processor that failed. */
   readonly processor: string;
   /** The first 300 characters of the latest error, without its stack trace. */
   readonly error: string;
   /** The id of the run that failed last. */
   readonly lastRun: string;
+  /** Number of dead letters in the group. */
   readonly count: number;
   /** True if the group may have more runs than `count`, and may have begun before `firstMs`. */
   readonly isPartial: boolean;
+  /** When the oldest of these runs died, in milliseconds since 1970. */
   readonly firstMs: number;
+  /** When the newest of these runs died, in milliseconds since 1970. */
   readonly lastMs: number;
 }
 
+/** What `dead.failures` returns: the dead letters, grouped by their error. */
 export interface Failures {
   /** Latest failure first. */
   readonly groups: readonly FailureGroup[];

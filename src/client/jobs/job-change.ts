@@ -18,15 +18,23 @@ type Resettable<T> = { readonly [K in keyof T]?: T[K] | null };
 
 /** New settings for a job. Omitted settings stay as they are; null resets a setting to its default. */
 export interface JobChange extends Resettable<JobAbout & RunPolicy & JobPolicy<number | DateLike>> {
+  /** The name of the processor that the job's runs call. */
   readonly processor?: string;
+  /** The processor's arguments. They replace the old ones as a whole, also those in an artifact. */
   readonly arguments?: Payload | null;
+  /** Instead of `arguments`: the digest of an artifact whose content is the arguments. */
   readonly argumentsArtifact?: string;
+  /** A cron expression of 5 or 6 fields. Null removes it. */
   readonly cron?: string | null;
+  /** The syntax of `cron`. Null: 'cron'. */
   readonly dialect?: Dialect | null;
+  /** The IANA time zone in which `cron` is evaluated. Null: UTC. */
   readonly zone?: string | null;
   /** The retry settings. If you give only one of `attemptsMax` and `delaysMs`, the other keeps its current value. */
   readonly retry?: { readonly [K in keyof Retry]?: Retry[K] | null } | null;
+  /** The time limit for one attempt, at most 7 days. Null: no limit. */
   readonly timeoutMs?: number | null;
+  /** 0 to 9; runs with a higher priority start first. Null: 0. */
   readonly priority?: number | null;
   /** Pauses or resumes the job, like `jobs.pause` and `jobs.resume`. Applied after the other settings. */
   readonly paused?: boolean;

@@ -28,6 +28,7 @@ const pageMax = 1_000;
 /** Maximum attempts of `update` while other clients keep changing the same job. */
 const updateTriesMax = 10;
 
+/** Selects a page of `jobs.list`, which sorts the jobs by name. */
 interface ListOptions extends AbortOptions {
   /** Only jobs whose names sort after this one. */
   readonly after?: string;
@@ -35,6 +36,7 @@ interface ListOptions extends AbortOptions {
   readonly limit?: number;
 }
 
+/** The options of `jobs.run`. `A` is the type of the processor's arguments. */
 interface RunOptions<A> {
   /** Arguments for this run, instead of the job's own. */
   readonly arguments?: A;
@@ -50,7 +52,9 @@ interface StoredChange extends Stored {
 
 /** A period, including both ends. Times are milliseconds since 1970, or a Date. */
 export interface Period {
+  /** The first moment that belongs to the period. */
   readonly fromMs: number | DateLike;
+  /** The last moment that belongs to the period. */
   readonly toMs: number | DateLike;
 }
 
@@ -389,6 +393,7 @@ export class Jobs<T extends TaskMap<T> = AnyTasks> {
     return this.#setPaused(appName, name, { paused: true });
   }
 
+  /** Lets a paused job fire again, from its next scheduled time on. Returns the job. */
   async resume(appName: string, name: string): Promise<Job> {
     return this.#setPaused(appName, name, { paused: false });
   }

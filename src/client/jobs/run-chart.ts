@@ -8,6 +8,7 @@ import { checkName } from '../../model/job-definition.js';
 import type { taskd } from '../../net/wire/generated/messages.js';
 import { chartHistory, listApps, shardBacklog } from '../../net/wire/methods.js';
 
+/** Selects the runs and the period of `runs.chart`. */
 export interface ChartOptions extends AbortOptions {
   /** Default: all apps that the token may see. */
   readonly app?: string;
@@ -24,6 +25,7 @@ export interface ChartOptions extends AbortOptions {
 export interface ChartPoint {
   /** Start of the step. */
   readonly atMs: number;
+  /** Number of runs that ended as SUCCEEDED in this step. */
   readonly succeeded: number | null;
   /** Runs that ended as DEAD or TIMED_OUT. An attempt that is retried doesn't count. */
   readonly failed: number | null;
@@ -34,12 +36,15 @@ export interface ChartPoint {
   readonly backlog: number | null;
   /** Time from when a run's last attempt was due until a worker got it. Null if no counted run had started. */
   readonly waitMeanMs: number | null;
+  /** The longest of the waits whose mean is `waitMeanMs`. */
   readonly waitMaxMs: number | null;
   /** Time from when a worker got a run's last attempt until the run ended. Null if no counted run had started. */
   readonly durationMeanMs: number | null;
+  /** The longest of the durations whose mean is `durationMeanMs`. */
   readonly durationMaxMs: number | null;
 }
 
+/** What `runs.chart` returns: counts and durations of runs over time, in steps of equal length. */
 export interface Chart {
   /** Length of a step: from a minute for an hour, to 6 hours for 30 days. */
   readonly stepMs: number;

@@ -13,6 +13,7 @@ export interface HistoryFilter extends AbortOptions {
   readonly app?: string;
   /** Default: all final states. */
   readonly states?: readonly RunState[];
+  /** Only runs of the job with this name. */
   readonly job?: string;
   /** Id of the worker that last held the run. */
   readonly worker?: string;
@@ -27,6 +28,7 @@ export interface HistoryFilter extends AbortOptions {
   readonly text?: string;
 }
 
+/** The filter of `runs.historyPage`, with the size and the start of the page. */
 export interface HistoryPageOptions extends HistoryFilter {
   /** Maximum number of runs, at most 1,000. Default 100. */
   readonly limit?: number;
@@ -34,6 +36,7 @@ export interface HistoryPageOptions extends HistoryFilter {
   readonly before?: string;
 }
 
+/** One page of ended runs, as `runs.historyPage` returns it. */
 export interface HistoryPage {
   /** Newest first, without arguments and results. May be empty even if more pages follow. */
   readonly runs: readonly Run[];

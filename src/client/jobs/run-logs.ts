@@ -14,17 +14,21 @@ const pauseMs = 300;
 /** Where a line comes from. A `cut` line marks a place where lines were dropped. */
 export type RunLogSource = 'log' | 'stdout' | 'stderr' | 'progress' | 'cut';
 
+/** One line of a run's log. */
 export interface RunLogLine {
   /** When the line was written, in milliseconds since 1970, by the worker's clock. */
   readonly timeMs: number;
   /** 1 for the first attempt. */
   readonly attempt: number;
+  /** Whether the line comes from `context.log`, `context.progress` or a standard stream, or marks a gap. */
   readonly source: RunLogSource;
+  /** What the processor wrote. For the source `cut`, a note on what was dropped. */
   readonly text: string;
   /** From 0 to 1; only for the source `progress`. */
   readonly progress?: number;
 }
 
+/** One page of a run's log, as `runs.logPage` returns it. */
 export interface RunLogPage {
   /** Empty if there are currently no more lines. */
   readonly lines: readonly RunLogLine[];
@@ -34,11 +38,13 @@ export interface RunLogPage {
   readonly isComplete: boolean;
 }
 
+/** The options of `runs.logs`. */
 export interface RunLogOptions extends AbortOptions {
   /** If true, keep waiting for new lines until the run has ended. Default: stop after the lines that exist now. */
   readonly follow?: boolean;
 }
 
+/** Says where a page of `runs.logPage` begins, and how long to wait for lines. */
 export interface RunLogPageOptions extends AbortOptions {
   /** The `next` cursor from the previous page. Default: begin with the first line. */
   readonly after?: string;

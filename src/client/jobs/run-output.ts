@@ -11,6 +11,7 @@ import { readOutput } from '../../net/wire/methods.js';
 
 /** A value that a processor has emitted. */
 export interface RunOutput<V = unknown> {
+  /** Tells this event from the others that `runs.watch` yields. */
   readonly type: 'output';
   /** Decoded from JSON or by the codec. A value in another format is left as bytes. */
   readonly value: V;
@@ -26,7 +27,9 @@ export interface RunOutput<V = unknown> {
 
 /** Values don't count, for example because their step has failed. Drop all that have this `passage`. */
 export interface RunDiscard {
+  /** Tells this event from the others that `runs.watch` yields. */
   readonly type: 'discard';
+  /** Drop each earlier `RunOutput` whose `passage` has this number. */
   readonly passage: number;
   /** Pass it as `after` to go on behind this event. */
   readonly cursor: string;
@@ -35,6 +38,7 @@ export interface RunDiscard {
 /** @internal */
 export type EncodedOutput = RunOutput<Uint8Array> | RunDiscard;
 
+/** The options of `runs.watch`. */
 export interface WatchOptions extends AbortOptions {
   /** The `cursor` of the last output or discard that you have. Default: the output begins with its first value. */
   readonly after?: string | undefined;

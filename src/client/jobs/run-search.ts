@@ -24,8 +24,11 @@ export interface RunSearch<P extends string = string> extends AbortOptions {
   readonly app?: string;
   /** Only runs that have all of these labels. */
   readonly labels?: Labels;
+  /** Only runs whose setting `key` has this value. */
   readonly key?: string;
+  /** Only runs of this processor. With a task map, it also gives `value` its type. */
   readonly processor?: P;
+  /** Only runs of the job with this name. */
   readonly job?: string;
   /** Default: all states. */
   readonly states?: readonly RunState[];
@@ -46,6 +49,7 @@ export interface RunSearch<P extends string = string> extends AbortOptions {
   readonly withValues?: boolean | undefined;
 }
 
+/** The conditions of `runs.searchPage`, with the size of the page. */
 export interface RunSearchPageOptions<P extends string = string> extends RunSearch<P> {
   /** Maximum number of runs, at most 1,000. Default 100. */
   readonly limit?: number | undefined;
@@ -57,6 +61,7 @@ export interface FoundRun<R = unknown> extends RunWithValue<R> {
   readonly cursor: string;
 }
 
+/** One page of found runs, as `runs.searchPage` returns it. */
 export interface RunSearchPage<R = unknown> {
   /** Newest first. A page can be short or empty although more follow: only `next` tells. */
   readonly runs: FoundRun<R>[];

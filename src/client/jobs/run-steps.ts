@@ -27,10 +27,13 @@ import { type ListedStep, stepList } from './step-list.js';
 
 /** Names a run by the idempotency key with which it was submitted. */
 export interface KeyedRun {
+  /** The app to which the run was submitted. */
   readonly app: string;
+  /** The `idempotencyKey` of the submission that created the run. */
   readonly idempotencyKey: string;
 }
 
+/** The options of `runs.signal`. `S` is the type of the submission. */
 // biome-ignore lint/suspicious/noExplicitAny: without a type argument, the options must fit a typed client too
 export interface SignalOptions<S = any> {
   /**

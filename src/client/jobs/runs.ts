@@ -79,9 +79,11 @@ interface ByHand {
   readonly byHand?: boolean;
 }
 
+/** Selects the runs that `runs.list` returns. A run must meet all conditions that are given. */
 export interface RunFilter extends AbortOptions {
   /** Only runs in these states. Default: all. */
   readonly states?: readonly RunState[];
+  /** Only runs of the job with this name. */
   readonly job?: string;
   /** Only the dead letters of this group: the `id` of one of `dead.failures`. */
   readonly failure?: string;
@@ -91,11 +93,13 @@ export interface RunFilter extends AbortOptions {
   readonly before?: string;
 }
 
+/** Limits how long `runs.result` waits. The run itself goes on. */
 export interface ResultOptions extends AbortOptions {
   /** The call rejects with DEADLINE after this long. Default: no timeout. */
   readonly timeoutMs?: number;
 }
 
+/** The options of `runs.parts`. */
 export interface PartsOptions extends AbortOptions {
   /** Index of the first part. Default 0. */
   readonly from?: number;
@@ -135,6 +139,7 @@ export interface MapOptions<
     | 'ordered'
     | 'overlap'
   > {
+  /** The name of the processor that is called once for each item. */
   readonly processor: P;
   /** The processor that runs once all items have ended. Its result becomes the result of the whole map. */
   readonly summary?: S;

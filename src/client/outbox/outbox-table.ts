@@ -6,8 +6,11 @@ import { type Database, execute, select } from './database.js';
 export interface RefusedRow {
   /** The row's `id` in the table. */
   readonly id: string;
+  /** The app to which the run was to be submitted. */
   readonly app: string;
+  /** The processor that the submission names. */
   readonly processor: string;
+  /** When the row was inserted, in milliseconds since 1970 on the database's clock. */
   readonly createdMs: number;
   /** The cause of the refusal. */
   readonly error: string;

@@ -16,6 +16,7 @@ import { OutboxTable, type RefusedRow } from './outbox-table.js';
 
 export type { Database, OutboxRelay, RefusedRow };
 
+/** The options of `new Outbox`. */
 export interface OutboxOptions {
   /**
    * The table's name in lower case, optionally with a schema. Default: `taskd_outbox`. Drizzle and Prisma drop unknown

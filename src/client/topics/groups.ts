@@ -18,29 +18,43 @@ import { Topics } from './topics.js';
 /** The state of a consumer group. `MOVING` means that some partitions are being moved from one member to another. */
 export type GroupState = 'EMPTY' | 'STABLE' | 'MOVING';
 
+/** A consumer group as `groups.list` returns it. `groups.describe` has the details. */
 export interface GroupSummary {
+  /** The name that consumers give as their option `group`. */
   readonly name: string;
+  /** Whether the group is empty, stable, or moving partitions between its members. */
   readonly state: GroupState;
+  /** Number of consumers that are in the group now. */
   readonly members: number;
+  /** How partitions are distributed among the members, as in the consumers' option `assignor`. */
   readonly assignor: string;
 }
 
+/** One consumer in a group, as the broker sees it. */
 export interface GroupMemberInfo {
+  /** Identifies the member within its group. `groups.move` takes it. */
   readonly memberId: string;
   /** The consumer's `instanceId` option; empty if the consumer didn't set it. */
   readonly instanceId: string;
+  /** The `clientId` of the client that created the consumer. */
   readonly clientId: string;
+  /** The address from which the member has connected. */
   readonly host: string;
+  /** The names of the topics that the member wants to read. */
   readonly topics: readonly string[];
+  /** The partitions that are assigned to the member now. */
   readonly partitions: readonly TopicPartition[];
   /** Milliseconds since the member's last heartbeat. */
   readonly heardAgoMs: number;
 }
 
+/** A group's progress in one partition. */
 export interface GroupPartitionInfo extends TopicPartition {
   /** Offset of the next record to consume; undefined if nothing was committed. */
   readonly committed: number | undefined;
+  /** Offset of the oldest record that the partition still has. */
   readonly logStart: number;
+  /** Offset after the partition's newest record. */
   readonly logEnd: number;
   /** Number of records that the group has not committed yet. */
   readonly lag: number;
@@ -48,17 +62,27 @@ export interface GroupPartitionInfo extends TopicPartition {
   readonly memberId: string;
 }
 
+/** What `groups.describe` returns: a consumer group's members, and its progress in each partition. */
 export interface GroupDescription {
+  /** The name that consumers give as their option `group`. */
   readonly name: string;
+  /** Whether the group is empty, stable, or moving partitions between its members. */
   readonly state: GroupState;
+  /** How partitions are distributed among the members, as in the consumers' option `assignor`. */
   readonly assignor: string;
+  /** Number of records that the group has not committed yet, in all partitions together. */
   readonly lag: number;
+  /** The consumers that are in the group now. */
   readonly members: readonly GroupMemberInfo[];
+  /** The group's offset, lag and consumer in each partition. */
   readonly partitions: readonly GroupPartitionInfo[];
 }
 
+/** Tells `groups.reset` which offsets to move, and to where. */
 export interface OffsetReset {
+  /** The name of the topic whose offsets are moved. */
   readonly topic: string;
+  /** Where the group goes on: at the beginning or the end of each partition, at a time, or at an offset. */
   readonly to: Position;
   /** Default: all partitions of the topic. */
   readonly partitions?: readonly number[];
@@ -68,9 +92,13 @@ export interface OffsetReset {
 
 const resetNames: OptionNames<OffsetReset> = { topic: true, to: true, partitions: true, dryRun: true };
 
+/** How `groups.reset` has moved a group's offset in one partition, or would move it in a dry run. */
 export interface OffsetChange {
+  /** The partition's number within the topic, from 0. */
   readonly partition: number;
+  /** The committed offset before the reset. Undefined if the group had committed none. */
   readonly from: number | undefined;
+  /** The offset of the record with which the group goes on. */
   readonly to: number;
 }
 
@@ -246,6 +274,7 @@ export class Groups {
     return isOwn;
   }
 
+  /** `client.close` calls this to end the calls to the groups' coordinators. You don't need to call it. */
   close(): void {
     this.#leaders.close();
   }

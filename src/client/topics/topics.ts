@@ -15,10 +15,15 @@ import { readTopicConfig, wireSettings, writeTopicConfig } from '../../net/wire/
 import { formatAddress } from '../../runtime/net.js';
 import type { TopicSource } from '../client-network.js';
 
+/** A topic and its settings. */
 export interface TopicInfo {
+  /** The number that stands for the topic in the protocol. A new topic with an old name gets a new number. */
   readonly topicId: number;
+  /** The name by which producers and consumers refer to the topic. */
   readonly name: string;
+  /** Number of partitions. They are numbered from 0. */
   readonly partitions: number;
+  /** Number of brokers that keep a copy of each partition. */
   readonly replicas: number;
   /** True for taskd's own topics. Clients can't change or delete them. */
   readonly internal: boolean;
@@ -28,10 +33,13 @@ export interface TopicInfo {
   readonly configured: TopicConfig;
 }
 
+/** The leader, offsets and size of one partition of a topic. */
 export interface PartitionInfo {
+  /** The partition's number within its topic, from 0. */
   readonly partition: number;
   /** `host:port`; undefined while the partition has no leader. */
   readonly leader: string | undefined;
+  /** The number of the leader's term. It grows when a new leader is elected. */
   readonly term: number;
   /** Offset of the first record that can be read. */
   readonly logStart: number;
@@ -39,16 +47,21 @@ export interface PartitionInfo {
   readonly logEnd: number;
   /** Consumers can read the records below this offset. */
   readonly highWatermark: number;
+  /** The size of the partition's log. */
   readonly bytes: number;
   /** Why the partition is unavailable or read-only; undefined when it works normally. */
   readonly problem: string | undefined;
 }
 
+/** What `topics.describe` returns: a topic's settings, and the state of its partitions. */
 export interface TopicDescription extends TopicInfo {
+  /** One entry for each partition, with its leader, offsets and size. */
   readonly states: readonly PartitionInfo[];
 }
 
+/** The options of `topics.create`. */
 export interface TopicOptions extends TopicConfig {
+  /** Number of partitions. In a group, each is read by one consumer at a time. `topics.alter` can add more. */
   readonly partitions: number;
   /** Don't fail if the topic exists already with the same number of partitions. */
   readonly ifAbsent?: boolean;
@@ -81,6 +94,7 @@ export class Topics {
     this.#source = source;
   }
 
+  /** Returns the topics with their settings. `describe` also has the state of a topic's partitions. */
   async list(): Promise<readonly TopicInfo[]> {
     const { topics } = await this.#source.ask(describeTopics, { names: [] });
     return (topics as taskd.Topic[]).map(topicOf);

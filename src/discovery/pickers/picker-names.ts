@@ -16,7 +16,9 @@ import { type CallerZones, ZoneFirstPicker } from './zone-first-picker.js';
 
 /** The parameters of a picker factory. */
 export interface PickerDeps {
+  /** Use this instead of `Math.random`, so that a test can repeat the picks. */
   readonly random: Random;
+  /** Use this instead of `Date.now` and timers, so that a test can move the time. */
   readonly clock: Clock;
   /** The zones of this process and of the other callers, for `zone-first`. If omitted, `zone-first` prefers no zone. */
   readonly callers?: CallerZones;

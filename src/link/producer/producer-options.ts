@@ -3,6 +3,7 @@ import { deliveryTimeoutMs } from '../../base/limits.js';
 import { checkOptions, type OptionNames, shown } from '../../base/options.js';
 import { Compression } from '../../storage/batch/body.js';
 
+/** The options of `client.producer`: how it batches, buffers and compresses records. */
 export interface ProducerOptions {
   /**
    * Once a batch reaches this many bytes, it is sent without waiting for `lingerMs`. If too many earlier batches are

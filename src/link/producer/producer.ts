@@ -20,9 +20,11 @@ import { type Failure, type QueuedBatch, SendQueue } from './send-queue.js';
 
 /** The position of a stored record. */
 export interface Delivered {
+  /** The number of the partition that has the record, from 0. */
   readonly partition: number;
   /** Offset of the record in its partition or, for a delayed record, in the internal delay queue. */
   readonly offset: number;
+  /** When the broker stored the record, in milliseconds since 1970 on its clock. */
   readonly appendTimestampMs: number;
   /** Set for delayed records: pass it to `cancelDelayed` to cancel the delivery. */
   readonly delayedId?: string;

@@ -15,6 +15,7 @@ shareClass('NonRetryable', NonRetryable);
  */
 export class RetryAfter extends Error {
   override readonly name = 'RetryAfter';
+  /** How long the run waits before its next attempt. */
   readonly delayMs: number;
 
   constructor(delayMs: number, message: string, options?: { readonly cause?: unknown }) {
@@ -35,7 +36,9 @@ shareClass('RetryAfter', RetryAfter);
  */
 export class Throttled extends Error {
   override readonly name = 'Throttled';
+  /** How long the service wants no calls, as given to the constructor. */
   readonly delayMs: number;
+  /** The `name` given to the constructor: the budget whose runs are held back. */
   readonly budget: string | undefined;
 
   constructor(delayMs: number, name?: string) {
@@ -48,6 +51,7 @@ shareClass('Throttled', Throttled);
 
 /** The throttle that a `Throttled` has caused. */
 export interface Throttle {
+  /** How long the affected runs are held back. */
   readonly delayMs: number;
   /** Undefined if the throttle is for the run's key or processor. */
   readonly budget: string | undefined;
@@ -73,6 +77,7 @@ shareClass('Suspended', Suspended);
 /** The `reason` of an aborted `context.signal`. */
 export class AttemptStopped extends Error {
   override readonly name = 'AttemptStopped';
+  /** Says whether the run was cancelled, the attempt timed out, the lease was lost, or the worker stops. */
   readonly stopCause: StopCause;
 
   constructor(cause: StopCause, reason: string = reasons[cause]) {

@@ -105,6 +105,7 @@ export interface StepDefaults {
 /** A function with a default for the retries of its steps. */
 // biome-ignore lint/suspicious/noExplicitAny: as in `JsonProcessor`
 export interface FlowProcessor<A = any, R = unknown, C = ProcessorContext> extends Required<StepDefaults> {
+  /** Handles a run. Its steps are retried as `stepRetry` says, unless they have their own `retry`. */
   readonly run: JsonProcessor<A, R, C>;
   readonly bytes?: undefined;
   readonly schema?: undefined;
@@ -129,7 +130,9 @@ export type JsonProcessor<A = any, R = unknown, C = RunContext> = (args: A, cont
 
 /** A processor that gets its arguments as bytes instead of JSON. */
 export interface BytesProcessor<R = unknown, C = RunContext> extends StepDefaults {
+  /** Tells the worker not to decode the arguments. */
   readonly bytes: true;
+  /** Handles a run like a `JsonProcessor`, but gets the arguments as the bytes that were stored. */
   readonly run: (args: Uint8Array, context: C) => R | Promise<R>;
 }
 
@@ -144,6 +147,7 @@ export interface SchemaProcessor<I = unknown, O = I, R = unknown, C = RunContext
    * and each time a run with steps resumes, so a changed schema must still accept the runs that are in flight.
    */
   readonly schema: StandardSchema<I, O>;
+  /** Handles a run whose arguments have passed the check. It gets the schema's output. */
   readonly run: (args: O, context: C) => R | Promise<R>;
   readonly bytes?: undefined;
   /** With a `size` and a `waitMs` here, this is a `BatchProcessor`. */
@@ -157,6 +161,7 @@ export interface SchemaProcessor<I = unknown, O = I, R = unknown, C = RunContext
  */
 // biome-ignore lint/suspicious/noExplicitAny: as in `JsonProcessor`
 export interface BatchProcessor<A = any, R = unknown, C = ProcessorContext> {
+  /** How many runs one call gets at most, and how long the worker waits for them. */
   readonly batch: BatchSettings;
   readonly bytes?: undefined;
   readonly stepRetry?: undefined;
@@ -209,6 +214,7 @@ export interface FileProcessor extends StepDefaults {
   readonly slots?: number;
 }
 
+/** A plain function that handles runs, or a `BytesProcessor`. `ProcessorOf` lists all forms of a processor. */
 // biome-ignore lint/suspicious/noExplicitAny: as in `JsonProcessor`
 export type Processor = JsonProcessor<any, unknown, ProcessorContext> | BytesProcessor<unknown, ProcessorContext>;
 

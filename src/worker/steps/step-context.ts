@@ -19,6 +19,7 @@ export interface StepInfo {
   readonly emit: (value: unknown) => Promise<void>;
 }
 
+/** The third argument of `context.step`. */
 export interface StepOptions {
   /**
    * Retries of this step alone, with the same defaults as a run's. They use none of the run's attempts, and the run
@@ -41,6 +42,7 @@ export interface StepOptions {
   readonly cancellable?: boolean;
 }
 
+/** The second argument of `context.waitFor`. */
 export interface WaitOptions {
   /** How long to wait, counted from when the wait is first stored; at most 10 years. Default: no limit. */
   readonly timeoutMs?: number;

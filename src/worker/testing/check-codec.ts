@@ -6,6 +6,7 @@ import { difference, valueLine } from '../../base/user-code.js';
 import { checkCodecOption, decodePayload, encodePayload, type PayloadCodec } from '../../model/payload.js';
 import { codecUrl, loadCodec } from '../processors/processor-file.js';
 
+/** Adds to what `checkCodec` tests, or leaves a check out. */
 export interface CodecCases {
   /** Extra values that must survive encoding and decoding. A set of JSON values is always tested. */
   readonly values?: readonly unknown[];

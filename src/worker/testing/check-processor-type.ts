@@ -9,7 +9,9 @@ import { timeLimit } from '../processors/managed-processors.js';
 import { checkManaged, isManaged, type ManagedProcessor, type ProcessorType } from '../processors/processor.js';
 import { type AttemptOutcome, runProcessor } from './run-processor.js';
 
+/** The settings and the example runs with which `checkProcessorType` tests a processor type. */
 export interface ProcessorTypeCases<S> {
+  /** What the factory is called with, to create the processors under test. */
   readonly settings: S;
   /** Arguments and expected results. Give at least two with different results, to detect mix-ups between runs. */
   readonly succeeds: readonly { readonly args: unknown; readonly value: unknown }[];
@@ -19,6 +21,7 @@ export interface ProcessorTypeCases<S> {
   readonly waits: unknown;
   /** Counts open resources, such as connections. After `close`, the count must be the same as before `start`. */
   readonly openCount?: () => number;
+  /** Encodes the arguments and results of the example runs. Default: JSON. */
   readonly codec?: PayloadCodec;
   /** Time limit for each run, and for each call of a processor's `start` or `close`. Default 5 s. */
   readonly limitMs?: number;

@@ -6,6 +6,7 @@ import { copyOfError, errorFromCopy, errorOf } from '../attempts/error-copy.js';
 import { decideRetry, type RetryDecision, type RetryRule } from '../attempts/retry-rule.js';
 import { AttemptStopped } from '../attempts/run-error.js';
 
+/** Adds to what `checkRetryRule` tests. */
 export interface RetryRuleCases {
   /** Errors that your processors throw. They are tested in addition to some common errors. */
   readonly errors?: readonly unknown[];

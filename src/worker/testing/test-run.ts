@@ -77,8 +77,11 @@ export interface AttemptOptions extends Related, StepDefaults {
 // biome-ignore lint/suspicious/noExplicitAny: as in `JsonProcessor`
 type TestChild = (args: any, context: ProcessorContext) => unknown;
 
+/** A signal that `runProcessor` sends to the run, as `runs.signal` would. */
 export interface TestSignal {
+  /** The name that the processor passes to `waitFor`. */
   readonly name: string;
+  /** What `waitFor` gives the processor as `value`. */
   readonly value?: unknown;
   /** When the signal is sent, in virtual milliseconds after the run's start. Default: 0. */
   readonly afterMs?: number;

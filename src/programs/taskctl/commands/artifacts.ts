@@ -23,7 +23,8 @@ export function addArtifacts(program: Command, withSession: WithSession, environ
     .command('artifacts')
     .description('store files and folders, identified by their SHA-256 digest');
   artifacts
-    .command('put <app>')
+    .command('put')
+    .argument('<app>', 'the app that the artifact belongs to')
     .argument('<path>', 'a file or a folder', parsePath)
     .description('upload a file or folder and print its digest; skips content that the app already has')
     .option('--keep <duration>', 'keep it at least this long even if unused, such as 90d, or "forever"', parseKeep)
@@ -39,7 +40,8 @@ export function addArtifacts(program: Command, withSession: WithSession, environ
       }),
     );
   artifacts
-    .command('get <app>')
+    .command('get')
+    .argument('<app>', 'the app that the artifact belongs to')
     .addArgument(digestArgument())
     .argument('<path>', 'where to write the file or folder; - writes a file to standard output', parsePath)
     .description('download an artifact, and check its digest')
@@ -79,7 +81,8 @@ export function addArtifacts(program: Command, withSession: WithSession, environ
       }),
     );
   artifacts
-    .command('stat <app>')
+    .command('stat')
+    .argument('<app>', 'the app that the artifact belongs to')
     .addArgument(digestArgument())
     .description('show an artifact; exit code 3 if the app does not have it')
     .addHelpText('after', '\nExample:\n  taskctl artifacts stat reports "$(sha256sum < data.csv | cut -c1-64)"')
@@ -90,7 +93,8 @@ export function addArtifacts(program: Command, withSession: WithSession, environ
       }),
     );
   artifacts
-    .command('rm <app>')
+    .command('rm')
+    .argument('<app>', 'the app that the artifact belongs to')
     .addArgument(digestArgument())
     .description('delete an artifact now, unless a job, a run, the history or a folder refers to it')
     .addHelpText('after', '\nExample:\n  taskctl artifacts rm reports "$digest"')
@@ -105,7 +109,8 @@ export function addArtifacts(program: Command, withSession: WithSession, environ
       withSession(async ({ client, output }) => showRemoved(output, await client.artifacts.collect(app))),
     );
   artifacts
-    .command('verify <app>')
+    .command('verify')
+    .argument('<app>', 'the app that the artifact belongs to')
     .addArgument(digestArgument('[digest]'))
     .description("check artifacts on the broker's disk and delete damaged ones; exit code 1 if any were damaged")
     .addHelpText('after', '\nExample:\n  taskctl artifacts verify reports')

@@ -99,7 +99,7 @@ Examples:
   const jobs = program.commands.find((command) => command.name() === 'jobs')!;
   jobs
     .command('versions')
-    .argument('<app>', 'the app')
+    .argument('<app>', 'the app that the job belongs to')
     .argument('<name>', 'the job, which may be deleted')
     .description('list the versions of a job, with who changed what')
     .option('--limit <n>', 'maximum number to list', parseLimit, 50)
@@ -112,7 +112,7 @@ Examples:
 
   jobs
     .command('restore')
-    .argument('<app>', 'the app')
+    .argument('<app>', 'the app that the job belongs to')
     .argument('<name>', 'the job, which may be deleted')
     .argument('<version>', 'a version that "jobs versions" lists', parseCount(1, Number.MAX_SAFE_INTEGER))
     .description('give a job the settings of an earlier version, or bring a deleted job back')

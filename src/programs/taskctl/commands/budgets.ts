@@ -17,7 +17,10 @@ const limitNames = ['rate', 'concurrency'];
 export function addBudgets(program: Command, withSession: WithSession): void {
   const budgets = program.command('budgets').description('budgets: named limits that runs share');
   const onBudget = (verb: string): Command =>
-    budgets.command(`${verb} <app>`).argument('<name>', 'the name of the budget', parseName);
+    budgets
+      .command(verb)
+      .argument('<app>', 'the app whose runs share the budget')
+      .argument('<name>', 'the name of the budget', parseName);
 
   onBudget('put')
     .description('create a budget, or change the given limits of an existing one; "none" removes a limit')

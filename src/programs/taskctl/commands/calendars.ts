@@ -21,7 +21,10 @@ const shownMax = 5;
 export function addCalendars(program: Command, withSession: WithSession): void {
   const calendars = program.command('calendars').description("calendars: days on which jobs don't fire");
   const onCalendar = (verb: string): Command =>
-    calendars.command(`${verb} <app>`).argument('<name>', 'the name of the calendar', parseName);
+    calendars
+      .command(verb)
+      .argument('<app>', 'the app whose jobs can use the calendar')
+      .argument('<name>', 'the name of the calendar', parseName);
 
   onCalendar('put')
     .description('create a calendar, or replace all its days; the change applies to its jobs at once')

@@ -37,7 +37,8 @@ export function addProduce(
   lines: () => AsyncIterable<string | Uint8Array>,
 ): void {
   program
-    .command('produce <topic>')
+    .command('produce')
+    .argument('<topic>', 'the topic that stores the records')
     .addArgument(
       new Argument('[value]', 'the value of one record; "-" or none reads the lines of standard input').argParser(
         undamaged,

@@ -17,7 +17,7 @@ const outages = new Set(['NOT_SENT', 'NOT_READY', 'DEADLINE', 'OUTCOME_UNKNOWN',
 export function addSubmitMany(runs: Command, withSession: WithSession): void {
   runs
     .command('submit-many')
-    .argument('<app>')
+    .argument('<app>', 'the app whose workers execute the runs')
     .argument('<path>', 'a file with one run on each line; "-" reads standard input', parsePath)
     .description('submit many runs in order, and print the outcome of each')
     .addHelpText(

@@ -1,0 +1,49 @@
+/**
+ * What the reference shows instead of the types that exist only for the compiler. In these texts, `$0` and `$1` are the
+ * type's arguments, and a name from the reference becomes a link.
+ *
+ * An alias that no entry point exports needs no entry here, unless it is conditional or mapped: its definition is shown
+ * wherever it is used.
+ */
+
+const processors =
+  'JsonProcessor | SchemaProcessor | FlowProcessor | BatchProcessor | ManagedProcessor | BytesProcessor';
+
+/** These types get no section, even if they are exported. Each use of one is replaced. */
+export const replacements: ReadonlyMap<string, string> = new Map([
+  ['AnyProcessor', processors.replace(' | BatchProcessor', '')],
+  ['AnyTasks', 'any'],
+  ['Call', "(name: string, run: ChildRun) => Promise<T[P]['result']>"],
+  ['DateLike', 'Date'],
+  ['JobChangeFor', 'JobChange'],
+  ['NoInfer', '$0'],
+  ['OutputOf', "$0[$1]['output']"],
+  ['ProcessorName', 'P'],
+  ['ResultValue', '$0'],
+  ['StepValue', 'Json<$0>'],
+  ['SubmissionFor', 'Submission'],
+  ['Uint8Array', 'Uint8Array'],
+  ['ValueOf', "$0[$1]['result']"],
+  ['WorkFor', '$0'],
+]);
+
+/** These interfaces only contribute fields to another type. They get no section: their fields are shown in place. */
+export const fragments: ReadonlySet<string> = new Set(['ByHand', 'PartFields']);
+
+/** Simpler definitions for aliases and properties that users do need. With '', the description stands alone. */
+export const definitions: ReadonlyMap<string, string> = new Map([
+  ['AppEvent.run', "SucceededRun<T[P]['result']> | UnsuccessfulRun"],
+  ['ErrorCode', ''],
+  ['Json', ''],
+  ['ProcessorOf', `${processors} | FileProcessor`],
+  ['Processors', '{ [name: string]: ProcessorOf }'],
+  ['Retry', ''],
+  ['RunId', 'string'],
+  ['StandardSchema.~standard', 'object'],
+  ['TaskMap', '{ [processor: string]: Task }'],
+  ['TaskOf.args', 'the input of S'],
+  ['TaskOf.parsed', 'the output of S'],
+  ['TopicChange', 'Partial<TopicConfig> & { partitions?: number }'],
+  ['WithCodec', ''],
+  ['WorkerOptions.processors', 'Processors<T>'],
+]);
