@@ -36,6 +36,7 @@ const scripts = new Map<string, Script>([
   ['registry', { file: 'e2e-registry.js' }],
   ['replicas', { file: 'replicas/e2e-replicas.js', ...onHosts }],
   ['split', { file: 'split/e2e-split.js' }],
+  ['upgrade', { file: 'replicas/e2e-upgrade.js', ...onHosts }],
   ['xxl', { file: 'xxl/e2e-xxl.js', needs: ['mvn --version', 'python3 -m ensurepip --version'] }],
 ]);
 

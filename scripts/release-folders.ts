@@ -8,7 +8,8 @@
  * 3. They get the work of `late` and `late-waits`, and are killed while a worker executes runs. The folders are packed.
  * 4. On the unpacked folders, they give the answers.
  *
- * A second set of folders, `flows-*`, has runs that are halfway through their steps. A set that exists is kept.
+ * A second set of folders, `flows-*`, has runs that are halfway through their steps. A third, `services-*`, has
+ * budgets, throttles, ordered keys, output, labels and an erased run. A set that exists is kept.
  */
 
 import assert from 'node:assert/strict';
@@ -33,6 +34,7 @@ import {
   startServers,
   times,
 } from '../test/support/released-folders.js';
+import { answering, serviceApps } from '../test/support/released-services.js';
 import { waitingApps, waitingProcessors } from '../test/support/released-waits.js';
 import { until } from './until.js';
 
@@ -276,6 +278,40 @@ async function killInFlows({ servers, client, startWorker }: Life, app: string):
   await worker.stop();
 }
 
+async function writeServices({ client, startWorker }: Life, app: string): Promise<void> {
+  const { apps, budgets, runs } = client;
+  const weekMs = 7 * DAY_MS;
+  const work = (name: string): void => {
+    if (name === 'throttled') throw new workerModule.Throttled(weekMs);
+    if (name === 'first') fail('the endpoint is down');
+  };
+  const worker = await startWorker(app, { work, answer: answering('the release') });
+  const submit = async (name: string, settings: Partial<Submission>): Promise<string> => {
+    const run = { processor: 'work', arguments: name, idempotencyKey: name, idempotencyMs: weekMs, ...settings };
+    return (await runs.submit(app, run)).id;
+  };
+  await apps.setRetention(app, { succeededMs: weekMs, failedMs: 2 * weekMs });
+  await budgets.put(app, 'tokens', { rate: { count: 10, perMs: weekMs } });
+  const labels = { tenant: 'acme' };
+  await runs.result(await submit('within budget', { labels, uses: { tokens: 7 } }));
+  await submit('over budget', { labels, uses: { tokens: 7 } });
+  await runs.erase((await runs.result(await submit('erased', { labels }))).id);
+
+  const throttled = await submit('throttled', { key: 'busy' });
+  await until('the key is throttled', async () => (await runs.get(throttled)).waitReason?.code === 'keyThrottled');
+  await submit('behind the throttle', { key: 'busy' });
+
+  const inOrder = { key: 'invoice-7', ordered: true, retry: { delaysMs: [weekMs] } };
+  await reaches(client, await submit('first', inOrder), 'RETRY_WAIT');
+  for (const name of ['second', 'third']) await submit(name, inOrder);
+
+  const answered = await submit('answered', { processor: 'answer' });
+  await runs.signal(answered, 'more');
+  await runs.result(answered);
+  await waitsIn(client, await submit('answering', { processor: 'answer' }), 'more');
+  await worker.stop();
+}
+
 async function writeBulk({ client, startWorker }: Life): Promise<void> {
   const worker = await startWorker('bulk', { nothing: () => {} });
   await client.runs.result((await client.runs.submit('bulk', { processor: 'nothing', parts: BULK_PARTS })).id);
@@ -363,6 +399,21 @@ async function recordFlows(folders: string[], prefix: string): Promise<void> {
   for (const [i, folder] of folders.entries()) packFolder(folder, `${prefix}-${i + 1}.bin`);
 }
 
+async function recordServices(folders: string[], prefix: string): Promise<void> {
+  const [early, late] = serviceApps;
+  await live(folders, times.dayBeforeMs, async (life) => {
+    await writeApp(life, 'early');
+    await writeApp(life, 'late');
+    await writeServices(life, early);
+  });
+  await live(folders, times.killedMs - 600_000, (life) => awaitTrim(life, folders), eagerCleaner());
+  await live(folders, times.killedMs, async (life) => {
+    await writeServices(life, late);
+    await life.servers.stop('SIGKILL');
+  });
+  for (const [i, folder] of folders.entries()) packFolder(folder, `${prefix}-${i + 1}.bin`);
+}
+
 const { version } = JSON.parse(readFileSync(join(release, 'package.json'), 'utf8'));
 const target = join(releasesFolder, version);
 mkdirSync(target, { recursive: true });
@@ -370,6 +421,7 @@ for (const { name, size } of clusters) {
   for (const [set, write] of [
     [name, record],
     [`flows-${name}`, recordFlows],
+    [`services-${name}`, recordServices],
   ] as const) {
     const prefix = join(target, set);
     if (existsSync(`${prefix}-1.bin`)) continue;

@@ -14,6 +14,8 @@ const healMs = 60_000;
 export class ThreeServers {
   /** The variables that the first server has printed. */
   readonly printed: Record<string, string> = {};
+  /** The built clone whose `taskd` is started next. */
+  tree: string;
   readonly #folder: string;
   readonly #hosts = new Hosts();
   readonly #addresses = ids.map((id) => `${this.#hosts.add(`host${id}`)}:7400`);
@@ -21,8 +23,9 @@ export class ThreeServers {
   /** The servers that have not reported that they are ready. */
   readonly #starting = new Set<number>();
 
-  constructor(folder: string) {
+  constructor(folder: string, tree: string = root) {
     this.#folder = folder;
+    this.tree = tree;
   }
 
   dataOf(id: number): string {
@@ -101,7 +104,7 @@ export class ThreeServers {
       ...['--node-id', `server${id}`, '--admin-port', '0', ...more],
     ];
     const environment = id === 1 ? {} : { TASKD_JOIN: this.printed['TASKD_JOIN']! };
-    const program = this.#hosts.start(`host${id}`, join(root, 'bin', 'taskd.cjs'), argv, environment);
+    const program = this.#hosts.start(`host${id}`, join(this.tree, 'bin', 'taskd.cjs'), argv, environment);
     this.#programs.set(id, program);
     this.#starting.add(id);
     const note = (line: string): undefined => {

@@ -9,7 +9,7 @@ import { healthyLeader } from '../../scripts/bench/three-brokers.js';
 import { root } from '../../scripts/programs.js';
 import { silentLogger } from '../../src/base/logger.js';
 import { type Run, TaskdClient } from '../../src/client/client.js';
-import { Worker } from '../../src/worker/worker.js';
+import { Worker, type WorkerOptions } from '../../src/worker/worker.js';
 import { unpackFolder } from '../support/packed-folder.js';
 import {
   apps,
@@ -75,6 +75,42 @@ async function waitsEnd(t: Test, client: TaskdClient, servers: string, app: stri
   } finally {
     await worker.stop();
   }
+}
+
+interface Reopened {
+  readonly client: TaskdClient;
+  /** `name` is the run's idempotency key. */
+  idOf(app: string, name: string): Promise<string>;
+  /** Resolves with the run's value, or else its final state. */
+  endOf(app: string, name: string): Promise<unknown>;
+  startWorker(app: string, processors: WorkerOptions['processors']): Promise<void>;
+}
+
+/** Starts servers on a copy of the folders, with their clocks at `nowMs`. They stop with the test. */
+export async function reopen(t: Test, prefix: string, size: number, nowMs: number): Promise<Reopened> {
+  const temporary = mkdtempSync(join(tmpdir(), 'taskd-released-'));
+  const folders = Array.from({ length: size }, (_, i) => join(temporary, String(i + 1)));
+  for (const [i, folder] of folders.entries()) unpackFolder(`${prefix}-${i + 1}.bin`, folder);
+  const servers = await startServers(root, folders, nowMs);
+  const common = { servers: servers.addresses, logger: silentLogger };
+  const client = new TaskdClient(common);
+  const workers: Worker[] = [];
+  t.teardown(async () => {
+    await Promise.all([client.close(), ...workers.map((worker) => worker.stop())]);
+    await servers.stop('SIGKILL');
+    rmSync(temporary, { recursive: true, force: true });
+  });
+  const { runs } = client;
+  const idOf = async (app: string, name: string): Promise<string> => (await runs.withKey(app, name))!.id;
+  const endOf = async (app: string, name: string): Promise<unknown> => {
+    const { state, value } = await runs.result(await idOf(app, name));
+    return value ?? state;
+  };
+  const startWorker = (app: string, processors: WorkerOptions['processors']): Promise<void> => {
+    workers.push(new Worker({ ...common, app, processors }));
+    return workers.at(-1)!.start();
+  };
+  return { client, idOf, endOf, startWorker };
 }
 
 /** Runs a test for the folders of this cluster in each release. */

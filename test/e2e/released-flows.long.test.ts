@@ -1,15 +1,10 @@
 /** Flows that a release left halfway, by `kill -9`, end rightly with this tree, and repeat no stored step. */
-import { mkdtempSync, readdirSync, rmSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { readdirSync } from 'node:fs';
 import { join } from 'node:path';
-import { root } from '../../scripts/programs.js';
-import { silentLogger } from '../../src/base/logger.js';
-import { TaskdClient } from '../../src/client/client.js';
-import { Worker } from '../../src/worker/worker.js';
-import { unpackFolder } from '../support/packed-folder.js';
 import { type Flow, flowApps, flows, flowsDueMs } from '../support/released-flows.js';
-import { clusters, releasesFolder, startServers } from '../support/released-folders.js';
-import t, { type Test } from '../support/tap.js';
+import { clusters, releasesFolder } from '../support/released-folders.js';
+import t from '../support/tap.js';
+import { reopen } from './released-checks.js';
 
 /** For each run: its value or else its state, and the steps that this tree executes. Those return 'new'. */
 const ends: Record<string, [end: unknown, steps: string[]]> = {
@@ -51,32 +46,7 @@ const changedFlows: Record<string, Flow> = {
   },
 };
 
-/** Starts servers on a copy of the folders, at a time when all their timers are due. They stop with the test. */
-async function reopen(t: Test, prefix: string, size: number) {
-  const temporary = mkdtempSync(join(tmpdir(), 'taskd-released-'));
-  const folders = Array.from({ length: size }, (_, i) => join(temporary, String(i + 1)));
-  for (const [i, folder] of folders.entries()) unpackFolder(`${prefix}-${i + 1}.bin`, folder);
-  const servers = await startServers(root, folders, flowsDueMs + 300_000);
-  const common = { servers: servers.addresses, logger: silentLogger };
-  const client = new TaskdClient(common);
-  const workers: Worker[] = [];
-  t.teardown(async () => {
-    await Promise.all([client.close(), ...workers.map((worker) => worker.stop())]);
-    await servers.stop('SIGKILL');
-    rmSync(temporary, { recursive: true, force: true });
-  });
-  const { runs } = client;
-  const idOf = async (app: string, name: string): Promise<string> => (await runs.withKey(app, name))!.id;
-  const endOf = async (app: string, name: string): Promise<unknown> => {
-    const { state, value } = await runs.result(await idOf(app, name));
-    return value ?? state;
-  };
-  const startWorker = (app: string, processors: Record<string, Flow>): Promise<void> => {
-    workers.push(new Worker({ ...common, app, processors }));
-    return workers.at(-1)!.start();
-  };
-  return { runs, idOf, endOf, startWorker };
-}
+const afterDueMs = flowsDueMs + 300_000;
 
 // 0.1.0 has no steps.
 for (const release of readdirSync(releasesFolder).filter((name) => name !== '0.1.0')) {
@@ -84,7 +54,12 @@ for (const release of readdirSync(releasesFolder).filter((name) => name !== '0.1
     const prefix = join(releasesFolder, release, `flows-${name}`);
 
     await t.test(`the flows of ${release} end: ${name}`, async (t) => {
-      const { runs, idOf, endOf, startWorker } = await reopen(t, prefix, size);
+      const {
+        client: { runs },
+        idOf,
+        endOf,
+        startWorker,
+      } = await reopen(t, prefix, size, afterDueMs);
       for (const app of flowApps) {
         const executed: Record<string, string[]> = {};
         const work = (run: string, step: string): string => {
@@ -102,7 +77,12 @@ for (const release of readdirSync(releasesFolder).filter((name) => name !== '0.1
     });
 
     await t.test(`changed code goes on with the flows of ${release}: ${name}`, async (t) => {
-      const { runs, idOf, endOf, startWorker } = await reopen(t, prefix, size);
+      const {
+        client: { runs },
+        idOf,
+        endOf,
+        startWorker,
+      } = await reopen(t, prefix, size, afterDueMs);
       for (const app of flowApps) {
         await startWorker(app, changedFlows);
         await runs.signal(await idOf(app, 'waiting'), 'vote', 'dan');
