@@ -2,6 +2,7 @@ import asyncio
 import contextlib
 import json
 import re
+import socket
 import subprocess
 import sys
 import threading
@@ -125,3 +126,33 @@ def test_a_missing_package(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> N
     monkeypatch.setenv("TASKD_PACKAGE", str(tmp_path))
     with pytest.raises(taskd.TaskdError, match="set TASKD_PACKAGE"):
         TestServer()
+
+
+def test_the_fixture_takes_over_a_client_that_was_created_on_import(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    (tmp_path / "test_early.py").write_text(
+        """
+import asyncio, os, pytest, taskd
+
+pytest_plugins = ["taskd.testing.plugin"]
+client, async_client = taskd.Client(retry_for=0), taskd.AsyncClient(retry_for=0)
+named = taskd.Client(os.environ["TASKD_HTTP"], retry_for=0)
+
+def test_with_the_fixture(taskd_server):
+    for run_id in (client.submit("shop", "bill"), asyncio.run(async_client.submit("shop", "bill"))):
+        assert taskd.Client(taskd_server.url).get(run_id).processor == "bill"
+    with pytest.raises(taskd.Unavailable, match=os.environ["ABSENT"]):
+        named.submit("shop", "bill")
+
+def test_afterwards():
+    with pytest.raises(taskd.Unavailable, match=os.environ["ABSENT"]):
+        client.submit("shop", "bill")
+"""
+    )
+    monkeypatch.setenv("TASKD_PACKAGE", str(ROOT))
+    with socket.socket() as absent:  # It doesn't listen, so connections are refused.
+        absent.bind(("127.0.0.1", 0))
+        for name in ("TASKD_HTTP", "ABSENT"):
+            monkeypatch.setenv(name, f"http://127.0.0.1:{absent.getsockname()[1]}")
+        subprocess.run([sys.executable, "-m", "pytest", "-q"], cwd=tmp_path, check=True, timeout=600)

@@ -63,7 +63,7 @@ class Client:
     """
 
     def __init__(self, url: str | Sequence[str] | None = None, *, retry_for: Duration = 30) -> None:
-        self._http = Http(Server(url))
+        self._http = Http(Server(url, is_replaceable=url is None))
         self._retry_for = seconds(retry_for)
 
     @property
@@ -235,7 +235,7 @@ class AsyncClient:
     """Like `Client`, for `async` code. Event loops can share one client."""
 
     def __init__(self, url: str | Sequence[str] | None = None, *, retry_for: Duration = 30) -> None:
-        self._http = AsyncHttp(Server(url))
+        self._http = AsyncHttp(Server(url, is_replaceable=url is None))
         self._retry_for = seconds(retry_for)
         self._turns: WeakValueDictionary[object, asyncio.Lock] = WeakValueDictionary()
 

@@ -11,7 +11,7 @@ import time
 from collections.abc import Sequence
 from dataclasses import dataclass
 from functools import lru_cache
-from typing import Any
+from typing import Any, ClassVar
 from urllib.parse import quote
 
 from ._connection import Response
@@ -79,9 +79,13 @@ def path_of(*segments: str) -> str:
 class Server:
     """The servers of a cluster. Requests go to `current` until it fails."""
 
-    def __init__(self, url: str | Sequence[str] | None) -> None:
+    of_test: ClassVar[Server | None] = None
+    """Set by the fixture `taskd_server`. It gets the requests of all replaceable servers, also of older ones."""
+
+    def __init__(self, url: str | Sequence[str] | None, *, is_replaceable: bool = False) -> None:
         self.endpoints = endpoints_of(url)
         self.current = self.endpoints[0]
+        self.is_replaceable = is_replaceable
 
     def leave(self, failed: Endpoint) -> None:
         # Requests that fail together move on only once.
@@ -93,7 +97,7 @@ class _Tries:
     """Decides where a request goes, what its answer means, and whether it is repeated."""
 
     def __init__(self, server: Server, request: Request, retry_for: float) -> None:
-        self._server = server
+        self._server = Server.of_test if Server.of_test and server.is_replaceable else server
         self._request = request
         body = b"" if request.body is None else request.body
         self._body = body if isinstance(body, bytes) else encode(body)

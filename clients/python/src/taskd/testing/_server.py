@@ -65,7 +65,8 @@ class TestServer:
     def advance(self, duration: Duration) -> None:
         """Moves the server's time through each moment at which something is due, and waits for the workers there.
 
-        So `advance(0)` only waits for them. The time of your own process doesn't move.
+        So `advance(0)` only waits for them. The time of your own process doesn't move. The call blocks: if a worker
+        runs on your event loop, use `asyncio.to_thread`.
         """
         self._ask(f"{milliseconds(duration)}\n")
 
