@@ -75,6 +75,9 @@ class _BaseContext:
 class Context(_BaseContext):
     """The context of a plain function. Nothing can stop its thread, so call `check` during long work."""
 
+    _before_step: Callable[[str], None] | None = None
+    """Gets the name of a step whose function is about to be called, on that function's thread."""
+
     @property
     def stopping(self) -> threading.Event:
         """Set once this run must stop. `stopping.wait(5)` is a pause that ends early."""
@@ -110,6 +113,8 @@ class Context(_BaseContext):
         journal, retry = self._journal, checked_retry(retry) or self._processor.step_retry
         step = self._on_loop(journal.begin(name, cancellable=cancellable, parks=False))
         while isinstance(step, Try):
+            if self._before_step is not None:
+                self._before_step(name)
             with journal.in_step(step):
                 try:
                     with journal.spans.step(name, step.number):

@@ -8,7 +8,7 @@ from conftest import until
 import taskd
 
 from .conftest import Start
-from .probe.tasks import connection_id, query
+from .probe.tasks import connection_id, query, transact
 
 OF_APP = "from pg_stat_activity where application_name = %s"
 
@@ -57,3 +57,12 @@ def test_plain_processors_outlast_their_connections(start: Start, client: taskd.
             until(lambda: query(f"select count(*) = 0 {OF_APP} and pid = any(%s)", app, used))  # noqa: B023
         # This is what a restart of the database does to its clients.
         assert query(f"select count(pg_terminate_backend(pid, 30000)) {OF_APP}", app)
+
+
+@pytest.mark.parametrize("pool", ["thread", "process"])
+def test_a_transaction_around_a_step_gets_a_warning(start: Start, client: taskd.Client, pool: str) -> None:
+    start(f"manage.py taskd_worker --slots 1 --pool {pool}")
+    run_id = transact.enqueue().id
+    client.result(run_id, timeout=60)
+    [line] = [event.text for event in client.watch(run_id) if event.type == "log"]
+    assert line.startswith("WARNING: the step 'around' begins inside a transaction")

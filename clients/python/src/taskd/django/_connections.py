@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import contextlib
+import functools
 import os
 from collections.abc import AsyncIterator, Iterator
 from typing import Any
@@ -12,7 +13,7 @@ from django import db
 from django.conf import settings
 from django.core.cache import close_caches
 
-from .._context import AsyncContext
+from .._context import AsyncContext, Context
 from .._lease import logger
 
 _pid = os.getpid()
@@ -26,7 +27,19 @@ def tend_connections(ctx: object) -> Any:
         return contextlib.nullcontext()
     if _pid != os.getpid():
         _forget_inherited()
+    if isinstance(ctx, Context):
+        ctx._before_step = functools.partial(_warn_of_transaction, ctx)
     return _around_async() if isinstance(ctx, AsyncContext) else _around()
+
+
+def _warn_of_transaction(ctx: Context, step: str) -> None:
+    if any(each.in_atomic_block for each in db.connections.all()):
+        ctx._before_step = None
+        ctx.log.warning(
+            "the step %r begins inside a transaction. If a later wait or error rolls that back, the step still counts "
+            "as finished: open the transaction inside the step",
+            step,
+        )
 
 
 @contextlib.contextmanager

@@ -5,7 +5,7 @@ from decimal import Decimal
 from typing import Any
 
 from asgiref.sync import sync_to_async
-from django.db import connection
+from django.db import connection, transaction
 from django.tasks import task
 
 from taskd import Throttled
@@ -81,3 +81,10 @@ def talk(context: Any, is_refused: bool) -> None:
     context.taskd.emit("hello")
     if is_refused:
         raise Throttled(1)
+
+
+@task(takes_context=True)
+def transact(context: Any) -> None:
+    context.taskd.step("inside", lambda _: transaction.atomic()(connection_id.call)())
+    with transaction.atomic():
+        context.taskd.step("around", lambda _: connection_id.call())
