@@ -61,6 +61,14 @@ const dataFolder: Check = {
         inspect,
       });
     }
+    if (fileSystem === 'nfs') {
+      const advice = 'Make sure that only this machine uses the folder, or move it to a local disk.';
+      return note(`${found}: taskd can't tell if another machine uses this folder too`, { advice, inspect });
+    }
+    if (fileSystem === 'fuse' || fileSystem === '9p') {
+      const risk = 'if it is shared with the host of a virtual machine, a power loss can lose new files';
+      return note(`${found}: ${risk}`, { advice: moveData, inspect });
+    }
     return ok(found);
   },
 };

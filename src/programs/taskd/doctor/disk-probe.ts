@@ -34,6 +34,7 @@ const fileSystems: ReadonlyMap<number, string> = new Map([
   [0x794c_7630, 'overlay'],
   [0x6969, 'nfs'],
   [0x6573_5546, 'fuse'],
+  [0x0102_1997, '9p'],
 ]);
 
 /**

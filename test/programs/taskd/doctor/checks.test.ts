@@ -229,6 +229,8 @@ t.test('doctor: the data folder and its disk', async (t) => {
   expect(t, 'data-folder', onDisk({ folder: '/var/lib' }), 'ok', 'does not exist yet; /var/lib is on xfs');
   expect(t, 'data-folder', onDisk({ fileSystem: 'tmpfs', sync: undefined }), 'fix', 'a reboot deletes all data');
   expect(t, 'data-folder', onDisk({ fileSystem: 'overlay' }), 'note', 'container');
+  expect(t, 'data-folder', onDisk({ fileSystem: 'nfs' }), 'note', 'another machine');
+  for (const fileSystem of ['fuse', '9p']) expect(t, 'data-folder', onDisk({ fileSystem }), 'note', 'power loss');
   expect(t, 'data-folder', onDisk({ sync: { error: 'EROFS' } }), 'fix', 'read-only');
   expect(t, 'data-folder', { disk: { state: 'stalled', waitedMs: 20_000 } }, 'fix', 'in 20s');
   expect(t, 'data-folder', { disk: { state: 'not-a-folder', path: '/var' } }, 'fix', '/var is not a folder');
