@@ -82,7 +82,7 @@ export function addBackup(cluster: Command, withNameServers: WithNameServers, se
     .action((path: string, flags: BackupFlags) =>
       withNameServers(async ({ names, output, onStop }) => {
         const folder = resolve(path);
-        const misplaced = checkBackupPlace(folder);
+        const misplaced = checkBackupPlace(folder, localDataFolder(secrets.environment));
         if (misplaced !== undefined) output.note(misplaced);
         const passphrase = await newPassphrase(flags, secrets);
         const seal = async (sources: KeySources): Promise<Uint8Array> => {
