@@ -138,7 +138,7 @@ export class ClusterNetwork implements ClientNetwork {
     if (self.credentials === undefined) {
       this.sender = new Producer(runtime, this.#connections, this.topics, sending);
     } else {
-      const relay = new SchedulerRelay(this, this.topics);
+      const relay = new SchedulerRelay(this, this.topics, this.#leading);
       this.sender = new Producer(runtime, relay, relay, sending);
     }
   }

@@ -4,11 +4,14 @@
  *
  * The schedulers forward the batches unchanged, including the producer's sequence numbers, so a retried batch is stored
  * only once even if two schedulers received it.
+ *
+ * Any scheduler will do. One in the process of the leading broker is preferred, because it needs no network to forward.
  */
 
 import { doubledMs } from '../../base/doubling.js';
 import { ErrorCode, isTaskdError, Retry } from '../../base/errors.js';
 import type { Limit } from '../../link/deadline.js';
+import type { LeadingBroker } from '../../link/leading-broker.js';
 import { callDeadlineMs, type SchedulerNetwork } from '../../link/schedulers.js';
 import type { CallerSource, LeaderDirectory, TopicDirectory, TopicMetadata } from '../../link/topic-directory.js';
 import type { Answer, Caller, CallOptions, ClientStream, StreamEvents } from '../../net/rpc/caller.js';
@@ -37,6 +40,7 @@ const jobsTopic: TopicMetadata = {
 export class SchedulerRelay implements LeaderDirectory, CallerSource {
   readonly #network: SchedulerNetwork;
   readonly #topics: TopicDirectory;
+  readonly #leading: LeadingBroker;
   readonly #listeners = new Set<() => void>();
   #scheduler: Address | undefined;
   /** The scheduler of the last failed call. */
@@ -44,9 +48,11 @@ export class SchedulerRelay implements LeaderDirectory, CallerSource {
   #isSearching = false;
   #timeouts = 0;
 
-  constructor(network: SchedulerNetwork, topics: TopicDirectory) {
+  constructor(network: SchedulerNetwork, topics: TopicDirectory, leading: LeadingBroker) {
     this.#network = network;
     this.#topics = topics;
+    this.#leading = leading;
+    leading.onChange(() => void this.#followLeader());
   }
 
   known(): TopicMetadata {
@@ -69,6 +75,7 @@ export class SchedulerRelay implements LeaderDirectory, CallerSource {
     if (failed !== undefined && this.#scheduler !== undefined && !isSame(failed, this.#scheduler)) return;
     this.#scheduler = undefined;
     void this.#findScheduler(failed);
+    this.#leading.check();
   }
 
   onChange(listener: () => void): () => void {
@@ -108,16 +115,35 @@ export class SchedulerRelay implements LeaderDirectory, CallerSource {
     }
   }
 
-  /** Chooses the scheduler that is listed after `failed`, so that all get a turn, and notifies the listeners. */
+  /**
+   * Chooses a scheduler, and notifies the listeners. After a failure, it is the one that is listed after `failed`, so
+   * that all get a turn.
+   */
   async #findScheduler(failed?: Address): Promise<void> {
     if (this.#isSearching) return;
     this.#isSearching = true;
     const all = await this.#network.schedulers().catch(() => []);
-    const next = all[(all.findIndex((each) => failed !== undefined && isSame(each, failed)) + 1) % all.length];
+    const next =
+      failed === undefined
+        ? (this.#besideLeader(all) ?? all[0])
+        : all[(all.findIndex((each) => isSame(each, failed)) + 1) % all.length];
     if (next === undefined) await elapse(this.#network.clock, retryMs);
     this.#isSearching = false;
     this.#scheduler = next;
     for (const listener of this.#listeners) listener();
+  }
+
+  async #followLeader(): Promise<void> {
+    if (this.#scheduler === undefined && !this.#isSearching) return;
+    const next = this.#besideLeader(await this.#network.schedulers().catch(() => []));
+    if (next === undefined) return;
+    this.#scheduler = next;
+    for (const listener of this.#listeners) listener();
+  }
+
+  #besideLeader(schedulers: readonly Address[]): Address | undefined {
+    const leader = this.#leading.current();
+    return leader && schedulers.find((each) => isSame(each, leader));
   }
 }
 

@@ -1,9 +1,12 @@
 import { ErrorCode, Retry, TaskdError } from '../../../src/base/errors.js';
 import { SchedulerRelay } from '../../../src/client/jobs/scheduler-relay.js';
+import type { LeadingBroker } from '../../../src/link/leading-broker.js';
 import type { SchedulerNetwork } from '../../../src/link/schedulers.js';
 import type { TopicDirectory } from '../../../src/link/topic-directory.js';
 import { produce } from '../../../src/net/wire/methods.js';
 import t from '../../support/tap.js';
+
+const noLeader = { onChange() {}, check() {}, current() {} } as unknown as LeadingBroker;
 
 t.test('batches go to another scheduler if the current one is silent', async (t) => {
   const calls: [number, number][] = [];
@@ -18,7 +21,7 @@ t.test('batches go to another scheduler if the current one is silent', async (t)
       },
     }),
   };
-  const relay = new SchedulerRelay(network as unknown as SchedulerNetwork, {} as TopicDirectory);
+  const relay = new SchedulerRelay(network as unknown as SchedulerNetwork, {} as TopicDirectory, noLeader);
   const send = async (): Promise<unknown> => {
     while (relay.locate() === undefined) await new Promise(setImmediate);
     return relay.to(relay.locate()!).call(produce, {}, { deadlineMs: 30_000 });
@@ -53,7 +56,7 @@ t.test('batches go to each scheduler in turn while they answer that they are not
       },
     }),
   };
-  const relay = new SchedulerRelay(network as unknown as SchedulerNetwork, {} as TopicDirectory);
+  const relay = new SchedulerRelay(network as unknown as SchedulerNetwork, {} as TopicDirectory, noLeader);
   for (let i = 0; i < 4; i++) {
     while (relay.locate() === undefined) await new Promise(setImmediate);
     await relay
@@ -62,4 +65,29 @@ t.test('batches go to each scheduler in turn while they answer that they are not
       .catch(() => {});
   }
   t.same(calls, [1, 2, 3, 3], 'a scheduler that has reached the broker is kept');
+});
+
+t.test('batches go to the scheduler beside the leading broker', async (t) => {
+  let leader = 2;
+  let changed = (): void => {};
+  const leading = {
+    onChange: (listener: () => void) => (changed = listener),
+    current: () => ({ host: 'h', port: leader }),
+  };
+  const network = { schedulers: async () => [1, 2, 3].map((port) => ({ host: 'h', port })) };
+  const relay = new SchedulerRelay(
+    network as unknown as SchedulerNetwork,
+    {} as TopicDirectory,
+    leading as unknown as LeadingBroker,
+  );
+  const portWith = async (port: number): Promise<number | undefined> => {
+    leader = port;
+    changed();
+    relay.locate();
+    await new Promise(setImmediate);
+    return relay.locate()?.port;
+  };
+  t.equal(await portWith(2), 2);
+  t.equal(await portWith(3), 3, 'and follow the leadership');
+  t.equal(await portWith(4), 3, 'unless that broker has no scheduler');
 });
