@@ -127,3 +127,36 @@ export const growthMutants: MutantList = {
     },
   ],
 };
+
+/** The rules for an owner in the leader's process. */
+export const leadersMutants: MutantList = {
+  subject: 'leaders',
+  simulation: 'leaders',
+  seeds: 40,
+  mutants: [
+    {
+      name: 'the owner acts on records that only its own broker has synced',
+      edits: [
+        edit('raft-driver', 'Math.min(this.raft.log.committedEnd, this.disk.log.syncedEnd)', 'this.disk.log.syncedEnd'),
+      ],
+    },
+    {
+      name: 'an answer without records never completes',
+      edits: [['net/rpc/own-server.js', 'parts.length === 0 ? [noBytes] : parts', 'parts']],
+    },
+    {
+      name: 'an answer with regions of files arrives without them',
+      edits: [
+        [
+          'net/rpc/own-server.js',
+          'this.#outcomes.resolve(this.#outcomes.repeat())',
+          'this.#deliver(received(this.#method.answer, message), [])',
+        ],
+      ],
+    },
+    {
+      name: 'a reader that has paused never continues',
+      edits: [['roles/scheduler/shard/lazy-subscription.js', 'this.#subscription.hold(false);', '']],
+    },
+  ],
+};

@@ -42,7 +42,7 @@ import { producerMutants } from './producer.js';
 import { raftMutants } from './raft.js';
 import { registryMutants } from './registry.js';
 import { repairMutants } from './repair.js';
-import { growthMutants, replicasMutants } from './replicas.js';
+import { growthMutants, leadersMutants, replicasMutants } from './replicas.js';
 import { restoreMutants } from './restore.js';
 import { schedulerCoreMutants } from './scheduler-core.js';
 import { schedulerOutagesMutants } from './scheduler-outages.js';
@@ -100,6 +100,7 @@ const lists: readonly MutantList[] = [
   suspensionMutants,
   raftMutants,
   replicasMutants,
+  leadersMutants,
   growthMutants,
 ];
 

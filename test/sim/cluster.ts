@@ -3,11 +3,12 @@ import { ErrorCode, isTaskdError } from '../../src/base/errors.js';
 import { TaskdClient } from '../../src/client/client.js';
 import type { Run } from '../../src/model/run.js';
 import type { CleanerPace } from '../../src/roles/scheduler/shard/cleaner.js';
+import type { Address } from '../../src/runtime/net.js';
 import type { Runtime } from '../../src/runtime/runtime.js';
 import type { SimProcess } from '../../src/runtime/sim/sim-process.js';
 import type { SimWorld } from '../../src/runtime/sim/sim-world.js';
 import { elapse } from '../../src/runtime/waiting.js';
-import type { Role } from '../../src/server/role-names.js';
+import { type Role, roleNames } from '../../src/server/role-names.js';
 import { type RunningRoles, startRoles } from '../../src/server/roles.js';
 import { NonRetryable, type RunContext, Worker } from '../../src/worker/worker.js';
 import { startStandalone } from '../support/standalone.js';
@@ -18,6 +19,7 @@ import { auditLogs } from './log-audit.js';
 import { LogStays } from './log-stays.js';
 import { NoDoubleStart } from './no-double-start.js';
 import { OneRunEach } from './one-run-each.js';
+import { addressesOf } from './replicas/brokers.js';
 import { TrimmedLogs } from './trimmed-logs.js';
 
 const address = { host: '127.0.0.1', port: 7400 };
@@ -36,13 +38,15 @@ interface Task {
 interface Settings {
   readonly segmentBytes: number;
   readonly cleanerPace: CleanerPace | undefined;
+  /** Set if the servers are replicas. */
+  readonly brokers?: readonly Address[];
 }
 
 function startApart(runtime: Runtime, roles: readonly Role[], port: number, settings: Settings): Promise<RunningRoles> {
   const listen = { host: address.host, port };
   const options = {
     dataFolder: '/data/taskd',
-    nameServers: [address],
+    nameServers: settings.brokers ?? [address],
     nodeId: undefined,
     listen,
     roles,
@@ -53,9 +57,11 @@ function startApart(runtime: Runtime, roles: readonly Role[], port: number, sett
 }
 
 /**
- * The worlds `jobs` and `takeover`: a client that submits, two workers, and a reader of the logs. At the end, an observer
- * reads all runs and logs again. In `jobs`, there is one server in standalone mode. In `takeover`, the server has no
- * scheduler role, and two schedulers run beside it.
+ * The worlds `jobs`, `takeover` and `leaders`: a client that submits, two workers, and a reader of the logs. At the end,
+ * an observer reads all runs and logs again.
+ *
+ * In `jobs`, there is one server in standalone mode. In `takeover`, the server has no
+ * scheduler role, and two schedulers run beside it. In `leaders`, three replicas have all roles.
  */
 export class Cluster {
   readonly ends: EverySubmitEnds;
@@ -71,7 +77,8 @@ export class Cluster {
   /** The processes that faults may hit. */
   readonly processes: readonly SimProcess[];
   readonly #world: SimWorld;
-  /** Processes that have only the scheduler role. */
+  readonly #addresses: readonly Address[];
+  /** The processes beside the first server. They have only the scheduler role, unless the servers are replicas. */
   readonly #schedulers: readonly SimProcess[];
   /** One in this many tasks takes long. With a low value, runs have to wait in the workers. */
   readonly #longEvery: number;
@@ -91,13 +98,18 @@ export class Cluster {
   #keys = 0;
   #isAudited = false;
 
-  constructor(world: SimWorld, schedulers = 0, cleanerPace?: CleanerPace) {
+  constructor(world: SimWorld, schedulers = 0, cleanerPace?: CleanerPace, isReplicated = false) {
     this.#world = world;
+    this.#addresses = isReplicated ? addressesOf(1 + schedulers, address.port) : [address];
     this.#schedulers = Array.from({ length: schedulers }, (_, i) => world.process(`scheduler-${i + 1}`));
     const { random } = world;
     this.#longEvery = 2 + Math.floor(random.unit() ** 2 * 10);
     this.#fickleEvery = 2 + random.below(12);
-    this.#settings = { segmentBytes: 2_048 * 2 ** random.below(8), cleanerPace };
+    this.#settings = {
+      segmentBytes: 2_048 * 2 ** random.below(8),
+      cleanerPace,
+      ...(isReplicated && { brokers: this.#addresses }),
+    };
     this.#paddingMax = random.below(2) === 0 ? 16 : 12_000;
     const fail = (error: Error): void => world.fail(error);
     this.ends = new EverySubmitEnds(fail);
@@ -115,6 +127,16 @@ export class Cluster {
     return this.#isAudited;
   }
 
+  get servers(): SimProcess[] {
+    return [this.#world.process('server'), ...this.#schedulers];
+  }
+
+  /** The server whose broker has most recently begun to lead, if the servers are replicas. */
+  get leader(): SimProcess | undefined {
+    const line = this.#world.log.lines.findLast((each) => each.includes(': this broker is the leader {'));
+    return this.servers.find(({ name }) => line?.includes(` ${name}: `));
+  }
+
   start(): void {
     const [server, client, ...workers] = this.processes.filter((process) => !this.#schedulers.includes(process));
     const together = (runtime: Runtime): Promise<RunningRoles> =>
@@ -127,11 +149,12 @@ export class Cluster {
     const apart = (roles: readonly Role[], port: number) => (runtime: Runtime) =>
       startApart(runtime, roles, port, this.#settings);
     const isTogether = this.#schedulers.length === 0;
+    const all = this.#settings.brokers && roleNames;
     server!.start((runtime) =>
-      this.#serve(runtime, isTogether ? together : apart(['nameserver', 'broker'], address.port)),
+      this.#serve(runtime, isTogether ? together : apart(all ?? ['nameserver', 'broker'], address.port)),
     );
     this.#schedulers.forEach((scheduler, i) => {
-      scheduler.start((runtime) => this.#serve(runtime, apart(['scheduler'], address.port + 1 + i)));
+      scheduler.start((runtime) => this.#serve(runtime, apart(all ?? ['scheduler'], address.port + 1 + i)));
     });
     this.#world.process('reader').start((runtime) => this.#read(runtime));
     client!.start((runtime) => this.#submit(runtime, client!));
@@ -156,7 +179,7 @@ export class Cluster {
     const life = process.lives;
     const isMine = (): boolean => process.isAlive && process.lives === life;
     runtime.process.onStop(() => runtime.process.exit(0));
-    const client = new TaskdClient({ servers: [address], runtime });
+    const client = new TaskdClient({ servers: this.#addresses, runtime });
     void this.#putJob(client);
     for (;;) {
       const burst = 1 + random.below(5);
@@ -260,7 +283,7 @@ export class Cluster {
   }
 
   async #observe(runtime: Runtime): Promise<void> {
-    const client = new TaskdClient({ servers: [address], runtime });
+    const client = new TaskdClient({ servers: this.#addresses, runtime });
     while (this.ends.endedCount < this.ends.acknowledgedCount) {
       for (const id of this.ends.pending()) await this.#ask(client, id, () => true);
       await elapse(runtime.clock, 1_000);
@@ -295,7 +318,7 @@ export class Cluster {
 
   /** Reads the logs from their beginning, and then new records. */
   async #read(runtime: Runtime): Promise<void> {
-    await auditLogs(runtime, address, shards, {
+    await auditLogs(runtime, this.#addresses, shards, {
       batch: (shard, batch) => {
         this.logs.saw(shard, batch);
         if (this.#settings.cleanerPace !== undefined) this.trims.saw(shard, batch);
@@ -313,7 +336,7 @@ export class Cluster {
     const ends = new Map(left);
     for (const shard of left.keys()) for (const batch of this.trims.of(shard)) this.#histories.apply(shard, batch);
     await new Promise<void>((resolve) => {
-      void auditLogs(runtime, address, shards, {
+      void auditLogs(runtime, this.#addresses, shards, {
         from: (shard) => (isTrimmed ? ends.get(shard)! : 0),
         batch: (shard, batch) => {
           this.logs.saw(shard, batch);
@@ -367,7 +390,15 @@ export class Cluster {
     };
     const workers = apps.map(
       (app) =>
-        new Worker({ servers: [address], app, processors, slots: 3, prefetch: 3, workerId: process.name, runtime }),
+        new Worker({
+          servers: this.#addresses,
+          app,
+          processors,
+          slots: 3,
+          prefetch: 3,
+          workerId: process.name,
+          runtime,
+        }),
     );
     for (const worker of workers) {
       worker.on('stopped', ({ id }, cause) => {
@@ -419,18 +450,21 @@ export class Cluster {
     if (!isTaskdError(error)) this.#world.fail(error);
   }
 
-  /** If the disk prevents the start, the process exits, as `taskd` does. Any other failure is a bug. */
+  /** If the disk prevents the start or the stop, the process exits, as `taskd` does. Any other failure is a bug. */
   async #serve(runtime: Runtime, start: (runtime: Runtime) => Promise<RunningRoles>): Promise<void> {
+    const exit = (error: unknown): void => {
+      const { STORAGE_FAILED, STORAGE_FULL, OUTCOME_UNKNOWN } = ErrorCode;
+      if (!isTaskdError(error, STORAGE_FAILED, STORAGE_FULL, OUTCOME_UNKNOWN)) throw error;
+      runtime.logger.warn({ reason: error.message }, 'the server did not start or stop');
+      runtime.process.exit(1);
+    };
     try {
       const server = await start(runtime);
       runtime.process.onStop(() => {
-        void server.stop().then(() => runtime.process.exit(0));
+        void server.stop().then(() => runtime.process.exit(0), exit);
       });
     } catch (error) {
-      const { STORAGE_FAILED, STORAGE_FULL, OUTCOME_UNKNOWN } = ErrorCode;
-      if (!isTaskdError(error, STORAGE_FAILED, STORAGE_FULL, OUTCOME_UNKNOWN)) throw error;
-      runtime.logger.warn({ reason: error.message }, 'the server did not start');
-      runtime.process.exit(1);
+      exit(error);
     }
   }
 }

@@ -1,5 +1,6 @@
 import { brokerService } from '../../src/discovery/instance.js';
 import { Registry } from '../../src/discovery/registry.js';
+import { LeadingBroker } from '../../src/link/leading-broker.js';
 import { Producer } from '../../src/link/producer/producer.js';
 import { TopicDirectory } from '../../src/link/topic-directory.js';
 import { jobsTopicName } from '../../src/model/system-topics.js';
@@ -23,13 +24,19 @@ export interface AuditReader {
 }
 
 /** Reads every shard's log over the wire, from its beginning, and continues with new records. */
-export async function auditLogs(runtime: Runtime, server: Address, shards: number, reader: AuditReader): Promise<void> {
+export async function auditLogs(
+  runtime: Runtime,
+  server: Address | readonly Address[],
+  shards: number,
+  reader: AuditReader,
+): Promise<void> {
   const self = { clientId: 'audit', kind: 'audit' };
   const callers = new Connections(runtime, self);
-  const registry = new Registry(runtime, callers, [server], self);
+  const registry = new Registry(runtime, callers, [server].flat(), self);
+  const leading = new LeadingBroker(runtime.clock, callers);
   const brokers = async (): Promise<readonly Address[]> =>
-    (await registry.list(brokerService)).flatMap((instance) => instance.addresses.slice(0, 1));
-  const topics = new TopicDirectory(runtime, callers, { brokers });
+    leading.learn(await registry.list(brokerService)).flatMap((instance) => instance.addresses.slice(0, 1));
+  const topics = new TopicDirectory(runtime, callers, { brokers }, leading);
   const logs = new RemoteLogs(runtime, { callers, topics, producer: new Producer(runtime, callers, topics) });
   const { topicId } = await logs.ensureTopic(jobsTopicName, shards);
   for (let shard = 0; shard < shards; shard++) {

@@ -26,6 +26,37 @@ export function runTakeoverSeed(seed: number, options: ScenarioOptions = {}): Pr
   return runSeed(seed, options, 2);
 }
 
+/**
+ * The world `leaders`: three replicas with schedulers, so that the owner of the shards is mostly in the leader's process.
+ * The leader gets faults of its own. In every third seed, the logs are cleaned all the time.
+ */
+export function runLeadersSeed(seed: number, options: ScenarioOptions = {}): Promise<WorldResult> {
+  return runSeed(seed, options, 2, seed % 3 === 0 ? fastPace(seed) : undefined, true);
+}
+
+/**
+ * Deposes the leader now and then, until `endMs`. It is paused, or loses its links to the other brokers in one direction.
+ * Clients still reach it then, so it appends records that the next leader drops.
+ */
+function deposeLeaders(world: SimWorld, cluster: Cluster, endMs: number): void {
+  const { random, network } = world;
+  world.after(1_000 + random.unit() * 6_000, () => {
+    const forMs = 300 + random.unit() * 2_500;
+    if (world.nowMs + forMs >= endMs) return;
+    const { leader } = cluster;
+    const fault = (['pause', 'mute', 'deafen'] as const)[random.below(3)]!;
+    if (leader?.isAlive) {
+      world.log.add('fault', leader.name, { forMs }, fault);
+      if (fault === 'pause') leader.pause(forMs);
+      for (const { name } of cluster.servers.filter((each) => each !== leader)) {
+        if (fault === 'mute') network.block(leader.name, name, forMs);
+        if (fault === 'deafen') network.block(name, leader.name, forMs);
+      }
+    }
+    deposeLeaders(world, cluster, endMs);
+  });
+}
+
 /** Returns a random pace at which logs are cleaned all the time. */
 export function fastPace(seed: number): CleanerPace {
   const random = new SeededRandom(seed).fork();
@@ -53,9 +84,10 @@ export async function runSeed(
   options: ScenarioOptions = {},
   schedulers = 0,
   cleanerPace?: CleanerPace,
+  isReplicated = false,
 ): Promise<WorldResult> {
   const world = new SimWorld(seed, { ...options, ...speeds(seed) });
-  const cluster = new Cluster(world, schedulers, cleanerPace);
+  const cluster = new Cluster(world, schedulers, cleanerPace, isReplicated);
   const faults = new Faults(world, cluster.processes, world.process('server'));
   cluster.onPromise = (isSubmit) => faults.promised(isSubmit);
   let problem: Error | undefined;
@@ -63,6 +95,7 @@ export async function runSeed(
     cluster.start();
     await world.run({ untilMs: world.random.unit() * 3_000 });
     faults.start();
+    if (isReplicated) deposeLeaders(world, cluster, world.nowMs + faultsMs);
     await world.run({ untilMs: world.nowMs + faultsMs });
     faults.stop();
     cluster.settle();

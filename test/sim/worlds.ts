@@ -17,7 +17,7 @@ import { runRegistrySeed } from './registry-scenario.js';
 import { runReplicasSeed } from './replicas-scenario.js';
 import { runRestoreSeed } from './restore-scenario.js';
 import { runRotSeed } from './rot-scenario.js';
-import { runCleanerSeed, runSeed, runTakeoverSeed } from './scenario.js';
+import { runCleanerSeed, runLeadersSeed, runSeed, runTakeoverSeed } from './scenario.js';
 import { runSplitSeed } from './split-scenario.js';
 import { runStepsSeed } from './steps-scenario.js';
 import { runTimingSeed } from './timing-scenario.js';
@@ -33,6 +33,7 @@ export interface World {
 export const worlds: readonly World[] = [
   { name: 'jobs', run: runSeed },
   { name: 'takeover', run: runTakeoverSeed },
+  { name: 'leaders', run: runLeadersSeed },
   { name: 'split', run: runSplitSeed },
   { name: 'steps', run: runStepsSeed },
   { name: 'timing', run: runTimingSeed },

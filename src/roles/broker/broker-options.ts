@@ -37,6 +37,11 @@ export interface BrokerOptions {
    * run refers to it.
    */
   readonly schedulers?: Schedulers;
+  /**
+   * Returns the member id of the scheduler in this process, while that scheduler has room for all shards. It then gets
+   * them all. Default: the shards are balanced by their load.
+   */
+  readonly ownScheduler?: () => string | undefined;
   /** If set, the broker sends backups. It must then run on `backups.runtime`. */
   readonly backups?: Backups;
 }

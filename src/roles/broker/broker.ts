@@ -68,6 +68,7 @@ export abstract class Broker {
     this.#address = address;
     this.#artifacts = new ArtifactService(runtime, services);
     this.groups = new Groups(runtime, services);
+    if (options.ownScheduler !== undefined) this.groups.prefer(options.ownScheduler);
     this.#register();
   }
 

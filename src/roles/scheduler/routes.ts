@@ -79,8 +79,22 @@ function addClusterRoutes(services: ServiceRegistry, deps: SchedulerDeps, schedu
       (error: unknown) => call.fail(error),
     );
   });
-  services.onCall(methods.listApps, (_request, call) => {
-    const { apps, splits } = current(scheduler);
+  /** For queries about all shards. They see each change that was acknowledged before them, also on a lazy reader. */
+  function onCurrent<Q, A, QIn, AIn>(
+    method: methods.Method<Q, A, QIn, AIn>,
+    answer: (set: ShardSet, request: Q, call: ServerCall<AIn>) => void,
+  ): void {
+    services.onCall(method, (request, call) =>
+      current(scheduler).afterLag(() => {
+        try {
+          answer(current(scheduler), request, call);
+        } catch (error) {
+          call.fail(error);
+        }
+      }),
+    );
+  }
+  onCurrent(methods.listApps, ({ apps, splits }, _request, call) => {
     const all = apps.list();
     const visible = all.filter(({ name }) => mayViewApp(name, call.peer));
     const usedShards = [...new Set(all.flatMap(({ shard, appId }) => [shard, ...apps.extraShards(appId)]))];
@@ -89,7 +103,7 @@ function addClusterRoutes(services: ServiceRegistry, deps: SchedulerDeps, schedu
   services.onCall(methods.command, (request, call) => {
     opened(scheduler).commands.command(request, call, (shard) => driverFor(current(scheduler), { shard }));
   });
-  services.onCall(methods.readAudit, (request, call) => current(scheduler).audit.read(request, call));
+  onCurrent(methods.readAudit, ({ audit }, request, call) => audit.read(request, call));
   services.onCall(methods.listAlarms, (_request, call) => {
     const { alarms } = opened(scheduler);
     if (alarms === undefined) call.reply({});

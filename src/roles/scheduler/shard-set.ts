@@ -89,7 +89,7 @@ export class ShardSet {
     deps: SchedulerDeps,
     topics: Topics,
     options: SchedulerOptions,
-    host: Omit<SchedulerProcess, 'assignment' | 'jobs' | 'relay' | 'allowance' | 'shortage'>,
+    host: Omit<SchedulerProcess, 'assignment' | 'jobs' | 'relay' | 'allowance' | 'shortage' | 'mayLag'>,
   ) {
     const { topicId: jobsTopicId, partitions } = topics.jobs;
     const leasesTotal = (shard: number): number => this.drivers[shard]?.core.leasesTotal ?? 0;
@@ -98,7 +98,10 @@ export class ShardSet {
     apps.onReplaced = host.logReplaced;
     this.topics = topics;
     this.apps = apps;
-    this.assignment = new ShardAssignment(runtime, group, options.fitness);
+    this.assignment = new ShardAssignment(runtime, group, options.fitness, () => ({
+      isLoading: this.drivers.some(({ checkedMs, isDamaged }) => !Number.isFinite(checkedMs) && !isDamaged),
+      isMemoryFilling: options.memory?.isFilling === true,
+    }));
     const disk = new DiskLimits(runtime.logger, () => this.drivers);
     this.relay = new CallRelay(runtime, apps, () => this.drivers);
     const { memory } = options;
@@ -110,6 +113,7 @@ export class ShardSet {
       argumentsBytesMax: memory && Math.min(argumentsBytesDefault, (2 * memory.cacheBytes) / partitions),
       endedRunsMax: options.endedRunsMax,
       assignment: this.assignment,
+      mayLag: () => drivers.every(({ state }) => state !== 'active' && state !== 'acquiring'),
       jobs,
       relay: {
         turn: (driver) => {
@@ -133,7 +137,7 @@ export class ShardSet {
         return { leases, isDiskLow: false, memory: lowMemory };
       },
     };
-    const drivers = Array.from(
+    const drivers: readonly ShardDriver[] = Array.from(
       { length: partitions },
       (_, shard) => new ShardDriver(runtime, shard, deps.taskLog(jobsTopicId, shard), scheduler),
     );
@@ -173,6 +177,17 @@ export class ShardSet {
     this.assignment.start(() => {
       for (const driver of this.drivers) driver.assignmentChanged();
     });
+  }
+
+  /**
+   * Calls `answer` when the shards that are read lazily have caught up, or when that has taken too long. For queries
+   * that any scheduler answers from all shards.
+   */
+  afterLag(answer: () => void): void {
+    const lagging = this.drivers.filter(({ isLagging }) => isLagging);
+    let left = lagging.length;
+    if (left === 0) answer();
+    for (const { staleGuard } of lagging) staleGuard.whenChecked(() => --left === 0 && answer());
   }
 
   /** Releases the shards and ends their sessions. Leaves the schedulers' group once the releases are on disk. */

@@ -117,6 +117,7 @@ export class ReplicatedBrokerStarter implements Starter {
   readonly #brokers: readonly Address[];
   readonly #admission: Admission;
   #broker: ReplicatedBroker | undefined;
+  #scheduler: (() => string | undefined) | undefined;
 
   /** `brokers` has the addresses of all brokers, including this one. */
   constructor(host: Host, settings: BrokerSettings, brokers: readonly Address[]) {
@@ -134,6 +135,10 @@ export class ReplicatedBrokerStarter implements Starter {
     return this.#broker?.hostState ?? 'fit';
   }
 
+  prefer(scheduler: () => string | undefined): void {
+    this.#scheduler = scheduler;
+  }
+
   problems(): readonly Problem[] {
     return this.#broker?.problems() ?? [];
   }
@@ -146,6 +151,7 @@ export class ReplicatedBrokerStarter implements Starter {
       client,
       connections,
       admission: this.#admission,
+      ownScheduler: () => this.#scheduler?.(),
       hasKeys: () => protection?.hasKeys ?? false,
       onOutdated: ({ message }) => {
         runtime.logger.error({ reason: message }, 'this server must stop');

@@ -6,16 +6,19 @@ import { LeadingBroker } from '../../link/leading-broker.js';
 import { Producer } from '../../link/producer/producer.js';
 import { type CallerSource, fixedBrokers, TopicDirectory } from '../../link/topic-directory.js';
 import type { Connections } from '../../net/rpc/connections.js';
+import { OwnServer } from '../../net/rpc/own-server.js';
+import { fetch, listOffsets, produce } from '../../net/wire/methods.js';
 import type { Broker } from '../../roles/broker/broker.js';
 import { BrokerGroupMember } from '../../roles/scheduler/assignment/broker-group.js';
 import { RemoteLogs } from '../../roles/scheduler/remote/remote-logs.js';
 import type { SchedulerDeps } from '../../roles/scheduler/scheduler-deps.js';
-import type { Address } from '../../runtime/net.js';
+import { type Address, plainAddress } from '../../runtime/net.js';
 import type { Runtime } from '../../runtime/runtime.js';
 import { elapse } from '../../runtime/waiting.js';
 import type { KafkaCluster } from '../kafka/kafka-cluster.js';
 import type { KafkaLogsOptions } from '../kafka/kafka-logs.js';
 import type { Following } from '../pins/following.js';
+import type { Host } from './starter.js';
 
 const refusedRetryMs = 1_000;
 
@@ -60,12 +63,28 @@ export function localLogs(
 }
 
 /**
- * Uses the logs of a broker in another process, over the network. `discovery` resolves once this process can look up
+ * Returns the callers for a scheduler beside a replicated broker. While that broker leads, the scheduler reads and
+ * writes its logs without the network. They are still the same calls, so the leader's lease, the producer's sequence
+ * numbers and the reader's marks protect them when the leadership moves.
+ */
+export function besideReplica({ runtime, rpc, client, address, connections }: Host): CallerSource {
+  const server = new OwnServer(runtime, rpc, client, address, [produce, fetch, listOffsets]);
+  const own = {
+    calls: server.caller(connections.to(address, 'calls')),
+    bulk: server.caller(connections.to(address, 'bulk')),
+  };
+  const self = plainAddress(address);
+  return { to: (to, kind = 'calls') => (plainAddress(to) === self ? own[kind] : connections.to(to, kind)) };
+}
+
+/**
+ * Uses the logs of whichever broker leads, through `callers`. `discovery` resolves once this process can look up
  * brokers.
  */
 export function remoteLogs(
   runtime: Runtime,
   connections: Connections,
+  callers: CallerSource,
   discovery: Promise<Registry>,
   following: Following,
 ): SchedulerLogs {
@@ -77,8 +96,8 @@ export function remoteLogs(
   };
   const report = (broker: Address, error?: unknown): void => order.report(broker, error);
   const topics = new TopicDirectory(runtime, connections, { brokers, report }, leading);
-  const producer = new Producer(runtime, connections, topics);
-  const logs = new RemoteLogs(runtime, { callers: connections, topics, producer });
+  const producer = new Producer(runtime, callers, topics);
+  const logs = new RemoteLogs(runtime, { callers, topics, producer });
   return {
     async ensureTopic(name, partitions, config) {
       for (;;) {

@@ -19,7 +19,7 @@ import { memoryMetadata } from '../cluster-memory.js';
 import type { Membership } from '../membership.js';
 import { Following } from '../pins/following.js';
 import { SchedulerChecks } from './scheduler-checks.js';
-import { kafkaLogs, localLogs, remoteLogs, type SchedulerLogs } from './scheduler-logs.js';
+import { besideReplica, kafkaLogs, localLogs, remoteLogs, type SchedulerLogs } from './scheduler-logs.js';
 import type { Host, Starter } from './starter.js';
 
 export interface SchedulerSettings {
@@ -36,9 +36,11 @@ export interface SchedulerSettings {
 
 /** What a scheduler uses of a broker in the same server. */
 export interface OwnBroker {
-  /** Only a broker without replicas has this. The scheduler then uses its logs without the network. */
+  /** Only a broker without replicas has this. The scheduler then uses its logs directly. */
   readonly broker?: Broker | undefined;
   readonly hostState?: HostState;
+  /** Only a replicated broker has this. See `BrokerOptions.ownScheduler`. */
+  prefer?(scheduler: () => string | undefined): void;
   /** Returns an error while `broker` must not store the records of clients. */
   refusal?(): Error | undefined;
 }
@@ -127,6 +129,7 @@ export class SchedulerStarter implements Starter {
     // Another role's start may have failed in the meantime.
     if (this.#isStopping) return scheduler.stop();
     this.#scheduler = scheduler;
+    this.#own?.prefer?.(() => scheduler.shardSet?.assignment.memberWithRoom);
     if (this.#own?.broker === undefined) {
       this.#checks = new SchedulerChecks(runtime, client, scheduler, registry, this.#settings.alarms?.outlet);
     }
@@ -171,8 +174,10 @@ export class SchedulerStarter implements Starter {
       };
       return { ...logs, produce };
     }
-    if (kafka === undefined)
-      return remoteLogs(runtime, connections, discovery, new Following(runtime.logger, this.#host.pins));
+    if (kafka === undefined) {
+      const callers = this.#own === undefined ? connections : besideReplica(this.#host);
+      return remoteLogs(runtime, connections, callers, discovery, new Following(runtime.logger, this.#host.pins));
+    }
     const options = { nodeId: identity.nodeId, address, dataFolder, shards, history, services: rpc, discovery };
     const { memory, metrics } = this.#host;
     return kafkaLogs(kafka, connections, listen, { ...options, runAdmission: memory, metrics });

@@ -50,6 +50,11 @@ export interface LogReader {
 export interface LogSubscription {
   /** Checks the end of the log again. `caughtUp` is called when this check is complete. */
   poke(): void;
+  /**
+   * While `isHeld` is true, no more records are requested. Those that were requested before still arrive. Only a log for
+   * which each request is a call to a broker has this method.
+   */
+  hold?(isHeld: boolean): void;
   close(): void;
 }
 

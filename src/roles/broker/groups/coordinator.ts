@@ -65,6 +65,7 @@ import {
   tooManyMemberless,
 } from './group-rules.js';
 import { MemberSession, type MemberStream } from './member-session.js';
+import type { Preference } from './own-scheduler.js';
 import { TargetPlanner } from './target-planner.js';
 
 /** Forget a group and its offsets after this long without members, measured by the timestamps of the log. */
@@ -89,6 +90,8 @@ export class GroupCoordinator {
   /** Number of joins and offset resets being written, by group. They count towards the limits on groups and members. */
   readonly #joining = new Map<string, number>();
   readonly #planner: TargetPlanner;
+  /** By group. */
+  readonly #preferences = new Map<string, Preference | undefined>();
   readonly #removing = new Set<string>();
   readonly #ages: AgeClock;
   #state: 'reading' | 'active' | 'closed' | 'lost' = 'reading';
@@ -116,6 +119,7 @@ export class GroupCoordinator {
     this.#planner = new TargetPlanner(runtime, assignors, topics, {
       write: (record) => this.write([record]),
       loadOf: (key, owner) => (owner === undefined ? 0 : (this.#sessions.get(owner)?.load.get(key) ?? 0)),
+      preferenceOf: (group) => this.#preferences.get(group.name),
       isCurrent: (group) => this.#state === 'active' && this.shard.groups.get(group.name) === group,
     });
     this.shard.onReplayed = () => this.#replayed();
@@ -276,6 +280,13 @@ export class GroupCoordinator {
       if (this.#ages.isOlder(group.idleSinceMs, keptMs)) this.#forget(group, keptMs);
       else if (group.idleSinceMs > nowMs + setBackMsMax) this.#idleSinceNow(group);
     }
+  }
+
+  /** Sets the member that the plans of the group `name` prefer, if any. */
+  prefer(name: string, preference: Preference | undefined): void {
+    this.#preferences.set(name, preference);
+    const group = this.shard.groups.get(name);
+    if (group !== undefined) this.#planner.changed(group);
   }
 
   /** Must be called after topics were created or deleted, or got more partitions. */

@@ -36,6 +36,7 @@ import { describeGroup, groupSummary } from './group-report.js';
 import { isGroupShown, joinedTopics, joinRefusal, memberRefusal, topicVisibility } from './group-rights.js';
 import { groupNameProblem, joinProblem, listedGroupsMax, notReady, stopping } from './group-rules.js';
 import { OffsetService } from './offset-service.js';
+import { OwnScheduler } from './own-scheduler.js';
 
 const tickMs = 250;
 /** If a tick is this late, assume that this process was paused and could not receive heartbeats. */
@@ -58,6 +59,7 @@ export class Groups {
   #coordinators: readonly GroupCoordinator[] = [];
   #topics: GroupTopics | undefined;
   #offsets: OffsetService | undefined;
+  #ownScheduler: OwnScheduler | undefined;
   readonly #rights = new TopicRights((topicId) => this.#topics?.byId(topicId)?.name);
   #timer: Timer | undefined;
   #rejoinTimer: Timer | undefined;
@@ -78,11 +80,17 @@ export class Groups {
     return this.#coordinators;
   }
 
+  /** See `BrokerOptions.ownScheduler`. */
+  prefer(scheduler: () => string | undefined): void {
+    this.#ownScheduler = new OwnScheduler(scheduler);
+  }
+
   /** Starts one coordinator for each log of `__groups`. A coordinator answers requests once it has replayed its log. */
   start(logs: readonly TrimmableLog[], topics: GroupTopics, options: GroupLogOptions = {}): void {
     this.#topics = topics;
     this.#offsets = new OffsetService(this.#runtime, topics);
     this.#coordinators = logs.map((log) => new GroupCoordinator(this.#runtime, log, topics, this.#assignors, options));
+    this.#updatePreference();
     for (const coordinator of this.#coordinators) coordinator.start();
     this.#armTick();
   }
@@ -132,6 +140,13 @@ export class Groups {
     for (const coordinator of this.#coordinators) coordinator.close();
   }
 
+  #updatePreference(): void {
+    const own = this.#ownScheduler;
+    if (own?.update(this.#runtime.clock.monotonicMs())) {
+      this.#of(schedulersGroup).prefer(schedulersGroup, own.preference);
+    }
+  }
+
   #armTick(): void {
     const delayMs = untilMultiple(this.#runtime.clock, tickMs);
     this.#tickDueMs = this.#runtime.clock.monotonicMs() + delayMs;
@@ -140,6 +155,7 @@ export class Groups {
       const nowMs = this.#runtime.clock.monotonicMs();
       const wasLate = nowMs - this.#tickDueMs >= lateMs;
       this.#ticks++;
+      this.#updatePreference();
       for (const coordinator of this.#coordinators) {
         coordinator.tick(nowMs, wasLate);
         if (this.#ticks % sweepEveryTicks === 0) coordinator.sweep();

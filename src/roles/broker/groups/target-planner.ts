@@ -5,6 +5,7 @@ import type { Group } from './core/group.js';
 import { targetChanged } from './core/group-record.js';
 import type { Member } from './core/member.js';
 import { planTarget, type TopicLookup } from './core/target-plan.js';
+import type { Preference } from './own-scheduler.js';
 
 /** What the planner needs from the group coordinator. */
 export interface PlannerHost {
@@ -12,6 +13,7 @@ export interface PlannerHost {
   write(record: NewRecord): Promise<unknown>;
   /** Returns the load that `owner` has reported for the partition with this `key`, or 0 if there is no report. */
   loadOf(key: number, owner: Member | undefined): number;
+  preferenceOf(group: Group): Preference | undefined;
   /** True if the group still exists and the coordinator is active. */
   isCurrent(group: Group): boolean;
 }
@@ -102,7 +104,8 @@ export class TargetPlanner {
       return [];
     }
     try {
-      return planTarget(group, assignor, this.#lookup, (key) => this.#host.loadOf(key, group.ownerOf(key)));
+      const loadOf = (key: number): number => this.#host.loadOf(key, group.ownerOf(key));
+      return planTarget(group, assignor, this.#lookup, loadOf, this.#host.preferenceOf(group));
     } catch (error) {
       logger.error({ ...fields, error }, 'an assignor failed; the group is not rebalanced');
       return [];

@@ -27,12 +27,14 @@ export function rankIn(memberId: string): number {
 /**
  * Assigns shards to schedulers through a consumer group: the schedulers are its members, and the shards are its
  * partitions. The group's assignor balances the load, measured as the number of leases granted recently in each shard.
- * If a scheduler dies or is paused, the group's coordinator gives that scheduler's shards to the others.
+ * If a scheduler dies or is paused, the group's coordinator gives that scheduler's shards to the others. The
+ * exception is a scheduler in the process of a leading replica: it gets all shards while it has room (see room.ts).
  *
  * When the coordinator revokes a shard, the scheduler immediately reports the shard as released. However, it keeps
  * serving the shard until the new owner has acquired it. This minimises downtime for workers.
  */
 export class BrokerGroupMember implements GroupMember {
+  readonly id: string;
   readonly #network: BrokerNetwork;
   readonly #scheduler: AssignedScheduler;
   readonly #leaders: LeaderCaller;
@@ -43,6 +45,7 @@ export class BrokerGroupMember implements GroupMember {
 
   constructor(network: BrokerNetwork, scheduler: AssignedScheduler, rank: number) {
     const { runtime } = network;
+    this.id = memberIdOf(scheduler.nodeId, runtime.random.bytes(6), rank);
     this.#network = network;
     this.#scheduler = scheduler;
     this.#leaders = new LeaderCaller(network);
@@ -68,7 +71,7 @@ export class BrokerGroupMember implements GroupMember {
     };
     this.#session = new GroupSession(runtime, this.#leaders, this.#core, events, {
       group: schedulersGroup,
-      memberId: memberIdOf(scheduler.nodeId, runtime.random.bytes(6), rank),
+      memberId: this.id,
       instanceId: '',
       topics: [scheduler.jobsTopic],
       assignor: 'least-dispatched',

@@ -13,6 +13,8 @@ export interface SchedulerGroup {
 }
 
 export interface GroupMember {
+  /** Only a member of a group on taskd's brokers has an id. */
+  readonly id?: string;
   /** Joins the group. `changed` is called when shards are assigned to this member. */
   start(changed: () => void): void;
   /**

@@ -14,6 +14,7 @@ import type { Timer } from '../../../runtime/clock.js';
 import type { Address } from '../../../runtime/net.js';
 import type { Runtime } from '../../../runtime/runtime.js';
 import { AddressProbes, type ProbeOptions } from './address-probes.js';
+import { Room, type RoomReading } from './room.js';
 import type { GroupMember, SchedulerGroup } from './scheduler-group.js';
 
 type Fitness = HostState | 'unreachable';
@@ -22,6 +23,8 @@ type Fitness = HostState | 'unreachable';
 export interface FitnessChecks extends ProbeOptions {
   hostState(): HostState;
 }
+
+type Usage = Pick<RoomReading, 'isLoading' | 'isMemoryFilling'>;
 
 const checkMs = 500;
 /** A scheduler joins after this many checks per rank have found no fitter member. So fitter schedulers join first. */
@@ -39,6 +42,8 @@ export class ShardAssignment {
   readonly #group: SchedulerGroup;
   readonly #checks: FitnessChecks;
   readonly #probes: AddressProbes;
+  readonly #usage: () => Usage;
+  readonly #room = new Room();
   #fitness: Fitness = 'fit';
   #member: GroupMember | undefined;
   /** Consecutive checks that have found no fitter member. */
@@ -48,7 +53,8 @@ export class ShardAssignment {
   #isAsking = false;
   #isStopped = false;
 
-  constructor(runtime: Runtime, group: SchedulerGroup, checks: FitnessChecks) {
+  constructor(runtime: Runtime, group: SchedulerGroup, checks: FitnessChecks, usage: () => Usage) {
+    this.#usage = usage;
     this.#runtime = runtime;
     this.#group = group;
     this.#checks = checks;
@@ -62,6 +68,11 @@ export class ShardAssignment {
   /** If true, this process must acquire no shard, not even one that it owned before a restart. */
   get isInReserve(): boolean {
     return this.#member === undefined && !this.isUnreachable;
+  }
+
+  /** This scheduler's id in the group, while it has room for all shards. */
+  get memberWithRoom(): string | undefined {
+    return this.#room.isEnough ? this.#member?.id : undefined;
   }
 
   /** `changed` is called when shards are assigned to this process. */
@@ -104,7 +115,10 @@ export class ShardAssignment {
     if (fitness === 'fit') this.#join(0);
     else if (fitness !== 'unreachable' && !this.#isAsking) void this.#compare(fitness);
     this.#timer?.cancel();
-    if (isRanked) this.#timer = this.#runtime.clock.timer(checkMs, () => this.#check());
+    if (!isRanked) return;
+    const { clock, process } = this.#runtime;
+    this.#room.check({ nowMs: clock.monotonicMs(), busyMs: process.busyMs(), ...this.#usage() });
+    this.#timer = clock.timer(checkMs, () => this.#check());
   }
 
   /** Logs changes of the host's state. The probes log those of the address. */

@@ -88,6 +88,10 @@ export class MemoryWatch {
     return this.#isLow || this.peerRefusal() !== undefined;
   }
 
+  get isFilling(): boolean {
+    return this.#isFilling;
+  }
+
   get isShort(): boolean {
     return this.#fill.share >= shortShare || this.isLow;
   }

@@ -108,6 +108,7 @@ export class RemoteTaskLog implements TaskLog {
     this.#readers.add(fetcher);
     return {
       poke: () => fetcher.poke(),
+      hold: (isHeld) => (isHeld ? fetcher.hold() : fetcher.resume()),
       close: () => {
         fetcher.close();
         this.#readers.delete(fetcher);

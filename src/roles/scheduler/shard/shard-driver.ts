@@ -28,7 +28,7 @@ import type { Runtime } from '../../../runtime/runtime.js';
 import { elapse } from '../../../runtime/waiting.js';
 import { BatchClass } from '../../../storage/batch/header.js';
 import type { NewRecord } from '../../../storage/batch/record.js';
-import type { LogReader, LogSubscription, TaskLog } from '../../../storage/state-machine/task-log.js';
+import type { LogReader, TaskLog } from '../../../storage/state-machine/task-log.js';
 import type { ShardAssignment } from '../assignment/shard-assignment.js';
 import type { DispatchEffect, Effect } from '../core/effects.js';
 import type { JobDirectory } from '../core/jobs/dependencies.js';
@@ -40,6 +40,7 @@ import { Waiters } from '../queries/waiters.js';
 import { DispatchSender, type InputReader } from '../sessions/dispatch-sender.js';
 import { SessionService } from '../sessions/session-service.js';
 import { StepStore } from '../steps/step-store.js';
+import { LazySubscription } from './lazy-subscription.js';
 import { RecordReader } from './record-reader.js';
 import { loadCheckpoint } from './shard-loader.js';
 import { ShardWarnings } from './shard-warnings.js';
@@ -69,6 +70,11 @@ export interface SchedulerProcess {
   /** Resolves with the newest version of the replay rules that every registered scheduler supports. Never rejects. */
   readonly replayRules: () => Promise<number>;
   readonly assignment: Pick<ShardAssignment, 'isInReserve' | 'isMine'>;
+  /**
+   * True while this process owns no shard, and acquires none. It then decides nothing, so no limit, dependency or call
+   * depends on how recent its state is.
+   */
+  readonly mayLag: () => boolean;
   /** See cluster-jobs.ts. */
   readonly jobs: JobDirectory & InputReader & { passSuccesses(driver: ShardDriver): void };
   /** Carries changes between shards: see call-relay.ts and split/shared-throttles.ts. */
@@ -111,7 +117,7 @@ export class ShardDriver {
   readonly #warnings: ShardWarnings;
   readonly #sender: DispatchSender;
   readonly #block: WriteBlock;
-  #subscription: LogSubscription | undefined;
+  #subscription: LazySubscription | undefined;
   #state: DriverState = 'reading';
   #reports: NewRecord[] = [];
   /** Set if the log is damaged. An operator must repair the log before this process can acquire the shard. */
@@ -199,6 +205,11 @@ export class ShardDriver {
     return this.isFollowing && this.#runtime.clock.monotonicMs() - this.#logReadMs < silentMs;
   }
 
+  /** True while the driver pauses between two reads, so that its state may lack the latest records. */
+  get isLagging(): boolean {
+    return this.#subscription?.isPaused === true;
+  }
+
   /** True if the core is up to date, but our Acquire record can't be written. Queries are still answered then. */
   get isReadOnly(): boolean {
     if (!this.#block.isBlocked || this.isDamaged || this.staleGuard.isLogAway) return false;
@@ -226,7 +237,11 @@ export class ShardDriver {
   }
 
   start(): void {
-    this.#subscription = this.log.read(this.core.nextOffset, this.#reader());
+    const subscription = this.log.read(this.core.nextOffset, this.#reader());
+    // While the disk is short of space, the owner trims the log without waiting for other readers.
+    const mayLag = (): boolean =>
+      this.#state === 'following' && this.log.pressure === undefined && this.#scheduler.mayLag();
+    this.#subscription = new LazySubscription(this.#runtime.clock, subscription, mayLag);
   }
 
   /** Call this when shards were assigned to this process. */
@@ -345,6 +360,7 @@ export class ShardDriver {
         else if (this.#state === 'active' && this.core.rules < replayRulesNewest) void this.#renewRules();
         else if (this.#state === 'acquiring') this.#block.stillWaiting(this.log.appendProblem);
         else if (this.#state === 'following') this.#block.clear(false);
+        this.#subscription?.caughtUp(nextOffset, beganMs);
         this.#planTurn();
       },
       trouble: (error) => {

@@ -19,6 +19,7 @@ function rig(assigned: boolean | undefined, hostState = (): HostState => 'fit', 
       runtime,
       { member: () => member, ...(ranks && { ranks }) },
       { own, answers, hostState },
+      () => ({ isLoading: false, isMemoryFilling: false }),
     );
     assignment.start(() => {});
     const check = () => {

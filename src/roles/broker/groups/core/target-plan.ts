@@ -1,6 +1,7 @@
 import { partitionKey } from '../../../../base/partition-key.js';
 import type { taskd } from '../../../../net/wire/generated/messages.js';
 import type { AssignMember, Assignor, AssignQuestion, AssignTopic } from '../assign/assignor.js';
+import type { Preference } from '../own-scheduler.js';
 import type { Group } from './group.js';
 import type { Member } from './member.js';
 import { topicPartitionsOf } from './topic-partitions.js';
@@ -15,17 +16,21 @@ export type TopicLookup = (name: string) => KnownTopic | undefined;
 
 /**
  * Asks the assignor for each partition's target, the member that should own it. Returns only the targets that have
- * changed. `loadOf` returns the load of a partition as reported by the members.
+ * changed. `loadOf` returns the load of a partition as reported by the members. While the member that `preference`
+ * names is in the group, it replaces the assignor.
  */
 export function planTarget(
   group: Group,
   assignor: Assignor,
   topics: TopicLookup,
   loadOf: (key: number) => number,
+  preference?: Preference,
 ): taskd.TargetMove.$Properties[] {
   const members = [...group.members.values()].sort(byName);
   const question = newQuestion(group, members, topics, loadOf);
-  assignor.assign(question);
+  const preferred = members.findIndex(({ memberId }) => memberId === preference?.memberId);
+  if (preferred < 0) assignor.assign(question);
+  else question.result.set(question.former.map((former) => (former < 0 || preference!.takesAll ? preferred : former)));
   const moves = new Map<string, number[]>();
   const seen = new Set<number>();
   for (const { topicId, partitions, first } of question.topics) {
