@@ -9,7 +9,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
 import { parseArgs } from 'node:util';
-import { SeededRandom } from '../src/runtime/sim/seeded-random.js';
+import { SeededRandom } from '../src/runtime/seeded-random.js';
 import { processesWith, startCommandWorker } from './command-worker.js';
 import { withServer } from './temporary-server.js';
 

@@ -4,7 +4,7 @@
  * broker's checks. Exits with 1 if anything happens except a clean refusal.
  */
 import { parseArgs } from 'node:util';
-import { SeededRandom } from '../src/runtime/sim/seeded-random.js';
+import { SeededRandom } from '../src/runtime/seeded-random.js';
 import { DecoderFuzz } from '../test/support/decoder-fuzz.js';
 import { ProduceFuzz } from '../test/support/produce-fuzz.js';
 

@@ -1,5 +1,5 @@
 import { SortedSet } from '../../src/base/sorted-set.js';
-import { SeededRandom } from '../../src/runtime/sim/seeded-random.js';
+import { SeededRandom } from '../../src/runtime/seeded-random.js';
 import t from '../support/tap.js';
 
 t.test('walks match a sorted array while the set grows and becomes empty', async (t) => {

@@ -1,7 +1,7 @@
 import { ErrorCode, TaskdError } from '../../src/base/errors.js';
 import { AskOrder } from '../../src/discovery/ask-order.js';
 import type { Instance } from '../../src/discovery/instance.js';
-import { SeededRandom } from '../../src/runtime/sim/seeded-random.js';
+import { SeededRandom } from '../../src/runtime/seeded-random.js';
 import { ManualClock } from '../support/manual-clock.js';
 import t from '../support/tap.js';
 

@@ -2,7 +2,7 @@ import { ErrorCode } from '../../src/base/errors.js';
 import { Balancer, type BalancerOptions } from '../../src/discovery/balancer.js';
 import { type Candidate, type Picker, usable } from '../../src/discovery/picker.js';
 import { pickerNamed, pickerNames } from '../../src/discovery/pickers/picker-names.js';
-import { SeededRandom } from '../../src/runtime/sim/seeded-random.js';
+import { SeededRandom } from '../../src/runtime/seeded-random.js';
 import { ManualClock } from '../support/manual-clock.js';
 import t from '../support/tap.js';
 

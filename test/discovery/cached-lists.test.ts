@@ -1,7 +1,7 @@
 import { CachedLists, cachedListsMax } from '../../src/discovery/cache-file.js';
 import type { Instance, InstanceHealth } from '../../src/discovery/instance.js';
 import { targetOf } from '../../src/discovery/watch-target.js';
-import { SeededRandom } from '../../src/runtime/sim/seeded-random.js';
+import { SeededRandom } from '../../src/runtime/seeded-random.js';
 import fc from '../support/seeded-check.js';
 import t from '../support/tap.js';
 

@@ -3,7 +3,7 @@ import { Discovery, type Instance, type NewInstance, type Service } from '../../
 import type { Connections } from '../../src/net/rpc/connections.js';
 import { NameServer } from '../../src/roles/nameserver/name-server.js';
 import type { Runtime } from '../../src/runtime/runtime.js';
-import { SeededRandom } from '../../src/runtime/sim/seeded-random.js';
+import { SeededRandom } from '../../src/runtime/seeded-random.js';
 import { loneNameServer } from '../support/lone-name-server.js';
 import { LoopbackNet, LoopbackServer } from '../support/loopback.js';
 import { ManualClock } from '../support/manual-clock.js';

@@ -1,5 +1,5 @@
 import { Outliers, outlierDefaults } from '../../src/discovery/outliers.js';
-import { SeededRandom } from '../../src/runtime/sim/seeded-random.js';
+import { SeededRandom } from '../../src/runtime/seeded-random.js';
 import t from '../support/tap.js';
 
 function outliersOf(count: number): Outliers {

@@ -7,7 +7,7 @@ import { silentLogger } from '../../src/base/logger.js';
 import { type Registration, Registry } from '../../src/discovery/registry.js';
 import { NameServer } from '../../src/roles/nameserver/name-server.js';
 import type { Runtime } from '../../src/runtime/runtime.js';
-import { SeededRandom } from '../../src/runtime/sim/seeded-random.js';
+import { SeededRandom } from '../../src/runtime/seeded-random.js';
 import { loneNameServer } from '../support/lone-name-server.js';
 import { LoopbackNet, LoopbackServer } from '../support/loopback.js';
 import { ManualClock } from '../support/manual-clock.js';

@@ -1,5 +1,5 @@
 import { Revision } from '../../src/discovery/revision.js';
-import { SeededRandom } from '../../src/runtime/sim/seeded-random.js';
+import { SeededRandom } from '../../src/runtime/seeded-random.js';
 import t from '../support/tap.js';
 
 t.test('merging gives the same result in any order, and positions never go back', (t) => {

@@ -1,5 +1,5 @@
 import { firstWaitMs, ServerOrder, waitMsMax } from '../../src/discovery/server-order.js';
-import { SeededRandom } from '../../src/runtime/sim/seeded-random.js';
+import { SeededRandom } from '../../src/runtime/seeded-random.js';
 import t from '../support/tap.js';
 
 t.test('the first try is immediate, at a random server', (t) => {

@@ -6,7 +6,7 @@
 
 import { WatchView } from '../../src/discovery/watch-view.js';
 import type { taskd } from '../../src/net/wire/generated/messages.js';
-import { SeededRandom } from '../../src/runtime/sim/seeded-random.js';
+import { SeededRandom } from '../../src/runtime/seeded-random.js';
 import t from '../support/tap.js';
 
 interface Change {

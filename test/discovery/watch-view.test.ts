@@ -1,6 +1,6 @@
 import { WatchView } from '../../src/discovery/watch-view.js';
 import { taskd } from '../../src/net/wire/generated/messages.js';
-import { SeededRandom } from '../../src/runtime/sim/seeded-random.js';
+import { SeededRandom } from '../../src/runtime/seeded-random.js';
 import t from '../support/tap.js';
 
 const { HEALTH_SUSPECT, HEALTH_UP } = taskd.Health;

@@ -6,7 +6,7 @@ import {
   ReadPace,
   yieldMsMax,
 } from '../../src/runtime/read-pace.js';
-import { SeededRandom } from '../../src/runtime/sim/seeded-random.js';
+import { SeededRandom } from '../../src/runtime/seeded-random.js';
 import fc from '../support/seeded-check.js';
 import t from '../support/tap.js';
 

@@ -11,7 +11,7 @@ import { encodeFolder } from '../../src/client/artifacts/folder-list.js';
 import { bytesSource, type Source, Transfers } from '../../src/client/artifacts/transfers.js';
 import { addArtifactFolder, collectArtifacts, listArtifacts, verifyArtifacts } from '../../src/net/wire/methods.js';
 import type { Runtime } from '../../src/runtime/runtime.js';
-import { SeededRandom } from '../../src/runtime/sim/seeded-random.js';
+import { SeededRandom } from '../../src/runtime/seeded-random.js';
 import { SimWorld } from '../../src/runtime/sim/sim-world.js';
 import { BrokerNode, ClientKit } from '../support/broker-node.js';
 import type { ScenarioOptions, WorldResult } from './world-result.js';

@@ -11,7 +11,7 @@ import { taskd } from '../../src/net/wire/generated/messages.js';
 import type { SessionInfo } from '../../src/roles/scheduler/core/dispatch/session.js';
 import type { DispatchEffect } from '../../src/roles/scheduler/core/effects.js';
 import type { ShardCoreOptions } from '../../src/roles/scheduler/core/shard-core.js';
-import { SeededRandom } from '../../src/runtime/sim/seeded-random.js';
+import { SeededRandom } from '../../src/runtime/seeded-random.js';
 import { BatchClass } from '../../src/storage/batch/header.js';
 import type { NewRecord } from '../../src/storage/batch/record.js';
 import { EventQueue } from '../roles/scheduler/core/event-queue.js';

@@ -5,7 +5,7 @@
  */
 import { TaskdClient } from '../../src/client/client.js';
 import type { Runtime } from '../../src/runtime/runtime.js';
-import { SeededRandom } from '../../src/runtime/sim/seeded-random.js';
+import { SeededRandom } from '../../src/runtime/seeded-random.js';
 import { SimWorld } from '../../src/runtime/sim/sim-world.js';
 import { brokenRules, countsOf } from './budgets/check.js';
 import { Load, type LoadPart, LoadState, loadParts } from './budgets/load.js';

@@ -7,7 +7,7 @@ import { silentLogger } from '../../src/base/logger.js';
 import { Partition } from '../../src/roles/broker/partitions/partition.js';
 import type { ProducedBatch } from '../../src/roles/broker/produce/produced-batches.js';
 import type { Runtime } from '../../src/runtime/runtime.js';
-import { SeededRandom } from '../../src/runtime/sim/seeded-random.js';
+import { SeededRandom } from '../../src/runtime/seeded-random.js';
 import { BatchBuilder } from '../../src/storage/batch/builder.js';
 import { BatchClass, headerBytes, readBatch, sequenceBatch } from '../../src/storage/batch/header.js';
 import { readRecords } from '../../src/storage/batch/record.js';

@@ -6,7 +6,7 @@
  */
 import { murmur2 } from '../../src/base/murmur2.js';
 import { taskd } from '../../src/net/wire/generated/messages.js';
-import { SeededRandom } from '../../src/runtime/sim/seeded-random.js';
+import { SeededRandom } from '../../src/runtime/seeded-random.js';
 import { EventQueue } from '../roles/scheduler/core/event-queue.js';
 import { SimClocks } from '../roles/scheduler/core/simulated-clocks.js';
 import { SimFailure } from '../roles/scheduler/core/simulated-scheduler.js';

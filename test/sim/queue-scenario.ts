@@ -1,4 +1,4 @@
-import { SeededRandom } from '../../src/runtime/sim/seeded-random.js';
+import { SeededRandom } from '../../src/runtime/seeded-random.js';
 import { SimWorld } from '../../src/runtime/sim/sim-world.js';
 import { Queue } from './queue.js';
 import { QueueFaults } from './queue-faults.js';

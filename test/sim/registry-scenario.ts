@@ -1,4 +1,4 @@
-import { SeededRandom } from '../../src/runtime/sim/seeded-random.js';
+import { SeededRandom } from '../../src/runtime/seeded-random.js';
 import { SimWorld } from '../../src/runtime/sim/sim-world.js';
 import { RegistryCluster } from './registry/cluster.js';
 import { truthMs } from './registry/convergence.js';

@@ -1,4 +1,4 @@
-import { SeededRandom } from '../../src/runtime/sim/seeded-random.js';
+import { SeededRandom } from '../../src/runtime/seeded-random.js';
 import { SimWorld } from '../../src/runtime/sim/sim-world.js';
 import { addressesOf, lackOf, newBrokers, type SimBroker } from './replicas/brokers.js';
 import { Clients } from './replicas/clients.js';

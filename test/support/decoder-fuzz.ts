@@ -4,7 +4,7 @@ import { Flag, type Frame, Kind } from '../../src/net/wire/frame.js';
 import { FrameDecoder } from '../../src/net/wire/frame-decoder.js';
 import { FrameWriter, OutboundFrame } from '../../src/net/wire/frame-writer.js';
 import { methods } from '../../src/net/wire/methods.js';
-import type { SeededRandom } from '../../src/runtime/sim/seeded-random.js';
+import type { SeededRandom } from '../../src/runtime/seeded-random.js';
 
 const table = [...methods.values()];
 const bytesMax = 600;

@@ -2,7 +2,7 @@ import { silentLogger } from '../../src/base/logger.js';
 import { taskd } from '../../src/net/wire/generated/messages.js';
 import { unfitWorker } from '../../src/processors/run-arguments.js';
 import type { Runtime } from '../../src/runtime/runtime.js';
-import { SeededRandom } from '../../src/runtime/sim/seeded-random.js';
+import { SeededRandom } from '../../src/runtime/seeded-random.js';
 import { WorkerDriver } from '../../src/worker/worker-driver.js';
 import t from '../support/tap.js';
 import { dispatch, newRig } from './worker-rig.js';

@@ -2,7 +2,7 @@
 import { silentLogger } from '../../src/base/logger.js';
 import { LoopSignals } from '../../src/link/watchdog/loop-signals.js';
 import type { Runtime } from '../../src/runtime/runtime.js';
-import { SeededRandom } from '../../src/runtime/sim/seeded-random.js';
+import { SeededRandom } from '../../src/runtime/seeded-random.js';
 import { batched } from '../../src/worker/processors/batch-call.js';
 import { StandInDriver } from '../../src/worker/stand-in-driver.js';
 import { runProcessor } from '../../src/worker/testing/run-processor.js';

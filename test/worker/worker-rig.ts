@@ -4,7 +4,7 @@ import type { Answer, ClientStream, StreamEvents } from '../../src/net/rpc/calle
 import { taskd } from '../../src/net/wire/generated/messages.js';
 import type { Method } from '../../src/net/wire/methods.js';
 import type { Runtime } from '../../src/runtime/runtime.js';
-import { SeededRandom } from '../../src/runtime/sim/seeded-random.js';
+import { SeededRandom } from '../../src/runtime/seeded-random.js';
 import type { NewRecord } from '../../src/storage/batch/record.js';
 import type { OwnerLink, SessionConnection } from '../../src/worker/owner-link.js';
 import type { Processor } from '../../src/worker/processors/processor.js';

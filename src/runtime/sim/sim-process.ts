@@ -1,8 +1,8 @@
 import type { Logger } from '../../base/logger.js';
 import { haltExitCodes, type Process } from '../process.js';
 import type { Runtime } from '../runtime.js';
+import type { SeededRandom } from '../seeded-random.js';
 import type { EventLoop } from './event-loop.js';
-import type { SeededRandom } from './seeded-random.js';
 import { SimClock, type WallClock } from './sim-clock.js';
 import type { SimDisk } from './sim-disk.js';
 import { type DiskSpeed, SimFiles } from './sim-files.js';

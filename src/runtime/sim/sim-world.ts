@@ -1,7 +1,7 @@
 import { thrownMessage } from '../../base/thrown.js';
 import { captureUnhandled } from '../node/unhandled.js';
+import { SeededRandom } from '../seeded-random.js';
 import { EventLoop } from './event-loop.js';
-import { SeededRandom } from './seeded-random.js';
 import { SimDisk } from './sim-disk.js';
 import type { DiskSpeed } from './sim-files.js';
 import { SimExit, type SimIncarnation } from './sim-incarnation.js';

@@ -4,7 +4,7 @@ import { silentLogger } from '../../../src/base/logger.js';
 import type { taskd } from '../../../src/net/wire/generated/messages.js';
 import { returnLeases } from '../../../src/net/wire/methods.js';
 import type { Runtime } from '../../../src/runtime/runtime.js';
-import { SeededRandom } from '../../../src/runtime/sim/seeded-random.js';
+import { SeededRandom } from '../../../src/runtime/seeded-random.js';
 import type { Lookahead } from '../../../src/worker/proxy.js';
 import { StandInDriver } from '../../../src/worker/stand-in-driver.js';
 import { ManualClock } from '../../support/manual-clock.js';

@@ -1,6 +1,6 @@
 import { keyPartition } from '../../../src/base/murmur2.js';
 import { PartitionChooser } from '../../../src/client/topics/partition-chooser.js';
-import { SeededRandom } from '../../../src/runtime/sim/seeded-random.js';
+import { SeededRandom } from '../../../src/runtime/seeded-random.js';
 import t from '../../support/tap.js';
 
 const load = (queues: number[], down: number[] = [], slow: number[] = []) => ({

@@ -1,6 +1,6 @@
 import type { Candidate } from '../../../src/discovery/picker.js';
 import { ConsistentHashPicker } from '../../../src/discovery/pickers/consistent-hash-picker.js';
-import { SeededRandom } from '../../../src/runtime/sim/seeded-random.js';
+import { SeededRandom } from '../../../src/runtime/seeded-random.js';
 import t from '../../support/tap.js';
 
 function candidates(count: number, more: (i: number) => Partial<Candidate> = () => ({})): Candidate[] {

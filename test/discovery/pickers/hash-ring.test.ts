@@ -1,5 +1,5 @@
 import { HashRing, keyHash } from '../../../src/discovery/pickers/hash-ring.js';
-import { SeededRandom } from '../../../src/runtime/sim/seeded-random.js';
+import { SeededRandom } from '../../../src/runtime/seeded-random.js';
 import t from '../../support/tap.js';
 
 /** Returns the owner of each point, in the order of the ring. */

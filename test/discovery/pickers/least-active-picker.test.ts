@@ -1,7 +1,7 @@
 import type { Candidate, Picker } from '../../../src/discovery/picker.js';
 import { LeastActivePicker } from '../../../src/discovery/pickers/least-active-picker.js';
 import { LeastDispatchedPicker } from '../../../src/discovery/pickers/least-dispatched-picker.js';
-import { SeededRandom } from '../../../src/runtime/sim/seeded-random.js';
+import { SeededRandom } from '../../../src/runtime/seeded-random.js';
 import t from '../../support/tap.js';
 
 function candidates(count: number, more: (i: number) => Partial<Candidate> = () => ({})): Candidate[] {

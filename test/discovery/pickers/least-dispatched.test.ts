@@ -1,6 +1,6 @@
 import type { Candidate } from '../../../src/discovery/picker.js';
 import { LeastDispatchedPicker } from '../../../src/discovery/pickers/least-dispatched-picker.js';
-import { SeededRandom } from '../../../src/runtime/sim/seeded-random.js';
+import { SeededRandom } from '../../../src/runtime/seeded-random.js';
 import fc from '../../support/seeded-check.js';
 import t from '../../support/tap.js';
 

@@ -1,7 +1,7 @@
 import type { Candidate, Picker } from '../../../src/discovery/picker.js';
 import { P2cPicker } from '../../../src/discovery/pickers/p2c-picker.js';
 import { RandomPicker } from '../../../src/discovery/pickers/random-picker.js';
-import { SeededRandom } from '../../../src/runtime/sim/seeded-random.js';
+import { SeededRandom } from '../../../src/runtime/seeded-random.js';
 import { ManualClock } from '../../support/manual-clock.js';
 import t from '../../support/tap.js';
 

@@ -8,7 +8,7 @@ import {
   pickerNames,
   registerPicker,
 } from '../../../src/discovery/pickers/picker-names.js';
-import { SeededRandom } from '../../../src/runtime/sim/seeded-random.js';
+import { SeededRandom } from '../../../src/runtime/seeded-random.js';
 import { ManualClock } from '../../support/manual-clock.js';
 import t from '../../support/tap.js';
 

@@ -1,6 +1,6 @@
 import type { Candidate } from '../../../src/discovery/picker.js';
 import { RandomPicker } from '../../../src/discovery/pickers/random-picker.js';
-import { SeededRandom } from '../../../src/runtime/sim/seeded-random.js';
+import { SeededRandom } from '../../../src/runtime/seeded-random.js';
 import t from '../../support/tap.js';
 
 /** The chi-square that a correct picker exceeds for one seed in a thousand (approximation by Wilson and Hilferty). */

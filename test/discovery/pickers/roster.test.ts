@@ -1,6 +1,6 @@
 import type { Candidate } from '../../../src/discovery/picker.js';
 import { Roster } from '../../../src/discovery/pickers/roster.js';
-import { SeededRandom } from '../../../src/runtime/sim/seeded-random.js';
+import { SeededRandom } from '../../../src/runtime/seeded-random.js';
 import t from '../../support/tap.js';
 
 t.test('a listed candidate keeps its row, and there are never more rows than the longest list had', (t) => {

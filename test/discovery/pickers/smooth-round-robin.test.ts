@@ -1,7 +1,7 @@
 import type { Candidate } from '../../../src/discovery/picker.js';
 import { RoundRobinPicker } from '../../../src/discovery/pickers/round-robin-picker.js';
 import { SmoothRoundRobin } from '../../../src/discovery/pickers/smooth-round-robin.js';
-import { SeededRandom } from '../../../src/runtime/sim/seeded-random.js';
+import { SeededRandom } from '../../../src/runtime/seeded-random.js';
 import fc from '../../support/seeded-check.js';
 import t from '../../support/tap.js';
 

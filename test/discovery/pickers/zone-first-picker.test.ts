@@ -1,7 +1,7 @@
 import type { Candidate, Picker } from '../../../src/discovery/picker.js';
 import { RandomPicker } from '../../../src/discovery/pickers/random-picker.js';
 import { ZoneFirstPicker, zoneSplit } from '../../../src/discovery/pickers/zone-first-picker.js';
-import { SeededRandom } from '../../../src/runtime/sim/seeded-random.js';
+import { SeededRandom } from '../../../src/runtime/seeded-random.js';
 import fc from '../../support/seeded-check.js';
 import t from '../../support/tap.js';
 

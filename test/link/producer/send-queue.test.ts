@@ -1,7 +1,7 @@
 import { ErrorCode, errorCodeName, Retry, TaskdError } from '../../../src/base/errors.js';
 import { type QueuedBatch, SendQueue } from '../../../src/link/producer/send-queue.js';
 import { ProducerTable } from '../../../src/roles/broker/partitions/producer-table.js';
-import { SeededRandom } from '../../../src/runtime/sim/seeded-random.js';
+import { SeededRandom } from '../../../src/runtime/seeded-random.js';
 import { Compression } from '../../../src/storage/batch/body.js';
 import { BatchClass, type BatchHeader, headerBytes, readBatch } from '../../../src/storage/batch/header.js';
 import { readRecords } from '../../../src/storage/batch/record.js';

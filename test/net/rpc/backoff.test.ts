@@ -1,5 +1,5 @@
 import { Backoff } from '../../../src/net/rpc/backoff.js';
-import { SeededRandom } from '../../../src/runtime/sim/seeded-random.js';
+import { SeededRandom } from '../../../src/runtime/seeded-random.js';
 import t from '../../support/tap.js';
 
 t.test('waits are random below a growing limit, and are short again after a success', (t) => {

@@ -11,7 +11,7 @@ import { taskd } from '../../../src/net/wire/generated/messages.js';
 import { draining, getRun, hello, resolveApp, watchInstances } from '../../../src/net/wire/methods.js';
 import { preface } from '../../../src/net/wire/preface.js';
 import { nodeRuntime } from '../../../src/runtime/node/node-runtime.js';
-import { SeededRandom } from '../../../src/runtime/sim/seeded-random.js';
+import { SeededRandom } from '../../../src/runtime/seeded-random.js';
 import { ManualClock } from '../../support/manual-clock.js';
 import { frameBytes, helloBytes, RawPeer } from '../../support/raw-peer.js';
 import { identity, MemoryLogger, openServer } from '../../support/rpc-pair.js';

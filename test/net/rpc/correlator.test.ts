@@ -10,7 +10,7 @@ import { type Frame, Kind } from '../../../src/net/wire/frame.js';
 import { FrameDecoder } from '../../../src/net/wire/frame-decoder.js';
 import { taskd } from '../../../src/net/wire/generated/messages.js';
 import { listParts, resolveApp, watchInstances } from '../../../src/net/wire/methods.js';
-import { SeededRandom } from '../../../src/runtime/sim/seeded-random.js';
+import { SeededRandom } from '../../../src/runtime/seeded-random.js';
 import { EmbeddedChannel } from '../../support/embedded-channel.js';
 import { ManualClock } from '../../support/manual-clock.js';
 import { frameBytes } from '../../support/raw-peer.js';

@@ -6,7 +6,7 @@ import { FrameDecoder } from '../../../src/net/wire/frame-decoder.js';
 import { Encoded, FrameWriter, OutboundFrame } from '../../../src/net/wire/frame-writer.js';
 import { taskd } from '../../../src/net/wire/generated/messages.js';
 import { fetch, getRun, produce, resolveApp } from '../../../src/net/wire/methods.js';
-import { SeededRandom } from '../../../src/runtime/sim/seeded-random.js';
+import { SeededRandom } from '../../../src/runtime/seeded-random.js';
 import { DecoderFuzz } from '../../support/decoder-fuzz.js';
 import fc from '../../support/seeded-check.js';
 import t from '../../support/tap.js';

@@ -1,6 +1,6 @@
 import { taskd } from '../../../src/net/wire/generated/messages.js';
 import protobuf from '../../../src/net/wire/protobuf.js';
-import { SeededRandom } from '../../../src/runtime/sim/seeded-random.js';
+import { SeededRandom } from '../../../src/runtime/seeded-random.js';
 import t from '../../support/tap.js';
 
 const { HelloOk, Heartbeat, ClaimRequest } = taskd;

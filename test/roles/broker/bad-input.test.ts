@@ -1,7 +1,7 @@
 import { ErrorCode } from '../../../src/base/errors.js';
 import { taskd } from '../../../src/net/wire/generated/messages.js';
 import { describeTopics, fetch, listOffsets, type Method, produce } from '../../../src/net/wire/methods.js';
-import { SeededRandom } from '../../../src/runtime/sim/seeded-random.js';
+import { SeededRandom } from '../../../src/runtime/seeded-random.js';
 import { brokerAndClient } from '../../support/broker-node.js';
 import { altered, batchOf } from '../../support/produce-payload.js';
 import t from '../../support/tap.js';

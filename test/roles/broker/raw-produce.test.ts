@@ -6,7 +6,7 @@ import { Kind } from '../../../src/net/wire/frame.js';
 import { taskd } from '../../../src/net/wire/generated/messages.js';
 import { fetch, initProducer, produce } from '../../../src/net/wire/methods.js';
 import type { Address } from '../../../src/runtime/net.js';
-import { SeededRandom } from '../../../src/runtime/sim/seeded-random.js';
+import { SeededRandom } from '../../../src/runtime/seeded-random.js';
 import { batchBody, Compression, compressionOf } from '../../../src/storage/batch/body.js';
 import { BatchClass, type ProducerFields, readBatch } from '../../../src/storage/batch/header.js';
 import { readRecords } from '../../../src/storage/batch/record.js';

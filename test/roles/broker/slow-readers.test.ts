@@ -8,7 +8,7 @@ import { deleteTopic, fetch } from '../../../src/net/wire/methods.js';
 import { fetchBytesMax, fetchPartitionsMax } from '../../../src/roles/broker/fetch/fetch-service.js';
 import { nodeRuntime } from '../../../src/runtime/node/node-runtime.js';
 import { tryZeroCopy } from '../../../src/runtime/node/zero-copy.js';
-import { SeededRandom } from '../../../src/runtime/sim/seeded-random.js';
+import { SeededRandom } from '../../../src/runtime/seeded-random.js';
 import { BatchClass, readBatch } from '../../../src/storage/batch/header.js';
 import { BrokerNode, ClientKit, temporaryFolder } from '../../support/broker-node.js';
 import { frameBytes, RawPeer } from '../../support/raw-peer.js';

@@ -21,7 +21,7 @@ import { NameServer } from '../../../src/roles/nameserver/name-server.js';
 import type { Address } from '../../../src/runtime/net.js';
 import { nodeRuntime } from '../../../src/runtime/node/node-runtime.js';
 import type { Runtime } from '../../../src/runtime/runtime.js';
-import { SeededRandom } from '../../../src/runtime/sim/seeded-random.js';
+import { SeededRandom } from '../../../src/runtime/seeded-random.js';
 import { loneNameServer } from '../../support/lone-name-server.js';
 import { LoopbackServer } from '../../support/loopback.js';
 import { ManualClock } from '../../support/manual-clock.js';

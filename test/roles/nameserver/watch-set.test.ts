@@ -8,7 +8,7 @@ import { type OverrideMode, Overrides } from '../../../src/roles/nameserver/over
 import { Selector } from '../../../src/roles/nameserver/selector.js';
 import { StaticEntries } from '../../../src/roles/nameserver/static-entries.js';
 import { SentVersions, type Watcher, WatchSet, type WatchTarget } from '../../../src/roles/nameserver/watch-set.js';
-import { SeededRandom } from '../../../src/runtime/sim/seeded-random.js';
+import { SeededRandom } from '../../../src/runtime/seeded-random.js';
 import t from '../../support/tap.js';
 import { loneCore } from './core/lone-core.js';
 

@@ -5,7 +5,7 @@ import { Selector } from '../../../src/roles/nameserver/selector.js';
 import { StaticEntries } from '../../../src/roles/nameserver/static-entries.js';
 import { WatchSet, type WatchTarget } from '../../../src/roles/nameserver/watch-set.js';
 import { ChangeJournal } from '../../../src/roles/nameserver/watcher.js';
-import { SeededRandom } from '../../../src/runtime/sim/seeded-random.js';
+import { SeededRandom } from '../../../src/runtime/seeded-random.js';
 import t from '../../support/tap.js';
 import { loneCore } from './core/lone-core.js';
 

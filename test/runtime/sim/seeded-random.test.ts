@@ -1,4 +1,4 @@
-import { SeededRandom } from '../../../src/runtime/sim/seeded-random.js';
+import { SeededRandom } from '../../../src/runtime/seeded-random.js';
 import t from '../../support/tap.js';
 
 const draw = (random: SeededRandom): number[] => Array.from({ length: 8 }, () => random.u32());

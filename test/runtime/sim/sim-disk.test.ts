@@ -1,5 +1,5 @@
 import { FileError } from '../../../src/runtime/files.js';
-import { SeededRandom } from '../../../src/runtime/sim/seeded-random.js';
+import { SeededRandom } from '../../../src/runtime/seeded-random.js';
 import { SimDisk } from '../../../src/runtime/sim/sim-disk.js';
 import { sectorBytes } from '../../../src/runtime/sim/sim-file.js';
 import fc from '../../support/seeded-check.js';

@@ -5,7 +5,7 @@ import type { SessionInfo } from '../../../src/roles/scheduler/core/dispatch/ses
 import type { DispatchEffect } from '../../../src/roles/scheduler/core/effects.js';
 import type { Upstream } from '../../../src/roles/scheduler/core/jobs/dependencies.js';
 import { ShardCore, type ShardCoreOptions } from '../../../src/roles/scheduler/core/shard-core.js';
-import type { SeededRandom } from '../../../src/runtime/sim/seeded-random.js';
+import type { SeededRandom } from '../../../src/runtime/seeded-random.js';
 import type { NewRecord } from '../../../src/storage/batch/record.js';
 import type { EventQueue } from '../../roles/scheduler/core/event-queue.js';
 import { appId, everyPlanner } from '../../roles/scheduler/core/harness.js';

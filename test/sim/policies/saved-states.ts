@@ -1,5 +1,5 @@
 import { ShardCore } from '../../../src/roles/scheduler/core/shard-core.js';
-import type { SeededRandom } from '../../../src/runtime/sim/seeded-random.js';
+import type { SeededRandom } from '../../../src/runtime/seeded-random.js';
 import { appId, everyPlanner } from '../../roles/scheduler/core/harness.js';
 import { epochMs, SimFailure } from '../../roles/scheduler/core/simulated-scheduler.js';
 import type { PolicyShard } from './policy-shard.js';

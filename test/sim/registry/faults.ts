@@ -1,5 +1,5 @@
 import type { Random } from '../../../src/runtime/random.js';
-import { SeededRandom } from '../../../src/runtime/sim/seeded-random.js';
+import { SeededRandom } from '../../../src/runtime/seeded-random.js';
 import type { SimProcess } from '../../../src/runtime/sim/sim-process.js';
 import type { SimWorld } from '../../../src/runtime/sim/sim-world.js';
 import { FaultPlan, fillDisk } from '../fault-plan.js';

@@ -5,7 +5,7 @@
 
 import { silentLogger } from '../../../src/base/logger.js';
 import type { Runtime } from '../../../src/runtime/runtime.js';
-import { SeededRandom } from '../../../src/runtime/sim/seeded-random.js';
+import { SeededRandom } from '../../../src/runtime/seeded-random.js';
 import { recordContent } from '../../../src/storage/batch/blank.js';
 import { LogStore } from '../../../src/storage/log/log-store.js';
 import { OffsetSet } from '../../../src/storage/log/offset-set.js';

@@ -1,5 +1,5 @@
 import type { Runtime } from '../../../src/runtime/runtime.js';
-import { SeededRandom } from '../../../src/runtime/sim/seeded-random.js';
+import { SeededRandom } from '../../../src/runtime/seeded-random.js';
 import type { SimProcess } from '../../../src/runtime/sim/sim-process.js';
 import { SimWorld } from '../../../src/runtime/sim/sim-world.js';
 import { LogStore } from '../../../src/storage/log/log-store.js';

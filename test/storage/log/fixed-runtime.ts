@@ -2,7 +2,7 @@ import { silentLogger } from '../../../src/base/logger.js';
 import type { Clock } from '../../../src/runtime/clock.js';
 import { nodeRuntime } from '../../../src/runtime/node/node-runtime.js';
 import type { Runtime } from '../../../src/runtime/runtime.js';
-import { SeededRandom } from '../../../src/runtime/sim/seeded-random.js';
+import { SeededRandom } from '../../../src/runtime/seeded-random.js';
 
 /** A runtime with the real files, a wall clock that the test sets, and seeded random numbers. */
 export class FixedRuntime implements Runtime {

@@ -2,7 +2,7 @@ import { existsSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSy
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { type FileRegion, releasePieces } from '../../../src/runtime/file-region.js';
-import { SeededRandom } from '../../../src/runtime/sim/seeded-random.js';
+import { SeededRandom } from '../../../src/runtime/seeded-random.js';
 import { readBatch } from '../../../src/storage/batch/header.js';
 import { writeGaps } from '../../../src/storage/log/gaps-file.js';
 import { LogStore } from '../../../src/storage/log/log-store.js';

@@ -1,6 +1,6 @@
 /** Executes one flow under many seeds, with crashes, drains and suspensions at random points. */
 import { taskd } from '../../../src/net/wire/generated/messages.js';
-import { SeededRandom } from '../../../src/runtime/sim/seeded-random.js';
+import { SeededRandom } from '../../../src/runtime/seeded-random.js';
 import t from '../../support/tap.js';
 import { FakeJournal, type Flow } from './fake-journal.js';
 

@@ -15,7 +15,7 @@ import {
   resetOffsets,
 } from '../../../../src/net/wire/methods.js';
 import { groupMembersMax } from '../../../../src/roles/broker/groups/group-rules.js';
-import { SeededRandom } from '../../../../src/runtime/sim/seeded-random.js';
+import { SeededRandom } from '../../../../src/runtime/seeded-random.js';
 import { brokerAndClient } from '../../../support/broker-node.js';
 import { frameBytes, type RawFrame, RawPeer } from '../../../support/raw-peer.js';
 import t from '../../../support/tap.js';

@@ -1,7 +1,7 @@
 import { gzipSync } from 'node:zlib';
 import { ErrorCode, TaskdError } from '../../../../src/base/errors.js';
 import { type ProducedBatch, readProduced } from '../../../../src/roles/broker/produce/produced-batches.js';
-import { SeededRandom } from '../../../../src/runtime/sim/seeded-random.js';
+import { SeededRandom } from '../../../../src/runtime/seeded-random.js';
 import { batchBody, Compression } from '../../../../src/storage/batch/body.js';
 import { BatchClass, readHeader } from '../../../../src/storage/batch/header.js';
 import { ProduceFuzz } from '../../../support/produce-fuzz.js';

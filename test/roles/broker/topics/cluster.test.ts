@@ -6,7 +6,7 @@ import {
   reservedPartitions,
   topicPartitionsMax,
 } from '../../../../src/roles/broker/topics/cluster-shard.js';
-import { SeededRandom } from '../../../../src/runtime/sim/seeded-random.js';
+import { SeededRandom } from '../../../../src/runtime/seeded-random.js';
 import { ManualClock } from '../../../support/manual-clock.js';
 import { MemoryTaskLog } from '../../../support/memory-task-log.js';
 import t from '../../../support/tap.js';

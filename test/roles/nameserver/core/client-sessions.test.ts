@@ -1,7 +1,7 @@
 import { beatMs, ClientSessions, removalMs, suspectMs } from '../../../../src/roles/nameserver/core/client-sessions.js';
 import type { ClientSession } from '../../../../src/roles/nameserver/core/instance-table.js';
 import { InstanceTable } from '../../../../src/roles/nameserver/core/instance-table.js';
-import { SeededRandom } from '../../../../src/runtime/sim/seeded-random.js';
+import { SeededRandom } from '../../../../src/runtime/seeded-random.js';
 import t from '../../../support/tap.js';
 import { claimOf } from './core-cluster.js';
 

@@ -6,7 +6,7 @@ import {
   type RegistryEffect,
 } from '../../../../src/roles/nameserver/core/registry-effect.js';
 import type { InstanceClaim } from '../../../../src/roles/nameserver/instance.js';
-import { SeededRandom } from '../../../../src/runtime/sim/seeded-random.js';
+import { SeededRandom } from '../../../../src/runtime/seeded-random.js';
 
 const wallBaseMs = 1_700_000_000_000;
 

@@ -1,5 +1,5 @@
 import { askMs, Incarnation, incarnationMax } from '../../../../src/roles/nameserver/core/incarnation.js';
-import { SeededRandom } from '../../../../src/runtime/sim/seeded-random.js';
+import { SeededRandom } from '../../../../src/runtime/seeded-random.js';
 import t, { type Test } from '../../../support/tap.js';
 
 const random = new SeededRandom(1);

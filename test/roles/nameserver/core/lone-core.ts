@@ -1,5 +1,5 @@
 import { RegistryCore } from '../../../../src/roles/nameserver/core/registry-core.js';
-import { SeededRandom } from '../../../../src/runtime/sim/seeded-random.js';
+import { SeededRandom } from '../../../../src/runtime/seeded-random.js';
 
 /** The core of a name server without peers, ready from `nowMs` on. */
 export function loneCore(nowMs: number): RegistryCore {

@@ -8,7 +8,7 @@ import { coldMs } from '../../../../src/roles/nameserver/core/readiness.js';
 import type { RegistryCore } from '../../../../src/roles/nameserver/core/registry-core.js';
 import { tombstoneMs } from '../../../../src/roles/nameserver/core/tombstones.js';
 import { claimFrom } from '../../../../src/roles/nameserver/instance.js';
-import { SeededRandom } from '../../../../src/runtime/sim/seeded-random.js';
+import { SeededRandom } from '../../../../src/runtime/seeded-random.js';
 import fc from '../../../support/seeded-check.js';
 import t from '../../../support/tap.js';
 import { claimOf as claim } from './core-cluster.js';

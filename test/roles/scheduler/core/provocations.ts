@@ -1,4 +1,4 @@
-import type { SeededRandom } from '../../../../src/runtime/sim/seeded-random.js';
+import type { SeededRandom } from '../../../../src/runtime/seeded-random.js';
 import type { EventQueue, SimProcess } from './event-queue.js';
 import type { SchedulerMoment, SimScheduler } from './simulated-scheduler.js';
 import type { SimConnection, SimWorker, WorkerMoment } from './simulated-worker.js';

@@ -1,4 +1,4 @@
-import { SeededRandom } from '../../../../src/runtime/sim/seeded-random.js';
+import { SeededRandom } from '../../../../src/runtime/seeded-random.js';
 import type { EventQueue } from './event-queue.js';
 import { epochMs } from './simulated-scheduler.js';
 

@@ -1,4 +1,4 @@
-import type { SeededRandom } from '../../../../src/runtime/sim/seeded-random.js';
+import type { SeededRandom } from '../../../../src/runtime/seeded-random.js';
 import type { BatchClass } from '../../../../src/storage/batch/header.js';
 import type { NewRecord } from '../../../../src/storage/batch/record.js';
 import type { EventQueue, SimProcess } from './event-queue.js';

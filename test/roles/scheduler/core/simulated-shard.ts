@@ -1,7 +1,7 @@
 import type { SessionInfo } from '../../../../src/roles/scheduler/core/dispatch/session.js';
 import type { DispatchEffect } from '../../../../src/roles/scheduler/core/effects.js';
 import type { ShardCore, ShardCoreOptions } from '../../../../src/roles/scheduler/core/shard-core.js';
-import type { SeededRandom } from '../../../../src/runtime/sim/seeded-random.js';
+import type { SeededRandom } from '../../../../src/runtime/seeded-random.js';
 import { BatchClass } from '../../../../src/storage/batch/header.js';
 import type { NewRecord } from '../../../../src/storage/batch/record.js';
 import type { CommittedBatch } from '../../../../src/storage/state-machine/task-log.js';

@@ -1,6 +1,6 @@
 import { RangeAssignor } from '../../../../../src/roles/broker/groups/assign/range-assignor.js';
 import { GroupShard } from '../../../../../src/roles/broker/groups/core/group-shard.js';
-import { SeededRandom } from '../../../../../src/runtime/sim/seeded-random.js';
+import { SeededRandom } from '../../../../../src/runtime/seeded-random.js';
 import { BatchClass } from '../../../../../src/storage/batch/header.js';
 import fc from '../../../../support/seeded-check.js';
 import t from '../../../../support/tap.js';

@@ -13,7 +13,7 @@ import {
 import { GroupShard, type GroupVerdict } from '../../../../../src/roles/broker/groups/core/group-shard.js';
 import { type KnownTopic, planTarget } from '../../../../../src/roles/broker/groups/core/target-plan.js';
 import { topicPartitionsOf } from '../../../../../src/roles/broker/groups/core/topic-partitions.js';
-import type { SeededRandom } from '../../../../../src/runtime/sim/seeded-random.js';
+import type { SeededRandom } from '../../../../../src/runtime/seeded-random.js';
 import { BatchBuilder } from '../../../../../src/storage/batch/builder.js';
 import { BatchClass, headerBytes } from '../../../../../src/storage/batch/header.js';
 import { type NewRecord, readRecords, type StoredRecord } from '../../../../../src/storage/batch/record.js';

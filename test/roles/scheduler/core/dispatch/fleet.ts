@@ -3,7 +3,7 @@ import { pickerNamed } from '../../../../../src/discovery/pickers/picker-names.j
 import type { taskd } from '../../../../../src/net/wire/generated/messages.js';
 import type { SessionInfo } from '../../../../../src/roles/scheduler/core/dispatch/session.js';
 import type { DispatchEffect } from '../../../../../src/roles/scheduler/core/effects.js';
-import { SeededRandom } from '../../../../../src/runtime/sim/seeded-random.js';
+import { SeededRandom } from '../../../../../src/runtime/seeded-random.js';
 import { BatchClass } from '../../../../../src/storage/batch/header.js';
 import { appId, encode, Harness, Outcome } from '../harness.js';
 

@@ -1,5 +1,5 @@
 import { TokenMap } from '../../../../../src/roles/scheduler/core/dispatch/token-map.js';
-import { SeededRandom } from '../../../../../src/runtime/sim/seeded-random.js';
+import { SeededRandom } from '../../../../../src/runtime/seeded-random.js';
 import t from '../../../../support/tap.js';
 
 t.test('a TokenMap agrees with a Map, also if tokens collide or exceed 32 bits', async (t) => {

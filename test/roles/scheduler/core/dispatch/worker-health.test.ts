@@ -1,4 +1,4 @@
-import { SeededRandom } from '../../../../../src/runtime/sim/seeded-random.js';
+import { SeededRandom } from '../../../../../src/runtime/seeded-random.js';
 import t from '../../../../support/tap.js';
 import { appId } from '../harness.js';
 import { type Conduct, Fleet, fails, works } from './fleet.js';

@@ -5,7 +5,7 @@ import { unpackNumbers } from '../../../../../src/roles/scheduler/core/checkpoin
 import { IdempotencyKeys, IdempotencyStore } from '../../../../../src/roles/scheduler/core/runs/idempotency-keys.js';
 import { KeyTable } from '../../../../../src/roles/scheduler/core/runs/key-table.js';
 import { RunTable } from '../../../../../src/roles/scheduler/core/runs/run-table.js';
-import { SeededRandom } from '../../../../../src/runtime/sim/seeded-random.js';
+import { SeededRandom } from '../../../../../src/runtime/seeded-random.js';
 import { BatchClass } from '../../../../../src/storage/batch/header.js';
 import t from '../../../../support/tap.js';
 import { appId, encode, Harness, RunState } from '../harness.js';
