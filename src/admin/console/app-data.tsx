@@ -2,7 +2,7 @@
 import type { VNode } from 'preact';
 import { useEffect, useRef, useState } from 'preact/hooks';
 import { get, pathOf, send } from './api.js';
-import { Dialog } from './dialog.js';
+import { Dialog, FormEnd } from './dialog.js';
 import type { AppRetention, BulkRunsResult, WipeRequest, WipeResult } from './generated/api.js';
 import { Answer } from './list.js';
 import { useLoaded } from './loading.js';
@@ -163,15 +163,11 @@ function RemoveDialog({ app, onClose }: { app: string; onClose: () => void }): V
           {text('typeName', app)}
           <input autocomplete="off" value={typed} onInput={(event) => setTyped(event.currentTarget.value)} />
         </label>
-        {problem && <p class="problem">{problem}</p>}
-        <div class="row end">
-          <button type="button" onClick={onClose}>
-            {text('back')}
-          </button>
+        <FormEnd problem={problem} onClose={onClose}>
           <button type="submit" class="danger" disabled={typed !== app || isBusy}>
             {text(erases ? 'removeAndErase' : 'remove')}
           </button>
-        </div>
+        </FormEnd>
       </form>
     </Dialog>
   );

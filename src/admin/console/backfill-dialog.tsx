@@ -1,7 +1,7 @@
 import type { VNode } from 'preact';
 import { useState } from 'preact/hooks';
 import { get, pathOf, send } from './api.js';
-import { Dialog } from './dialog.js';
+import { Dialog, FormEnd } from './dialog.js';
 import type { FirePage, Job } from './generated/api.js';
 import { notify } from './notices.js';
 import { count } from './quantities.js';
@@ -70,15 +70,11 @@ export function BackfillDialog({ of: { app, name }, onClose }: { of: Job; onClos
             )}
           </p>
         )}
-        {problem && <p class="problem">{problem}</p>}
-        <div class="row end">
-          <button type="button" onClick={onClose}>
-            {text('back')}
-          </button>
+        <FormEnd problem={problem} onClose={onClose}>
           <button type="submit" class="main" disabled={isBusy}>
             {fires?.length ? text('createRuns', count(fires.length)) : text('countMatches')}
           </button>
-        </div>
+        </FormEnd>
       </form>
     </Dialog>
   );

@@ -3,7 +3,7 @@ import { useState } from 'preact/hooks';
 import type { Action } from './actions.js';
 import { get, pathOf, send } from './api.js';
 import { Load } from './cluster.js';
-import { Dialog } from './dialog.js';
+import { Dialog, FormEnd } from './dialog.js';
 import type { Budget, BudgetList } from './generated/api.js';
 import { ActionButton, Answer, type Column, List } from './list.js';
 import { useLoaded } from './loading.js';
@@ -157,15 +157,11 @@ function BudgetDialog({ app, of, taken, onClose }: BudgetDialogProps): VNode {
           />
         ))}
         <p class="quiet">{text('budgetNote')}</p>
-        {problem && <p class="problem">{problem}</p>}
-        <div class="row end">
-          <button type="button" onClick={onClose}>
-            {text('back')}
-          </button>
+        <FormEnd problem={problem} onClose={onClose}>
           <button type="submit" class="main">
             {text('save')}
           </button>
-        </div>
+        </FormEnd>
       </form>
     </Dialog>
   );

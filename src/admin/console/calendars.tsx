@@ -4,7 +4,7 @@ import { withoutLookAlikes } from '../../base/look-alikes.js';
 import { calendarDay, dayWords } from '../../base/typed-dates.js';
 import type { Action } from './actions.js';
 import { get, pathOf, send } from './api.js';
-import { Dialog } from './dialog.js';
+import { Dialog, FormEnd } from './dialog.js';
 import type { CalendarList } from './generated/api.js';
 import { ActionButton, Answer, List } from './list.js';
 import { useLoaded } from './loading.js';
@@ -117,17 +117,13 @@ function CalendarDialog({ app, of, taken, onClose }: CalendarDialogProps): VNode
           />
         </label>
         <p class="quiet">{text('daysNote')}</p>
-        {problem && <p class="problem">{problem}</p>}
-        <div class="row end">
-          <button type="button" onClick={onClose}>
-            {text('back')}
-          </button>
+        <FormEnd problem={problem} onClose={onClose}>
           {mayChange && (
             <button type="submit" class="main">
               {text('save')}
             </button>
           )}
-        </div>
+        </FormEnd>
       </form>
     </Dialog>
   );

@@ -4,7 +4,7 @@ import { type Startable, startRun } from './actions.js';
 import { get, pathOf } from './api.js';
 import { argumentsText } from './arguments.js';
 import { ArgumentsField } from './arguments-field.js';
-import { Dialog } from './dialog.js';
+import { Dialog, FormEnd } from './dialog.js';
 import type { Job } from './generated/api.js';
 import { attempt } from './notices.js';
 import { goIfStillHere } from './router.js';
@@ -83,15 +83,11 @@ export function RunDialog({ of, onClose }: RunDialogProps): VNode {
         {of.job === null && <SettingField name="labels" value={labels} onChange={setLabels} />}
         {of.job !== null && of.id === undefined && of.labels !== undefined && <Labels of={of} />}
         <p class="quiet">{text(of.job === null ? 'runAgainNote' : 'runOnceNote')}</p>
-        {problem && <p class="problem">{problem}</p>}
-        <div class="row end">
-          <button type="button" onClick={onClose}>
-            {text('back')}
-          </button>
+        <FormEnd problem={problem} onClose={onClose}>
           <button type="submit" class="main" disabled={isStarting}>
             {text('runNow')}
           </button>
-        </div>
+        </FormEnd>
       </form>
     </Dialog>
   );

@@ -1,7 +1,7 @@
 import type { VNode } from 'preact';
 import { useState } from 'preact/hooks';
 import { pathOf, send } from './api.js';
-import { Dialog } from './dialog.js';
+import { Dialog, FormEnd } from './dialog.js';
 import { parseJson } from './json.js';
 import { notify } from './notices.js';
 import { plainText } from './plain-text.js';
@@ -73,15 +73,11 @@ export function SignalDialog({ id, names, onSent, onClose }: SignalDialogProps):
             onInput={(event) => setGiven(event.currentTarget.value)}
           />
         </label>
-        {problem && <p class="problem">{problem}</p>}
-        <div class="row end">
-          <button type="button" onClick={onClose}>
-            {text('back')}
-          </button>
+        <FormEnd problem={problem} onClose={onClose}>
           <button type="submit" class="main" disabled={isSending}>
             {text('send')}
           </button>
-        </div>
+        </FormEnd>
       </form>
     </Dialog>
   );
