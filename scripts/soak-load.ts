@@ -3,6 +3,7 @@
  *   soak-load.js SERVER RATE SECONDS
  * Prints a line every ten seconds, and finally a line of JSON: { submitted, ran, rate }.
  */
+import { setTimeout as wait } from 'node:timers/promises';
 import { TaskdClient } from '../src/client/client.js';
 import { Worker } from '../src/worker/worker.js';
 
@@ -29,10 +30,6 @@ await worker.start();
 let submitted = 0;
 let acknowledged = 0;
 const from = performance.now();
-const wait = (ms: number): Promise<void> =>
-  new Promise((resolve) => {
-    setTimeout(resolve, ms);
-  });
 let said = from;
 for (;;) {
   const elapsed = performance.now() - from;

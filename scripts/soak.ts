@@ -6,9 +6,11 @@
  * the numbers of connections, handles, timers, files and sessions must return to their initial values. Prints a line
  * every ten seconds and a verdict. Exits with 1 if something grew.
  */
+
 import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+import { setTimeout as wait } from 'node:timers/promises';
 import { parseArgs } from 'node:util';
 import { freePort, Program, root, startTaskd } from './programs.js';
 
@@ -42,10 +44,6 @@ async function sample(port: number): Promise<Sample> {
   return out;
 }
 
-const wait = (ms: number): Promise<void> =>
-  new Promise((resolve) => {
-    setTimeout(resolve, ms);
-  });
 const mean = (numbers: readonly number[]): number => numbers.reduce((a, b) => a + b, 0) / numbers.length;
 const mib = (bytes: number): string => `${(bytes / 1024 / 1024).toFixed(0)} MiB`;
 

@@ -6,9 +6,11 @@
  * becomes a dead letter and is replayed. Checkouts with steps wait for their webhooks across the kills. At the end, it
  * compares all results with those of the same code without taskd.
  */
+
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+import { setTimeout as pause } from 'node:timers/promises';
 import { TaskdClient } from '../../src/client/client.js';
 import type { Run } from '../../src/model/run.js';
 import { root } from '../programs.js';
@@ -314,8 +316,6 @@ function describeLanguages(totals: Totals): string {
 }
 
 const ascending = (a: number, b: number): number => a - b;
-const pause = (ms: number): Promise<void> => new Promise((resolve) => setTimeout(resolve, ms));
-
 /** Calls `work` for each item, for at most `width` items at the same time. */
 async function inParallel<T>(items: readonly T[], width: number, work: (item: T) => Promise<void>): Promise<void> {
   let next = 0;

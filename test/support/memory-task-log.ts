@@ -4,7 +4,13 @@ import { appendTime } from '../../src/storage/batch/append-time.js';
 import { BatchBuilder } from '../../src/storage/batch/builder.js';
 import { type BatchClass, headerBytes } from '../../src/storage/batch/header.js';
 import { type NewRecord, readRecords, recordProblem, type StoredRecord } from '../../src/storage/batch/record.js';
-import type { CommittedBatch, LogReader, LogSubscription, TaskLog } from '../../src/storage/state-machine/task-log.js';
+import {
+  batchFrom,
+  type CommittedBatch,
+  type LogReader,
+  type LogSubscription,
+  type TaskLog,
+} from '../../src/storage/state-machine/task-log.js';
 
 /** Maximum number of batches passed to one reader per turn of the event loop. */
 const batchesPerTurn = 64;
@@ -160,7 +166,7 @@ class MemoryReader implements LogSubscription {
       const next = batch.baseOffset + batch.records.length;
       const seen = this.#offset;
       this.#offset = next;
-      this.#reader.batch(seen <= batch.baseOffset ? batch : rest(batch, seen));
+      this.#reader.batch(batchFrom(batch, seen));
     }
     if (this.#isClosed) return;
     if (at < this.#batches.length) this.wake();
@@ -174,11 +180,6 @@ class MemoryReader implements LogSubscription {
       this.#checkRegularly();
     });
   }
-}
-
-/** Returns the part of `batch` that starts at `offset`. */
-function rest(batch: CommittedBatch, offset: number): CommittedBatch {
-  return { ...batch, baseOffset: offset, records: batch.records.slice(offset - batch.baseOffset) };
 }
 
 /** Returns the index of the first batch with a record at or after `offset`, or `batches.length` if there is none. */

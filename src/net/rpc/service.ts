@@ -56,6 +56,14 @@ export interface ServerCall<A> {
   fail(error: unknown): void;
 }
 
+/** Replies to `call` with the value of `answer`, or fails the call with its error. */
+export function replyWith<A>(call: ServerCall<A>, answer: A | Promise<A>): void {
+  Promise.resolve(answer).then(
+    (message) => call.reply(message),
+    (error: unknown) => call.fail(error),
+  );
+}
+
 /** A stream being served. */
 export interface ServerStream<A> {
   readonly peer: Peer;

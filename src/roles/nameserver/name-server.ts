@@ -22,7 +22,7 @@ import type { Logger } from '../../base/logger.js';
 import { isClusterName } from '../../base/rights.js';
 import type { Principal } from '../../net/rpc/access.js';
 import type { NodeIdentity } from '../../net/rpc/server.js';
-import type { Peer, ServerCall, ServiceRegistry } from '../../net/rpc/service.js';
+import { type Peer, replyWith, type ServerCall, type ServiceRegistry } from '../../net/rpc/service.js';
 import type { taskd } from '../../net/wire/generated/messages.js';
 import {
   beat,
@@ -160,12 +160,7 @@ export class NameServer {
     services.onCall(listOverrides, (request, call) => server.#serve(call, () => server.#reads.overrides(request)));
     services.onCall(beat, (_, call) => server.#serve(call, () => server.#beat(call.peer)));
     services.onCall(listNodes, (_, call) => call.reply(server.#nodes()));
-    services.onCall(setOverride, (request, call) => {
-      server.#setOverride(request, call.peer).then(
-        (answer) => call.reply(answer),
-        (error) => call.fail(error),
-      );
-    });
+    services.onCall(setOverride, (request, call) => replyWith(call, server.#setOverride(request, call.peer)));
     services.onStream(watchInstances, (request, stream) => {
       try {
         server.#refuseUnlessReady();

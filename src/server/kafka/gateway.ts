@@ -12,7 +12,7 @@ import { ErrorCode, isTaskdError, Retry, TaskdError } from '../../base/errors.js
 import { checkedMarksMax } from '../../base/limits.js';
 import { groupsTopic, schedulersGroup } from '../../model/group-partition.js';
 import { createsRun, type RunAdmission } from '../../model/new-work.js';
-import type { Peer, ServerCall, ServiceRegistry } from '../../net/rpc/service.js';
+import { type Peer, replyWith, type ServiceRegistry } from '../../net/rpc/service.js';
 import { taskd } from '../../net/wire/generated/messages.js';
 import * as methods from '../../net/wire/methods.js';
 import type { HistoryService } from '../../roles/broker/history/history-service.js';
@@ -84,7 +84,7 @@ export class Gateway {
     const serve = <Q, A, QIn, AIn>(
       method: methods.Method<Q, A, QIn, AIn>,
       answer: (request: Q, peer: Peer) => NoInfer<AIn | Promise<AIn>>,
-    ): void => services.onCall(method, (request, call) => settle(call, answer(request, call.peer)));
+    ): void => services.onCall(method, (request, call) => replyWith(call, answer(request, call.peer)));
     for (const method of refusedCalls) services.onCall(method, (_request, call) => call.fail(noTopics()));
     services.onStream(methods.joinGroup, (_request, stream) => stream.end(noTopics()));
     serve(methods.describeTopics, (request) => this.#describeTopics(request));
@@ -297,13 +297,6 @@ function batchRefusal(partition: KafkaPartition, bytes: number, assumed: number)
 /** Makes a client look for another scheduler before it retries. This one may be the only one that can't reach Kafka. */
 function tryElsewhere({ code, message, retryAfterMs }: TaskdError): TaskdError {
   return new TaskdError(code, message, { retry: Retry.OTHER, retryAfterMs });
-}
-
-function settle<A>(call: ServerCall<A>, answer: A | Promise<A>): void {
-  Promise.resolve(answer).then(
-    (message) => call.reply(message),
-    (error: unknown) => call.fail(error),
-  );
 }
 
 /**

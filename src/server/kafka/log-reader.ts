@@ -9,7 +9,7 @@
 
 import { ErrorCode, isTaskdError, TaskdError } from '../../base/errors.js';
 import { elapse } from '../../runtime/waiting.js';
-import type { CommittedBatch, LogReader, LogSubscription } from '../../storage/state-machine/task-log.js';
+import { batchFrom, type LogReader, type LogSubscription } from '../../storage/state-machine/task-log.js';
 import type { KafkaPartition } from './brokers.js';
 import type { Fetched } from './fetches.js';
 import type { KafkaClient } from './kafka-client.js';
@@ -109,7 +109,7 @@ export class KafkaLogReader implements LogSubscription {
       if (batch.baseOffset + batch.records.length <= this.#offset) continue;
       this.#mark = { offset: batch.baseOffset, appendMs: batch.appendTimestampMs };
       this.#verifiedEpoch = epoch;
-      this.#reader.batch(batch.baseOffset < this.#offset ? rest(batch, this.#offset) : batch);
+      this.#reader.batch(batchFrom(batch, this.#offset));
     }
     this.#offset = Math.max(this.#offset, end);
     if (!this.#hasReachedEnd) this.troubleSinceMs = undefined;
@@ -197,9 +197,4 @@ class OutOfRange extends TaskdError {
     );
     this.logStart = start;
   }
-}
-
-/** The part of `batch` that starts at `offset`. */
-function rest(batch: CommittedBatch, offset: number): CommittedBatch {
-  return { ...batch, baseOffset: offset, records: batch.records.slice(offset - batch.baseOffset) };
 }

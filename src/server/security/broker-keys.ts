@@ -14,13 +14,13 @@
  */
 import { ErrorCode, Retry, TaskdError } from '../../base/errors.js';
 import { Connections } from '../../net/rpc/connections.js';
-import type { ServiceRegistry } from '../../net/rpc/service.js';
+import { replyWith, type ServiceRegistry } from '../../net/rpc/service.js';
 import type { taskd } from '../../net/wire/generated/messages.js';
 import { compareTokens, storeTokens } from '../../net/wire/methods.js';
 import { readBrokersFile } from '../../roles/broker/replicas/brokers-file.js';
 import { type Address, type Credentials, formatAddress, type TlsIdentity } from '../../runtime/net.js';
 import type { Runtime } from '../../runtime/runtime.js';
-import { answer, ClusterKeeper } from './keeper.js';
+import { ClusterKeeper } from './keeper.js';
 import { readKeyCopy, storeKeyCopy } from './key-copy.js';
 import type { ClusterMember } from './member.js';
 import { SecurityFolder } from './security-folder.js';
@@ -102,8 +102,8 @@ export class BrokerKeys {
 
   register(server: ServiceRegistry): void {
     this.#server = server;
-    server.onCall(compareTokens, ({ digest }, call) => answer(call, this.#compare(digest)));
-    server.onCall(storeTokens, (request, call) => answer(call, this.#store(request)));
+    server.onCall(compareTokens, ({ digest }, call) => replyWith(call, this.#compare(digest)));
+    server.onCall(storeTokens, (request, call) => replyWith(call, this.#store(request)));
     if (this.#keeper !== undefined) this.#serve(this.#keeper);
   }
 

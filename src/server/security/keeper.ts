@@ -8,7 +8,7 @@
 import { ErrorCode, TaskdError } from '../../base/errors.js';
 import { type Logger, silentLogger } from '../../base/logger.js';
 import { formatConnectionString } from '../../discovery/connection-string.js';
-import type { Peer, ServerCall, ServiceRegistry } from '../../net/rpc/service.js';
+import { type Peer, replyWith, type ServiceRegistry } from '../../net/rpc/service.js';
 import type { taskd } from '../../net/wire/generated/messages.js';
 import {
   beginSession,
@@ -257,10 +257,10 @@ export class ClusterKeeper {
       return result;
     };
     server.onCall(joinCluster, (request, call) =>
-      answer(call, this.#join(request.nodeId, Buffer.from(request.publicKey), request.hosts)),
+      replyWith(call, this.#join(request.nodeId, Buffer.from(request.publicKey), request.hosts)),
     );
     server.onCall(issueToken, ({ name, rights, expiresMs }, call) => {
-      answer(
+      replyWith(
         call,
         change(() => this.#issue(name, rights, expiresMs === 0 ? undefined : expiresMs, call.peer)).then(
           ({ token, issued }) => ({
@@ -272,7 +272,7 @@ export class ClusterKeeper {
       );
     });
     server.onCall(listTokens, ({ forAudit }, call) =>
-      answer(
+      replyWith(
         call,
         read(() => ({
           tokens: (forAudit ? this.tokens.all.filter(({ changes }) => changes) : this.tokens.listed(this.#now())).map(
@@ -282,7 +282,7 @@ export class ClusterKeeper {
       ),
     );
     server.onCall(revokeToken, ({ token, afterMs }, call) =>
-      answer(
+      replyWith(
         call,
         change(() => this.#revoke(token, afterMs, call.peer)),
       ),
@@ -290,7 +290,7 @@ export class ClusterKeeper {
     const sessions = new Sessions(this.tokens, this.#issuer, this.access, this.#now);
     server.onCall(beginSession, (request, call) => {
       const begun = change(() => sessions.begin(request));
-      answer(
+      replyWith(
         call,
         begun.then(({ secret, issued }) => ({ token: secret, view: viewOf(issued) })),
       );
@@ -298,20 +298,20 @@ export class ClusterKeeper {
     server.onCall(issueLink, ({ name, rights }, call) => {
       const consoleUrl = this.#http === undefined ? '' : `${this.#http.url}/`;
       const link = change(() => sessions.issueLink(name, rights, changedBy(call.peer, this.#now())));
-      answer(
+      replyWith(
         call,
         link.then(({ secret, issued }) => ({ secret, view: viewOf(issued), consoleUrl })),
       );
     });
     server.onCall(listSessions, (_, call) =>
-      answer(
+      replyWith(
         call,
         read(() => ({ tokens: sessions.list().map(viewOf) })),
       ),
     );
     server.onCall(endSessions, ({ token }, call) => {
       const ended = change(() => sessions.end(token).finally(() => this.#applyRevocations()));
-      answer(
+      replyWith(
         call,
         ended.then((list) => ({ tokens: list.map(viewOf) })),
       );
@@ -365,13 +365,6 @@ export class ClusterKeeper {
 function changedBy(caller: Peer | undefined, timeMs: number): ChangedBy | undefined {
   const principal = caller?.principal;
   return principal && { timeMs, who: principal.name, tokenId: principal.id };
-}
-
-export function answer<T>(call: ServerCall<T>, work: Promise<T>): void {
-  work.then(
-    (message) => call.reply(message),
-    (error: unknown) => call.fail(error),
-  );
 }
 
 /** Returns the cluster's name, which is the issuer (`iss`) of its tokens. `authority` is the hash of the CA's key. */

@@ -11,6 +11,12 @@ export interface CommittedBatch {
   readonly records: readonly StoredRecord[];
 }
 
+/** The part of `batch` that starts at `offset`; the whole batch if that starts later. */
+export function batchFrom(batch: CommittedBatch, offset: number): CommittedBatch {
+  if (offset <= batch.baseOffset) return batch;
+  return { ...batch, baseOffset: offset, records: batch.records.slice(offset - batch.baseOffset) };
+}
+
 /** Callbacks of a reader. They are called in log order, and never from within a call of `read` or `poke`. */
 export interface LogReader {
   /**

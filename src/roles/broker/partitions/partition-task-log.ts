@@ -25,7 +25,13 @@ import {
   recordProblem,
   type StoredRecord,
 } from '../../../storage/batch/record.js';
-import type { CommittedBatch, LogReader, LogSubscription, TaskLog } from '../../../storage/state-machine/task-log.js';
+import {
+  batchFrom,
+  type CommittedBatch,
+  type LogReader,
+  type LogSubscription,
+  type TaskLog,
+} from '../../../storage/state-machine/task-log.js';
 import type { Partition } from './partition.js';
 
 /** How often idle readers are woken, so that their `caughtUp` callback runs at least once a second. */
@@ -330,7 +336,7 @@ class TaskLogReader implements LogSubscription {
       const seen = this.#offset;
       this.#offset = header.baseOffset + header.recordCount;
       const batch = committedBatch(chunk, at);
-      if (batch !== undefined) this.#reader.batch(seen <= batch.baseOffset ? batch : rest(batch, seen));
+      if (batch !== undefined) this.#reader.batch(batchFrom(batch, seen));
       at += header.length;
     }
     return !this.#isClosed;
@@ -371,11 +377,6 @@ function committedBatch(chunk: Uint8Array, at: number): CommittedBatch | undefin
   }
   const { baseOffset, appendTimestamp } = header;
   return { baseOffset, appendTimestampMs: appendTimestamp, batchClass: classOf(header), records };
-}
-
-/** The part of `batch` that starts at `offset`. */
-function rest(batch: CommittedBatch, offset: number): CommittedBatch {
-  return { ...batch, baseOffset: offset, records: batch.records.slice(offset - batch.baseOffset) };
 }
 
 function bytesOf(pending: PendingAppend): number {

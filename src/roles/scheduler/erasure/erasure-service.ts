@@ -1,7 +1,7 @@
 /** Answers the calls of proto/erasure.proto. */
 import { ErrorCode, notReady, Retry, TaskdError } from '../../../base/errors.js';
 import { formatRunId } from '../../../model/run-id.js';
-import type { ServerCall } from '../../../net/rpc/service.js';
+import { replyWith, type ServerCall } from '../../../net/rpc/service.js';
 import type { taskd } from '../../../net/wire/generated/messages.js';
 import { elapse } from '../../../runtime/waiting.js';
 import type { AppDirectory } from '../apps/app-directory.js';
@@ -51,7 +51,10 @@ export class ErasureService {
           'the record had no effect, because a scheduler of an older release was running: update it, and repeat the call';
         throw new TaskdError(ErrorCode.NOT_READY, text, { retry: Retry.NEVER });
       }
-      answer(call, this.#relayed(driver, atLeast, call));
+      replyWith(
+        call,
+        this.#relayed(driver, atLeast, call).then(() => ({})),
+      );
     });
   }
 
@@ -59,7 +62,12 @@ export class ErasureService {
     const { apps, queries } = this.#parts;
     call.peer.principal?.demand('manage', apps.nameOf(appId));
     // With an offset, a scheduler answers only if no other one can have newer state.
-    queries.whenApplied(driver, 0, call, () => answer(call, this.#wipe(driver, call)));
+    queries.whenApplied(driver, 0, call, () =>
+      replyWith(
+        call,
+        this.#wipe(driver, call).then(() => ({})),
+      ),
+    );
   }
 
   keptRuns(driver: ShardDriver, { runs }: taskd.KeptRunsRequest, call: ServerCall<taskd.IKeptRunsResponse>): void {
@@ -119,11 +127,4 @@ export class ErasureService {
       await elapse(this.#parts.queries.clock, pollMs);
     }
   }
-}
-
-function answer(call: Call, work: Promise<void>): void {
-  work.then(
-    () => call.reply({}),
-    (error: unknown) => call.fail(error),
-  );
 }
