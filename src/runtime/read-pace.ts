@@ -71,11 +71,6 @@ export class ReadPace {
   /** When the next *clear* period is due. */
   #nextClearMs = Number.NEGATIVE_INFINITY;
 
-  /** Number of running reads. */
-  get reads(): number {
-    return this.#reads;
-  }
-
   /** Current rate limit for all reads together; undefined in the state *free*. */
   bytesPerSecond(nowMs: number): number | undefined {
     return this.#isFree(nowMs) ? undefined : this.#bytesPerSecond;

@@ -193,7 +193,6 @@ export class FrameDecoder {
   #tryOpenPayload(buffer: Buffer, at: number, head: number, total: number): boolean {
     const frame = this.#frame;
     frame.kind = buffer[at + 4]!;
-    frame.flags = buffer[at + 5]!;
     frame.method = readU16(buffer, at + 6);
     frame.correlation = readU32(buffer, at + 8);
     frame.buffer = buffer;
@@ -254,7 +253,6 @@ export class FrameDecoder {
       throw new TaskdError(ErrorCode.MALFORMED, `a frame of unknown kind ${kind}`);
     }
     frame.kind = kind;
-    frame.flags = flags;
     frame.method = readU16(buffer, at + 6);
     frame.correlation = readU32(buffer, at + 8);
     frame.buffer = buffer;

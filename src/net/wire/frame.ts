@@ -70,7 +70,6 @@ class CopyingReader extends protobuf.Reader {
  */
 export class Frame {
   kind = 0;
-  flags = 0;
   method = 0;
   correlation = 0;
   /** Contains the whole frame. `metaStart`, `metaEnd` and `payloadEnd` are positions in this buffer. */

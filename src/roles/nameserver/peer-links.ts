@@ -91,7 +91,6 @@ export class PeerLinks {
   framesDropped = 0;
   /** Number of links that were closed because the peer read too slowly. */
   overflows = 0;
-  framesSent = 0;
   /** Called with the peer's node id when a link has come up. */
   onUp: (nodeId: string) => void = () => {};
   readonly #runtime: Runtime;
@@ -252,7 +251,6 @@ export class PeerLinks {
       return false;
     }
     connection.send(registryPeer, frame);
-    this.framesSent++;
     return true;
   }
 
