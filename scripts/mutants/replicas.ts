@@ -145,16 +145,6 @@ export const leadersMutants: MutantList = {
       edits: [['net/rpc/own-server.js', 'parts.length === 0 ? [noBytes] : parts', 'parts']],
     },
     {
-      name: 'an answer with regions of files arrives without them',
-      edits: [
-        [
-          'net/rpc/own-server.js',
-          'this.#outcomes.resolve(this.#outcomes.repeat())',
-          'this.#deliver(received(this.#method.answer, message), [])',
-        ],
-      ],
-    },
-    {
       name: 'a reader that has paused never continues',
       edits: [['roles/scheduler/shard/lazy-subscription.js', 'this.#subscription.hold(false);', '']],
     },

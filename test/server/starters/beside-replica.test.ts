@@ -1,6 +1,8 @@
 /** Three simulated replicas, each with a scheduler. */
 import { MetricSet } from '../../../src/base/counters.js';
 import { TaskdClient } from '../../../src/client/client.js';
+import { schedulersGroup } from '../../../src/model/group-partition.js';
+import { jobsTopicName } from '../../../src/model/system-topics.js';
 import { Connections } from '../../../src/net/rpc/connections.js';
 import { clusterHealth, listApps, moveLeader } from '../../../src/net/wire/methods.js';
 import { FetchService } from '../../../src/roles/broker/fetch/fetch-service.js';
@@ -135,6 +137,20 @@ t.test('the shards follow the leadership once it has settled, and at once if the
     await stage.execute(1);
     await stage.pass(500);
     t.equal(stage.owned[await stage.leader()], shards);
+  }),
+);
+
+t.test('a shard that an operator has moved stays there', (t) =>
+  onStage(async (stage) => {
+    const leader = await stage.leader();
+    const other = (leader + 1) % 3;
+    const { members } = await stage.client.groups.describe(schedulersGroup);
+    const { memberId } = members.find((member) => member.memberId.startsWith(`server-${other}-`))!;
+    await stage.client.groups.move(schedulersGroup, jobsTopicName, 0, memberId);
+    // Another plan is due when a member leaves.
+    stage.world.process(`server-${(leader + 2) % 3}`).kill();
+    await stage.pass(3_000);
+    t.same([stage.owned[leader], stage.owned[other]], [shards - 1, 1]);
   }),
 );
 

@@ -23,7 +23,7 @@ import { ErrorCode, TaskdError } from '../../../base/errors.js';
 import { groupBeatMs } from '../../../base/limits.js';
 import { loggedText } from '../../../base/logged-error.js';
 import type { Logger } from '../../../base/logger.js';
-import { partitionOf, topicIdOf } from '../../../base/partition-key.js';
+import { partitionKey, partitionOf, topicIdOf } from '../../../base/partition-key.js';
 import { schedulerSessionMs, schedulersGroup } from '../../../model/group-partition.js';
 import { taskd } from '../../../net/wire/generated/messages.js';
 import { AgeClock } from '../../../runtime/age-clock.js';
@@ -246,6 +246,7 @@ export class GroupCoordinator {
       throw new TaskdError(ErrorCode.NOT_FOUND, message);
     }
     const moves = [{ memberId, partitions: [{ topicId: topic.topicId, partitions: [partition] }] }];
+    this.#preferences.get(name)?.movedByHand.set(partitionKey(topic.topicId, partition), memberId);
     await this.write([targetChanged({ group: name, moves })]);
   }
 

@@ -6,6 +6,8 @@ export interface Preference {
   readonly memberId: string;
   /** If false, it gets only the partitions that have no member. */
   readonly takesAll: boolean;
+  /** The id of the member to which an operator has moved a partition, by its key. It stays with that member. */
+  readonly movedByHand: Map<number, string>;
 }
 
 /**
@@ -15,6 +17,7 @@ export interface Preference {
 export class OwnScheduler {
   preference: Preference | undefined;
   readonly #memberId: () => string | undefined;
+  readonly #movedByHand = new Map<number, string>();
   #sinceMs = 0;
 
   /** See `BrokerOptions.ownScheduler`. */
@@ -28,7 +31,8 @@ export class OwnScheduler {
     const memberId = this.#memberId();
     if (memberId !== before?.memberId) this.#sinceMs = nowMs;
     else if (before === undefined || before.takesAll || nowMs - this.#sinceMs < settleMs) return false;
-    this.preference = memberId === undefined ? undefined : { memberId, takesAll: memberId === before?.memberId };
+    const takesAll = memberId === before?.memberId;
+    this.preference = memberId === undefined ? undefined : { memberId, takesAll, movedByHand: this.#movedByHand };
     return true;
   }
 }

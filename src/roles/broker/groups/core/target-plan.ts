@@ -28,9 +28,9 @@ export function planTarget(
 ): taskd.TargetMove.$Properties[] {
   const members = [...group.members.values()].sort(byName);
   const question = newQuestion(group, members, topics, loadOf);
-  const preferred = members.findIndex(({ memberId }) => memberId === preference?.memberId);
-  if (preferred < 0) assignor.assign(question);
-  else question.result.set(question.former.map((former) => (former < 0 || preference!.takesAll ? preferred : former)));
+  if (preference !== undefined && group.members.has(preference.memberId))
+    assignPreferred(question, members, preference);
+  else assignor.assign(question);
   const moves = new Map<string, number[]>();
   const seen = new Set<number>();
   for (const { topicId, partitions, first } of question.topics) {
@@ -45,6 +45,22 @@ export function planTarget(
     if (!seen.has(key) && group.targetOf(key) !== undefined) put(moves, '', key);
   }
   return [...moves].map(([memberId, keys]) => ({ memberId, partitions: topicPartitionsOf(keys) }));
+}
+
+function assignPreferred(
+  { topics, former, result }: AssignQuestion,
+  members: readonly Member[],
+  { memberId, takesAll, movedByHand }: Preference,
+): void {
+  const preferred = members.findIndex((member) => member.memberId === memberId);
+  for (const { topicId, partitions, first } of topics) {
+    for (let partition = 0; partition < partitions; partition++) {
+      const index = former[first + partition]!;
+      const stays =
+        index >= 0 && (!takesAll || members[index]!.memberId === movedByHand.get(partitionKey(topicId, partition)));
+      result[first + partition] = stays ? index : preferred;
+    }
+  }
 }
 
 function newQuestion(
