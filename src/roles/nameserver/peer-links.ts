@@ -274,7 +274,7 @@ export class PeerLinks {
     if (nodeId === this.#identity.nodeId && incarnation === this.#identity.incarnation) {
       link.isSelf = true;
       connection.close();
-      const remedy = 'use the same address in --name-servers as in --listen, or omit it from --name-servers';
+      const remedy = 'list it in --name-servers by its --advertise or --listen address, or omit it there';
       this.#logger.error({ address: peer }, `this name server is its own peer: ${remedy}`);
       return;
     }
