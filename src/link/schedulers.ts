@@ -40,6 +40,8 @@ export interface App {
 export interface Stored {
   readonly offset: number;
   readonly appendTimestampMs: number;
+  /** The run that the record has created or repeated, if the acknowledgement has named it. */
+  readonly run?: number | undefined;
 }
 
 interface Location {
@@ -83,7 +85,7 @@ const replacedPauseMs = 100;
  * A broker can't restart in less than this time. So if a scheduler answers sooner, `confirm` skips its check of whether
  * the log was restored from an older copy.
  */
-const restartMsMin = 100;
+export const restartMsMin = 100;
 const markCheckMs = 2_000;
 /** How long `awaitRules` waits. A shard's owner checks every 10 s whether it can upgrade the replay rules. */
 const rulesMsMax = 12_000;

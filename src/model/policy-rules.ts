@@ -10,6 +10,7 @@ import { nameLengthMax } from '../base/limits.js';
 import { taskd } from '../net/wire/generated/messages.js';
 import { costMax, usesProblem } from './budget-rules.js';
 import type { SettingName } from './generated/settings.js';
+import { isSet } from './needed-rules.js';
 import { catalogue, jobStrategies, type NamedSetting, settingsOf, strategies } from './setting-catalogue.js';
 
 const dayMs = 86_400_000;
@@ -48,6 +49,7 @@ export function lengthProblem(what: string, text: string, bytesMax: number = nam
 /** Checks one field of `message` against the maximum that the catalogue has for it. */
 function tooLarge(message: object, name: SettingName): string {
   const value: unknown = Reflect.get(message, name);
+  if (!isSet(value)) return '';
   const { kind, max, choices } = catalogue[name];
   if (kind === 'labels') return labelsProblem(value as taskd.Label[]);
   if (kind === 'costs') return usesProblem(value as taskd.Use[]);

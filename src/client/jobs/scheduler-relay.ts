@@ -167,9 +167,9 @@ class RelayCaller implements Caller {
       return this.#call(checkShardMarks as unknown as typeof method, request, options);
     }
     if (method.id !== produce.id) return this.#call(method, request, options);
-    const { topicId, partition, batchClass, startId } = request as taskd.ProduceRequest.$Properties;
+    const { topicId, partition, batchClass, startId, findRuns } = request as taskd.ProduceRequest.$Properties;
     const append = appendRecords as unknown as Method<Q, A, object, AIn>;
-    return this.#call(append, { shard: partition, batchClass, startId, jobsTopicId: topicId }, options);
+    return this.#call(append, { shard: partition, batchClass, startId, findRuns, jobsTopicId: topicId }, options);
   }
 
   #call<Q, A, QIn, AIn>(method: Method<Q, A, QIn, AIn>, request: QIn, options?: CallOptions<A>): Promise<Answer<A>> {

@@ -20,6 +20,7 @@ export interface RecordSender {
     batchClass: BatchClass,
     sinceMs?: number,
     mark?: LogMark,
+    findRun?: boolean,
   ): Promise<Stored>;
   sendEach(
     topicId: number,
@@ -28,6 +29,7 @@ export interface RecordSender {
     batchClass: BatchClass,
     mark?: LogMark,
     sinceMs?: number,
+    findRuns?: boolean,
   ): Promise<readonly (Stored | TaskdError)[]>;
 }
 
@@ -53,29 +55,36 @@ export class ShardLog {
   }
 
   /** Like `append`, but doesn't convert NOT_FOUND to DATA_REPLACED. Faster, because it avoids an extra promise. */
-  send({ jobsTopicId, shard, mark }: App, type: number, value: Uint8Array, sinceMs?: number): Promise<Stored> {
+  send(
+    { jobsTopicId, shard, mark }: App,
+    type: number,
+    value: Uint8Array,
+    sinceMs?: number,
+    findRun?: boolean,
+  ): Promise<Stored> {
     const isRoutine = type === RecordType.RUN_SUBMIT ? !this.#isByHand : type === RecordType.OUTBOX_RELEASE;
     const record = isRoutine ? { type, value } : { type, value, headers: authorHeaders({ via: this.via }) };
-    return this.#sender.send(jobsTopicId, shard, record, BatchClass.CLIENT, sinceMs, mark);
+    return this.#sender.send(jobsTopicId, shard, record, BatchClass.CLIENT, sinceMs, mark, findRun);
   }
 
   /** Like `send` for each of these encoded submissions. They are not listed in the audit trail. */
   sendSubmissions(
     { jobsTopicId, shard, mark }: App,
     values: Uint8Array[],
-    sinceMs?: number,
+    sinceMs: number | undefined,
+    findRuns: boolean,
   ): Promise<readonly (Stored | TaskdError)[]> {
     const records = values.map((value) => ({ type: RecordType.RUN_SUBMIT, value }));
-    return this.#sender.sendEach(jobsTopicId, shard, records, BatchClass.CLIENT, mark, sinceMs);
+    return this.#sender.sendEach(jobsTopicId, shard, records, BatchClass.CLIENT, mark, sinceMs, findRuns);
   }
 
   /**
    * Resolves once the record is on disk. Rejects with DATA_REPLACED if `app` is stale: the broker's data folder was
-   * replaced, and the new one lacks the app or its topic.
+   * replaced, and the new one lacks the app or its topic. `findRun` asks for `Stored.run`.
    */
-  async append(app: App, type: number, value: Uint8Array, deadline?: Deadline): Promise<Stored> {
+  async append(app: App, type: number, value: Uint8Array, deadline?: Deadline, findRun?: boolean): Promise<Stored> {
     try {
-      const stored = await this.send(app, type, value, deadline?.sinceMs);
+      const stored = await this.send(app, type, value, deadline?.sinceMs, findRun);
       if (deadline !== undefined) deadline.mayHaveChanged = true;
       return stored;
     } catch (error) {

@@ -2,7 +2,6 @@ import { ErrorCode, isTaskdError, TaskdError } from '../../base/errors.js';
 import type { Deadline } from '../../link/deadline.js';
 import type { App, Schedulers, Stored } from '../../link/schedulers.js';
 import type { Submission } from '../../model/job-definition.js';
-import { hasOnlyLabels } from '../../model/labels.js';
 import { rulesFor } from '../../model/needed-rules.js';
 import { replayRulesTiming } from '../../model/replay-rules.js';
 import type { Submitted } from '../../model/run.js';
@@ -55,26 +54,61 @@ export class Submitter {
     this.#spreader = new Spreader(clock, schedulers);
   }
 
-  /** The time limit counts from `sinceMs`. A plain run of a known app needs no `Deadline`: it has only one step. */
-  async submit(
+  /** The time limit counts from `sinceMs`. */
+  submit(
     appName: string,
     record: taskd.RunSubmit.$Properties,
     sinceMs: number = this.#clock.monotonicMs(),
   ): Promise<Submitted> {
-    const known = this.#schedulers.known(appName);
-    const isPlain = !needsAnswer(record) && !needsArtifact(record) && !keepsOrder(record.policy);
-    if (known !== undefined && isPlain && (record.policy == null || known.rules >= rulesFor(record.policy))) {
-      try {
-        const target = this.#spreader.target(known, record);
-        const stored = await this.#log.send(target, taskd.RecordType.RUN_SUBMIT, encodeSubmit(record, known), sinceMs);
-        return this.#created(target, record, stored);
-      } catch (error) {
-        // Forget the app, so that `submitWithin` looks it up again and repeats the submission.
-        if (!isAppStale(error)) throw error;
-        this.#schedulers.forget(appName);
-      }
+    const target = this.#targetOf(appName, record);
+    if (target === undefined) return this.submitWithin(appName, record, this.#schedulers.changeDeadline(sinceMs));
+    const submitting = this.#submitAtOnce(target, record, sinceMs);
+    return needsAnswer(record) ? this.#schedulers.command(submitting) : submitting;
+  }
+
+  /** The shard for a record that can be sent at once, without a lookup, an upload or a turn. Otherwise undefined. */
+  #targetOf(appName: string, record: taskd.RunSubmit.$Properties): App | undefined {
+    const app = this.#schedulers.known(appName);
+    if (app === undefined || record.debounce != null || needsArtifact(record) || keepsOrder(record.policy)) {
+      return undefined;
     }
-    return this.submitWithin(appName, record, this.#schedulers.changeDeadline(sinceMs));
+    if (app.rules < rulesNeeded(record)) return undefined;
+    return record.idempotencyKey ? app : this.#spreader.target(app, record);
+  }
+
+  /** This usually has only one step, so it needs no `Deadline`. */
+  async #submitAtOnce(target: App, record: taskd.RunSubmit.$Properties, sinceMs: number): Promise<Submitted> {
+    let stored: Stored;
+    try {
+      const value = encodeSubmit(record, target);
+      stored = await this.#log.send(target, taskd.RecordType.RUN_SUBMIT, value, sinceMs, needsAnswer(record));
+    } catch (error) {
+      if (!isAppStale(error)) throw error;
+      return this.#submitAgain(target, record, this.#schedulers.changeDeadline(sinceMs));
+    }
+    return this.#acknowledged(target, record, stored, sinceMs);
+  }
+
+  /** Looks the app up again, and repeats a submission that the broker's new data folder lacks. */
+  #submitAgain({ name }: App, record: taskd.RunSubmit.$Properties, deadline: Deadline): Promise<Submitted> {
+    this.#schedulers.forget(name);
+    return this.submitWithin(name, record, deadline);
+  }
+
+  /** Returns the outcome of a stored record. That takes a call only if the acknowledgement doesn't tell it. */
+  #acknowledged(
+    app: App,
+    record: taskd.RunSubmit.$Properties,
+    stored: Stored,
+    sinceMs: number,
+  ): Submitted | Promise<Submitted> {
+    if (isAnswered(record, stored)) return this.#outcome(app, record, stored, stored.run);
+    const deadline = this.#schedulers.changeDeadline(sinceMs);
+    deadline.mayHaveChanged = true;
+    return this.#submitted(app, record, stored, deadline).catch((error: unknown) => {
+      if (!isTaskdError(error, ErrorCode.DATA_REPLACED)) throw deadline.outcomeOf(error);
+      return this.#submitAgain(app, record, deadline);
+    });
   }
 
   submitWithin(appName: string, record: taskd.RunSubmit.$Properties, deadline: Deadline): Promise<Submitted> {
@@ -85,10 +119,18 @@ export class Submitter {
     return turn === undefined ? submitting : submitting.finally(turn.end);
   }
 
-  #created(target: App, record: taskd.RunSubmit.$Properties, stored: Stored): Submitted {
-    this.#folders.add(target, stored);
-    const id = formatRunId(target.shard, stored.offset);
-    this.#results.keep(id, target, stored, record);
+  /** `run` is the run that the record has created, repeated or updated. */
+  #outcome(
+    app: App,
+    record: taskd.RunSubmit.$Properties,
+    stored: Stored,
+    run: number = stored.offset,
+    isUpdate = false,
+  ): Submitted {
+    const id = formatRunId(app.shard, run);
+    if (run !== stored.offset) return isUpdate ? { id } : { id, isDuplicate: true };
+    this.#folders.add(app, stored);
+    if (!needsArtifact(record)) this.#results.keep(id, app, stored, record);
     return { id };
   }
 
@@ -133,13 +175,7 @@ export class Submitter {
       return this.#queue(app, record, deadline, turn);
     };
     return {
-      targetOf: (record) => {
-        const app = this.#schedulers.known(appName);
-        const isPlain = hasOnlyLabels(record.policy) && !mayJoinRun(record) && !needsArtifact(record);
-        return app !== undefined && isPlain && app.rules >= rulesNeeded(record)
-          ? this.#spreader.target(app, record)
-          : undefined;
-      },
+      targetOf: (record) => this.#targetOf(appName, record),
       addSeries: (target, records) => this.#submitSeries(appName, target, records, sinceMs).finally(progressed),
       add: async (record) => {
         const keyTurn = keepsOrder(record.policy) ? keyTurns.get(record.policy!.key!) : undefined;
@@ -174,22 +210,24 @@ export class Submitter {
     sinceMs?: number,
   ): Promise<Outcome[]> {
     const values = records.map((record) => encodeSubmit(record, target));
+    const beganMs = sinceMs ?? this.#clock.monotonicMs();
     const sent = await this.#log
-      .sendSubmissions(target, values, sinceMs)
+      .sendSubmissions(target, values, beganMs, records.some(needsAnswer))
       .catch((error: TaskdError) => values.map(() => error));
     if (sent.some(isAppStale)) this.#schedulers.forget(appName);
     const submitted = sent.map((each, i) => {
-      if (!(each instanceof Error)) return this.#created(target, records[i]!, each);
+      if (!(each instanceof Error)) return this.#acknowledged(target, records[i]!, each, beganMs);
       return isAppStale(each) ? this.submit(appName, records[i]!, sinceMs) : Promise.reject(each);
     });
-    if (sent.some((each) => each instanceof Error)) return Promise.allSettled(submitted);
+    if (submitted.some((each) => each instanceof Promise)) return Promise.allSettled(submitted);
     return submitted.map((value) => ({ status: 'fulfilled', value: value as Submitted }));
   }
 
   async #queue(app: App, record: taskd.RunSubmit.$Properties, deadline: Deadline, turn?: Turn): Promise<Queued> {
     const ready = needsArtifact(record) ? await this.#payloads.stored(app, record, deadline) : record;
     if (turn?.begun !== undefined) await turn.begun;
-    const storing = this.#log.append(app, taskd.RecordType.RUN_SUBMIT, encodeSubmit(ready, app), deadline);
+    const value = encodeSubmit(ready, app);
+    const storing = this.#log.append(app, taskd.RecordType.RUN_SUBMIT, value, deadline, needsAnswer(record));
     const submitted = storing
       .then((stored) => this.#submitted(app, record, stored, deadline))
       .catch((error: unknown) => {
@@ -270,14 +308,9 @@ export class Submitter {
     stored: Stored,
     deadline: Deadline,
   ): Promise<Submitted> {
-    const id = formatRunId(app.shard, stored.offset);
-    const found = needsAnswer(record) ? await this.#finder.find(app, stored, deadline) : undefined;
-    if (found !== undefined && found.run !== stored.offset) {
-      return { id: formatRunId(app.shard, found.run!), ...(!found.isUpdate && { isDuplicate: true }) };
-    }
-    this.#folders.add(app, stored);
-    if (!needsArtifact(record)) this.#results.keep(id, app, stored, record);
-    return { id };
+    if (isAnswered(record, stored)) return this.#outcome(app, record, stored, stored.run);
+    const { run, isUpdate } = await this.#finder.find(app, stored, deadline);
+    return this.#outcome(app, record, stored, run!, Boolean(isUpdate));
   }
 
   async #store(app: App, record: taskd.RunSubmit.$Properties, deadline: Deadline, turn?: Turn): Promise<Stored> {
@@ -286,7 +319,7 @@ export class Submitter {
       app,
     );
     if (turn?.begun !== undefined) await turn.begun;
-    const storing = this.#log.append(app, taskd.RecordType.RUN_SUBMIT, value, deadline);
+    const storing = this.#log.append(app, taskd.RecordType.RUN_SUBMIT, value, deadline, needsAnswer(record));
     turn?.end();
     return storing;
   }
@@ -307,6 +340,9 @@ const keepsOrder = (settings: { readonly ordered?: unknown; readonly overlap?: u
 /** True if the submission resolves only with the scheduler's answer. Only that knows the app's budgets. */
 const needsAnswer = (record: taskd.RunSubmit.$Properties): boolean =>
   mayJoinRun(record) || !!record.policy?.uses?.length;
+
+const isAnswered = (record: taskd.RunSubmit.$Properties, { run }: Stored): boolean =>
+  run !== undefined || !needsAnswer(record);
 
 /** The version of the replay rules that a submission needs. 0 if any will do. */
 function rulesNeeded(record: taskd.RunSubmit.$Properties): number {

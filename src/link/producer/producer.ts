@@ -30,6 +30,8 @@ export interface Delivered {
   readonly delayedId?: string;
   /** The deleted topics among the targets of the delayed records in this record's batch, if any. @internal */
   readonly deletedTargets?: readonly number[];
+  /** See `ProduceResponse.runs`. @internal */
+  readonly run?: number | undefined;
 }
 
 interface QueueState {
@@ -113,6 +115,8 @@ export class Producer {
    *
    * `mark` identifies an earlier record that this record depends on. If the broker's data was restored from a copy that
    * lacks the earlier record, the call rejects with DATA_REPLACED.
+   *
+   * `findRun` asks for `run` in the result.
    */
   send(
     topicId: number,
@@ -121,6 +125,7 @@ export class Producer {
     batchClass: BatchClass,
     sinceMs?: number,
     mark?: LogMark,
+    findRun = false,
   ): Promise<Delivered> {
     return new Promise((resolve, reject) => {
       this.#deliver(
@@ -130,11 +135,14 @@ export class Producer {
         batchClass,
         sinceMs,
         mark,
-        ({ offsets, appendTimestampMs, deletedTargets, error }) => {
-          const delivered = { partition, offset: offsets[0]!, appendTimestampMs };
-          if (error === undefined) resolve(deletedTargets === undefined ? delivered : { ...delivered, deletedTargets });
-          else reject(error);
+        ({ offsets, appendTimestampMs, deletedTargets, runs, error }) => {
+          const offset = offsets[0]!;
+          if (error !== undefined) reject(error);
+          else if (runs !== undefined) resolve({ partition, offset, appendTimestampMs, run: runs[0] });
+          else if (deletedTargets !== undefined) resolve({ partition, offset, appendTimestampMs, deletedTargets });
+          else resolve({ partition, offset, appendTimestampMs });
         },
+        findRun,
       );
     });
   }
@@ -169,11 +177,12 @@ export class Producer {
     batchClass: BatchClass,
     mark?: LogMark,
     sinceMs?: number,
+    findRuns = false,
   ): Promise<readonly RecordOutcome[]> {
     return new Promise((resolve, reject) => {
       const outcomes: RecordOutcome[] = [];
       const done = ({ error }: BufferedCall): void => (outcomes.length > 0 ? resolve(outcomes) : reject(error));
-      this.#deliver(topicId, partition, records, batchClass, sinceMs, mark, done, outcomes);
+      this.#deliver(topicId, partition, records, batchClass, sinceMs, mark, done, findRuns, outcomes);
     });
   }
 
@@ -226,6 +235,7 @@ export class Producer {
     sinceMs: number | undefined,
     mark: Marks | undefined,
     done: (call: BufferedCall) => void,
+    findRuns = false,
     outcomes?: RecordOutcome[],
   ): void {
     let bytes = 0;
@@ -238,6 +248,7 @@ export class Producer {
     const beganMs = sinceMs ?? this.#runtime.clock.monotonicMs();
     const call = new BufferedCall(topicId, partition, records, batchClass, bytes, beganMs, done, mark);
     call.outcomes = outcomes;
+    if (findRuns) call.runs = [];
     this.#buffer.arrive(call);
   }
 
@@ -347,7 +358,8 @@ export class Producer {
     const send = (startId: number): void => {
       // The batch may have timed out while its marks were checked.
       if (batch.state !== 'inFlight') return;
-      const request = { topicId, partition, batchClass: batch.batchClass, startId };
+      const findRuns = batch.parts.some(({ owner }) => owner.runs !== undefined) || null;
+      const request = { topicId, partition, batchClass: batch.batchClass, startId, findRuns };
       caller.call(produce, request, { payload: [batch.bytes], deadlineMs: attemptMs }).then(
         ({ message }) => {
           const nowMs = this.#runtime.clock.monotonicMs();
@@ -362,17 +374,19 @@ export class Producer {
   }
 
   #store(batch: QueuedBatch<BufferedCall>, answer: taskd.ProduceResponse): void {
-    const { baseOffset, appendTimestampMs } = answer;
+    const { appendTimestampMs, runs } = answer;
     if (!Object.hasOwn(answer, 'baseOffset')) {
       this.#fail([{ batch, error: offsetsUnknown() }]);
       return;
     }
     if (answer.deletedTargets.length > 0)
       for (const { owner } of batch.parts) owner.deletedTargets = answer.deletedTargets;
-    let offset = baseOffset ?? 0;
+    const baseOffset = answer.baseOffset ?? 0;
+    let at = 0;
     for (const { owner, from, count } of batch.parts) {
-      if (owner.stored(from, count, offset, appendTimestampMs)) this.#buffer.leave(owner);
-      offset += count;
+      if (owner.runs !== undefined) for (let i = 0; i < count; i++) owner.runs[from + i] = runs[at + i] || undefined;
+      if (owner.stored(from, count, baseOffset + at, appendTimestampMs)) this.#buffer.leave(owner);
+      at += count;
     }
   }
 

@@ -30,7 +30,9 @@ interface FlushGroup {
 }
 
 /** Where and when one record was stored, or why it has failed. */
-export type RecordOutcome = { readonly offset: number; readonly appendTimestampMs: number } | TaskdError;
+export type RecordOutcome =
+  | { readonly offset: number; readonly appendTimestampMs: number; readonly run?: number | undefined }
+  | TaskdError;
 
 /** Maximum number of waiting calls. */
 const waitingMax = 65_536;
@@ -68,6 +70,8 @@ export class BufferedCall {
   appendTimestampMs = 0;
   /** See `ProduceResponse.deleted_targets`. Undefined if there are none. */
   deletedTargets: readonly number[] | undefined;
+  /** If set, gets `ProduceResponse.runs`, by the record's index in the call. Undefined stands for 0. */
+  runs: (number | undefined)[] | undefined;
   error: TaskdError | undefined;
   /** If set, gets the outcome of each record, by its index in the call. A refused call leaves it empty. */
   outcomes: RecordOutcome[] | undefined;
@@ -114,8 +118,11 @@ export class BufferedCall {
    */
   stored(from: number, count: number, baseOffset: number, appendTimestampMs: number): boolean {
     for (let i = 0; i < count; i++) this.offsets[from + i] = baseOffset + i;
-    if (this.outcomes !== undefined)
-      for (let i = 0; i < count; i++) this.outcomes[from + i] = { offset: baseOffset + i, appendTimestampMs };
+    if (this.outcomes !== undefined) {
+      for (let i = 0; i < count; i++) {
+        this.outcomes[from + i] = { offset: baseOffset + i, appendTimestampMs, run: this.runs?.[from + i] };
+      }
+    }
     this.appendTimestampMs = Math.max(this.appendTimestampMs, appendTimestampMs);
     this.isStored = true;
     return this.settle(count);

@@ -6,6 +6,8 @@ export type CallHandler = (request: unknown, call: ServerCall<unknown>) => void;
 export type StreamHandler = (request: unknown, stream: ServerStream<unknown>) => void;
 export type SendHandler = (request: unknown, peer: Peer, payload: Uint8Array) => void;
 
+type CallWrapper<Q, A> = (request: Q, call: ServerCall<A>) => ServerCall<A>;
+
 export interface Route {
   readonly method: Method;
   readonly onCall?: CallHandler;
@@ -16,9 +18,18 @@ export interface Route {
 /** The handlers of a server, by method. */
 export class Routes implements ServiceRegistry {
   readonly #routes = new Map<number, Route>();
+  readonly #wrappers = new Map<number, CallWrapper<unknown, unknown>>();
 
   onCall<Q, A, QIn, AIn>(method: Method<Q, A, QIn, AIn>, handler: (request: Q, call: ServerCall<AIn>) => void): void {
-    this.#add(method as unknown as Method, 'call', { onCall: handler as unknown as CallHandler });
+    const onCall: CallHandler = (request, call) =>
+      (handler as unknown as CallHandler)(request, this.#wrappers.get(method.id)?.(request, call) ?? call);
+    this.#add(method as unknown as Method, 'call', { onCall });
+  }
+
+  /** Lets one role add to the answers of another: the method's handler gets the call that `wrapper` returns. */
+  wrapCalls<Q, A, QIn, AIn>(method: Method<Q, A, QIn, AIn>, wrapper: CallWrapper<Q, AIn>): void {
+    assert(!this.#wrappers.has(method.id), `${method.name} has two wrappers`);
+    this.#wrappers.set(method.id, wrapper as CallWrapper<unknown, unknown>);
   }
 
   onStream<Q, A, QIn, AIn>(

@@ -1,16 +1,18 @@
 /** Routes each method of the scheduler to the shard and the service that answer it. */
 import { ErrorCode, notReady, Retry, TaskdError } from '../../base/errors.js';
 import { dataReplaced } from '../../link/log-mark.js';
+import type { Routes } from '../../net/rpc/routes.js';
 import type { Peer, ServerCall, ServiceRegistry } from '../../net/rpc/service.js';
 import * as methods from '../../net/wire/methods.js';
 import type { Address } from '../../runtime/net.js';
 import type { ListedAlarm } from './alarms/direct-alarm.js';
+import { findingRuns } from './commands/found-runs.js';
 import { answerAwaitRuns } from './queries/await-runs.js';
 import { answerNamedArtifacts } from './queries/named-artifacts.js';
 import { answerSearchRuns } from './queries/search-runs.js';
 import { answerShardBacklog } from './queries/shard-backlog.js';
 import { checkMayResolve, checkMayWork, mayCreateApp, mayViewApp } from './rights.js';
-import type { SchedulerDeps } from './scheduler-deps.js';
+import type { ProduceCall, SchedulerDeps } from './scheduler-deps.js';
 import type { ShardDriver } from './shard/shard-driver.js';
 import type { ShardSet } from './shard-set.js';
 import { childShard } from './steps/child-shards.js';
@@ -43,10 +45,27 @@ export function cutOff(): TaskdError {
   return new TaskdError(ErrorCode.NOT_OWNER, message, { retry: Retry.OTHER });
 }
 
-export function addRoutes(services: ServiceRegistry, deps: SchedulerDeps, scheduler: Lifecycle): void {
+export function addRoutes(services: Routes, deps: SchedulerDeps, scheduler: Lifecycle): void {
   addClusterRoutes(services, deps, scheduler);
   addShardRoutes(services, deps, scheduler);
   addWorkerRoutes(services, scheduler);
+  addFoundRuns(services, scheduler);
+}
+
+/** Handles `find_runs` in both methods that store batches. Another role of this process may serve `produce`. */
+function addFoundRuns(services: Routes, scheduler: Lifecycle): void {
+  const wrap = (topicId: number, shard: number, call: ProduceCall): ProduceCall => {
+    const set = scheduler.shardSet();
+    if (set?.topics.jobs.topicId !== topicId) return call;
+    const isCurrent = (): boolean => scheduler.shardSet() === set && !scheduler.isCutOff();
+    return findingRuns(set.queries.clock, () => (isCurrent() ? set.drivers[shard] : undefined), call);
+  };
+  services.wrapCalls(methods.produce, ({ findRuns, topicId, partition }, call) =>
+    findRuns ? wrap(topicId, partition, call) : call,
+  );
+  services.wrapCalls(methods.appendRecords, ({ findRuns, jobsTopicId, shard }, call) =>
+    findRuns ? wrap(jobsTopicId, shard, call) : call,
+  );
 }
 
 /** Calls that concern no single shard. */

@@ -1,8 +1,8 @@
 import type { MetricSet } from '../../base/counters.js';
 import type { Problem } from '../../model/problem.js';
 import { appsTopicName, jobsTopicName } from '../../model/system-topics.js';
+import type { Routes } from '../../net/rpc/routes.js';
 import type { NodeIdentity } from '../../net/rpc/server.js';
-import type { ServiceRegistry } from '../../net/rpc/service.js';
 import type { taskd } from '../../net/wire/generated/messages.js';
 import type { Address } from '../../runtime/net.js';
 import type { Runtime } from '../../runtime/runtime.js';
@@ -43,7 +43,7 @@ export class Scheduler {
    */
   static async start(
     runtime: Runtime,
-    services: ServiceRegistry,
+    services: Routes,
     identity: NodeIdentity,
     address: () => Address,
     deps: SchedulerDeps,

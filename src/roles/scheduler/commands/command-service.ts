@@ -30,6 +30,7 @@ import { CommandCheck } from '../rights.js';
 import type { ProduceCall, SchedulerDeps } from '../scheduler-deps.js';
 import type { ShardDriver } from '../shard/shard-driver.js';
 import { checkedJobRun, checkedPut, checkedSignal, checkedSubmit, dialectFor } from './command-fields.js';
+import { InnerCall } from './inner-call.js';
 
 const { RecordType, RunState } = taskd;
 const requestIdLengthMax = 64;
@@ -262,39 +263,6 @@ function checkRules(driver: ShardDriver, rules: number, what: string): void {
   if (driver.core.rules >= rules) return;
   const message = `${what} are unavailable while a scheduler of an older release is still running: update it first`;
   throw notReady(message, 1_000);
-}
-
-/** A call that this service makes while it handles a client's call. The answer goes to `reply`. */
-class InnerCall<A> implements ServerCall<A> {
-  readonly peer: ServerCall<A>['peer'];
-  readonly payload: Uint8Array;
-  readonly reply: (message: A) => void;
-  fail: (error: unknown) => void;
-  readonly #outer: Omit<ServerCall<A>, 'reply'>;
-
-  constructor(
-    outer: Omit<ServerCall<A>, 'reply'>,
-    reply: (message: A) => void,
-    payload: Uint8Array = new Uint8Array(0),
-  ) {
-    this.payload = payload;
-    this.peer = outer.peer;
-    this.reply = reply;
-    this.fail = (error) => outer.fail(error);
-    this.#outer = outer;
-  }
-
-  get isCancelled(): boolean {
-    return this.#outer.isCancelled;
-  }
-
-  remainingMs(): number {
-    return this.#outer.remainingMs();
-  }
-
-  onCancel(callback: () => void): void {
-    this.#outer.onCancel(callback);
-  }
 }
 
 /**

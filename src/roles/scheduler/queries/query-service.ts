@@ -348,17 +348,21 @@ export const refusalOf = ({ code, message, hint }: Verdict): TaskdError =>
 
 const noSuchRun = (): TaskdError => new TaskdError(ErrorCode.NOT_FOUND, 'the app has no such run');
 
-/** Returns the run that the record at `offset` has created, repeated or updated, or the reason why there is none. */
-function runOfRecord(
+/**
+ * Returns the run that the record at `offset` has created, repeated or updated, or the reason why there is none. Without
+ * `appId`, the run may belong to any app.
+ */
+export function runOfRecord(
   { shard, core: { views } }: ShardDriver,
-  appId: number,
+  appId: number | undefined,
   offset: number,
 ): taskd.IFindRunResponse | TaskdError {
   const verdict = views.verdict(offset);
   if (verdict?.accepted === false) return refusalOf(verdict);
   const run = views.original(offset);
   if (run !== offset) return { run, isUpdate: views.isUpdate(offset) };
-  if (views.appOf(run) !== appId) return noSuchRun();
+  const itsApp = views.appOf(run);
+  if (itsApp === undefined || itsApp !== (appId ?? itsApp)) return noSuchRun();
   if (!views.mayLackVerdict(offset) || !views.isRefused(run)) return { run };
   return new TaskdError(
     ErrorCode.INVALID,
