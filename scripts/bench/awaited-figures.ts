@@ -1,4 +1,5 @@
 import { closedLoop } from './closed-loop.js';
+import { childrenCpuUs } from './cpu-time.js';
 
 export interface AwaitedFigures {
   readonly runsPerSec: number;
@@ -29,7 +30,8 @@ export interface Receipt {
 export interface AwaitedLoad {
   readonly inFlight: number;
   readonly seconds: number;
-  readonly serverPids: readonly number[];
+  /** Default: all descendants of this process. */
+  readonly serverPids?: readonly number[];
 }
 
 const customers = 1_000;
@@ -59,7 +61,8 @@ export async function measureAwaited(
     }
   };
   const warmUp = { ms: seconds * 1_000, calls: 0 };
-  const loop = await closedLoop(inFlight, seconds, call, { warmUp, serverPid: serverPids });
+  const servers = serverPids === undefined ? { serversUs: childrenCpuUs } : { serverPid: serverPids };
+  const loop = await closedLoop(inFlight, seconds, call, { warmUp, ...servers });
   return {
     runsPerSec: loop.callsPerSec,
     p50ms: loop.p50us / 1_000,

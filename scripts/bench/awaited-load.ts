@@ -37,6 +37,8 @@ async function execute(order: Order): Promise<unknown> {
 }
 
 await worker.start();
+// On Kafka, a new server needs seconds to create its topics and take its shards. That is no part of the warm-up.
+await execute({ n: -1, customer: 'first', items: [] });
 const figures = await measureAwaited({ inFlight, seconds: Number(seconds), serverPids: pids.map(Number) }, execute);
 process.stdout.write(`${JSON.stringify(figures)}\n`);
 await worker.drain();

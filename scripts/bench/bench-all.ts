@@ -1,10 +1,9 @@
 /**
- * Runs the benchmarks that compare taskd with other systems, and writes docs/internals/benchmarks.md. It takes about 35
+ * Runs the benchmarks that compare taskd with other systems, and writes docs/internals/benchmarks.md. It takes about 45
  * minutes, and needs a machine that does nothing else. The page is written after each section. A section that fails
  * keeps its earlier figures.
- *   --base BUILT_CLONE   a clone of release 0.1.0, which is measured too
- *   --only REGEXP        renews only the sections whose title matches
- *   --out FILE           updates another file
+ *   --only REGEXP   renews only the sections whose title matches
+ *   --out FILE      updates another file
  */
 import { existsSync, readFileSync, writeFileSync } from 'node:fs';
 import { availableParallelism, cpus, totalmem } from 'node:os';
@@ -12,18 +11,16 @@ import { join } from 'node:path';
 import { root } from '../programs.js';
 import type { BenchArguments, BenchResult } from './bench.js';
 import { renewedPage } from './benchmarks-page.js';
-import { baseOption, type Section, sections } from './benchmarks-sections.js';
+import { roundsOf, type Section, sections } from './benchmarks-sections.js';
 import { inOwnProcess, medianOfRounds } from './rounds.js';
 
 const commandMsMax = 300_000;
 
-async function measureRound({ title, commands }: Section, base: string | undefined): Promise<BenchResult> {
+async function measureRound({ title, commands }: Section): Promise<BenchResult> {
   const round = { name: title, metrics: {}, config: {} };
   for (const [prefix, command] of Object.entries(commands)) {
-    const argv = command.replace(baseOption, '').split(' ');
-    if (base !== undefined && command.includes(baseOption)) argv.push('--base', base);
-    process.stdout.write(`npm run bench -- ${argv.join(' ')}\n`);
-    const result = await inOwnProcess(argv, commandMsMax);
+    process.stdout.write(`npm run bench -- ${command}\n`);
+    const result = await inOwnProcess(command.split(' '), commandMsMax);
     for (const part of ['metrics', 'config'] as const) {
       for (const [name, value] of Object.entries(result[part])) Object.assign(round[part], { [prefix + name]: value });
     }
@@ -44,8 +41,6 @@ function textOf(args: BenchArguments, name: string): string | undefined {
 
 export async function run(args: BenchArguments): Promise<BenchResult> {
   const out = textOf(args, 'out') ?? join(root, 'docs', 'internals', 'benchmarks.md');
-  const base = textOf(args, 'base');
-  if (base !== undefined && !existsSync(join(base, 'build'))) throw new Error(`--base: ${base} is not a built clone`);
   const only = new RegExp(textOf(args, 'only') ?? '', 'i');
   const chosen = sections.filter(({ title }) => only.test(title));
   if (chosen.length === 0) throw new Error(`--only matches none of: ${sections.map(({ title }) => title).join('; ')}`);
@@ -53,7 +48,7 @@ export async function run(args: BenchArguments): Promise<BenchResult> {
   const failed: string[] = [];
   for (const section of chosen) {
     try {
-      const result = await medianOfRounds(section.rounds, () => measureRound(section, base));
+      const result = await medianOfRounds(roundsOf(section), () => measureRound(section));
       process.stdout.write(`${JSON.stringify(result)}\n`);
       const page = existsSync(out) ? readFileSync(out, 'utf8') : '';
       const day = new Date().toISOString().slice(0, 10);

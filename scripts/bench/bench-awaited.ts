@@ -7,13 +7,17 @@
  *   --labels             each run has two labels: one of 100 tenants, and a unique one. Also measures runs without them
  *   --replicas 3         three brokers, each with a scheduler, instead of one server
  *   --tls                the servers demand TLS and tokens
+ *   --kafka [N]          the server keeps its log on N local Kafka nodes; default 3. Their CPU time counts too
+ *   --warm-up S          with --kafka: seconds of load that warm Kafka's JVMs up first; default 100
  *   --base BUILT_CLONE   also puts the same load, without labels, on the server and the library of that clone
- *   --peer bullmq,restate  also measures these, always without keys and TLS, and on one server
+ *   --peer bullmq,bullmq-postgres,restate  also measures these, always without keys and TLS, and on one server
  */
 import { join, resolve } from 'node:path';
+import { LocalKafka } from '../kafka/local-kafka.js';
 import { root, startTaskd } from '../programs.js';
 import type { AwaitedFigures } from './awaited-figures.js';
 import type { BenchArguments, BenchResult } from './bench.js';
+import { type KafkaSide, kafkaSideOf, warmUpConcurrency } from './kafka-side.js';
 import { figuresOf, inFolder } from './load-program.js';
 import { measurePeer, metricsOf, peersOf } from './sides.js';
 import { adminOf, withThreeBrokers } from './three-brokers.js';
@@ -29,10 +33,13 @@ interface Shape {
 
 const loadScript = join(root, 'build', 'scripts', 'bench', 'awaited-load.js');
 
-function measure(
-  clone: string,
-  { concurrency, seconds, keys, labels, replicas, security }: Shape,
-): Promise<AwaitedFigures> {
+interface KafkaLog {
+  readonly url: string;
+  readonly pids: readonly number[];
+}
+
+function measure(clone: string, shape: Shape, log?: KafkaLog): Promise<AwaitedFigures> {
+  const { concurrency, seconds, keys, labels, replicas, security } = shape;
   const script = join(clone, 'bin', 'taskd.cjs');
   const load = (server: string, pids: readonly number[]): Promise<AwaitedFigures> =>
     figuresOf('awaited-load', loadScript, [clone, server, concurrency, seconds, keys, labels, ...pids]);
@@ -50,9 +57,25 @@ function measure(
       );
     }
     const flags = ['--data', folder, '--port', '0', '--admin-port', '0', '--security', security];
+    if (log !== undefined) flags.push('--log', log.url);
     const { listen, program } = await startTaskd(['standalone', ...flags], {}, script);
-    return load(security === 'on' ? adminOf(folder) : listen, [program.pid]).finally(() => program.stop());
+    const pids = [program.pid, ...(log?.pids ?? [])];
+    return load(security === 'on' ? adminOf(folder) : listen, pids).finally(() => program.stop());
   });
+}
+
+async function measureOnKafka(clone: string, shape: Shape, side: KafkaSide): Promise<AwaitedFigures> {
+  const kafka = await LocalKafka.start({ nodes: side.nodes });
+  const logOf = (prefix: string): KafkaLog => ({ url: kafka.url(prefix), pids: kafka.nodes.map(({ pid }) => pid) });
+  try {
+    // The warm-up has its own server and topics, so that taskd starts as cold as it does on its own log. A load runs for
+    // twice its `seconds`.
+    const warmUp = { ...shape, concurrency: warmUpConcurrency, seconds: side.warmUpSeconds / 2 };
+    await measure(clone, warmUp, logOf('warm-up'));
+    return await measure(clone, shape, logOf('bench'));
+  } finally {
+    await kafka.stop();
+  }
 }
 
 export async function run(args: BenchArguments): Promise<BenchResult> {
@@ -66,11 +89,17 @@ export async function run(args: BenchArguments): Promise<BenchResult> {
   };
   if (shape.replicas !== 1 && shape.replicas !== 3) throw new Error('--replicas takes 1 or 3');
   if (args['base'] === true) throw new Error('--base needs the folder of a built clone');
-  const peers = peersOf(args, ['bullmq', 'restate']);
-  const mine = await measure(root, shape);
+  const kafka = kafkaSideOf(args);
+  if (kafka !== undefined && (shape.replicas > 1 || shape.security === 'on')) {
+    throw new Error('--kafka measures one server without TLS: leave out --replicas and --tls');
+  }
+  const peers = peersOf(args, ['bullmq', 'bullmq-postgres', 'restate']);
+  const measureTaskd = (clone: string, its: Shape): Promise<AwaitedFigures> =>
+    kafka === undefined ? measure(clone, its) : measureOnKafka(clone, its, kafka);
+  const mine = await measureTaskd(root, shape);
   const metrics: Record<string, number> = { ...mine };
   const compareWith = async (side: string, clone: string): Promise<void> => {
-    const other = await measure(clone, { ...shape, labels: 'none' });
+    const other = await measureTaskd(clone, { ...shape, labels: 'none' });
     Object.assign(metrics, metricsOf(side, other));
     for (const name of ['runsPerSec', 'p50ms', 'cpuUsPerRun'] as const) {
       metrics[`ratios.${side}.${name}`] = mine[name] / other[name];
@@ -86,5 +115,5 @@ export async function run(args: BenchArguments): Promise<BenchResult> {
       metrics[`ratios.${name}.${figure}`] = mine[figure] / theirs[figure];
     }
   }
-  return { name: 'awaited', metrics, config: { ...shape } };
+  return { name: 'awaited', metrics, config: { ...shape, ...kafka } };
 }

@@ -3,7 +3,7 @@
  * of one call of `taskctl`, and its CPU time and wake-ups, alone and with one idle worker.
  *
  * Options: `--seconds S` (20), `--starts N` (3), and `--base BUILT_CLONE`, which is measured in turns with this clone.
- * With `--partitions N`, measures three idle brokers instead.
+ * Each figure is the median of N servers. With `--partitions N`, measures three idle brokers instead.
  */
 import { readdirSync, readFileSync } from 'node:fs';
 import { mkdtemp, rm } from 'node:fs/promises';
@@ -55,7 +55,7 @@ export async function run(args: BenchArguments): Promise<BenchResult> {
     }
     const resting: { prefix: string; suffix: string; pid: number }[] = [];
     for (const { clone, prefix } of seconds > 0 ? clones : []) {
-      for (const suffix of ['', 'WithWorker']) {
+      for (const suffix of Array.from({ length: starts }, () => ['', 'WithWorker']).flat()) {
         const { program, listen } = await start(clone, await mkdtemp(join(folder, 'data-')), await freePort());
         resting.push({ prefix, suffix, pid: program.pid });
         if (suffix === '') continue;

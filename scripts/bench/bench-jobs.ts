@@ -14,10 +14,10 @@
  */
 import { spawn, spawnSync } from 'node:child_process';
 import { join } from 'node:path';
-import { settingsFor } from '../../src/server/kafka/topic-rules.js';
-import { kafkaProblem, LocalKafka } from '../kafka/local-kafka.js';
+import { LocalKafka } from '../kafka/local-kafka.js';
 import { freePort, isListening, Program, root, startTaskd } from '../programs.js';
 import type { BenchArguments, BenchResult } from './bench.js';
+import { kafkaSideOf, warmUpConcurrency } from './kafka-side.js';
 import { figuresOf, inFolder } from './load-program.js';
 import { steadyStarts } from './steady-starts.js';
 import { adminOf, threeBrokersDurability, withThreeBrokers } from './three-brokers.js';
@@ -32,8 +32,6 @@ const lightSeconds = 3;
 const loadScript = join(root, 'build', 'scripts', 'bench', 'jobs-load.js');
 const bullmqScript = join(root, 'scripts', 'peers', 'bullmq.mjs');
 const echoScript = join(root, 'build', 'scripts', 'bench', 'sync-echo.js');
-/** Low, so that Kafka gets many small requests. A JVM compiles code only after thousands of calls. */
-const warmUpConcurrency = 8;
 
 const load = figuresOf<Figures>;
 
@@ -71,21 +69,6 @@ function withTaskd<T>(
       await taskd.program.stop();
     }
   });
-}
-
-/** Returns the number of nodes for `--kafka`, or 0 without it. Throws if Kafka can't run. */
-function kafkaNodes(value: BenchArguments[string]): number {
-  if (value === undefined) return 0;
-  const nodes = value === true ? 3 : Number(value);
-  const problem = Number.isInteger(nodes) && nodes >= 1 && nodes <= 9 ? kafkaProblem() : 'give 1 to 9 nodes';
-  if (problem !== undefined) throw new Error(`--kafka: ${problem}`);
-  return nodes;
-}
-
-function kafkaDurability(nodes: number): string {
-  const settings = settingsFor({ partitions: 1 }, nodes);
-  if (settings['flush.messages'] === '1') return 'one replica, flush.messages=1: fsync before every ack';
-  return `acks=all, ${nodes} replicas, min.insync.replicas=${settings['min.insync.replicas']}: no fsync before the ack`;
 }
 
 /** `fsync` is Redis's appendfsync. `always` syncs before each answer, like taskd; `everysec` may lose a second. */
@@ -166,9 +149,7 @@ export async function run(args: BenchArguments): Promise<BenchResult> {
     }
     return steady(Number(args['steady']), concurrency, history);
   }
-  const nodes = kafkaNodes(args['kafka']);
-  const warmUpSeconds = Number(args['warm-up'] ?? 100);
-  if (!(warmUpSeconds > 0)) throw new Error('--warm-up must be a number of seconds above 0');
+  const kafkaSide = kafkaSideOf(args);
   const mine = await ours(concurrency, seconds, computeMs, history);
   const metrics: Record<string, number> = { ...mine };
   if (args['tls'] !== undefined) {
@@ -189,7 +170,8 @@ export async function run(args: BenchArguments): Promise<BenchResult> {
       metrics[`ratios.replicas.${name}`] = replicated[name] / mine[name];
     }
   }
-  if (nodes > 0) {
+  if (kafkaSide !== undefined) {
+    const { nodes, warmUpSeconds } = kafkaSide;
     const kafka = await LocalKafka.start({ nodes });
     try {
       // The warm-up has its own server and topics, so that taskd starts as cold as it does on its own log.
@@ -230,10 +212,10 @@ export async function run(args: BenchArguments): Promise<BenchResult> {
       history,
       durability: 'fdatasync before every ack',
       ...(args['replicas'] !== undefined && { 'replicas.durability': threeBrokersDurability }),
-      ...(nodes > 0 && {
-        'kafka.nodes': nodes,
-        'kafka.durability': kafkaDurability(nodes),
-        'kafka.warmUpSeconds': warmUpSeconds,
+      ...(kafkaSide && {
+        'kafka.nodes': kafkaSide.nodes,
+        'kafka.durability': kafkaSide.durability,
+        'kafka.warmUpSeconds': kafkaSide.warmUpSeconds,
         'ratios.kafka': "Kafka's figure divided by that of taskd's own log",
       }),
       peer: String(args['peer'] ?? 'none'),

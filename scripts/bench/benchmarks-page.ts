@@ -1,6 +1,6 @@
 /** Turns the results of the benchmarks into docs/internals/benchmarks.md. */
 import type { BenchResult } from './bench.js';
-import { baseOption, type Section, type Side, sections } from './benchmarks-sections.js';
+import { advantages, roundsOf, type Section, type Side, sections } from './benchmarks-sections.js';
 
 export interface Circumstances {
   readonly machine: string;
@@ -13,7 +13,7 @@ const intro =
   'processes, with client, worker and database. Measurements on a small machine differ by 15 % or more, so compare ' +
   'only the rows of one table. For large installations and takeover times, see [performance.md](performance.md).';
 
-/** `bench rpc` and `bench idle` join the names of metrics in camel case. The other benchmarks use a dot. */
+/** `bench rpc` joins the names of metrics in camel case. The other benchmarks use a dot. */
 function metricOf({ metrics }: BenchResult, { prefix }: Side, name: string): number | undefined {
   return metrics[prefix + name] ?? metrics[prefix + name[0]!.toUpperCase() + name.slice(1)];
 }
@@ -28,47 +28,74 @@ function table(rows: readonly (readonly string[])[]): string {
   return lines.map((row) => `| ${row.map((cell, column) => cell.padEnd(widths[column]!)).join(' | ')} |`).join('\n');
 }
 
-const wrapped = (text: string): string => text.replace(/(.{1,120})(?: |$)/g, '$1\n').trimEnd();
+const wrapped = (text: string): string => text.replace(/(.{1,118})(?: |$)/g, '$1\n').trimEnd();
+const bullets = (lines: readonly string[]): string =>
+  lines.map((line) => `- ${wrapped(line).replaceAll('\n', '\n  ')}`).join('\n');
 
-/** Names each figure in which a rival beats the first side. More is better only for rates. */
+/** Two rivals may differ only in their terms. */
+function nameOf(side: Side, sides: readonly Side[]): string {
+  const isAmbiguous = sides.some((other) => other !== side && other.name === side.name);
+  return isAmbiguous ? `${side.name} with ${side.terms.split(':')[0]}` : side.name;
+}
+
+const listed = (parts: readonly string[]): string => new Intl.ListFormat('en-GB').format(parts);
+
+/** Names each figure in which a rival beats a side of taskd. More is better only for rates. */
 function rivalsAhead({ columns }: Section, sides: readonly Side[], result: BenchResult): string[] {
   const rivals = sides.filter((side) => side.isRival && metricOf(result, side, Object.keys(columns)[0]!) !== undefined);
-  const lines = rivals.flatMap((rival) => {
-    const wins = Object.entries(columns).flatMap(([name, heading]) => {
-      const [theirs, ours] = [metricOf(result, rival, name), metricOf(result, sides[0]!, name)];
-      if (theirs === undefined || ours === undefined || figure(theirs) === figure(ours)) return [];
-      const isAhead = name.endsWith('PerSec') ? theirs > ours : theirs < ours;
-      return isAhead ? [`"${heading}" (${figure(theirs)} against ${figure(ours)})`] : [];
-    });
-    const isAmbiguous = rivals.some((other) => other !== rival && other.name === rival.name);
-    const name = isAmbiguous ? `${rival.name} with ${rival.terms.split(':')[0]}` : rival.name;
-    return wins.length === 0 ? [] : [`${name} beats taskd in ${wins.join(' and in ')}.`];
+  const own = sides.filter(({ name }) => name.startsWith('taskd'));
+  const lines = rivals.flatMap((rival) =>
+    Object.keys(columns).flatMap((name) => {
+      const theirs = metricOf(result, rival, name);
+      const beaten = own.flatMap((side) => {
+        const ours = metricOf(result, side, name);
+        if (theirs === undefined || ours === undefined || figure(theirs) === figure(ours)) return [];
+        return (name.endsWith('PerSec') ? theirs > ours : theirs < ours) ? [`${side.name} (${figure(ours)})`] : [];
+      });
+      if (beaten.length === 0) return [];
+      return [`${nameOf(rival, sides)} (${figure(theirs)}) ${advantages[name]} than ${listed(beaten)}.`];
+    }),
+  );
+  if (rivals.length === 0) return [];
+  return lines.length === 0 ? ['No rival beats taskd in this table.'] : ['Where a rival wins:', bullets(lines)];
+}
+
+/** States the ratio of each pair in `Section.pairs`, with the CPU time of both sides. */
+function ratios({ columns, pairs = [] }: Section, sides: readonly Side[], result: BenchResult): string[] {
+  const first = Object.keys(columns)[0]!;
+  const lines = pairs.flatMap((pair) => {
+    const [a, b] = pair.map((prefix) => sides.find((side) => side.prefix === prefix)!) as [Side, Side];
+    const ratio = metricOf(result, a, first)! / metricOf(result, b, first)!;
+    if (Number.isNaN(ratio)) return [];
+    const times = `${ratio.toLocaleString('en', { maximumSignificantDigits: ratio < 10 ? 2 : 3 })} times`;
+    const how = first.endsWith('PerSec') ? `reaches ${times} the rate of` : `takes ${times} as long as`;
+    const other = b.prefix === '' ? 'taskd in the first row' : b.name;
+    const [its, others] = [a, b].map((side) => figure(metricOf(result, side, 'cpuUsPerRun')));
+    return [`${a.name} ${how} ${other}, with ${its} against ${others} µs of CPU time per run.`];
   });
-  return rivals.length === 0 ? [] : [wrapped(lines.join(' ') || 'No rival beats taskd in this table.')];
+  return lines.length === 0 ? [] : [bullets(lines)];
 }
 
 function sectionText(section: Section, result: BenchResult, { machine, day }: Circumstances): string {
   const [first, ...others] = Object.keys(section.columns) as [string, ...string[]];
-  const hasBase = Object.keys(result.metrics).some((name) => name.startsWith('base'));
-  const sides = section.sides(result.config).filter(({ prefix }) => hasBase || !prefix.includes('base'));
+  const sides = section.sides(result.config);
   const ours = metricOf(result, sides[0]!, first)!;
+  const ratio = (text: string): string[] => (sides.length > 1 ? [text] : []);
   const rows = sides.map((side) => {
     const value = metricOf(result, side, first);
     const more = others.map((name) => figure(metricOf(result, side, name)));
-    if (value === undefined) return [side.name, 'not measured', '', ...more, side.terms];
-    return [side.name, figure(value), figure(value / ours), ...more, side.terms];
+    if (value === undefined) return [side.name, 'not measured', ...ratio(''), ...more, side.terms];
+    return [side.name, figure(value), ...ratio(figure(value / ours)), ...more, side.terms];
   });
   const [heading, ...headings] = Object.values(section.columns);
-  const head = ['system', heading!, 'ratio to taskd', ...headings, section.termsHeading];
-  const commands = Object.values(section.commands).map(
-    (command) => `\`npm run bench -- ${hasBase ? command : command.replace(baseOption, '')}\``,
-  );
-  const how = section.rounds === 1 ? 'One round' : `Medians of ${section.rounds} rounds in which the sides took turns`;
+  const head = ['system', heading!, ...ratio('ratio to taskd'), ...headings, section.termsHeading];
+  const how = section.ownRounds ?? `Medians of ${roundsOf(section)} rounds in which the sides took turns`;
   return [
     `## ${section.title}`,
-    ...commands,
+    ...Object.values(section.commands).map((command) => `\`npm run bench -- ${command}\``),
     wrapped(section.load),
     table([head, ...rows]),
+    ...ratios(section, sides, result),
     ...rivalsAhead(section, sides, result),
     wrapped(`${how}, on ${day}. The machine: ${machine}.`),
   ].join('\n\n');

@@ -15,27 +15,57 @@ export interface Section {
   readonly title: string;
   /** The arguments of each `npm run bench` in a round, by the prefix that its metrics get. */
   readonly commands: Readonly<Record<string, string>>;
-  readonly rounds: number;
+  /** Set if the benchmark repeats its measurement itself, and so runs only once. Says how, for the page. */
+  readonly ownRounds?: string;
   readonly load: string;
   /** The heading of each column, by metric. The first metric is compared with that of the first side. */
   readonly columns: Readonly<Record<string, string>>;
   readonly termsHeading: string;
+  /** The prefixes of the sides whose ratios the page states in words. */
+  readonly pairs?: readonly (readonly [string, string])[];
   sides(config: BenchResult['config']): readonly Side[];
 }
+
+export const roundsOf = ({ ownRounds }: Section): number => (ownRounds === undefined ? 3 : 1);
+
+/** What the better side does, for each metric of a table that has a rival. */
+export const advantages: Readonly<Record<string, string>> = {
+  runsPerSec: 'completes more runs per second',
+  submitsPerSec: 'submits more runs per second',
+  drainsPerSec: 'executes more runs per second',
+  recordsPerSec: 'stores more records per second',
+  callsPerSec: 'makes more calls per second',
+  cpuUsPerRun: 'needs less CPU time per run',
+  cpuUsPerSubmit: 'needs less CPU time per submit',
+  cpuUsPerCall: 'needs less CPU time per call',
+  submitMs: 'submits a run sooner',
+  aloneP50ms: 'completes a single run sooner',
+  p50ms: 'answers sooner at the median',
+  p99ms: 'answers sooner at the 99th percentile',
+  startP50ms: 'starts a run sooner at the median',
+  startP90ms: 'starts a run sooner at the 90th percentile',
+  startP99ms: 'starts a run sooner at the 99th percentile',
+};
 
 const taskd = (terms: unknown): Side => ({ name: 'taskd', prefix: '', terms: String(terms) });
 const withTls = (terms: unknown): Side => ({ name: 'taskd with TLS and tokens', prefix: 'tls.', terms: String(terms) });
 const rival = (name: string, prefix: string, terms: string): Side => ({ name, prefix, terms, isRival: true });
 
-/** The end of a command that can also measure release 0.1.0. */
-export const baseOption = ' --base BUILT_CLONE';
-
 const synced = 'fdatasync before every ack';
 const syncedRedis = 'appendfsync always: a sync before each answer';
 const syncedPostgres = 'PostgreSQL with fsync and synchronous_commit';
-const released: Side = { name: 'taskd 0.1.0', prefix: 'base.', terms: synced };
 const restate = rival('Restate 1.8', 'restate.', 'one partition, which syncs its log');
-const awaitedRivals = [rival('BullMQ on Redis', 'bullmq.', syncedRedis), restate];
+const awaitedRivals = [
+  rival('BullMQ on Redis', 'bullmq.', syncedRedis),
+  rival('BullMQ on PostgreSQL', 'bullmq-postgres.', syncedPostgres),
+  restate,
+];
+const awaitedPeers = '--peer bullmq,bullmq-postgres,restate';
+const production: Side = {
+  name: 'taskd on three brokers with TLS and keys',
+  prefix: 'production.',
+  terms: threeBrokersDurability,
+};
 const rate = { runsPerSec: 'runs/s', cpuUsPerRun: 'CPU µs per run' };
 
 const bullmq: readonly Side[] = [
@@ -66,51 +96,61 @@ export const sections: readonly Section[] = [
   {
     title: 'Awaited runs',
     commands: {
-      '': `awaited --seconds 5 --peer bullmq,restate${baseOption}`,
-      'keys.': `awaited --seconds 5 --keys${baseOption}`,
+      'keys.': 'awaited --seconds 5 --keys',
+      '': `awaited --seconds 5 ${awaitedPeers}`,
+      'production.': 'awaited --seconds 5 --replicas 3 --tls --keys',
+      'kafka.': 'awaited --seconds 5 --kafka 1 --warm-up 20',
     },
-    rounds: 3,
     load:
       'Each run has 1 KB of arguments and a result of 200 bytes, which the caller awaits and checks. 256 runs are in ' +
-      'flight. With keys, each run has an idempotency key, and one of 1,000 concurrency keys.',
+      'flight. With keys, each run has an idempotency key, and one of 1,000 concurrency keys. With TLS, the client also ' +
+      "has a token. The rivals run on one server, without keys and TLS. Each side warms up for 5 s, and Kafka's JVM for " +
+      '20 s before that. With BullMQ on PostgreSQL, the caller takes the result from the worker in its own process, ' +
+      'which saves a trip.',
     columns: rate,
     termsHeading: 'durability',
-    sides: () => [
+    pairs: [
+      ['', 'bullmq.'],
+      ['keys.', ''],
+      ['production.', 'bullmq.'],
+    ],
+    sides: (config) => [
       taskd(synced),
       { name: 'taskd with keys', prefix: 'keys.', terms: synced },
-      released,
-      { name: 'taskd 0.1.0 with keys', prefix: 'keys.base.', terms: synced },
+      production,
+      { name: 'taskd on Kafka', prefix: 'kafka.', terms: String(config['kafka.durability']) },
       ...awaitedRivals,
     ],
   },
   {
     title: 'One run at a time',
     commands: {
-      '': `awaited --seconds 15 --concurrency 1 --peer bullmq,restate${baseOption}`,
       'replicas.': 'awaited --seconds 15 --concurrency 1 --replicas 3',
+      '': `awaited --seconds 15 --concurrency 1 ${awaitedPeers}`,
+      'production.': 'awaited --seconds 15 --concurrency 1 --replicas 3 --tls --keys',
     },
-    rounds: 3,
     load:
       'The same runs, but the caller submits each after the result of the last. The time is from submit to result. ' +
       'Each side warms up for 15 s. Until V8 has compiled its code, taskd takes about twice as long.',
     columns: { p50ms: 'median, ms', p99ms: '99th percentile, ms', cpuUsPerRun: rate.cpuUsPerRun },
     termsHeading: 'durability',
+    pairs: [['replicas.', '']],
     sides: () => [
       taskd(synced),
-      { name: 'taskd with three brokers', prefix: 'replicas.', terms: threeBrokersDurability },
-      released,
+      { name: 'taskd on three brokers', prefix: 'replicas.', terms: threeBrokersDurability },
+      production,
       ...awaitedRivals,
     ],
   },
   {
     title: 'Bulk',
     commands: { '': 'bulk --peer graphile,pg-boss' },
-    rounds: 3,
     load:
       '100,000 runs of 100 bytes are submitted to a new server, and then executed. The time ends when the last result ' +
       'is stored. Each run must arrive exactly once. All sides run on the same Node.js, version 22 or later.',
     columns: { ...rate, submitsPerSec: 'submitted/s', drainsPerSec: 'executed/s' },
     termsHeading: 'durability',
+    pairs: [['', 'graphile.']],
     sides: () => [
       taskd(synced),
       rival('graphile-worker with batching', 'graphile.', `${syncedPostgres}; a crash leaves jobs locked`),
@@ -119,10 +159,9 @@ export const sections: readonly Section[] = [
   },
   {
     title: 'Python',
-    commands: { '': 'python --peer celery' },
-    rounds: 3,
+    commands: { '': 'python --runs 4000 --peer celery' },
     load:
-      'A Python client submits 6,000 runs of 100 bytes, one after another. Then a worker with four child processes ' +
+      'A Python client submits 4,000 runs of 100 bytes, one after another. Then a worker with four child processes ' +
       'executes them, and their results are stored. The rate is that of the execution.',
     columns: { ...rate, submitMs: 'one submit, ms', cpuUsPerSubmit: 'CPU µs per submit' },
     termsHeading: 'durability',
@@ -130,8 +169,7 @@ export const sections: readonly Section[] = [
   },
   {
     title: 'Steps',
-    commands: { '': 'steps --seconds 3 --peer restate,dbos' },
-    rounds: 3,
+    commands: { '': 'steps --seconds 6 --peer restate,dbos' },
     load: 'Each run has three durable steps, and the caller awaits and checks its result. 256 runs are in flight.',
     columns: { ...rate, aloneP50ms: 'median of one at a time, ms' },
     termsHeading: 'durability',
@@ -139,11 +177,9 @@ export const sections: readonly Section[] = [
   },
   {
     title: 'At rest',
-    commands: { '': `idle${baseOption}` },
-    rounds: 3,
-    load:
-      'One `taskd standalone` without work, measured from 130 s after its start. The times until it is ready and for ' +
-      'one call of `taskctl` are medians of three starts.',
+    commands: { '': 'idle' },
+    ownRounds: 'Medians of three servers',
+    load: 'A `taskd standalone` without work. Its CPU time and wake-ups are measured from 130 s after its start.',
     columns: {
       cpuPercent: '% of a core',
       wakeUpsPerSecond: 'wake-ups/s',
@@ -152,28 +188,34 @@ export const sections: readonly Section[] = [
       taskctlMs: 'taskctl, ms',
     },
     termsHeading: 'data folder',
-    sides: () => [taskd('new'), { ...released, prefix: 'base', terms: 'new' }],
+    sides: () => [taskd('new')],
   },
   {
     title: 'Jobs',
-    commands: { '': 'jobs --tls --replicas 3 --peer bullmq' },
-    rounds: 1,
+    commands: { '': 'jobs --peer bullmq' },
+    load: 'Empty processors, with 512 runs outstanding. No caller waits for a result.',
+    columns: { runsPerSec: 'runs/s' },
+    termsHeading: 'durability',
+    sides: (config) => [taskd(config['durability']), ...bullmq],
+  },
+  {
+    title: 'From submit to start',
+    commands: { '': 'jobs --steady 20 --peer bullmq' },
+    ownRounds: 'All times of 20 rounds in which the sides took turns of one second',
     load:
-      'Empty processors, with 512 runs outstanding. The times from submit to start are measured at 200 runs/s, in the ' +
-      '3 s after that load. The server is then less than 10 s old: it still compiles code, and writes its reserve file.',
-    columns: { runsPerSec: 'runs/s', startP50ms: 'start: median, ms', startP99ms: '99th percentile, ms' },
+      'Empty processors, at 200 runs/s. Each side first runs at that rate for a minute, so that its code is compiled. ' +
+      'The last row is the floor on this disk.',
+    columns: { startP50ms: 'median, ms', startP90ms: '90th percentile, ms', startP99ms: '99th percentile, ms' },
     termsHeading: 'durability',
     sides: (config) => [
       taskd(config['durability']),
-      withTls(config['durability']),
-      { name: 'taskd with three brokers', prefix: 'replicas.', terms: String(config['replicas.durability']) },
-      ...bullmq,
+      bullmq[0]!,
+      { name: 'a server that only syncs one write', prefix: 'echo.', terms: synced },
     ],
   },
   {
     title: 'Jobs that compute',
     commands: { '': 'jobs --compute 5 --concurrency 64 --peer bullmq' },
-    rounds: 1,
     load: 'Each run computes for 5 ms in a child process of the worker.',
     columns: { runsPerSec: 'runs/s' },
     termsHeading: 'durability',
@@ -182,30 +224,26 @@ export const sections: readonly Section[] = [
   {
     title: 'Producing to one broker',
     commands: { '': 'produce --peer redis,nats,kafka' },
-    rounds: 1,
     load:
       'Records of 100 bytes, 200 in each call, 32 calls in flight. The times of the calls are measured at half of the ' +
-      "rate that each system has reached. Kafka's JVM gets only 4 s to warm up, so it is faster in a long run.",
+      'rate that each system has reached. Each side warms up for 4 s, and Kafka for 20 s, because of its JVM.',
     ...produced,
   },
   {
     title: 'Producing to three brokers',
     commands: { '': 'produce --replicas 3 --peer nats,kafka' },
-    rounds: 1,
     load: 'The same load. All three servers share the cores and the disk.',
     ...produced,
   },
   {
     title: 'One record at a time, three brokers',
     commands: { '': 'produce --replicas 3 --inflight 1 --batch 1 --peer nats,kafka' },
-    rounds: 1,
     load: 'The producer waits for each acknowledgement before it sends the next record.',
     ...produced,
   },
   {
     title: 'Consuming',
-    commands: { '': 'fetch --tls' },
-    rounds: 1,
+    commands: { '': 'fetch --seconds 3 --tls' },
     load: 'One consumer reads records of 1 KiB from the page cache, and checks each CRC.',
     columns: { mbPerSec: 'MB/s', cpuSecPerGb: "broker's CPU seconds per GB" },
     termsHeading: 'how the bytes are sent',
@@ -217,8 +255,7 @@ export const sections: readonly Section[] = [
   },
   {
     title: 'Small calls',
-    commands: { '': 'rpc --tls --peer grpc' },
-    rounds: 1,
+    commands: { '': 'rpc --seconds 3 --tls --peer grpc' },
     load: 'Calls between two processes, 64 in flight on one connection. Nothing is stored.',
     columns: { callsPerSec: 'calls/s', cpuUsPerCall: "client's CPU µs per call" },
     termsHeading: 'connection',

@@ -92,6 +92,10 @@ export class KafkaNode {
     }
   }
 
+  get pid(): number {
+    return this.#process?.pid ?? -1;
+  }
+
   signal(signal: NodeJS.Signals): void {
     this.#process?.kill(signal);
   }

@@ -10,7 +10,7 @@ import { produceLoad } from '../../build/scripts/bench/produce-load.js';
 import { batch, dial, freePort, inFlight, output, peer, replicas, seconds, size, start } from './peer.mjs';
 
 const lineFeed = 10;
-const remedy = 'apt-get install nats-server';
+const remedy = 'go install github.com/nats-io/nats-server/v2@latest, and add its folder to PATH';
 const connect = 'CONNECT {"verbose":false,"pedantic":false,"headers":false}\r\n';
 
 await peer(async (folder, keep) => {

@@ -1,6 +1,6 @@
 import type { BenchResult } from '../../scripts/bench/bench.js';
 import { renewedPage } from '../../scripts/bench/benchmarks-page.js';
-import { sections } from '../../scripts/bench/benchmarks-sections.js';
+import { advantages, sections } from '../../scripts/bench/benchmarks-sections.js';
 import { medianOfRounds } from '../../scripts/bench/rounds.js';
 import t from '../support/tap.js';
 
@@ -15,16 +15,25 @@ t.test('the page says where a rival wins: with a higher rate, or with less of an
   t.match(renewed('', 'Bulk', bulk), 'No rival beats taskd in this table.');
   const page = renewed('', 'Bulk', { ...bulk, 'graphile.cpuUsPerRun': 50, 'pg-boss.runsPerSec': 30_000 });
   t.match(
-    page.replaceAll('\n', ' '),
-    'graphile-worker with batching beats taskd in "CPU µs per run" (50 against 62). ' +
-      'pg-boss beats taskd in "runs/s" (30,000 against 26,300).',
+    page,
+    '- graphile-worker with batching (50) needs less CPU time per run than taskd (62).\n' +
+      '- pg-boss (30,000) completes more runs per second than taskd (26,300).',
   );
+  const alone = renewed('', 'One run at a time', { p50ms: 1.8, 'replicas.p50ms': 5, 'bullmq.p50ms': 2.8 });
+  t.match(alone, 'BullMQ on Redis (2.8) answers sooner at the median than taskd on three brokers (5).');
+  t.match(alone, 'taskd on three brokers takes 2.8 times as long as taskd in the first row');
 });
 
-t.test('release 0.1.0 has a row only if it was measured', async (t) => {
-  t.notMatch(renewed('', 'Awaited runs', { runsPerSec: 8_000 }), /0\.1\.0|--base/);
-  const page = renewed('', 'Awaited runs', { runsPerSec: 8_000, 'base.runsPerSec': 4_000 });
-  t.match(page, /\| taskd 0\.1\.0 +\| 4,000 +\| 0\.5 /);
+t.test('each figure in which a rival can win has its words', async (t) => {
+  const contested = sections.filter((section) => section.sides({ 'peers.x': 'x: y' }).some(({ isRival }) => isRival));
+  t.same(new Set(contested.flatMap(({ columns }) => Object.keys(columns))), new Set(Object.keys(advantages)));
+});
+
+t.test('the page states a ratio with the CPU time of both sides', async (t) => {
+  t.match(
+    renewed('', 'Bulk', bulk).replaceAll('\n  ', ' '),
+    'taskd reaches 2.6 times the rate of graphile-worker with batching, with 62 against 76 µs of CPU time per run.',
+  );
 });
 
 t.test('renewing a section keeps the others, in their order', async (t) => {

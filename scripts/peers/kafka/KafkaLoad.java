@@ -16,7 +16,8 @@ import org.apache.kafka.common.serialization.ByteArraySerializer;
  * call passes BATCH records to the producer and ends when the last one is acknowledged. Prints one line of JSON.
  */
 public final class KafkaLoad {
-  static final long WARM_UP_MS = 4_000;
+  /** Longer than for the other systems, because the JVMs of server and client compile their code slowly. */
+  static final long WARM_UP_MS = 20_000;
 
   static int size, batch, inFlight, seconds;
   static KafkaProducer<byte[], byte[]> producer;
