@@ -104,7 +104,7 @@ export interface LostRange {
 
 /** The optional fields of a new `TaskdError`. */
 export interface TaskdErrorOptions {
-  /** Default `NEVER`. */
+  /** Whether and where the failed call may be repeated. Default: `NEVER`. */
   readonly retry?: Retry;
   /** Only with `retry: AFTER`. */
   readonly retryAfterMs?: number;

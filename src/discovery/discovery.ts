@@ -59,9 +59,9 @@ export interface DiscoveryOptions {
 export interface ServiceOptions extends BalancerOptions {
   /** Name of the load-balancing strategy, one of `pickerNames()`. Default `p2c`. */
   readonly picker?: string;
-  /** Default `taskd`. */
+  /** The namespace in which the instances have registered. Default: `taskd`. */
   readonly namespace?: string;
-  /** Default: the empty group. */
+  /** The group in which the instances have registered. Default: the group whose name is empty. */
   readonly group?: string;
   /**
    * Selects instances, for example `zone=east,!canary`; see "Selectors" in docs/guide/discovery.md. Default: all instances.

@@ -38,9 +38,9 @@ export interface NewInstance {
   readonly service: string;
   /** Must be unique within the service. */
   readonly instanceId: string;
-  /** At least one. */
+  /** Where the instance accepts calls. Give at least one address. */
   readonly addresses: readonly Address[];
-  /** Default `taskd`. */
+  /** Callers find the instance only if they give the same namespace. Default: `taskd`. */
   readonly namespace?: string;
   /** Services with the same name in two groups are independent of each other. Default: the empty group. */
   readonly group?: string;

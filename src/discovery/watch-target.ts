@@ -2,9 +2,9 @@ import { defaultNamespace } from './instance.js';
 
 /** Selects instances of a service. */
 export interface WatchScope {
-  /** Default `taskd`. */
+  /** The namespace in which the instances have registered. Default: `taskd`. */
   readonly namespace?: string;
-  /** Default: the group whose name is the empty string. */
+  /** The group in which the instances have registered. Default: the group whose name is empty. */
   readonly group?: string;
   /**
    * Selects instances, for example `zone=east,!canary`; see "Selectors" in docs/guide/discovery.md. Default: all instances.

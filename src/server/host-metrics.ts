@@ -33,7 +33,7 @@ const rows: readonly Row[] = [
   ['connectionsEvicted', 'counter', 'rpc_connections_evicted_total', 'Pending connections closed to make room'],
   ['connectionsRefused', 'counter', 'rpc_connections_refused_total', 'Connections reset because there were too many'],
   ['wrongProtocol', 'counter', 'rpc_wrong_protocol_total', 'Connections that used the wrong protocol'],
-  ['calls', 'counter', 'rpc_calls_total', 'Calls'],
+  ['calls', 'counter', 'rpc_calls_total', 'Requests accepted that expect one answer'],
   ['oneways', 'counter', 'rpc_oneways_total', 'One-way requests, which expect no answer'],
   ['streams', 'counter', 'rpc_streams_total', 'Streams opened'],
   ['pushes', 'counter', 'rpc_pushes_total', 'Pushes on streams'],

@@ -1,5 +1,5 @@
 import type { CleanerPace } from '../../src/roles/scheduler/shard/cleaner.js';
-import { SeededRandom } from '../../src/runtime/sim/seeded-random.js';
+import { SeededRandom } from '../../src/runtime/seeded-random.js';
 import type { DiskSpeed } from '../../src/runtime/sim/sim-files.js';
 import type { NetworkSpeed } from '../../src/runtime/sim/sim-network.js';
 import { SimWorld } from '../../src/runtime/sim/sim-world.js';

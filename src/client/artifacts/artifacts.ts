@@ -79,7 +79,7 @@ export interface RangeOptions extends AbortOptions {
 
 /** What `artifacts.list` returns: an app's newest artifacts, and how much of its quota it uses. */
 export interface ArtifactList {
-  /** Newest first. */
+  /** The listed artifacts, newest first. */
   readonly artifacts: readonly Artifact[];
   /** Number of artifacts in the whole app, including those that are not in `artifacts`. */
   readonly count: number;

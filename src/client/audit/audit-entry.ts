@@ -67,7 +67,7 @@ export interface AuditEntry {
   readonly via: string;
   /** What was done, such as 'job.change' or 'run.cancel'. */
   readonly action: AuditAction;
-  /** Empty for a token. */
+  /** The app in which the action took place. Empty for a token. */
   readonly app: string;
   /** The name of the job, calendar, budget or token. For a run, the name of its job. Otherwise empty. */
   readonly name: string;

@@ -21,7 +21,7 @@ export interface AuditFilter {
   readonly kind?: AuditKind;
   /** The name of a job, calendar, budget or token. A job's name also finds what was done to its runs. */
   readonly name?: string;
-  /** The id of a run. */
+  /** Only entries about the run with this id. */
   readonly run?: string;
   /** A part of `who`, in any case. In entries without `who`, a part of `via`. */
   readonly who?: string;
@@ -37,7 +37,7 @@ export interface AuditFilter {
 
 /** One page of the audit trail, as `audit.list` returns it. */
 export interface AuditPage {
-  /** Newest first. */
+  /** The matching entries of this page, newest first. */
   readonly entries: readonly AuditEntry[];
   /** Pass it as `before` to get the next page. Absent on the last page. */
   readonly next?: string;

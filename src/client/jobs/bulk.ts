@@ -40,7 +40,7 @@ export interface JobSelector {
 
 /** Selects runs for `bulk.runs`. A run must meet all conditions that are given. */
 export interface RunSelector {
-  /** Default: all states to which the action applies. */
+  /** Only runs in one of these states. Default: all states to which the action applies. */
   readonly states?: readonly RunState[];
   /** Only runs of the job with this name. */
   readonly job?: string;

@@ -14,7 +14,7 @@ const shardDeadlineMs = 4_000;
 
 /** Selects the dead letters that `dead.failures` groups. */
 export interface FailureFilter {
-  /** Default: all apps that the token may see. */
+  /** Only dead letters of this app. Default: all apps that the token may see. */
   readonly app?: string;
   /** Only dead letters of the job with this name. */
   readonly job?: string;
@@ -46,7 +46,7 @@ export interface FailureGroup {
 
 /** What `dead.failures` returns: the dead letters, grouped by their error. */
 export interface Failures {
-  /** Latest failure first. */
+  /** One group for each error of a job or processor. The one with the latest failure comes first. */
   readonly groups: readonly FailureGroup[];
   /** Number of dead letters that match the filter, in the shards that have answered. */
   readonly total: number;

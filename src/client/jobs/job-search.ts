@@ -12,7 +12,7 @@ import { listApps, searchJobs } from '../../net/wire/methods.js';
 
 /** Which jobs `jobs.search` returns. A job must match all that is given. */
 export interface JobSearch extends AbortOptions {
-  /** Default: all apps that the token may see. */
+  /** Only jobs of this app. Default: all apps that the token may see. */
   readonly app?: string;
   /**
    * Any part of the job's name, description or owner. Case doesn't matter, and neither do full-width or decomposed forms

@@ -10,7 +10,7 @@ import { chartHistory, listApps, shardBacklog } from '../../net/wire/methods.js'
 
 /** Selects the runs and the period of `runs.chart`. */
 export interface ChartOptions extends AbortOptions {
-  /** Default: all apps that the token may see. */
+  /** Only the runs of this app. Default: all apps that the token may see. */
   readonly app?: string;
   /** Only the runs of this job. Needs `app`. */
   readonly job?: string;

@@ -9,9 +9,9 @@ import type { taskd } from '../../net/wire/generated/messages.js';
 
 /** Which ended runs to find. All given conditions must be true. */
 export interface HistoryFilter extends AbortOptions {
-  /** Default: all apps that the token may see. */
+  /** Only runs of this app. Default: all apps that the token may see. */
   readonly app?: string;
-  /** Default: all final states. */
+  /** Only runs that ended in one of these states. Default: all final states. */
   readonly states?: readonly RunState[];
   /** Only runs of the job with this name. */
   readonly job?: string;

@@ -20,7 +20,7 @@ import { foundRunOf, positionOf, type SearchQuery, searchPages } from './search-
  * unset variable would otherwise find everyone's runs.
  */
 export interface RunSearch<P extends string = string> extends AbortOptions {
-  /** Default: all apps that the token may see. */
+  /** Only runs of this app. Default: all apps that the token may see. */
   readonly app?: string;
   /** Only runs that have all of these labels. */
   readonly labels?: Labels;
@@ -30,7 +30,7 @@ export interface RunSearch<P extends string = string> extends AbortOptions {
   readonly processor?: P;
   /** Only runs of the job with this name. */
   readonly job?: string;
-  /** Default: all states. */
+  /** Only runs in one of these states. Default: all states. */
   readonly states?: readonly RunState[];
   /** Only runs that were created at this time or later. */
   readonly sinceMs?: number | DateLike;

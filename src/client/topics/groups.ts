@@ -84,7 +84,7 @@ export interface OffsetReset {
   readonly topic: string;
   /** Where the group goes on: at the beginning or the end of each partition, at a time, or at an offset. */
   readonly to: Position;
-  /** Default: all partitions of the topic. */
+  /** The numbers of the partitions whose offsets are moved. Default: all partitions of the topic. */
   readonly partitions?: readonly number[];
   /** True: reports the changes without making them. */
   readonly dryRun?: boolean;

@@ -23,7 +23,7 @@ export interface RunContext extends RunLinks {
   readonly leaseToken: number;
   /** The job's name; empty if the run belongs to no job. */
   readonly job: string;
-  /** `shard:offset`. */
+  /** The run's id, in the form `shard:offset`. It is the same in each attempt. */
   readonly runId: string;
   /**
    * When this attempt was due, in milliseconds on the wall clock. See `fireMs` for the time in the job's schedule.

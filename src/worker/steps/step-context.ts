@@ -35,9 +35,11 @@ export interface StepOptions {
    */
   readonly retry?: Retry;
   /**
-   * Set this to false for a step that undoes work, such as a refund. A first cancel then doesn't abort the step's signal
-   * or end its retries. It waits until no such step is unfinished, and goes to the other steps and waits, or to the next
-   * one. So the step's function must not await those. A second cancel ends the run all the same. Default: true.
+   * Set this to false for a step that undoes work, such as a refund. Default: true.
+   *
+   * A first cancel then doesn't interrupt this step: its signal isn't aborted, and its retries go on. Your code gets
+   * the cancel after all such steps have ended, in the other steps and waits that are open then, or else in the next
+   * one. So the step's function must not await another step or wait. A second cancel ends the run all the same.
    */
   readonly cancellable?: boolean;
 }

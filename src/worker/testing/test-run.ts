@@ -36,9 +36,9 @@ export const testJson: PayloadCodec = codecOf({}, new NodeClock());
 export interface AttemptOptions extends Related, StepDefaults {
   /** The run's id, such as '3:17'. Default: '0:1'. */
   readonly runId?: string;
-  /** Default 1. */
+  /** The number that the processor sees as `context.attempt`. Default: 1. */
   readonly attempt?: number;
-  /** Default: the run belongs to no job. */
+  /** The name that the processor sees as `context.job`. Default: the run belongs to no job. */
   readonly job?: string;
   /** When the run was due. Default: now. */
   readonly dueMs?: number;
