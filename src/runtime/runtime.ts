@@ -1,5 +1,6 @@
 import type { Logger } from '../base/logger.js';
 import type { Clock } from './clock.js';
+import type { ComputeThread } from './compute.js';
 import type { Files } from './files.js';
 import type { Net } from './net.js';
 import type { Process } from './process.js';
@@ -13,4 +14,6 @@ export interface Runtime {
   readonly net: Net;
   readonly process: Process;
   readonly logger: Logger;
+  /** Only the program `taskd` has one. */
+  readonly computeThread?: ComputeThread | undefined;
 }

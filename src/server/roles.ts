@@ -110,8 +110,9 @@ function startersFor(host: Host, options: RolesOptions): Starter[] {
 export async function startRoles(runtime: Runtime, options: RolesOptions, metrics: MetricSet): Promise<RunningRoles> {
   // Bind the port before anything on disk changes.
   const port = await reservePort(runtime.net, options.listen, options.protection?.identity);
-  const { clock, random, files, process, logger } = runtime;
-  const roles = new Roles({ clock, random, files, net: port.net, process, logger }, port, options, metrics);
+  const { clock, random, files, process, logger, computeThread } = runtime;
+  const seams = { clock, random, files, net: port.net, process, logger, computeThread };
+  const roles = new Roles(seams, port, options, metrics);
   try {
     await roles.start();
   } catch (error) {

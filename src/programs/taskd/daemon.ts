@@ -7,6 +7,7 @@ import { MetricSet } from '../../base/counters.js';
 import type { Logger } from '../../base/logger.js';
 import { thrownMessage } from '../../base/thrown.js';
 import { formatAddress, isLoopback } from '../../runtime/net.js';
+import { withComputeThread } from '../../runtime/node/node-compute-thread.js';
 import type { NodeRuntime } from '../../runtime/node/node-runtime.js';
 import { nodeRuntime } from '../../runtime/node/node-runtime.js';
 import { logClockJumps } from '../../server/clock-jumps.js';
@@ -57,7 +58,7 @@ export class Daemon {
     process.on('uncaughtException', (error) => this.#crash(error));
     process.on('unhandledRejection', (error) => this.#crash(error));
     const config = this.#config;
-    const runtime = nodeRuntime(this.#log);
+    const runtime = withComputeThread(nodeRuntime(this.#log), config.memoryBytesMax);
     runtime.process.onStop((signal) => this.#onSignal(signal));
     logClockJumps(runtime);
     onHangup({

@@ -42,8 +42,8 @@ export class Backups {
   #released: Promise<void> = Promise.resolve();
 
   constructor(runtime: Runtime, dataFolder: string) {
-    const { clock, random, files, net, process, logger } = runtime;
-    this.runtime = { clock, random, files: heldFiles(files, () => this.#hold), net, process, logger };
+    const { clock, random, files, net, process, logger, computeThread } = runtime;
+    this.runtime = { clock, random, files: heldFiles(files, () => this.#hold), net, process, logger, computeThread };
     this.#own = runtime;
     this.#folder = dataFolder;
   }

@@ -3,12 +3,16 @@ import { digestsIn } from '../../../base/digest.js';
 import { formatRunId } from '../../../model/run-id.js';
 import type { Range } from '../../../net/wire/fields.js';
 import { taskd } from '../../../net/wire/generated/messages.js';
+import { computeBytesMax } from '../../../runtime/compute.js';
+import type { Runtime } from '../../../runtime/runtime.js';
+import { elapse } from '../../../runtime/waiting.js';
 import { type BlockHead, type EncodedBlock, type Ends, encodeBlock } from './block-file.js';
 import { type BlockIndex, blockRunsMax, type GrowingIndex, newIndex } from './block-index.js';
 import { type BlockLookup, type BlockSummary, LookupBuilder } from './block-lookup.js';
 import { type BlockTimes, decodeTimes, encodeTimes } from './block-times.js';
 import { Entry } from './entry.js';
-import { foldSignatures, groupRuns, Signer, signatureBytesMax } from './run-text.js';
+import { entryScan, scanEntries } from './entry-scan.js';
+import { foldSignatures, groupRuns, signatureBytesMax } from './run-text.js';
 import { noPieces } from './waiting-pieces.js';
 
 /** A *block* is one file of the history, with one entry per run. A block is full at this many entry bytes. */
@@ -23,11 +27,21 @@ const runsUsual = 4_096;
  */
 const spanMsMin = 500;
 
+/** The rows from `from` up to but excluding `to`. */
+interface Slice {
+  readonly from: number;
+  readonly to: number;
+  readonly inputs: Parameters<typeof scanEntries>;
+}
+
 export function isDead(state: number): boolean {
   return state === taskd.RunState.DEAD || state === taskd.RunState.TIMED_OUT;
 }
 
-/** Collects runs in memory until they are written to a block file. Searches already include these runs. */
+/**
+ * Collects runs in memory until they are written to a block file. Searches already include these runs. Their text is
+ * scanned (see entry-scan.ts) only when a search or the file needs the signatures.
+ */
 export class BlockBuilder {
   /** Offset in taskd.history at which the block begins. */
   readonly base: number;
@@ -50,11 +64,11 @@ export class BlockBuilder {
   /** Total entry bytes per app, indexed like the app names. */
   readonly #appBytes: number[] = [];
   readonly #replays: string[] = [];
-  /** Has the runs of the group that is not full yet. */
-  readonly #signer = new Signer();
+  /** How many runs have been scanned. */
+  #scanned = 0;
+  /** True if a scanned entry has an artifact digest. */
+  #hasDigests = false;
   #entries: Buffer;
-  /** A view of `#entries`. */
-  #words: DataView;
   #bytes = 0;
   #dead = 0;
 
@@ -67,7 +81,6 @@ export class BlockBuilder {
     this.#waitsMs = spare === undefined ? new Float32Array(blockRunsMax) : spare.#waitsMs;
     this.#durationsMs = spare === undefined ? new Float32Array(blockRunsMax) : spare.#durationsMs;
     this.#entries = spare === undefined ? Buffer.allocUnsafeSlow(entryBytesMax / 2) : spare.#entries;
-    this.#words = new DataView(this.#entries.buffer);
     this.#names = this.#index.names.map(
       (names) => new ByteInterner((bytes) => (names as string[]).push(Buffer.from(bytes).toString()) - 1),
     );
@@ -111,11 +124,7 @@ export class BlockBuilder {
     index.states[at] = entry.state;
     this.#waitsMs[at] = entry.waitMs;
     this.#durationsMs[at] = entry.durationMs;
-    this.#signer.add(entry, this.#words, index.positions[at]!);
-    if (++index.count % groupRuns === 0) {
-      this.#signer.write(index.signatures, Math.floor(at / groupRuns) * signatureBytesMax);
-      this.#signer.clear();
-    }
+    index.count++;
     this.fromMs = Math.min(this.fromMs, entry.endedMs);
     this.untilMs = Math.max(this.untilMs, entry.endedMs);
     this.storedMs = Math.max(this.storedMs, storedMs);
@@ -134,13 +143,11 @@ export class BlockBuilder {
   get artifacts(): NonNullable<BlockHead['artifacts']> {
     const { apps, positions, count } = this.#index;
     const byApp = new Map<number, Set<string>>();
-    // Most blocks contain no artifact digest. So search the whole buffer once first, which is much faster than
-    // searching each entry separately.
-    const hasDigests = !digestsIn(this.#entries.subarray(0, this.#bytes)).next().done;
+    this.#scanRest();
     const note = (app: number, value: Uint8Array): void => {
       for (const hex of digestsIn(value)) byApp.set(app, (byApp.get(app) ?? new Set<string>()).add(hex));
     };
-    for (let at = 0; at < count && hasDigests; at++)
+    for (let at = 0; at < count && this.#hasDigests; at++)
       note(apps[at]!, this.#entries.subarray(positions[at], positions[at + 1]));
     for (const { app, value } of this.#pieces) note(app, value);
     return Array.from(byApp, ([app, digests]) => [
@@ -150,7 +157,7 @@ export class BlockBuilder {
   }
 
   index(): Promise<BlockIndex> {
-    this.#signOpenGroup();
+    this.#scanRest();
     return Promise.resolve({ ...this.#index });
   }
 
@@ -194,6 +201,19 @@ export class BlockBuilder {
   }
 
   /**
+   * Does the slow part of `finish` in advance, a slice at a time: on the compute thread if that takes the slice, and
+   * otherwise in line. Returns early once `isUrgent` is true. No run may be added meanwhile.
+   */
+  async scan({ clock, computeThread }: Runtime, isUrgent: () => boolean = () => false): Promise<void> {
+    while (this.#scanned < this.count && !isUrgent()) {
+      const slice = this.#nextSlice();
+      const result = await computeThread?.offer(entryScan, slice.inputs);
+      this.#noteScan(slice, result ?? scanEntries(...slice.inputs));
+      if (result === undefined && this.#scanned < this.count) await elapse(clock, 0);
+    }
+  }
+
+  /**
    * Returns the content of the block's file. `ends` must give the latest run of each shard in the whole history so far,
    * that is, in this block and all earlier blocks together.
    */
@@ -201,7 +221,7 @@ export class BlockBuilder {
     ends: Ends,
     { state, revision = 0 }: { readonly state?: Uint8Array | undefined; readonly revision?: number } = {},
   ): EncodedBlock {
-    this.#signOpenGroup();
+    this.#scanRest();
     const { bytes: signatures, size } = foldSignatures(this.#index.signatures, Math.ceil(this.count / groupRuns));
     const details = new Map<string, number>();
     for (const { app, value } of this.#pieces) {
@@ -227,9 +247,30 @@ export class BlockBuilder {
     );
   }
 
-  #signOpenGroup(): void {
-    const { count, signatures } = this.#index;
-    if (count % groupRuns > 0) this.#signer.write(signatures, Math.floor(count / groupRuns) * signatureBytesMax);
+  #scanRest(): void {
+    while (this.#scanned < this.count) {
+      const slice = this.#nextSlice();
+      this.#noteScan(slice, scanEntries(...slice.inputs));
+    }
+  }
+
+  /** Takes as many groups as the compute thread accepts, but at least one. A partly scanned group is scanned again. */
+  #nextSlice(): Slice {
+    const { count, positions } = this.#index;
+    const from = this.#scanned - (this.#scanned % groupRuns);
+    const groupAfter = (row: number): number => Math.min(count, row + groupRuns);
+    const bytesTo = (row: number): number => positions[row]! - positions[from]! + 4 * (row - from + 1);
+    let to = groupAfter(from);
+    while (to < count && bytesTo(groupAfter(to)) <= computeBytesMax) to = groupAfter(to);
+    const positionBytes = new Uint8Array(positions.buffer, positions.byteOffset + 4 * from, 4 * (to - from + 1));
+    return { from, to, inputs: [this.#entries.subarray(positions[from], positions[to]), positionBytes] };
+  }
+
+  #noteScan({ from, to }: Slice, result: Uint8Array): void {
+    this.#index.signatures.set(result.subarray(0, -1), (from / groupRuns) * signatureBytesMax);
+    this.#hasDigests ||= result.at(-1) === 1;
+    // A search may have scanned further while the thread was working.
+    this.#scanned = Math.max(this.#scanned, to);
   }
 
   #append(value: Uint8Array): void {
@@ -239,7 +280,6 @@ export class BlockBuilder {
       const larger = Buffer.allocUnsafeSlow(Math.max(end, 2 * this.#entries.length));
       larger.set(this.#entries.subarray(0, this.#bytes));
       this.#entries = larger;
-      this.#words = new DataView(larger.buffer);
     }
     this.#entries.set(value, this.#bytes);
     this.#bytes = end;

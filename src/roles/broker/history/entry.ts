@@ -1,6 +1,9 @@
 import { clear, FieldReader, type Range, range } from '../../../net/wire/fields.js';
-import { taskd } from '../../../net/wire/generated/messages.js';
+import type { taskd } from '../../../net/wire/generated/messages.js';
 import { keyTerm, labelTerm, parentTerm } from './terms.js';
+
+/** A literal, so that the thread that runs entry-scan.ts need not load the generated messages. */
+const cancelled: taskd.RunState.CANCELLED = 7;
 
 const reader = new FieldReader();
 const view = range();
@@ -48,7 +51,7 @@ export class Entry {
 
   /** How long the run's last attempt took, or -1 if the run ended while it waited. */
   get durationMs(): number {
-    const awaitedRetry = this.state === taskd.RunState.CANCELLED && this.#startedMs < this.#dueMs;
+    const awaitedRetry = this.state === cancelled && this.#startedMs < this.#dueMs;
     if (this.#startedMs === 0 || awaitedRetry) return -1;
     return Math.max(0, this.endedMs - this.#startedMs);
   }

@@ -78,6 +78,8 @@ export interface WipeOptions {
 
 /** Stop reading the topic when more than this many full blocks are waiting to be written. */
 const fullBlocksMax = 4;
+/** With more full blocks than this, a block is scanned in one go. */
+const scanningBlocksMax = 2;
 /** Call `indexPending` when this many batches are pending. */
 const pendingMax = 4;
 /** Call `indexPending` at the latest when a batch has been pending for this long. */
@@ -575,6 +577,8 @@ export class HistoryStore {
       if (next.builder.detailBytes > 0 && space?.fitsBesideReserve(next.builder.bytes) === false) {
         next.builder = next.builder.withoutDetails();
       }
+      // Waiting for the scan must not let so many blocks pile up that reading pauses.
+      await next.builder.scan(this.#runtime, () => this.#isStopped || this.#full.length > scanningBlocksMax);
       const { head, parts } = next.builder.finish(next.ends, { state: next.state });
       const path = `${this.#folder.path}/${blockName(head)}`;
       const bytes = blockBytes(head);

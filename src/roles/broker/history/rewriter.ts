@@ -85,6 +85,7 @@ export class Rewriter {
         for (const [hex, endedMs] of digests) this.#erasures.noteArtifact(app, hex, endedMs);
       }
       const stateful = sources.findLast(({ block }) => block.head.state !== undefined)?.block;
+      await builder.scan(this.#runtime);
       const { head, parts } = builder.finish(heads.at(-1)!.ends, { state: await stateful?.readState(), revision });
       const path = `${this.#folder}/${blockName(head)}`;
       await replaceFile(this.#runtime.files, path, ...parts);

@@ -101,14 +101,14 @@ export function runBits(shard: number, run: number): Uint16Array {
 /**
  * Computes the signature of one group of runs. Its bits are those of `textBits(textOf(entry))` and `runBits`.
  *
- * This is the history's only work for each byte of a run. So it reads four bytes at a time, straight from the entry,
+ * This touches each byte of a run's text. So it reads four bytes at a time, straight from the entry,
  * and collects the bits in a table with one byte per bit, which it can write without reading.
  */
 export class Signer {
   readonly #marks = new Uint8Array(8 * signatureBytesMax);
   readonly #markWords = new DataView(this.#marks.buffer);
 
-  /** `words` must hold a copy of `entry.value` at the position `at`. */
+  /** `words` must hold `entry.value` at the position `at`. */
   add(entry: Entry, words: DataView, at: number): void {
     const marks = this.#marks;
     const idEnd = writeId(entry);
