@@ -24,7 +24,20 @@ async function buildMessages(protos, folder) {
   write(join('build', 'types', folder), 'messages.d.ts', declarations);
   // Every process parses this file at its start. Minified, it has a quarter of the size and loads in half the time.
   // The lines stay short, because Node.js prints the source line of an uncaught error.
-  write(join('build', folder), 'messages.js', transformSync(script, { minify: true, lineLimit: 120 }).code);
+  write(join('build', folder), 'messages.js', transformSync(tuned(script), { minify: true, lineLimit: 120 }).code);
+}
+
+/** Rewrites some of the generator's patterns into faster ones that mean the same. */
+function tuned(script) {
+  const replace = (pattern, replacement) => {
+    if (script.search(pattern) < 0) throw new Error(`the generated messages no longer contain ${pattern}`);
+    script = script.replace(pattern, replacement);
+  };
+  // V8 makes a hash table of an object that gets many computed keys. Reading a constant of an enum would be a lookup.
+  replace(/values\[valuesById\[(\d+)\] = ("(\w+)")\] = \1;/g, 'valuesById[$1] = $2; values.$3 = $1;');
+  // Most fields have their default value, so test that first: `hasOwnProperty` is a call.
+  replace(/ && (\$Object\.hasOwnProperty\.call\(message, "\w+"\)) && (.*)\)$/gm, ' && $2 && $1)');
+  return script;
 }
 
 function write(folder, name, text) {
