@@ -64,12 +64,13 @@ function tooLarge(message: object, name: SettingName): string {
  */
 function laterProblem(message: object, settings: readonly NamedSetting[]): string {
   let problem = '';
-  for (const { name, rules } of settings) if (rules !== undefined) problem ||= tooLarge(message, name);
+  for (const { name } of settings) problem ||= tooLarge(message, name);
   return problem;
 }
 
-const runSettings = settingsOf('RunPolicy');
-const jobSettings = settingsOf('JobPolicy');
+const isLater = ({ rules }: NamedSetting): boolean => rules !== undefined;
+const runSettings = settingsOf('RunPolicy').filter(isLater);
+const jobSettings = settingsOf('JobPolicy').filter(isLater);
 
 /** Checks the texts about a job. */
 export function aboutProblem(put: taskd.JobPut.$Properties): string {

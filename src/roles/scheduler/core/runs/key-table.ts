@@ -140,8 +140,12 @@ export class KeyTable {
     const probe = this.#probe;
     if (text === this.#probeText && scope === probe[0]) return;
     probe[0] = scope;
-    let end = scopeBytes + this.#probeBytes.write(text, scopeBytes);
-    while (end % cellBytes !== 0) this.#probeBytes[end++] = padding;
+    const bytes = this.#probeBytes;
+    let end = scopeBytes;
+    // For a short ASCII key, a loop is faster than the call of `write`.
+    for (let i = 0; i < text.length && text.charCodeAt(i) < 0x80; i++) bytes[end++] = text.charCodeAt(i);
+    if (end < scopeBytes + text.length) end = scopeBytes + bytes.write(text, scopeBytes);
+    while (end % cellBytes !== 0) bytes[end++] = padding;
     const words = end >> 2;
     let hash = this.#seed;
     for (let i = 0; i < words; i++) {
