@@ -29,8 +29,8 @@ export const splitMutants: MutantList = {
       edits: [
         [
           'client/jobs/submitter.js',
-          'formatRunId(target.shard',
-          'formatRunId((this.#schedulers.known(target.name) ?? target).shard',
+          'formatRunId(app.shard',
+          'formatRunId((this.#schedulers.known(app.name) ?? app).shard',
         ],
       ],
     },

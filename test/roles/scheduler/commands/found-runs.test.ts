@@ -24,7 +24,8 @@ async function questionsIn(t: Test, use: (client: TaskdClient) => Promise<void>)
     await used.catch(() => {});
     isOver = true;
   });
-  await world.run({ untilMs: 60_000, until: () => isOver });
+  // This ends before the producer would send an unanswered batch again.
+  await world.run({ untilMs: 20_000, until: () => isOver });
   t.ok(isOver);
   await used;
   return questions;
