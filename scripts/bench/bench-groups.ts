@@ -7,7 +7,7 @@
  * subscriptions and once with different ones.
  */
 import { StickyAssignor } from '../../src/roles/broker/groups/assign/sticky-assignor.js';
-import { SeededRandom } from '../../src/runtime/sim/seeded-random.js';
+import { SeededRandom } from '../../src/runtime/seeded-random.js';
 import { assigned, counts, moves, questionOf } from '../../test/roles/broker/groups/assign/question.js';
 import { addTopic, GroupWorld, WorldMember } from '../../test/roles/broker/groups/core/group-world.js';
 import type { BenchArguments, BenchResult } from './bench.js';

@@ -10,7 +10,7 @@
  */
 import { silentLogger } from '../../src/base/logger.js';
 import { nodeRuntime } from '../../src/runtime/node/node-runtime.js';
-import { SeededRandom } from '../../src/runtime/sim/seeded-random.js';
+import { SeededRandom } from '../../src/runtime/seeded-random.js';
 import { planCron } from '../../src/timer/cron-plan.js';
 import { Timers } from '../../src/timer/timers.js';
 import { TimingWheel } from '../../src/timer/timing-wheel.js';
