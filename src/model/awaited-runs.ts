@@ -15,17 +15,11 @@ export type AwaitedRun = Pick<Run, 'id' | 'app' | 'processor' | 'waitsFor' | 'wa
 export type Look = () => Promise<AwaitedRun>;
 
 export class AwaitedRuns {
-  /** The id of the processor's own run. Undefined for a consumer's handler. */
-  readonly runId: string | undefined;
   /** One for each pending call of `runs.result`. */
   readonly pending: Set<Look> = new Set<Look>();
   /** Set while the processor polls a run: its last two questions were about the same run. */
   #polled: Look | undefined;
   #askedId = '';
-
-  constructor(handler: { readonly runId?: string }) {
-    this.runId = handler.runId;
-  }
 
   get isEmpty(): boolean {
     return this.pending.size === 0 && this.#polled === undefined;
@@ -79,6 +73,6 @@ export function callersAwaitedRuns(): AwaitedRuns | undefined {
   if (soleHandler.current !== undefined) return soleHandler.current();
   const handler = callingHandler();
   if (handler === undefined) return undefined;
-  if (!awaitedBy.has(handler)) awaitedBy.set(handler, new AwaitedRuns(handler));
+  if (!awaitedBy.has(handler)) awaitedBy.set(handler, new AwaitedRuns());
   return awaitedBy.get(handler);
 }

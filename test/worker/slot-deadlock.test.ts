@@ -105,6 +105,26 @@ for (const [what, settings] of Object.entries({
   );
 }
 
+t.test('a wait for such a run is not refused if it has a timeout, or if the processor does not await it', async (t) => {
+  const waits: Waiting[] = [
+    (client, id) => client.runs.result(id, 2_500).catch(({ codeName }) => t.equal(codeName, 'DEADLINE')),
+    (client, id, { elapse }) => {
+      void client.runs.result(id).then(({ state }) => t.equal(state, 'SUCCEEDED'));
+      return elapse(2_500);
+    },
+  ];
+  t.plan(2);
+  for (const wait of waits) {
+    await onStage(async (stage) => {
+      const submit = (isFirst: boolean) =>
+        stage.client.runs.submit('a', { processor: 'work', arguments: isFirst, key: 'k', ordered: true });
+      await stage.worker({ work: async (isFirst) => isFirst && wait(stage.client, (await submit(false)).id, stage) });
+      await submit(true);
+      await stage.elapse(5_000);
+    });
+  }
+});
+
 t.test('a processor can await a run that waits for its turn behind another run', (t) =>
   onStage(async (stage) => {
     const { client, elapse } = stage;

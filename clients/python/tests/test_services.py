@@ -46,10 +46,10 @@ def test_a_run_cannot_await_a_later_run_of_its_key(client: taskd.Client, worker:
     @worker.processor(key="chat", ordered=True)
     def work(ctx: taskd.Context, is_first: bool) -> None:
         if is_first:
-            client.result(work.submit(False), timeout=20)
+            client.result(work.submit(False))
 
     with worker, pytest.raises(taskd.RunFailed, match="can't start until this processor's run"):
-        client.result(work.submit(True), timeout=10)
+        client.result(work.submit(True), timeout=60)
 
 
 def test_overlap(client: taskd.Client, app: str) -> None:

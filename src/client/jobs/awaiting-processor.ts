@@ -1,4 +1,5 @@
 import { invalid } from '../../base/errors.js';
+import { callingHandler } from '../../base/handler-calls.js';
 import { type AwaitedRuns, callersAwaitedRuns, type Look, waitsBehind } from '../../model/awaited-runs.js';
 import type { Clock } from '../../runtime/clock.js';
 import { orAfter } from '../../runtime/waiting.js';
@@ -25,15 +26,17 @@ export class AwaitingProcessor {
 
   /**
    * Records the wait for a poll, until `pollEnded`. Await this, because the processor is found in the stack trace.
-   * Rejects with INVALID if the awaited run waits for the processor's own run.
+   * Rejects with INVALID if the wait `isEndless`, and the awaited run waits for the processor's own run.
    */
-  async pollBegan(answer: Promise<unknown>): Promise<void> {
+  async pollBegan(answer: Promise<unknown>, isEndless: boolean): Promise<void> {
     const answered = answer.then(nothing, nothing);
     if (this.#awaited === undefined && (await orAfter(this.#clock, longWaitMs, answered, () => true))) {
       this.#awaited = callersAwaitedRuns();
     }
     this.#awaited?.pending.add(this.#look);
-    const ownId = this.#awaited?.runId;
+    if (this.#awaited === undefined || !isEndless) return;
+    // In a processor's own thread, `#awaited` is also set for a call that the processor doesn't await.
+    const ownId = (callingHandler() as { readonly runId?: string } | undefined)?.runId;
     if (ownId === undefined) return;
     const run = await Promise.race([answered, this.#look().catch(nothing)]);
     if (run !== undefined && waitsBehind(run, ownId)) {

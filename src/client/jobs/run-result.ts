@@ -57,7 +57,7 @@ export async function runResult<V>(
         signal,
       });
       const answer = lookup.orFromHistory(polled, deadline);
-      await processor.pollBegan(answer);
+      await processor.pollBegan(answer, timeoutMs === Number.POSITIVE_INFINITY && signal === undefined);
       let run = await answer;
       if (await lookup.isOtherRun(run, deadline)) break;
       if (run.resultArtifact !== undefined) {

@@ -481,8 +481,8 @@ export class Runs<T extends TaskMap<T> = AnyTasks> {
    * timeout nor an abort cancels the run.
    *
    * In a processor, use `context.call` instead. A processor that awaits `result` keeps its slot, which the awaited run
-   * may need. The worker warns if all its slots are held that way. The call rejects with INVALID if the awaited run
-   * waits for the processor's own run to end, as a later run of the same ordered key does.
+   * may need. The worker warns if all its slots are held that way. Without a timeout or a signal, the call rejects with
+   * INVALID if the awaited run waits for the processor's own run to end, as a later run of the same ordered key does.
    *
    * If the broker is restarted with a different data folder, the call waits until the broker uses the run's folder
    * again. The call rejects with DATA_REPLACED in two cases:

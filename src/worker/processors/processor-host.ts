@@ -2,6 +2,7 @@
  * Entry point of a processor's thread or process. Loads the processor from its file and executes one run at a time. The
  * parent is a `ProcessorPool`, which kills this thread or process if a run doesn't stop in time.
  */
+import { callHandler } from '../../base/handler-calls.js';
 import { AwaitedRuns, attributeWaits, awaitedBy, awaitedFields } from '../../model/awaited-runs.js';
 import { CheckedJson, type PayloadCodec, resultValue } from '../../model/payload.js';
 import { taskd } from '../../net/wire/generated/messages.js';
@@ -90,7 +91,7 @@ attributeWaits(() => {
 
 /** Until the attempt ends, tells the worker whether it waits for other runs. See slot-deadlock.ts. */
 async function reportWaits(attempt: Attempt): Promise<void> {
-  const awaited = new AwaitedRuns(attempt);
+  const awaited = new AwaitedRuns();
   awaitedBy.set(attempt, awaited);
   await elapse(clock, 0);
   while (present === attempt) {
@@ -170,10 +171,11 @@ function execute(attempt: Attempt, span: string, codec: PayloadCodec | undefined
     const wentOn = (_: Attempt, busyMs: number): void =>
       clock.defer(() => answer({ kind: 'taskd went on', leaseToken: attempt.token, busyMs } satisfies HostWentOn));
     attempt.stepHost = { clock, codec, linkOf, wentOn };
-    attempt
-      .execute(span)
-      .then((value) => resultReport(value, codec, name))
-      .then(resolve, reject);
+    callHandler(attempt, {
+      call: () => attempt.execute(span).then((value) => resultReport(value, codec, name)),
+      returned: (_, report) => resolve(report as Report),
+      threw: (_, error) => reject(error),
+    });
   });
 }
 

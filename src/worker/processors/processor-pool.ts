@@ -225,7 +225,7 @@ export class ProcessorPool implements BytesProcessor<Uint8Array> {
           if (codec instanceof CheckedJson) codec.warn(text);
         };
         host.awaits = (run) => {
-          const awaited = new AwaitedRuns(source);
+          const awaited = new AwaitedRuns();
           if (run !== undefined) awaited.pending.add(async () => run);
           awaitedBy.set(source, awaited);
         };

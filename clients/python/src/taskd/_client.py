@@ -380,7 +380,7 @@ class _ResultWait:
     def __init__(self, run_id: str, timeout: Duration | None) -> None:
         self._path = path_of("runs", run_id)
         self._end = math.inf if timeout is None else time.monotonic() + seconds(timeout)
-        self._own_id = calling_run_id()
+        self._own_id = calling_run_id() if timeout is None else None
         # In a processor the first answer comes early, because it shows whether the wait can end at all.
         self._poll_seconds = 1 if self._own_id else 30
 

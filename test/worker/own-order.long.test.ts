@@ -1,0 +1,19 @@
+/** In a thread, as in line (slot-deadlock.test.ts), only a wait that the processor awaits is refused as a deadlock. */
+import { TaskdClient } from '../../src/client/client.js';
+import { startTestServer } from '../../src/worker/testing.js';
+import { Worker } from '../../src/worker/worker.js';
+import { inOrder } from '../support/awaiting-processor.js';
+import t from '../support/tap.js';
+
+t.test('a processor in a thread waits for the next run of its ordered key', async (t) => {
+  const { servers, close } = await startTestServer();
+  const file = new URL('../support/awaiting-processor.js', import.meta.url);
+  const worker = new Worker({ servers, app: 'a', processors: { work: { file, runIn: 'thread', slots: 1 } } });
+  const client = new TaskdClient({ servers });
+  t.teardown(() => Promise.all([worker.stop(), client.close()]).then(close));
+  await worker.on('failed', () => {}).start();
+  const endOf = async (awaits: boolean) =>
+    client.runs.result((await client.runs.submit('a', { ...inOrder, arguments: { servers, awaits } })).id);
+  t.match(await endOf(true), { state: 'DEAD', error: /would wait for ever/ });
+  t.match(await endOf(false), { state: 'SUCCEEDED', value: 'still waiting' });
+});
