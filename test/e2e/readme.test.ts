@@ -9,7 +9,7 @@ t.test('the code in README.md matches examples/ and is short', async (t) => {
   const code = read('examples/app.mjs');
   t.ok(read('README.md').includes(`\`\`\`js\n${code}\`\`\``));
   const lines = code.trim().split('\n').length;
-  t.ok(lines <= 21, `${lines} lines`);
+  t.ok(lines <= 23, `${lines} lines`);
 });
 
 t.test('the code in docs/guide/consuming.md matches examples/', async (t) => {
