@@ -114,12 +114,12 @@ await t.test("the session of a paused leader's scheduler does not begin again wi
 await t.test('a scheduler that was paused causes warnings, and one that stops gracefully does not', async (t) => {
   const servers = new Servers(3);
   await servers.pass(5_000);
-  const follower = servers.world.process(`server${(servers.leader + 1) % 3}`);
+  const owner = servers.world.process(`server${servers.leader}`);
   const warnings = (): string[] => servers.world.log.lines.filter((line) => /loses? its shards/.test(line));
-  follower.pause(2_000);
-  await servers.pass(5_000);
+  owner.pause(3_000);
+  await servers.pass(6_000);
   t.match(warnings(), [/a scheduler was removed/, /this scheduler may lose its shards/]);
-  follower.stop();
+  owner.stop();
   await servers.pass(5_000);
   t.equal(warnings().length, 2);
 });
@@ -168,21 +168,23 @@ await t.test('a client remembers the only scheduler while that restarts', async 
 
 await t.test('a server owns no shards while it is drained, or its clock is wrong', async (t) => {
   const servers = new Servers(3);
-  const owned = async (): Promise<number> => {
-    await servers.pass(5_000);
-    const all = [0, 1, 2].map((i) => servers.metric(i, 'scheduler_shards_owned'));
-    t.equal(all[0]! + all[1]! + all[2]!, shards);
-    return all[0]!;
+  await servers.pass(5_000);
+  const [first, second, third] = [0, 1, 2].map((i) => (servers.leader + i) % 3) as [number, number, number];
+  const owned = async (): Promise<number[]> => {
+    await servers.pass(10_000);
+    return [first, second, third].map((i) => servers.metric(i, 'scheduler_shards_owned'));
   };
-  t.equal(await owned(), 1);
-  for (const isDrained of [true, false]) {
-    await servers.drain(0, isDrained);
-    t.equal(await owned(), isDrained ? 0 : 1);
-  }
-  for (const stepMs of [-3_600_000, 3_600_000]) {
-    servers.world.process('server0').stepWall(stepMs);
-    t.equal(await owned(), stepMs < 0 ? 0 : 1);
-  }
+  t.same(await owned(), [shards, 0, 0]);
+  await servers.drain(third, true);
+  await servers.drain(first, true);
+  t.same(await owned(), [0, shards, 0], 'the first is drained');
+  await servers.drain(first, false);
+  servers.world.process(`server${second}`).stepWall(-3_600_000);
+  t.same(await owned(), [shards, 0, 0], 'the first is resumed, and the second has a wrong clock');
+  servers.world.process(`server${second}`).stepWall(3_600_000);
+  await servers.pass(5_000);
+  await servers.drain(first, true);
+  t.same(await owned(), [0, shards, 0], 'the clock of the second is right again');
 });
 
 await t.test('a broker without replicas reports its full disk', async (t) => {
