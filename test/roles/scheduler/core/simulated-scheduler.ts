@@ -300,6 +300,8 @@ export class SimScheduler implements SchedulerEnd {
     } else if (effect.kind === 'claimed') {
       world.send(connection, 'worker', 'data', () => worker.onClaimed(connection, effect.epoch, effect.kept));
       world.provokeScheduler(this, 'claimed', connection);
+    } else if (effect.kind === 'recall') {
+      world.send(connection, 'worker', 'data', () => worker.onNotOwner(connection));
     } else if (effect.kind === 'notOwner') {
       this.#connections.delete(effect.sessionId);
       connection.isCut = true;
