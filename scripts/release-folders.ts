@@ -382,36 +382,28 @@ async function record(folders: string[], prefix: string): Promise<void> {
   });
 }
 
-async function recordFlows(folders: string[], prefix: string): Promise<void> {
-  const [early, late] = flowApps;
-  await live(folders, times.dayBeforeMs, async (life) => {
-    // Both shards need records that the cleaner can drop.
-    await writeApp(life, 'early');
-    await writeApp(life, 'late');
-    await writeSuspendedFlows(life, early);
-  });
-  await live(folders, times.killedMs - 900_000, (life) => killInFlows(life, early));
-  await live(folders, times.killedMs - 600_000, (life) => awaitTrim(life, folders), eagerCleaner());
-  await live(folders, times.killedMs, async (life) => {
-    await writeSuspendedFlows(life, late);
-    await killInFlows(life, late);
-  });
-  for (const [i, folder] of folders.entries()) packFolder(folder, `${prefix}-${i + 1}.bin`);
-}
+type Work = (life: Life, app: string) => Promise<void>;
 
-async function recordServices(folders: string[], prefix: string): Promise<void> {
-  const [early, late] = serviceApps;
-  await live(folders, times.dayBeforeMs, async (life) => {
-    await writeApp(life, 'early');
-    await writeApp(life, 'late');
-    await writeServices(life, early);
-  });
-  await live(folders, times.killedMs - 600_000, (life) => awaitTrim(life, folders), eagerCleaner());
-  await live(folders, times.killedMs, async (life) => {
-    await writeServices(life, late);
-    await life.servers.stop('SIGKILL');
-  });
-  for (const [i, folder] of folders.entries()) packFolder(folder, `${prefix}-${i + 1}.bin`);
+/**
+ * Records a set in which two apps get the same work. The first app's is in the checkpoints, and the second app's is only
+ * in the logs. `kill` must kill the servers.
+ */
+function recordTwice([early, late]: readonly [string, string], write: Work, kill: Work): typeof record {
+  return async (folders, prefix) => {
+    await live(folders, times.dayBeforeMs, async (life) => {
+      // Both shards need records that the cleaner can drop.
+      await writeApp(life, 'early');
+      await writeApp(life, 'late');
+      await write(life, early);
+    });
+    await live(folders, times.killedMs - 900_000, (life) => kill(life, early));
+    await live(folders, times.killedMs - 600_000, (life) => awaitTrim(life, folders), eagerCleaner());
+    await live(folders, times.killedMs, async (life) => {
+      await write(life, late);
+      await kill(life, late);
+    });
+    for (const [i, folder] of folders.entries()) packFolder(folder, `${prefix}-${i + 1}.bin`);
+  };
 }
 
 const { version } = JSON.parse(readFileSync(join(release, 'package.json'), 'utf8'));
@@ -420,8 +412,8 @@ mkdirSync(target, { recursive: true });
 for (const { name, size } of clusters) {
   for (const [set, write] of [
     [name, record],
-    [`flows-${name}`, recordFlows],
-    [`services-${name}`, recordServices],
+    [`flows-${name}`, recordTwice(flowApps, writeSuspendedFlows, killInFlows)],
+    [`services-${name}`, recordTwice(serviceApps, writeServices, ({ servers }) => servers.stop('SIGKILL'))],
   ] as const) {
     const prefix = join(target, set);
     if (existsSync(`${prefix}-1.bin`)) continue;
