@@ -1,6 +1,6 @@
 /**
- * The folders `services-*`, which releases after 0.2.0 get: budgets, throttles, ordered keys, output, labels and erasure.
- * scripts/release-folders.ts writes them.
+ * The folders `services-*`, which are there since 0.3.0: budgets, throttles, ordered keys, output, labels and erasure.
+ * scripts/release-folders.ts writes them, and released-services.long.test.ts checks them.
  */
 import type { ProcessorContext } from '../../src/worker/worker.js';
 

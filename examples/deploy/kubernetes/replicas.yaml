@@ -1,5 +1,5 @@
 # Made by: helm template taskd chart --namespace default --set replicas=3
-# Checksum: c520e969e5968199
+# Checksum: d4d25d8d89f388e4
 ---
 # Source: taskd/templates/servers.yaml
 apiVersion: policy/v1

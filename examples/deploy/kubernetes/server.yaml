@@ -1,5 +1,5 @@
 # Made by: helm template taskd chart --namespace default --set replicas=1
-# Checksum: 28c31c3fa3bc8deb
+# Checksum: e8f7a843586cf2f7
 ---
 # Source: taskd/templates/secrets.yaml
 apiVersion: v1

@@ -1,5 +1,5 @@
 # Made by: helm template taskd chart --namespace default --set workers.replicas=2 --show-only templates/workers.yaml
-# Checksum: a1c80c9d52fac0a0
+# Checksum: 11b29d2b521d3774
 ---
 # Source: taskd/templates/workers.yaml
 apiVersion: apps/v1
