@@ -67,14 +67,20 @@ export const consumeMutants: MutantList = {
         ],
       ],
     },
+  ],
+};
+
+export const silenceMutants: MutantList = {
+  subject: 'consume',
+  simulation: 'consume-silences',
+  seeds: 60,
+  mutants: [
     {
       name: 'a sent heartbeat counts as received',
-      seeds: 60,
       edits: [['link/group/member-core.js', 'this.#beatMs = nowMs;', 'this.#beatMs = nowMs; this.#heardMs = nowMs;']],
     },
     {
       name: 'a member without a stream starts more handlers',
-      seeds: 150,
       edits: [['link/group/member-core.js', 'nowMs > this.#lostMs + disconnectGraceMs', 'false']],
     },
   ],

@@ -20,7 +20,7 @@ import { badWorkersMutants } from './bad-workers.js';
 import { batchMutants, budgetMutants, orderMutants, outputMutants, throttleMutants, turnMutants } from './budgets.js';
 import { checkpointMutants, cleanerMutants } from './cleaner.js';
 import { clockMutants, suspensionMutants } from './clocks.js';
-import { consumeMutants, slowReleaseMutants } from './consume.js';
+import { consumeMutants, silenceMutants, slowReleaseMutants } from './consume.js';
 import { deadlineMutants } from './deadlines.js';
 import { debounceMutants } from './debounce.js';
 import { delayMutants } from './delay.js';
@@ -61,6 +61,7 @@ const lists: readonly MutantList[] = [
   logMutants,
   restoreMutants,
   consumeMutants,
+  silenceMutants,
   slowReleaseMutants,
   producerMutants,
   keepMutants,

@@ -5,6 +5,7 @@ import { type Mode, World } from '../../test/roles/scheduler/core/simulation.js'
 import type { LoadPart } from '../../test/sim/budgets/load.js';
 import { runBudgetsSeed } from '../../test/sim/budgets-scenario.js';
 import { clockSteps, runClockStep } from '../../test/sim/clock-steps.js';
+import { runConsumeSeed } from '../../test/sim/consume-scenario.js';
 import { runHostSuspension } from '../../test/sim/host-suspension.js';
 import { growingSeeds, runReplicasSeed } from '../../test/sim/replicas-scenario.js';
 import { worlds } from '../../test/sim/worlds.js';
@@ -17,6 +18,8 @@ export const simulations: ReadonlyMap<string, Simulation> = new Map<string, Simu
   ...worlds.map(({ name, run }) => [name, async (seed: number) => (await run(seed)).problem?.message] as const),
   // Only those seeds of the world `replicas` in which the cluster grows.
   ['growth', async (seed: number) => (await runReplicasSeed(seed * growingSeeds)).problem?.message],
+  // Only those seeds of the world `consume` in which the network drops the packets of members.
+  ['consume-silences', async (seed: number) => (await runConsumeSeed(4 * seed - 2)).problem?.message],
   // The world `budgets` with only those parts of its load that concern a subject.
   ['budgets-order', budgetsWith('order', 'overlap')],
   ['budgets-limits', budgetsWith('budgets')],
