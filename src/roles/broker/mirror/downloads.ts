@@ -3,7 +3,7 @@
  * crash never leaves a partial copy under the final name.
  */
 import { crc32 } from '../../../base/crc32.js';
-import { hexOf, newHasher } from '../../../base/digest.js';
+import { type Hasher, hexOf, newHasher } from '../../../base/digest.js';
 import { ErrorCode, Retry, TaskdError } from '../../../base/errors.js';
 import { inParallel } from '../../../base/in-parallel.js';
 import type { Caller } from '../../../net/rpc/caller.js';
@@ -148,10 +148,11 @@ export class Downloads {
       const handle = await files.open(path, 'create');
       const next = (offset: number): Promise<FilePart | Failure> =>
         this.#read(lifetime, peer, name, offset, partBytes, isBackground);
-      const digest = await writeParts(handle, first, next).finally(() => handle.close());
-      if (typeof digest === 'string') return digest;
-      const isIntact =
-        parseBlockName(name) === undefined ? name.startsWith(hexOf(digest)) : await this.#isIntactBlock(path);
+      // An artifact's name begins with its digest. A history block has its own checksums.
+      const hasher = parseBlockName(name) === undefined ? newHasher() : undefined;
+      const written = await writeParts(handle, first, next, hasher).finally(() => handle.close());
+      if (written !== true) return written;
+      const isIntact = hasher === undefined ? await this.#isIntactBlock(path) : name.startsWith(hexOf(hasher.digest()));
       if (!isIntact) {
         logger.warn({ broker: peer.id, name }, "another broker's copy of a file is damaged");
         return 'lost';
@@ -208,16 +209,16 @@ export class Downloads {
   }
 }
 
-/** Writes and syncs all parts of a file. Returns the digest of the whole file, or the reason why a part is missing. */
+/** Writes and syncs all parts of a file. Returns true, or the reason why a part is missing. */
 async function writeParts(
   handle: FileHandle,
   first: FilePart,
   next: (offset: number) => Promise<FilePart | Failure>,
-): Promise<Uint8Array | Failure> {
-  const hasher = newHasher();
+  hasher: Hasher | undefined,
+): Promise<true | Failure> {
   for (let { bytes } = first, offset = 0; ; ) {
     await handle.write([bytes], offset);
-    hasher.update(bytes);
+    hasher?.update(bytes);
     offset += bytes.length;
     if (offset >= first.size) break;
     if (offset % syncStepBytes === 0) await handle.dataSync();
@@ -228,5 +229,5 @@ async function writeParts(
     bytes = part.bytes;
   }
   await handle.dataSync();
-  return hasher.digest();
+  return true;
 }
