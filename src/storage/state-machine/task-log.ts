@@ -1,5 +1,5 @@
 import type { DiskPressure } from '../../base/disk-pressure.js';
-import type { TaskdError } from '../../base/errors.js';
+import { ErrorCode, isTaskdError, type TaskdError } from '../../base/errors.js';
 import type { BatchClass } from '../batch/header.js';
 import type { NewRecord, StoredRecord } from '../batch/record.js';
 
@@ -51,6 +51,11 @@ export interface LogReader {
    * until it succeeds. If the error is STORAGE_FAILED, an operator must repair the log first.
    */
   trouble?(error: TaskdError): void;
+}
+
+/** True if a reader's error lasts until the log is repaired. */
+export function needsRepair(error: unknown): error is TaskdError {
+  return isTaskdError(error, ErrorCode.STORAGE_FAILED, ErrorCode.DATA_LOSS);
 }
 
 export interface LogSubscription {

@@ -5,7 +5,7 @@ import { taskd } from '../../../net/wire/generated/messages.js';
 import { BatchClass } from '../../../storage/batch/header.js';
 import type { RecordHeader } from '../../../storage/batch/record.js';
 import { ShardRuntime } from '../../../storage/state-machine/shard-runtime.js';
-import type { TaskLog } from '../../../storage/state-machine/task-log.js';
+import { needsRepair, type TaskLog } from '../../../storage/state-machine/task-log.js';
 import { AppTable, appBind, appsMax, type BoundApp, isAppName } from './app-table.js';
 import { SplitTable } from './split-table.js';
 
@@ -21,6 +21,8 @@ export class AppDirectory {
   readonly #createdMs = new Map<number, number>();
   /** `AppBind` writes in flight, by app name. Concurrent `resolve` calls for the same name share one promise. */
   readonly #binding: Map<string, Promise<BoundApp>> = new Map<string, Promise<BoundApp>>();
+  /** Why the topic can't be read, if it needs a repair. */
+  #damage: TaskdError | undefined;
 
   constructor(log: TaskLog, shards: number) {
     this.#shards = shards;
@@ -35,6 +37,10 @@ export class AppDirectory {
       },
       lost: (logStart, error) => {
         if (logStart === 0 && isTaskdError(error, ErrorCode.OFFSET_OUT_OF_RANGE)) this.onReplaced();
+        if (needsRepair(error)) this.#damage = error;
+      },
+      trouble: (error) => {
+        this.#damage = needsRepair(error) ? error : undefined;
       },
     });
   }
@@ -128,9 +134,13 @@ export class AppDirectory {
     }
   }
 
-  /** Throws NOT_READY until the topic has been read to its end once. */
+  /** Throws NOT_READY until the topic has been read to its end once, or STORAGE_FAILED if damage prevents that. */
   assertReady(): void {
     if (this.#runtime.isCaughtUp) return;
+    const cause = this.#damage;
+    if (cause !== undefined) {
+      throw new TaskdError(ErrorCode.STORAGE_FAILED, `the list of apps is out of service: ${cause.message}`, { cause });
+    }
     throw notReady('the scheduler is starting and is still reading the list of apps', 100);
   }
 }

@@ -93,7 +93,7 @@ export class AuditService {
   /** The shards that can have matching entries. Throws NOT_READY if one is still being read. */
   #driversFor({ app: name, run, kind }: taskd.ReadAuditRequest): ShardDriver[] {
     if (kind === 'token') return [];
-    if (!this.#apps.isCaughtUp) throw notReady('the scheduler is starting and is still reading the list of apps', 100);
+    this.#apps.assertReady();
     const app = this.#apps.find(name);
     const shards = app === undefined ? [] : [app.shard, ...this.#apps.extraShards(app.appId)];
     const drivers = this.#drivers

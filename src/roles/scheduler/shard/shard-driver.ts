@@ -28,7 +28,7 @@ import type { Runtime } from '../../../runtime/runtime.js';
 import { elapse } from '../../../runtime/waiting.js';
 import { BatchClass } from '../../../storage/batch/header.js';
 import type { NewRecord } from '../../../storage/batch/record.js';
-import type { LogReader, TaskLog } from '../../../storage/state-machine/task-log.js';
+import { type LogReader, needsRepair, type TaskLog } from '../../../storage/state-machine/task-log.js';
 import type { ShardAssignment } from '../assignment/shard-assignment.js';
 import type { DispatchEffect, Effect } from '../core/effects.js';
 import type { JobDirectory } from '../core/jobs/dependencies.js';
@@ -666,9 +666,4 @@ export class ShardDriver {
     this.dispatchesTotal++;
     this.#sender.dispatch(session, effect);
   }
-}
-
-/** True for errors that only an operator can fix. */
-function needsRepair(error: unknown): error is TaskdError {
-  return isTaskdError(error, ErrorCode.STORAGE_FAILED, ErrorCode.DATA_LOSS);
 }
