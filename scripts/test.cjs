@@ -19,7 +19,7 @@ const { inspect, parseArgs } = require('node:util');
 const { Parser } = require('tap-parser');
 
 const root = join(__dirname, '..');
-const TIMEOUT_SECONDS = 600;
+const TIMEOUT_SECONDS = 900;
 /** Tests make much short-lived garbage, and keep all cores busy. So collect less often, and without helper threads. */
 const V8_FLAGS = ['--min-semi-space-size=32', '--max-semi-space-size=32', '--no-parallel-scavenge'];
 
@@ -41,23 +41,29 @@ function testFiles(given, long) {
 }
 
 /**
- * Tests that wait for programs or run long get a process each. The others share one for each test/FOLDER, because loading
- * and optimizing taskd's code takes seconds. Two folders are divided further: roles/ would take too long, and in worker/
+ * The files of test/e2e/, which wait for programs, get a process each. The others share one for each test/FOLDER, because
+ * loading and optimizing taskd's code takes seconds. Two folders are divided further: roles/ would take too long, and in worker/
  * several files register a tracer for the whole process.
  */
 function groupOf(file) {
-  if (isLong(file) || file.startsWith('test/e2e/')) return file;
+  if (file.startsWith('test/e2e/')) return file;
   const depth = /^test\/(roles|worker)\//.test(file) ? 3 : 2;
   return dirname(file).split('/', depth).join('/');
 }
 
-/** Divides the files among processes. Returns pairs of a name and files, with the most code first, to end evenly. */
+/** These have little code, but take minutes: they run the tests of another project, or a build. */
+const SLOW = /^test\/(e2e\/(python-|shop)|scripts)/;
+
+/**
+ * Divides the files among processes, and returns pairs of a name and files. So that all cores are busy until the end, the
+ * slow ones come first, and then those with the most code.
+ */
 function groups(files) {
   const byName = new Map();
   for (const file of files) byName.set(groupOf(file), [...(byName.get(groupOf(file)) ?? []), file]);
   const size = ([, members]) => members.reduce((sum, file) => sum + statSync(join(root, file)).size, 0);
   return [...byName]
-    .sort((a, b) => size(b) - size(a))
+    .sort((a, b) => SLOW.test(b[0]) - SLOW.test(a[0]) || size(b) - size(a))
     .map(([name, members]) => [members.length === 1 ? members[0] : name, members]);
 }
 
