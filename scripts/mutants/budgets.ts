@@ -52,12 +52,19 @@ export const budgetMutants: MutantList = {
       edits: [[`${core}/budgets/budget-ledger.js`, 'budget.window.add(rateCost, appendMs);', ';']],
     },
     { name: 'a checkpoint has what is spent', edits: [[budget, 'budget.window.restore(saved);', '']] },
-    { name: 'a checkpoint has what is in use', edits: [[savedRuns, 'state.budgets.leased(row);', '']] },
     {
       name: 'a run needs all its budgets',
       edits: [[turns, 'budgets.chargesOf(row).every(', 'budgets.chargesOf(row).some(']],
     },
   ],
+};
+
+/** The world `budgets` rarely loads a checkpoint while a lease fills a budget. */
+export const savedBudgetMutants: MutantList = {
+  subject: 'budgets',
+  simulation: 'budgets-tests',
+  seeds: 1,
+  mutants: [{ name: 'a checkpoint has what is in use', edits: [[savedRuns, 'state.budgets.leased(row);', '']] }],
 };
 
 export const turnMutants: MutantList = {

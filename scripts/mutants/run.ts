@@ -17,7 +17,15 @@ import { parseArgs } from 'node:util';
 import { adoptionMutants } from './adoption.js';
 import { artifactMutants } from './artifacts.js';
 import { badWorkersMutants } from './bad-workers.js';
-import { batchMutants, budgetMutants, orderMutants, outputMutants, throttleMutants, turnMutants } from './budgets.js';
+import {
+  batchMutants,
+  budgetMutants,
+  orderMutants,
+  outputMutants,
+  savedBudgetMutants,
+  throttleMutants,
+  turnMutants,
+} from './budgets.js';
 import { checkpointMutants, cleanerMutants } from './cleaner.js';
 import { clockMutants, suspensionMutants } from './clocks.js';
 import { consumeMutants, silenceMutants, slowReleaseMutants } from './consume.js';
@@ -84,6 +92,7 @@ const lists: readonly MutantList[] = [
   deadlineMutants,
   orderMutants,
   budgetMutants,
+  savedBudgetMutants,
   turnMutants,
   throttleMutants,
   batchMutants,

@@ -1,3 +1,5 @@
+import { spawnSync } from 'node:child_process';
+import { join } from 'node:path';
 import { runSlowRelease } from '../../test/roles/broker/groups/slow-release.js';
 import { runReturningBroker } from '../../test/roles/broker/history/returning-broker.js';
 import { wipeStories } from '../../test/roles/broker/wipe/stories.js';
@@ -27,6 +29,7 @@ export const simulations: ReadonlyMap<string, Simulation> = new Map<string, Simu
   ['budgets-throttles', budgetsWith('budgets', 'plain runs', 'splits')],
   ['budgets-batches', budgetsWith('batches')],
   ['budgets-output', budgetsWith('output')],
+  ['budgets-tests', testsIn('roles/scheduler/core/budgets/budgets.test.js')],
   ['slow-release', runSlowRelease],
   ['returning-broker', runReturningBroker],
   ['scheduler-core', (seed: number) => runSchedulerCore(seed, 'faults')],
@@ -40,6 +43,16 @@ export const simulations: ReadonlyMap<string, Simulation> = new Map<string, Simu
 
 function budgetsWith(...parts: LoadPart[]): Simulation {
   return async (seed) => (await runBudgetsSeed(seed, {}, parts)).problem?.message;
+}
+
+/** For a situation that seeds rarely reach: the tests of one file, which build it directly. */
+function testsIn(file: string): Simulation {
+  return async () => {
+    const { stdout } = spawnSync(process.execPath, [join(import.meta.dirname, '../../test', file)], {
+      encoding: 'utf8',
+    });
+    return /^not ok \d+ - (.*)/m.exec(stdout)?.[1];
+  };
 }
 
 function problemOf(run: Promise<unknown>): Promise<string | undefined> {
