@@ -59,7 +59,7 @@ interface Life {
 async function live(
   folders: string[],
   nowMs: number,
-  work: (life: Life) => Promise<void>,
+  work: (life: Life) => Promise<unknown>,
   preload = '',
 ): Promise<void> {
   Date.now = realNow;
@@ -382,7 +382,7 @@ async function record(folders: string[], prefix: string): Promise<void> {
   });
 }
 
-type Work = (life: Life, app: string) => Promise<void>;
+type Work = (life: Life, app: string) => Promise<unknown>;
 
 /**
  * Records a set in which two apps get the same work. The first app's is in the checkpoints, and the second app's is only
