@@ -127,7 +127,7 @@ t.test('the audit trail names a shard whose log is silent or damaged', async (t)
   const clock = new ManualClock();
   const { driver, reader } = driverOn(() => new Promise(() => {}), clock);
   const apps = {
-    isCaughtUp: true,
+    assertReady() {},
     find: () => undefined,
     splits: { audit: new AuditTrail() },
   } as unknown as AppDirectory;
