@@ -42,8 +42,8 @@ function testFiles(given, long) {
 
 /**
  * The files of test/e2e/, which wait for programs, get a process each. The others share one for each test/FOLDER, because
- * loading and optimizing taskd's code takes seconds. Two folders are divided further: roles/ would take too long, and in worker/
- * several files register a tracer for the whole process.
+ * loading and optimizing taskd's code takes seconds. Two folders are divided further: roles/ would take too long, and
+ * in worker/ several files register a tracer for the whole process.
  */
 function groupOf(file) {
   if (file.startsWith('test/e2e/')) return file;

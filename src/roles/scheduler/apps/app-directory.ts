@@ -66,10 +66,7 @@ export class AppDirectory {
     return this.#table.withId(appId);
   }
 
-  /**
-   * Returns all shards that the app has ever used besides its home shard. Throws NOT_READY until the topic has been
-   * read to its end once.
-   */
+  /** Returns all shards that the app has ever used besides its home shard. Throws like `assertReady`. */
   extraShards(appId: number): number[] {
     this.assertReady();
     return [...(this.splits.of(appId)?.used ?? [])];
@@ -89,16 +86,13 @@ export class AppDirectory {
     return this.#table.nameOf(appId) ?? '';
   }
 
-  /**
-   * Returns the app's creation time, or 0 for an unknown app. Until the topic has been read to its end once, throws
-   * NOT_READY for an unknown app.
-   */
+  /** Returns the app's creation time. For an unknown app, throws like `assertReady`, or returns 0. */
   createdMs(appId: number): number {
     if (!this.#createdMs.has(appId)) this.assertReady();
     return this.#createdMs.get(appId) ?? 0;
   }
 
-  /** Returns all apps, sorted by name. Throws NOT_READY until the topic has been read to its end once. */
+  /** Returns all apps, sorted by name. Throws like `assertReady`. */
   list(): readonly BoundApp[] {
     this.assertReady();
     return this.#table.all().sort((a, b) => (a.name < b.name ? -1 : 1));
