@@ -96,9 +96,6 @@ export async function runBudgetsSeed(
   ];
   const faults: Faults = new Faults(world, processes, processes[0]!, areClocksRight ? ['step'] : []);
   let problem: Error | undefined;
-  // Reports contain stack traces, and those are not the same in each run of a seed.
-  const { stackTraceLimit } = Error;
-  Error.stackTraceLimit = 0;
   try {
     await world.run({ until: () => written.length > 0, untilMs: settleMs });
     await world.run({ untilMs: world.nowMs + world.random.unit() * calmMs });
@@ -115,8 +112,6 @@ export async function runBudgetsSeed(
       throw new Error(`seed ${seed}: no end within ${settleMs} ms after the last fault: waits for ${state.awaited}`);
   } catch (error) {
     problem = error as Error;
-  } finally {
-    Error.stackTraceLimit = stackTraceLimit;
   }
   const notes = new Notes(written);
   const [broken] = problem === undefined ? brokenRules(notes, { areClocksRight, recallMs }) : [];

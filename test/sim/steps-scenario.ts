@@ -61,9 +61,6 @@ export async function runStepsSeed(seed: number, options: ScenarioOptions = {}):
   const faults = new Faults(world, processes, processes[0]!);
   ledger.onSeen = () => faults.promised(true);
   let problem: Error | undefined;
-  // Reports contain stack traces, and those are not the same in each run of a seed.
-  const { stackTraceLimit } = Error;
-  Error.stackTraceLimit = 0;
   try {
     await world.run({ untilMs: world.random.unit() * calmMs });
     faults.start();
@@ -74,8 +71,6 @@ export async function runStepsSeed(seed: number, options: ScenarioOptions = {}):
       throw new Error(`seed ${seed}: no end within ${settleMs} ms after the last fault: ${operator.awaited}`);
   } catch (error) {
     problem = error as Error;
-  } finally {
-    Error.stackTraceLimit = stackTraceLimit;
   }
   return {
     seed,

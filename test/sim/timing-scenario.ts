@@ -87,9 +87,6 @@ export async function runTimingSeed(seed: number, options: ScenarioOptions = {})
   ];
   const faults = new Faults(world, processes, processes[0]!);
   let problem: Error | undefined;
-  // Reports contain stack traces, and those are not the same in each run of a seed.
-  const { stackTraceLimit } = Error;
-  Error.stackTraceLimit = 0;
   try {
     await world.run({ untilMs: world.random.unit() * calmMs });
     faults.start();
@@ -102,8 +99,6 @@ export async function runTimingSeed(seed: number, options: ScenarioOptions = {})
     }
   } catch (error) {
     problem = error as Error;
-  } finally {
-    Error.stackTraceLimit = stackTraceLimit;
   }
   return {
     seed,

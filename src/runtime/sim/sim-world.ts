@@ -9,6 +9,7 @@ import { SimLog } from './sim-log.js';
 import { type NetworkSpeed, SimNetwork } from './sim-network.js';
 import { SimProcess } from './sim-process.js';
 import { batchedTurns } from './turns.js';
+import { unreportedFrames } from './unreported-frames.js';
 
 export interface SimOptions {
   readonly network?: NetworkSpeed;
@@ -113,6 +114,7 @@ export class SimWorld {
     const untilMs = options.untilMs ?? Number.POSITIVE_INFINITY;
     const nextTurn = batchedTurns();
     const release = captureUnhandled((error) => this.fail(error));
+    const restoreFrames = unreportedFrames();
     try {
       while (this.#failure === undefined) {
         if (options.until?.() === true) return true;
@@ -133,6 +135,7 @@ export class SimWorld {
         }
       }
     } finally {
+      restoreFrames();
       release();
     }
     throw this.#report();
