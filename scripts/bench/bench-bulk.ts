@@ -5,35 +5,24 @@
  *   --peer graphile,pg-boss  also measures these, which need PostgreSQL's initdb and postgres. They also need Node.js
  *                            22.18: if this one is older, all sides run on one that micromamba installs.
  */
-import { execFileSync } from 'node:child_process';
-import { existsSync } from 'node:fs';
-import { homedir } from 'node:os';
 import { join } from 'node:path';
+import { condaProgram } from '../cache/conda.js';
 import { root } from '../programs.js';
 import type { BenchArguments, BenchResult } from './bench.js';
 import type { BulkFigures } from './bulk-figures.js';
 import { measurePeer, measureSide, metricsOf, peersOf } from './sides.js';
 
 /** Returns the path of a Node.js that is new enough for the peers. */
-function nodeForPeers(): string {
+async function nodeForPeers(): Promise<string> {
   if (process.versions.node.localeCompare('22.18', 'en', { numeric: true }) >= 0) return process.execPath;
-  const folder = join(process.env['XDG_CACHE_HOME'] || join(homedir(), '.cache'), 'taskd-tests', 'nodejs22');
-  const node = join(folder, 'bin', 'node');
-  if (existsSync(node)) return node;
-  const argv = ['create', '-y', '-q', '-p', folder, '--override-channels', '-c', 'conda-forge', 'nodejs>=22.18,<23'];
-  try {
-    execFileSync('micromamba', argv);
-  } catch (cause) {
-    throw new Error('the peers need Node.js 22.18: run this with a newer Node.js, or install micromamba', { cause });
-  }
-  return node;
+  return condaProgram('node', 'nodejs', '>=22.18,<23');
 }
 
 export async function run(args: BenchArguments): Promise<BenchResult> {
   const runs = Number(String(args['runs'] ?? 100_000));
   if (!Number.isInteger(runs) || runs < 1) throw new Error('--runs must be a whole number above 0');
   const peers = peersOf(args, ['graphile', 'pg-boss']);
-  const node = peers.length > 0 ? nodeForPeers() : process.execPath;
+  const node = peers.length > 0 ? await nodeForPeers() : process.execPath;
   const load = join(root, 'build', 'scripts', 'bench', 'bulk-load.js');
   const mine = await measureSide<BulkFigures>('taskd', [node, load, String(runs)]);
   const metrics: Record<string, number> = { ...mine };

@@ -5,25 +5,18 @@
  *   --slots N       child processes or threads of the worker; default 4
  *   --pool thread   taskd's worker uses threads instead of processes
  *   --peer celery   also measures Celery: prefork, late acknowledgements, and Redis with `appendfsync always`
- *   --python FILE   an interpreter that has the dependencies; by default, they are installed in node_modules/.cache
+ *   --python FILE   an interpreter that has the dependencies; by default, they are installed in ~/.cache/taskd-tests
  */
-import { execFileSync } from 'node:child_process';
-import { existsSync } from 'node:fs';
-import { join, resolve } from 'node:path';
-import { root } from '../programs.js';
+import { resolve } from 'node:path';
+import { withPackage } from '../cache/python.js';
 import type { BenchArguments, BenchResult } from './bench.js';
 import { measurePeer, metricsOf } from './sides.js';
 
 const compared = ['runsPerSec', 'cpuUsPerRun', 'submitMs', 'cpuUsPerSubmit'] as const;
 type Figures = Record<(typeof compared)[number], number>;
 
-function installedPython(withCelery: boolean): string {
-  const folder = join(root, 'node_modules', '.cache', 'bench-python');
-  const python = join(folder, 'bin', 'python');
-  if (!existsSync(join(folder, 'bin', 'pip'))) execFileSync('python3', ['-m', 'venv', folder]);
-  const packages = ['./clients/python', ...(withCelery ? ['-r', 'scripts/peers/python/requirements.txt'] : [])];
-  execFileSync(python, ['-m', 'pip', 'install', '-q', '--disable-pip-version-check', ...packages], { cwd: root });
-  return python;
+function installedPython(withCelery: boolean): Promise<string> {
+  return withPackage('python3', withCelery ? ['../../scripts/peers/python/requirements.txt'] : []);
 }
 
 export async function run(args: BenchArguments): Promise<BenchResult> {
@@ -35,7 +28,7 @@ export async function run(args: BenchArguments): Promise<BenchResult> {
   if (!Number.isInteger(slots) || slots < 1) throw new Error('--slots takes a whole number above 0');
   if (pool !== 'process' && pool !== 'thread') throw new Error('--pool takes process or thread');
   if (withCelery && args['peer'] !== 'celery') throw new Error(`--peer takes celery, not ${args['peer']}`);
-  const python = args['python'] === undefined ? installedPython(withCelery) : resolve(String(args['python']));
+  const python = args['python'] === undefined ? await installedPython(withCelery) : resolve(String(args['python']));
   const measure = (side: string): Promise<Figures> => measurePeer('python', [0, runs, slots, 0, 1, side, python]);
   const mine = await measure(pool);
   const metrics: Record<string, number> = { ...mine };

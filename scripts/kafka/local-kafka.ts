@@ -9,7 +9,7 @@ import { tmpdir } from 'node:os';
 import { delimiter, join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { promisify } from 'node:util';
-import { fetchMavenJars } from '../maven.js';
+import { copyMavenJars } from '../cache/maven.js';
 import { freePort, isListening, root } from '../programs.js';
 
 const peer = join(root, 'scripts', 'peers', 'kafka');
@@ -40,7 +40,7 @@ export function kafkaProblem(): string | undefined {
 }
 
 export function fetchJars(): Promise<void> {
-  return fetchMavenJars(peer, 'Kafka');
+  return copyMavenJars(peer);
 }
 
 export class KafkaNode {

@@ -1,15 +1,15 @@
 /** Runs SeaweedFS on loopback, as an S3-compatible store. If `weed` is not on the PATH, installs it with micromamba. */
-import { type ChildProcess, execFile, spawn, spawnSync } from 'node:child_process';
+
+import { type ChildProcess, spawn, spawnSync } from 'node:child_process';
 import { once } from 'node:events';
-import { existsSync, mkdirSync, mkdtempSync, openSync, readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs';
-import { homedir, tmpdir } from 'node:os';
-import { dirname, join } from 'node:path';
+import { mkdtempSync, openSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { promisify } from 'node:util';
 import { CreateBucketCommand, PutObjectCommand, S3Client } from '@aws-sdk/client-s3';
+import { condaProgram } from '../cache/conda.js';
 import { freePort } from '../programs.js';
 
-const installed = join(process.env['XDG_CACHE_HOME'] || join(homedir(), '.cache'), 'taskd-tests', 'seaweedfs');
 const startMs = 120_000;
 const bucket = 'shop';
 const identities = { writer: ['Admin', 'Read', 'Write', 'List'], reader: ['Read', 'List'] };
@@ -17,20 +17,7 @@ const ports = ['master', 'volume', 'filer', 's3'].flatMap((part) => [`${part}.po
 
 /** Returns the command `weed`. */
 export async function findWeed(): Promise<string> {
-  const own = join(installed, 'bin', 'weed');
-  if (spawnSync('weed', ['version']).status === 0) return 'weed';
-  if (existsSync(own)) return own;
-  // Several tests may install at the same time, so each uses its own folder first.
-  const part = `${installed}.part${process.pid}`;
-  mkdirSync(dirname(installed), { recursive: true });
-  const argv = ['create', '-y', '-q', '-p', part, '--override-channels', '-c', 'conda-forge', 'seaweedfs'];
-  await promisify(execFile)('micromamba', argv).catch((cause: unknown) => {
-    const remedy = 'install micromamba, or put "weed" on the PATH (conda-forge has the package seaweedfs)';
-    throw new Error(`this test needs SeaweedFS, and could not install it: ${remedy}`, { cause });
-  });
-  if (existsSync(installed)) rmSync(part, { recursive: true });
-  else renameSync(part, installed);
-  return own;
+  return spawnSync('weed', ['version']).status === 0 ? 'weed' : condaProgram('weed', 'seaweedfs');
 }
 
 export class LocalStore {

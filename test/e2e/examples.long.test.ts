@@ -1,8 +1,9 @@
 import { mkdtempSync, readFileSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+import { python } from '../../scripts/cache/python.js';
 import { Program, root, startTaskd, type Taskd } from '../../scripts/programs.js';
-import { pythonFolder as folder, needsPython, python, type Ran, runPython } from '../support/python.js';
+import { pythonFolder as folder, needsPython, type Ran, runPython } from '../support/python.js';
 import t, { type Test } from '../support/tap.js';
 
 /** Tests the service of examples/prices in JavaScript and in Python. */

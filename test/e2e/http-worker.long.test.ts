@@ -5,7 +5,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { createInterface } from 'node:readline';
 import { promisify } from 'node:util';
-import { fetchMavenJars } from '../../scripts/maven.js';
+import { mavenJars } from '../../scripts/cache/maven.js';
 import { freePort, root, startTaskd } from '../../scripts/programs.js';
 import { needs } from '../support/needs.js';
 import t, { type Test } from '../support/tap.js';
@@ -65,9 +65,8 @@ async function result(processor: string, given: unknown): Promise<object> {
 
 t.test('the worker in Java', async (t) => {
   needs('a JDK 17 or later', 'default-jdk-headless', ['javac', '--version'], /^javac (1[7-9]|[2-9]\d)/);
-  const folder = join(root, 'examples', 'http-worker');
-  await fetchMavenJars(folder, 'Gson');
-  const stop = await start(t, 'java', 'Worker.java', ['-XX:TieredStopAtLevel=1', '-cp', join(folder, 'jars', '*')]);
+  const jars = await mavenJars(join(root, 'examples', 'http-worker'));
+  const stop = await start(t, 'java', 'Worker.java', ['-XX:TieredStopAtLevel=1', '-cp', join(jars, '*')]);
   t.match(await result('shout', { name: 'Zoë "b"\n', job: 1 }), { result: 'HELLO ZOË "B"\n' });
   t.match(await result('shout', ['you']), { state: 'DEAD', error: /JsonSyntaxException/ });
   // In upper case, this letter needs three bytes instead of two.

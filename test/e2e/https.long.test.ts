@@ -1,8 +1,5 @@
 /** Uses the admin port from another host, directly and through nginx. https-hosts.ts has the steps. */
 import { spawnSync } from 'node:child_process';
-import { mkdtempSync, rmSync } from 'node:fs';
-import { tmpdir } from 'node:os';
-import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { browserMissing } from '../../scripts/browser.js';
 import { Program } from '../../scripts/programs.js';
@@ -20,9 +17,7 @@ const unshare = ['unshare', '--map-root-user', '--net', '--mount'];
 const probe = `${unshare.join(' ')} sh -c 'mount -t tmpfs tmpfs /run && ip link add name bridge type bridge'`;
 const skip = spawnSync('sh', ['-c', probe], { env: { PATH } }).status !== 0 && `"${probe}" is refused here`;
 const script = fileURLToPath(new URL('./https-hosts.js', import.meta.url));
-const folder = mkdtempSync(join(tmpdir(), 'taskd-venv-'));
-t.teardown(() => rmSync(folder, { recursive: true, force: true }));
-const python = skip ? '' : await installPackage(folder);
+const python = skip ? '' : await installPackage();
 
 t.jobs = 2;
 for (const way of ['direct', 'nginx']) {

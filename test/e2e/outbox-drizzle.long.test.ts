@@ -1,11 +1,12 @@
 /** Follows docs/guide/outbox-migrations.md with the real drizzle-kit, which it installs, and a real PostgreSQL. */
 
 import { execFile } from 'node:child_process';
-import { mkdtempSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
+import { cpSync, mkdtempSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
 import { createRequire } from 'node:module';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
+import { cached } from '../../scripts/cache/cached.js';
 import { freePort, root } from '../../scripts/programs.js';
 import { silentLogger } from '../../src/base/logger.js';
 import { TaskdClient } from '../../src/client/client.js';
@@ -16,8 +17,11 @@ import t from '../support/tap.js';
 
 const run = promisify(execFile);
 const folder = mkdtempSync(join(tmpdir(), 'taskd-drizzle-'));
-const npmFlags = ['--prefix', folder, '--prefer-offline', '--ignore-scripts', '--no-audit', '--no-fund'];
-await run('npm', ['install', ...npmFlags, 'drizzle-kit@0.31.11', 'drizzle-orm@0.45.4'], { cwd: folder });
+const packages = ['drizzle-kit@0.31.11', 'drizzle-orm@0.45.4'];
+const installed = await cached('drizzle', packages, (cwd) =>
+  run('npm', ['install', '--prefix', cwd, '--ignore-scripts', '--no-audit', '--no-fund', ...packages], { cwd }),
+);
+cpSync(installed, folder, { recursive: true });
 symlinkSync(join(root, 'node_modules', 'pg'), join(folder, 'node_modules', 'pg'));
 const database = await startPostgres();
 const url = `postgresql://test@127.0.0.1:${database.port}/postgres`;

@@ -7,7 +7,6 @@ t.test('pytest with Django', async (t) => {
   const postgres = await startPostgres();
   t.teardown(() => postgres.stop());
   await pytest(t, {
-    interpreter: 'python',
     requirements: 'requirements-django.txt',
     argv: ['tests/with_django'],
     environment: { PROBE_POSTGRES_PORT: String(postgres.port) },

@@ -2,6 +2,4 @@
 import { pytest } from '../support/python.js';
 import t from '../support/tap.js';
 
-t.test('pytest on the newest Python', (t) =>
-  pytest(t, { interpreter: 'python', requirements: 'requirements-test.txt', argv: [] }),
-);
+t.test('pytest on the newest Python', (t) => pytest(t, { requirements: 'requirements-test.txt', argv: [] }));

@@ -3,5 +3,5 @@ import { pytest } from '../support/python.js';
 import t from '../support/tap.js';
 
 t.test('pytest on the oldest Python', (t) =>
-  pytest(t, { interpreter: 'python=3.10', requirements: 'requirements-test.txt', argv: ['-m', 'not heavy'] }),
+  pytest(t, { range: '=3.10', requirements: 'requirements-test.txt', argv: ['-m', 'not heavy'] }),
 );

@@ -1,4 +1,4 @@
-/** Tests clients/python from a fresh virtual environment, with python-hosts.ts between two hosts. */
+/** Tests clients/python from a virtual environment, with python-hosts.ts between two hosts. */
 import { spawnSync } from 'node:child_process';
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -10,9 +10,9 @@ import { installPackage } from '../support/python.js';
 import t from '../support/tap.js';
 
 needs('ip', 'iproute2', ['ss', '-V']);
-const folder = mkdtempSync(join(tmpdir(), 'taskd-venv-'));
+const folder = mkdtempSync(join(tmpdir(), 'taskd-python-'));
 t.teardown(() => rmSync(folder, { recursive: true, force: true }));
-const python = await installPackage(join(folder, 'venv'));
+const python = await installPackage();
 
 const PATH = `${process.env['PATH']}:/usr/sbin:/sbin`;
 const unshare = ['unshare', '--map-root-user', '--net', '--mount'];
