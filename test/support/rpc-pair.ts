@@ -3,6 +3,7 @@ import { type ClientIdentity, type DialShare, dial, type RpcConnection } from '.
 import { type NodeIdentity, RpcServer } from '../../src/net/rpc/server.js';
 import { RpcStats } from '../../src/net/rpc/stats.js';
 import { Ticker } from '../../src/net/transport/ticker.js';
+import type { Clock } from '../../src/runtime/clock.js';
 import type { Address } from '../../src/runtime/net.js';
 import { nodeRuntime } from '../../src/runtime/node/node-runtime.js';
 import type { Runtime } from '../../src/runtime/runtime.js';
@@ -61,9 +62,10 @@ export const tester: ClientIdentity = { clientId: 'tester', kind: 'client' };
 export async function openServer(
   t: { teardown(callback: () => void): void },
   handlers: (server: RpcServer) => void,
+  clock?: Clock,
 ): Promise<{ runtime: Runtime; server: RpcServer; serverLog: MemoryLogger; address: Address }> {
   const serverLog = new MemoryLogger();
-  const runtime = nodeRuntime(serverLog);
+  const runtime = { ...nodeRuntime(serverLog), ...(clock && { clock }) };
   const server = new RpcServer(runtime, identity);
   handlers(server);
   const address = await server.listen({ host: '127.0.0.1', port: 0 });

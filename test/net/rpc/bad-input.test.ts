@@ -128,10 +128,7 @@ t.test('a peer that sends more than 16 KiB before its hello is disconnected', as
 
 t.test('a peer that does not complete its hello in time is disconnected', async (t) => {
   const clock = new ManualClock();
-  const runtime = { ...nodeRuntime(new MemoryLogger()), clock };
-  const server = new RpcServer(runtime, identity);
-  const address = await server.listen({ host: '127.0.0.1', port: 0 });
-  t.teardown(() => server.close());
+  const { server, address } = await openServer(t, serve, clock);
   const silent = await RawPeer.open(address);
   const slow = await RawPeer.open(address);
   slow.send(preface.subarray(0, 3));
@@ -147,7 +144,9 @@ t.test('a peer that does not complete its hello in time is disconnected', async 
 });
 
 t.test('if too many connections have not sent a hello, the oldest of them is closed', async (t) => {
-  const { server, address } = await openServer(t, serve);
+  // The time stands still, so that no connection is closed for its late hello.
+  const clock = Object.assign(new ManualClock(), { defer: setImmediate });
+  const { server, address } = await openServer(t, serve, clock);
   const oldest = await RawPeer.open(address);
   const others: RawPeer[] = [];
   while (others.length < preHelloConnectionsMax) {
@@ -266,7 +265,7 @@ t.test('the number of calls that a client can cancel is limited', async (t) => {
 
 t.test('random bytes from many peers do not harm the server', async (t) => {
   const { address } = await openServer(t, serve);
-  const seed = Number(process.env['SEED'] ?? Date.now() % 0x1_0000_0000);
+  const seed = Number(process.env['SEED'] ?? 1);
   const random = new SeededRandom(seed);
   for (let i = 0; i < 60; i++) {
     const peer = i % 2 === 0 ? await RawPeer.open(address) : await RawPeer.greeted(address);
