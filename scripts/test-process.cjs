@@ -1,5 +1,9 @@
 'use strict';
-/** Runs the given built test files one after another in this process, as one TAP stream. */
+/**
+ * Runs the given built test files one after another in this process, as one TAP stream. After each file, the comment
+ * `file took N ms` gives its time.
+ */
+const { once } = require('node:events');
 const { pathToFileURL } = require('node:url');
 
 // tap follows every promise with an async hook, only to tell which subtest has caused an uncaught error. That takes up
@@ -22,7 +26,14 @@ async function main() {
     if (files.length > 0) process.stderr.write(`taskd: the process ended before the end of ${files[0]}\n`);
     if (files.length > 0 || !t.results?.ok) process.exitCode = 1;
   });
-  for (; files.length > 0; files.shift()) await import(pathToFileURL(files[0]).href);
+  for (; files.length > 0; files.shift()) {
+    t.setTimeout(process.env.TAP_TIMEOUT * 1000);
+    const started = performance.now();
+    await import(pathToFileURL(files[0]).href);
+    // Loading the next file would block the event loop while a test is running.
+    while (!t.idle) await once(t, 'idle');
+    t.comment(`file took ${Math.round(performance.now() - started)} ms`);
+  }
   t.end();
 }
 

@@ -1,32 +1,38 @@
 'use strict';
 /**
  * Runs the tests, which are written with tap.
- *   npm test                              all *.test.ts, except *.long.test.ts
+ *   npm test                              the quick suite: all *.test.ts except *.long.test.ts, with fewer random cases
  *   npm test -- test/base test/x.test.ts  these folders and files
  *   npm run test:long                     all *.long.test.ts: those that take long, or need other programs than Node.js
+ *   npm test -- --all                     both kinds of files, with all random cases
  * Options: --grep REGEXP runs only the top-level tests with a matching name, --verbose prints every assertion, and
- * --jobs N sets the number of processes.
+ * --jobs N sets the number of processes. --save-times writes the time of each file to test/times.json.
  *
  * tap's own command starts a process for each file, and loads hooks into every process that a test starts. Both take
  * longer than most of the tests. Here related files share a process.
  */
 const { spawn } = require('node:child_process');
 const { once } = require('node:events');
-const { readdirSync, statSync } = require('node:fs');
+const { existsSync, readdirSync, readFileSync, statSync, writeFileSync } = require('node:fs');
 const { availableParallelism } = require('node:os');
 const { dirname, join, relative, resolve, sep } = require('node:path');
 const { inspect, parseArgs } = require('node:util');
 const { Parser } = require('tap-parser');
 
 const root = join(__dirname, '..');
+/** For each file. */
 const TIMEOUT_SECONDS = 900;
+/** The seconds that each file took. It lacks those below a second. */
+const TIMES = join(root, 'test', 'times.json');
+const UNLISTED_SECONDS = 0.3;
+const SLOWEST_SHOWN = 10;
 /** Tests make much short-lived garbage, and keep all cores busy. So collect less often, and without helper threads. */
 const V8_FLAGS = ['--min-semi-space-size=32', '--max-semi-space-size=32', '--no-parallel-scavenge'];
 
 const isLong = (file) => file.endsWith('.long.test.ts');
 
 /** The test files at a path, relative to the repository. They are listed from test/, so a deleted test never runs. */
-function testFiles(given, long) {
+function testFiles(given, { long, all }) {
   const path = resolve(process.env.INIT_CWD ?? '.', given);
   const status = statSync(path, { throwIfNoEntry: false });
   if (status === undefined) throw new Error(`${given} does not exist: name a folder or a *.test.ts file in test/`);
@@ -34,37 +40,47 @@ function testFiles(given, long) {
   const files = paths
     .map((each) => relative(root, each).replaceAll(sep, '/'))
     .filter((file) => /^test\/.*\.test\.ts$/.test(file));
-  const chosen = files.filter((file) => status.isFile() || isLong(file) === long);
+  const chosen = files.filter((file) => all || status.isFile() || isLong(file) === long);
   if (chosen.length > 0) return chosen.sort();
   if (files.length > 0) throw new Error(`the tests in ${given} belong to "npm ${long ? 'test' : 'run test:long'}"`);
   throw new Error(`${given} has no tests: name a folder or a *.test.ts file in test/`);
 }
 
 /**
- * The files of test/e2e/, which wait for programs, get a process each. The others share one for each test/FOLDER, because
+ * The long files of test/e2e/, which wait for programs, get a process each. The others share one for each test/FOLDER, because
  * loading and optimizing taskd's code takes seconds. Two folders are divided further: roles/ would take too long, and
  * in worker/ several files register a tracer for the whole process.
  */
 function groupOf(file) {
-  if (file.startsWith('test/e2e/')) return file;
+  if (file.startsWith('test/e2e/') && isLong(file)) return file;
   const depth = /^test\/(roles|worker)\//.test(file) ? 3 : 2;
   return dirname(file).split('/', depth).join('/');
 }
 
-/** These have little code, but take minutes: they run the tests of another project, or a build. */
-const SLOW = /^test\/(e2e\/(python-|shop)|scripts)/;
+const savedTimes = () => JSON.parse(readFileSync(TIMES, 'utf8'));
+
+function saveTimes(measured) {
+  const kept = Object.entries({ ...savedTimes(), ...Object.fromEntries(measured) })
+    .filter(([file, seconds]) => seconds >= 1 && existsSync(join(root, file)))
+    .map(([file, seconds]) => [file, Math.round(seconds)]);
+  writeFileSync(TIMES, `${JSON.stringify(Object.fromEntries(kept.sort()), null, 2)}\n`);
+}
 
 /**
- * Divides the files among processes, and returns pairs of a name and files. So that all cores are busy until the end, the
- * slow ones come first, and then those with the most code.
+ * Divides the files among processes, and returns pairs of a name and files. The slowest come first, so that all cores are
+ * busy until the end. Long and quick files never share a process, so a file has the same neighbours with every command.
  */
 function groups(files) {
-  const byName = new Map();
-  for (const file of files) byName.set(groupOf(file), [...(byName.get(groupOf(file)) ?? []), file]);
-  const size = ([, members]) => members.reduce((sum, file) => sum + statSync(join(root, file)).size, 0);
-  return [...byName]
-    .sort((a, b) => SLOW.test(b[0]) - SLOW.test(a[0]) || size(b) - size(a))
-    .map(([name, members]) => [members.length === 1 ? members[0] : name, members]);
+  const byKey = new Map();
+  for (const file of files) {
+    const key = `${groupOf(file)} ${isLong(file)}`;
+    byKey.set(key, [...(byKey.get(key) ?? []), file]);
+  }
+  const times = savedTimes();
+  const seconds = (members) => members.reduce((sum, file) => sum + (times[file] ?? UNLISTED_SECONDS), 0);
+  return [...byKey.values()]
+    .sort((a, b) => seconds(b) - seconds(a))
+    .map((members) => [members.length === 1 ? members[0] : groupOf(members[0]), members]);
 }
 
 /** The details that tap gives with a failure. */
@@ -79,19 +95,24 @@ function explanation({ at, ...details }) {
   return lines.map((line) => `    ${line}\n`).join('');
 }
 
-/** Runs files in one process, and prints a line for it, followed by its failures. Returns its counts. */
-async function runGroup(name, files, { grep, verbose, isOnly }) {
+/** Runs files in one process, and prints a line for it, followed by its failures. Returns its counts and times. */
+async function runGroup(name, files, { all, grep, verbose, isOnly }) {
   const started = performance.now();
   const built = files.map((file) => join(root, 'build', file.replace(/ts$/, 'js')));
   const child = spawn(process.execPath, [...V8_FLAGS, join(__dirname, 'test-process.cjs'), ...built], {
     cwd: root,
-    env: { TAP_TIMEOUT: String(TIMEOUT_SECONDS), ...process.env, ...(grep && { TAP_GREP: grep }) },
+    env: {
+      TAP_TIMEOUT: String(TIMEOUT_SECONDS),
+      ...process.env,
+      TEST_CASES: all || isLong(files[0]) ? 'all' : 'few',
+      ...(grep && { TAP_GREP: grep }),
+    },
     stdio: ['ignore', 'pipe', 'pipe'],
-    // tap's timeout can't end a test that blocks its event loop.
-    timeout: (TIMEOUT_SECONDS + 30) * 1000,
-    killSignal: 'SIGKILL',
   });
+  // tap's timeout can't end a test that blocks its event loop.
+  const killer = setTimeout(() => child.kill('SIGKILL'), (TIMEOUT_SECONDS + 30) * 1000);
   const counts = { passed: 0, failed: 0, skipped: 0 };
+  const times = [];
   let report = '';
   let stderr = '';
   const parser = new Parser();
@@ -105,11 +126,18 @@ async function runGroup(name, files, { grep, verbose, isOnly }) {
     counts.failed++;
     if (!verbose) report += `  not ok: ${result.fullname}\n${explanation(result.diag ?? {})}`;
   });
+  parser.on('comment', (line) => {
+    const ms = /^# file took (\d+) ms/.exec(line)?.[1];
+    if (ms === undefined) return;
+    times.push([files[times.length], ms / 1000]);
+    killer.refresh();
+  });
   parser.on(verbose ? 'line' : 'extra', (line) => (report += line));
   child.stdout.pipe(parser);
   child.stderr.setEncoding('utf8').on('data', (text) => (stderr += text));
 
   const [code, signal] = await once(child, 'close');
+  clearTimeout(killer);
   if (counts.failed === 0 && (code !== 0 || !parser.ok || parser.count === 0)) {
     counts.failed++;
     report += `  not ok: the process ended with ${signal ?? `exit code ${code}`} after ${parser.count} tests\n`;
@@ -118,7 +146,13 @@ async function runGroup(name, files, { grep, verbose, isOnly }) {
   const line = `${counts.failed > 0 ? 'FAIL' : 'ok  '} ${name} (${counts.passed} passed, ${seconds} s)`;
   // Many passing tests provoke warnings.
   process.stdout.write(`${line}\n${report}${counts.failed > 0 || verbose || isOnly ? stderr : ''}`);
-  return counts;
+  return { ...counts, times };
+}
+
+function printSlowest(times) {
+  const slowest = times.toSorted((a, b) => b[1] - a[1]).slice(0, SLOWEST_SHOWN);
+  const lines = slowest.map(([file, seconds]) => `${seconds.toFixed(1).padStart(7)} s  ${file}\n`);
+  process.stdout.write(`\nThe slowest files:\n${lines.join('')}`);
 }
 
 async function main() {
@@ -126,6 +160,8 @@ async function main() {
     allowPositionals: true,
     options: {
       long: { type: 'boolean', default: false },
+      all: { type: 'boolean' },
+      'save-times': { type: 'boolean' },
       grep: { type: 'string' },
       verbose: { type: 'boolean' },
       // Many tests wait for other processes, so one more than the cores keeps all of them busy.
@@ -134,7 +170,7 @@ async function main() {
   });
   if (!/^[1-9]\d*$/.test(values.jobs)) throw new Error(`--jobs is "${values.jobs}": give a number of 1 or more`);
   const paths = positionals.length > 0 ? positionals : [join(root, 'test')];
-  const queue = groups([...new Set(paths.flatMap((path) => testFiles(path, values.long)))]);
+  const queue = groups([...new Set(paths.flatMap((path) => testFiles(path, values)))]);
 
   const options = { ...values, isOnly: queue.length === 1 };
   const results = [];
@@ -146,12 +182,14 @@ async function main() {
   };
   await Promise.all(Array.from({ length: Number(values.jobs) }, work));
 
+  const times = results.flatMap((result) => result.times);
+  if (times.length > 1) printSlowest(times);
+  if (values['save-times']) saveTimes(times);
+
   const total = (count) => results.reduce((sum, result) => sum + result[count], 0);
   const failed = results.filter((result) => result.failed > 0).map(({ name }) => name);
-  if (failed.length > 0)
-    process.stdout.write(
-      `\nTo repeat the failures: npm ${values.long ? 'run test:long' : 'test'} -- ${failed.join(' ')}\n`,
-    );
+  const command = values.all ? 'test -- --all' : values.long ? 'run test:long --' : 'test --';
+  if (failed.length > 0) process.stdout.write(`\nTo repeat the failures: npm ${command} ${failed.join(' ')}\n`);
   const skipped = total('skipped') > 0 ? `, ${total('skipped')} skipped` : '';
   process.stdout.write(`\n${total('passed')} passed, ${total('failed')} failed${skipped}\n`);
   if (failed.length > 0 || total('passed') === 0) process.exitCode = 1;

@@ -3,6 +3,7 @@ import { Balancer, type BalancerOptions } from '../../src/discovery/balancer.js'
 import { type Candidate, type Picker, usable } from '../../src/discovery/picker.js';
 import { pickerNamed, pickerNames } from '../../src/discovery/pickers/picker-names.js';
 import { SeededRandom } from '../../src/runtime/seeded-random.js';
+import { cases } from '../support/cases.js';
 import { ManualClock } from '../support/manual-clock.js';
 import t from '../support/tap.js';
 
@@ -298,7 +299,7 @@ t.test('`pickAll` returns all enabled candidates for a broadcast, and one for ot
 });
 
 t.test('in random runs, an enabled candidate is picked if there is one, and at most a tenth are ejected', (t) => {
-  for (let seed = 1; seed <= 60; seed++) {
+  for (let seed = 1; seed <= cases(60); seed++) {
     const random = new SeededRandom(seed);
     const { clock, inner, balancer } = setUp();
     let list: Candidate[] = [];

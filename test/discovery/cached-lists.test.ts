@@ -1,3 +1,4 @@
+import type { Arbitrary } from 'fast-check';
 import { CachedLists, cachedListsMax } from '../../src/discovery/cache-file.js';
 import type { Instance, InstanceHealth } from '../../src/discovery/instance.js';
 import { targetOf } from '../../src/discovery/watch-target.js';
@@ -13,7 +14,7 @@ const name = fc.string({
   unit: fc.integer({ min: 0x21, max: 0x7e }).map((code) => String.fromCharCode(code)),
 });
 
-const instance: fc.Arbitrary<Instance> = fc.record(
+const instance: Arbitrary<Instance> = fc.record(
   {
     namespace: name,
     group: name,

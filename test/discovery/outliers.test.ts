@@ -1,5 +1,6 @@
 import { Outliers, outlierDefaults } from '../../src/discovery/outliers.js';
 import { SeededRandom } from '../../src/runtime/seeded-random.js';
+import { cases } from '../support/cases.js';
 import t from '../support/tap.js';
 
 function outliersOf(count: number): Outliers {
@@ -117,7 +118,7 @@ t.test("results of an ejected candidate don't count, and a restart clears its hi
 });
 
 t.test('in random runs, no more candidates are ejected than allowed', (t) => {
-  for (let seed = 1; seed <= 50; seed++) {
+  for (let seed = 1; seed <= cases(50); seed++) {
     const random = new SeededRandom(seed);
     const outliers = outliersOf(0);
     const present = new Set<string>();

@@ -4,6 +4,7 @@ import { ErrorCode, Retry, TaskdError } from '../../src/base/errors.js';
 import type { Instance, NewInstance } from '../../src/discovery/instance.js';
 import type { Registry } from '../../src/discovery/registry.js';
 import { deregister, type Method, register } from '../../src/net/wire/methods.js';
+import { cases } from '../support/cases.js';
 import t from '../support/tap.js';
 import { instance, World } from './registry-world.js';
 
@@ -68,7 +69,7 @@ t.test('a program can close all its instances at once, even if it has just used 
 });
 
 t.test('an instance that is registered again outlives the deregistration of the earlier one', async (t) => {
-  for (let seed = 0; seed < 20; seed++) {
+  for (let seed = 0; seed < cases(20); seed++) {
     const world = new World();
     for (let i = 0; i < seed; i++) world.random.u32();
     await world.serve(1);

@@ -8,6 +8,7 @@ import { type Registration, Registry } from '../../src/discovery/registry.js';
 import { NameServer } from '../../src/roles/nameserver/name-server.js';
 import type { Runtime } from '../../src/runtime/runtime.js';
 import { SeededRandom } from '../../src/runtime/seeded-random.js';
+import { cases } from '../support/cases.js';
 import { loneNameServer } from '../support/lone-name-server.js';
 import { LoopbackNet, LoopbackServer } from '../support/loopback.js';
 import { ManualClock } from '../support/manual-clock.js';
@@ -93,7 +94,7 @@ async function simulate(seed: number): Promise<void> {
 }
 
 t.test('random operations of several processes keep the lists correct', async (t) => {
-  for (let seed = 1; seed <= Number(process.env['SEEDS'] ?? 5); seed++) {
+  for (let seed = 1; seed <= Number(process.env['SEEDS'] ?? cases(5)); seed++) {
     try {
       await simulate(seed);
     } catch (error) {

@@ -1,9 +1,10 @@
 import { Revision } from '../../src/discovery/revision.js';
 import { SeededRandom } from '../../src/runtime/seeded-random.js';
+import { cases } from '../support/cases.js';
 import t from '../support/tap.js';
 
 t.test('merging gives the same result in any order, and positions never go back', (t) => {
-  for (let seed = 1; seed <= 100; seed++) {
+  for (let seed = 1; seed <= cases(100); seed++) {
     const random = new SeededRandom(seed);
     const positions = Array.from({ length: 20 }, () => ({
       owner: `n${random.below(4)}`,

@@ -7,6 +7,7 @@
 import { WatchView } from '../../src/discovery/watch-view.js';
 import type { taskd } from '../../src/net/wire/generated/messages.js';
 import { SeededRandom } from '../../src/runtime/seeded-random.js';
+import { cases } from '../support/cases.js';
 import t from '../support/tap.js';
 
 interface Change {
@@ -161,7 +162,7 @@ function instance(instanceId: string, version: number): taskd.Instance.$Properti
 
 t.test('moving between name servers never removes a live instance from the list', (t) => {
   let moves = 0;
-  for (let seed = 1; seed <= Number(process.env['SEEDS'] ?? 400); seed++) {
+  for (let seed = 1; seed <= Number(process.env['SEEDS'] ?? cases(400)); seed++) {
     const world = new World(seed);
     const { random } = world;
     try {
@@ -190,6 +191,6 @@ t.test('moving between name servers never removes a live instance from the list'
       t.fail(`seed ${seed}: ${(error as Error).message}`);
     }
   }
-  t.ok(moves > 1_000, `${moves} moves`);
+  t.ok(moves > cases(1_000), `${moves} moves`);
   t.end();
 });

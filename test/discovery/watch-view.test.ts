@@ -1,6 +1,7 @@
 import { WatchView } from '../../src/discovery/watch-view.js';
 import { taskd } from '../../src/net/wire/generated/messages.js';
 import { SeededRandom } from '../../src/runtime/seeded-random.js';
+import { cases } from '../support/cases.js';
 import t from '../support/tap.js';
 
 const { HEALTH_SUSPECT, HEALTH_UP } = taskd.Health;
@@ -142,7 +143,7 @@ t.test('instances from the cache are used until a complete list arrives', (t) =>
 });
 
 t.test('after any changes the list has all known instances, in order', (t) => {
-  for (let seed = 1; seed <= 100; seed++) {
+  for (let seed = 1; seed <= cases(100); seed++) {
     const random = new SeededRandom(seed);
     const view = new WatchView();
     const model = new Map<string, number>();

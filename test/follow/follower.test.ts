@@ -2,6 +2,7 @@ import { execFileSync } from 'node:child_process';
 import fs from 'node:fs';
 import { gzipSync } from 'node:zlib';
 import { SeededRandom } from '../../src/runtime/seeded-random.js';
+import { cases } from '../support/cases.js';
 import t from '../support/tap.js';
 import { FollowerRig } from './follower-rig.js';
 
@@ -358,7 +359,7 @@ t.test('thousands of files need a bounded number of descriptors', async (t) => {
 });
 
 t.test('with random rotations, scans and kills, each line arrives once and in order', async (t) => {
-  for (let seed = 1; seed <= 60; seed++) {
+  for (let seed = 1; seed <= cases(60); seed++) {
     const random = new SeededRandom(seed);
     const rig = Object.assign(new FollowerRig(t), { pattern: seed % 3 === 0 ? 'app*' : 'app.log' });
     const written: string[] = [];

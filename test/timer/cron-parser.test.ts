@@ -1,5 +1,7 @@
 /** Compares fire times with those of the package cron-parser, and names each deliberate difference. */
+
 import { CronExpressionParser } from 'cron-parser';
+import type { Arbitrary } from 'fast-check';
 import { isTaskdError } from '../../src/base/errors.js';
 import { type CronDialect, planCron } from '../../src/timer/cron-plan.js';
 import fc from '../support/seeded-check.js';
@@ -36,7 +38,7 @@ function theirs(expression: string, tz: string, currentDate: number): string {
 }
 
 /** A list of ascending values and ranges that don't overlap, with or without steps. */
-function list(min: number, max: number, names: readonly string[] = []): fc.Arbitrary<string> {
+function list(min: number, max: number, names: readonly string[] = []): Arbitrary<string> {
   const bounds = fc.uniqueArray(fc.integer({ min, max }), { minLength: 1, maxLength: 5 });
   return fc.tuple(bounds, fc.integer({ min: 0, max: 5 }), fc.boolean()).map(([values, step, isNamed]) => {
     const words = values.sort((a, b) => a - b).map((value) => (isNamed && names[value - min]) || String(value));
@@ -47,7 +49,7 @@ function list(min: number, max: number, names: readonly string[] = []): fc.Arbit
   });
 }
 
-function field(min: number, max: number, names: readonly string[] = []): fc.Arbitrary<string> {
+function field(min: number, max: number, names: readonly string[] = []): Arbitrary<string> {
   const start = fc.oneof(fc.constant('*'), fc.integer({ min, max }));
   const stepped = fc.tuple(start, fc.integer({ min: 1, max })).map((parts) => parts.join('/'));
   return fc.oneof(fc.constant('*'), stepped, { arbitrary: list(min, max, names), weight: 2 });
@@ -73,7 +75,7 @@ const cases = fc.record({
 
 for (const dialect of ['cron', 'format-1'] as const) {
   t.test(`the dialect ${dialect} fires when cron-parser does`, (t) => {
-    const orAny = (values: fc.Arbitrary<string>) => fc.oneof(fc.constant('*'), values);
+    const orAny = (values: Arbitrary<string>) => fc.oneof(fc.constant('*'), values);
     fc.assert(
       fc.property(cases, orAny(days), orAny(weekdays), ({ time, month, zone, afterMs }, day, weekday) => {
         const expression = `${time} ${day} ${month} ${weekday}`;

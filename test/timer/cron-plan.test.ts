@@ -1,3 +1,4 @@
+import type { Arbitrary } from 'fast-check';
 import { ErrorCode, isTaskdError } from '../../src/base/errors.js';
 import { type CronDialect, planCron } from '../../src/timer/cron-plan.js';
 import fc from '../support/seeded-check.js';
@@ -52,7 +53,7 @@ function wallFormat(zone: string): Intl.DateTimeFormat {
   });
 }
 
-function ranged(min: number, max: number): fc.Arbitrary<{ text: string; values: Set<number>; isList: boolean }> {
+function ranged(min: number, max: number): Arbitrary<{ text: string; values: Set<number>; isList: boolean }> {
   const list = fc.uniqueArray(fc.integer({ min, max }), { minLength: 1, maxLength: 3 });
   const all = Array.from({ length: max - min + 1 }, (_, i) => min + i);
   return fc.oneof(

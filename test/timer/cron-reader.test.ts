@@ -2,6 +2,7 @@ import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { ErrorCode, isTaskdError } from '../../src/base/errors.js';
 import { type CronDialect, planCron } from '../../src/timer/cron-plan.js';
+import { cases } from '../support/cases.js';
 import fc from '../support/seeded-check.js';
 import t from '../support/tap.js';
 
@@ -86,7 +87,7 @@ t.test("the dialect `cron` fires at the same times as a model of Debian's cron",
     }),
     { numRuns: 400 },
   );
-  t.ok(compared > 3_000, `${compared} fires were compared`);
+  t.ok(compared > cases(3_000), `${compared} fires were compared`);
   t.end();
 });
 

@@ -1,3 +1,4 @@
+import type { Arbitrary } from 'fast-check';
 import {
   HeldLease,
   LeaseCore,
@@ -181,7 +182,7 @@ type Step =
   | { kind: 'next' | 'finish' | 'open' | 'close' | 'ping' | 'reports' | 'ack' | 'overdue' | 'drain' }
   | { kind: 'claimed'; keep: boolean };
 
-const step: fc.Arbitrary<Step> = fc.oneof(
+const step: Arbitrary<Step> = fc.oneof(
   fc.record({ kind: fc.constant('offer' as const), token: fc.nat(20), epoch: fc.nat(3) }),
   fc.record({ kind: fc.constant('wait' as const), ms: fc.nat(4_000) }),
   fc.constantFrom(

@@ -9,6 +9,7 @@ import type { BrokerNetwork } from '../../../src/link/topic-directory.js';
 import type { Runtime } from '../../../src/runtime/runtime.js';
 import { SimWorld } from '../../../src/runtime/sim/sim-world.js';
 import { BrokerNode, ClientKit } from '../../support/broker-node.js';
+import { cases } from '../../support/cases.js';
 import t from '../../support/tap.js';
 
 const address = { host: '127.0.0.1', port: 7_402 };
@@ -89,7 +90,7 @@ async function runSeed(seed: number): Promise<{ copies: Map<string, number>; liv
 }
 
 t.test('replays that end at any point return each dead letter once', async (t) => {
-  for (let seed = 1; seed <= 2; seed++) {
+  for (let seed = 1; seed <= cases(2); seed++) {
     const { copies, lives, isDone } = await runSeed(seed);
     t.ok(isDone, `seed ${seed}: the replays end`);
     t.equal(copies.size, letters, `seed ${seed}: every dead letter was copied, by ${lives} processes`);

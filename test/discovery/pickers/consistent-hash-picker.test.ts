@@ -1,6 +1,7 @@
 import type { Candidate } from '../../../src/discovery/picker.js';
 import { ConsistentHashPicker } from '../../../src/discovery/pickers/consistent-hash-picker.js';
 import { SeededRandom } from '../../../src/runtime/seeded-random.js';
+import { cases } from '../../support/cases.js';
 import t from '../../support/tap.js';
 
 function candidates(count: number, more: (i: number) => Partial<Candidate> = () => ({})): Candidate[] {
@@ -90,7 +91,7 @@ t.test('a candidate in slow start only gains keys; when a candidate is ejected, 
 });
 
 t.test('no candidate gets more calls in flight than its limit, for any keys', (t) => {
-  for (let seed = 1; seed <= 30; seed++) {
+  for (let seed = 1; seed <= cases(30); seed++) {
     const random = new SeededRandom(seed);
     const from = picker(seed);
     let list = candidates(1 + random.below(20), () => ({ weight: 1 + random.below(5) }));

@@ -1,5 +1,6 @@
 import { HashRing, keyHash } from '../../../src/discovery/pickers/hash-ring.js';
 import { SeededRandom } from '../../../src/runtime/seeded-random.js';
+import { cases } from '../../support/cases.js';
 import t from '../../support/tap.js';
 
 /** Returns the owner of each point, in the order of the ring. */
@@ -8,7 +9,7 @@ function owners(ring: HashRing): number[] {
 }
 
 t.test('a ring that was changed step by step equals one that was built in one step', (t) => {
-  for (let seed = 1; seed <= 100; seed++) {
+  for (let seed = 1; seed <= cases(100); seed++) {
     const random = new SeededRandom(seed);
     const ring = new HashRing();
     const names: (string | undefined)[] = Array.from({ length: 8 }, () => undefined);

@@ -2,6 +2,7 @@ import type { Candidate, Picker } from '../../../src/discovery/picker.js';
 import { LeastActivePicker } from '../../../src/discovery/pickers/least-active-picker.js';
 import { LeastDispatchedPicker } from '../../../src/discovery/pickers/least-dispatched-picker.js';
 import { SeededRandom } from '../../../src/runtime/seeded-random.js';
+import { cases } from '../../support/cases.js';
 import t from '../../support/tap.js';
 
 function candidates(count: number, more: (i: number) => Partial<Candidate> = () => ({})): Candidate[] {
@@ -9,7 +10,7 @@ function candidates(count: number, more: (i: number) => Partial<Candidate> = () 
 }
 
 t.test('the pick has the fewest calls in flight for its weight, also after changes of the list', (t) => {
-  for (let seed = 1; seed <= 60; seed++) {
+  for (let seed = 1; seed <= cases(60); seed++) {
     const random = new SeededRandom(seed);
     const picker = new LeastActivePicker(random);
     const active = new Map<string, number>();

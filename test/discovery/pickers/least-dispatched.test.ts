@@ -1,6 +1,7 @@
 import type { Candidate } from '../../../src/discovery/picker.js';
 import { LeastDispatchedPicker } from '../../../src/discovery/pickers/least-dispatched-picker.js';
 import { SeededRandom } from '../../../src/runtime/seeded-random.js';
+import { cases } from '../../support/cases.js';
 import fc from '../../support/seeded-check.js';
 import t from '../../support/tap.js';
 
@@ -77,7 +78,7 @@ t.test('suspects come last, weights apply, and candidates that are no longer lis
 });
 
 t.test('a candidate that joins after 10,000 picks gets its share, without extra picks to catch up', (t) => {
-  for (let seed = 1; seed <= 50; seed++) {
+  for (let seed = 1; seed <= cases(50); seed++) {
     const picker = new LeastDispatchedPicker(new SeededRandom(seed));
     const list = (count: number): Candidate[] =>
       Array.from({ length: count }, (_, i) => ({ id: `c${i}`, weight: 1 + (i % 3), isSuspect: false }));

@@ -1,10 +1,11 @@
 import type { Candidate } from '../../../src/discovery/picker.js';
 import { Roster } from '../../../src/discovery/pickers/roster.js';
 import { SeededRandom } from '../../../src/runtime/seeded-random.js';
+import { cases } from '../../support/cases.js';
 import t from '../../support/tap.js';
 
 t.test('a listed candidate keeps its row, and there are never more rows than the longest list had', (t) => {
-  for (let seed = 1; seed <= 50; seed++) {
+  for (let seed = 1; seed <= cases(50); seed++) {
     const random = new SeededRandom(seed);
     const roster = new Roster();
     const owners = new Map<number, string>();

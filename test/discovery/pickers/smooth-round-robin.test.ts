@@ -2,6 +2,7 @@ import type { Candidate } from '../../../src/discovery/picker.js';
 import { RoundRobinPicker } from '../../../src/discovery/pickers/round-robin-picker.js';
 import { SmoothRoundRobin } from '../../../src/discovery/pickers/smooth-round-robin.js';
 import { SeededRandom } from '../../../src/runtime/seeded-random.js';
+import { cases } from '../../support/cases.js';
 import fc from '../../support/seeded-check.js';
 import t from '../../support/tap.js';
 
@@ -124,7 +125,7 @@ t.test('callers begin with different candidates', (t) => {
 });
 
 t.test('after a change of the list no candidate is skipped, and a new one gets no extra picks', (t) => {
-  for (let seed = 1; seed <= 100; seed++) {
+  for (let seed = 1; seed <= cases(100); seed++) {
     const random = new SeededRandom(seed);
     const picker = new RoundRobinPicker(random);
     const ten = list(10);

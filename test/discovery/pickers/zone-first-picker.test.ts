@@ -1,3 +1,4 @@
+import type { Arbitrary } from 'fast-check';
 import type { Candidate, Picker } from '../../../src/discovery/picker.js';
 import { RandomPicker } from '../../../src/discovery/pickers/random-picker.js';
 import { ZoneFirstPicker, zoneSplit } from '../../../src/discovery/pickers/zone-first-picker.js';
@@ -20,7 +21,7 @@ t.test('`zoneSplit` returns the result in its comment for callers 40, 40, 20 and
 
 t.test('if all callers follow the split, every unit of weight gets the same load, and few calls cross zones', (t) => {
   const zones = fc.integer({ min: 2, max: 6 });
-  const numbers = (count: number, min: number): fc.Arbitrary<number[]> =>
+  const numbers = (count: number, min: number): Arbitrary<number[]> =>
     fc.array(fc.integer({ min, max: 100 }), { minLength: count, maxLength: count });
   fc.assert(
     fc.property(

@@ -152,7 +152,7 @@ t.test('an answer for another method, or of another kind, ends the connection', 
 t.test(
   'every call settles exactly once, in any order of answers and deadlines and after a lost connection',
   async (t) => {
-    const seed = Number(process.env['SEED'] ?? Date.now() % 0x1_0000_0000);
+    const seed = Number(process.env['SEED'] ?? 1);
     const random = new SeededRandom(seed);
     for (let round = 0; round < 20; round++) {
       const client = new Client(1 + random.below(6));

@@ -156,7 +156,7 @@ t.test('nothing is decoded after stop', (t) => {
 });
 
 t.test('random bytes are decoded, or refused with a known error', (t) => {
-  const seed = Number(process.env['SEED'] ?? Date.now() % 0x1_0000_0000);
+  const seed = Number(process.env['SEED'] ?? 1);
   const fuzz = new DecoderFuzz(new SeededRandom(seed));
   for (let i = 0; i < 20_000; i++) fuzz.step();
   t.ok(fuzz.frames > 0 && fuzz.refusals > 0, `seed ${seed}: ${fuzz.frames} frames, ${fuzz.refusals} refusals`);

@@ -4,6 +4,7 @@ import { SimWorld } from '../../../src/runtime/sim/sim-world.js';
 import { BatchClass, headerBytes } from '../../../src/storage/batch/header.js';
 import { readRecords } from '../../../src/storage/batch/record.js';
 import { BrokerNode, ClientKit } from '../../support/broker-node.js';
+import { cases } from '../../support/cases.js';
 import t from '../../support/tap.js';
 
 const address = { host: '127.0.0.1', port: 7_401 };
@@ -105,16 +106,16 @@ t.test(
   async (t) => {
     let kills = 0;
     let acknowledged = 0;
-    for (let seed = 1; seed <= seeds; seed++) {
+    for (let seed = 1; seed <= cases(seeds); seed++) {
       const report = await runSeed(seed);
       t.same(report.wrong, [], `seed ${seed}`);
       kills += report.kills;
       acknowledged += report.acknowledged;
     }
-    t.ok(kills > 10, `${kills} kills`);
+    t.ok(kills > cases(10), `${kills} kills`);
     t.equal(
       acknowledged,
-      seeds * partitions * recordsEach,
+      cases(seeds) * partitions * recordsEach,
       'all records were acknowledged, because every outage was short',
     );
   },

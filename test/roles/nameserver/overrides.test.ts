@@ -1,3 +1,4 @@
+import type { Arbitrary } from 'fast-check';
 import { ErrorCode } from '../../../src/base/errors.js';
 import {
   type Override,
@@ -74,7 +75,7 @@ t.test('at the limit, a new override is refused, and existing ones can still be 
 });
 
 const stamp = fc.record({ atMs: fc.integer({ min: 0, max: 3 }), nodeId: fc.constantFrom('x', 'y') });
-const entry: fc.Arbitrary<Override> = fc.record({
+const entry: Arbitrary<Override> = fc.record({
   namespace: fc.constantFrom('n', 'm'),
   group: fc.constantFrom('', 'g'),
   service: fc.constantFrom('s', 't'),

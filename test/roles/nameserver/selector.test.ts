@@ -1,3 +1,4 @@
+import type { Arbitrary } from 'fast-check';
 import { ErrorCode, isTaskdError } from '../../../src/base/errors.js';
 import type { InstanceClaim } from '../../../src/roles/nameserver/instance.js';
 import { Selector, selectorBytesMax, selectorTermsMax } from '../../../src/roles/nameserver/selector.js';
@@ -118,7 +119,7 @@ t.test('an instance matches a selector if it matches all terms', (t) => {
   const some = fc.record({
     zone: fc.oneof(fc.constant(''), value),
     tags: fc.array(value, { maxLength: 2 }),
-    metadata: fc.record({ x: value, y: value }, { requiredKeys: [] }) as fc.Arbitrary<Record<string, string>>,
+    metadata: fc.record({ x: value, y: value }, { requiredKeys: [] }) as Arbitrary<Record<string, string>>,
   });
   fc.assert(
     fc.property(fc.array(term, { minLength: 1, maxLength: 5 }), some, (terms, fields) => {

@@ -9,6 +9,7 @@ import { Selector } from '../../../src/roles/nameserver/selector.js';
 import { StaticEntries } from '../../../src/roles/nameserver/static-entries.js';
 import { SentVersions, type Watcher, WatchSet, type WatchTarget } from '../../../src/roles/nameserver/watch-set.js';
 import { SeededRandom } from '../../../src/runtime/seeded-random.js';
+import { cases } from '../../support/cases.js';
 import t from '../../support/tap.js';
 import { loneCore } from './core/lone-core.js';
 
@@ -191,7 +192,7 @@ function simulate(seed: number): void {
 }
 
 t.test('every watcher ends with the list of the registry', (t) => {
-  for (let seed = 1; seed <= 20; seed++) {
+  for (let seed = 1; seed <= cases(20); seed++) {
     try {
       simulate(seed);
     } catch (error) {

@@ -1,4 +1,5 @@
 import { createRecordsBatch, Reader, readRecordsBatch } from '@platformatic/kafka';
+import type { Arbitrary } from 'fast-check';
 import { writeU64 } from '../../../src/base/bytes.js';
 import { ErrorCode, isTaskdError } from '../../../src/base/errors.js';
 import { decodeBatches, encodeBatches, fillerClass, type NewBatch } from '../../../src/server/kafka/batches.js';
@@ -17,7 +18,7 @@ const batch = fc.record({
   batchClass: fc.constantFrom(BatchClass.CLIENT, BatchClass.WORKER, BatchClass.OWNER, fillerClass),
   records: fc.array(record, { minLength: 1, maxLength: 80, size: 'max' }),
   appendTimestampMs: fc.option(fc.nat(), { nil: undefined }),
-}) as fc.Arbitrary<NewBatch>;
+}) as Arbitrary<NewBatch>;
 const one: NewBatch[] = [{ batchClass: BatchClass.OWNER, records: [{ type: 1, value: Buffer.from('a') }] }];
 
 t.test('batches come back with their offsets, classes and times, and fillers only take up offsets', async (t) => {

@@ -2,6 +2,7 @@ import { serverHealth } from '../../../src/net/wire/methods.js';
 import { ExitCode } from '../../../src/programs/exit-codes.js';
 import type { Role } from '../../../src/server/role-names.js';
 import { FolderCluster } from '../../sim/folder-cluster.js';
+import { cases } from '../../support/cases.js';
 import t from '../../support/tap.js';
 
 /** Name servers, and the servers `old` and `new` with the same role. */
@@ -68,7 +69,7 @@ t.test('a replaced broker stops even if it has restarted while it was cut off', 
 });
 
 t.test('the replacement stays if both register again after the name server has lost its folder', async (t) => {
-  for (let seed = 1; seed <= 4; seed++) {
+  for (let seed = 1; seed <= cases(4); seed++) {
     const cluster = new Cluster(seed);
     await cluster.prepare();
     await cluster.replace(seed % 2 === 0 ? 'old' : 'new');
@@ -79,7 +80,7 @@ t.test('the replacement stays if both register again after the name server has l
 });
 
 t.test('the replacement stays when a partition between name servers heals', async (t) => {
-  for (let seed = 1; seed <= 2; seed++) {
+  for (let seed = 1; seed <= cases(2); seed++) {
     const cluster = new Cluster(seed, 'broker', ['n1', 'n2']);
     await cluster.prepare();
     cluster.separate(['old', 'n1'], ['new', 'n2']);
@@ -119,7 +120,7 @@ t.test('a replaced folder serves again after its adoption, and its replacement i
 });
 
 t.test('of two brokers of a new cluster that start at the same moment, exactly one stays', async (t) => {
-  for (let seed = 1; seed <= 6; seed++) {
+  for (let seed = 1; seed <= cases(6); seed++) {
     const cluster = new Cluster(seed, 'broker', ['n1', 'n2']);
     await cluster.run(3_000);
     cluster.serve('old');

@@ -1,5 +1,6 @@
 import { ExitCode } from '../../../src/programs/exit-codes.js';
 import { FolderCluster } from '../../sim/folder-cluster.js';
+import { cases } from '../../support/cases.js';
 import t from '../../support/tap.js';
 
 /** The server `nb` is name server and broker, on one of several folders. The scheduler `s` survives its restores. */
@@ -33,7 +34,7 @@ class Cluster extends FolderCluster {
 }
 
 t.test('a folder that is restored elsewhere with its name server replaces the original', async (t) => {
-  for (let seed = 1; seed <= 4; seed++) {
+  for (let seed = 1; seed <= cases(4); seed++) {
     const cluster = new Cluster(seed);
     await cluster.begin(seed === 1 ? 2 : 1);
     cluster.host('nb').kill();

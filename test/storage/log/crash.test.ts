@@ -4,6 +4,7 @@ import type { SimProcess } from '../../../src/runtime/sim/sim-process.js';
 import { SimWorld } from '../../../src/runtime/sim/sim-world.js';
 import { LogStore } from '../../../src/storage/log/log-store.js';
 import type { PartitionLog } from '../../../src/storage/log/partition-log.js';
+import { cases } from '../../support/cases.js';
 import t from '../../support/tap.js';
 import { allValues, batchOf } from './batches.js';
 
@@ -144,7 +145,7 @@ t.test('crash at any operation of a recovery: acknowledged data survives', async
 });
 
 t.test('recovery syncs the folder before it relies on a segment whose name may not be durable', async (t) => {
-  for (let seed = 1; seed <= 12; seed++) {
+  for (let seed = 1; seed <= cases(12); seed++) {
     const world = new SimWorld(seed);
     const host = world.process('broker');
     const promises = new Promises();
@@ -159,7 +160,7 @@ t.test('recovery syncs the folder before it relies on a segment whose name may n
 });
 
 t.test('repeated crashes with failing syncs: acknowledged data survives', async (t) => {
-  for (let seed = 1; seed <= 15; seed++) {
+  for (let seed = 1; seed <= cases(15); seed++) {
     const world = new SimWorld(seed);
     const host = world.process('broker');
     const promises = new Promises();
@@ -184,7 +185,7 @@ t.test('repeated crashes with failing syncs: acknowledged data survives', async 
 
 t.test('a start makes the content of the state journal durable before it relies on it', async (t) => {
   let opened = 0;
-  for (let seed = 1; seed <= 30; seed++) {
+  for (let seed = 1; seed <= cases(30); seed++) {
     const world = new SimWorld(seed);
     const host = world.process('broker');
     const start = async (killAfter = Number.POSITIVE_INFINITY, powerLoss = false): Promise<void> => {
@@ -214,5 +215,5 @@ t.test('a start makes the content of the state journal durable before it relies 
     host.disk.losePower();
     await start();
   }
-  t.ok(opened >= 60, `${opened} starts`);
+  t.ok(opened >= cases(60), `${opened} starts`);
 });

@@ -2,6 +2,7 @@ import type { Runtime } from '../../../src/runtime/runtime.js';
 import { SimWorld } from '../../../src/runtime/sim/sim-world.js';
 import { LogStore } from '../../../src/storage/log/log-store.js';
 import type { PartitionLog } from '../../../src/storage/log/partition-log.js';
+import { cases } from '../../support/cases.js';
 import t from '../../support/tap.js';
 import { allValues, batchOf, synced } from './batches.js';
 
@@ -92,7 +93,7 @@ t.test(
   'flush interval: a crash loses no written batch, a power loss no synced one, and neither damages the log',
   async (t) => {
     let lostByPower = 0;
-    for (let seed = 1; seed <= 30; seed++) {
+    for (let seed = 1; seed <= cases(30); seed++) {
       const world = new SimWorld(seed);
       const { random } = world;
       const host = world.process('broker');

@@ -1,3 +1,4 @@
+import type { Arbitrary } from 'fast-check';
 import type { Gap } from '../../../src/storage/log/gaps.js';
 import { Gaps } from '../../../src/storage/log/gaps.js';
 import { decodeGaps, encodeGaps } from '../../../src/storage/log/gaps-file.js';
@@ -5,7 +6,7 @@ import fc from '../../support/seeded-check.js';
 import t from '../../support/tap.js';
 
 const u32 = fc.nat(0xffff_ffff);
-const anyGap: fc.Arbitrary<Gap> = fc
+const anyGap: Arbitrary<Gap> = fc
   .record({
     from: fc.maxSafeNat(),
     size: u32,

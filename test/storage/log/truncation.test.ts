@@ -4,6 +4,7 @@ import type { SimProcess } from '../../../src/runtime/sim/sim-process.js';
 import { SimWorld } from '../../../src/runtime/sim/sim-world.js';
 import { LogStore } from '../../../src/storage/log/log-store.js';
 import type { PartitionLog } from '../../../src/storage/log/partition-log.js';
+import { cases } from '../../support/cases.js';
 import fc from '../../support/seeded-check.js';
 import t from '../../support/tap.js';
 import { allValues, batchOf, synced } from './batches.js';
@@ -173,7 +174,7 @@ t.test('a truncation and a trim that start together run one after the other', as
   const texts = Array.from({ length: 40 }, (_, i) => `v${i}`.padEnd(100, '.'));
   const [trim, newEnd] = [20, 23];
   for (const isTruncationFirst of [true, false]) {
-    for (let seed = 0; seed < 40; seed++) {
+    for (let seed = 0; seed < cases(40); seed++) {
       const world = new SimWorld(seed);
       await live(world, world.process('broker'), async (runtime) => {
         const store = await LogStore.open(runtime, '/var/taskd', { segmentBytes: 1_000 });

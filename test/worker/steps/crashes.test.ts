@@ -1,6 +1,8 @@
 /** Executes one flow under many seeds, with crashes, drains and suspensions at random points. */
+
 import { taskd } from '../../../src/net/wire/generated/messages.js';
 import { SeededRandom } from '../../../src/runtime/seeded-random.js';
+import { cases } from '../../support/cases.js';
 import t from '../../support/tap.js';
 import { FakeJournal, type Flow } from './fake-journal.js';
 
@@ -61,5 +63,5 @@ async function tryOut(seed: number): Promise<string[]> {
 }
 
 t.test('a stored step never runs again, and each race keeps its winner', async (t) => {
-  for (let seed = 1; seed <= 100; seed++) t.same(await tryOut(seed), [], `seed ${seed}`);
+  for (let seed = 1; seed <= cases(100); seed++) t.same(await tryOut(seed), [], `seed ${seed}`);
 });

@@ -1,6 +1,8 @@
 /** Tests how lines, times and names are read, without files and without a server. */
+
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
+import type { Arbitrary } from 'fast-check';
 import { root } from '../../../../scripts/programs.js';
 import {
   type Crontab,
@@ -187,7 +189,7 @@ t.test('an export gives the times back, in words that cron knows', async (t) => 
   for (const cron of ['*/10 * * * * *', '0 0 L * *', '0 0 15W * *', '0 0 * * FRI#2', '0 0 0 1 1 * 2090']) {
     t.throws(() => crontabTimes({ cron, dialect: 'cron' }), /^cron (has no|can't express)/, cron);
   }
-  const field = (min: number, max: number): fc.Arbitrary<string> => {
+  const field = (min: number, max: number): Arbitrary<string> => {
     const value = fc.integer({ min, max });
     const range = fc.oneof(
       fc.constant('*'),

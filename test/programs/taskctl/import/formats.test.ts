@@ -1,11 +1,11 @@
 import { gzipSync } from 'node:zlib';
-import fc from 'fast-check';
 import { documentBytesMax, readExport } from '../../../../src/programs/taskctl/import/export-file.js';
 import type { System } from '../../../../src/programs/taskctl/import/plan.js';
 import { readJobData } from '../../../../src/programs/taskctl/import/quartz-data.js';
 import { readDump, rowsMax } from '../../../../src/programs/taskctl/import/sql-dump.js';
 import { readXml } from '../../../../src/programs/taskctl/import/xml.js';
 import { InputError } from '../../../../src/text/input-error.js';
+import fc from '../../../support/seeded-check.js';
 import t from '../../../support/tap.js';
 import { convert, sample, samples } from './samples.js';
 

@@ -3,6 +3,7 @@ import { partitionKey } from '../../../../src/base/partition-key.js';
 import { taskd } from '../../../../src/net/wire/generated/messages.js';
 import { offsetsKeptMs } from '../../../../src/roles/broker/groups/coordinator.js';
 import { groupRemoved } from '../../../../src/roles/broker/groups/core/group-record.js';
+import { cases } from '../../../support/cases.js';
 import t from '../../../support/tap.js';
 import { CoordinatorRig, topicId } from './coordinator-rig.js';
 import { runSlowRelease } from './slow-release.js';
@@ -413,5 +414,5 @@ t.test('the release timeout ends when the member has released its partitions', a
 });
 
 t.test('a member that misses its release timeout is removed after its lease has expired', async (t) => {
-  for (let seed = 1; seed <= 10; seed++) t.equal(await runSlowRelease(seed), undefined);
+  for (let seed = 1; seed <= cases(10); seed++) t.equal(await runSlowRelease(seed), undefined);
 });

@@ -1,5 +1,6 @@
 /** Sends arbitrary frames as a peer. The node must neither crash nor use unlimited memory. */
 
+import type { Arbitrary } from 'fast-check';
 import { taskd } from '../../../../src/net/wire/generated/messages.js';
 import { instancesMax, ownersMax } from '../../../../src/roles/nameserver/core/log-table.js';
 import type { PeerMessage } from '../../../../src/roles/nameserver/core/registry-effect.js';
@@ -38,7 +39,7 @@ const end = fc.record(
   { requiredKeys: [] },
 );
 const change = fc.oneof(fc.record({ put: instance }), fc.record({ end }), fc.constant({}));
-const body = fc.oneof<fc.Arbitrary<object>[]>(
+const body = fc.oneof<Arbitrary<object>[]>(
   fc.record({
     beat: fc.record({
       ages: fc.array(fc.record({ owner: name, ageMs: small })),

@@ -9,6 +9,7 @@ import type { RegistryCore } from '../../../../src/roles/nameserver/core/registr
 import { tombstoneMs } from '../../../../src/roles/nameserver/core/tombstones.js';
 import { claimFrom } from '../../../../src/roles/nameserver/instance.js';
 import { SeededRandom } from '../../../../src/runtime/seeded-random.js';
+import { cases } from '../../../support/cases.js';
 import fc from '../../../support/seeded-check.js';
 import t from '../../../support/tap.js';
 import { claimOf as claim } from './core-cluster.js';
@@ -301,7 +302,7 @@ function simulate(seed: number): void {
 }
 
 t.test('random operations keep the invariants', (t) => {
-  for (let seed = 1; seed <= 40; seed++) {
+  for (let seed = 1; seed <= cases(40); seed++) {
     try {
       simulate(seed);
     } catch (error) {

@@ -1,4 +1,5 @@
 import assert from 'node:assert/strict';
+import type { Arbitrary } from 'fast-check';
 import type { Range } from '../../../../src/net/wire/fields.js';
 import { taskd } from '../../../../src/net/wire/generated/messages.js';
 import { Entry } from '../../../../src/roles/broker/history/entry.js';
@@ -18,7 +19,7 @@ const runs = fc.record({
   waitReason: fc.constant(undefined),
   ...{ state: small, attempt: small, attemptsMax: small, lost: small, stops: small, priority: small },
   ...{ job: text, processor: text, workerId: text, timeoutMs: small, delaysMs: fc.array(fc.nat()) },
-}) as unknown as fc.Arbitrary<RunSnapshot>;
+}) as unknown as Arbitrary<RunSnapshot>;
 const details = fc.record({ arguments: bytes, result: bytes, error: text, replayOf: fc.option(large) });
 
 t.test('entries have the same bytes as with the generated codec, and the broker reads them', async () => {

@@ -1,10 +1,13 @@
 /** Tests scripts/test.cjs, on which every other result depends. */
+import { readFileSync } from 'node:fs';
+import { join } from 'node:path';
 import { Clone } from '../support/clone.js';
 import t, { type Test } from '../support/tap.js';
 
 /** A clone with these tests, already built. */
 function cloneWith(t: Test, tests: Record<string, string>): Clone {
   const clone = new Clone(t, ['package.json', 'scripts/test.cjs', 'scripts/test-process.cjs', 'build/test/support']);
+  clone.write('test/times.json', '{}');
   for (const [name, body] of Object.entries(tests)) {
     clone.write(`test/${name}.test.ts`, '');
     clone.write(`build/test/${name}.test.js`, `import t from '../support/tap.js'; ${body}`);
@@ -46,8 +49,35 @@ t.test('paths and --long select the files, and a built file without a source doe
   });
   clone.write('build/test/a/deleted.test.js', 'process.exit(1);');
   const run = (...argv: string[]) => clone.node('scripts/test.cjs', ...argv);
-  t.match(run(), { code: 0, out: /^ok +test\/a .*\n\n2 passed, 0 failed\n$/ });
+  t.match(run(), {
+    code: 0,
+    out: /^ok +test\/a .*\n\nThe slowest files:\n( +[\d.]+ s {2}test\/a\/(one|two).*\n){2}\n2 passed, 0 failed\n$/,
+  });
   t.match(run('test/a/one.test.ts'), { code: 0, out: /\n1 passed, 0 failed\n$/ });
   t.match(run('--long'), { code: 0, out: /skipped: refused: needs root\n\n1 passed, 0 failed, 1 skipped\n$/ });
   t.match(run('test/b'), { code: 2, err: /test\/b does not exist: name a folder/ });
+});
+
+t.test('only the quick suite draws fewer cases', async (t) => {
+  const drawing = `import { cases } from '../support/cases.js'; import fc from '../support/seeded-check.js';
+    for (let seed = 0; seed < cases(20); seed++) t.pass();
+    fc.assert(fc.property(fc.nat(), () => t.pass()), { numRuns: 300 });`;
+  const clone = cloneWith(t, { 'a/one': drawing, 'a/two.long': drawing });
+  t.match(clone.node('scripts/test.cjs').out, /\n32 passed/);
+  t.match(clone.node('scripts/test.cjs', '--all').out, /\n640 passed/);
+});
+
+t.test('the slowest files start first, and --save-times renews their times', async (t) => {
+  const clone = cloneWith(t, {
+    'a/one': `t.test('slow', async (t) => { await 0; performance.now = () => 1e9; t.pass(); });`,
+    'b/one': passing,
+    'b/other.long': passing,
+  });
+  const before = { 'test/b/one.test.ts': 5, 'test/b/other.long.test.ts': 7, 'test/deleted.test.ts': 9 };
+  clone.write('test/times.json', JSON.stringify(before));
+  const { out } = clone.node('scripts/test.cjs', '--jobs', '1', '--save-times');
+  t.match(out, /^ok +test\/b.*\nok +test\/a.*\n\nThe slowest files:\n.*test\/a/);
+  const saved = JSON.parse(readFileSync(join(clone.folder, 'test/times.json'), 'utf8'));
+  t.ok(saved['test/a/one.test.ts'] > 900_000, "the time includes the file's tests");
+  t.same([saved['test/b/other.long.test.ts'], saved['test/deleted.test.ts']], [7, undefined]);
 });
