@@ -14,6 +14,24 @@ concurrency:
   cancel-in-progress: ${{ github.event_name == 'pull_request' }}
 
 jobs:
+  test:
+    name: npm test on Node.js ${{ matrix.node }}
+    strategy:
+      fail-fast: false
+      matrix:
+        node: [20, 22, 24, 26]
+    runs-on: ubuntu-latest
+    timeout-minutes: 20
+    steps:
+      - uses: actions/checkout@v4
+        with:
+          persist-credentials: false
+      - uses: actions/setup-node@v4
+        with:
+          node-version: ${{ matrix.node }}
+          cache: npm
+      - run: npm test
+
   check:
     name: ${{ matrix.name }}
     strategy:
@@ -41,6 +59,14 @@ jobs:
       - uses: mamba-org/setup-micromamba@v2
         with:
           init-shell: none
+      - uses: actions/cache@v4
+        with:
+          path: |
+            ~/.cache/taskd-tests
+            ~/.npm
+          # Each entry in these folders has its own key, so any earlier copy can be used.
+          key: ${{ matrix.name }}-${{ github.run_id }}
+          restore-keys: ${{ matrix.name }}-
       - name: Let git clone the checkout, which belongs to the runner's user
         run: git config --global --add safe.directory '*'
       - run: ${{ matrix.command }}
