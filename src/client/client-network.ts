@@ -97,6 +97,7 @@ export interface ClientNetwork extends SchedulerNetwork {
 /** Connections to a real cluster, opened when they are first needed. @internal */
 export class ClusterNetwork implements ClientNetwork {
   readonly clock: Runtime['clock'];
+  readonly pageSizeMax: number | undefined;
   readonly topics: TopicDirectory;
   readonly artifacts: TopicDirectory;
   readonly sender: Producer;
@@ -123,6 +124,7 @@ export class ClusterNetwork implements ClientNetwork {
     this.#self = self;
     this.#discoveryCache = discoveryCache;
     this.clock = runtime.clock;
+    this.pageSizeMax = runtime.pageSizeMax;
     this.#connections = new Connections(runtime, self);
     this.#connections.refuseStrangers((nodeId) => this.#discovery().lacksServer(nodeId));
     this.#brokers = new AskOrder(runtime.random, runtime.clock);

@@ -189,6 +189,8 @@ export class TaskdClient<T extends TaskMap<T> = AnyTasks> {
   readonly payloads: LargePayloads;
   /** @internal */
   readonly shardLog: ShardLog;
+  /** See runtime/paging.ts. @internal */
+  readonly pageSizeMax: number | undefined;
   /** The outboxes of other copies of this library use this too, also those of other releases. @internal */
   readonly outboxLink: OutboxLink;
   readonly #network: ClientNetwork;
@@ -205,6 +207,7 @@ export class TaskdClient<T extends TaskMap<T> = AnyTasks> {
   constructor(options: ClientOptions, network: ClientNetwork);
   constructor(options: ClientOptions = {}, network: ClientNetwork = connect(options)) {
     this.#network = network;
+    this.pageSizeMax = network.pageSizeMax;
     const schedulers = new Schedulers(network, options.deliveryTimeoutMs);
     this.#schedulers = schedulers;
     const log = new ShardLog(network.sender, schedulers, options.clientId ?? 'library');
@@ -221,7 +224,7 @@ export class TaskdClient<T extends TaskMap<T> = AnyTasks> {
     this.apps = new Apps(schedulers, log, controls, { ...sources, codec: options.codec }, this.runs);
     this.calendars = new Calendars(schedulers, log);
     this.budgets = new Budgets(schedulers, log, controls);
-    this.bulk = new Bulk(network.clock, this.jobs, this.runs, this.dead);
+    this.bulk = new Bulk(network, this.jobs, this.runs, this.dead);
     this.alarms = new Alarms(schedulers);
     this.audit = new Audit(network, schedulers);
     this.topics = new Topics(network.topics);

@@ -9,6 +9,7 @@ import type { taskd } from '../net/wire/generated/messages.js';
 import { checkShardMarks, listApps, type Method, resolveApp } from '../net/wire/methods.js';
 import type { Clock } from '../runtime/clock.js';
 import { type Address, formatAddress, parseAddress } from '../runtime/net.js';
+import type { Paging } from '../runtime/paging.js';
 import { elapse, wokenWithin } from '../runtime/waiting.js';
 import { Deadline, type Limit } from './deadline.js';
 import { dataReplaced, type LogMark } from './log-mark.js';
@@ -67,7 +68,7 @@ interface AskOptions {
 }
 
 /** Access to the schedulers: their addresses from discovery, and a caller for each address. */
-export interface SchedulerNetwork {
+export interface SchedulerNetwork extends Paging {
   readonly clock: Clock;
   /** Schedulers to ask, in order of preference; empty if none is known at present. */
   schedulers(): Promise<readonly Address[]>;
@@ -98,7 +99,8 @@ export const anyShard = -1;
  * hint, the request goes to that address. If a scheduler is unavailable, the others are tried. Requests are retried
  * until their deadline, which is safe because all of them are idempotent.
  */
-export class Schedulers {
+export class Schedulers implements Paging {
+  readonly pageSizeMax: number | undefined;
   readonly #network: SchedulerNetwork;
   readonly #owners: Map<number, Address> = new Map<number, Address>();
   readonly #apps: Map<string, App> = new Map<string, App>();
@@ -110,6 +112,7 @@ export class Schedulers {
   constructor(network: SchedulerNetwork, changeMs: number = deliveryTimeoutMs) {
     this.#network = network;
     this.#changeMs = changeMs;
+    this.pageSizeMax = network.pageSizeMax;
   }
 
   /** The deadline for a call that only reads. */

@@ -141,6 +141,10 @@ export class TopicDirectory {
     return this.#runtime.clock;
   }
 
+  get pageSizeMax(): number | undefined {
+    return this.#runtime.pageSizeMax;
+  }
+
   known(topicId: number): TopicMetadata | undefined {
     return this.#byId.get(topicId);
   }

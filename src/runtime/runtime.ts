@@ -3,11 +3,12 @@ import type { Clock } from './clock.js';
 import type { ComputeThread } from './compute.js';
 import type { Files } from './files.js';
 import type { Net } from './net.js';
+import type { Paging } from './paging.js';
 import type { Process } from './process.js';
 import type { Random } from './random.js';
 
 /** taskd's interface to the operating system. `node/` has the real implementation, and `sim/` has the simulated one. */
-export interface Runtime {
+export interface Runtime extends Paging {
   readonly clock: Clock;
   readonly random: Random;
   readonly files: Files;

@@ -15,9 +15,10 @@ import type { Runs } from '../../client/jobs/runs.js';
 import type { Groups } from '../../client/topics/groups.js';
 import type { TopicProducer } from '../../client/topics/topic-producer.js';
 import type { Topics } from '../../client/topics/topics.js';
+import type { Paging } from '../../runtime/paging.js';
 
 /** The part of `TaskdClient` that taskctl and the HTTP API use. Tests can supply a fake implementation. */
-export interface ControlClient {
+export interface ControlClient extends Paging {
   readonly jobs: Pick<Jobs, keyof Jobs>;
   readonly runs: Pick<Runs, Exclude<keyof Runs, 'find'>>;
   readonly dead: Pick<DeadLetters, keyof DeadLetters>;

@@ -19,6 +19,7 @@ import {
   putArtifacts,
   verifyArtifacts,
 } from '../../net/wire/methods.js';
+import { type Paging, pageSize } from '../../runtime/paging.js';
 import { UploadProgress } from './upload-progress.js';
 
 /** As `keepMs`: the broker's usual lease is enough. */
@@ -28,7 +29,7 @@ const partBytes = 1024 * 1024;
 /** Maximum number of concurrent requests per transfer. */
 export const inFlightMax = 4;
 
-export type ArtifactBrokers = Pick<TopicDirectory, 'anyBroker' | 'localClock'>;
+export type ArtifactBrokers = Pick<TopicDirectory, 'anyBroker' | 'localClock'> & Paging;
 
 export interface Sized {
   readonly digest: Uint8Array;
@@ -95,9 +96,10 @@ export class Transfers {
    */
   async findMissing(app: string, digests: Uint8Array, keepMs: number, deadline?: Deadline): Promise<number[]> {
     const missing: number[] = [];
-    for (let first = 0; first * digestBytes < digests.length; first += findMissingMax) {
+    const size = pageSize(this.#brokers, findMissingMax);
+    for (let first = 0; first * digestBytes < digests.length; first += size) {
       if (first > 0) deadline?.renew();
-      const part = digests.subarray(first * digestBytes, (first + findMissingMax) * digestBytes);
+      const part = digests.subarray(first * digestBytes, (first + size) * digestBytes);
       const request = { app, digests: part, keepMs };
       const answer = await this.ask(findMissingArtifacts, request, deadline ?? this.#withinMs);
       for (const index of answer.missing) missing.push(first + index);

@@ -6,6 +6,7 @@ import type { BrokerNetwork } from '../../link/topic-directory.js';
 import { checkName } from '../../model/job-definition.js';
 import { deadTopicNames } from '../../model/retry-ladder.js';
 import { describeTopics } from '../../net/wire/methods.js';
+import { pageSize } from '../../runtime/paging.js';
 import { readTopic } from '../consumer/read-topic.js';
 import { TopicProducer } from '../topics/topic-producer.js';
 import { markOffsetsMax } from './dead-mark.js';
@@ -159,7 +160,7 @@ export class DeadRecords {
           const some = offsets.get(partition) ?? [];
           offsets.set(partition, some);
           some.push(offset);
-          if (some.length < markOffsetsMax) return;
+          if (some.length < pageSize(this.#network.runtime, markOffsetsMax)) return;
           offsets.delete(partition);
           await topic.mark(producer, partition, { kind: 'purged', offsets: some });
         });

@@ -14,6 +14,7 @@ import { LeaderCaller } from '../../link/group/leader-caller.js';
 import type { BrokerNetwork } from '../../link/topic-directory.js';
 import { retryTopicName } from '../../model/retry-ladder.js';
 import type { Clock } from '../../runtime/clock.js';
+import { pageSize } from '../../runtime/paging.js';
 import { elapse } from '../../runtime/waiting.js';
 import { copyHeaders } from '../consumer/copy-headers.js';
 import { type Failure, failureIn } from '../consumer/failure.js';
@@ -80,7 +81,8 @@ export class DeadReplay {
     const waiting = this.#waiting.get(letter.partition);
     if (waiting === undefined) this.#waiting.set(letter.partition, [letter]);
     else waiting.push(letter);
-    if ((waiting?.length ?? 1) >= Math.min(lettersMax, this.#perSecond)) await this.#replay(letter.partition);
+    const size = Math.min(pageSize(this.#network.runtime, lettersMax), this.#perSecond);
+    if ((waiting?.length ?? 1) >= size) await this.#replay(letter.partition);
   }
 
   /** Replays the dead letters that were passed to `add` and have not been replayed yet. */

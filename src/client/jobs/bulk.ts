@@ -8,6 +8,7 @@ import { deadStates, type Run, type RunState, runStates } from '../../model/run.
 import { needing } from '../../net/rpc/access.js';
 import type { taskd } from '../../net/wire/generated/messages.js';
 import type { Clock } from '../../runtime/clock.js';
+import { type Paging, pageSize } from '../../runtime/paging.js';
 import { elapse } from '../../runtime/waiting.js';
 import type { DeadLetters } from './dead-letters.js';
 import type { Jobs } from './jobs.js';
@@ -130,18 +131,20 @@ const statesFor: Readonly<Record<RunAction, readonly RunState[]>> = {
 /** Applies one action to all jobs or runs of an app that match a filter. */
 export class Bulk {
   readonly #clock: Clock;
+  readonly #paging: Paging;
   readonly #jobs: Pick<Jobs, JobAction | 'list'>;
   readonly #runs: RunSource;
   readonly #dead: Pick<DeadLetters, 'replay' | 'purge'>;
 
   /** @internal */
   constructor(
-    clock: Clock,
+    network: Paging & { readonly clock: Clock },
     jobs: Pick<Jobs, JobAction | 'list'>,
     runs: RunSource,
     dead: Pick<DeadLetters, 'replay' | 'purge'>,
   ) {
-    this.#clock = clock;
+    this.#clock = network.clock;
+    this.#paging = network;
     this.#jobs = jobs;
     this.#runs = runs;
     this.#dead = dead;
@@ -220,10 +223,11 @@ export class Bulk {
   }
 
   async *#listed(app: string, filter: RunFilter): AsyncGenerator<readonly Run[], void, undefined> {
+    const limit = pageSize(this.#paging, pageRuns);
     for (let rest = filter; ; ) {
-      const page = await this.#runs.list(app, { ...rest, limit: pageRuns });
+      const page = await this.#runs.list(app, { ...rest, limit });
       yield page;
-      if (page.length < pageRuns) return;
+      if (page.length < limit) return;
       rest = { ...filter, before: page.at(-1)!.id };
     }
   }
@@ -278,7 +282,7 @@ export class Bulk {
     checkInteger(options.perSecond, 'perSecond', 1, Number.MAX_SAFE_INTEGER);
     const { onProgress, signal, perSecond = Number.POSITIVE_INFINITY } = options;
     const progress = { total, done: 0, skipped: 0 };
-    const step = Math.min(stepMax, perSecond);
+    const step = Math.min(pageSize(this.#paging, stepMax), perSecond);
     let nextMs = 0;
     for (let from = 0; from < total; from += step) {
       const waitMs = nextMs - this.#clock.monotonicMs();

@@ -15,6 +15,7 @@ import { checkedTraceparent } from '../../model/trace-option.js';
 import { needing } from '../../net/rpc/access.js';
 import { taskd } from '../../net/wire/generated/messages.js';
 import { findRun, getJob, getRun, jobFires, listJobs } from '../../net/wire/methods.js';
+import { pageSize } from '../../runtime/paging.js';
 import { type LargePayloads, needsArtifact } from '../artifacts/large-payloads.js';
 import type { Controls } from './controls.js';
 import { changedJob, type JobChange, type JobChangeFor, jobChange } from './job-change.js';
@@ -259,7 +260,7 @@ export class Jobs<T extends TaskMap<T> = AnyTasks> {
       async (app) => {
         const fires: number[] = [];
         while (fires.length < limit) {
-          const countMax = Math.min(limit - fires.length, pageMax);
+          const countMax = Math.min(limit - fires.length, pageSize(this.#schedulers, pageMax));
           const request = {
             ...appFields(app),
             name,

@@ -16,6 +16,7 @@ import { finalStates, type Run, type RunState } from '../../model/run.js';
 import { parentsMax } from '../../model/run-filter.js';
 import { parseRunId } from '../../model/run-id.js';
 import { taskd } from '../../net/wire/generated/messages.js';
+import { pageSize } from '../../runtime/paging.js';
 import { elapse } from '../../runtime/waiting.js';
 import type { OwnResults } from './own-results.js';
 import { RunLookup, type RunSources } from './run-lookup.js';
@@ -159,8 +160,9 @@ export class RunEraser {
 
   async #children(ids: readonly string[]): Promise<Target[]> {
     const children: Target[] = [];
-    for (let from = 0; from < ids.length; from += parentsMax) {
-      const filter = { parents: ids.slice(from, from + parentsMax).map(parseRunId) };
+    const size = pageSize(this.#sources.schedulers, parentsMax);
+    for (let from = 0; from < ids.length; from += size) {
+      const filter = { parents: ids.slice(from, from + size).map(parseRunId) };
       for await (const { runs, hasHidden } of searchPages(this.#sources, { filter }, this.deadline)) {
         if (hasHidden) throw hiddenChild();
         for (const found of runs) children.push(targetOf(foundRunOf(found)));
@@ -187,9 +189,10 @@ export class RunEraser {
       byPlace.get(app)!.push(parseRunId(target.id).run);
     }
     this.#own.clear();
+    const size = pageSize(this.#sources.schedulers, erasedRunsMax);
     const writing = [...byPlace].map(async ([app, ids]) => {
-      for (let from = 0; from < ids.length; from += erasedRunsMax) {
-        await this.#store(app, { runs: ids.slice(from, from + erasedRunsMax) });
+      for (let from = 0; from < ids.length; from += size) {
+        await this.#store(app, { runs: ids.slice(from, from + size) });
       }
     });
     await Promise.all(writing);

@@ -11,6 +11,7 @@ import { checkedText } from '../../model/policy.js';
 import { type Run, type RunState, type RunWithValue, stateNumber, withValue } from '../../model/run.js';
 import { parseRunId } from '../../model/run-id.js';
 import type { taskd } from '../../net/wire/generated/messages.js';
+import { pageSize } from '../../runtime/paging.js';
 import type { RunSources } from './run-lookup.js';
 import { formatSearchCursor, parseSearchCursor } from './search-merge.js';
 import { foundRunOf, positionOf, type SearchQuery, searchPages } from './search-pages.js';
@@ -143,6 +144,7 @@ export async function foundPage(sources: RunSources, options: RunSearchPageOptio
   const query = { ...queryOf(options), countMax: Math.min(limit + 1, historyPageMax) };
   const endMs = sources.clock.monotonicMs() + fillMsMax;
   const isLate = (): boolean => sources.clock.monotonicMs() >= endMs;
+  const bytesMax = pageSize(sources.schedulers, pageBytesMax);
   const runs: FoundRun[] = [];
   let bytes = 0;
   for await (const page of searchPages(sources, query)) {
@@ -152,7 +154,7 @@ export async function foundPage(sources: RunSources, options: RunSearchPageOptio
       left--;
       bytes += run.arguments.length + run.result.length;
       // Each value that can't be loaded may have taken a whole time limit.
-      const isFull = runs.length === limit || bytes >= pageBytesMax || (run.warning !== undefined && isLate());
+      const isFull = runs.length === limit || bytes >= bytesMax || (run.warning !== undefined && isLate());
       if (isFull && (left > 0 || page.next !== undefined)) return { runs, next: run.cursor };
     }
     if (page.next !== undefined && isLate()) return { runs, next: formatSearchCursor(page.next) };

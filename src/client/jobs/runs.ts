@@ -245,6 +245,7 @@ export class Runs<T extends TaskMap<T> = AnyTasks> {
       [...runs],
       (run: Submission) => this.#recordOf(run),
       this.#submitter.queueOf(appName, runs as readonly Submission[]),
+      this.#schedulers,
       options.signal,
     );
     return this.#schedulers.command(outcomes) as Promise<PromiseSettledResult<Submitted<P>>[]>;

@@ -7,6 +7,7 @@ import { ErrorCode, isTaskdError, mayRepeat, Retry, TaskdError } from '../../bas
 import type { App } from '../../link/schedulers.js';
 import type { Submitted } from '../../model/run.js';
 import type { taskd } from '../../net/wire/generated/messages.js';
+import { type Paging, pageSize } from '../../runtime/paging.js';
 
 /** Maximum number of runs in one call of `runs.submitMany`. */
 export const manyRunsMax = 100_000;
@@ -42,6 +43,7 @@ export async function submitMany<R>(
   runs: readonly R[],
   recordOf: (run: R) => taskd.RunSubmit.$Properties,
   queue: RunQueue,
+  paging: Paging,
   signal?: AbortSignal,
 ): Promise<Outcome[]> {
   const outcomes: Outcome[] = [];
@@ -65,7 +67,7 @@ export async function submitMany<R>(
       window.push(queue.addSeries(seriesTarget!, series).then(noted));
       series = [];
     };
-    const end = Math.min(runs.length, next + windowRunsMax);
+    const end = Math.min(runs.length, next + pageSize(paging, windowRunsMax));
     for (let bytes = 0; next < end && bytes < windowBytesMax && !isStopped(); ) {
       try {
         const record = recordOf(runs[next++]!);

@@ -10,6 +10,7 @@ import { FieldWriter, fieldBytesMax, textBytesMax } from '../../net/wire/fields.
 import { taskd } from '../../net/wire/generated/messages.js';
 import { getRun } from '../../net/wire/methods.js';
 import type { Clock } from '../../runtime/clock.js';
+import { pageSize } from '../../runtime/paging.js';
 import { type LargePayloads, needsArtifact } from '../artifacts/large-payloads.js';
 import type { KeyTurns, Turn } from './key-turns.js';
 import type { OwnResults } from './own-results.js';
@@ -249,8 +250,9 @@ export class Submitter {
         return submitted;
       const store = (given: Uint8Array, part: number): Promise<Stored> =>
         this.#store(app, { arguments: given, parent, part, traceparent: record.traceparent ?? '' }, deadline);
-      for (let from = 0; from < items.length; from += itemsInFlightMax) {
-        await Promise.all(items.slice(from, from + itemsInFlightMax).map((given, i) => store(given, from + i)));
+      const size = pageSize(this.#schedulers, itemsInFlightMax);
+      for (let from = 0; from < items.length; from += size) {
+        await Promise.all(items.slice(from, from + size).map((given, i) => store(given, from + i)));
         deadline.renew();
       }
       return submitted;

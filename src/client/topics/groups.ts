@@ -9,6 +9,7 @@ import { retryTopicName } from '../../model/retry-ladder.js';
 import { taskd } from '../../net/wire/generated/messages.js';
 import { describeGroup, listGroups, movePartition, removeGroup, resetOffsets } from '../../net/wire/methods.js';
 import { formatAddress } from '../../runtime/net.js';
+import { pageSize } from '../../runtime/paging.js';
 import { failureIn } from '../consumer/failure.js';
 import type { TopicPartition } from '../consumer/open-partition.js';
 import { checkPartitions, checkPosition, type Position } from '../consumer/positions.js';
@@ -129,6 +130,7 @@ export class Groups {
     // By name, because a broker is asked twice if it becomes the leader of another partition during this call.
     const found = new Map<string, GroupSummary>();
     const asked = new Set<string>();
+    const limit = pageSize(this.#network.runtime, pageGroups);
     for (let partition = 0; partition < partitions; partition++) {
       const address = this.#network.topics.leader(topicId, partition);
       // A broker lists the groups of all partitions that it leads, so ask each broker only once. If a partition has no
@@ -136,11 +138,11 @@ export class Groups {
       if (address !== undefined && asked.has(formatAddress(address))) continue;
       if (address !== undefined) asked.add(formatAddress(address));
       for (let after = ''; ; ) {
-        const request = { prefix, after, limit: pageGroups };
+        const request = { prefix, after, limit };
         const { groups } = await this.#leaders.askLeader({ topicId, partition }, listGroups, request, deadline);
         deadline.renew();
         for (const summary of groups.map(summaryOf)) found.set(summary.name, summary);
-        if (groups.length < pageGroups) break;
+        if (groups.length < limit) break;
         after = groups.at(-1)!.group ?? '';
       }
     }

@@ -82,7 +82,7 @@ export class BrokerParts {
       () => this.topics.reopen(),
       () => this.#relieveDisk(),
     );
-    this.history = new HistoryService(clock, (stopping) => this.#openHistory(stopping));
+    this.history = new HistoryService(clock, (stopping) => this.#openHistory(stopping), runtime);
   }
 
   /** Reads the list of topics from `__cluster`. Rejects if that log is damaged. */

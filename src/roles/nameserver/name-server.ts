@@ -127,7 +127,7 @@ export class NameServer {
     this.#catalog = new Catalog(this.#core, new StaticEntries(options.staticInstances), overrides);
     this.#watches = new WatchSet(this.#catalog, this.#core);
     this.#watchService = new WatchService(clock, this.#watches, this.#clients);
-    this.#reads = new RegistryReads(this.#core, this.#catalog, overrides);
+    this.#reads = new RegistryReads(this.#core, this.#catalog, overrides, runtime);
     this.#gate = new PeerGate(peers.length > 0);
     this.#links = new PeerLinks(runtime, identity, peers, linkBytesMax, options.credentials);
     this.#links.onUp = (peer) => {

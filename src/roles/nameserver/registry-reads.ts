@@ -4,6 +4,7 @@
  */
 import { checkName } from '../../model/instance-rules.js';
 import { taskd } from '../../net/wire/generated/messages.js';
+import { type Paging, pageSize } from '../../runtime/paging.js';
 import { type Catalog, servedMessage } from './catalog.js';
 import type { RegistryCore } from './core/registry-core.js';
 import type { OwnerInfo } from './core/view-state.js';
@@ -30,11 +31,15 @@ export class RegistryReads {
   readonly #core: RegistryCore;
   readonly #catalog: Catalog;
   readonly #overrides: Overrides;
+  readonly #bytesAim: number;
+  readonly #rowsMax: number;
 
-  constructor(core: RegistryCore, catalog: Catalog, overrides: Overrides) {
+  constructor(core: RegistryCore, catalog: Catalog, overrides: Overrides, paging: Paging = {}) {
     this.#core = core;
     this.#catalog = catalog;
     this.#overrides = overrides;
+    this.#bytesAim = pageSize(paging, pageBytesAim);
+    this.#rowsMax = pageSize(paging, pageRowsMax);
   }
 
   /**
@@ -58,7 +63,7 @@ export class RegistryReads {
       for (const id of this.#catalog.ids(namespace, group, name).sort()) {
         const key = `${name}\n${id}`;
         if (after !== '' && key <= after) continue;
-        if (bytes >= pageBytesAim) return { instances, state, next: last };
+        if (bytes >= this.#bytesAim) return { instances, state, next: last };
         last = key;
         const instance = this.#catalog.find(namespace, group, name, id);
         if (instance === undefined || selector?.matches(instance.claim) === false) continue;
@@ -77,7 +82,7 @@ export class RegistryReads {
     for (const each of this.#catalog.services(namespace)) {
       const key = serviceKey(each.namespace, each.group, each.service);
       if (after !== '' && key <= after) continue;
-      if (services.length === pageRowsMax) return { services, state, next: keyOfService(services.at(-1)!) };
+      if (services.length === this.#rowsMax) return { services, state, next: keyOfService(services.at(-1)!) };
       const { isProtected, ...rest } = this.#catalog.count(each);
       services.push({ ...rest, protected: isProtected });
     }
@@ -92,7 +97,7 @@ export class RegistryReads {
     for (const override of this.#overrides.inForce()) {
       const key = instanceKey(override);
       if ((namespace !== '' && override.namespace !== namespace) || (after !== '' && key <= after)) continue;
-      if (page.length === pageRowsMax) return { overrides: page, next: last };
+      if (page.length === this.#rowsMax) return { overrides: page, next: last };
       page.push(overrideMessage(override));
       last = key;
     }

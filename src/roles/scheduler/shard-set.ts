@@ -146,7 +146,7 @@ export class ShardSet {
     this.queries = new QueryService(runtime.clock, apps);
     this.failures = new FailureService(runtime.clock, apps, this.queries);
     this.commands = new CommandService(deps, jobsTopicId, apps, this.queries, memory);
-    this.audit = new AuditService(apps, drivers, this.queries);
+    this.audit = new AuditService(apps, drivers, this.queries, runtime);
     const cores = drivers.map(({ core }) => core);
     logEntries(runtime.logger, apps, cores);
     this.logs = new RunLogs(deps, runtime.clock, apps, this.queries);

@@ -7,6 +7,7 @@ import { z } from 'zod';
 import { definedFields } from '../../../base/options.js';
 import { checkErasable, jobActions, runActions, type Selection, verbFor } from '../../../client/jobs/bulk.js';
 import { needing } from '../../../net/rpc/access.js';
+import { pageMs } from '../../../runtime/paging.js';
 import { instant } from '../instant-shape.js';
 import { namedEnum, namedObject } from '../named-shapes.js';
 import { labels as runLabels } from '../policy-shapes.js';
@@ -66,7 +67,7 @@ const answerFor = (name: string, body: z.ZodType): z.ZodType =>
 /** Runs one step: finds the matching items, then changes them until the time is up or the caller disconnects. */
 async function step(
   { dryRun, ...next }: Step,
-  { gone, traceparent }: Pick<ApiCall, 'gone' | 'traceparent'>,
+  { client, gone, traceparent }: Pick<ApiCall, 'client' | 'gone' | 'traceparent'>,
   select: () => Promise<Selection & { readonly pins?: object }>,
 ): Promise<object> {
   const beganMs = performance.now();
@@ -74,7 +75,7 @@ async function step(
   const selectedMs = performance.now();
   // Each step repeats the search. By default, allow at least as much time for changes as the search took, so that
   // searching takes at most half of the total time.
-  const endMs = selectedMs + (next.stepMs ?? Math.max(stepMsDefault, selectedMs - beganMs));
+  const endMs = selectedMs + (next.stepMs ?? pageMs(client, Math.max(stepMsDefault, selectedMs - beganMs)));
   let hasChanged = false;
   const signal = {
     get aborted(): boolean {
@@ -104,7 +105,8 @@ export const bulkRoutes: readonly Route[] = [
     body: jobsBody,
     status: 200,
     answer: answerFor('BulkJobsResult', jobsBody),
-    handle: ({ client, path, body, ...call }) => {
+    handle: (call) => {
+      const { client, path, body } = call;
       const { action, name, processor } = body;
       return step(body, call, () => client.bulk.jobs(path['app']!, action, definedFields({ name, processor })));
     },
@@ -117,7 +119,8 @@ export const bulkRoutes: readonly Route[] = [
     body: runsBody,
     status: 200,
     answer: answerFor('BulkRunsResult', runsBody),
-    handle: async ({ client, path, body, ...call }) => {
+    handle: async (call) => {
+      const { client, path, body } = call;
       const app = path['app']!;
       const { action, states, job, processor, key, labels, failure } = body;
       const [sinceMs, givenUntilMs, diedUntilMs] = [body.since, body.until, body.diedUntil].map((time) =>

@@ -2,6 +2,7 @@ import { z } from 'zod';
 import { jobEndMs } from '../../../base/option-values.js';
 import { definedFields } from '../../../base/options.js';
 import type { Job } from '../../../model/job.js';
+import { pageSize } from '../../../runtime/paging.js';
 import { jobJson } from '../../../text/job-views.js';
 import { rawPayload } from '../../../text/raw-json.js';
 import { planCron } from '../../../timer/cron-plan.js';
@@ -73,7 +74,7 @@ export const jobRoutes: readonly Route[] = [
         failing: failing === 'true',
         after: after === undefined ? after : parsePosition(after),
       });
-      const { jobs, hasMore } = await client.jobs.searchPage(search, pageBytesMax);
+      const { jobs, hasMore } = await client.jobs.searchPage(search, pageSize(client, pageBytesMax));
       return { jobs: jobs.map(jobAnswer), next: hasMore ? positionOf(jobs.at(-1)!) : null };
     },
   }),
@@ -90,7 +91,7 @@ export const jobRoutes: readonly Route[] = [
     answer: page,
     handle: async ({ client, path, query: { after, limit } }) => {
       const options = { limit, ...(after === undefined ? {} : { after }) };
-      const { jobs, hasMore } = await client.jobs.page(path['app']!, options, pageBytesMax);
+      const { jobs, hasMore } = await client.jobs.page(path['app']!, options, pageSize(client, pageBytesMax));
       return { jobs: jobs.map(jobAnswer), next: hasMore ? jobs.at(-1)!.name : null };
     },
   }),

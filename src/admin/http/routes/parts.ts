@@ -1,4 +1,5 @@
 import { z } from 'zod';
+import { pageSize } from '../../../runtime/paging.js';
 import { partJson } from '../../operations/runs.js';
 import { namedObject } from '../named-shapes.js';
 import { type Route, route } from '../route.js';
@@ -49,10 +50,11 @@ export const partRoutes: readonly Route[] = [
       next: z.int().nullable().describe('Value of "from" for the next page; null if this is the last one'),
     }),
     handle: async ({ client, path, query: { from, limit } }) => {
+      const bytesMax = pageSize(client, pageBytesMax);
       const parts = [];
       let bytes = 0;
       for await (const each of client.runs.parts(path['id']!, from)) {
-        if (parts.length === limit || bytes >= pageBytesMax) return { parts, next: each.index };
+        if (parts.length === limit || bytes >= bytesMax) return { parts, next: each.index };
         parts.push(partJson(each));
         bytes += each.result.length;
       }

@@ -1,6 +1,7 @@
 import { z } from 'zod';
 import type { Position } from '../../../client/consumer/positions.js';
 import { needing } from '../../../net/rpc/access.js';
+import { pageSize } from '../../../runtime/paging.js';
 import { recordJson } from '../../../text/record-format.js';
 import { instant } from '../instant-shape.js';
 import { namedObject } from '../named-shapes.js';
@@ -54,7 +55,7 @@ async function readPage({ client, path, query, gone }: ApiCall<Range>): Promise<
   await consumer.run((each) => {
     records.push(recordJson(each));
     for (const part of [each.key, each.value, ...Object.values(each.headers)]) size += part?.length ?? 0;
-    if (records.length < query.limit && size < pageBytes) return;
+    if (records.length < query.limit && size < pageSize(client, pageBytes)) return;
     next = each.offset + 1;
     void consumer.close();
   });

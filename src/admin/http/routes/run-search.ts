@@ -2,6 +2,7 @@ import { z } from 'zod';
 import { definedFields } from '../../../base/options.js';
 import { payloadBytesMax } from '../../../model/artifact-limits.js';
 import { type Run, type RunState, runStates } from '../../../model/run.js';
+import { pageSize } from '../../../runtime/paging.js';
 import { foundRunJson } from '../../operations/runs.js';
 import { instant } from '../instant-shape.js';
 import { namedObject } from '../named-shapes.js';
@@ -52,11 +53,11 @@ function labelsOf(pairs: readonly string[]): Record<string, string> {
 }
 
 /** How many of the runs fit into one answer: at least one. */
-function fitting(runs: readonly Run[]): number {
+function fitting(runs: readonly Run[], bytesMax: number): number {
   let bytes = 0;
   const tooMany = runs.findIndex((each) => {
     bytes += (each.argumentsBytes ?? each.arguments.length) + (each.resultBytes ?? each.result.length);
-    return bytes > payloadBytesMax;
+    return bytes > bytesMax;
   });
   return tooMany < 0 ? runs.length : Math.max(1, tooMany);
 }
@@ -91,7 +92,7 @@ export const runSearchRoutes: readonly Route[] = [
         }),
       );
       if (!withValues) return { runs: runs.map(foundRunJson), next: next ?? null };
-      const sent = runs.slice(0, fitting(runs));
+      const sent = runs.slice(0, fitting(runs, pageSize(client, payloadBytesMax)));
       return {
         runs: sent.map((each) => foundRunJson({ ...withStandIns(each), cursor: each.cursor })),
         next: sent.length < runs.length ? sent.at(-1)!.cursor : (next ?? null),

@@ -3,6 +3,7 @@ import { ErrorCode, isTaskdError } from '../../../base/errors.js';
 import { definedFields } from '../../../base/options.js';
 import { deadStates, finalStates, type Run, type RunState, runStates } from '../../../model/run.js';
 import { needing } from '../../../net/rpc/access.js';
+import { pageSize } from '../../../runtime/paging.js';
 import type { ControlClient } from '../../operations/control-client.js';
 import { runJson } from '../../operations/runs.js';
 import { namedObject } from '../named-shapes.js';
@@ -204,11 +205,10 @@ export const runRoutes: readonly Route[] = [
     handle: async ({ client, path, gone, traceparent }) => {
       const replayed: { run: string; replayOf: string }[] = [];
       const dead = await needing('submit', client.dead.list(path['app']!, Number.POSITIVE_INFINITY));
-      for (let from = 0; from < dead.length; from += parallelMax) {
+      const size = pageSize(client, parallelMax);
+      for (let from = 0; from < dead.length; from += size) {
         gone.throwIfAborted();
-        const made = await Promise.all(
-          dead.slice(from, from + parallelMax).map(({ id }) => replay(client, id, traceparent)),
-        );
+        const made = await Promise.all(dead.slice(from, from + size).map(({ id }) => replay(client, id, traceparent)));
         replayed.push(...made.flat());
       }
       return { replayed };

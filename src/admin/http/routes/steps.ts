@@ -1,6 +1,7 @@
 import { z } from 'zod';
 import { definedFields } from '../../../base/options.js';
 import { stepsMax } from '../../../model/steps.js';
+import { pageSize } from '../../../runtime/paging.js';
 import { jsonText } from '../../../text/json.js';
 import { isoInstant } from '../../../text/shown-instants.js';
 import { stepHeadJson, stepJson, stepOutcome } from '../../operations/steps.js';
@@ -95,10 +96,11 @@ export const stepRoutes: readonly Route[] = [
       next: z.int().nullable().describe('Value of "from" for the next page; null if this is the last one'),
     }),
     handle: async ({ client, path, query: { from, limit } }) => {
+      const lengthMax = pageSize(client, pageLengthMax);
       const steps = [];
       let length = 0;
       for (const each of (await client.runs.storedTimeline(path['id']!)).steps.slice(from)) {
-        if (steps.length === limit || length >= pageLengthMax) return { steps, next: from + steps.length };
+        if (steps.length === limit || length >= lengthMax) return { steps, next: from + steps.length };
         const json = await stepJson(each);
         steps.push(json);
         length += jsonText(json).length;

@@ -7,6 +7,7 @@ import type { Selection } from '../../../client/jobs/bulk.js';
 import { retentionMsMax, retentionMsMin } from '../../../model/erasure.js';
 import { type Run, type RunState, runStates } from '../../../model/run.js';
 import { needing } from '../../../net/rpc/access.js';
+import { pageSize } from '../../../runtime/paging.js';
 import { parseInstant } from '../../../text/instants.js';
 import { period } from '../../../text/job-settings.js';
 import { counted, exactDuration, parseRunId } from '../../../text/quantities.js';
@@ -74,9 +75,8 @@ The bytes leave the disks within a day, or with "taskctl apps wipe".`,
 /** Rejects if one of the runs doesn't exist, so that nothing is erased after a typing mistake. */
 async function selectIds({ client }: CommandContext, given: readonly string[]): Promise<Selection> {
   const ids = [...new Set(given)];
-  const steps = Array.from({ length: Math.ceil(ids.length / parallelMax) }, (_, i) =>
-    ids.slice(i * parallelMax, (i + 1) * parallelMax),
-  );
+  const size = pageSize(client, parallelMax);
+  const steps = Array.from({ length: Math.ceil(ids.length / size) }, (_, i) => ids.slice(i * size, (i + 1) * size));
   for (const id of ids) await needing('manage', client.runs.get(id));
   const apply: Selection['apply'] = async ({ signal, onProgress } = {}) => {
     const progress = { total: ids.length, done: 0, skipped: 0 };

@@ -1,4 +1,5 @@
 import type { Command } from 'commander';
+import { pageSize } from '../../../runtime/paging.js';
 import { atOnce } from '../../../text/json-scanner.js';
 import { parsePath } from '../../../text/paths.js';
 import { counted } from '../../../text/quantities.js';
@@ -42,11 +43,12 @@ Examples:
         const { submitEach } = await import('../../../admin/http/submissions.js');
         const name = await appName(client, app);
         const stop = stopSignal(session);
+        const size = pageSize(client, stepLines);
         let submitted = 0;
         let isOutage = false;
         let from = 0;
-        for (; from < lines.length && !stop.aborted && !isOutage; from += stepLines) {
-          const step = lines.slice(from, from + stepLines);
+        for (; from < lines.length && !stop.aborted && !isOutage; from += size) {
+          const step = lines.slice(from, from + size);
           const outcomes = await submitEach(client, name, step, ({ text }) => atOnce(parseJsonBody(text, 'the line')));
           for (const [i, outcome] of outcomes.entries()) {
             const { line } = step[i]!;

@@ -7,6 +7,7 @@ import { artifactPageMax } from '../../../model/artifact-limits.js';
 import type { taskd } from '../../../net/wire/generated/messages.js';
 import { FileRegion, type Piece, releasePieces } from '../../../runtime/file-region.js';
 import type { Files } from '../../../runtime/files.js';
+import { type Paging, pageSize } from '../../../runtime/paging.js';
 import { isMissing, parallelMax } from './artifact-files.js';
 import { type ArtifactStore, noSuchArtifact } from './artifact-store.js';
 import { type ArtifactFile, type ArtifactTable, releasedMs } from './artifact-table.js';
@@ -27,11 +28,13 @@ export interface ReadRange {
 export class ArtifactReads {
   readonly #files: Files;
   readonly #store: ArtifactStore;
+  readonly #pageMax: number;
   #regions = 0;
 
-  constructor(files: Files, store: ArtifactStore) {
+  constructor(files: Files, store: ArtifactStore, paging: Paging) {
     this.#files = files;
     this.#store = store;
+    this.#pageMax = pageSize(paging, artifactPageMax);
   }
 
   /**
@@ -76,7 +79,7 @@ export class ArtifactReads {
     const one = only === undefined ? undefined : this.#store.need(app, only)[1];
     const table = this.#store.log.tables.get(app);
     if (table === undefined) return {};
-    const files = (one === undefined ? table.newest(before, artifactPageMax) : [one]).map((row) => table.file(row));
+    const files = (one === undefined ? table.newest(before, this.#pageMax) : [one]).map((row) => table.file(row));
     const damaged: Uint8Array[] = [];
     let checked = 0;
     let checkedBytes = 0;
@@ -87,7 +90,7 @@ export class ArtifactReads {
       checked++;
       checkedBytes += file.size;
     }
-    const hasMore = checked < files.length || checked === artifactPageMax;
+    const hasMore = checked < files.length || checked === this.#pageMax;
     return {
       checked,
       checkedBytes,

@@ -23,6 +23,7 @@ import type { Peer, ServerCall, ServiceRegistry } from '../../../net/rpc/service
 import { taskd } from '../../../net/wire/generated/messages.js';
 import * as methods from '../../../net/wire/methods.js';
 import type { Timer } from '../../../runtime/clock.js';
+import { pageSize } from '../../../runtime/paging.js';
 import type { Runtime } from '../../../runtime/runtime.js';
 import type { BucketFiles } from '../bucket/bucket-files.js';
 import type { MirrorTerm } from '../mirror/mirror-term.js';
@@ -186,7 +187,7 @@ export class ArtifactService {
     const table = store.log.tables.get(app);
     if (table === undefined) return { quotaBytes, usedBytes: store.uploads.usedBytes(app) };
     const unlisted = await findUnlisted(this.#runtime.clock, store, table, this.#needHost());
-    const max = Math.min(countMax || artifactPageMax, artifactPageMax);
+    const max = Math.min(countMax || artifactPageMax, pageSize(this.#runtime, artifactPageMax));
     const rows = table.newest(before ?? Number.POSITIVE_INFINITY, max + 1, unlisted);
     return {
       artifacts: rows.slice(0, max).map((row) => table.info(row)),
@@ -307,7 +308,7 @@ export class ArtifactService {
     if (this.#isStopped) throw stopping();
     const parts = {
       store,
-      reads: new ArtifactReads(files, store),
+      reads: new ArtifactReads(files, store, runtime),
       collector: new Collector(clock, store, host.findNamed),
     };
     this.#parts = parts;

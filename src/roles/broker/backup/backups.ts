@@ -42,8 +42,9 @@ export class Backups {
   #released: Promise<void> = Promise.resolve();
 
   constructor(runtime: Runtime, dataFolder: string) {
-    const { clock, random, files, net, process, logger, computeThread } = runtime;
-    this.runtime = { clock, random, files: heldFiles(files, () => this.#hold), net, process, logger, computeThread };
+    const { clock, random, net, process, logger, computeThread, pageSizeMax } = runtime;
+    const files = heldFiles(runtime.files, () => this.#hold);
+    this.runtime = { clock, random, files, net, process, logger, computeThread, pageSizeMax };
     this.#own = runtime;
     this.#folder = dataFolder;
   }

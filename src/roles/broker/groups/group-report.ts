@@ -1,5 +1,6 @@
 import { partitionKey, partitionOf, topicIdOf } from '../../../base/partition-key.js';
 import { taskd } from '../../../net/wire/generated/messages.js';
+import { type Paging, pageSize } from '../../../runtime/paging.js';
 import type { GroupTopics } from './broker-topics.js';
 import type { GroupCoordinator } from './coordinator.js';
 import type { Group } from './core/group.js';
@@ -30,6 +31,7 @@ export function describeGroup(
   nowMs: number,
   from: DescribedFrom,
   isShown: (topic: string) => boolean,
+  paging: Paging,
 ): taskd.DescribeGroupResponse.$Properties {
   const members: taskd.GroupMember.$Properties[] = [];
   const offsets: taskd.GroupOffset.$Properties[] = [];
@@ -37,7 +39,7 @@ export function describeGroup(
   let bytes = 0;
   const hasRoom = (more: number): boolean => {
     bytes += more;
-    return bytes <= describedBytesMax || members.length + offsets.length === 0;
+    return bytes <= pageSize(paging, describedBytesMax) || members.length + offsets.length === 0;
   };
   if (from.afterTopicId === 0) {
     const left = [...group.members.values()].filter(

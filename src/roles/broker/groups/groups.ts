@@ -215,7 +215,15 @@ export class Groups {
       if (group === undefined) throw noGroup(name);
       this.#checkShown(principal, group, 'some');
       const nowMs = this.#runtime.clock.monotonicMs();
-      return describeGroup(coordinator, group, this.#topics!, nowMs, request, topicVisibility(principal));
+      return describeGroup(
+        coordinator,
+        group,
+        this.#topics!,
+        nowMs,
+        request,
+        topicVisibility(principal),
+        this.#runtime,
+      );
     });
     this.#serve(services, movePartition, async (request) => {
       await this.#of(request.group).move(request);

@@ -6,6 +6,7 @@ import { parseRunId } from '../../../model/run-id.js';
 import type { ServerCall } from '../../../net/rpc/service.js';
 import type { taskd } from '../../../net/wire/generated/messages.js';
 import type { Clock, Timer } from '../../../runtime/clock.js';
+import { type Paging, pageSize } from '../../../runtime/paging.js';
 import { type ChartQuery, chartBlocks } from './chart.js';
 import { Erasures } from './erasures.js';
 import type { HistoryStore, WipeOptions } from './history-store.js';
@@ -31,6 +32,7 @@ type OpenStore = (stopping: AbortSignal) => Promise<HistoryStore> | undefined;
 export class HistoryService {
   readonly #clock: Clock;
   readonly #open: OpenStore;
+  readonly #paging: Paging;
   readonly #stopping = new AbortController();
   #store: Promise<HistoryStore> | undefined;
   /** The value of `#store`, once it has resolved. */
@@ -38,9 +40,10 @@ export class HistoryService {
   #startTimer: Timer | undefined;
   #searches = 0;
 
-  constructor(clock: Clock, open: OpenStore) {
+  constructor(clock: Clock, open: OpenStore, paging: Paging = {}) {
     this.#clock = clock;
     this.#open = open;
+    this.#paging = paging;
   }
 
   /** If a history exists, opens it in the background. */
@@ -94,7 +97,7 @@ export class HistoryService {
   }
 
   searchRuns(request: taskd.SearchRunsRequest, call: ServerCall<taskd.SearchRunsResponse.$Properties>): void {
-    const query = runQueryOf(request, call);
+    const query = this.#paged(runQueryOf(request, call));
     this.#answer(call, (view) => searchRuns(this.#clock, view, query));
   }
 
@@ -103,7 +106,7 @@ export class HistoryService {
   }
 
   search(request: taskd.SearchHistoryRequest, call: ServerCall<taskd.SearchHistoryResponse.$Properties>): void {
-    const query = queryOf(request, call);
+    const query = this.#paged(queryOf(request, call));
     this.#answer(call, async (view) => {
       const { runs, next } = await searchBlocks(this.#clock, view, query);
       return { runs, next: next ?? null, ...(request.withPayloads && { hasPayloads: true }) };
@@ -122,6 +125,10 @@ export class HistoryService {
       before: request.before ?? Number.POSITIVE_INFINITY,
     };
     this.#answer(call, async (view) => ({ nowMs, ...(await this.#chart(view, query, app)) }));
+  }
+
+  #paged<Q extends Conditions>(query: Q): Q {
+    return { ...query, countMax: pageSize(this.#paging, query.countMax) };
   }
 
   /** Replies with the result of `read`, or throws BUSY if too many calls are reading the history. */

@@ -5,6 +5,7 @@ import { replayRulesTeam } from '../../../model/replay-rules.js';
 import { parseRunId } from '../../../model/run-id.js';
 import type { Peer, ServerCall } from '../../../net/rpc/service.js';
 import { taskd } from '../../../net/wire/generated/messages.js';
+import { type Paging, pageSize } from '../../../runtime/paging.js';
 import type { AppDirectory } from '../apps/app-directory.js';
 import { type AuditTrail, bytesOf, type KeptEntry } from '../core/audit/audit-trail.js';
 import type { QueryService } from '../queries/query-service.js';
@@ -26,8 +27,10 @@ export class AuditService {
   readonly #apps: AppDirectory;
   readonly #drivers: readonly ShardDriver[];
   readonly #queries: QueryService;
+  readonly #pageMax: number;
 
-  constructor(apps: AppDirectory, drivers: readonly ShardDriver[], queries: QueryService) {
+  constructor(apps: AppDirectory, drivers: readonly ShardDriver[], queries: QueryService, paging: Paging = {}) {
+    this.#pageMax = pageSize(paging, auditPageMax);
     this.#queries = queries;
     this.#apps = apps;
     this.#drivers = drivers;
@@ -42,7 +45,7 @@ export class AuditService {
   }
 
   #page(request: taskd.ReadAuditRequest, peer: Peer): taskd.IReadAuditResponse {
-    const count = Math.min(request.countMax || auditPageMax, auditPageMax);
+    const count = Math.min(request.countMax || auditPageMax, this.#pageMax);
     const drivers = this.#driversFor(request);
     const found = this.#search(request, drivers, peer, count + 1);
     let bytes = 0;

@@ -13,6 +13,7 @@ import { historyTopicBytes } from '../../../model/history-limits.js';
 import { historyTopicName } from '../../../model/system-topics.js';
 import { taskd } from '../../../net/wire/generated/messages.js';
 import { aligned, type Timer } from '../../../runtime/clock.js';
+import { pageSize } from '../../../runtime/paging.js';
 import type { Runtime } from '../../../runtime/runtime.js';
 import { elapse } from '../../../runtime/waiting.js';
 import { BatchClass } from '../../../storage/batch/header.js';
@@ -106,7 +107,7 @@ export class ErasureRelay {
     const hidden = entries.flatMap((entry): Erasure[] => {
       const { runs, isWholeApp, retention } = entry;
       if (isWholeApp || retention !== null) return [{ ...about(entry), isWholeApp, retention }];
-      return Array.from(inParts(runs, recordRunsMax), (part) => ({ ...about(entry), runs: part }));
+      return Array.from(inParts(runs, pageSize(driver, recordRunsMax)), (part) => ({ ...about(entry), runs: part }));
     });
     await this.#append(driver, hidden);
     for (const entry of entries) {

@@ -2,11 +2,12 @@ import { ErrorCode, type TaskdError } from '../../../base/errors.js';
 import { logPageBytes, logPastEndBytes, logSearchBytesMax } from '../../../model/run-log-limits.js';
 import { taskd } from '../../../net/wire/generated/messages.js';
 import type { Clock, Timer } from '../../../runtime/clock.js';
+import { type Paging, pageSize } from '../../../runtime/paging.js';
 import type { CommittedBatch, LogSubscription, TaskLog } from '../../../storage/state-machine/task-log.js';
 
 type Page = taskd.ReadRunLogsResponse.$Properties;
 
-export interface PageRequest {
+export interface PageRequest extends Paging {
   /** The record key under which the run's log lines are stored. */
   readonly key: Uint8Array;
   readonly offset: number;
@@ -82,6 +83,7 @@ class PageReader {
   #batch({ appendTimestampMs, records }: CommittedBatch): void {
     if (this.#isOver) return;
     const { key, endMs } = this.#request;
+    const bytesMax = pageSize(this.#request, logPageBytes);
     const isPast = endMs !== undefined && appendTimestampMs > endMs && appendTimestampMs <= this.#clock.wallMs();
     if (isPast && this.#pastBytes > logPastEndBytes) {
       this.#end({ complete: true });
@@ -99,9 +101,9 @@ class PageReader {
         }
       }
       this.#next = record.offset + 1;
-      if (this.#bytes >= logPageBytes) break;
+      if (this.#bytes >= bytesMax) break;
     }
-    if (this.#bytes >= logPageBytes || this.#searchedBytes >= logSearchBytesMax) this.#end({});
+    if (this.#bytes >= bytesMax || this.#searchedBytes >= logSearchBytesMax) this.#end({});
   }
 
   #caughtUp(): void {

@@ -192,6 +192,7 @@ export class RunLogs {
     return readPage(log, this.#clock, {
       key: keyOf(driver.shard, run.run),
       offset: Math.max(first, after),
+      pageSizeMax: driver.pageSizeMax,
       endMs: isComplete ? run.endedMs + lateMs : undefined,
       waitMs: Math.min(request.waitMs, call.remainingMs() / 2),
       hasEnded: () => this.#isComplete(driver, run.run),

@@ -3,6 +3,7 @@ import { ErrorCode, TaskdError } from '../../../base/errors.js';
 import { logSearchBytesMax } from '../../../model/run-log-limits.js';
 import { type OutputValue, outputBytes, outputPageBytes } from '../../../model/run-output.js';
 import { taskd } from '../../../net/wire/generated/messages.js';
+import { type Paging, pageSize } from '../../../runtime/paging.js';
 import type { TaskLog } from '../../../storage/state-machine/task-log.js';
 import type { OutputLease } from '../core/runs/run-outputs.js';
 
@@ -18,10 +19,12 @@ export class OutputPage {
   /** The index of the first value of `#lease`. */
   readonly #leaseIndex: number;
   readonly #beginsLease: boolean;
+  readonly #bytesMax: number;
   #bytes = 0;
 
   /** `leases` must have the value at `index`. */
-  constructor(leases: readonly OutputLease[], index: number, offset: number) {
+  constructor(leases: readonly OutputLease[], index: number, offset: number, paging: Paging = {}) {
+    this.#bytesMax = pageSize(paging, outputPageBytes);
     const at = leases.findIndex(({ end }) => end > index);
     this.#lease = leases[at]!;
     this.#leaseIndex = leases[at - 1]?.end ?? 0;
@@ -34,7 +37,7 @@ export class OutputPage {
   }
 
   get isFull(): boolean {
-    return this.index === this.#lease.end || this.#bytes >= outputPageBytes;
+    return this.index === this.#lease.end || this.#bytes >= this.#bytesMax;
   }
 
   /** `bytes` is a record of the run. Returns false if it shows that the next value is missing. */

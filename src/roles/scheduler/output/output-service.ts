@@ -145,7 +145,7 @@ export class OutputService {
           ? this.#logs.pastRun(driver.shard, request.run, call.peer).then((past) => ({ ...past, hasEnded: true }))
           : Promise.resolve({ ...run, hasEnded: isFinal(run.state) });
       found
-        .then((each) => this.#page(driver.shard, each, request, call))
+        .then((each) => this.#page(driver, each, request, call))
         .then((page) => call.reply(page))
         .catch((error: unknown) => call.fail(error));
     };
@@ -153,18 +153,19 @@ export class OutputService {
   }
 
   async #page(
-    shard: number,
+    driver: ShardDriver,
     { outputLeases = [], isErased, hasEnded }: ReadRun,
     { run, index, offset }: taskd.ReadOutputRequest,
     call: ReadCall,
   ): Promise<taskd.ReadOutputResponse.$Properties> {
+    const { shard } = driver;
     const id = formatRunId(shard, run);
     if (isErased) throw new TaskdError(ErrorCode.NOT_FOUND, `run ${id} was erased, with its output`);
     const count = outputCount(outputLeases);
     if (index > count)
       throw invalid(`the cursor is after value ${index}, but run ${id} has ${count}: begin without it`);
     if (index === count) return { offset, count, hasEnded };
-    const page = new OutputPage(outputLeases, index, offset);
+    const page = new OutputPage(outputLeases, index, offset, driver);
     for (let before = -1; page.index > before && !page.isFull; ) {
       before = page.index;
       const recent = this.#recent.get(recentKey(shard, run, before));

@@ -7,6 +7,7 @@ import { historyPageBytes, historyPageMax } from '../../../model/history-limits.
 import { replayRulesTiming } from '../../../model/replay-rules.js';
 import type { ServerCall } from '../../../net/rpc/service.js';
 import { taskd } from '../../../net/wire/generated/messages.js';
+import { pageSize } from '../../../runtime/paging.js';
 import type { Runtime } from '../../../runtime/runtime.js';
 import type { AppDirectory } from '../apps/app-directory.js';
 import type { EventPosition } from '../core/queries/app-ends.js';
@@ -87,7 +88,7 @@ export class EventService {
     const { ids, missing } = core.appEnds.page(
       appId,
       from,
-      Math.min(request.countMax || historyPageMax, historyPageMax),
+      Math.min(request.countMax || historyPageMax, pageSize(driver, historyPageMax)),
     );
     if (missing < 0) call.reply({ isReplaced: true });
     else if (missing > 0) reply({ isForgotten: true, next: this.#historyEnd(driver, appId, from) });

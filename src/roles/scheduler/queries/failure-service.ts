@@ -2,6 +2,7 @@ import { notReady } from '../../../base/errors.js';
 import type { Peer, ServerCall } from '../../../net/rpc/service.js';
 import type { taskd } from '../../../net/wire/generated/messages.js';
 import type { Clock } from '../../../runtime/clock.js';
+import { pageSize } from '../../../runtime/paging.js';
 import { elapse, within } from '../../../runtime/waiting.js';
 import type { AppDirectory } from '../apps/app-directory.js';
 import { mayViewApp } from '../rights.js';
@@ -71,9 +72,10 @@ export class FailureService {
 
   async #read(driver: ShardDriver): Promise<void> {
     const { failures } = driver.core;
+    const size = pageSize(driver, roundSize);
     for (let isLast = false; !isLast; ) {
-      const unread = failures.unread(roundSize);
-      isLast = unread.length < roundSize;
+      const unread = failures.unread(size);
+      isLast = unread.length < size;
       for (let from = 0; from < unread.length; from += stepSize) {
         if (from > 0) await elapse(this.#clock, restMs * this.#reading.size);
         const ids = unread.slice(from, from + stepSize);

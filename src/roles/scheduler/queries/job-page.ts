@@ -1,6 +1,7 @@
 import { controlFrameBytesMax } from '../../../base/limits.js';
 import { searchText } from '../../../base/search-text.js';
 import { taskd } from '../../../net/wire/generated/messages.js';
+import { pageSize } from '../../../runtime/paging.js';
 import type { Job } from '../core/jobs/job-table.js';
 import type { ShardDriver } from '../shard/shard-driver.js';
 import { jobView } from './run-view.js';
@@ -25,7 +26,7 @@ export class JobPage {
     { text = '', failing = false }: { readonly text?: string; readonly failing?: boolean } = {},
   ) {
     this.#driver = driver;
-    this.#countMax = Math.min(countMax || jobsMax, jobsMax);
+    this.#countMax = Math.min(countMax || jobsMax, pageSize(driver, jobsMax));
     this.#withArguments = withArguments;
     const part = searchText(text).trim();
     this.#matches = (job) => (!failing || job.recent?.isFailing === true) && job.searched.includes(part);

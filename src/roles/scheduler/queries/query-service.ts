@@ -6,6 +6,7 @@ import { formatRunId, restoreGapMin } from '../../../model/run-id.js';
 import type { Peer, ServerCall } from '../../../net/rpc/service.js';
 import type { taskd } from '../../../net/wire/generated/messages.js';
 import type { Clock } from '../../../runtime/clock.js';
+import { pageSize } from '../../../runtime/paging.js';
 import type { StoredRecord } from '../../../storage/batch/record.js';
 import type { AppDirectory } from '../apps/app-directory.js';
 import type { Verdict } from '../core/queries/snapshots.js';
@@ -130,7 +131,7 @@ export class QueryService {
         job: request.job,
         failure: request.failure || undefined,
         before: request.before ?? (beforeMs == null ? undefined : driver.core.views.offsetAt(beforeMs)),
-        max: Math.min(request.countMax || pageMax, pageMax),
+        max: Math.min(request.countMax || pageMax, pageSize(driver, pageMax)),
       });
       const app = this.#apps.nameOf(request.appId);
       const reply = (views: taskd.IRunView[]): void => {
@@ -211,7 +212,10 @@ export class QueryService {
       this.checkMayView(run.appId, call.peer);
       const group = views.group(request.run);
       const total = group?.total ?? 0;
-      const length = Math.max(0, Math.min(request.countMax || pageMax, pageMax, total - request.from));
+      const length = Math.max(
+        0,
+        Math.min(request.countMax || pageMax, pageSize(driver, pageMax), total - request.from),
+      );
       const parts = Array.from({ length }, (_, i) => {
         const index = request.from + i;
         const { run = -1, state = 0, cause = -1 } = group!.parts[index] ?? {};

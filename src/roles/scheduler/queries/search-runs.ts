@@ -9,6 +9,7 @@ import { checkedFilter } from '../../../model/run-filter.js';
 import { formatRunId } from '../../../model/run-id.js';
 import type { ServerCall } from '../../../net/rpc/service.js';
 import { taskd } from '../../../net/wire/generated/messages.js';
+import { pageSize } from '../../../runtime/paging.js';
 import type { StoredRecord } from '../../../storage/batch/record.js';
 import type { AppDirectory } from '../apps/app-directory.js';
 import type { SearchQuery } from '../core/queries/run-search.js';
@@ -74,7 +75,7 @@ async function pageOf(
   query: SearchQuery,
 ): Promise<Page> {
   const { shard, filter } = query;
-  const countMax = Math.min(request.countMax || historyPageMax, historyPageMax);
+  const countMax = Math.min(request.countMax || historyPageMax, pageSize(driver, historyPageMax));
   const text = folded(filter.text);
   const endMs = clock.monotonicMs() + pageMsMax;
   const runs: taskd.FoundRun.$Properties[] = [];

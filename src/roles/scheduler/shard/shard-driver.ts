@@ -195,6 +195,10 @@ export class ShardDriver {
     return this.#state;
   }
 
+  get pageSizeMax(): number | undefined {
+    return this.#runtime.pageSizeMax;
+  }
+
   /** True in the states FOLLOWING and ACTIVE: the core has caught up with the log, and replays new records. */
   get isFollowing(): boolean {
     return this.#state === 'active' || this.#state === 'following';

@@ -2,6 +2,7 @@ import type { TaskdError } from '../../../base/errors.js';
 import type { ServerCall } from '../../../net/rpc/service.js';
 import type { taskd } from '../../../net/wire/generated/messages.js';
 import type { Clock } from '../../../runtime/clock.js';
+import { pageSize } from '../../../runtime/paging.js';
 import type { AppDirectory } from '../apps/app-directory.js';
 import type { Signal } from '../core/steps/journal.js';
 import type { JournalView } from '../core/steps/journal-view.js';
@@ -53,7 +54,7 @@ export class StepReader {
   }
 
   #view(driver: ShardDriver, { run, from }: taskd.ReadStepsRequest, call: ReadCall): JournalView {
-    const view = driver.core.views.journal(run, from, pageEntriesMax);
+    const view = driver.core.views.journal(run, from, pageSize(driver, pageEntriesMax));
     if (view === undefined) throw noRun(driver, run);
     this.#queries.checkMayView(view.appId, call.peer);
     return view;
