@@ -51,6 +51,7 @@ export async function openHttpServer(
     alarms,
     provider,
     publicUrl,
+    pageSizeMax,
     now = () => Date.now(),
   }: {
     isProtected?: boolean;
@@ -58,11 +59,12 @@ export async function openHttpServer(
     alarms?: AlarmOptions;
     provider?: ProviderSettings;
     publicUrl?: string;
+    pageSizeMax?: number | undefined;
     now?: () => number;
   } = {},
 ): Promise<HttpServer> {
   const dataFolder = mkdtempSync(join(tmpdir(), 'taskd-http-'));
-  const runtime = nodeRuntime(silentLogger);
+  const runtime = { ...nodeRuntime(silentLogger), pageSizeMax };
   const keeper = isProtected ? await ClusterKeeper.open(dataFolder, now) : undefined;
   const protection = keeper === undefined ? undefined : new Protection(runtime, keeper);
   const listen = { host: '127.0.0.1', port: 0 };

@@ -6,6 +6,7 @@ import type { Submission } from '../../../../src/model/job-definition.js';
 import { parseRunId } from '../../../../src/model/run-id.js';
 import { attach } from '../../../../src/net/wire/methods.js';
 import type { SchedulerOptions } from '../../../../src/roles/scheduler/shard-set.js';
+import type { Paging } from '../../../../src/runtime/paging.js';
 import type { Runtime } from '../../../../src/runtime/runtime.js';
 import type { SimProcess } from '../../../../src/runtime/sim/sim-process.js';
 import { SimWorld } from '../../../../src/runtime/sim/sim-world.js';
@@ -88,20 +89,20 @@ export class SplitStage {
   }
 }
 
-interface StageOptions extends Pick<SchedulerOptions, 'alarms' | 'endedRunsMax'> {
+interface StageOptions extends Pick<SchedulerOptions, 'alarms' | 'endedRunsMax'>, Paging {
   readonly writesHistory?: boolean;
   readonly schedulers?: number;
 }
 
 export async function onSplitStage(
   play: (stage: SplitStage) => Promise<void>,
-  { schedulers: count = 2, ...settings }: StageOptions = {},
+  { schedulers: count = 2, pageSizeMax, ...settings }: StageOptions = {},
 ): Promise<void> {
   const world = new SimWorld(1);
   const serve = (name: string, roles: readonly Role[], port: number, metrics: MetricSet): SimProcess => {
     const options = { dataFolder: '/data', nameServers: [address], nodeId: undefined, roles, shards: 4, ...settings };
     world.process(name).start(async (runtime) => {
-      await startRoles(runtime, { ...options, listen: { ...address, port } }, metrics);
+      await startRoles({ ...runtime, pageSizeMax }, { ...options, listen: { ...address, port } }, metrics);
     });
     return world.process(name);
   };
@@ -112,7 +113,7 @@ export async function onSplitStage(
   await world.run({ untilMs: 15_000 });
   let outcome: { readonly error?: unknown } | undefined;
   world.process('user').start((runtime) => {
-    play(new SplitStage(runtime, schedulers, metrics)).then(
+    play(new SplitStage({ ...runtime, pageSizeMax }, schedulers, metrics)).then(
       () => (outcome = {}),
       (error: unknown) => (outcome = { error }),
     );
