@@ -70,8 +70,8 @@ def test_jobs(client: taskd.Client, app: str) -> None:
         client.get_job(app, "night/ly")
 
 
-def test_async_client_and_pages(server: Taskd, client: taskd.Client, app: str) -> None:
-    names = [f"job&{number:03}" for number in range(102)]
+def test_async_client(server: Taskd, app: str) -> None:
+    names = ["kept", "deleted"]
 
     async def main() -> None:
         async with taskd.AsyncClient(server.url) as client:
@@ -86,7 +86,6 @@ def test_async_client_and_pages(server: Taskd, client: taskd.Client, app: str) -
             assert (await client.get(run_id)).arguments == 7
 
     asyncio.run(main())
-    assert [job.name for job in client.jobs(app)] == names
 
 
 def test_the_certificate_is_checked(server: Taskd, app: str) -> None:

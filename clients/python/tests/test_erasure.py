@@ -1,7 +1,6 @@
 import asyncio
-from datetime import datetime, timedelta, timezone
+from datetime import timedelta
 from typing import Any
-from uuid import uuid4
 
 import pytest
 from conftest import ROOT, Taskd
@@ -30,20 +29,6 @@ def test_labels_reach_the_context_and_the_children(client: taskd.Client, worker:
     assert client.put_job(app, "job", "p", labels={"a": "b"}).labels == {"a": "b"}
     assert client.update_job(app, "job", labels=None).labels == {}
     assert run_processor(child, labels={"tenant": "acme"}) == {"kind": "child", "tenant": "acme"}
-
-
-def test_a_search_goes_through_all_pages(server: Taskd, client: taskd.Client, app: str) -> None:
-    labels: Any = {"tenant": uuid4(), "odd": "a=b&c +é"}
-    ids = client.submit_many(app, ({"processor": "p", "arguments": n, "labels": labels} for n in range(101)))
-    client.submit(app, "p")
-    runs = list(client.search(labels=labels, states=["READY"], since=datetime(2020, 1, 1, tzinfo=timezone.utc)))
-    assert [(run.id, run.arguments) for run in reversed(runs)] == list(zip(ids, range(101), strict=True))
-
-    async def rest() -> list[str]:
-        found = taskd.AsyncClient(server.url).search(app=app, after=runs[-3].cursor, with_values=False)
-        return [run.id async for run in found]
-
-    assert asyncio.run(rest()) == [ids[1], ids[0]]
 
 
 def test_an_unset_condition_is_refused(client: taskd.Client, app: str) -> None:

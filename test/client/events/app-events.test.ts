@@ -63,17 +63,17 @@ t.test('runs that the scheduler has forgotten come from the history', (t) =>
       const after = await apps.events('a').cursor();
       for (const length of [3, 9_000])
         await runs.result((await runs.submit('a', { processor: 'text', arguments: length })).id);
-      const many = await endMany(stage, 1_200);
-      const [small, large, ...rest] = await take(apps.events('a', { after }), 1_202);
+      const many = await endMany(stage, 20);
+      const [small, large, ...rest] = await take(apps.events('a', { after }), 22);
       t.equal(small!.run.value, 'xxx');
       t.match(large!.run, { value: 'x'.repeat(9_000), resultBytes: undefined, warning: undefined });
       t.same(idsOf(rest), many);
-      const events = apps.events('a', { after: rest[99]!.cursor });
+      const events = apps.events('a', { after: rest[2]!.cursor });
       await events.cursor();
       const more = await endMany(stage, 2);
-      t.same(idsOf(await take(events, 1_102)), [...many.slice(100), ...more]);
+      t.same(idsOf(await take(events, 19)), [...many.slice(3), ...more]);
     },
-    { endedRunsMax: 10 },
+    { endedRunsMax: 10, pageSizeMax: 2 },
   ),
 );
 

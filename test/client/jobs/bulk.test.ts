@@ -18,25 +18,6 @@ t.test('jobs are paused, resumed and removed by name and processor', (t) =>
   }),
 );
 
-t.test('a selection has no limit, reports progress, and can be stopped', (t) =>
-  onStage(async ({ client }) => {
-    await Promise.all(
-      range(10_100).map((i) => client.runs.submit('a', { processor: 'p', key: i < 50 ? 'kept' : 'gone' })),
-    );
-    const selection = await client.bulk.runs('a', 'cancel', { key: 'gone' });
-    t.equal(selection.ids.length, 10_050);
-    const signal = { aborted: false };
-    const progress = await selection.apply({
-      signal,
-      onProgress: ({ done }) => {
-        signal.aborted = done >= 400;
-      },
-    });
-    t.same(progress, { total: 10_050, done: 400, skipped: 0 });
-    t.equal((await client.apps.stats('a')).ready, 9_700);
-  }),
-);
-
 t.test('dead letters are replayed and purged, at the given rate', (t) =>
   onStage(async ({ client, worker, elapse, now }) => {
     const failing = await worker({

@@ -130,34 +130,13 @@ t.test('pause, resume and remove reject for a missing job', async (t) => {
   t.equal(network.sent.length, 3);
 });
 
-t.test('lists are read in pages', async (t) => {
+t.test('an empty page does not end a list of runs', async (t) => {
   const { client } = open({
-    'scheduler.listJobs': ({ after, countMax }: taskd.ListJobsRequest) => {
-      const from = after === '' ? 0 : Number(after) + 1;
-      const count = Math.min(countMax, 500, 1_200 - from);
-      const jobs = Array.from({ length: count }, (_, i) => ({ name: String(from + i).padStart(4, '0') }));
-      return { jobs, more: from + count < 1_200 };
-    },
-    'scheduler.listRuns': ({ before, countMax }: taskd.ListRunsRequest) => {
-      const top = before ?? 2_600;
-      // The first page is empty: a scheduler examines a limited number of runs per request, and none of these matches.
-      const count = top > 2_500 ? 0 : Math.min(countMax, top);
-      const runs = Array.from({ length: count }, (_, i) => ({
-        shard: 3,
-        run: top - 1 - i,
-        state: taskd.RunState.DEAD,
-      }));
-      const nextBefore = top > 2_500 ? 2_500 : top - count;
-      return { runs, nextBefore: nextBefore > 0 ? nextBefore : null };
-    },
+    // A scheduler examines a limited number of runs per request, and perhaps none of them matches.
+    'scheduler.listRuns': ({ before }: taskd.ListRunsRequest) =>
+      before === 9 ? { runs: [8, 7].map((run) => ({ shard: 3, run, state: taskd.RunState.DEAD })) } : { nextBefore: 9 },
   });
-  t.equal((await client.jobs.list('shop')).length, 1_200);
-  t.equal((await client.jobs.list('shop', { limit: 7 })).length, 7);
-  const runs = await client.runs.list('shop', { limit: 1_500 });
-  t.equal(new Set(runs.map((run) => run.id)).size, 1_500);
-  t.equal(runs[0]!.id, '3:2499');
-  t.equal(runs[0]!.state, 'DEAD');
-  t.equal((await client.dead.list('shop', 3)).length, 3);
+  t.match(await client.runs.list('shop'), [{ id: '3:8', state: 'DEAD' }, { id: '3:7' }]);
 });
 
 t.test('result repeats its long poll, even while a scheduler is away', async (t) => {

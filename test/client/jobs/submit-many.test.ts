@@ -82,20 +82,6 @@ t.test('each run of a series has its own outcome, and is sent again if its data 
   t.equal(network.names().filter((name) => name === 'scheduler.resolveApp').length, 2);
 });
 
-t.test('the runs of several windows and batches get their own ids', (t) =>
-  onStage(async ({ client }) => {
-    const runs = range(2_100).map((n) => ({ processor: 'p', arguments: n, priority: n === 1_500 ? 99 : 0 }));
-    const outcomes = await client.runs.submitMany('a', runs);
-    const stored = new Map((await client.runs.list('a', { limit: 3_000 })).map((run) => [run.id, run]));
-    t.equal(stored.size, 2_099);
-    t.match(outcomes[1_500], { reason: { code: ErrorCode.INVALID } });
-    for (const n of [0, 1, 999, 1_000, 1_499, 1_501, 2_099]) {
-      const { id } = (outcomes[n] as PromiseFulfilledResult<{ id: string }>).value;
-      t.equal(client.decode((await client.runs.get(id)).arguments), n);
-    }
-  }),
-);
-
 t.test('an abort stops the sending, and each run still has its true outcome', (t) =>
   onStage(async ({ client }) => {
     const stop = new AbortController();

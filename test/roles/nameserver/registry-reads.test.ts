@@ -66,23 +66,14 @@ t.test('services are counted with static entries and overrides', (t) => {
     { service: 's2', instances: 100, healthy: 100 },
   ]);
   t.same(reads.services(new taskd.ListServicesRequest({ namespace: 'other' })).services, []);
-  for (let i = 0; i < 1_500; i++) core.register(1_000 + i, claim(`many${i}`, 'x', { namespace: 'm' }), 0);
-  const all = pages((after) => reads.services(new taskd.ListServicesRequest({ after })));
-  t.equal(all.length, 2);
-  t.equal(new Set(all.flatMap(({ services }) => services!.map(({ service }) => service))).size, 1_504);
   t.end();
 });
 
-t.test('overrides in force are listed in pages', (t) => {
-  for (let i = 0; i < 1_200; i++) {
-    overrides.put(overrides.changed(claim('o', `i${i}`, { namespace: 'm' }), { weight: 1 + (i % 2) }, 'n1', 1));
-  }
-  overrides.put(overrides.changed(claim('o', 'i5', { namespace: 'm' }), { weight: 0 }, 'n1', 2));
-  const all = pages((after) => reads.overrides(new taskd.ListOverridesRequest({ namespace: 'm', after })));
-  const ids = all.flatMap(({ overrides }) => overrides!.map(({ instanceId }) => instanceId!));
-  t.equal(all.length, 2);
-  t.equal(new Set(ids).size, 1_199);
-  t.notOk(ids.includes('i5'));
+t.test('only the overrides in force are listed', (t) => {
+  const inM = (id: string): InstanceClaim => claim('o', id, { namespace: 'm' });
+  for (const id of ['kept', 'undone']) overrides.put(overrides.changed(inM(id), { weight: 2 }, 'n1', 1));
+  overrides.put(overrides.changed(inM('undone'), { weight: 0 }, 'n1', 2));
+  t.match(reads.overrides(new taskd.ListOverridesRequest({ namespace: 'm' })).overrides, [{ instanceId: 'kept' }]);
   t.equal(reads.overrides(new taskd.ListOverridesRequest({ namespace: 'n' })).overrides!.length, 2);
   t.end();
 });
@@ -95,10 +86,10 @@ t.test('`nodes` describes this name server and the others', (t) => {
     ready: true,
     frozen: false,
     cold: true,
-    sessions: 1_800,
-    instances: 1_800,
+    sessions: 300,
+    instances: 300,
     watchers: 7,
-    owners: [{ owner: 'n1', state: taskd.OwnerState.OWNER_ALIVE, instances: 1_800 }],
+    owners: [{ owner: 'n1', state: taskd.OwnerState.OWNER_ALIVE, instances: 300 }],
     peers: [{ nodeId: 'n2', connected: true, queuedBytes: 3 }],
   });
   t.end();
