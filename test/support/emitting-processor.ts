@@ -1,4 +1,4 @@
-/** A processor for test/e2e/run-output.test.ts. It runs in its own thread or process, and in `runProcessor`. */
+/** A processor for test/e2e/run-output.long.test.ts. It runs in its own thread or process, and in `runProcessor`. */
 import type { ProcessorContext } from '../../src/worker/worker.js';
 
 export default async function emitting(way: string, { emit, step, sleep }: ProcessorContext): Promise<void> {
