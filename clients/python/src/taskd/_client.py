@@ -32,6 +32,7 @@ from ._many_runs import (
 from ._model import (
     Duration,
     Job,
+    JobChange,
     JobOptions,
     Run,
     RunKey,
@@ -188,7 +189,7 @@ class Client:
         """Creates a job, or replaces its definition."""
         return job_of(self._send(_write_job("PUT", app, name, {"processor": processor, **options})))
 
-    def update_job(self, app: str, name: str, **options: Unpack[JobOptions]) -> Job:
+    def update_job(self, app: str, name: str, **options: Unpack[JobChange]) -> Job:
         """Changes some settings, such as `paused`. None resets a setting."""
         return job_of(self._send(_write_job("PATCH", app, name, options)))
 
@@ -335,7 +336,7 @@ class AsyncClient:
     async def put_job(self, app: str, name: str, processor: str, **options: Unpack[JobOptions]) -> Job:
         return job_of(await self._send(_write_job("PUT", app, name, {"processor": processor, **options})))
 
-    async def update_job(self, app: str, name: str, **options: Unpack[JobOptions]) -> Job:
+    async def update_job(self, app: str, name: str, **options: Unpack[JobChange]) -> Job:
         return job_of(await self._send(_write_job("PATCH", app, name, options)))
 
     async def get_job(self, app: str, name: str) -> Job:

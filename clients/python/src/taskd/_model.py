@@ -28,7 +28,7 @@ class WorkOptions(TypedDict, total=False):
     """The settings that runs and jobs share. They are those of the HTTP API, in snake case and without `Ms`."""
 
     attempts_max: int
-    delays: Sequence[Duration]
+    delays: Sequence[Duration] | None
     timeout: Duration | None
     start_within: Duration | None
     priority: int
@@ -78,6 +78,10 @@ class JobOptions(WorkOptions, total=False):
     external_id: str | None
     paused: bool
     expected_version: int
+
+
+class JobChange(JobOptions, total=False):
+    processor: str
 
 
 @dataclass(frozen=True)
@@ -195,7 +199,7 @@ def fields_of(options: Mapping[str, Any]) -> Json:
         if option in DURATIONS:
             fields[f"{name}Ms"] = None if value is None else milliseconds(value)
         elif option == "delays":
-            fields["delaysMs"] = [milliseconds(each) for each in value]
+            fields["delaysMs"] = None if value is None else [milliseconds(each) for each in value]
         elif option in ("labels", "uses") and isinstance(value, Mapping):
             fields[name] = dict(value)
         elif option == "rate" and value is not None:
