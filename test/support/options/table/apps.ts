@@ -1,0 +1,151 @@
+/** The operations on an app, its budgets and its calendars. */
+import { mentions, no, type Operation, type Rows } from '../row.js';
+import { budget, waitingRun } from './hooks.js';
+import { notInPython, rate } from './samples.js';
+
+const limits: Rows = { concurrency: { value: 23 }, rate };
+const ofBudget = { before: budget, given: { budget: '{budget}' } };
+const ofApp = { given: { app: '{app}' } };
+const waits = no('it waits for the end of the wipe');
+const wipeId = '00000000-0000-4000-8000-000000000000';
+const wipeStep = { with: { waitMs: 0, id: wipeId }, library: waits, taskctl: waits, python: waits };
+const forTheConsole = no('it serves the console');
+
+export const appOperations: readonly Operation[] = [
+  {
+    id: 'wipeApp',
+    awaits: 'WipeRequest',
+    ...ofApp,
+    library: ({ apps }, { app }) => apps.wipe(app),
+    taskctl: 'apps wipe {app}',
+    python: 'wipe {app}',
+    rows: {
+      app: { value: '{app}', at: 'WipeRequest.app' },
+      waitMs: { value: 0, effect: mentions('"left":null'), ...wipeStep },
+      id: { value: wipeId, effect: mentions(wipeId), ...wipeStep },
+    },
+  },
+  {
+    id: 'deleteApp',
+    at: 'AppDelete',
+    beforeEach: waitingRun,
+    library: ({ apps }, options, { app }) => apps.remove(app, options),
+    taskctl: 'apps rm {app} --yes',
+    python: 'remove_app {app}',
+    rows: { erase: { value: true } },
+  },
+  {
+    id: 'pauseApp',
+    at: 'AppPause',
+    library: ({ apps }, options, { app }) => apps.pause(app, options),
+    taskctl: 'apps pause {app}',
+    python: notInPython,
+    rows: { processor: { value: 'mail' } },
+  },
+  {
+    id: 'resumeApp',
+    at: 'AppPause',
+    beforeEach: ({ client }, { app }) => client.apps.pause(app, { processor: 'mail' }),
+    library: ({ apps }, options, { app }) => apps.resume(app, options),
+    taskctl: 'apps resume {app}',
+    python: notInPython,
+    rows: { processor: { value: 'mail' } },
+  },
+  {
+    id: 'putLimits',
+    at: 'AppLimits',
+    echoesExcept: [],
+    library: ({ apps }, options, { app }) => apps.setLimits(app, options),
+    taskctl: 'apps limits {app}',
+    python: notInPython,
+    rows: limits,
+  },
+  {
+    id: 'putRetention',
+    at: 'AppRetention.retention',
+    echoesExcept: [],
+    library: ({ apps }, options, { app }) => apps.setRetention(app, options),
+    taskctl: 'apps retention {app} --yes',
+    python: 'set_retention {app}',
+    rows: { succeededMs: { value: 3_600_000 }, failedMs: { value: 7_200_000 } },
+  },
+  {
+    id: 'getRetention',
+    ...ofApp,
+    before: ({ client }, { app }) => client.apps.setRetention(app, { failedMs: 7_200_000 }),
+    library: ({ apps }, { app }) => apps.retention(app),
+    taskctl: 'apps retention {app}',
+    python: 'retention {app}',
+    rows: { app: { value: '{app}', effect: ({ answer }) => /failed\D+7200/.test(answer) } },
+  },
+  {
+    id: 'splitApp',
+    at: 'SplitAppRequest',
+    given: { groups: 1 },
+    library: ({ apps }, { groups }, { app }) => apps.split(app, groups),
+    taskctl: 'apps split {app}',
+    python: notInPython,
+    rows: { groups: { value: 2 } },
+  },
+  {
+    id: 'putCalendar',
+    echoesExcept: [],
+    before: async () => ({ calendar: 'holidays' }),
+    given: { days: ['01-01'] },
+    library: ({ calendars }, { days }, { app, calendar }) => calendars.put(app, calendar, days),
+    taskctl: 'calendars put {app} {calendar} --file {file}',
+    file: 'days',
+    python: notInPython,
+    rows: { days: { value: ['12-25', '2031-04-05'], at: 'CalendarPut.calendar.days', as: [1225, 20310405] } },
+  },
+  {
+    id: 'putBudget',
+    at: 'BudgetPut.limits',
+    echoesExcept: [],
+    before: budget,
+    given: { concurrency: 1 },
+    library: ({ budgets }, options, { app, budget }) => budgets.put(app, budget, options),
+    taskctl: 'budgets put {app} {budget}',
+    python: 'budgets.put {app} {budget}',
+    rows: limits,
+  },
+  {
+    id: 'getBudget',
+    ...ofBudget,
+    library: ({ budgets }, { budget }, { app }) => budgets.get(app, budget),
+    taskctl: 'budgets get {app} {budget}',
+    python: 'budgets.get {app} {budget}',
+    rows: { budget: { value: '{budget}', effect: mentions('tokens') } },
+  },
+  {
+    id: 'listBudgets',
+    ...ofApp,
+    before: budget,
+    library: ({ budgets }, { app }) => budgets.list(app),
+    taskctl: 'budgets ls {app}',
+    python: 'budgets.list {app}',
+    rows: { app: { value: '{app}', effect: mentions('tokens') } },
+  },
+  {
+    id: 'deleteBudget',
+    ...ofBudget,
+    library: ({ budgets }, { budget }, { app }) => budgets.remove(app, budget),
+    taskctl: 'budgets rm {app} {budget}',
+    python: 'budgets.remove {app} {budget}',
+    rows: { budget: { value: '{budget}', at: 'BudgetPut.remove', as: true } },
+  },
+  {
+    id: 'appEvents',
+    library: ({ apps }, options, { app }) => apps.events(app, options).cursor(),
+    taskctl: 'apps events {app}',
+    python: notInPython,
+    rows: { after: { value: 'nonsense', refusal: /nonsense.*not a cursor/ } },
+  },
+  {
+    id: 'followApp',
+    library: forTheConsole,
+    taskctl: forTheConsole,
+    python: forTheConsole,
+    rows: { app: { testedIn: 'admin/http/events' } },
+  },
+];

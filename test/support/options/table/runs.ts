@@ -1,0 +1,209 @@
+/** The operations that submit runs, or work on one run. */
+import { except, mentions, no, type Operation, omits, type Row, within } from '../row.js';
+import { budget, deadRun, succeededRun, waitingRun } from './hooks.js';
+import { args, notInPython, pagesItself, payload, traceparent } from './samples.js';
+import { runSettings } from './settings.js';
+
+const debounced = { with: { 'debounce.key': 'k', 'debounce.delayMs': 60_000 }, python: no('it has no debouncing') };
+const submission: Record<string, Row> = {
+  ...runSettings,
+  'debounce.key': { value: 'burst', at: 'debounce.key', ...debounced },
+  'debounce.delayMs': { value: 70_000, at: 'debounce.delayMs', ...debounced },
+  'debounce.maxDelayMs': { value: 80_000, at: 'debounce.maxDelayMs', ...debounced },
+};
+
+const signal: Record<string, Row> = {
+  name: { value: 'paid', at: 'RunSignal.name' },
+  value: { ...payload, at: 'RunSignal.value' },
+  idempotencyKey: { value: 'once', at: 'RunSignal.idempotencyKey', taskctl: 'signalKey' },
+  traceparent: { ...traceparent, at: 'RunSignal.traceparent' },
+};
+
+const byId = { given: { id: '{id}' }, rows: { id: { value: '{id}', at: 'run', as: '{offset}' } } };
+const afterCursor: Row = { value: '{cursor}', effect: omits('value-1') };
+const onlyForStreams = no('only a browser sends this header');
+
+export const runOperations: readonly Operation[] = [
+  {
+    id: 'submitRun',
+    at: 'RunSubmit',
+    before: budget,
+    given: { processor: 'p' },
+    library: ({ runs }, options, { app }) => runs.submit(app, options),
+    taskctl: 'runs submit {app} {processor}',
+    python: 'submit {app}',
+    rows: {
+      ...submission,
+      traceparent,
+      byHand: {
+        value: true,
+        at: 'Record.headers.name',
+        as: /author/,
+        taskctl: no('it always sets this'),
+        python: notInPython,
+      },
+    },
+  },
+  {
+    id: 'submitRuns',
+    at: 'RunSubmit',
+    before: budget,
+    given: { 'runs.0.processor': 'p' },
+    library: ({ runs }, options, { app }) => runs.submitMany(app, options.runs),
+    taskctl: 'runs submit-many {app} {file}',
+    file: 'runs',
+    python: 'submit_many {app}',
+    rows: { ...within('runs.0', submission), traceparent: { ...traceparent, library: 'runs.0.traceparent' } },
+  },
+  {
+    id: 'submitMap',
+    at: 'RunSubmit',
+    before: budget,
+    given: { processor: 'p', items: [1] },
+    library: ({ runs }, options, { app }) => runs.map(app, options),
+    taskctl: 'runs map {app} {processor} --items {file}',
+    file: 'items',
+    python: no('it has no maps'),
+    rows: {
+      ...except(runSettings, 'parts', 'broadcast', 'runAt', 'delayMs', 'overlap', 'ordered'),
+      summary: { value: 'sum', at: 'policy.summary' },
+      arguments: { ...args, with: { summary: 'sum' } },
+      items: { value: [1, 234], at: 'arguments', as: '234' },
+      ordered: { value: true, with: { key: 'k' }, refusal: /ordered/ },
+      traceparent,
+    },
+  },
+  {
+    id: 'signalRun',
+    before: waitingRun,
+    given: { name: 's', value: 1 },
+    library: ({ runs }, { name, value, ...options }, { id }) => runs.signal(id, name, value, options),
+    taskctl: 'runs signal {id} {name} {value}',
+    python: 'signal {id}',
+    rows: { ...signal, submit: { value: { processor: 'p' }, taskctl: ['--submit', 'p'], refusal: /submit/ } },
+  },
+  {
+    id: 'signalRunWithKey',
+    at: 'RunSubmit',
+    before: budget,
+    beforeEach: async (_, { app, fresh }) => ({ key: fresh, runKey: { RunKey: [app, fresh] } }),
+    given: { name: 's', value: 1, 'submit.processor': 'p' },
+    library: ({ runs }, { name, value, ...options }, { app, key }) =>
+      runs.signal({ app, idempotencyKey: key }, name, value, options),
+    taskctl: 'runs signal --app {app} --idempotency-key {key} {name} {value}',
+    python: 'signal {runKey}',
+    rows: {
+      ...signal,
+      ...within('submit', runSettings, { taskctl: no('it submits only a processor with its arguments') }),
+      'submit.processor': { value: 'other', taskctl: 'submit' },
+      'submit.arguments': args,
+      'submit.idempotencyKey': { value: 'another', refusal: /idempotencyKey/, taskctl: no('it has one key') },
+    },
+  },
+  {
+    id: 'getRun',
+    before: succeededRun,
+    ...byId,
+    library: ({ runs }, { id }) => runs.result(id),
+    taskctl: no('it waits only in a submit or a watch'),
+    python: 'result {id}',
+    rows: {
+      id: { value: '{id}', effect: mentions('done') },
+      waitMs: { testedIn: 'admin/http/description' },
+      truncate: { testedIn: 'admin/http/payloads' },
+    },
+  },
+  {
+    id: 'getRun',
+    at: 'GetRunRequest',
+    before: waitingRun,
+    ...byId,
+    library: ({ runs }, { id }) => runs.get(id),
+    taskctl: 'runs get {id}',
+    python: 'get {id}',
+  },
+  {
+    id: 'cancelRun',
+    at: 'RunCancel',
+    before: waitingRun,
+    ...byId,
+    library: ({ runs }, { id }) => runs.cancel(id),
+    taskctl: 'runs cancel {id}',
+    python: 'cancel {id}',
+  },
+  {
+    id: 'eraseRun',
+    before: waitingRun,
+    ...byId,
+    library: ({ runs }, { id }) => runs.erase(id),
+    taskctl: 'runs erase {id} --yes',
+    python: 'erase {id}',
+    rows: { id: { value: '{id}', at: 'RunErase.runs', as: ['{offset}'] } },
+  },
+  {
+    id: 'replayRun',
+    at: 'RunReplay',
+    beforeEach: deadRun,
+    library: ({ dead }, options, { id }) => dead.replay(id, options),
+    taskctl: 'dlq replay {id}',
+    python: notInPython,
+    rows: { fromStep: { value: 'ship', as: /^[1-9]/ }, traceparent },
+  },
+  {
+    id: 'replayRuns',
+    at: 'RunReplay',
+    beforeEach: deadRun,
+    library: no('it has bulk.runs'),
+    taskctl: no('see changeRuns'),
+    python: no('it has bulk_runs'),
+    rows: { traceparent },
+  },
+  {
+    id: 'listParts',
+    at: 'ListPartsRequest',
+    before: ({ client }, { app }) => client.runs.submit(app, { processor: 'p', parts: 3 }),
+    library: ({ runs }, options, { id }) => runs.parts(id, options),
+    taskctl: 'runs parts {id}',
+    python: no('it has no maps'),
+    rows: {
+      from: { value: 2 },
+      limit: { value: 2, effect: ({ answer }) => answer.match(/index/g)?.length === 2, library: pagesItself },
+    },
+  },
+  {
+    id: 'listSteps',
+    before: succeededRun,
+    library: pagesItself,
+    taskctl: pagesItself,
+    python: notInPython,
+    rows: { from: { value: 1, effect: omits('pack') }, limit: { value: 1, effect: omits('ship') } },
+  },
+  {
+    id: 'getRunLogs',
+    at: 'ReadRunLogsRequest',
+    before: succeededRun,
+    library: ({ runs }, options, { id }) => runs.logPage(id, options),
+    taskctl: pagesItself,
+    python: pagesItself,
+    rows: { after: { value: '1', as: 1 }, waitMs: { value: 30_000, as: /^[1-9]/ } },
+  },
+  {
+    id: 'getRunOutput',
+    before: succeededRun,
+    library: pagesItself,
+    taskctl: pagesItself,
+    python: pagesItself,
+    rows: { after: afterCursor, waitMs: { value: 30_000, at: 'ReadOutputRequest.wait', as: true } },
+  },
+  {
+    id: 'watchRun',
+    before: succeededRun,
+    library: ({ runs }, options, { id }) => runs.watch(id, options),
+    taskctl: 'runs watch {id}',
+    python: 'watch {id}',
+    rows: {
+      after: afterCursor,
+      'last-event-id': { ...afterCursor, library: onlyForStreams, taskctl: onlyForStreams, python: onlyForStreams },
+    },
+  },
+];

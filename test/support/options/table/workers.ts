@@ -1,0 +1,205 @@
+/** The operations of HTTP workers. */
+import { taskd } from '../../../../src/net/wire/generated/messages.js';
+import { except, mentions, no, type Operation, type Row, sends, type Values, within } from '../row.js';
+import type { Stage } from '../stage.js';
+import { budget, takenRun } from './hooks.js';
+import { ahead, payload, traceparent } from './samples.js';
+import { runSettings } from './settings.js';
+
+const onlyHttp = {
+  library: no('its workers speak the binary protocol'),
+  taskctl: no('it is no worker'),
+  python: no('its worker sends these by itself; see test_worker_options.py'),
+};
+
+async function runWithBudget(stage: Stage, variables: Values): Promise<Values> {
+  await budget(stage, variables);
+  return takenRun(stage, variables, { uses: { tokens: 1 } });
+}
+
+/** For operations that end the attempt, or hold the app's runs back. */
+const ownRun = {
+  ...onlyHttp,
+  beforeEach: async (stage: Stage, { fresh }: Values) => runWithBudget(stage, { app: fresh }),
+};
+const lease = { leaseToken: '{leaseToken}' };
+const leaseToken: Row = { value: 987_654, refusal: /lease token 987654/ };
+
+const step = {
+  ...onlyHttp,
+  at: 'StoreStepsRequest.leases.steps',
+  before: runWithBudget,
+  given: { ...lease, name: '{fresh}' },
+};
+const stepRows = { leaseToken, name: { value: 'charge' }, traceparent };
+
+const failed = { with: { error: 'failed' } };
+const errorFields: Row = { value: { message: 'no', status: 402 }, ...failed, at: 'errorCopy', as: /"status":402/ };
+const throttled = { with: { throttle: true } };
+const report: Record<string, Row> = {
+  result: payload,
+  error: { value: 'declined' },
+  errorFields,
+  traceparent: { ...traceparent, ...failed },
+  final: { value: true, ...failed, at: 'nonRetryable' },
+  retryAfterMs: { value: 3_600_500, ...failed },
+  throttle: { value: true, as: '' },
+  budget: { value: 'tokens', ...throttled, at: 'throttle' },
+};
+
+export const workerOperations: readonly Operation[] = [
+  {
+    id: 'openWorker',
+    at: 'AttachRequest',
+    ...onlyHttp,
+    given: { processors: ['p'] },
+    rows: {
+      processors: { value: ['mail', 'print'] },
+      slots: { value: 7 },
+      batches: { value: { p: { size: 5, waitMs: 60 } }, as: [{ processor: 'p', size: 5, waitMs: 60 }] },
+      name: { value: 'laptop', at: 'workerId', as: /^laptop-/ },
+      tags: { value: ['gpu', 'ssd'] },
+      zone: { value: 'north' },
+      weight: { value: 9 },
+      steps: { value: true, at: 'takesSteps' },
+      announcesSteps: { value: true, refusal: /only for workers with steps/ },
+      prefetch: { value: 11, at: 'capacity', as: 12 },
+      resumable: { value: true, at: 'generation', as: /^[1-9]/ },
+      resumes: { testedIn: 'admin/http/resumable-workers' },
+      silentMsMax: { value: 456_000, effect: mentions('456000') },
+    },
+  },
+  {
+    id: 'takeRuns',
+    ...onlyHttp,
+    rows: { running: { testedIn: 'admin/http/workers' }, waitMs: { testedIn: 'admin/http/workers' } },
+  },
+  // This comes before the reports, whose errors are logged too, but later.
+  {
+    id: 'logRun',
+    at: 'StoreRunLogsRequest.parts.lines',
+    awaits: 'StoreRunLogsRequest',
+    ...ownRun,
+    given: { ...lease, text: 'line' },
+    rows: { leaseToken, text: { value: 'halfway' }, progress: { value: 0.5 } },
+  },
+  { id: 'reportRun', at: 'Reports.reports', ...ownRun, given: lease, rows: { leaseToken, ...report } },
+  {
+    id: 'exchangeRuns',
+    at: 'Reports.reports',
+    awaits: 'Reports',
+    ...ownRun,
+    given: { waitMs: 0, 'reports.0.leaseToken': '{leaseToken}' },
+    rows: {
+      ...within('reports.0', { leaseToken: { value: '{leaseToken}', at: 'token' }, ...report }),
+      givenUp: {
+        value: ['{leaseToken}'],
+        with: { 'reports.0.leaseToken': undefined, givenUp: ['{leaseToken}'] },
+        at: 'outcome',
+        as: taskd.Outcome.OUTCOME_ABANDONED,
+      },
+      ahead: { testedIn: 'admin/http/routes' },
+      waitMs: { testedIn: 'admin/http/resumable-workers' },
+    },
+  },
+  {
+    id: 'exchangeRuns',
+    awaits: 'ReturnedLeases',
+    ...ownRun,
+    given: { waitMs: 0, returned: ['{leaseToken}'] },
+    rows: { returned: { value: ['{leaseToken}'], at: 'ReturnedLeases.tokens' } },
+  },
+  {
+    id: 'exchangeRuns',
+    awaits: 'Draining',
+    ...ownRun,
+    given: { waitMs: 0, drain: true },
+    rows: { drain: { value: true, effect: sends('Draining') } },
+  },
+  {
+    id: 'emitOutput',
+    at: 'StoreOutputRequest.leases.values',
+    ...onlyHttp,
+    before: takenRun,
+    given: { ...lease, index: 0, 'values.0.value': 1 },
+    rows: {
+      leaseToken,
+      ...within('values.0', {
+        value: payload,
+        step: { value: 'draft' },
+        isBesideStep: { value: true },
+        isNew: { value: true },
+      }),
+      index: { value: 1, at: 'StoreOutputRequest.leases.from' },
+    },
+  },
+  {
+    id: 'throttleRuns',
+    at: 'StoreStepsRequest.throttles',
+    ...ownRun,
+    given: lease,
+    rows: { leaseToken, budget: { value: 'tokens' }, retryAfterMs: { value: 3_600_500, at: 'delayMs' } },
+  },
+  {
+    id: 'suspendRun',
+    at: 'Reports.reports',
+    ...ownRun,
+    given: { ...lease, throttle: true },
+    rows: {
+      leaseToken,
+      throttle: { value: true, as: '' },
+      budget: { value: 'tokens', at: 'throttle' },
+      retryAfterMs: { value: 3_600_500 },
+      error: { value: 'too many calls' },
+    },
+  },
+  { id: 'announceStep', ...step, rows: { leaseToken, name: { testedIn: 'admin/http/http-execution' } } },
+  {
+    id: 'storeStep',
+    ...step,
+    rows: {
+      ...stepRows,
+      result: { ...payload, at: 'value' },
+      error: { value: 'declined' },
+      errorFields,
+      retryAfterMs: { value: 3_600_500, ...failed, at: 'delayMs' },
+    },
+  },
+  {
+    id: 'openSleep',
+    ...step,
+    given: { ...step.given, delayMs: 3_600_000 },
+    rows: {
+      ...stepRows,
+      delayMs: { value: 7_200_500 },
+      until: { value: ahead, with: { delayMs: undefined, until: ahead } },
+    },
+  },
+  {
+    id: 'openWait',
+    ...step,
+    rows: {
+      ...stepRows,
+      number: { value: 2, with: { name: 'charge' }, refusal: /wait 1 for the signal/ },
+      timeoutMs: { value: 7_200_500, at: 'delayMs' },
+    },
+  },
+  {
+    id: 'openCall',
+    ...step,
+    at: `${step.at}.child`,
+    given: { ...step.given, 'run.processor': 'child' },
+    rows: {
+      ...stepRows,
+      name: { value: 'charge', at: `${step.at}.name` },
+      ...within('run', except(runSettings, 'idempotencyKey', 'idempotencyMs')),
+      'run.app': { value: '{app}', at: `${step.at}.app` },
+    },
+  },
+  {
+    id: 'checkPatch',
+    ...step,
+    given: { ...step.given, reached: [] },
+    rows: { leaseToken, name: { value: 'new-tax', as: /new-tax/ }, reached: { testedIn: 'admin/http/worker-steps' } },
+  },
+];
