@@ -4,7 +4,7 @@ import ssl
 import subprocess
 import threading
 from collections.abc import Iterator
-from datetime import datetime, timedelta, timezone
+from datetime import datetime, timedelta
 from http.server import BaseHTTPRequestHandler, HTTPServer
 from typing import Any
 
@@ -12,28 +12,19 @@ import pytest
 from conftest import Taskd, free_port
 
 import taskd
+from taskd._model import JobOptions
 
 
-def test_options_reach_the_run(client: taskd.Client, app: str) -> None:
-    run_at = datetime.now(timezone.utc).replace(microsecond=0) + timedelta(days=1)
+def test_a_run_from_its_submission_to_its_cancel(server: Taskd, client: taskd.Client, app: str) -> None:
     arguments = {"big": 2**70, "float": 10.0, "text": "Zoë \ud800"}
-    run_id = client.submit(
-        app,
-        "p",
-        arguments,
-        idempotency_key="a/b",
-        run_at=run_at,
-        timeout=timedelta(minutes=1),
-        delays=[1.5],
-        priority=3,
-    )
+    run_id = client.submit(app, "p", arguments, idempotency_key="a/b", delay=timedelta(days=1))
     assert client.submit(app, "p", idempotency_key="a/b") == run_id
     run = client.get(taskd.RunKey(app, "a/b"))
     assert (run.id, run.state, repr(run.arguments)) == (run_id, "SCHEDULED", repr(arguments))
-    assert (run.raw["timeoutMs"], run.raw["delaysMs"], run.raw["priority"]) == (60_000, [1_500], 3)
-    assert run.raw["due"] == run_at.strftime("%Y-%m-%dT%H:%M:%S.000Z")
     with pytest.raises(taskd.ResultTimeout, match="still SCHEDULED"):
         client.result(run_id, timeout=0.01)
+    with pytest.raises(taskd.ResultTimeout):
+        asyncio.run(taskd.AsyncClient(server.url).result(run_id, timeout=0))
     assert client.cancel(run_id).state == "CANCELLED"
     with pytest.raises(taskd.RunFailed, match="is CANCELLED"):
         client.result(run_id)
@@ -57,10 +48,17 @@ def test_bad_input_is_refused(client: taskd.Client, app: str, options: Any, mess
         client.submit(app, "p", **options)
 
 
+def test_none_resets_each_setting_of_a_job(client: taskd.Client, app: str) -> None:
+    plain = client.put_job(app, "j", "p").raw
+    client.update_job(app, "j", arguments=1, delays=[1], attempts_max=2, timeout=3, rate=(4, 5), labels={"a": "b"})
+    client.update_job(app, "j", cron="0 3 1 1 *", zone="Asia/Tokyo", description="d", owner="o", external_id="e")
+    nothing: Any = dict.fromkeys(JobOptions.__optional_keys__ - {"paused", "expected_version"})
+    assert client.update_job(app, "j", **nothing).raw | {"version": plain["version"]} == plain
+
+
 def test_jobs(client: taskd.Client, app: str) -> None:
-    job = client.put_job(app, "night/ly", "p", cron="0 3 1 1 *", arguments=[1], rate=(5, timedelta(seconds=1)))
+    job = client.put_job(app, "night/ly", "p", cron="0 3 1 1 *", arguments=[1])
     assert job.next_fire and job.next_fire.hour == 3
-    assert job.raw["rate"] == {"count": 5, "perMs": 1_000}
     assert client.update_job(app, "night/ly", paused=True, cron=None, every=timedelta(days=1)).paused
     with pytest.raises(taskd.Conflict):
         client.update_job(app, "night/ly", paused=False, expected_version=job.version)
@@ -138,6 +136,14 @@ def flaky() -> Iterator[tuple[taskd.Client, list[int]]]:
         with taskd.Client(f"http://127.0.0.1:{mock.server_port}") as client:
             yield client, statuses
         mock.shutdown()
+
+
+def test_an_unknown_outcome_stays_unknown_if_the_next_server_is_away(flaky: tuple[taskd.Client, list[int]]) -> None:
+    client, statuses = flaky
+    statuses.append(504)
+    urls = [client._http._server.current.address, f"http://127.0.0.1:{free_port()}"]
+    with taskd.Client(urls, retry_for=0) as both, pytest.raises(taskd.OutcomeUnknown):
+        both.submit("a", "p", idempotency_key="k")
 
 
 def test_only_harmless_calls_are_repeated(flaky: tuple[taskd.Client, list[int]]) -> None:

@@ -1,0 +1,154 @@
+"""Each field of an answer arrives in the models, and each refusal as its error. The server is a mock."""
+
+import asyncio
+import dataclasses
+import json
+import threading
+from collections.abc import Callable, Iterator
+from datetime import datetime, timedelta, timezone
+from http.server import BaseHTTPRequestHandler, HTTPServer
+from types import SimpleNamespace
+from typing import Any
+
+import pytest
+from table_calls import completed
+
+import taskd
+
+Ask = Callable[..., Any]
+
+
+@pytest.fixture(params=[taskd.Client, taskd.AsyncClient])
+def ask(request: pytest.FixtureRequest) -> Iterator[Ask]:
+    """`ask(call, *bodies)` passes a client to `call`, and answers its requests with the bodies, or (status, body)."""
+    answers: list[tuple[int, Any]] = []
+
+    class Handler(BaseHTTPRequestHandler):
+        def do_GET(self) -> None:
+            self.rfile.read(int(self.headers.get("Content-Length", 0)))
+            status, body = answers.pop(0)
+            self.send_response(status)
+            self.end_headers()
+            self.wfile.write(json.dumps(body).encode())
+
+        do_POST = do_GET
+
+    def asking(call: Callable[[Any], Any], *bodies: Any) -> Any:
+        answers[:] = [each if isinstance(each, tuple) else (200, each) for each in bodies]
+        return asyncio.run(completed(call(request.param(f"http://127.0.0.1:{mock.server_port}", retry_for=0))))
+
+    with HTTPServer(("127.0.0.1", 0), Handler) as mock:
+        threading.Thread(target=mock.serve_forever, args=(0.01,)).start()
+        yield asking
+        mock.shutdown()
+
+
+def iso(number: int) -> str:
+    return f"2031-01-0{number}T00:00:00.000Z"
+
+
+def day(number: int) -> datetime:
+    return datetime(2031, 1, number, tzinfo=timezone.utc)
+
+
+def texts(names: str) -> dict[str, Any]:
+    return {name: f"some {name}" for name in names.split()}
+
+
+RUN = texts("id app processor job state attempt arguments result error labels cursor")
+RUN_JSON = {**RUN, "waitsFor": "a worker", "created": iso(1), "started": iso(2), "ended": iso(3), "due": iso(4)}
+JOB = texts("app name version processor arguments cron paused labels")
+BUDGET = texts("name concurrency spent waiting")
+
+
+@pytest.mark.parametrize(
+    ("call", "body", "fields"),
+    [
+        (
+            lambda client: client.get("1:2"),
+            {**RUN_JSON, "isErased": True},
+            {**RUN, "waits_for": "a worker", "created": day(1), "ended": day(3), "is_erased": True},
+        ),
+        (lambda client: client.get_job("a", "j"), {**JOB, "nextFire": iso(1)}, {**JOB, "next_fire": day(1)}),
+        (
+            lambda client: client.budgets.get("a", "b"),
+            {**BUDGET, "rate": {"count": 3, "perMs": 1_500}, "inUse": 4, "throttledUntil": iso(1)},
+            {**BUDGET, "rate": (3, timedelta(seconds=1.5)), "in_use": 4, "throttled_until": day(1)},
+        ),
+        (
+            lambda client: client.retention("a"),
+            {"succeededMs": 0, "failedMs": 2_000},
+            {"succeeded": timedelta(0), "failed": timedelta(seconds=2)},
+        ),
+    ],
+)
+def test_models(ask: Ask, call: Any, body: Any, fields: Any) -> None:
+    model = dataclasses.asdict(ask(call, body))
+    assert model.pop("raw", body) == body
+    assert model == fields
+
+
+def test_events(ask: Ask) -> None:
+    output, line = texts("type attempt value cursor step passage"), {**texts("text attempt"), "progress": 0}
+    first, second, end = ask(
+        lambda client: client.watch("1:2"),
+        {**RUN_JSON, "state": "DEAD", "outputCount": 1},
+        {"values": [output], "isComplete": True},
+        {"lines": [{**line, "time": iso(1)}], "next": None},
+    )
+    assert first == taskd.RunEvent(run=end.run, **output)
+    assert second == taskd.RunEvent("progress", end.run, time=day(1), **line)
+
+
+def test_a_watch_does_without_the_output_of_an_older_server(ask: Ask) -> None:
+    running, ended = ({**RUN_JSON, "state": each} for each in ("RUNNING", "DEAD"))
+    events = ask(lambda client: client.watch("1:2"), running, {"lines": [], "next": None}, (404, {}), running, ended)
+    assert [each.type for each in events] == ["state", "end"]
+
+
+def test_the_fields_of_a_context() -> None:
+    same = texts("job labels attempt")
+    lease: Any = SimpleNamespace(run={**same, "id": "1:2", "fire": iso(1), "deadline": iso(2), "due": iso(3)})
+    unused: Any = None
+    public = {name: each for name, each in vars(taskd.Context(lease, unused, unused)).items() if name[0] != "_"}
+    assert public == {**same, "raw": lease.run, "run_id": "1:2", "fire": day(1), "deadline": day(2)}
+
+
+def test_a_result_comes_only_from_a_whole_success(ask: Ask) -> None:
+    def result(*changes: Any) -> Any:
+        return ask(lambda client: client.result("1:2"), *({**RUN_JSON, "state": "SUCCEEDED", **c} for c in changes))
+
+    unfinished = [{"state": each} for each in ("SCHEDULED", "READY", "RUNNING", "RETRY_WAIT", "CANCELLING")]
+    assert result(*unfinished, {"warning": "the arguments are gone"}) == "some result"
+    for state in ("CANCELLED", "TIMED_OUT", "DEAD", "REFUSED"):
+        with pytest.raises(taskd.RunFailed, match=state):
+            result({"state": state})
+    with pytest.raises(taskd.TaskdError, match="too large"):
+        result({"resultBytes": 9})
+    with pytest.raises(taskd.TaskdError, match="is gone"):
+        result({"result": None, "warning": "the result is gone"})
+
+
+@pytest.mark.parametrize(
+    ("kind", "refusals"),
+    [
+        (taskd.InvalidRequest, {"INVALID": 400, "MALFORMED": 400, "TOO_LARGE": 413}),
+        (taskd.NotAllowed, {"UNAUTHENTICATED": 401, "FORBIDDEN": 403}),
+        (taskd.NotFound, {"NOT_FOUND": 404}),
+        (taskd.Conflict, {"CONFLICT": 409, "ALREADY_EXISTS": 409}),
+        (taskd.Unavailable, {"BUSY": 429, "NOT_READY": 503}),
+        (taskd.OutcomeUnknown, {"OUTCOME_UNKNOWN": 502, "DEADLINE": 504}),
+        (taskd.TaskdError, {"INTERNAL": 500}),
+    ],
+)
+def test_errors(ask: Ask, kind: type[Exception], refusals: dict[str, int]) -> None:
+    for code, status in refusals.items():
+        body = {"error": {"code": code, "message": "why"}}
+        with pytest.raises(taskd.TaskdError) as one:
+            ask(lambda client: client.submit("a", "p"), (status, body))
+        errors: list[Any] = [one.value]
+        for answer in ({"outcomes": [body]}, (status, body)):
+            with pytest.raises(taskd.SubmitManyFailed) as many:
+                ask(lambda client: client.submit_many("a", [{"processor": "p"}]), answer)
+            errors += many.value.outcomes
+        assert [(type(each), each.code, str(each)) for each in errors] == [(kind, code, "why")] * 3
