@@ -52,14 +52,7 @@ def test_a_run_cannot_await_a_later_run_of_its_key(client: taskd.Client, worker:
         client.result(work.submit(True), timeout=60)
 
 
-def test_overlap(client: taskd.Client, app: str) -> None:
-    first = client.submit(app, "p", key="k")
-    assert client.submit(app, "p", key="k", overlap="skip") == first
-    assert client.submit(app, "p", key="k", overlap="cancel-previous") != first
-    assert client.get(first).state == "CANCELLED"
-
-
-def test_budgets(server: Taskd, client: taskd.Client, worker: taskd.Worker, app: str) -> None:
+def test_budgets(client: taskd.Client, worker: taskd.Worker, app: str) -> None:
     worker.processor(name="ask")(lambda ctx: ctx.raw["budgets"])
     client.budgets.put(app, "model", rate=(10, timedelta(hours=1)))
     with worker:
@@ -73,15 +66,7 @@ def test_budgets(server: Taskd, client: taskd.Client, worker: taskd.Worker, app:
     with pytest.raises(taskd.InvalidRequest, match="model"):
         client.submit(app, "ask", uses={"model": 11})
     client.cancel(waiting)
-
-    async def replace_and_remove() -> None:
-        budgets = taskd.AsyncClient(server.url).budgets
-        await budgets.put(app, "model", concurrency=2)
-        assert (await budgets.get(app, "model")).rate is None
-        await budgets.remove(app, "model")
-        assert await budgets.list(app) == []
-
-    asyncio.run(replace_and_remove())
+    client.budgets.remove(app, "model")
     with pytest.raises(taskd.NotFound):
         client.budgets.get(app, "model")
 

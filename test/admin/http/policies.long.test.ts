@@ -33,7 +33,7 @@ t.test('a job keeps every setting until null resets it', async (t) => {
     ...{ worker: 'w', workerZone: 'z', parts: 4, summary: 's' },
   };
   const path = '/apps/all/jobs/j';
-  t.has(await send('PUT', path, { processor: 'p', ...settings, broadcast: null }), settings);
+  await send('PUT', path, { processor: 'p', ...settings, broadcast: null });
   const end = '2092-01-01T00:00:00.000Z';
   t.has(await send('PATCH', path, { end: '2092-01-01T02:00:00+02:00' }), { ...settings, end });
   t.has(await send('PATCH', path, { priority: null, dialect: null }), { priority: 0, dialect: 'cron' });

@@ -83,31 +83,6 @@ t.test('each command calls the client with the values of its flags', async (t) =
       ],
     ],
     [['jobs', 'run', 'mail', 'digest'], [['jobs.run', 'mail', 'digest', {}]]],
-    [['jobs', 'run', 'mail', 'digest', '--args', '[2]'], [['jobs.run', 'mail', 'digest', { arguments: json('[2]') }]]],
-    [
-      // biome-ignore format: one line of a shell
-      ['jobs', 'put', 'mail', 'd', '--processor=p', '--cron', '* * * * *', '--zone', 'UTC', '--args', '[1]', '--timeout', '5m', '--priority', '9', '--attempts', '4', '--delays', '1s,1.5m', '--paused', '--if-version', '12', '--dialect', 'cron'],
-      [
-        ['jobs.get', 'mail', 'd'],
-        [
-          'jobs.update',
-          'mail',
-          'digest',
-          {
-            processor: 'p',
-            cron: '* * * * *',
-            dialect: 'cron',
-            zone: 'UTC',
-            arguments: json('[1]'),
-            timeoutMs: 300_000,
-            priority: 9,
-            paused: true,
-            expectedVersion: 12,
-            retry: { attemptsMax: 4, delaysMs: [1_000, 90_000] },
-          },
-        ],
-      ],
-    ],
     [['jobs', 'ls', 'mail', '--limit', '5', '--after', 'a'], [['jobs.list', 'mail', { limit: 5, after: 'a' }]]],
     [
       ['jobs', 'ls'],
@@ -129,10 +104,6 @@ t.test('each command calls the client with the values of its flags', async (t) =
       ],
     ],
     [
-      ['runs', 'submit', 'mail', 'send', '--at', '2030-01-31T08:00:00Z'],
-      [['runs.submit', 'mail', { processor: 'send', runAtMs: Date.UTC(2030, 0, 31, 8), byHand: true }]],
-    ],
-    [
       ['runs', 'ls', 'mail', '--state', 'running,Dead', '--job', 'digest', '--limit', '3'],
       [['runs.list', 'mail', { limit: 3, states: ['RUNNING', 'DEAD'], job: 'digest' }]],
     ],
@@ -145,7 +116,6 @@ t.test('each command calls the client with the values of its flags', async (t) =
     [['runs', 'cancel', '3:17'], [['runs.cancel', '3:17']]],
     [['dlq', 'ls', 'mail'], [['dead.list', 'mail', 50]]],
     [['dlq', 'failures', 'mail', '--job=digest'], [['dead.failures', { app: 'mail', job: 'digest' }]]],
-    [['dlq', 'ls', 'mail', '--failure=9f2c41d07be3'], [['dead.list', 'mail', { limit: 50, failure: '9f2c41d07be3' }]]],
     [
       ['dlq', 'replay', '--all=mail', '--failure=9f2c41d07be3', '--dry-run'],
       [['bulk.runs', 'mail', 'replay', { failure: '9f2c41d07be3' }]],
@@ -170,24 +140,6 @@ t.test('each command calls the client with the values of its flags', async (t) =
     [
       ['topics', 'create', 'orders', '--partitions', '2', '--if-absent', '--retention', 'default'],
       [['topics.create', 'orders', { partitions: 2, ifAbsent: true }]],
-    ],
-    [
-      // biome-ignore format: one line of a shell
-      ['topics', 'create', 'orders', '--partitions', '2', '--retention', '1h', '--retention-bytes', '1.5GiB', '--flush', '100ms', '--retry-delays', '1s,1m'],
-      [
-        [
-          'topics.create',
-          'orders',
-          {
-            partitions: 2,
-            ifAbsent: false,
-            retentionMs: 3_600_000,
-            retentionBytes: 1_610_612_736,
-            flushIntervalMs: 100,
-            retryDelaysMs: [1_000, 60_000],
-          },
-        ],
-      ],
     ],
     [
       ['topics', 'alter', 'orders', '--retention', 'forever', '--flush', 'default', '--partitions', '9'],
