@@ -326,6 +326,17 @@ t.test('records are refused beyond their limits, and have no effect under older 
   t.end();
 });
 
+t.test('late duplicates never count towards the limit of erasures', (t) => {
+  const h = new Shard();
+  const { erasures } = h.core;
+  const first = h.client(erase([h.client(encode.submit({}))]));
+  erasures.releaseLate(appId, first, h.wallMs);
+  t.same([erasures.unrelayed.length, erasures.unrelayedErasures, h.loaded().erasures.unrelayedErasures], [2, 1, 1]);
+  h.relay();
+  t.equal(erasures.unrelayedErasures, 0);
+  t.end();
+});
+
 t.test('runs expire by their outcome, but not while another run needs their result', (t) => {
   const h = new Shard();
   const expire = (afterMs: number, isInput = false): void => {

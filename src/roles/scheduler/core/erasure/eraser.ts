@@ -130,11 +130,10 @@ export class Eraser {
 
   /** Refuses the record at `offset` and returns false if too much work is left from earlier erasures. */
   #admits(offset: number): boolean {
-    const { unsweptRuns } = this.#state.erasures;
-    const unrelayed = this.#state.erasures.unrelayed.filter(({ isLate }) => !isLate);
-    if (unrelayed.length < unrelayedMax && unsweptRuns < unsweptRunsMax) return true;
+    const { unrelayedErasures, unsweptRuns } = this.#state.erasures;
+    if (unrelayedErasures < unrelayedMax && unsweptRuns < unsweptRunsMax) return true;
     const backlog =
-      unrelayed.length < unrelayedMax
+      unrelayedErasures < unrelayedMax
         ? `${unsweptRunsMax} erased runs are still in the shard's log`
         : `${unrelayedMax} erasures have not reached the history yet`;
     const text = `${backlog}, which is the limit: try again later, and check the server's log if this lasts`;

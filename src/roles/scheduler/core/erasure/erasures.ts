@@ -61,9 +61,15 @@ export class Erasures {
   unsweptSinceMs = 0;
   readonly #unswept = new Map<number, Unswept>();
   #unsweptRuns = 0;
+  #lateEntries = 0;
 
   get needsSweep(): boolean {
     return this.lastAt >= this.sweptBefore;
+  }
+
+  /** The number of entries in `unrelayed` that are not late. */
+  get unrelayedErasures(): number {
+    return this.unrelayed.length - this.#lateEntries;
   }
 
   get unsweptRuns(): number {
@@ -112,6 +118,7 @@ export class Erasures {
   /** Applies an ErasuresDone. */
   done({ relayedBefore, sweptBefore }: taskd.ErasuresDone, appendMs: number): void {
     this.unrelayed = this.unrelayed.filter(({ cause }) => cause >= relayedBefore);
+    this.#lateEntries = this.unrelayed.filter(({ isLate }) => isLate).length;
     if (sweptBefore <= this.sweptBefore) return;
     this.sweptBefore = sweptBefore;
     this.unsweptSinceMs = appendMs;
@@ -168,7 +175,7 @@ export class Erasures {
         hex: hexOf(digestAt(packed.digests, i)),
         appendMs: ms,
       }));
-      this.unrelayed.push({ appId, cause, appendMs, isWholeApp, isLate, retention, runs, records, digests });
+      this.#push({ appId, cause, appendMs, isWholeApp, isLate, retention, runs, records, digests });
     }
     if (unswept != null) {
       const { appId, before, runs, causes } = unswept as taskd.SavedUnswept;
@@ -181,8 +188,13 @@ export class Erasures {
   #add(about: Pick<Unrelayed, 'appId' | 'cause' | 'appendMs' | 'isLate'>): Unrelayed {
     this.sweepLater(about.cause, about.appendMs);
     const entry: Unrelayed = { ...about, runs: [], isWholeApp: false, retention: null, records: [], digests: [] };
-    this.unrelayed.push(entry);
+    this.#push(entry);
     return entry;
+  }
+
+  #push(entry: Unrelayed): void {
+    this.unrelayed.push(entry);
+    if (entry.isLate) this.#lateEntries++;
   }
 
   #of(appId: number): Unswept {
