@@ -14,8 +14,9 @@ await t.test('a folder that cannot be synced is no error', async (t) => {
 });
 
 await t.test('blocks are counted in frsize, not in the larger bsize of shared folders', async (t) => {
-  const real = fs.statfsSync('/');
-  const shared = { ...real, bsize: 2 ** 20 } as fs.StatsFs;
+  // Older versions of Node.js don't give frsize.
+  const real = { bsize: fs.statfsSync('/').bsize } as fs.StatsFs;
+  const shared = { bsize: 2 ** 20 } as fs.StatsFs;
   t.equal(await blockBytes('/', { ...shared, frsize: 512 }), 512, 'from Node.js');
   t.equal(await blockBytes('/', shared), real.bsize, 'from the program stat');
   t.equal(await blockBytes('/', real), real.bsize);

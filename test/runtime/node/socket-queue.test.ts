@@ -1,5 +1,6 @@
-import { closeSync, openSync } from 'node:fs';
+import { closeSync, openSync, writeFileSync } from 'node:fs';
 import type { Socket } from 'node:net';
+import { join } from 'node:path';
 import { TLSSocket } from 'node:tls';
 import { FileRegion } from '../../../src/runtime/file-region.js';
 import { NetError } from '../../../src/runtime/net.js';
@@ -7,6 +8,7 @@ import type { KernelCalls, SendProblem } from '../../../src/runtime/node/kernel-
 import { NodeFileHandle } from '../../../src/runtime/node/node-files.js';
 import { RegionSender } from '../../../src/runtime/node/region-sender.js';
 import { SocketQueue } from '../../../src/runtime/node/socket-queue.js';
+import { temporaryFolder } from '../../support/broker-node.js';
 import { MemoryLogger } from '../../support/rpc-pair.js';
 import t, { type Test } from '../../support/tap.js';
 
@@ -39,6 +41,9 @@ class FakeSocket {
   }
 }
 
+const path = join(temporaryFolder(t), 'file');
+writeFileSync(path, Buffer.alloc(1 << 20));
+
 const turn = (): Promise<void> => new Promise((resolve) => setImmediate(resolve));
 
 function setUp(t: Test, answer: (length: number) => number | SendProblem = (length) => length) {
@@ -54,9 +59,9 @@ function setUp(t: Test, answer: (length: number) => number | SendProblem = (leng
     },
   };
   sender.useKernel(kernel as unknown as KernelCalls);
-  const fd = openSync(process.execPath, 'r');
+  const fd = openSync(path, 'r');
   t.teardown(() => closeSync(fd));
-  const file = new NodeFileHandle(process.execPath, fd);
+  const file = new NodeFileHandle(path, fd);
   const open = () => {
     const socket = new FakeSocket(log);
     const failed: string[] = [];
