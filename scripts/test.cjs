@@ -26,8 +26,25 @@ const TIMEOUT_SECONDS = 900;
 const TIMES = join(root, 'test', 'times.json');
 const UNLISTED_SECONDS = 0.3;
 const SLOWEST_SHOWN = 10;
-/** Tests make much short-lived garbage, and keep all cores busy. So collect less often, and without helper threads. */
-const V8_FLAGS = ['--min-semi-space-size=32', '--max-semi-space-size=32', '--no-parallel-scavenge'];
+/**
+ * Tests make much short-lived garbage, and keep all cores busy. So collect less often, and without helper threads. Most
+ * of their code doesn't run long enough to repay the time that V8 takes for inlining.
+ */
+const V8_FLAGS = [
+  '--min-semi-space-size=32',
+  '--max-semi-space-size=32',
+  '--no-parallel-scavenge',
+  '--no-turbo-inlining',
+];
+/** The quick files of each row's folders share a process, because they run much of the same code. */
+const RELATED = [
+  ['model', 'roles/scheduler', 'timer'],
+  ['link', 'roles/broker', 'storage'],
+  ['admin', 'gateway', 'processors', 'programs', 'text'],
+  ['client', 'server', 'sim', 'worker'],
+  ['discovery', 'net', 'roles/nameserver'],
+  ['base', 'follow', 'runtime'],
+].map((row) => row.map((folder) => `test/${folder}`));
 
 const isLong = (file) => file.endsWith('.long.test.ts');
 
@@ -73,14 +90,15 @@ function saveTimes(measured) {
 function groups(files) {
   const byKey = new Map();
   for (const file of files) {
-    const key = `${groupOf(file)} ${isLong(file)}`;
+    const group = groupOf(file);
+    const key = isLong(file) ? `long ${group}` : (RELATED.find((row) => row.includes(group)) ?? group);
     byKey.set(key, [...(byKey.get(key) ?? []), file]);
   }
   const times = savedTimes();
   const seconds = (members) => members.reduce((sum, file) => sum + (times[file] ?? UNLISTED_SECONDS), 0);
   return [...byKey.values()]
     .sort((a, b) => seconds(b) - seconds(a))
-    .map((members) => [members.length === 1 ? members[0] : groupOf(members[0]), members]);
+    .map((members) => [members.length === 1 ? members[0] : [...new Set(members.map(groupOf))].join(' '), members]);
 }
 
 /** The details that tap gives with a failure. */

@@ -1,4 +1,4 @@
-/** The rows of paging.test.ts for operations that change many items, chunk by chunk. */
+/** The rows of paging.long.test.ts for operations that change many items, chunk by chunk. */
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';

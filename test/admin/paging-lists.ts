@@ -1,4 +1,4 @@
-/** The rows of paging.test.ts for operations that read. */
+/** The rows of paging.long.test.ts for operations that read. */
 import { Discovery } from '../../src/discovery/discovery.js';
 import type { ProcessorContext } from '../../src/worker/worker.js';
 import { range } from '../roles/scheduler/policy-world.js';

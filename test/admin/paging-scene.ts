@@ -1,4 +1,4 @@
-/** Creates the items for one row of paging.test.ts. Items that the row's filter must leave out lie between them. */
+/** Creates the items for one row of paging.long.test.ts. Items that the row's filter must leave out lie between them. */
 import type { TaskdClient } from '../../src/client/client.js';
 import { NonRetryable, Worker, type WorkerOptions } from '../../src/worker/worker.js';
 import { range } from '../roles/scheduler/policy-world.js';

@@ -1,6 +1,6 @@
 /**
  * The library's loops over descendants, several shards and the history, in a simulated cluster with pages of two items.
- * admin/paging.test.ts has the table of all paged operations.
+ * admin/paging.long.test.ts has the table of all paged operations.
  */
 import type { ProcessorContext } from '../../src/worker/worker.js';
 import { range } from '../roles/scheduler/policy-world.js';

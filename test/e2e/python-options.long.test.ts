@@ -1,7 +1,5 @@
 /** Passes the table of options through both Python clients. */
 import { spawn } from 'node:child_process';
-import { mkdtempSync, rmSync } from 'node:fs';
-import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { createInterface } from 'node:readline';
 import { root } from '../../scripts/programs.js';
@@ -11,9 +9,7 @@ import { openStage } from '../support/options/stage.js';
 import { installPackage } from '../support/python.js';
 import t from '../support/tap.js';
 
-const folder = mkdtempSync(join(tmpdir(), 'taskd-python-options-'));
-t.teardown(() => rmSync(folder, { recursive: true, force: true }));
-const python = await installPackage(folder);
+const python = await installPackage();
 const program = join(root, 'clients', 'python', 'tests', 'table_calls.py');
 
 /** These never reach the server. test_client.py covers them. */

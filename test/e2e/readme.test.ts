@@ -1,7 +1,7 @@
-import { readdirSync, readFileSync, writeFileSync } from 'node:fs';
+import { readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { freePort, Program, root, runProgram, startTaskd } from '../../scripts/programs.js';
-import { TaskdClient } from '../../src/client/client.js';
+import { freePort, root, runProgram } from '../../scripts/programs.js';
+import { runReadmeExample } from '../support/readme-example.js';
 import t from '../support/tap.js';
 import { makeProject } from '../support/typescript-project.js';
 
@@ -14,33 +14,13 @@ t.test('the code in README.md matches examples/ and is short', async (t) => {
   t.ok(lines <= 23, `${lines} lines`);
 });
 
-t.test("the README's example keeps its data through a kill, and standalone opens its folder", async (t) => {
+t.test("the README's example runs, and taskctl finds its job", async (t) => {
   const { folder, remove } = makeProject();
   t.teardown(remove);
-  const [port, adminPort, data] = [await freePort(), await freePort(), join(folder, 'example')];
-  const script = join(folder, 'app.mjs');
-  const code = read('examples/app.mjs');
-  const options = JSON.stringify({ data, port, adminPort });
-  writeFileSync(script, code.replace(/(?<=startServer\().*(?=\))/, options));
-  for (const signal of ['SIGKILL', 'SIGTERM'] as const) {
-    const app = new Program('app.mjs', script, [], {});
-    t.teardown(() => app.stop('SIGKILL'));
-    t.equal(await app.waitFor('the run ended', (line) => line), 'SUCCEEDED welcome, Ada');
-    if (signal === 'SIGKILL') {
-      const environment = { TASKD_SERVER: `127.0.0.1:${port}` };
-      t.match((await runProgram('taskctl', ['jobs', 'ls', 'hello'], { environment })).out, 'nightly');
-      t.match(await (await fetch(`http://127.0.0.1:${adminPort}/api/v1/apps`)).text(), '"hello"');
-    }
-    t.has(await app.stop(signal), { signal });
-  }
-  const { program, listen } = await startTaskd(['standalone', '--data', data, '--port', '0', '--admin-port', '0']);
-  const client = new TaskdClient({ servers: [listen] });
-  t.teardown(async () => {
-    await client.close();
-    await program.stop('SIGKILL');
-  });
-  const greetings = (await client.runs.list('hello')).filter(({ job, state }) => job === '' && state === 'SUCCEEDED');
-  t.equal(greetings.length, 2);
+  const port = await freePort();
+  await runReadmeExample(t, folder, { data: join(folder, 'data'), port, adminPort: await freePort() });
+  const environment = { TASKD_SERVER: `127.0.0.1:${port}` };
+  t.match((await runProgram('taskctl', ['jobs', 'ls', 'hello'], { environment })).out, 'nightly');
 });
 
 t.test('the code in docs/guide/consuming.md matches examples/', async (t) => {

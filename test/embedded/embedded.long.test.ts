@@ -3,8 +3,10 @@ import { once } from 'node:events';
 import { mkdtempSync, readdirSync, renameSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { text } from 'node:stream/consumers';
-import { freePort } from '../../scripts/programs.js';
+import { freePort, runProgram, startTaskd } from '../../scripts/programs.js';
+import { TaskdClient } from '../../src/client/client.js';
 import { type ServerOptions, startServer } from '../../src/embedded/embedded.js';
+import { runReadmeExample } from '../support/readme-example.js';
 import t from '../support/tap.js';
 import { makeProject } from '../support/typescript-project.js';
 
@@ -79,4 +81,25 @@ t.test("the host's preloads run once, and its exit removes a test server's folde
   const code = "import { startTestServer } from 'taskd/testing'; await startTestServer(); process.exit();";
   t.same(await runHost(code, env), [0, 'preloaded\n']);
   t.same(readdirSync(env.TMPDIR), []);
+});
+
+t.test("the README's example keeps its data through a kill, and standalone opens its folder", async (t) => {
+  const [port, adminPort, data] = [await freePort(), await freePort(), join(folder, 'example')];
+  for (const signal of ['SIGKILL', 'SIGTERM'] as const) {
+    const app = await runReadmeExample(t, folder, { data, port, adminPort });
+    if (signal === 'SIGKILL') {
+      const environment = { TASKD_SERVER: `127.0.0.1:${port}` };
+      t.match((await runProgram('taskctl', ['jobs', 'ls', 'hello'], { environment })).out, 'nightly');
+      t.match(await (await fetch(`http://127.0.0.1:${adminPort}/api/v1/apps`)).text(), '"hello"');
+    }
+    t.has(await app.stop(signal), { signal });
+  }
+  const { program, listen } = await startTaskd(['standalone', '--data', data, '--port', '0', '--admin-port', '0']);
+  const client = new TaskdClient({ servers: [listen] });
+  t.teardown(async () => {
+    await client.close();
+    await program.stop('SIGKILL');
+  });
+  const greetings = (await client.runs.list('hello')).filter(({ job, state }) => job === '' && state === 'SUCCEEDED');
+  t.equal(greetings.length, 2);
 });

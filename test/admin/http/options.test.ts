@@ -1,13 +1,10 @@
-/** Checks that the table of options is complete, and passes it through the library, HTTP and taskctl. */
+/** Checks that the table of options is complete. */
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import { root } from '../../../scripts/programs.js';
 import { allSettings, jsonName } from '../../../src/model/setting-catalogue.js';
-import { httpCaller, libraryCaller, taskctlCaller } from '../../support/options/callers.js';
 import { described } from '../../support/options/description.js';
-import { passOptions } from '../../support/options/pass-options.js';
 import { nested, pathsIn } from '../../support/options/paths.js';
-import { openStage } from '../../support/options/stage.js';
 import { table } from '../../support/options/table.js';
 import t from '../../support/tap.js';
 
@@ -46,13 +43,3 @@ t.test('the tests that rows refer to exist', async (t) => {
     [],
   );
 });
-
-for (const isProtected of [false, true]) {
-  t.test(isProtected ? 'each option of tokens arrives' : 'each option arrives', async (t) => {
-    const stage = await openStage(t, isProtected);
-    await t.test('through taskctl', (t) => passOptions(t, stage, taskctlCaller(stage)));
-    if (!isProtected) await t.test('through the library', (t) => passOptions(t, stage, libraryCaller(stage)));
-    // HTTP comes last, because its workers stay, and go on sending requests.
-    await t.test('through HTTP', (t) => passOptions(t, stage, httpCaller(stage)));
-  });
-}

@@ -1,6 +1,6 @@
 /**
  * The table of options: an entry for each operation of the HTTP API that has any, and a row for each option.
- * `admin/http/options.test.ts` and `e2e/python-options.long.test.ts` pass each row through all clients.
+ * `admin/http/options.long.test.ts` and `e2e/python-options.long.test.ts` pass each row through all clients.
  *
  * Most rows are only a name and a value that is not the default: `text: { value: 'needle' }`. The names in the clients
  * and in the protocol follow from that name; `Row` has the fields for exceptions. The rows of the catalogue's settings
