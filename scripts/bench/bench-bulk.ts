@@ -5,6 +5,7 @@
  *   --peer graphile,pg-boss  also measures these, which need PostgreSQL's initdb and postgres. They also need Node.js
  *                            22.18: if this one is older, all sides run on one that micromamba installs.
  */
+import { execFileSync } from 'node:child_process';
 import { join } from 'node:path';
 import { condaProgram } from '../cache/conda.js';
 import { root } from '../programs.js';
