@@ -4,6 +4,7 @@ import { batchWaitMs, keptBytesMax, keptRunsMax } from '../../../src/client/jobs
 import { taskd } from '../../../src/net/wire/generated/messages.js';
 import t from '../../support/tap.js';
 import { type FakeNetwork, open } from './fake-network.js';
+import { scripted } from './scripted-runs.js';
 
 /** The fake log stores each record at the time 5. */
 const ended = (run: number, result: string): taskd.RunView.$Properties => ({
@@ -89,4 +90,32 @@ t.test('a client that awaits too few of its runs keeps none, until it awaits one
     t.same(await values(client, network, [ids[0]!, ids.at(-1)!]), ['alone', 'alone']);
     t.same(await values(client, network, await submit(client, 1, given)), ['batched']);
   }
+});
+
+t.test('a run is not batched if its arguments can change or are large, or if the timeout is short', async (t) => {
+  for (const [settings, timeoutMs, expected] of [
+    [{}, 60_000, 1],
+    [{}, 2_000, 0],
+    [{ debounce: { key: 'k', delayMs: 1_000 } }, 60_000, 0],
+    [{ arguments: 'x'.repeat(100_000) }, 60_000, 0],
+  ] as const) {
+    const { runs, network, finish } = scripted({ ...handlers, 'scheduler.findRun': () => ({ run: 40 }) });
+    const { id } = await runs.submit('shop', { processor: 'p', ...(settings as object) });
+    await finish(runs.result(id, timeoutMs));
+    t.equal(batchesOf(network).length, expected);
+  }
+});
+
+t.test('runs of different shards do not share a batch', async (t) => {
+  const { runs, requests, finish } = scripted({
+    ...handlers,
+    'scheduler.resolveApp': ({ app }: taskd.ResolveAppRequest) => ({ shard: app.length, jobsTopicId: 9 }),
+  });
+  const ids: string[] = [];
+  for (const app of ['a', 'bb', 'a']) ids.push((await runs.submit(app, { processor: 'p' })).id);
+  await finish(Promise.all(ids.map((id) => runs.result(id))));
+  t.has(requests('scheduler.awaitRuns'), [
+    { shard: 1, jobsTopicId: 9, runs: [40, 42] },
+    { shard: 2, jobsTopicId: 9, runs: [41] },
+  ]);
 });

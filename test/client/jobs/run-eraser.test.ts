@@ -6,6 +6,7 @@ import { app, WipeCluster } from '../../roles/broker/wipe/wipe-cluster.js';
 import { onStage, range } from '../../roles/scheduler/policy-world.js';
 import t from '../../support/tap.js';
 import { type Handler, open } from './fake-network.js';
+import { failure, inTurn, scripted, view } from './scripted-runs.js';
 
 const acme = { tenant: 'acme' };
 const echo = (value: unknown): unknown => value;
@@ -233,4 +234,64 @@ t.test('children are erased before their parent, and one that comes late after i
     network.sent.map(({ record }) => taskd.RunErase.decode(record.value!).runs),
     [[99_999], [1], [100_000]],
   );
+});
+
+t.test(
+  'a run is cancelled before its erasure if it may have something to undo, but its children are not',
+  async (t) => {
+    const cancelled = ['cancel 1', 'erase 1'];
+    const withChild = ['erase 2', 'erase 1'];
+    const running = view(2, 'RUNNING', { links: { caller: 1, callerShard: 3 } });
+    for (const [parent, children, expected] of [
+      [view(1, 'READY'), [], ['erase 1']],
+      [view(1, 'SCHEDULED'), [], ['erase 1']],
+      [view(1, 'DEAD'), [], ['erase 1']],
+      [view(1, 'RETRY_WAIT'), [], cancelled],
+      [view(1, 'READY', { startedMs: 5 }), [], cancelled],
+      [view(1, 'READY', { replayOf: 0 }), [], cancelled],
+      [view(1, 'READY', { links: { parts: { total: 1 } } }), [], cancelled],
+      [view(1, 'RUNNING'), [running], ['cancel 1', ...withChild]],
+      [view(1, 'RUNNING'), [view(2, 'RUNNING', { links: { parent: 1 } })], ['cancel 1', ...withChild]],
+      [view(1, 'DEAD'), [running], ['cancel 2', ...withChild]],
+    ] as const) {
+      const current = (run: object): object => ({
+        run: network.sent.length === 0 ? run : { ...run, state: taskd.RunState.CANCELLED },
+      });
+      const { runs, network, finish } = scripted({
+        'scheduler.getRun': ({ run }: taskd.GetRunRequest) =>
+          inTurn(run === 1 ? current(parent) : failure('NOT_FOUND'))(),
+        'scheduler.listApps': () => ({ usedShards: [3] }),
+        'scheduler.searchRuns': () => ({ runs: children.map(current) }),
+        'history.searchRuns': () => ({}),
+        'scheduler.awaitErasure': () => ({}),
+      });
+      await finish(runs.erase('3:1'));
+      const written = network.sent.map(({ record: { type, value } }) =>
+        type === taskd.RecordType.RUN_CANCEL
+          ? `cancel ${taskd.RunCancel.decode(value!).run}`
+          : `erase ${taskd.RunErase.decode(value!).runs}`,
+      );
+      t.same(written, expected, JSON.stringify(parent));
+    }
+  },
+);
+
+t.test('a child is erased in its own app and shard, and one that a shard hides stops the erasure', async (t) => {
+  const { runs, records } = scripted({
+    'scheduler.resolveApp': ({ app, shard }: taskd.ResolveAppRequest) => ({ appId: app.length, shard, rules: 20 }),
+    'scheduler.getRun': () => ({ run: view(1, 'DEAD') }),
+    'scheduler.listApps': () => ({ usedShards: [3, 4] }),
+    'scheduler.searchRuns': inTurn({ hasHidden: true }, {}),
+    'history.searchRuns': () => ({
+      runs: [{ run: view(3, 'DEAD', { app: 'b' }) }, { run: view(2, 'DEAD', { shard: 4 }) }],
+    }),
+    'scheduler.awaitErasure': () => ({}),
+  });
+  await t.rejects(runs.erase('3:1'), { code: ErrorCode.FORBIDDEN });
+  await runs.erase('3:1');
+  t.same(records(taskd.RunErase), [
+    { shard: 3, appId: 1, runs: [3] },
+    { shard: 4, appId: 4, runs: [2] },
+    { shard: 3, appId: 4, runs: [1] },
+  ]);
 });

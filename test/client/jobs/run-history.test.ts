@@ -78,3 +78,13 @@ t.test('times with a fraction are rounded up, because the protocol has only whol
   await historyPage(source, { sinceMs: 1.7e12 + 0.25, untilMs: 1.8e12 + 0.25 });
   t.match(source.requests[0], { sinceMs: 1.7e12 + 1, untilMs: 1.8e12 + 1 });
 });
+
+t.test('every page has the whole filter, and 100 runs by default', async (t) => {
+  const filter = { app: 'shop', job: 'daily', worker: 'w', text: 'x', sinceMs: 0, untilMs: 1.8e12 };
+  const source = brokers({ next: 0 }, {});
+  await historyRuns(source, filter, new AbortController().signal).next();
+  t.strictSame(
+    source.requests,
+    [null, 0].map((before) => ({ ...filter, states: [], countMax: 100, before })),
+  );
+});

@@ -5,6 +5,7 @@ import { NonRetryable } from '../../../src/worker/worker.js';
 import { onStage, range } from '../../roles/scheduler/policy-world.js';
 import t from '../../support/tap.js';
 import { open } from './fake-network.js';
+import { encoded, failure, inTurn, listed, scripted } from './scripted-runs.js';
 
 const acme = { tenant: 'acme' };
 
@@ -133,4 +134,59 @@ t.test('a search of all apps asks each shard that was ever used, and names an ol
   network.handlers['scheduler.searchRuns'] = ({ shard }: taskd.SearchRunsRequest) => ({ runs: [found(1, { shard })] });
   await t.rejects(client.runs.searchPage(), { message: /history runs an older release/ });
   t.same(idsOf((await client.runs.searchPage({ states: ['READY'] })).runs), ['2:1', '1:1', '0:1']);
+});
+
+t.test('all shards and the history get the whole filter on every page', async (t) => {
+  const sinceMs = 1.7e12;
+  const next = { createdMs: sinceMs - 5, shard: 3, run: 1 };
+  const { runs, requests } = scripted({
+    'scheduler.searchRuns': inTurn({ runs: [found(2, { createdMs: sinceMs })], extraShards: [4], next }, {}),
+    'history.searchRuns': () => ({}),
+  });
+  const texts = { app: 'shop', key: 'k', processor: 'p', job: 'daily', text: 'x' };
+  const times = { sinceMs: sinceMs - 0.75, untilMs: sinceMs + 0.25 };
+  await listed(runs.search({ ...texts, ...times, states: ['READY', 'REFUSED'], parent: '5:6' }));
+  const states = [taskd.RunState.READY, taskd.RunState.REFUSED];
+  const filter = { ...texts, sinceMs, untilMs: sinceMs + 1, states, parents: [{ shard: 5, run: 6 }] };
+  const same = { filter, countMax: 250, withPayloads: true };
+  const home = { ...same, shard: 3, jobsTopicId: 9 };
+  t.same(requests('scheduler.searchRuns'), [home, { ...home, shard: 4 }, { ...home, before: next }]);
+  t.same(requests('history.searchRuns'), [same, { ...same, before: next }]);
+});
+
+t.test(
+  'a page ends at 100 runs, or once arguments and results fill it, and continues behind its last run',
+  async (t) => {
+    const stored = range(101).map((i) => found(200 - i, { arguments: encoded(1), result: encoded(22) }));
+    for (const [bytesMax, length] of [
+      [undefined, 100],
+      [15, 3],
+      [16, 4],
+    ] as const) {
+      const { runs } = scripted(
+        { 'scheduler.searchRuns': () => ({ runs: stored }), 'history.searchRuns': () => ({}) },
+        bytesMax,
+      );
+      const page = await runs.searchPage({ app: 'a' });
+      t.same([page.runs.length, page.next], [length, page.runs.at(-1)!.cursor]);
+    }
+  },
+);
+
+t.test('a large value from the history is whole, or has a warning, and is not loaded without values', async (t) => {
+  const cut = { argumentsBytes: 9_001, resultBytes: 9_002 };
+  const { runs } = scripted({
+    'scheduler.searchRuns': () => ({}),
+    'history.searchRuns': () => ({ runs: [{ ...found(1, { result: encoded(1) }), ...cut }] }),
+    'history.readDetail': inTurn(
+      { detail: { arguments: encoded(34), result: encoded(12) } },
+      failure('BUSY'),
+      failure('CANCELLED'),
+    ),
+  });
+  const search = (withValues: boolean) => listed(runs.search({ app: 'a', withValues }));
+  t.match(await search(false), [{ value: undefined, warning: undefined }]);
+  t.match(await search(true), [{ value: 12, arguments: encoded(34), resultBytes: undefined, warning: undefined }]);
+  t.match(await search(true), [{ value: undefined, ...cut, warning: /could not be loaded: BUSY/ }]);
+  await t.rejects(search(true), { code: ErrorCode.CANCELLED });
 });

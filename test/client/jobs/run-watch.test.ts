@@ -1,7 +1,9 @@
 import { ErrorCode, type RunEvent } from '../../../src/client/client.js';
 import { logReadersMax } from '../../../src/model/run-log-limits.js';
+import { taskd } from '../../../src/net/wire/generated/messages.js';
 import { onStage, range } from '../../roles/scheduler/policy-world.js';
 import t from '../../support/tap.js';
+import { encoded, failure, inTurn, listed, scripted, view } from './scripted-runs.js';
 
 function textOf(event: RunEvent): string {
   if (event.type === 'end') return `end ${event.run.state} ${event.run.value}`;
@@ -159,3 +161,69 @@ t.test('a watch shows the parts of a map as they end', (t) =>
     t.same([...seen], [0, 1, 2, 3]);
   }),
 );
+
+/** Watches a run for which the scheduler gives these answers in turn. */
+function watched(answers: object[], logs: object[] = [{ complete: true }], output: object[] = [{}]) {
+  const { runs, finish, requests } = scripted({
+    'scheduler.getRun': inTurn(...answers.map((run) => (run instanceof Error ? run : { run }))),
+    'scheduler.readRunLogs': inTurn(...logs),
+    'scheduler.readOutput': inTurn(...output),
+    'history.search': () => ({ runs: [{ run: view(1, 'SUCCEEDED', { result: encoded('past') }) }] }),
+  });
+  return { events: finish(listed(runs.watch('3:1'))), requests };
+}
+
+t.test('a watch shows each state and attempt once, and takes the end from the history if it must', async (t) => {
+  const { events, requests } = watched([
+    view(1, 'READY'),
+    view(1, 'READY', { attempt: 1 }),
+    view(1, 'RUNNING', { attempt: 1, startedMs: 5 }),
+    failure('DEADLINE'),
+    view(1, 'RUNNING', { attempt: 1, startedMs: 5 }),
+    view(1, 'RUNNING', { attempt: 2, startedMs: 6 }),
+    failure('NOT_FOUND'),
+  ]);
+  t.same((await events).map(textOf), ['READY', 'RUNNING', 'RUNNING', 'end SUCCEEDED past']);
+  const seen = { seenState: taskd.RunState.RUNNING, seenAttempt: 1, untilFinal: true, untilOutput: true };
+  t.has(requests('scheduler.getRun')[3], seen);
+});
+
+t.test('a watch that begins during a sleep shows the next execution as resumed', async (t) => {
+  const states = ['SCHEDULED', 'READY', 'RUNNING', 'DEAD'] as const;
+  const events = await watched(states.map((state) => view(1, state, { startedMs: 5 }))).events;
+  t.same(
+    events.map((event) => 'isResumed' in event),
+    [false, false, true, false],
+  );
+});
+
+t.test('the output and the lines of an attempt come before the state that follows it', async (t) => {
+  for (const more of [{ startedMs: 5 }, { lost: 1 }, { stops: 1 }]) {
+    const { events } = watched(
+      [view(1, 'READY', { ...more, outputCount: 2 }), view(1, 'DEAD', { outputCount: 4 })],
+      [{ parts: [{ lines: [{ text: 'a' }] }] }, { parts: [{ lines: [{ text: 'b' }] }] }, { complete: true }],
+      range(4).map((i) => ({ values: [{ value: encoded(i) }], count: 4 })),
+    );
+    t.same((await events).map(textOf), ['0', '1', 'a', 'b', 'READY', '2', '3', 'end DEAD undefined']);
+  }
+});
+
+t.test('a watch waits for the last lines, and notes the gap after three failures to read them', async (t) => {
+  const late = failure('DEADLINE');
+  const line = { timeMs: 7, text: 'begun', source: taskd.LogSource.LOG_SOURCE_PROGRESS };
+  const last = { parts: [{ attempt: 1, lines: [line] }], complete: true };
+  const text = 'the rest of the log could not be read: DEADLINE';
+  for (const [third, expected] of [
+    [{ atEnd: true }, { type: 'progress', ...line, source: 'progress', attempt: 1, progress: 0 }],
+    [late, { type: 'log', timeMs: 9, attempt: 2, source: 'cut', text }],
+  ] as const) {
+    const { events } = watched([view(1, 'DEAD', { attempt: 2, endedMs: 9 })], [late, late, third, last]);
+    t.has(await events, [expected, { type: 'end' }]);
+  }
+});
+
+t.test('a watch fails if its id now belongs to another run', async (t) => {
+  const refusal = { code: ErrorCode.DATA_REPLACED };
+  await t.rejects(watched([view(1, 'READY'), view(1, 'DEAD', { createdMs: 2 })]).events, refusal);
+  await t.rejects(watched([view(1, 'DEAD', { outputCount: 1 })]).events, refusal);
+});

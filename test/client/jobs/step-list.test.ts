@@ -1,0 +1,58 @@
+import { stepList } from '../../../src/client/jobs/step-list.js';
+import { taskd } from '../../../src/net/wire/generated/messages.js';
+import t from '../../support/tap.js';
+
+type Kind = 'RESULT' | 'FAILURE' | 'RETRY' | 'SLEEP' | 'WAIT' | 'CALL' | 'DUE' | 'SIGNAL';
+type Entry = readonly [kind: Kind, fields?: taskd.Step.$Properties, childRun?: string];
+
+/** The entries have the ids 0, 1, … and are stored at 100 ms, 200 ms, … */
+function stepsOf(entries: readonly Entry[], isOver = false): object[] {
+  const stored = entries.map(([kind, fields = {}, childRun = ''], id) => {
+    const name = fields.closes === undefined ? 's' : '';
+    const step = Object.assign(new taskd.Step(), { name, kind: taskd.StepKind[`STEP_KIND_${kind}`] }, fields);
+    return Object.assign(new taskd.StepEntry(), { id, appendMs: 100 * (id + 1), step, childRun });
+  });
+  return stepList(stored, isOver).map(({ step }) => step);
+}
+
+const retry: Entry = ['RETRY', { error: 'first', delayMs: 50 }];
+const due: Entry = ['DUE', { closes: 0 }];
+const call: Entry = ['CALL', { child: { processor: 'p' } }];
+const child = { processor: 'p', runId: '4:2' };
+
+t.test('the entries of a step give its state, times, tries and error', async (t) => {
+  const rows: [entries: Entry[], kind: string, state: string, more: object][] = [
+    [[['RESULT', { ranMs: 30 }]], 'step', 'succeeded', { startedMs: 70, endedMs: 100, tries: 1 }],
+    [[retry], 'step', 'waiting', { dueMs: 150, tries: 1, error: 'first' }],
+    [[retry, due], 'step', 'waiting', { tries: 1, error: 'first' }],
+    [[retry, due, retry], 'step', 'waiting', { dueMs: 350, tries: 2, error: 'first' }],
+    [
+      [retry, due, retry, ['DUE', { closes: 2 }], ['RESULT']],
+      'step',
+      'succeeded',
+      { endedMs: 500, tries: 3, error: 'first' },
+    ],
+    [[retry, due, ['FAILURE', { error: 'last' }]], 'step', 'failed', { endedMs: 300, tries: 2, error: 'last' }],
+    [[['FAILURE', { isCancel: true }]], 'step', 'cancelled', { endedMs: 100 }],
+    [[['FAILURE', { isCancel: true, errorCopy: '{}' }]], 'step', 'failed', { endedMs: 100 }],
+    [[['SLEEP', { delayMs: 0 }]], 'sleep', 'waiting', { dueMs: 100 }],
+    [[['SLEEP', { untilMs: 900 }]], 'sleep', 'waiting', { dueMs: 900 }],
+    [[['SLEEP', { delayMs: 50 }], due], 'sleep', 'succeeded', { endedMs: 200 }],
+    [[['WAIT']], 'waitFor', 'waiting', {}],
+    [[['WAIT'], ['SIGNAL', { closes: 0 }]], 'waitFor', 'succeeded', { endedMs: 200 }],
+    [[['WAIT', { delayMs: 50 }], due], 'waitFor', 'timed-out', { endedMs: 200 }],
+    [[call], 'call', 'waiting', { child: { processor: 'p' } }],
+    [[call, ['RESULT', { closes: 0 }, '4:2']], 'call', 'succeeded', { endedMs: 200, child }],
+    [[['CALL', call[1]!, '4:2'], due], 'call', 'timed-out', { endedMs: 200, child }],
+  ];
+  for (const [entries, kind, state, more] of rows) {
+    t.strictSame(stepsOf(entries), [{ name: 's', kind, state, startedMs: 100, ...more }], JSON.stringify(entries));
+  }
+});
+
+t.test('steps keep the order of their first entries, and the end of the run cancels open waits', async (t) => {
+  t.strictSame(stepsOf([['SLEEP'], ['WAIT', { name: 'open', delayMs: 50 }], due], true), [
+    { name: 's', kind: 'sleep', state: 'succeeded', startedMs: 100, endedMs: 300 },
+    { name: 'open', kind: 'waitFor', state: 'cancelled', startedMs: 200 },
+  ]);
+});
