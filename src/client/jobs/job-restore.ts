@@ -4,6 +4,7 @@ import { ErrorCode, TaskdError } from '../../base/errors.js';
 import type { Deadline } from '../../link/deadline.js';
 import type { Schedulers } from '../../link/schedulers.js';
 import type { Job } from '../../model/job.js';
+import { replayRulesNewest } from '../../model/replay-rules.js';
 import type { taskd } from '../../net/wire/generated/messages.js';
 import { askAudit } from '../audit/audit.js';
 
@@ -27,6 +28,9 @@ export async function restoringPut(
     description: job!.description ?? '',
     owner: job!.owner ?? '',
     externalId: job!.externalId ?? '',
+    knowsLabels: true,
+    // Without this, the scheduler refuses to drop newer settings such as `uses`.
+    knowsRules: replayRulesNewest,
     arguments: isKept ? payload : current!.arguments,
     expectedVersion: current?.version ?? 0,
     ...(current && { paused: current.paused, isPausedCopied: true }),
