@@ -35,3 +35,22 @@ t.test('errors in the logger are ignored, and the rest of the runtime is kept', 
   t.equal(runtime.clock, given.clock);
   t.end();
 });
+
+t.test('each level keeps its name, later fields win, and an error gets a reason unless it has one', (t) => {
+  const lines: unknown[][] = [];
+  const at = (level: string) => (_message: string, fields: object) => lines.push([level, fields]);
+  const logger = { debug: at('debug'), info: at('info'), warn: at('warn'), error: at('error') };
+  const ours = runtimeOf({ runtime: runtimeOf({}), logger }).logger;
+  const error = new Error('outer', { cause: new Error('inner') });
+  ours.child({ a: 1, b: 1 }).child({ b: 2, c: 2 }).debug({ c: 3 }, '');
+  ours.info({}, '');
+  ours.warn({ error }, '');
+  ours.error({ error, reason: 'given' }, '');
+  t.match(lines, [
+    ['debug', { a: 1, b: 2, c: 3 }],
+    ['info', {}],
+    ['warn', { reason: /outer.*inner/s }],
+    ['error', { reason: 'given' }],
+  ]);
+  t.end();
+});

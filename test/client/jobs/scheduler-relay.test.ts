@@ -3,8 +3,9 @@ import { SchedulerRelay } from '../../../src/client/jobs/scheduler-relay.js';
 import type { LeadingBroker } from '../../../src/link/leading-broker.js';
 import type { SchedulerNetwork } from '../../../src/link/schedulers.js';
 import type { TopicDirectory } from '../../../src/link/topic-directory.js';
-import { produce } from '../../../src/net/wire/methods.js';
+import { checkMarks, produce } from '../../../src/net/wire/methods.js';
 import t from '../../support/tap.js';
+import { FakeNetwork, first } from './fake-network.js';
 
 const noLeader = { onChange() {}, check() {}, current() {} } as unknown as LeadingBroker;
 
@@ -90,4 +91,15 @@ t.test('batches go to the scheduler beside the leading broker', async (t) => {
   t.equal(await portWith(2), 2);
   t.equal(await portWith(3), 3, 'and follow the leadership');
   t.equal(await portWith(4), 3, 'unless that broker has no scheduler');
+});
+
+t.test('the scheduler gets all fields of a batch, and the marks to check', async (t) => {
+  const network = new FakeNetwork();
+  network.handlers = { 'scheduler.append': () => ({}), 'scheduler.checkMarks': () => ({}) };
+  const caller = new SchedulerRelay(network, {} as TopicDirectory, noLeader).to(first);
+  const fields = { batchClass: 1, startId: 5, findRuns: true };
+  const marks = [{ offset: 6 }];
+  await caller.call(produce, { topicId: 9, partition: 3, ...fields });
+  await caller.call(checkMarks, { marks });
+  t.match(network.asked, [{ request: { jobsTopicId: 9, shard: 3, ...fields } }, { request: { marks } }]);
 });

@@ -1,0 +1,85 @@
+import { ErrorCode } from '../../../src/client/client.js';
+import type { taskd } from '../../../src/net/wire/generated/messages.js';
+import { range } from '../../roles/scheduler/policy-world.js';
+import t from '../../support/tap.js';
+import { byShard, inTurn, refusal, ScriptedClient } from './scripted-client.js';
+
+const group = {
+  app: 'shop',
+  id: 0xab,
+  job: 'j',
+  processor: 'p',
+  error: 'no',
+  lastRun: 1,
+  count: 1,
+  firstMs: 1,
+  lastMs: 2,
+};
+const listApps = (): object => ({ apps: [{ shard: 3 }, { shard: 3 }, { shard: 4 }] });
+
+t.test('a group in several shards has their sum, their earliest time and their latest error', async (t) => {
+  const latest = { ...group, processor: 'q', error: 'latest', lastRun: 9, count: 2, firstMs: 20, lastMs: 90 };
+  const other = { ...group, app: 'mail', lastMs: 70 };
+  const client = new ScriptedClient({
+    listApps,
+    listFailures: byShard({
+      3: { groups: [other, { ...group, firstMs: 30, lastMs: 40 }], total: 10, unread: 1, extraShards: [4, 5] },
+      4: { groups: [latest], total: 20, unread: 2 },
+      5: { groups: [{ ...group, count: 4, firstMs: 10, lastMs: 50 }], total: 40, unread: 4 },
+    }),
+  });
+  const shown = { id: '0000000000ab', isPartial: false };
+  t.same(await client.dead.failures(), {
+    groups: [
+      { ...latest, ...shown, lastRun: '4:9', count: 7, firstMs: 10 },
+      { ...other, ...shown, lastRun: '3:1' },
+    ],
+    total: 70,
+    unread: 7,
+    problems: [],
+  });
+  await client.dead.failures({ app: 'shop', job: 'j' });
+  const filters = [
+    { app: '', job: '' },
+    { app: 'shop', job: 'j' },
+  ];
+  t.match(
+    client.requests('listFailures'),
+    filters.flatMap((filter) => [3, 4, 5].map((shard) => ({ ...filter, shard }))),
+  );
+});
+
+t.test('a group is partial if another shard may have more of it', async (t) => {
+  const rows: [object, boolean, string[]?][] = [
+    [{ groups: [{ ...group, lastMs: 1, isPartial: true }] }, true],
+    [{ incompleteApps: ['shop'] }, true],
+    [{ incompleteApps: ['mail'] }, false],
+    [{ incompleteApps: ['shop'], groups: [group] }, false],
+    [refusal(ErrorCode.DEADLINE, 'silent'), true, ['shard 4: silent']],
+  ];
+  for (const [answer, isPartial, problems = []] of rows) {
+    const client = new ScriptedClient({ listApps, listFailures: byShard({ 3: { groups: [group] }, 4: answer }) });
+    t.match(await client.finish(client.dead.failures()), { groups: [{ isPartial }], problems });
+    t.ok(client.network.clock.ms <= 4_000);
+  }
+});
+
+t.test('failures rejects if no shard answers, but not if there is no app', async (t) => {
+  const { dead } = new ScriptedClient({ listApps: () => ({}), listFailures: inTurn(refusal(ErrorCode.FORBIDDEN)) });
+  t.same(await dead.failures(), { groups: [], total: 0, unread: 0, problems: [] });
+  await t.rejects(dead.failures({ app: 'shop' }), { code: ErrorCode.FORBIDDEN });
+  await t.rejects(dead.failures({ job: '' }), { code: ErrorCode.INVALID });
+});
+
+t.test('the 100 groups that failed last are chosen from all shards', async (t) => {
+  const { dead } = new ScriptedClient({
+    listApps,
+    listFailures: ({ shard }: taskd.ListFailuresRequest) => ({
+      groups: range(60).map((i) => ({ ...group, id: 2 * i + shard, lastMs: 2 * i + shard })),
+    }),
+  });
+  t.same(
+    (await dead.failures()).groups.map(({ lastMs }) => lastMs),
+    range(100).map((i) => 122 - i),
+  );
+});
