@@ -207,5 +207,5 @@ export class DeadRecords {
 }
 
 function newest(found: readonly DeadRecord[], most: number): DeadRecord[] {
-  return [...found].sort((a, b) => a.deadAtMs - b.deadAtMs).slice(-most);
+  return [...found].sort((a, b) => a.deadAtMs - b.deadAtMs).slice(Math.max(0, found.length - most));
 }
