@@ -41,7 +41,8 @@ export class ConsumerDriver {
 
   /** `call` calls the program's handler. `batches` is true if that handler takes several records at once. */
   constructor(network: BrokerNetwork, settings: ConsumerSettings, batches: boolean, call: RunnerEvents['call']) {
-    const { order, concurrency, concurrencyPerKey, batchRecords } = settings;
+    const { concurrency, concurrencyPerKey, batchRecords } = settings;
+    const order = batches ? 'partition' : settings.order;
     const retryTopics = retryTopicsOf(settings);
     this.#producer = settings.hasRetries ? new TopicProducer(network) : undefined;
     this.#leaders = new LeaderCaller(network);
