@@ -329,7 +329,13 @@ t.test('a refused row keeps its error, blocks nothing, and can be retried', asyn
     { processor: 'c', error: /can't be decoded/ },
     { processor: 'd', error: /no processor was given/ },
   ]);
+  await pool.query("UPDATE taskd_outbox SET created_at = '2030-01-02 03:04:05.5Z' WHERE id = 1");
+  t.equal((await outbox.refused(pool))[0]!.createdMs, Date.parse('2030-01-02T03:04:05.5Z'));
+  const relay = outbox.relay(pool, narrow);
+  await t.resolves(relay.flush(), "flush doesn't wait for refused rows");
+  await relay.close();
   t.equal(await outbox.retry(pool, '1'), 1);
+  t.equal(await outbox.retry(pool, '1'), 0, 'only refused rows count');
   await relayAll(pool);
   t.equal(await submitted('forbidden'), 1);
   t.equal(await outbox.retry(pool), 3);

@@ -23,10 +23,10 @@ t.test('a statement without an answer fails, and the timeout doubles until one i
     [...timers][0]!.fire();
     return t.rejects(statement, { code: ErrorCode.DEADLINE, message: new RegExp(`within ${seconds} s`) });
   };
-  for (const seconds of [10, 20, 40]) await timeOut(seconds);
+  for (const seconds of [10, 20, 40, 80, 160, 320, 600]) await timeOut(seconds);
   const answered = pool.query('', []);
   answers[0]!('late');
-  answers[3]!('rows');
+  answers.at(-1)!('rows');
   t.equal(await answered, 'rows');
   await timeOut(10);
 });

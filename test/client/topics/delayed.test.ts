@@ -16,6 +16,14 @@ t.test('the three options for a delay give the same time', (t) => {
   t.end();
 });
 
+t.test("the levels are RocketMQ's", async (t) => {
+  const seconds = [1, 5, 10, 30, 60, 120, 180, 240, 300, 360, 420, 480, 540, 600, 1_200, 1_800, 3_600, 7_200];
+  t.same(
+    seconds.map((_, i) => deliverAtOf({ delayLevel: i + 1 }, 0)! / 1_000),
+    seconds,
+  );
+});
+
 t.test('an invalid delay is refused with the allowed values', (t) => {
   const bad: Delay[] = [
     { delayMs: 1, delayLevel: 1 },

@@ -1,4 +1,4 @@
-import { ErrorCode } from '../../../src/base/errors.js';
+import { ErrorCode, TaskdError } from '../../../src/base/errors.js';
 import { keyPartition } from '../../../src/base/murmur2.js';
 import { json, TaskdClient } from '../../../src/client/client.js';
 import type { ClientNetwork, ClientOptions } from '../../../src/client/client-network.js';
@@ -277,4 +277,45 @@ t.test("a delay doesn't use an old reading of the broker's clock", async (t) => 
   t.capture(clock, 'monotonicMs', () => monotonicMs() + 2_100);
   await producer.send('later', { value: 'b', delayMs: 60_000 });
   t.equal(lookUps().length, 1);
+});
+
+t.test('an empty key, value or header is kept, and text is UTF-8', async (t) => {
+  const empty = Buffer.of();
+  t.strictSame(newRecord({ key: '', value: '', headers: { a: '', b: 'é' } }), {
+    key: empty,
+    value: empty,
+    headers: [
+      { name: 'a', value: empty },
+      { name: 'b', value: Buffer.of(0xc3, 0xa9) },
+    ],
+  });
+  t.same(
+    [0, '', false, null].map((value) => String(json(value))),
+    ['0', '""', 'false', 'null'],
+  );
+});
+
+t.test('a partition wins over a key, each kind of delay counts, and sendAll says what was stored', async (t) => {
+  const { client } = await brokerAndClient(t);
+  const { topicId } = await client.topics.create('orders', 4, false);
+  const producer = topicProducer(client);
+  t.teardown(() => producer.close());
+  t.match(await producer.sendAll('orders', [{ key: '' }, { key: '', partition: 0 }]), [
+    { partition: 1 },
+    { partition: 0 },
+  ]);
+  for (const delay of [{ delayMs: 0 }, { deliverAtMs: 0 }, { delayLevel: '1s' }]) {
+    t.match(await producer.send('orders', { partition: 3, ...delay }), { partition: 3, delayedId: /:/ });
+  }
+  const sendAfter = (value: string, bad: object) => producer.sendAll('orders', [{ value, partition: 2 }, bad]);
+  for (const bad of [{ key: 7 }, { delayMs: -1 }])
+    await t.rejects(sendAfter('not sent', bad), { code: ErrorCode.INVALID });
+  await t.rejects(sendAfter('sent', { partition: 4 }), { code: ErrorCode.OUTCOME_UNKNOWN, message: /^1 of 2 records/ });
+  t.same((await readAll(client, topicId, 2)).texts, ['sent']);
+  await t.rejects(producer.sendAll('absent', [{}, {}]), { code: ErrorCode.NOT_FOUND });
+  await t.rejects(producer.room({ signal: AbortSignal.abort(new Error('enough')) }), { message: 'enough' });
+
+  const codes = [ErrorCode.BUSY, ErrorCode.OUTCOME_UNKNOWN];
+  producer.send = () => Promise.reject(new TaskdError(codes.shift()!, 'no'));
+  await t.rejects(producer.sendAll('orders', [{}, {}]), { code: ErrorCode.OUTCOME_UNKNOWN }, 'doubt wins');
 });
