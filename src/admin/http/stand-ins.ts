@@ -22,8 +22,9 @@ const mark = randomBytes(12).toString('hex');
 const standIns = new RegExp(`"${mark} ([^"]+)"`);
 const memory = new PayloadMemory(2 * payloadBytesMax);
 
+/** The app is in hex, because its name may contain spaces and quotes. */
 const standIn = (app: string, digest: string, bytes: number): Buffer =>
-  Buffer.from(`"${mark} ${app} ${digest} ${bytes}"`);
+  Buffer.from(`"${mark} ${Buffer.from(app).toString('hex')} ${digest} ${bytes}"`);
 
 /** A large payload is loaded here too, and dropped. If it is damaged, only its own run fails, and not a whole take. */
 export function loadingStandIns(load: LoadPayload): LoadPayload {
@@ -67,7 +68,7 @@ export async function writeJson(response: ServerResponse, body: unknown, open?: 
         const [app, digest, bytes] = part.toString().split(' ') as [string, string, string];
         await memory.use(Number(bytes), async () => {
           if (response.destroyed) return;
-          const payload = await load!(app, digest, Number(bytes));
+          const payload = await load!(Buffer.from(app, 'hex').toString(), digest, Number(bytes));
           await write(jsonChunks(await inSlices(scanPayload(payload))));
         });
       }

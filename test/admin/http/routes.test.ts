@@ -66,3 +66,20 @@ t.test('an unknown right is refused', async (t) => {
     await t.rejects(http('POST', path, { name: 'ann', rights: ['fly'] }), /not a valid right/);
   }
 });
+
+t.test('a large payload is answered whole, whatever the name of its app', async (t) => {
+  const large = 'x'.repeat(2 ** 20);
+  const app = encodeURIComponent('my "Zürich" \\ 100%');
+  const { id } = await http('POST', `/apps/${app}/runs`, { processor: 'p', arguments: large });
+  t.ok((await http('GET', `/runs/${id}`)).arguments === large);
+  const worker = await http('POST', `/apps/${app}/workers`, { processors: ['p'] });
+  t.ok((await http('POST', `/workers/${worker.id}/take`, {})).runs[0].arguments === large);
+});
+
+t.test('a bulk action on an empty group of failures does nothing', async (t) => {
+  await http('PUT', '/apps/healthy/limits', {});
+  t.has(await http('POST', '/apps/healthy/bulk/runs', { action: 'replay', failure: '000000000001' }), {
+    matched: 0,
+    next: null,
+  });
+});
