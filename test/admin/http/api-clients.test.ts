@@ -21,3 +21,19 @@ t.test("the HTTP API closes a token's client when the token is refused, or the c
   await clock.advance(300_000);
   t.same(closed, ['revoked', 'kept']);
 });
+
+t.test('the least recently used of 100 clients makes room, and a busy one is never closed', async (t) => {
+  const clock = new ManualClock();
+  const closed: string[] = [];
+  const create = (token: string | undefined) =>
+    ({
+      client: { runs: { forgetArguments: () => {} }, close: () => closed.push(`client ${token}`) },
+      names: { close: () => closed.push(`names ${token}`) },
+    }) as unknown as ApiClient;
+  const clients = new ApiClients(create, async (token) => token === 'busy', clock);
+  void clients.use('busy', () => new Promise(() => {}));
+  for (const token of [...Array(99).keys(), 0, 99]) await clients.use(`${token}`, async () => clock.ms++);
+  t.same(closed, ['client 1', 'names 1']);
+  await clock.advance(2_000);
+  t.notOk(closed.includes('client busy'));
+});

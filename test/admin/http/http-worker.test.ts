@@ -5,6 +5,7 @@ import type { taskd } from '../../../src/net/wire/generated/messages.js';
 import { returnLeases } from '../../../src/net/wire/methods.js';
 import type { Runtime } from '../../../src/runtime/runtime.js';
 import { SeededRandom } from '../../../src/runtime/seeded-random.js';
+import { AttemptContext } from '../../../src/worker/attempts/attempt.js';
 import type { Lookahead } from '../../../src/worker/proxy.js';
 import { StandInDriver } from '../../../src/worker/stand-in-driver.js';
 import { ManualClock } from '../../support/manual-clock.js';
@@ -137,4 +138,39 @@ t.test('a run that waits for a poll is given up when its session ends, because i
   await clock.settle();
   t.equal((await worker.take(new Set(), 0, new AbortController().signal)).length, 0);
   t.same(session.reports(), []);
+});
+
+t.test('a failure may ask for a retry at once unless it is final, and a long error is cut', async (t) => {
+  for (const isFinal of [false, true]) {
+    const { clock, session, worker } = await polling({});
+    const failure = { error: 'x'.repeat(5_000), isFinal, retryAfterMs: 0 };
+    t.same([worker.end(10, failure), worker.end(10, failure)], [true, false]);
+    await clock.advance(100);
+    t.has(session.reports(), [{ error: 'x'.repeat(4_096), retryAfterMs: isFinal ? undefined : 0 }]);
+    t.same(worker.unstored(), [10]);
+    session.push({ acknowledged: [10], acknowledgedOffset: 20 });
+    await clock.settle();
+    t.same(worker.unstored(), []);
+  }
+});
+
+t.test('a progress of 0 is a progress', async (t) => {
+  const { worker, poll } = await polling({});
+  const updates: unknown[] = [];
+  Object.defineProperty((await poll)[0]!.context, 'progress', { value: (...args: unknown[]) => updates.push(args) });
+  worker.log(10, 'begun', 0);
+  t.same(updates, [[0, 'begun']]);
+});
+
+t.test('refused output has a code that invites no repeat', async (t) => {
+  const { worker, poll } = await polling({});
+  const { outputLink } = AttemptContext.attemptOf((await poll)[0]!.context);
+  for (const [code, shown] of [
+    [ErrorCode.CONFLICT, ErrorCode.NOT_FOUND],
+    [ErrorCode.QUOTA, ErrorCode.TOO_LARGE],
+    [ErrorCode.NOT_READY, ErrorCode.UNSUPPORTED_VERSION],
+  ]) {
+    Object.assign(outputLink, { storeAt: async () => ({ refusal: { code, message: 'no' } }) });
+    await t.rejects(worker.emit(10, 0, []), { code: shown });
+  }
 });

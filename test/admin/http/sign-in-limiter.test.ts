@@ -26,3 +26,13 @@ t.test('a host may try 20 wrong secrets a minute, and locks no neighbour out', a
   nowMs = 60_000;
   t.equal(await status('fd00::2', 'one more'), 401);
 });
+
+t.test('a host over its limit is told the rest of its minute', async (t) => {
+  let nowMs = 0;
+  const limiter = new SignInLimiter(silentLogger, () => nowMs);
+  const refuse = () => Promise.reject(new TaskdError(ErrorCode.UNAUTHENTICATED, 'no'));
+  const attempt = (secret: number) => limiter.attempt('10.0.0.1', `${secret}`, refuse).catch(problemOf);
+  for (let i = 0; i < 20; i++, nowMs += 790) await attempt(i);
+  t.same((await attempt(20)).headers, { 'retry-after': '45' });
+  t.equal((await attempt(0)).status, 401, 'a repeated secret keeps its status');
+});

@@ -1,0 +1,65 @@
+import { HttpSteps } from '../../../src/admin/http/http-steps.js';
+import { ErrorCode } from '../../../src/base/errors.js';
+import { taskd } from '../../../src/net/wire/generated/messages.js';
+import type { Step } from '../../../src/worker/steps/journal-link.js';
+import t from '../../support/tap.js';
+
+const { STEP_KIND_RESULT, STEP_KIND_RETRY, STEP_KIND_DUE, STEP_KIND_SLEEP } = taskd.StepKind;
+const result = (name: string) => ({ kind: STEP_KIND_RESULT, name });
+
+/** The ids of the entries count from 1. */
+function stepsOf(journal: Step[], refusal?: object): HttpSteps {
+  const link = {
+    read: async (from: number) => ({ entries: journal.map((step, i) => ({ id: i + 1, step })).slice(from) }),
+    store: async (steps: Step[]) => ({ ids: [journal.push(...steps)], length: journal.length, refusal }),
+  };
+  return new HttpSteps(
+    link as never,
+    { shard: 1, originRun: 2, originMs: 3, length: journal.length } as never,
+    () => {},
+  );
+}
+
+t.test('a failed try is stored once, with the key of the first try', async (t) => {
+  const retry = { kind: STEP_KIND_RETRY, name: 'pay', error: 'no', delayMs: 5 };
+  const journal: Step[] = [
+    { ...retry, idempotencyKey: 'first' },
+    { kind: STEP_KIND_DUE, closes: 1 },
+  ];
+  const steps = stepsOf(journal);
+  t.has(await steps.load(), [{ retry: { tries: 1, isDue: true, idempotencyKey: 'first' } }]);
+  for (let i = 0; i < 2; i++) await steps.add('step', retry, 1);
+  t.same(steps.tell('pay').retry, { tries: 2, isDue: false, idempotencyKey: 'first' });
+  await steps.add('step', result('pay'), 1);
+  t.same(journal.slice(2), [{ ...retry, idempotencyKey: 'first' }, result('pay')]);
+});
+
+t.test('a worker knows the journal up to the first entry that it has missed', async (t) => {
+  const journal: Step[] = ['a', 'b'].map((name) => ({ kind: STEP_KIND_SLEEP, name, delayMs: 5 }));
+  const steps = stepsOf(journal);
+  await steps.load();
+  journal.push({ kind: STEP_KIND_RESULT, closes: 2 }, { kind: STEP_KIND_RESULT, closes: 1 });
+  await steps.add('step', result('c'), 1);
+  t.same(
+    ['c', 'b', 'a'].map((name) => steps.tell(name) && steps.known),
+    [2, 3, 5],
+  );
+  t.same(
+    (await stepsOf(journal).load()).map(({ step }) => step.name),
+    ['b', 'a', 'c'],
+    'steps are listed as they ended',
+  );
+});
+
+t.test('an execution that has stored a step at another server takes the new code of a patch', async (t) => {
+  for (const hasStored of [true, false]) {
+    const steps = stepsOf([result('a')]);
+    await steps.resume(hasStored);
+    t.equal(await steps.patched('tax', []), hasStored);
+  }
+});
+
+t.test('a step without a lease gets NOT_FOUND, on which a worker gives its run up', async (t) => {
+  const steps = stepsOf([], { code: ErrorCode.CONFLICT, message: 'no' });
+  await t.rejects(steps.add('step', result('a'), 1), { code: ErrorCode.NOT_FOUND });
+});
