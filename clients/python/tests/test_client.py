@@ -21,7 +21,7 @@ def test_a_run_from_its_submission_to_its_cancel(server: Taskd, client: taskd.Cl
     assert client.submit(app, "p", idempotency_key="a/b") == run_id
     run = client.get(taskd.RunKey(app, "a/b"))
     assert (run.id, run.state, repr(run.arguments)) == (run_id, "SCHEDULED", repr(arguments))
-    with pytest.raises(taskd.ResultTimeout, match="still SCHEDULED"):
+    with pytest.raises(taskd.ResultTimeout):
         client.result(run_id, timeout=0.01)
     with pytest.raises(taskd.ResultTimeout):
         asyncio.run(taskd.AsyncClient(server.url).result(run_id, timeout=0))

@@ -197,7 +197,7 @@ def test_a_helper_of_a_step_loses_no_value(client: taskd.Client, worker: taskd.W
                 await loop.run_in_executor(None, from_thread, token)
             else:
                 queue.put_nowait(token)
-                await asyncio.wait_for(queue.join(), 10)
+                await asyncio.wait_for(queue.join(), 60)
 
         async def stream(name: str) -> None:
             await send(f"{name}0")

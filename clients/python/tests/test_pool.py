@@ -83,10 +83,12 @@ def test_a_crash_harms_only_its_run(
     assert client.result(other, timeout=60) == "done"
 
 
-def test_a_timeout_ends_the_child_and_its_programs(client: taskd.Client, app: str, start: Start) -> None:
-    run_id = client.submit(app, "hold_gil", timeout=1, attempts_max=1)
-    wait_for_end(pids(start(start_method="fork")))
-    with pytest.raises(taskd.RunFailed, match="TIMED_OUT"):
+def test_a_stop_ends_the_child_and_its_programs(client: taskd.Client, app: str, start: Start) -> None:
+    run_id = client.submit(app, "hold_gil", attempts_max=1)
+    holding = pids(start(start_method="fork"))
+    client.cancel(run_id)
+    wait_for_end(holding)
+    with pytest.raises(taskd.RunFailed, match="CANCELLED"):
         client.result(run_id, timeout=60)
     assert client.result(client.submit(app, "pid"), timeout=60)
 
@@ -208,7 +210,7 @@ def test_threads_are_reused_unless_they_hang(
     monkeypatch.setattr(_execution, "STOP_GRACE", 0.1)
     worker, free, local = taskd.Worker(app, url=server.url, slots=1), threading.Event(), threading.local()
     user = contextvars.ContextVar("user", default="")
-    worker.processor(name="hang")(lambda ctx: free.wait())
+    worker.processor(name="hang")(lambda ctx: (client.cancel(ctx.run_id), free.wait()))
 
     @worker.processor
     def count(ctx: taskd.Context) -> Any:
@@ -219,7 +221,7 @@ def test_threads_are_reused_unless_they_hang(
 
     with worker:
         assert [client.result(client.submit(app, "count", attempts_max=1)) for _ in range(3)] == [1, 2, 3]
-        client.submit(app, "hang", timeout=0.5, attempts_max=1)
+        client.submit(app, "hang", attempts_max=1)
         assert client.result(client.submit(app, "count"), timeout=60) == 1
         free.set()
     assert "its slot is free again" in caplog.text

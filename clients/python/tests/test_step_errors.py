@@ -112,8 +112,11 @@ def test_an_async_step_outlasts_one_cancel(client: taskd.Client, worker: taskd.W
             await ctx.step("release", lambda _: done.append(room), cancellable=False)
 
     with worker:
-        run_id = client.submit(app, "trip", attempts_max=1, timeout=3 if stop == "timeout" else 600)
-        until(lambda: done)
+        for timeout in (1, 5, 30) if stop == "timeout" else (600,):
+            run_id = client.submit(app, "trip", attempts_max=1, timeout=timeout)
+            until(lambda: done or client.get(run_id).has_ended)  # noqa: B023
+            if done:  # Otherwise the timeout has come before the step.
+                break
         for _ in range(["timeout", "cancel", "second cancel"].index(stop)):
             client.cancel(run_id)
         until(lambda: client.get(run_id).has_ended)
