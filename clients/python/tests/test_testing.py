@@ -1,21 +1,25 @@
 import asyncio
 import contextlib
+import functools
 import json
 import re
 import socket
 import subprocess
 import sys
 import threading
+from collections.abc import Iterator
+from datetime import datetime, timedelta, timezone
 from pathlib import Path
 from types import SimpleNamespace
 from typing import Any
+from unittest.mock import Mock
 
 import pydantic
 import pytest
 from conftest import ROOT
 
 import taskd
-from taskd.testing import Signal, TestServer, arun_processor, run_processor
+from taskd.testing import Signal, TestServer, arun_processor, run_batch, run_processor
 
 
 def test_the_examples_of_the_guide(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
@@ -156,3 +160,91 @@ def test_afterwards():
         for name in ("TASKD_HTTP", "ABSENT"):
             monkeypatch.setenv(name, f"http://127.0.0.1:{absent.getsockname()[1]}")
         subprocess.run([sys.executable, "-m", "pytest", "-q"], cwd=tmp_path, check=True, timeout=600)
+
+
+@pytest.mark.parametrize(
+    ("spend", "hours"),
+    [
+        (lambda ctx: ctx.sleep("a", timedelta(hours=2)), 2),
+        (lambda ctx: [ctx.sleep(name, 3_600) for name in "abc"], 3),
+        (lambda ctx: ctx.sleep("a", datetime.now(timezone.utc) + timedelta(hours=2)), 2),
+        (lambda ctx: [ctx.sleep("a", 7_200), ctx.wait_for("early")], 2),
+        (lambda ctx: ctx.wait_for("early", timeout=3_600), 1),
+        (lambda ctx: ctx.wait_for("never", timeout=7_200), 2),
+        (lambda ctx: ctx.call("a", "child", delay=7_200), 2),
+        (lambda ctx: ctx.step("a", int, retry=taskd.Retry(3, [3_600])), 2),
+    ],
+)
+def test_time_passes_in_waits_and_signals_arrive_by_it(spend: Any, hours: int) -> None:
+    def flow(ctx: taskd.Context) -> list[int]:
+        arrived = []
+        with contextlib.suppress(taskd.WaitTimeout, taskd.StepFailed):
+            spend(ctx)
+        with contextlib.suppress(taskd.WaitTimeout):
+            for _ in range(5):
+                arrived.append(ctx.wait_for("tick", timeout=0))
+        return arrived
+
+    ticks = [Signal("tick", hour, timedelta(hours=hour + 0.5)) for hour in (3, 1, 0, 2)]
+    signals = [Signal("early", after=3_600), *ticks]
+    assert run_processor(flow, signals=signals, children={"child": str}) == list(range(hours))
+
+
+def test_defaults_and_a_signal_at_the_last_moment() -> None:
+    def flow(ctx: taskd.Context) -> Any:
+        return [ctx.attempt, ctx.labels, ctx.job, ctx.patched("new"), ctx.wait_for("a", timeout=5)]
+
+    assert run_processor(flow, signals=[Signal("a", 0, after=5)]) == [1, {}, None, True, 0]
+
+
+def test_a_child_that_fails_and_the_output_before_it() -> None:
+    def flow(ctx: taskd.Context) -> None:
+        ctx.emit("before")
+        ctx.call("a", "child", "card")
+
+    output: list[Any] = []
+    with pytest.raises(taskd.StepFailed, match="KeyError: 'card'") as raised:
+        run_processor(flow, children={"child": Mock(side_effect=KeyError("card"))}, output=output)
+    assert (type(raised.value.cause), output) == (KeyError, ["before"])
+    with pytest.raises(AssertionError, match="of the test"):
+        run_processor(flow, children={"child": Mock(side_effect=AssertionError("of the test"))})
+
+
+@pytest.mark.parametrize("is_async", [False, True])
+def test_middleware_surrounds_each_run_in_order(is_async: bool) -> None:
+    seen = []
+
+    @contextlib.contextmanager
+    def note(name: str, ctx: taskd.Context) -> Iterator[None]:
+        seen.append(f"{name}{ctx.run_id[-1]}")
+        yield
+        seen.append(f"/{name}")
+
+    def plain(contexts: Any, items: list[int]) -> list[int]:
+        seen.append("call")
+        return items
+
+    async def awaiting(contexts: Any, items: list[int]) -> list[int]:
+        return plain(contexts, items)
+
+    function: Any = awaiting if is_async else plain
+    work = taskd.Worker("shop", url="no server").processor(batch=taskd.Batch(2, 0))(function)
+    middleware = [functools.partial(note, name) for name in "ab"]
+    run_processor(work, 1, middleware=middleware)
+    run_batch(work, [1, 2], middleware=middleware)
+    assert " ".join(seen) == "a1 b1 call /b /a a1 b1 a2 b2 call /b /a /b /a"
+    for count in (0, 3):
+        with pytest.raises(ValueError, match="pass 1 to 2"):
+            run_batch(work, [1] * count)
+
+
+def test_a_test_server_uses_threads_and_advances_by_seconds(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setenv("TASKD_PACKAGE", str(ROOT))
+    worker, seen = taskd.Worker("shop", url="no server", pool="process"), []
+    worker.processor(name="note")(lambda ctx, hours: seen.append(hours))
+    with TestServer() as server, taskd.Client(server.url) as client:
+        server.start(worker)
+        for hours in (1, 3):
+            client.submit("shop", "note", hours, delay=timedelta(hours=hours))
+        server.advance(7_200)
+        assert seen == [1]

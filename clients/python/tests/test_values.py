@@ -9,8 +9,8 @@ import pickle
 import re
 import subprocess
 import sys
-from collections import defaultdict
-from collections.abc import Mapping, Sequence
+from collections import Counter, OrderedDict, defaultdict, deque
+from collections.abc import Iterable, Mapping, Sequence, Set
 from dataclasses import dataclass, field
 from datetime import date, datetime, time, timedelta, timezone
 from decimal import Decimal
@@ -44,6 +44,11 @@ class Line:
     price: Money
     parts: list[Line] = field(default_factory=list)
     tax: Decimal = field(init=False, default=PRICE)
+
+
+@dataclass(frozen=True)
+class DatedLine(Line):
+    day: date = None  # type: ignore[assignment]
 
 
 @dataclass
@@ -98,6 +103,22 @@ async def pay(ctx: taskd.AsyncContext, price: Money, where: StrPath = "", **days
         (defaultdict[str, list[Decimal]], defaultdict(list, a=[PRICE])),
         (Row, {"day": DAY, "other": 1}),
         (OrderId, ID),
+        (datetime, datetime(2031, 1, 2, 3, 4, 5, 678_901)),
+        (DatedLine, DatedLine(PRICE)),
+        (Line | DatedLine, DatedLine(PRICE, day=DAY)),
+        (Counts | Row, {"day": DAY}),
+        (Decimal | float, 1),
+        (set[int] | None, set()),
+        (frozenset[date], frozenset([DAY])),
+        (Set[int], {1}),
+        (Iterable[date], [DAY]),
+        (deque[int], deque([2, 1])),
+        (Counter[str], Counter("aab")),
+        (OrderedDict[str, int], OrderedDict(b=1, a=2)),
+        (dict[int, str], {0: "a"}),
+        (dict[float, str], {0.5: "a"}),
+        (dict[bool, str], {False: "a"}),
+        (list[dict[date, int]], [{DAY: 1}]),
         (Literal[Size.SMALL], Size.SMALL),
         (Annotated[Decimal, {}], PRICE),
     ],
@@ -131,6 +152,14 @@ def test_other_values_are_refused(value: Any) -> None:
         (Upload, {"ownerId": str(ID)}, "it.data is missing"),
         (bytes, {"base64": "?"}, "it is"),
         (Size, 7, "it is 7"),
+        (tuple[int, int], [1], "a list of 2 items"),
+        (tuple[int, int], [1, 2, 3], "a list of 2 items"),
+        (Pair, [str(ID), 1, 2], "a list of 2 items"),
+        (set[str], "ab", "must be a list"),
+        (dict[str, date], [], "must be an object"),
+        (dict[str, date], {"a": "soon"}, "it['a'] is 'soon'"),
+        (Literal[Size.SMALL], 2, "one of these values"),
+        (Annotated[Decimal, pydantic.Field(gt=0)], "0", "greater than 0"),
         (dict[UUID, int], {"a": 1}, "a key of it"),
         (Taskd, {}, "use a dataclass"),
     ],
@@ -207,3 +236,12 @@ def test_a_subclass_of_dict_is_built_only_by_the_constructor_of_dict() -> None:
 
     assert isinstance(from_json({"id": "a"}, Simple), Simple)
     assert from_json({"id": "a"}, Charge) == {"id": "a"}
+
+
+def test_the_json_that_other_languages_get() -> None:
+    value = [b"\xfb\xff", set("dbca"), deque([2, 1]), Size.SMALL, timedelta(days=1), Pair(ID, Size.SMALL)]
+    assert to_json(value) == [{"base64": "+/8="}, list("abcd"), [2, 1], 1, "P1D", [str(ID), 1]]
+
+
+def test_a_dataclass_ignores_unknown_fields_and_keeps_computed_ones() -> None:
+    assert vars(from_json({"price": "1.20", "tax": "0", "new": 1}, Line)) == {"price": PRICE, "parts": [], "tax": 0}

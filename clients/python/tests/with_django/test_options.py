@@ -1,16 +1,24 @@
 """The options of the backend, of a task and of `taskd_worker` arrive, and so do the fields of a result."""
 
-from datetime import datetime, timezone
+import socket
+from contextlib import nullcontext
+from datetime import date, datetime, timezone
+from decimal import Decimal
+from types import SimpleNamespace
 from typing import Any
-from unittest.mock import patch
+from unittest.mock import call, patch
 
 import pytest
 from django.core.management import call_command
+from django.tasks.signals import task_finished
 from django.test import override_settings
 
 import taskd
 from taskd._model import RunOptions, run_of
+from taskd.django import with_tended_connections
+from taskd.django._tasks import TaskProcessor, django_time
 from taskd.django.backends import submission
+from taskd.testing import run_processor
 
 from .probe import tasks
 
@@ -81,3 +89,98 @@ def test_the_fields_of_a_result(client: taskd.Client, status: str, states: str) 
         assert [each.day for each in times] == [1, 2, 2, 3]
         assert (result.status, result.args, result.worker_ids) == (status, ["no"], ["", "laptop"])
         assert len(result.errors) == (status == "FAILED")
+
+
+def immediate(**options: Any) -> override_settings:
+    return override_settings(
+        TASKS={"default": {"BACKEND": "taskd.django.backends.ImmediateBackend", "OPTIONS": options}}
+    )
+
+
+def test_the_defaults_of_the_client_and_the_worker(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setenv("TASKD_HTTP", "the variable")
+    with patch("taskd.django.backends._shared_client") as create:
+        for options in ({}, {"url": "the url", "retry_for": 0}):
+            with backend(**options):
+                assert decline.get_backend().client
+    assert create.call_args_list == [call("the variable", retry_for=30), call("the url", retry_for=0)]
+    with backend(), patch("taskd.django.management.commands.taskd_worker.Worker") as create:
+        call_command("taskd_worker")
+    create.assert_called_once_with(
+        "django", url=None, tags=["default", "mail"], slots=10, drain_timeout=25, pool="thread"
+    )
+
+
+def test_using_takes_zero_and_ignores_none() -> None:
+    task = decline.using(priority=10, queue_name="mail").using(priority=0, queue_name=None)
+    arguments = {"args": [], "kwargs": {"message": ""}, "queue_name": "mail", "priority": 0}
+    assert submission(task, message="")["arguments"] == arguments
+
+
+def test_times_without_a_zone_are_in_that_of_the_project() -> None:
+    with override_settings(USE_TZ=False, TIME_ZONE="Asia/Tokyo"):
+        start = submission(decline.using(run_after=datetime(2031, 1, 1, 9)), "no")["run_at"]
+        assert start == datetime(2031, 1, 1, tzinfo=timezone.utc)
+        assert django_time("2031-01-01T00:00:00Z") == datetime(2031, 1, 1, 9)
+
+
+def test_enqueue_sends_its_signal() -> None:
+    with patch("taskd.django.backends.task_enqueued") as signal:
+        result = decline.enqueue(message="no")
+    signal.send.assert_called_once_with(type(decline.get_backend()), task_result=result)
+    assert (result.status, result.args, result.kwargs, result.backend) == ("READY", [], {"message": "no"}, "default")
+    assert result.enqueued_at
+
+
+def test_unusual_results(client: taskd.Client) -> None:
+    raw = client.get(tasks.add.enqueue(Decimal(1)).id).raw
+
+    def result(**fields: Any) -> Any:
+        with patch.object(taskd.Client, "get", return_value=run_of(raw | fields)):
+            return tasks.add.get_result(raw["id"])
+
+    assert result(arguments="only the start").args == []
+    assert result(arguments={"queue_name": "removed"}).task.queue_name == "default"
+    assert repr(result(state="SUCCEEDED", result=0).return_value) == "Decimal('0')"
+    [error] = result(state="RETRY_WAIT", error='Traceback:\n  File "a.py"\n    pay()\nKeyError: 1').errors
+    assert error.exception_class is KeyError
+    for field in ("resultBytes", "warning"):
+        with patch.object(taskd.Client, "result", side_effect=taskd.TaskdError), pytest.raises(taskd.TaskdError):
+            result(state="SUCCEEDED", **{field: 1})
+
+
+@pytest.mark.parametrize("task", [tasks.describe, tasks.async_describe])
+def test_an_immediate_task_gets_typed_arguments_and_all_labels(task: Any) -> None:
+    def broken(**_: Any) -> None:
+        raise RuntimeError("a receiver must not fail the task")
+
+    task_finished.connect(broken)
+    try:
+        with immediate(labels={"team": "shop", "kind": "any"}):
+            result = task.using(labels={"kind": "bill"}).enqueue("1.5", day="2031-01-02")
+    finally:
+        task_finished.disconnect(broken)
+    assert result.return_value == [Decimal("1.5"), date(2031, 1, 2), {"team": "shop", "kind": "bill"}, 1]
+    assert result.enqueued_at and result.started_at and result.last_attempted_at and result.finished_at
+
+
+def test_a_worker_restores_the_task_as_it_was_enqueued() -> None:
+    ctx: Any = SimpleNamespace(run_id="1:2", attempt=2, raw={"created": "2031-01-05T00:00:00Z"})
+    processor = TaskProcessor("default", decline.module_path)
+    with patch("taskd.django._tasks.task_started") as signal, pytest.raises(tasks.Declined):
+        processor.run(ctx, args=["no"], queue_name="mail", priority=7)
+    result = signal.send.call_args.kwargs["task_result"]
+    assert (result.task.queue_name, result.task.priority, result.enqueued_at.day) == ("mail", 7, 5)
+    assert result.worker_ids == ["", socket.gethostname()]
+    for wrong in (call("no"), call(message="no")):
+        with pytest.raises(taskd.InvalidRequest, match="must have the form"):
+            processor.run(ctx, *wrong.args, **wrong.kwargs)
+
+
+def test_connections_are_tended_around_all_middleware_even_after_an_error() -> None:
+    with patch("taskd.django._connections.db") as db, patch("taskd.django._connections.close_caches", db.close_caches):
+        middleware = with_tended_connections([lambda ctx: nullcontext(db.middleware())])
+        with pytest.raises(ZeroDivisionError):
+            run_processor(lambda ctx: 1 / 0, middleware=with_tended_connections(middleware))
+    names = " ".join(each[0] for each in db.method_calls)
+    assert names == "reset_queries close_old_connections middleware close_old_connections close_caches"

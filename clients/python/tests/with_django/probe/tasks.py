@@ -1,6 +1,7 @@
 import asyncio
 import os
 import signal
+from datetime import date
 from decimal import Decimal
 from typing import Any
 
@@ -57,7 +58,7 @@ def stepping(context: Any) -> Any:
 
 @task(timeout=0.2)
 async def hang() -> None:
-    await asyncio.sleep(4)
+    await asyncio.sleep(600)
 
 
 @task(takes_context=True)
@@ -88,3 +89,13 @@ def transact(context: Any) -> None:
     context.taskd.step("inside", lambda _: transaction.atomic()(connection_id.call)())
     with transaction.atomic():
         context.taskd.step("around", lambda _: connection_id.call())
+
+
+@task(takes_context=True)
+def describe(context: Any, price: Decimal, day: date) -> Any:
+    return [price, day, context.taskd.labels, context.attempt]
+
+
+@task(takes_context=True)
+async def async_describe(context: Any, price: Decimal, day: date) -> Any:
+    return [price, day, context.taskd.labels, context.attempt]

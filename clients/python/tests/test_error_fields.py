@@ -1,0 +1,59 @@
+"""What the stored copy of an error keeps."""
+
+import math
+from datetime import time, timedelta
+from types import SimpleNamespace
+from typing import Any
+
+import pytest
+from test_execution import chain
+from test_values import DAY, ID, PRICE, UPLOAD, Line, Size
+
+from taskd._error_fields import error_fields, error_from
+from taskd._values import to_json
+
+
+def copy_with(**fields: Any) -> Any:
+    error = ValueError("why")
+    vars(error).update(fields)
+    return error_from(to_json(error_fields(error)))
+
+
+def test_fields_keep_their_types() -> None:
+    typed = [DAY, ID, time(3), timedelta(1), Size.SMALL, b"\xff", {1}, frozenset([1]), Line(PRICE), UPLOAD]
+    value: Any
+    for value in (*typed, 0, False, "", None, [], {"a": [(1, PRICE)]}):
+        assert repr(copy_with(detail=value).detail) == repr(value)
+
+
+def test_a_field_may_have_a_reserved_name() -> None:
+    fields = {"name": 1, "message": 2, "cause": 3, "python": 4, "_private": 5}
+    assert (vars(copy_with(**fields)), repr(copy_with(**fields))) == (fields, "ValueError('why')")
+
+
+def test_the_limits() -> None:
+    copy = copy_with(text="x" * 4_001, many=[1] * 201, deep=[[[[1, [2]]]]], number=math.inf)
+    assert vars(copy) == {"text": "x" * 4_000, "many": [1] * 200, "deep": [[[[1, None]]]], "number": None}
+    fields = error_fields(chain(*map(ValueError, ["x" * 4_001, *"abcde"])))
+    last = fields["cause"]["cause"]["cause"]["cause"]
+    assert (len(fields["message"]), last["message"], last.get("cause")) == (4_000, "d", None)
+
+
+@pytest.mark.parametrize(
+    ("kept", "dropped"),
+    [
+        ({"id": 0, "note": None}, {"_hidden": 1, "pool": [1]}),
+        ({"method": "GET"}, {"headers": {"a": "b"}, "url": "/private"}),
+        ({"status_code": 429, "reason": "a", "reason_phrase": "b", "text": "c", "headers": {"a": "b"}}, {"url": "/"}),
+    ],
+    ids=["object", "request", "response"],
+)
+def test_an_object_keeps_only_harmless_fields(kept: Any, dropped: Any) -> None:
+    assert vars(copy_with(detail=SimpleNamespace(**kept, **dropped)).detail) == kept
+
+
+def test_an_unknown_class_becomes_its_nearest_base() -> None:
+    classes = ["absent:Missing", "builtins:KeyError", "builtins:LookupError"]
+    error = error_from({"name": "Missing", "message": "why", "code": 7, "python": {"classes": classes}})
+    assert isinstance(error, KeyError)
+    assert (type(error).__name__, str(error), vars(error)) == ("Missing", "why", {"code": 7})
