@@ -60,6 +60,7 @@ def test_a_cancel_stops_the_call_only_with_its_last_run(client: taskd.Client, wo
     def some(contexts: list[taskd.Context], items: list[int]) -> list[bool]:
         started.release()
         contexts[0].stopping.wait(60)
+        contexts[1].stopping.wait(60)
         contexts[0].check()
         return [each.stopping.is_set() for each in contexts]
 
@@ -75,9 +76,9 @@ def test_a_cancel_stops_the_call_only_with_its_last_run(client: taskd.Client, wo
     kept, ended = [some.submit(each) for each in range(3)], [every.submit(each) for each in range(3)]
     with worker:
         assert started.acquire(timeout=60) and started.acquire(timeout=60)
-        for each in kept[0], *ended:
+        for each in *kept[:2], *ended:
             client.cancel(each)
-        assert [some.result(each, timeout=60) for each in kept[1:]] == [False, False]
+        assert some.result(kept[2], timeout=60) is False
         assert started.acquire(timeout=60)
         until(lambda: all(client.get(each).state == "CANCELLED" for each in ended))
 

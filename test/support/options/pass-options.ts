@@ -63,22 +63,22 @@ function problemOf(operation: Operation, [name, row]: NamedRow, without: Called,
   return isDeepStrictEqual(JSON.parse(called.answer)[name], sent) ? undefined : `the answer is ${called.answer}`;
 }
 
-/** Passes all rows in one call, to save time. If that fails, as with options that exclude each other, tries each half. */
+/** Passes all rows in one call. Only if that is refused, as with options that exclude each other, tries each half. */
 async function problemsOf(operation: Operation, call: Call, rows: readonly NamedRow[]): Promise<string[]> {
   const [name, { refusal, with: needed }] = rows[0]!;
   const others = { ...operation.given, ...needed };
   const options = { ...others, ...Object.fromEntries(rows.map(([name, row]) => [name, row.value])) };
-  let problem: string | undefined;
   try {
     const [without, called] = [await call(refusal ? options : others), await call(options)];
-    problem = refusal
-      ? 'it is not refused'
-      : rows.map((row) => problemOf(operation, row, without, called)).find(Boolean);
+    if (operation.isRefused?.(called)) throw new Error(called.answer);
+    return rows.flatMap((row) => {
+      const problem = refusal ? 'it is not refused' : problemOf(operation, row, without, called);
+      return problem === undefined ? [] : `${row[0]}: ${problem}`;
+    });
   } catch (error) {
-    if (!refusal?.test(String(error))) problem = String(error);
+    if (refusal?.test(String(error))) return [];
+    if (rows.length === 1) return [`${name}: ${error}`];
   }
-  if (problem === undefined) return [];
-  if (rows.length === 1) return [`${name}: ${problem}`];
   const half = rows.length >> 1;
   return [
     ...(await problemsOf(operation, call, rows.slice(0, half))),
@@ -91,7 +91,7 @@ function groupsOf({ rows }: Operation, { column }: Caller): NamedRow[][] {
   const groups = new Map<string, NamedRow[]>();
   for (const [name, row] of Object.entries(rows)) {
     if ('testedIn' in row || (column && isAbsent(row[column]))) continue;
-    const key = row.effect || row.refusal || row.value === true ? name : JSON.stringify(row.with ?? {});
+    const key = row.isAlone || row.effect || row.refusal || row.value === true ? name : JSON.stringify(row.with ?? {});
     groups.set(key, [...(groups.get(key) ?? []), [name, row]]);
   }
   return [...groups.values()];

@@ -25,6 +25,8 @@ export interface Row {
   readonly value: unknown;
   /** Options that this one needs. An undefined one is removed from the operation's `given`. */
   readonly with?: Values;
+  /** It gets a call of its own, because it changes what other options mean, or they change what it means. */
+  readonly isAlone?: true;
   /** The field in which it arrives: below the operation's `at`, or from a message's name. Default: its library name. */
   readonly at?: string;
   /** What arrives there, or a RegExp for it. Default: the value, with a time in milliseconds. Bytes are text. */
@@ -53,6 +55,8 @@ export interface Operation {
   readonly at?: string;
   /** A message that is sent only after the answer, so the test must wait for it. */
   readonly awaits?: string;
+  /** For an operation that reports a refusal in its answer, instead of failing. */
+  readonly isRefused?: (seen: Seen) => boolean;
   /** The HTTP answer has each option under its own name, except these. */
   readonly echoesExcept?: readonly string[];
   /** It needs a server with security. The others go without, because TLS is slow. */

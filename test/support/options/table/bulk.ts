@@ -76,7 +76,7 @@ export const bulkOperations: readonly Operation[] = [
   onRuns('erase', 'runs erase --app {app} --yes', 'RunErase.runs'),
   onRuns('replay', 'dlq replay --all {app}', 'RunReplay.run', {
     ...ofDead,
-    traceparent: { ...traceparent, at: 'RunReplay.traceparent' },
+    traceparent: { ...traceparent, at: 'RunReplay.traceparent', isAlone: true },
   }),
   onRuns('purge', 'dlq purge --all {app} --yes', 'RunDiscard.run', ofDead),
   onJobs('pause', 'jobs pause {app}', 'JobPause'),

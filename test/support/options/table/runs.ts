@@ -52,6 +52,7 @@ export const runOperations: readonly Operation[] = [
     library: ({ runs }, options, { app }) => runs.submitMany(app, options.runs),
     taskctl: 'runs submit-many {app} {file}',
     file: 'runs',
+    isRefused: mentions('"code":'),
     python: 'submit_many {app}',
     rows: { ...within('runs.0', submission), traceparent: { ...traceparent, library: 'runs.0.traceparent' } },
   },

@@ -119,7 +119,7 @@ export const searchOperations: readonly Operation[] = [
       run: { value: '1:9' },
       who: { value: 'ann' },
       since: { value: earlier },
-      until: { value: later, at: 'before.timeMs' },
+      until: { value: later, at: 'before.timeMs', isAlone: true },
       before: { value: '5-6-7', as: { timeMs: 5, source: 6, sequence: 7 }, taskctl: pagesItself },
       limit,
     },

@@ -86,7 +86,7 @@ export const topicOperations: readonly Operation[] = [
       value: { value: 'text' },
       'value.base64': { ...binary, at: 'value', with: { value: undefined } },
       headers: { value: { kind: 'new' }, as: [{ name: 'kind', value: 'new' }], taskctl: 'header' },
-      partition: { value: 1, at: 'ProduceRequest.partition', taskctl: 'partition' },
+      partition: { value: 1, at: 'ProduceRequest.partition', isAlone: true, taskctl: 'partition' },
       deliverAt: { value: ahead, taskctl: 'at' },
       delayMs: { ...inAMonth('Record.deliverAtMs'), taskctl: 'delay' },
     }),

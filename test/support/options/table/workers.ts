@@ -162,7 +162,7 @@ export const workerOperations: readonly Operation[] = [
       result: { ...payload, at: 'value' },
       error: { value: 'declined' },
       errorFields,
-      retryAfterMs: { value: 3_600_500, ...failed, at: 'delayMs' },
+      retryAfterMs: { value: 3_600_500, ...failed, at: 'delayMs', isAlone: true },
     },
   },
   {
