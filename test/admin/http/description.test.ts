@@ -8,6 +8,7 @@ import { payloadBytesMax } from '../../../src/model/artifact-limits.js';
 import { NonRetryable, Throttled, Worker } from '../../../src/worker/worker.js';
 import { type Answer, openHttpServer } from '../../support/http-server.js';
 import { openProvider } from '../../support/oidc-provider.js';
+import { poll } from '../../support/poll.js';
 import t from '../../support/tap.js';
 
 interface Operation {
@@ -22,7 +23,7 @@ const outlet: AlarmOutlet = {
   send: async () => {},
 };
 const provider = (await openProvider(t, [])).settings;
-const server = await openHttpServer(t, { isProtected: true, provider, alarms: { outlet, checkMs: 20 } });
+const server = await openHttpServer(t, { isProtected: true, provider, alarms: { outlet, checkMs: 500 } });
 const servers = await server.invite('admin');
 const headers = { authorization: `Bearer ${/^taskd:\/\/(.*)@/.exec(servers)![1]}` };
 const description = (await server.ask('GET', '/openapi.json')).body;
@@ -32,7 +33,8 @@ for (const [path, methods] of Object.entries<Record<string, Operation>>(descript
     operations.set(operation.operationId, { method: method.toUpperCase(), path, operation });
   }
 }
-const ajv = new Ajv2020({ strict: false, validateFormats: false });
+// Compiling a schema blocks the server's thread, so it must be quick.
+const ajv = new Ajv2020({ strict: false, validateFormats: false, inlineRefs: false, code: { optimize: false } });
 // The description lets answers have more fields, for the sake of later versions. This version must describe them all.
 // The exception is a reason, whose fields depend on its code.
 const closed = Object.entries<object>(description.components.schemas).map(([name, schema]) => [
@@ -97,9 +99,9 @@ t.test('jobs, runs and workers are answered as described', async (t) => {
   t.equal(page.runs.length, 2);
   t.match(await call('listRuns', { app, before: page.next }), { body: { runs: [Object, Object], next: null } });
 
-  let past: Answer;
-  do past = await call('searchHistory', { app, text: 'always', state: 'dead', since: '2020-01-01T00:00:00Z' });
-  while (past.body.runs.length < 2);
+  const search = () => call('searchHistory', { app, text: 'always', state: 'dead', since: '2020-01-01T00:00:00Z' });
+  await poll(async () => (await search()).body.runs.length >= 2, 100);
+  const past = await search();
   const deadRun = { state: 'DEAD', error: /always/ };
   t.match(past.body.runs, [deadRun, { ...deadRun, id: dead.id }], 'the replay and the original');
   const { body: chart } = await call('getChart', { app, periodMs: '3600000' });
@@ -314,8 +316,8 @@ t.test('steps and signals are answered as described', async (t) => {
 });
 
 t.test('alarms are answered as described', async (t) => {
-  let list = (await call('listAlarms')).body;
-  while (list.alarms.length === 0) list = (await call('listAlarms')).body;
+  await poll(async () => (await call('listAlarms')).body.alarms.length > 0);
+  const list = (await call('listAlarms')).body;
   t.match(list, { alarms: [{ kind: 'dead', app: 'shop', error: /always/ }], more: 0, receivers: [{ name: 'chat' }] });
   await call('testReceiver', { receiver: 'chat' });
 });
@@ -361,8 +363,9 @@ t.test('topics and groups are answered as described', async (t) => {
   const running = consumer.run(() => {
     throw new Error('no customer');
   });
-  let dead: { id: string; value: unknown }[] = [];
-  while (dead.length < 2) dead = (await call('listDeadRecords', { group, error: 'no customer' })).body.dead;
+  const listDead = async () => (await call('listDeadRecords', { group, error: 'no customer' })).body.dead;
+  await poll(async () => consumer.stats.handled >= 2 && (await listDead()).length === 2, 100);
+  const dead = await listDead();
   t.match(dead, [{ value: '{"id":1}', headers: { kind: 'new' } }, { value: { base64: '/w==' } }]);
   t.strictSame((await call('getDeadRecord', { id: dead[0]!.id })).body, dead[0]);
   t.match((await call('getGroup', { group })).body, {

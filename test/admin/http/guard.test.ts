@@ -19,6 +19,6 @@ t.test("an origin must be the host or the public address, or have the browser's 
   t.doesNotThrow(check('http://inner', '', true));
   t.doesNotThrow(check('https://ops.example.org', '', true));
   t.doesNotThrow(check('https://ops.example', 'same-origin', true));
-  t.throws(check('https://ops.example', 'same-site', true), { status: 403 });
-  t.throws(check('https://ops.example', 'same-origin', false), { status: 403 });
+  t.throws(check('https://ops.example', 'same-site', true), { message: /./, status: 403 });
+  t.throws(check('https://ops.example', 'same-origin', false), { message: /./, status: 403 });
 });

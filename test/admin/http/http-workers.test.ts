@@ -14,7 +14,7 @@ t.test('a login replaces the earlier one of its token, even if that has a time i
   await t.resolves(workers.use(login(1), 'own', done));
   const pending = t.rejects(
     workers.use(login(1), 'own', () => new Promise(() => {})),
-    { status: 410 },
+    { message: /./, status: 410 },
   );
   await resume('own', login(1));
   await pending;

@@ -1,4 +1,5 @@
 import { ErrorCode } from '../../../../src/base/errors.js';
+import { groupSessionMsMax } from '../../../../src/base/limits.js';
 import { correlationOf, Kind } from '../../../../src/net/wire/frame.js';
 import { taskd } from '../../../../src/net/wire/generated/messages.js';
 import {
@@ -49,7 +50,8 @@ async function rawPeer(t: Teardown) {
   return { peer, topicId, ask, codeOf, say, onSend, log };
 }
 
-const join = { group: 'g', memberId: 'm', topics: ['orders'], credit: 100 };
+// These members send no heartbeats, and must not expire during a test.
+const join = { group: 'g', memberId: 'm', topics: ['orders'], credit: 100, sessionTimeoutMs: groupSessionMsMax };
 
 t.test('an invalid join is refused with the reason and the limit', async (t) => {
   const { codeOf, say } = await rawPeer(t);
