@@ -6,8 +6,15 @@
  */
 export function unreportedFrames(): () => void {
   const before = Error.prepareStackTrace;
-  Error.prepareStackTrace = (error, frames) => [Error.prototype.toString.call(error), ...frames].join('\n    in ');
+  Error.prepareStackTrace = (error, frames) =>
+    [Error.prototype.toString.call(error), ...frames.map(withoutFolder)].join('\n    in ');
   return () => {
     Error.prepareStackTrace = before;
   };
+}
+
+/** An error in a field of another value is reported with its whole stack. */
+function withoutFolder(frame: NodeJS.CallSite): string {
+  const path = frame.getFileName() ?? '';
+  return String(frame).replace(path.slice(0, path.lastIndexOf('/') + 1), '');
 }

@@ -7,6 +7,7 @@ t.test('a report has no frames while a world runs, but the error keeps its place
   world.after(1, () => {
     const error = new TypeError('broken');
     t.equal(describeThrown(error, 10_000), 'TypeError: broken');
+    t.notMatch(describeThrown({ error }, 10_000), '/build/');
     t.match(error.stack, /unreported-frames\.test\.js:\d+/);
   });
   await world.run();
