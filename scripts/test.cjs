@@ -22,9 +22,8 @@ const { Parser } = require('tap-parser');
 const root = join(__dirname, '..');
 /** For each file. */
 const TIMEOUT_SECONDS = 900;
-/** The seconds that each file took. It lacks those below a second. */
+/** The seconds that each file took. It lacks new files, and the quick ones below a second. */
 const TIMES = join(root, 'test', 'times.json');
-const UNLISTED_SECONDS = 0.3;
 const SLOWEST_SHOWN = 10;
 /**
  * Tests make much short-lived garbage, and keep all cores busy. So collect less often, and without helper threads. Most
@@ -78,7 +77,7 @@ const savedTimes = () => JSON.parse(readFileSync(TIMES, 'utf8'));
 
 function saveTimes(measured) {
   const kept = Object.entries({ ...savedTimes(), ...Object.fromEntries(measured) })
-    .filter(([file, seconds]) => seconds >= 1 && existsSync(join(root, file)))
+    .filter(([file, seconds]) => (seconds >= 1 || isLong(file)) && existsSync(join(root, file)))
     .map(([file, seconds]) => [file, Math.round(seconds)]);
   writeFileSync(TIMES, `${JSON.stringify(Object.fromEntries(kept.sort()), null, 2)}\n`);
 }
@@ -95,7 +94,7 @@ function groups(files) {
     byKey.set(key, [...(byKey.get(key) ?? []), file]);
   }
   const times = savedTimes();
-  const seconds = (members) => members.reduce((sum, file) => sum + (times[file] ?? UNLISTED_SECONDS), 0);
+  const seconds = (members) => members.reduce((sum, file) => sum + (times[file] ?? (isLong(file) ? 20 : 0.3)), 0);
   return [...byKey.values()]
     .sort((a, b) => seconds(b) - seconds(a))
     .map((members) => [members.length === 1 ? members[0] : [...new Set(members.map(groupOf))].join(' '), members]);
@@ -187,6 +186,7 @@ async function main() {
     },
   });
   if (!/^[1-9]\d*$/.test(values.jobs)) throw new Error(`--jobs is "${values.jobs}": give a number of 1 or more`);
+  if (values.grep && values['save-times']) throw new Error('--save-times needs whole files: leave out --grep');
   const paths = positionals.length > 0 ? positionals : [join(root, 'test')];
   const queue = groups([...new Set(paths.flatMap((path) => testFiles(path, values)))]);
 

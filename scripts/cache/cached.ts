@@ -12,7 +12,7 @@ import {
   utimesSync,
 } from 'node:fs';
 import { homedir } from 'node:os';
-import { join } from 'node:path';
+import { join, resolve } from 'node:path';
 
 const unusedMsMax = 30 * 86_400_000;
 
@@ -21,15 +21,16 @@ const unusedMsMax = 30 * 86_400_000;
  * everything that decides the folder's contents, such as versions and source code.
  *
  * Several processes may fill at once, and any may be killed. So each fills its own folder, and the first to finish
- * publishes it with a link. The folder is never renamed, because installed programs contain their own path.
+ * publishes it with a link. Installed programs contain their own path, so the folder is never renamed, and the cache's
+ * path is part of the key.
  */
 export async function cached(
   name: string,
   inputs: readonly string[],
   fill: (folder: string) => Promise<unknown>,
 ): Promise<string> {
-  const cache = join(process.env['XDG_CACHE_HOME'] || join(homedir(), '.cache'), 'taskd-tests');
-  const key = createHash('sha256').update(JSON.stringify([process.platform, process.arch, ...inputs]));
+  const cache = resolve(process.env['XDG_CACHE_HOME'] || join(homedir(), '.cache'), 'taskd-tests');
+  const key = createHash('sha256').update(JSON.stringify([cache, process.platform, process.arch, ...inputs]));
   const entry = join(cache, `${name}-${key.digest('hex').slice(0, 12)}`);
   const link = join(entry, 'complete');
   if (!existsSync(link)) {

@@ -1,23 +1,35 @@
 /** Installs programs from conda-forge into the cache, with micromamba. */
-import { readFileSync, writeFileSync } from 'node:fs';
+import { randomUUID } from 'node:crypto';
+import { readFileSync, renameSync, statSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { run } from '../package/tools.js';
 import { cached } from './cached.js';
+
+const dayMs = 86_400_000;
 
 function create(folder: string, ...argv: string[]): Promise<string> {
   const channel = ['--override-channels', '-c', 'conda-forge'];
   return run(folder, 'micromamba', 'create', '-y', '--no-pyc', '-p', join(folder, 'env'), ...channel, ...argv);
 }
 
-/** The newest version of a package within a range such as `=3.10`. Asks conda-forge at most once a day. */
+async function askVersion(folder: string, name: string, range: string): Promise<void> {
+  const plan = JSON.parse(await create(folder, '--dry-run', '--json', name + range));
+  const packages: { name: string; version: string }[] = plan.actions.LINK;
+  const own = join(folder, randomUUID());
+  writeFileSync(own, packages.find((each) => each.name === name)!.version);
+  renameSync(own, join(folder, 'version'));
+}
+
+/** The newest version of a package within a range such as `=3.10`. Asks conda-forge once a day, if it can be reached. */
 export async function newestVersion(name: string, range = ''): Promise<string> {
-  const today = new Date().toISOString().slice(0, 10);
-  const folder = await cached(`${name}-version`, [range, today], async (folder) => {
-    const plan = JSON.parse(await create(folder, '--dry-run', '--json', name + range));
-    const packages: { name: string; version: string }[] = plan.actions.LINK;
-    writeFileSync(join(folder, 'version'), packages.find((each) => each.name === name)!.version);
-  });
-  return readFileSync(join(folder, 'version'), 'utf8');
+  const folder = await cached(`${name}-version`, [range], (folder) => askVersion(folder, name, range));
+  const file = join(folder, 'version');
+  if (Date.now() - statSync(file).mtimeMs > dayMs) {
+    await askVersion(folder, name, range).catch((error: Error) =>
+      process.stderr.write(`taskd: using the last known version of ${name}: ${error.message}\n`),
+    );
+  }
+  return readFileSync(file, 'utf8');
 }
 
 /** Installs the newest version of a package within `range`, and returns the path of one of its programs. */

@@ -59,7 +59,7 @@ export async function pytest(t: Test, { range, requirements, argv, environment }
   const env = { PATH: `${process.env['PATH']}:/usr/sbin:/sbin`, ...environment };
   const { error, out } = await new Promise<{ error: unknown; out: string }>((resolve) => {
     // End before the runner's limit for the file. At SIGINT, pytest stops its servers and reports its failures.
-    const timeout = Math.max(1, Number(process.env['TAP_TIMEOUT']) - 30 - Math.round(process.uptime())) * 1_000;
+    const timeout = Math.max(1, Number(process.env['TAP_TIMEOUT'] ?? 900) - 30 - Math.round(process.uptime())) * 1_000;
     const options = { cwd: packageFolder, env, timeout, killSignal: 'SIGINT' as const, maxBuffer: 64 << 20 };
     execFile(installed, ['-m', 'pytest', ...flags, ...argv], options, (error, out, err) => {
       resolve({ error, out: out + err });
