@@ -245,3 +245,15 @@ def test_the_json_that_other_languages_get() -> None:
 
 def test_a_dataclass_ignores_unknown_fields_and_keeps_computed_ones() -> None:
     assert vars(from_json({"price": "1.20", "tax": "0", "new": 1}, Line)) == {"price": PRICE, "parts": [], "tax": 0}
+
+
+def test_a_subclass_decides_the_type_of_a_field() -> None:
+    @dataclass
+    class Event:
+        subject: Any
+
+    @dataclass
+    class Sale(Event):
+        subject: Decimal
+
+    assert from_json({"subject": "1.20"}, Sale) == Sale(PRICE)
