@@ -63,12 +63,13 @@ function testFiles(given, { long, all }) {
 }
 
 /**
- * The long files of test/e2e/, which wait for programs, get a process each. The others share one for each test/FOLDER, because
- * loading and optimizing taskd's code takes seconds. Two folders are divided further: roles/ would take too long, and
- * in worker/ several files register a tracer for the whole process.
+ * The long files of test/e2e/, which wait for programs, get a process each, and so does each *.alone.long.test.ts. The
+ * others share one for each test/FOLDER, because loading and optimizing taskd's code takes seconds. Two folders are
+ * divided further: roles/ would take too long, and in worker/ several files register a tracer for the whole process.
  */
 function groupOf(file) {
   if (file.startsWith('test/e2e/') && isLong(file)) return file;
+  if (file.endsWith('.alone.long.test.ts')) return file;
   const depth = /^test\/(roles|worker)\//.test(file) ? 3 : 2;
   return dirname(file).split('/', depth).join('/');
 }

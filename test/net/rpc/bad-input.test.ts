@@ -220,6 +220,7 @@ t.test('invalid frames end the connection, and the log says why', async (t) => {
     [Buffer.concat(Array.from({ length: 200 }, () => frameBytes({ kind: Kind.PING }))), /more than 100 pings/],
   ];
   for (const [bytes, reason] of cases) {
+    serverLog.lines.length = 0;
     const peer = await RawPeer.greeted(address);
     peer.send(bytes);
     await peer.until(() => peer.closed !== undefined);
