@@ -258,7 +258,8 @@ t.test('the number of calls that a client can cancel is limited', async (t) => {
   }
   await peer.until(() => peer.frames.some((frame) => frame.kind === Kind.ERR) || peer.closed !== undefined);
   // The server's handler never answers, so the cancelled calls still count as running.
-  if (peer.frames.length > 0) t.match(peer.errorOf(peer.frames[0]!), { code: ErrorCode.BUSY });
+  const refusal = peer.frames.find((frame) => frame.kind === Kind.ERR);
+  if (refusal !== undefined) t.match(peer.errorOf(refusal), { code: ErrorCode.BUSY });
   else t.match(serverLog.lines.at(-1)?.fields['reason'], /cancelled/);
   peer.socket.destroy();
   t.ok(await isWell(address));
