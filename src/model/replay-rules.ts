@@ -58,6 +58,8 @@ export const replayRulesResumptions = 19;
 export const replayRulesErasure = 20;
 /** Adds ordered keys, the overlap rule of a submission, budgets and throttles. */
 export const replayRulesBudgets = 21;
+/** Only memory limits the number of an app's idempotency keys. */
+export const replayRulesAdmission = 22;
 
 /** The newest rules that this program knows. */
-export const replayRulesNewest: number = replayRulesBudgets;
+export const replayRulesNewest: number = replayRulesAdmission;
