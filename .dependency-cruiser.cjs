@@ -70,9 +70,9 @@ const layers = {
   'net/rpc': { layers: ['net/transport', 'net/wire', 'runtime', 'base'] },
   'net/transport': { layers: ['net/wire', 'runtime', 'base'] },
   'net/wire': { layers: ['runtime', 'base'], packages: ['protobufjs'] },
-  'storage/state-machine': { layers: ['storage/batch', 'runtime', 'base'] },
+  'storage/state-machine': { files: ['model/releases.ts'], layers: ['storage/batch', 'runtime', 'base'] },
   'storage/raft': { layers: ['runtime', 'base'] },
-  'storage/log': { layers: ['storage/batch', 'runtime', 'base'] },
+  'storage/log': { files: ['model/releases.ts'], layers: ['storage/batch', 'runtime', 'base'] },
   'storage/batch': { layers: ['base'] },
 
   follow: { layers: ['runtime', 'runtime/node', 'base'] },

@@ -35,6 +35,7 @@ const scripts = new Map<string, Script>([
   ['outages', { file: 'e2e-outages.js' }],
   ['registry', { file: 'e2e-registry.js' }],
   ['replicas', { file: 'replicas/e2e-replicas.js', ...onHosts }],
+  ['rollback', { file: 'replicas/e2e-rollback.js' }],
   ['split', { file: 'split/e2e-split.js' }],
   ['upgrade', { file: 'replicas/e2e-upgrade.js', ...onHosts }],
   ['xxl', { file: 'xxl/e2e-xxl.js', needs: ['mvn --version', 'python3 -m ensurepip --version'] }],

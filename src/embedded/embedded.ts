@@ -1,8 +1,10 @@
 /** Entry point `taskd/server`: a server inside the application's process. */
+
 import { resolve } from 'node:path';
 import { invalid } from '../base/errors.js';
 import { checkInteger } from '../base/option-values.js';
 import { checkOptions, shown } from '../base/options.js';
+import { parseRelease } from '../model/releases.js';
 import { startOwnServer } from './own-servers.js';
 
 /** The options of `startServer`. Only `data` is required. */
@@ -16,6 +18,11 @@ export interface ServerOptions {
   readonly port?: number | undefined;
   /** The port on 127.0.0.1 for the console, the HTTP API and `/metrics`. Default: none. */
   readonly adminPort?: number | undefined;
+  /**
+   * An earlier release, such as `'0.3.0'`. The server writes only what that release reads, so that you can go back to it.
+   * Default: none.
+   */
+  readonly compatibleWith?: string | undefined;
 }
 
 /** A server that runs in this process, as `startServer` returns it. */
@@ -29,7 +36,7 @@ export interface EmbeddedServer {
   close(): Promise<void>;
 }
 
-const optionNames = { data: true, port: true, adminPort: true } as const;
+const optionNames = { data: true, port: true, adminPort: true, compatibleWith: true } as const;
 
 /**
  * Starts the server of `taskd standalone` on a thread of this process, and resolves when it accepts calls. It keeps the
@@ -41,13 +48,16 @@ const optionNames = { data: true, port: true, adminPort: true } as const;
  */
 export async function startServer(options: ServerOptions): Promise<EmbeddedServer> {
   checkOptions(options, 'the argument of startServer', optionNames);
-  const { data, port = 0, adminPort } = options;
+  const { data, port = 0, adminPort, compatibleWith } = options;
   if (typeof data !== 'string' || data.trim() === '' || data.includes('\0')) {
     throw invalid(`data is ${shown(data)}: give the path of the server's folder, such as './taskd-data'`);
   }
   checkInteger(port, 'port', 0, 65_535);
   checkInteger(adminPort, 'adminPort', 1, 65_535);
   if (port === adminPort) throw invalid(`port and adminPort are both ${port}: give two different ports`);
-  const { thread, address } = await startOwnServer({ dataFolder: resolve(data), port, adminPort, isForTests: false });
+  const release = compatibleWith === undefined ? undefined : parseRelease(String(compatibleWith));
+  if (typeof release === 'string') throw invalid(`compatibleWith is ${shown(compatibleWith)}, but ${release}`);
+  const settings = { dataFolder: resolve(data), port, adminPort, release, isForTests: false };
+  const { thread, address } = await startOwnServer(settings);
   return { servers: [address], close: () => thread.close() };
 }

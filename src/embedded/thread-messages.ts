@@ -1,11 +1,14 @@
 /** What an application and its server's thread send to each other. */
+
 import type { ErrorCode } from '../base/errors.js';
+import type { Release } from '../model/releases.js';
 
 export interface ThreadSettings {
   /** Absolute path. */
   readonly dataFolder: string;
   readonly port: number;
   readonly adminPort: number | undefined;
+  readonly release?: Release | undefined;
   /** Only such a server has a clock that can be moved. */
   readonly isForTests: boolean;
 }

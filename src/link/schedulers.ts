@@ -2,6 +2,7 @@ import { ErrorCode, isTaskdError, mayRepeat, Retry, TaskdError } from '../base/e
 import { deliveryTimeoutMs } from '../base/limits.js';
 import { isUnverifiedServer } from '../base/unverified.js';
 import { checkName } from '../model/job-definition.js';
+import { completeUpgrade } from '../model/releases.js';
 import type { Verb } from '../net/rpc/access.js';
 import { pauseLimitMs } from '../net/rpc/backoff.js';
 import type { Caller } from '../net/rpc/caller.js';
@@ -220,7 +221,7 @@ export class Schedulers implements Paging {
     if (app.rules >= rules || (await this.#again(app, deadline)).rules >= rules) return;
     throw new TaskdError(
       ErrorCode.NOT_READY,
-      `${what} needs newer schedulers, but a scheduler from an older release is still running: update it first`,
+      `${what} needs newer schedulers, but a scheduler from an older release is still running: ${completeUpgrade}`,
     );
   }
 

@@ -9,6 +9,7 @@ import { connectionsMax, nameServerConnectionsMax } from '../base/limits.js';
 import { brokerService, kafkaKey, schedulerService } from '../discovery/instance.js';
 import { Registry } from '../discovery/registry.js';
 import type { Problem } from '../model/problem.js';
+import { ownRelease, type Release } from '../model/releases.js';
 import { Connections } from '../net/rpc/connections.js';
 import { RpcServer } from '../net/rpc/server.js';
 import type { taskd } from '../net/wire/generated/messages.js';
@@ -37,6 +38,7 @@ import { BucketStarter } from './starters/bucket-starter.js';
 import { type NameServerSettings, NameServerStarter } from './starters/name-server-starter.js';
 import { type SchedulerSettings, SchedulerStarter } from './starters/scheduler-starter.js';
 import type { Host, Starter } from './starters/starter.js';
+import { replayRulesKey } from './upgrade.js';
 
 export interface RolesOptions extends NameServerSettings, BrokerSettings, SchedulerSettings {
   readonly roles: readonly Role[];
@@ -58,6 +60,8 @@ export interface RolesOptions extends NameServerSettings, BrokerSettings, Schedu
   readonly brokers?: readonly Address[] | undefined;
   /** If undefined, the id is made from the host name and the port. */
   readonly nodeId: string | undefined;
+  /** The server writes only what this release reads. Default: `ownRelease`. */
+  readonly release?: Release | undefined;
   /** Where the server runs, so that clients can choose servers nearby. Default: none. */
   readonly zone?: string;
   /** Absolute path of the file in which a broker or scheduler stores the last known servers. Default: none. */
@@ -167,6 +171,11 @@ class Roles implements RunningRoles {
       this.#serve().then(resolve, reject);
     });
     this.#state = 'ready';
+    const { release, runtime } = this.#host;
+    if (release.rules < ownRelease.rules) {
+      const text = `this server writes only what taskd ${release.name} reads`;
+      runtime.logger.info({}, `${text}: to complete the upgrade, remove --compatible-with from all servers`);
+    }
   }
 
   states(): Readonly<Record<string, RoleState>> {
@@ -294,7 +303,7 @@ function newHost(
   metrics: MetricSet,
   discovery: Promise<Registry>,
 ): Host {
-  const { roles, advertise = listen, protection, kafka, dataFolder, zone = '' } = options;
+  const { roles, advertise = listen, protection, kafka, dataFolder, zone = '', release = ownRelease } = options;
   const address = { host: advertise.host, port: advertise.port || listen.port };
   const nodeId = options.nodeId ?? defaultNodeId(runtime, listen);
   const incarnation = runtime.clock.wallMs();
@@ -303,7 +312,12 @@ function newHost(
   const isNameServerOnly = roles.length === 1 && roles[0] === 'nameserver';
   const clientsMax = isNameServerOnly ? nameServerConnectionsMax : connectionsMax;
   const rpc = new RpcServer(runtime, identity, clientsMax, protection?.access);
-  const client = { clientId: nodeId, kind: roles.join('+'), credentials: protection?.credentials };
+  const client = {
+    clientId: nodeId,
+    kind: roles.join('+'),
+    replayRules: release.rules,
+    credentials: protection?.credentials,
+  };
   const connections = new Connections(runtime, client);
   addHostMetrics(metrics, runtime, rpc, connections);
   const outlet = options.alarms?.outlet;
@@ -317,10 +331,10 @@ function newHost(
   return {
     memory: new ClusterMemory(runtime, nodeId, options.memoryGauge, roles.includes('scheduler')),
     healthAlarm: outlet && new HealthAlarm(runtime, { outlet, nodeId, connections, address, listen, memory }),
-    ...{ runtime, metrics, roles, dataFolder, listen, address, rpc, identity, client, connections },
+    ...{ runtime, metrics, roles, dataFolder, listen, address, rpc, identity, client, connections, release },
     ...{ protection, kafka, discovery, pins, rivals: new Rivals(runtime, client, identity, options.brokers) },
     instance: (service, own = {}) => {
-      const metadata = kafka === undefined ? own : { ...own, [kafkaKey]: kafka.id };
+      const metadata = { ...own, [replayRulesKey]: String(release.rules), ...(kafka && { [kafkaKey]: kafka.id }) };
       return { service, instanceId: nodeId, addresses: [address], zone, metadata };
     },
   };

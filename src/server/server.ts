@@ -258,10 +258,11 @@ export class Server {
    * Kafka, also connects to the cluster, and waits indefinitely while Kafka is unavailable.
    */
   async #chooseLog(bucket: OfferedBucket | undefined): Promise<void> {
-    const { kafka, roles, dataFolder } = this.#config;
+    const { kafka, roles, dataFolder, release } = this.#config;
     if (roles.includes('broker')) await checkBrokerFolder(this.#runtime.files, dataFolder);
     if (kafka === undefined) return;
     this.#kafka = await kafkaCluster(this.#runtime, kafka, Number.POSITIVE_INFINITY, this.#owner.environment);
+    if (release !== undefined) this.#kafka.release = release;
     await connectWithFolder(this.#kafka, dataFolder, bucket);
   }
 

@@ -1,9 +1,11 @@
 /** Tests of the logs on a real Kafka. kafka.long.test.ts runs them. */
+
 import { cpSync, renameSync } from 'node:fs';
 import { setImmediate } from 'node:timers/promises';
 import type { LocalKafka } from '../../scripts/kafka/local-kafka.js';
 import { ErrorCode, type TaskdError } from '../../src/base/errors.js';
 import { recordBytesMax } from '../../src/base/limits.js';
+import { ownRelease, uncheckedRelease } from '../../src/model/releases.js';
 import { parseKafkaUrl } from '../../src/programs/taskd/kafka/kafka-url.js';
 import { sourceOf } from '../../src/programs/taskd/kafka/log-copy.js';
 import { nodeRuntime } from '../../src/runtime/node/node-runtime.js';
@@ -56,6 +58,19 @@ export async function testLogs(t: Test, kafka: LocalKafka): Promise<void> {
     }
     t.strictSame(offsets, [...offsets.keys()]);
     t.strictSame(await types(log), offsets);
+  });
+
+  await t.test('raised rules keep an older server out, also after a trim', async (t) => {
+    const url = kafka.url('rules');
+    const newer = await connected(t, url);
+    await newer.raiseRules(ownRelease.rules);
+    for (let i = 0; i < 2; i++) await newer.compact();
+    const older = await kafkaCluster(runtime, parseKafkaUrl(url), 60_000, process.env);
+    t.teardown(() => older.close());
+    older.release = uncheckedRelease;
+    await t.rejects(older.connect(false), /needs taskd 0.4.0 or later .*remove --compatible-with/);
+    await newer.write({ kind: 'needs', release: { name: '7.1.0', rules: 99 } });
+    await t.rejects(connected(t, url), /needs taskd 7.1.0 or later/);
   });
 
   await t.test("the cluster's log is trimmed, and a new server still learns all of it", async (t) => {

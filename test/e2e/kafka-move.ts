@@ -6,6 +6,7 @@ import type { LocalKafka } from '../../scripts/kafka/local-kafka.js';
 import { root, runProgram } from '../../scripts/programs.js';
 import { MetricSet } from '../../src/base/counters.js';
 import { TaskdClient } from '../../src/client/client.js';
+import { ownRelease } from '../../src/model/releases.js';
 import { parseKafkaUrl } from '../../src/programs/taskd/kafka/kafka-url.js';
 import { moveFromKafka, moveToKafka } from '../../src/programs/taskd/kafka/move.js';
 import { historyDefaults } from '../../src/roles/broker/history/history-store.js';
@@ -18,7 +19,7 @@ import { startRoles } from '../../src/server/roles.js';
 import { IssuedTokens, TokenFile } from '../../src/server/security/issued-tokens.js';
 import { ClusterKeeper } from '../../src/server/security/keeper.js';
 import { SecurityFolder } from '../../src/server/security/security-folder.js';
-import { newTimelineName } from '../../src/storage/log/data-folder.js';
+import { newTimelineName, readMeta } from '../../src/storage/log/data-folder.js';
 import { type ProcessorContext, Worker } from '../../src/worker/worker.js';
 import { showFolder } from '../support/old-folder.js';
 import { unpackFolder } from '../support/packed-folder.js';
@@ -135,6 +136,7 @@ export async function testMoves(t: Test, kafka: LocalKafka): Promise<void> {
         code: 0,
         out: /^moved: /m,
       });
+      t.same((await readMeta(runtime.files, fresh, undefined)).needs, ownRelease, 'the mark has moved with the data');
       t.strictSame(await showFolder(fresh, false), before);
       await t.rejects(connected(t, url), /has moved from/);
       await t.rejects(move(moveFromKafka, url, fresh), /has jobs of its own/);

@@ -234,7 +234,7 @@ t.test('an unusable data folder: exit code 8, one line, and no changes in it', a
   await t.test('a data folder of a newer version is refused', async (t) => {
     const meta = join(folder, 'newer', 'meta');
     t.ok(existsSync(meta));
-    writeFileSync(meta, readFileSync(meta, 'latin1').replace('format 1\n', 'format 999\n'));
+    writeFileSync(meta, readFileSync(meta, 'latin1').replace('format 2\n', 'format 999\n'));
     await refused('newer', /newer|version/);
   });
 

@@ -19,6 +19,8 @@ export interface ClientIdentity {
   readonly clientId: string;
   /** `client`, `worker`, `broker`, `scheduler`, `nameserver`, or a name chosen by the user. */
   readonly kind: string;
+  /** Only for servers. See `Hello.replay_rules`. */
+  readonly replayRules?: number;
   /**
    * The token and TLS settings. They are required if the server is reachable from other hosts. Without them, the
    * connection is not encrypted.
@@ -268,7 +270,12 @@ export async function dial(
       const connection = new RpcConnection(serverInfo(answer), channel, correlator, heartbeat);
       resolve(connection);
     };
-    const request = { clientId: self.clientId, kind: self.kind, token: self.credentials?.token ?? '' };
+    const request = {
+      clientId: self.clientId,
+      kind: self.kind,
+      replayRules: self.replayRules ?? null,
+      token: self.credentials?.token ?? '',
+    };
     const hello = new HelloClient(codec, heartbeat, request, { opened, refused });
     codec.openPayload = (frame, payloadBytes) => correlator.openPayload(frame, payloadBytes);
     const channel = new Channel(clock, socket, [new PrefaceHandler(false), codec, heartbeat, hello, correlator]);

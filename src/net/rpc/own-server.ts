@@ -29,7 +29,7 @@ export class OwnServer {
   constructor(
     runtime: Runtime,
     routes: Routes,
-    { clientId, kind }: ClientIdentity,
+    { clientId, kind, replayRules }: ClientIdentity,
     address: Address,
     methods: readonly Pick<Method, 'id'>[],
   ) {
@@ -39,7 +39,7 @@ export class OwnServer {
     const ignore = (): void => {};
     // The ids of connected peers begin at 1.
     this.#peer = {
-      ...{ id: 0, address, clientId, kind, isOpen: true, isSentAway: false, queuedBytes: 0 },
+      ...{ id: 0, address, clientId, kind, replayRules, isOpen: true, isSentAway: false, queuedBytes: 0 },
       ...{ onClose: ignore, onActivity: ignore, vouch: ignore, abort: ignore },
     };
   }

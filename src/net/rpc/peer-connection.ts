@@ -9,9 +9,10 @@ import type { Peer } from './service.js';
 export class PeerConnection implements Peer {
   readonly id: number;
   readonly address: Address;
-  /** The id that the client sent in the hello handshake. That handshake also sets `kind` and `principal`. */
+  /** The id that the client sent in the hello handshake. That handshake also sets the next three fields. */
   clientId = '';
   kind = '';
+  replayRules = 0;
   principal: Principal | undefined;
   /**
    * True if the reason for refusing this peer has been logged. Prevents a second warning when the connection closes.

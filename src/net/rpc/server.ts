@@ -183,6 +183,7 @@ export class RpcServer extends Routes {
           peer.principal = principal;
           peer.clientId = request.clientId;
           peer.kind = request.kind;
+          peer.replayRules = request.replayRules;
           this.#pending.delete(host, channel);
           this.#open.set(channel, dispatcher);
           this.stats.connectionsPending = this.#pending.size;

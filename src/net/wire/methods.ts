@@ -299,6 +299,13 @@ export const sendBackup: MethodOf<typeof taskd.BackupRequest, typeof taskd.Backu
   taskd.BackupPart,
   { role: 'admin', shape: 'stream', size: 'data' },
 );
+export const raiseRules: MethodOf<typeof taskd.RaiseRulesRequest, typeof taskd.Empty> = method(
+  0x020e,
+  'broker.raiseRules',
+  taskd.RaiseRulesRequest,
+  taskd.Empty,
+  { role: 'node', idempotent: true },
+);
 
 // 3: consumer groups
 export const joinGroup: MethodOf<typeof taskd.JoinGroupRequest, typeof taskd.GroupPush> = method(

@@ -149,7 +149,7 @@ export class ThreadServer {
   }
 }
 
-function configOf({ dataFolder, port, isForTests }: ThreadSettings): ServerConfig {
+function configOf({ dataFolder, port, release, isForTests }: ThreadSettings): ServerConfig {
   const { shards, reserveBytesMax, scrubBytesPerSecond } = serverDefaults;
   return {
     roles: roleNames,
@@ -157,6 +157,7 @@ function configOf({ dataFolder, port, isForTests }: ThreadSettings): ServerConfi
     needsTokens: false,
     dataFolder,
     hasFolder: true,
+    release,
     nameServers: [],
     // With the same id on every port, a restarted server takes its shards back at once.
     nodeId: 'embedded',

@@ -116,6 +116,7 @@ function fieldsOf(values: Partial<Values>, { command, roles, listen, adminListen
       brokers: values.brokers,
       minFreeShare: typeof minFree === 'object' ? minFree.share : undefined,
       memoryBytesMax: values.memoryMax,
+      release: values.compatibleWith,
       publicUrl: values.publicUrl,
     }),
   };

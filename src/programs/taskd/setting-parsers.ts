@@ -1,10 +1,12 @@
 /** The parsers that only the table in settings.ts uses. */
+
 import {
   type ClusterEntry,
   copyProblem,
   isConnectionString,
   parseConnectionString,
 } from '../../discovery/connection-string.js';
+import { parseRelease, type Release } from '../../model/releases.js';
 import { type Address, parseAddress } from '../../runtime/net.js';
 import { allRoleNames, type Role } from '../../server/role-names.js';
 import { isEveryAddress } from '../../server/security/reachable.js';
@@ -39,6 +41,11 @@ export function only<T>(parse: Parser<T>, isValid: (value: T) => boolean, messag
     const value = parse(text);
     return isValid(value) ? value : refuse(message);
   };
+}
+
+export function release(text: string): Release {
+  const parsed = parseRelease(text);
+  return typeof parsed === 'string' ? refuse(parsed) : parsed;
 }
 
 export function matching(pattern: RegExp, message: string): Parser<string> {

@@ -2,6 +2,7 @@
 
 import type { ClusterEntry } from '../../discovery/connection-string.js';
 import { keepMsMax } from '../../model/artifact-limits.js';
+import type { Release } from '../../model/releases.js';
 import type { ArtifactQuotas } from '../../roles/broker/artifacts/artifact-store.js';
 import type { QuotaRates } from '../../roles/broker/client-quota.js';
 import { type Address, parseAddress } from '../../runtime/net.js';
@@ -31,6 +32,7 @@ import {
   matching,
   only,
   type Parser,
+  release,
   roleList,
   withRemedy,
 } from './setting-parsers.js';
@@ -106,6 +108,7 @@ export interface Values {
   fetchQuota: QuotaRates;
   minFree: number | { readonly share: number };
   memoryMax: number;
+  compatibleWith: Release;
   scrubRate: number;
   history: boolean;
   historyTime: number;
@@ -234,6 +237,9 @@ export const settings: { readonly [Name in SettingName]: Setting<Values[Name]> }
   }),
   memoryMax: setting('--memory-max <size>', memorySize, {
     help: "refuse new runs before the server needs more memory than this, such as 1GiB (default: the cgroup's limit, or the machine's memory)",
+  }),
+  compatibleWith: setting('--compatible-with <release>', release, {
+    help: 'write only what this earlier release reads, such as 0.3.0, so that you can go back to it; remove it from all servers to complete an upgrade (default: none)',
   }),
   scrubRate: setting('--scrub-rate <size>', parseRate, {
     help: 'bytes per second at which old segments are re-read to detect corruption on disk; 0B: never (default: 4MiB)',

@@ -1,5 +1,6 @@
 import type { Schedulers } from '../../link/schedulers.js';
 import type { RunAdmission } from '../../model/new-work.js';
+import type { Release } from '../../model/releases.js';
 import type { Runtime } from '../../runtime/runtime.js';
 import type { SpaceOptions } from '../../storage/log/disk-space.js';
 import { LogStore } from '../../storage/log/log-store.js';
@@ -12,6 +13,8 @@ import type { HistoryOptions } from './history/history-store.js';
 
 export interface BrokerOptions {
   readonly dataFolder: string;
+  /** See `LogStoreOptions`. */
+  readonly release?: Release | undefined;
   /** If a client uses a topic that does not exist, create it with one partition. */
   readonly autoCreateTopics: boolean;
   /** Limits on produced bytes per client. Default: no limit. */
@@ -54,6 +57,7 @@ export async function openStore(
 ): Promise<LogStore> {
   const { dataFolder, segmentBytes, space, tailCacheBytesMax } = options;
   const store = await LogStore.open(runtime, dataFolder, {
+    release: options.release,
     ...(clusterId === undefined ? {} : { clusterId }),
     ...(segmentBytes === undefined ? {} : { segmentBytes }),
     ...(space === undefined ? {} : { space }),

@@ -6,6 +6,7 @@ import type { Address } from '../../runtime/net.js';
 import type { Runtime } from '../../runtime/runtime.js';
 import type { LogStore } from '../../storage/log/log-store.js';
 import type { TaskLog, TrimmableLog } from '../../storage/state-machine/task-log.js';
+import { knownTypes } from '../../storage/state-machine/unknown-records.js';
 import { Timers } from '../../timer/timers.js';
 import { type ArtifactHost, artifactsTopic } from './artifacts/artifact-service.js';
 import { artifactDefaults } from './artifacts/artifact-store.js';
@@ -25,7 +26,7 @@ import type { Partitions } from './partitions/partitions.js';
 import type { Scrub } from './partitions/scrub.js';
 import { ProduceService } from './produce/produce-service.js';
 import { Cluster } from './topics/cluster.js';
-import { clusterTopic } from './topics/cluster-shard.js';
+import { ClusterRecord, clusterTopic } from './topics/cluster-shard.js';
 import { TopicRights } from './topics/topic-rights.js';
 import { TopicService } from './topics/topic-service.js';
 
@@ -67,7 +68,9 @@ export class BrokerParts {
     this.produceQuota = new ClientQuota(options.produceQuota ?? noQuota, 'produce quota');
     this.fetchQuota = new ClientQuota(options.fetchQuota ?? noQuota, 'fetch quota');
     const partition = partitions.get(clusterTopic.topicId, 0);
-    this.cluster = new Cluster({ tasks: new PartitionTaskLog(runtime, partition), partition, logger }, runtime.random);
+    const tasks = new PartitionTaskLog(runtime, partition);
+    const check = knownTypes(runtime, clusterTopic.name, ClusterRecord);
+    this.cluster = new Cluster({ tasks, partition, logger, check }, runtime.random);
     const { shard } = this.cluster;
     this.topics = new TopicService(runtime, this.cluster, partitions, address, options.autoCreateTopics);
     this.rights = new TopicRights((id) => (id === clusterTopic.topicId ? clusterTopic : shard.topic(id))?.name);

@@ -5,11 +5,12 @@ import type { Problem } from '../../model/problem.js';
 import type { NodeIdentity } from '../../net/rpc/server.js';
 import type { ServiceRegistry } from '../../net/rpc/service.js';
 import type { taskd } from '../../net/wire/generated/messages.js';
-import { clusterHealth } from '../../net/wire/methods.js';
+import { clusterHealth, raiseRules } from '../../net/wire/methods.js';
 import { reasonMessage } from '../../net/wire/reason-codec.js';
 import type { Address } from '../../runtime/net.js';
 import type { Runtime } from '../../runtime/runtime.js';
 import { brokersName } from '../../storage/log/data-folder.js';
+import type { LogStore } from '../../storage/log/log-store.js';
 import { Broker } from './broker.js';
 import { type BrokerOptions, openStore } from './broker-options.js';
 import type { BrokerStorage } from './broker-parts.js';
@@ -43,6 +44,12 @@ export class SingleBroker extends Broker {
   ): Promise<SingleBroker> {
     const broker = new SingleBroker(runtime, services, address, options);
     broker.handle(clusterHealth, ({ storage }, _request, call) => call.reply(healthOf(storage)));
+    broker.handle(raiseRules, (_parts, { rules }, call) => {
+      broker.store.raiseRules(rules).then(
+        () => call.reply({}),
+        (error: unknown) => call.fail(error),
+      );
+    });
     try {
       await broker.#start(await openOwnFolder(runtime, identity, options));
     } catch (error) {
@@ -52,9 +59,13 @@ export class SingleBroker extends Broker {
     return broker;
   }
 
+  get store(): LogStore {
+    return this.#storage!.store;
+  }
+
   /** What is wrong beyond the answer to `clusterHealth`. */
   problems(): Problem[] {
-    return this.#disk.of(this.#storage!.store);
+    return this.#disk.of(this.store);
   }
 
   /** Also syncs and closes the logs, and releases the data folder. */

@@ -150,6 +150,9 @@ export class Scheduler {
     metrics.gauge('scheduler_log_bytes', 'Approximate size of the logs of the shards owned here', () =>
       owned().reduce((sum, { core }) => sum + core.checkpoints.space.keptBytes, 0),
     );
+    metrics.gauge('scheduler_replay_rules', 'The newest replay rules that any shard uses', () =>
+      Math.max(0, ...this.#drivers().map(({ core }) => core.rules)),
+    );
     metrics.gauge('scheduler_shards_owned', 'Shards owned here', () => this.shardsOwned);
   }
 
@@ -172,6 +175,7 @@ export class Scheduler {
       nodeId: this.#nodeId,
       address: this.#address,
       replayRules: this.#options.replayRules,
+      release: this.#options.release,
       nextSessionId: () => ++this.#sessionId,
       logReplaced: reopen('error', 'the broker was restored from an older copy of its data: rereading all logs'),
       logTrimmed: reopen('warn', 'a log was cleaned before this scheduler read it: loading the shards again'),

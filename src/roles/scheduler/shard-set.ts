@@ -1,5 +1,7 @@
 import { jobsTopicName } from '../../model/system-topics.js';
+import { taskd } from '../../net/wire/generated/messages.js';
 import type { Runtime } from '../../runtime/runtime.js';
+import { knownTypes } from '../../storage/state-machine/unknown-records.js';
 import { type AlarmOptions, Alarms } from './alarms/alarms.js';
 import { AppDirectory } from './apps/app-directory.js';
 import { type FitnessChecks, ShardAssignment } from './assignment/shard-assignment.js';
@@ -37,8 +39,8 @@ import { StepReader } from './steps/step-reader.js';
 export interface SchedulerOptions {
   /** Number of shards for a new cluster. Ignored for an existing cluster. */
   readonly shards: number;
-  /** Returns the newest replay rules (see model/replay-rules.ts) that all running schedulers support. Never rejects. */
-  readonly replayRules: () => Promise<number>;
+  readonly replayRules: SchedulerProcess['replayRules'];
+  readonly release?: SchedulerProcess['release'];
   readonly fitness: FitnessChecks;
   /** If undefined, memory has no limit. */
   readonly memory?: MemoryWatch | undefined;
@@ -94,7 +96,8 @@ export class ShardSet {
     const { topicId: jobsTopicId, partitions } = topics.jobs;
     const leasesTotal = (shard: number): number => this.drivers[shard]?.core.leasesTotal ?? 0;
     const group = deps.group({ nodeId: host.nodeId, jobsTopic: jobsTopicName, jobsTopicId, leasesTotal });
-    const apps = new AppDirectory(deps.taskLog(topics.apps.topicId, 0), partitions);
+    const check = knownTypes(runtime, 'the list of apps', taskd.RecordType);
+    const apps = new AppDirectory(deps.taskLog(topics.apps.topicId, 0), partitions, check);
     apps.onReplaced = host.logReplaced;
     this.topics = topics;
     this.apps = apps;

@@ -6,7 +6,7 @@
  *
  * ```
  * u8  "T"
- * u8  format, 1
+ * u8  format: 1, or 2 for a batch at which releases up to 0.3.0 must stop. The layout is the same.
  * u8  class of the batch; 255 for a batch of fillers
  * u64 append time, only in batches that were copied from another log
  * ```
@@ -32,7 +32,7 @@ import { batchFramingBytes, kafkaHeaderBytes, recordFramingBytes } from './messa
 import { fromKafka, type OffsetMap } from './offset-map.js';
 
 const magic = 0x54;
-const format = 1;
+const formatNewest = 2;
 export const fillerClass = 255;
 export const epochMax = 0x7fff;
 
@@ -61,6 +61,8 @@ const sequenceModulus = 2 ** 31;
 export interface NewBatch {
   readonly batchClass: BatchClass | typeof fillerClass;
   readonly records: readonly NewRecord[];
+  /** Default 1. */
+  readonly format?: 1 | 2;
   /** Default: the time at which Kafka appends the batch. */
   readonly appendTimestampMs?: number;
 }
@@ -128,7 +130,7 @@ export function encodeBatches(
   return bytes.subarray(0, at);
 }
 
-function keyOf({ batchClass, appendTimestampMs }: NewBatch): Uint8Array {
+function keyOf({ batchClass, appendTimestampMs, format = 1 }: NewBatch): Uint8Array {
   const key = new Uint8Array(appendTimestampMs === undefined ? 3 : 11);
   key.set([magic, format, batchClass]);
   if (appendTimestampMs !== undefined) writeU64(key, 3, appendTimestampMs);
@@ -209,7 +211,7 @@ function decodeRecords(bytes: Uint8Array, baseOffset: number, into: CommittedBat
     if (i === 0 && !isFirst) return;
     if (!isInOrder || end <= at || end > bytes.length || (!isFirst && keyBytes !== -1)) throw damaged();
     if (isFirst) {
-      if (bytes[at + 1] !== format) throw newerFormat(bytes[at + 1]!);
+      if (bytes[at + 1] === 0 || bytes[at + 1]! > formatNewest) throw newerFormat(bytes[at + 1]!);
       const batchClass = bytes[at + 2] as BatchClass | typeof fillerClass;
       // An 11-byte key contains the append time. With a 3-byte key, use the Kafka batch's maximum timestamp. taskd's
       // topics have the setting LogAppendTime, so Kafka overwrites that header field with the append time. The
@@ -236,7 +238,7 @@ function damaged(): TaskdError {
 }
 
 function newerFormat(found: number): TaskdError {
-  const message = `a record in Kafka has format ${found}, and this taskd reads format ${format}: update taskd`;
+  const message = `a record in Kafka has format ${found}, and this taskd reads formats up to ${formatNewest}: update taskd`;
   return new TaskdError(ErrorCode.UNSUPPORTED_VERSION, message);
 }
 

@@ -12,6 +12,7 @@
  * ```
  */
 
+import { type Release, uncheckedRelease } from '../../model/releases.js';
 import type { NewRecord, StoredRecord } from '../../storage/batch/record.js';
 import type { Unused } from './offset-map.js';
 
@@ -48,6 +49,8 @@ export type ClusterChange =
   | { readonly kind: 'topic'; readonly topic: OwnTopic; readonly replaces: string | undefined }
   /** Compare-and-set: takes effect only if the current authority equals `replaces`. Removes all tokens. */
   | { readonly kind: 'authority'; readonly hash: string; readonly replaces: string | undefined }
+  /** The data needs this release from now on. Ignored unless its rules are newer. */
+  | { readonly kind: 'needs'; readonly release: Release }
   /** A server keeps the artifacts in its data folder. Ignored once there is a bucket. */
   | { readonly kind: 'artifact-folder' }
   /**
@@ -87,6 +90,7 @@ export class ClusterRecords {
   folder: string | undefined;
   /** The hash of the certificate authority. */
   authority: string | undefined;
+  needs: Release = uncheckedRelease;
   hasArtifactFolder = false;
   /** The `origin` in the label of the bucket that has the artifacts. */
   bucket: string | undefined;
@@ -136,6 +140,9 @@ export class ClusterRecords {
         if (this.authority !== change.replaces) return;
         this.authority = change.hash;
         this.tokens.clear();
+        return;
+      case 'needs':
+        if (change.release.rules > this.needs.rules) this.needs = change.release;
         return;
       case 'artifact-folder':
         this.hasArtifactFolder = this.bucket === undefined;

@@ -10,6 +10,7 @@ import { apiVersionsV3, createTopicsV7, describeConfigsV4, type metadataV12 } fr
 import { ErrorCode, isTaskdError, TaskdError } from '../../base/errors.js';
 import { loggedText } from '../../base/logged-error.js';
 import type { Problem } from '../../model/problem.js';
+import { newerData, ownRelease, type Release, releaseFor, uncheckedRelease } from '../../model/releases.js';
 import { logPartitions, logRetentionBytes, logRetentionMs } from '../../model/run-log-limits.js';
 import {
   alarmsTopicName,
@@ -24,6 +25,7 @@ import { type Address, formatAddress } from '../../runtime/net.js';
 import type { Runtime } from '../../runtime/runtime.js';
 import { BatchClass } from '../../storage/batch/header.js';
 import { ShardRuntime } from '../../storage/state-machine/shard-runtime.js';
+import { stopAtNewerData } from '../../storage/state-machine/unknown-records.js';
 import type { TopicLimits } from './brokers.js';
 import { type ClusterChange, ClusterRecords, jsonRecord, type OwnTopic } from './cluster-record.js';
 import { ClusterSnapshots } from './cluster-snapshots.js';
@@ -90,6 +92,8 @@ export class KafkaCluster {
   readonly records: ClusterRecords = new ClusterRecords();
   /** Kafka's id of the topic `PREFIX.cluster`. */
   id = '';
+  /** The release that this process acts as. Set it before `connect`. */
+  release: Release = ownRelease;
   readonly #settings: KafkaSettings;
   readonly #waitMs: number;
   readonly #opened: [rule: TopicRule, logs: readonly KafkaTaskLog[]][] = [];
@@ -127,7 +131,7 @@ export class KafkaCluster {
 
   /**
    * Reads `PREFIX.cluster`, and keeps reading new records. Rejects with NOT_FOUND if that topic is missing and
-   * `mayCreate` is false.
+   * `mayCreate` is false, and with UNSUPPORTED_VERSION if the cluster needs a newer release.
    */
   async connect(mayCreate: boolean): Promise<void> {
     await this.#persist(() => this.#checkVersion());
@@ -144,6 +148,8 @@ export class KafkaCluster {
     this.#log = new ShardRuntime(log!, {
       replay: (record) => {
         this.#snapshots!.replay(record);
+        // Snapshots need the new format too, because the record `needs` is trimmed in time.
+        if (this.records.needs.rules > uncheckedRelease.rules) log!.format = 2;
         this.#onRecord();
       },
       caughtUp: (_next, beganMs) => {
@@ -163,6 +169,8 @@ export class KafkaCluster {
     this.#log.start(start);
     await this.refresh();
     if (end > 0 && this.records.phase === 'new') throw this.#foreign(log!.partition.topic);
+    const newer = this.#newerData();
+    if (newer !== undefined) throw newer;
     this.#planRecheck();
   }
 
@@ -182,14 +190,16 @@ export class KafkaCluster {
   }
 
   /**
-   * Call this if the process is a server. From then on, the process exits if the cluster is moved out of Kafka, or if
-   * the cluster's certificate authority is replaced.
+   * Call this if the process is a server. From then on, the process exits if the cluster is moved out of Kafka, if it
+   * needs a newer release, or if its certificate authority is replaced.
    */
   serve(): void {
     const { runtime, queues } = this.client;
     const { authority } = this.records;
     this.#mayCompact = true;
     this.#onRecord = () => {
+      const newer = this.#newerData();
+      if (newer !== undefined) return stopAtNewerData(runtime, newer);
       const isMoved = this.records.phase !== 'open';
       if (!isMoved && (authority === undefined || authority === this.records.authority)) return;
       const text = isMoved ? 'the cluster is being moved out of Kafka' : 'the keys of the cluster were replaced';
@@ -219,6 +229,15 @@ export class KafkaCluster {
   /** Resolves when the change is stored, and `records` includes it. */
   async write(change: ClusterChange): Promise<void> {
     await this.#log!.write([jsonRecord(change)], BatchClass.OWNER);
+  }
+
+  /** Marks the cluster as needing these replay rules, unless it needs them already. */
+  async raiseRules(rules: number): Promise<void> {
+    if (rules <= this.records.needs.rules) return;
+    const release = releaseFor(rules);
+    this.#ownLog!.format = 2;
+    await this.write({ kind: 'needs', release });
+    this.client.runtime.logger.info({ rules }, `from now on, the data needs taskd ${release.name} or later`);
   }
 
   /**
@@ -292,6 +311,11 @@ export class KafkaCluster {
     this.#timer?.cancel();
     this.#log?.close();
     this.client.close();
+  }
+
+  #newerData(): TaskdError | undefined {
+    const { needs } = this.records;
+    return needs.rules > this.release.rules ? newerData(`the cluster at ${this.name}`, needs, this.release) : undefined;
   }
 
   #persist<T>(request: () => Promise<T>): Promise<T> {

@@ -10,10 +10,12 @@
  *
  * After a crash at any point, the repair can be run again.
  */
+
 import { type Bit, onlyValidFlip } from '../../base/bit-flip.js';
 import { toHex } from '../../base/bytes.js';
 import { ErrorCode, TaskdError } from '../../base/errors.js';
 import { groupsTopic } from '../../model/group-partition.js';
+import { newerData, ownRelease, releaseFor, uncheckedRelease } from '../../model/releases.js';
 import { appsTopicName, historyTopicName, jobsTopicName } from '../../model/system-topics.js';
 import { artifactsTopic } from '../../roles/broker/artifacts/artifact-service.js';
 import { salvageGroups } from '../../roles/broker/groups/group-salvage.js';
@@ -78,6 +80,8 @@ export class FolderRepair {
   #states: readonly ReplicaState[] = [];
   #isJournalOutdated = false;
   #newMeta: Uint8Array | undefined;
+  /** The replay rules that the folder is known to need. */
+  #rules = 0;
   readonly #examinations = new Map<ReplicaState, Examination>();
   readonly #newLogs = new Map<ReplicaState, NewLog>();
   /** Damaged files `gaps`. The gaps are found again, because their bytes are still there. */
@@ -102,9 +106,10 @@ export class FolderRepair {
     }
     const repair = new FolderRepair(files, folder, options, await findJournal(files, folder, meta));
     if (flip !== undefined) repair.flips.push({ path: `${folder}/meta`, ...flip });
-    if (meta === undefined) await repair.#planMeta();
+    repair.#rules = meta?.needs.rules ?? uncheckedRelease.rules;
     await repair.#planJournal();
     await repair.#planLogs();
+    if (meta === undefined) await repair.#planMeta();
     return repair;
   }
 
@@ -130,14 +135,25 @@ export class FolderRepair {
     for (const state of this.#newLogs.keys()) await this.#toTrash(state);
   }
 
-  /** The file `generation` has the cluster's id too. */
+  /** The file `generation` has the cluster's id too, and the shards have the replay rules. */
   async #planMeta(): Promise<void> {
     const diskId = toHex(this.#journal.diskId);
     const accepted = await readPins({ files: this.#files }, `${this.#folder}/${generationName}`);
     const known = typeof accepted === 'object' ? accepted.pins[0]?.clusterId : undefined;
     const clusterId = known ?? `recovered-${diskId}`;
-    this.#newMeta = encodeMeta({ clusterId, diskId });
-    this.rebuilt.push('meta');
+    for (const state of this.#statesOf(jobsTopicName)) {
+      const { rules } = await ShardSalvage.of(
+        state.partition,
+        this.#logOf(state),
+        undefined,
+        this.#options.nowMs,
+        this.#rules,
+      );
+      if (rules > ownRelease.rules) throw newerData(this.#folder, { name: '', rules });
+      this.#rules = Math.max(this.#rules, rules);
+    }
+    this.#newMeta = encodeMeta({ clusterId, diskId, needs: releaseFor(this.#rules) });
+    this.rebuilt.unshift('meta');
     const effect = `has lost the cluster's id: if the broker is refused, run "taskctl cluster adopt ${clusterId}"`;
     if (known === undefined) this.losses.push({ kind: 'file', name: 'meta', effect });
   }
@@ -223,7 +239,13 @@ export class FolderRepair {
     const salvages = new Map<ReplicaState, ShardSalvage>();
     const used: UsedApp[] = [];
     for (const state of shards) {
-      const salvage = await ShardSalvage.of(state.partition, this.#logOf(state), history, this.#options.nowMs);
+      const salvage = await ShardSalvage.of(
+        state.partition,
+        this.#logOf(state),
+        history,
+        this.#options.nowMs,
+        this.#rules,
+      );
       salvages.set(state, salvage);
       if (apps === undefined || this.#logOf(apps).gaps.length === 0) continue;
       for (const app of await salvage.apps()) used.push({ ...app, shard: state.partition });

@@ -1,4 +1,5 @@
 /** Starts the three kinds of broker: a single one, one of several replicated ones, and the role `artifacts`. */
+
 import { artifactsService, brokerService, brokersKey, kafkaKey, schedulerService } from '../../discovery/instance.js';
 import type { Registry } from '../../discovery/registry.js';
 import { Schedulers } from '../../link/schedulers.js';
@@ -7,6 +8,7 @@ import type { Problem } from '../../model/problem.js';
 import { ArtifactsBroker } from '../../roles/broker/artifacts-broker.js';
 import { Backups } from '../../roles/broker/backup/backups.js';
 import type { BrokerOptions } from '../../roles/broker/broker-options.js';
+import { olderScheduler } from '../../roles/broker/older-scheduler.js';
 import { brokerStarting } from '../../roles/broker/partitions/partition-errors.js';
 import { ReplicatedBroker } from '../../roles/broker/replicas/replicated-broker.js';
 import { SwitchedServices } from '../../roles/broker/replicas/switched-services.js';
@@ -61,7 +63,10 @@ export class SingleBrokerStarter implements Starter {
     if (this.#host.kafka !== undefined) await useFolder(this.#host.kafka);
     await this.#preview();
     // Clients may know this address. They must store nothing here unless the folder is accepted.
-    const checked = new SwitchedServices(rpc, () => this.refusal());
+    const checked = new SwitchedServices(
+      rpc,
+      (peer) => this.refusal() ?? (this.broker && olderScheduler(peer, this.broker.store.needs)),
+    );
     const kind = this.role === 'broker' ? SingleBroker : ArtifactsBroker;
     this.#broker = await kind.start(this.#options.backups.runtime, checked, identity, () => address, this.#options);
     identity.clusterId = this.#broker.clusterId;

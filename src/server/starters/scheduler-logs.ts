@@ -7,8 +7,8 @@ import { Producer } from '../../link/producer/producer.js';
 import { type CallerSource, fixedBrokers, TopicDirectory } from '../../link/topic-directory.js';
 import type { Connections } from '../../net/rpc/connections.js';
 import { OwnServer } from '../../net/rpc/own-server.js';
-import { fetch, listOffsets, produce } from '../../net/wire/methods.js';
-import type { Broker } from '../../roles/broker/broker.js';
+import { fetch, listOffsets, produce, raiseRules } from '../../net/wire/methods.js';
+import type { SingleBroker } from '../../roles/broker/single-broker.js';
 import { BrokerGroupMember } from '../../roles/scheduler/assignment/broker-group.js';
 import { RemoteLogs } from '../../roles/scheduler/remote/remote-logs.js';
 import type { SchedulerDeps } from '../../roles/scheduler/scheduler-deps.js';
@@ -18,12 +18,14 @@ import { elapse } from '../../runtime/waiting.js';
 import type { KafkaCluster } from '../kafka/kafka-cluster.js';
 import type { KafkaLogsOptions } from '../kafka/kafka-logs.js';
 import type { Following } from '../pins/following.js';
+import type { UpgradeOptions } from '../upgrade.js';
 import type { Host } from './starter.js';
 
 const refusedRetryMs = 1_000;
 
 /** How a scheduler reads and writes the logs of its shards. */
 export interface SchedulerLogs extends SchedulerDeps {
+  readonly raiseRules: UpgradeOptions['raiseRules'];
   /** Flushes queued records before closing. */
   close(): Promise<void>;
 }
@@ -36,7 +38,7 @@ export interface SchedulerLogs extends SchedulerDeps {
 export function localLogs(
   runtime: Runtime,
   connections: Connections,
-  broker: Broker,
+  broker: SingleBroker,
   listen: Address,
   checked: Promise<unknown>,
 ): SchedulerLogs {
@@ -58,6 +60,7 @@ export function localLogs(
     group: (scheduler) => ({ member: (rank) => new BrokerGroupMember({ runtime, callers, topics }, scheduler, rank) }),
     produce: (request, call) => broker.produce(request, call),
     checkMarks: (request) => broker.checkMarks(request),
+    raiseRules: (rules) => broker.store.raiseRules(rules),
     close: async () => topics.close(),
   };
 }
@@ -116,6 +119,7 @@ export function remoteLogs(
     group: (scheduler) => logs.group(scheduler),
     produce: (request, call) => logs.produce(request, call),
     checkMarks: (request, jobsTopicId) => logs.checkMarks(request, jobsTopicId),
+    raiseRules: async (rules) => void (await topics.ask(raiseRules, { rules })),
     async close() {
       logs.close();
       await producer.flush();
@@ -138,5 +142,9 @@ export async function kafkaLogs(
 ): Promise<SchedulerLogs> {
   const { openKafkaLogs } = await import('../kafka/kafka-logs.js');
   const self = new TopicDirectory(cluster.client.runtime, connections, fixedBrokers(listen));
-  return { ...(await openKafkaLogs(cluster, { ...options, connections })), pastRun: (id) => pastRun(self, id) };
+  return {
+    ...(await openKafkaLogs(cluster, { ...options, connections })),
+    pastRun: (id) => pastRun(self, id),
+    raiseRules: (rules) => cluster.raiseRules(rules),
+  };
 }

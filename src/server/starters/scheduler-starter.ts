@@ -3,21 +3,20 @@ import type { Registry } from '../../discovery/registry.js';
 import { artifactsAway } from '../../link/health/cluster-health.js';
 import type { HostState } from '../../model/host-state.js';
 import type { Problem } from '../../model/problem.js';
-import { replayRulesNewest } from '../../model/replay-rules.js';
 import { dial } from '../../net/rpc/connection.js';
 import type { taskd } from '../../net/wire/generated/messages.js';
-import type { Broker } from '../../roles/broker/broker.js';
 import { type HistoryOptions, historyDefaults } from '../../roles/broker/history/history-store.js';
+import type { SingleBroker } from '../../roles/broker/single-broker.js';
 import type { AlarmOptions } from '../../roles/scheduler/alarms/alarms.js';
 import type { FitnessChecks } from '../../roles/scheduler/assignment/shard-assignment.js';
 import { Scheduler } from '../../roles/scheduler/scheduler.js';
-import { commonReplayRules, replayRulesKey } from '../../roles/scheduler/shard/common-rules.js';
 import type { SchedulerOptions, ShardSet } from '../../roles/scheduler/shard-set.js';
 import { type Address, formatAddress } from '../../runtime/net.js';
 import { within } from '../../runtime/waiting.js';
 import { memoryMetadata } from '../cluster-memory.js';
 import type { Membership } from '../membership.js';
 import { Following } from '../pins/following.js';
+import { Upgrade } from '../upgrade.js';
 import { SchedulerChecks } from './scheduler-checks.js';
 import { besideReplica, kafkaLogs, localLogs, remoteLogs, type SchedulerLogs } from './scheduler-logs.js';
 import type { Host, Starter } from './starter.js';
@@ -37,7 +36,7 @@ export interface SchedulerSettings {
 /** What a scheduler uses of a broker in the same server. */
 export interface OwnBroker {
   /** Only a broker without replicas has this. The scheduler then uses its logs directly. */
-  readonly broker?: Broker | undefined;
+  readonly broker?: SingleBroker | undefined;
   readonly hostState?: HostState;
   /** Only a replicated broker has this. See `BrokerOptions.ownScheduler`. */
   prefer?(scheduler: () => string | undefined): void;
@@ -59,6 +58,7 @@ export class SchedulerStarter implements Starter {
   readonly #settings: SchedulerSettings;
   readonly #own: OwnBroker | undefined;
   #logs: SchedulerLogs | undefined;
+  #upgrade: Upgrade | undefined;
   #starting: Promise<Scheduler> | undefined;
   #scheduler: Scheduler | undefined;
   #checks: SchedulerChecks | undefined;
@@ -95,14 +95,16 @@ export class SchedulerStarter implements Starter {
    * id never takes shards from the running one.
    */
   async open(): Promise<void> {
-    const { runtime, rpc, identity, address, discovery } = this.#host;
+    const { runtime, rpc, identity, address, discovery, release } = this.#host;
     const { shards, alarms, writesHistory, cleanerPace, endedRunsMax } = this.#settings;
     const logs = await this.#openLogs();
     this.#logs = logs;
-    const replayRules = (): Promise<number> => commonReplayRules(runtime.clock, discovery, identity.nodeId);
+    const upgrade = new Upgrade(runtime, { nodeId: identity.nodeId, release, discovery, raiseRules: logs.raiseRules });
+    this.#upgrade = upgrade;
     const options = {
       shards,
-      replayRules,
+      replayRules: (current: number) => upgrade.rules(current),
+      release,
       fitness: this.#fitnessChecks(),
       alarms,
       memory: this.#host.memory.own,
@@ -137,11 +139,12 @@ export class SchedulerStarter implements Starter {
     scheduler.addMetrics(metrics);
     this.#host.memory.own?.addMetrics(metrics);
     if (kafka !== undefined) this.#watchArtifacts(registry);
-    const metadata = { shards: 'all', [replayRulesKey]: String(replayRulesNewest) };
-    const entered = membership.enter(this.#host.instance(this.service, metadata));
+    const entered = membership.enter(this.#host.instance(this.service, { shards: 'all' }));
     // On Kafka, the scheduler answers clients in place of a broker. A rejection means that this server is stopping.
     if (kafka !== undefined) membership.register(this.#host.instance(brokerService)).catch(() => {});
     await entered;
+    // With a single server, the upgrade is then complete as soon as that server says that it is ready.
+    if (this.#own?.broker !== undefined) await this.#upgrade!.rules(this.#own.broker.store.needs.rules);
   }
 
   async release(): Promise<void> {

@@ -2,6 +2,7 @@ import type { MetricSet } from '../../base/counters.js';
 import type { NewInstance } from '../../discovery/instance.js';
 import type { Registry } from '../../discovery/registry.js';
 import type { Problem } from '../../model/problem.js';
+import type { Release } from '../../model/releases.js';
 import type { ClientIdentity } from '../../net/rpc/connection.js';
 import type { Connections } from '../../net/rpc/connections.js';
 import type { NodeIdentity, RpcServer } from '../../net/rpc/server.js';
@@ -56,6 +57,8 @@ export interface Host {
   readonly metrics: MetricSet;
   readonly roles: readonly Role[];
   readonly dataFolder: string;
+  /** See `RolesOptions.release`. */
+  readonly release: Release;
   /** The address on which the server listens. */
   readonly listen: Address;
   /** The address that others connect to. */

@@ -2,14 +2,24 @@
  * Opens a data folder: locks it, checks the file `meta` and opens the state journal. `meta` is the last file that is
  * created in a new folder. If taskd crashes before `meta` exists, the next start initializes the folder from scratch.
  */
+
 import { ErrorCode, TaskdError } from '../../base/errors.js';
+import { newerData, ownRelease, type Release, uncheckedRelease } from '../../model/releases.js';
 import { FileError, type FileHandle, type Files, type FolderLock } from '../../runtime/files.js';
 import type { Runtime } from '../../runtime/runtime.js';
 import { replaceFile, syncParents } from '../../runtime/whole-file.js';
 import { journalReserveName, reserveName } from './disk-space.js';
 import { diskIdBytes } from './journal-record.js';
 import { readJournal } from './journal-scan.js';
-import { decodeMeta, encodeMeta, isClusterId, metaFileBytesMax, metaFormat, newClusterId } from './meta-file.js';
+import {
+  decodeMeta,
+  encodeMeta,
+  isClusterId,
+  type Meta,
+  metaFileBytesMax,
+  metaFormatNewest,
+  newClusterId,
+} from './meta-file.js';
 import type { ReplicaState } from './replica-state.js';
 import { readRange } from './segment-scan.js';
 import { journalNames, readJournalFiles, StateJournal } from './state-journal.js';
@@ -20,6 +30,7 @@ export interface DataFolder {
   readonly journal: StateJournal;
   readonly clusterId: string;
   readonly diskId: Uint8Array;
+  readonly needs: Release;
 }
 
 /**
@@ -79,7 +90,12 @@ const allowedNames: ReadonlySet<string> = new Set([
 ]);
 
 /** Opens the folder, and initializes it if it is new. `LogStore.open` documents the errors. */
-export async function openDataFolder(runtime: Runtime, folder: string, clusterId?: string): Promise<DataFolder> {
+export async function openDataFolder(
+  runtime: Runtime,
+  folder: string,
+  clusterId?: string,
+  release?: Release,
+): Promise<DataFolder> {
   if (clusterId !== undefined && !isClusterId(clusterId)) {
     const rule = 'use 1 to 128 letters, digits, dots, dashes or underscores';
     throw new TaskdError(ErrorCode.INVALID, `the cluster id "${clusterId}" can't be used; ${rule}`);
@@ -89,12 +105,12 @@ export async function openDataFolder(runtime: Runtime, folder: string, clusterId
   try {
     await files.makeFolder(folder);
     lock = await files.lock(folder);
-    const meta = (await files.exists(`${folder}/meta`)) ? await readMeta(files, folder, clusterId) : undefined;
-    if (meta === undefined) return { lock, ...(await initialize(runtime, folder, clusterId)) };
+    const meta = (await files.exists(`${folder}/meta`)) ? await readMeta(files, folder, clusterId, release) : undefined;
+    if (meta === undefined) return { lock, needs: uncheckedRelease, ...(await initialize(runtime, folder, clusterId)) };
     const diskId = Buffer.from(meta.diskId, 'hex');
     await files.syncFolder(folder);
     const journal = await openJournal(runtime, folder, diskId);
-    return { lock, journal, clusterId: meta.clusterId, diskId };
+    return { lock, journal, clusterId: meta.clusterId, diskId, needs: meta.needs };
   } catch (error) {
     await lock?.release();
     throw explain(error, folder);
@@ -176,11 +192,13 @@ export async function peekClusterId(files: Files, folder: string): Promise<strin
   return undefined;
 }
 
+/** Rejects unless a program that acts as `release` can use the folder. */
 export async function readMeta(
   files: Files,
   folder: string,
   wanted: string | undefined,
-): Promise<{ clusterId: string; diskId: string }> {
+  release: Release = ownRelease,
+): Promise<Meta> {
   const handle = await files.open(`${folder}/meta`, 'read');
   const meta = decodeMeta(await readRange(handle, 0, metaFileBytesMax).finally(() => handle.close()));
   if (meta === undefined) {
@@ -191,12 +209,13 @@ export async function readMeta(
     );
   }
   if (typeof meta === 'number') {
-    const what = `${folder} has data format ${meta}, but this taskd reads format ${metaFormat}`;
+    const what = `${folder} has data format ${meta}, but this taskd reads formats up to ${metaFormatNewest}`;
     throw new TaskdError(
       ErrorCode.UNSUPPORTED_VERSION,
       `${what}; run the taskd that wrote it, or choose another folder`,
     );
   }
+  if (meta.needs.rules > release.rules) throw newerData(folder, meta.needs, release);
   if (wanted !== undefined && wanted !== meta.clusterId) {
     const what = `${folder} belongs to cluster ${meta.clusterId}, not to ${wanted}`;
     throw new TaskdError(ErrorCode.CONFLICT, `${what}; choose another folder, or use the folder's cluster id`);
@@ -240,7 +259,7 @@ async function initialize(
   const clusterId = wanted ?? newClusterId(random);
   const journal = await StateJournal.create(clock, files, folder, diskId);
   try {
-    const meta = encodeMeta({ clusterId, diskId: Buffer.from(diskId).toString('hex') });
+    const meta = encodeMeta({ clusterId, diskId: Buffer.from(diskId).toString('hex'), needs: uncheckedRelease });
     // The journal's file names must be durable before `meta` appears.
     await files.syncFolder(folder);
     await replaceFile(files, `${folder}/meta`, meta);

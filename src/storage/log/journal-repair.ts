@@ -1,7 +1,9 @@
 /** Reads what is left of a data folder's `meta` and state journal, and writes them again, for a repair. */
+
 import { type Bit, onlyValidFlip } from '../../base/bit-flip.js';
 import { sameBytes, toHex } from '../../base/bytes.js';
 import { ErrorCode, TaskdError } from '../../base/errors.js';
+import { newerData, ownRelease } from '../../model/releases.js';
 import type { Files } from '../../runtime/files.js';
 import { readFile, replaceFile } from '../../runtime/whole-file.js';
 import { readHeader, saltOf } from '../batch/header.js';
@@ -31,7 +33,7 @@ export interface FoundMeta {
   readonly flip?: Bit;
 }
 
-/** Rejects like `readDataFolder` if this isn't a data folder, or has another format. */
+/** Rejects like `readDataFolder` if this isn't a data folder, or needs a newer release. */
 export async function findMeta(files: Files, folder: string): Promise<FoundMeta> {
   const bytes = await readFile(files, `${folder}/meta`, metaFileBytesMax);
   if (bytes === undefined) {
@@ -40,11 +42,13 @@ export async function findMeta(files: Files, folder: string): Promise<FoundMeta>
     throw new TaskdError(ErrorCode.INVALID, `${what}; pass the folder that taskd uses as --data`);
   }
   const meta = decodeMeta(bytes);
-  if (typeof meta === 'object') return { meta };
-  const flip = onlyValidFlip(bytes, (each) => typeof decodeMeta(each) === 'object');
+  const flip =
+    typeof meta === 'object' ? undefined : onlyValidFlip(bytes, (each) => typeof decodeMeta(each) === 'object');
   if (flip === undefined) return { meta: meta === undefined ? meta : await readMeta(files, folder, undefined) };
   bytes[flip.position]! ^= flip.mask;
-  return { meta: decodeMeta(bytes) as Meta, flip };
+  const corrected = decodeMeta(bytes) as Meta;
+  if (corrected.needs.rules > ownRelease.rules) throw newerData(folder, corrected.needs);
+  return { meta: corrected, flip };
 }
 
 /** Rejects with INVALID if the journal is that of another folder. */

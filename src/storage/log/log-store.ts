@@ -3,15 +3,18 @@ import { ErrorCode, isTaskdError, TaskdError } from '../../base/errors.js';
 import { segmentBytesMax } from '../../base/limits.js';
 import { loggedText } from '../../base/logged-error.js';
 import { partitionKey } from '../../base/partition-key.js';
+import { ownRelease, type Release, releaseFor } from '../../model/releases.js';
 import { AgeClock, heldAfterJumpMs } from '../../runtime/age-clock.js';
 import type { Timer } from '../../runtime/clock.js';
 import type { FolderLock } from '../../runtime/files.js';
 import type { Runtime } from '../../runtime/runtime.js';
-import { openDataFolder } from './data-folder.js';
+import { replaceFile } from '../../runtime/whole-file.js';
+import { type DataFolder, openDataFolder } from './data-folder.js';
 import { Device, HangWatch } from './device.js';
 import { DiskSpace, type SpaceOptions } from './disk-space.js';
 import type { LogHost } from './log-host.js';
 import type { LogCut } from './log-keeper.js';
+import { encodeMeta } from './meta-file.js';
 import { PartitionLog } from './partition-log.js';
 import { ReadHandles } from './read-handles.js';
 import { recover } from './recovery.js';
@@ -41,6 +44,8 @@ export interface LogStoreOptions {
    * a random cluster id.
    */
   readonly clusterId?: string;
+  /** A folder that needs a newer release is rejected. Default: `ownRelease`. */
+  readonly release?: Release | undefined;
   /** Maximum size of a segment file. Default `segmentBytesMax`. */
   readonly segmentBytes?: number;
   /** If set, the store watches the free disk space and keeps a reserve. */
@@ -88,20 +93,22 @@ export class LogStore {
   readonly #replicas = new Map<string, ReplicaState>();
   readonly #open = new Set<PartitionLog>();
   readonly #trash: Trash;
+  readonly #release: Release;
+  #needs: Release;
+  #raising: Promise<unknown> = Promise.resolve();
   #timer: Timer | undefined;
   #isClosed = false;
 
   private constructor(
     runtime: Runtime,
     folder: string,
-    lock: FolderLock,
-    journal: StateJournal,
-    clusterId: string,
-    diskId: Uint8Array,
+    { lock, journal, clusterId, diskId, needs }: DataFolder,
     options: LogStoreOptions,
   ) {
     this.clusterId = clusterId;
     this.diskId = toHex(diskId);
+    this.#needs = needs;
+    this.#release = options.release ?? ownRelease;
     this.#runtime = runtime;
     this.#folder = folder;
     this.#lock = lock;
@@ -164,12 +171,12 @@ export class LogStore {
    * wrong and what to do:
    * - CONFLICT: the folder is in use or belongs to another cluster.
    * - INVALID: the path is not a data folder.
-   * - UNSUPPORTED_VERSION: its format version is not supported.
+   * - UNSUPPORTED_VERSION: it needs a newer release.
    * - STORAGE_FAILED: it can't be read or written, or its journal is damaged.
    */
   static async open(runtime: Runtime, folder: string, options: LogStoreOptions = {}): Promise<LogStore> {
-    const { lock, journal, clusterId, diskId } = await openDataFolder(runtime, folder, options.clusterId);
-    const store = new LogStore(runtime, folder, lock, journal, clusterId, diskId, options);
+    const opened = await openDataFolder(runtime, folder, options.clusterId, options.release);
+    const store = new LogStore(runtime, folder, opened, options);
     try {
       if (options.space !== undefined) await store.space.start();
       await store.#reportUnknown();
@@ -178,6 +185,32 @@ export class LogStore {
       await store.close();
       throw storageFailed(`${folder} could not be read`, 'repair the disk or its permissions and try again', error);
     }
+  }
+
+  /** The release that the data needs, as the file `meta` says. */
+  get needs(): Release {
+    return this.#needs;
+  }
+
+  /** Marks the folder as needing these replay rules, unless it needs them already. Durable when it resolves. */
+  raiseRules(rules: number): Promise<void> {
+    const raised = this.#raising.then(async () => {
+      if (rules <= this.#needs.rules) return;
+      if (this.#isClosed) throw new TaskdError(ErrorCode.CANCELLED, `${this.#folder} is closed`);
+      if (rules > this.#release.rules) {
+        throw new TaskdError(ErrorCode.CONFLICT, `the broker writes only what taskd ${this.#release.name} reads`);
+      }
+      const { files, logger } = this.#runtime;
+      const [path, needs] = [`${this.#folder}/meta`, releaseFor(rules)];
+      const meta = encodeMeta({ clusterId: this.clusterId, diskId: this.diskId, needs });
+      await replaceFile(files, path, meta).catch((error: unknown) => {
+        throw storageFailed(`${path} could not be written`, 'repair the disk, or free some space', error);
+      });
+      this.#needs = needs;
+      logger.info({ rules }, `from now on, the data needs taskd ${needs.name} or later`);
+    });
+    this.#raising = raised.catch(() => {});
+    return raised;
   }
 
   /** All replicas in the state journal, sorted by topic and partition. */
@@ -326,6 +359,7 @@ export class LogStore {
     this.#isClosed = true;
     this.#journal.waitsForSpace = false;
     this.#timer?.cancel();
+    await this.#raising;
     await this.space.stop();
     await Promise.allSettled(this.#logs.values());
     await Promise.all(Array.from(this.#open, (log) => log.close()));

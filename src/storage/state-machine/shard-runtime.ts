@@ -8,10 +8,12 @@
  * Only `replay` changes the state. A `write` resolves once its records, and therefore all earlier records, have been
  * read back and replayed. The result is one verdict (the return value of `replay`) per record.
  */
+
 import { ErrorCode, Retry, TaskdError } from '../../base/errors.js';
 import type { BatchClass } from '../batch/header.js';
 import type { NewRecord, StoredRecord } from '../batch/record.js';
 import type { CommittedBatch, LogReader, LogSubscription, TaskLog } from './task-log.js';
+import type { BatchCheck } from './unknown-records.js';
 
 /**
  * A state machine on a log. `V` is the type of the verdict that `replay` returns for a record, for example whether the
@@ -57,6 +59,7 @@ export class ShardRuntime<V> {
   readonly #log: TaskLog;
   readonly #shard: Shard<V>;
   readonly #closedError: () => TaskdError;
+  readonly #check: BatchCheck | undefined;
   #subscription: LogSubscription | undefined;
   #nextOffset = 0;
   #isCaughtUp = false;
@@ -66,8 +69,12 @@ export class ShardRuntime<V> {
   /** Results of `replay` by record offset. They are kept until no pending write can need them. */
   readonly #verdicts: Map<number, V> = new Map<number, V>();
 
-  /** `closedError` creates the error for calls that are pending at `close`, or made later. Default: NOT_OWNER. */
-  constructor(log: TaskLog, shard: Shard<V>, closedError: () => TaskdError = stopped) {
+  /**
+   * `closedError` creates the error for calls that are pending at `close`, or made later. Default: NOT_OWNER. Reading ends
+   * before a batch that fails `check`.
+   */
+  constructor(log: TaskLog, shard: Shard<V>, closedError: () => TaskdError = stopped, check?: BatchCheck) {
+    this.#check = check;
     this.#closedError = closedError;
     this.#log = log;
     this.#shard = shard;
@@ -149,6 +156,7 @@ export class ShardRuntime<V> {
   }
 
   #replay(batch: CommittedBatch): void {
+    if (!this.#isClosed && this.#check?.(batch) === false) this.close();
     if (this.#isClosed) return;
     const isAwaited = this.#writes.length > 0;
     for (const record of batch.records) {

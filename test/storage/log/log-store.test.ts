@@ -160,12 +160,12 @@ t.test('a folder with a newer format or another cluster id is refused', async (t
   const folder = newFolder();
   await (await LogStore.open(runtime, folder, { clusterId: 'one' })).close();
   await refused(t, folder, ErrorCode.CONFLICT, /belongs to cluster one, not to two/, { clusterId: 'two' });
-  writeFileSync(join(folder, 'meta'), 'taskd data folder\nformat 2\nwho knows\n');
+  writeFileSync(join(folder, 'meta'), 'taskd data folder\nformat 3\nwho knows\n');
   await refused(
     t,
     folder,
     ErrorCode.UNSUPPORTED_VERSION,
-    /data format 2, but this taskd reads format 1; run the taskd/,
+    /data format 3, but this taskd reads formats up to 2; run the taskd/,
   );
 });
 

@@ -1,17 +1,31 @@
+import { uncheckedRelease } from '../../../src/model/releases.js';
 import { decodeMeta, encodeMeta } from '../../../src/storage/log/meta-file.js';
 import fc from '../../support/seeded-check.js';
 import t from '../../support/tap.js';
 
-const meta = { clusterId: 'main-1', diskId: '0123456789abcdef0123456789abcdef' };
+const meta = { clusterId: 'main-1', diskId: '0123456789abcdef0123456789abcdef', needs: { name: '0.4.0', rules: 22 } };
 
 t.test('meta: encoded values are decoded unchanged, and the file is readable text', (t) => {
   t.same(decodeMeta(encodeMeta(meta)), meta);
-  t.match(Buffer.from(encodeMeta(meta)).toString(), /^taskd data folder\nformat 1\ncluster main-1\ndisk 0123/);
+  t.match(
+    Buffer.from(encodeMeta(meta)).toString(),
+    /^taskd data folder\nformat 2\ncluster main-1\ndisk \w+\nneeds 0.4.0 rules 22\n/,
+  );
+  t.end();
+});
+
+t.test('meta: a folder that 0.3.0 can read has the format of that release', (t) => {
+  const older = { ...meta, needs: uncheckedRelease };
+  t.same(decodeMeta(encodeMeta(older)), older);
+  t.match(
+    Buffer.from(encodeMeta(older)).toString(),
+    /^taskd data folder\nformat 1\ncluster main-1\ndisk \w+\ncheck \w+\n$/,
+  );
   t.end();
 });
 
 t.test('meta: another format is reported by its number', (t) => {
-  t.equal(decodeMeta(Buffer.from('taskd data folder\nformat 2\nsomething new')), 2);
+  t.equal(decodeMeta(Buffer.from('taskd data folder\nformat 3\nsomething new')), 3);
   t.end();
 });
 

@@ -104,6 +104,7 @@ export async function moveToKafka(cluster: KafkaCluster, options: MoveOptions): 
     if (records.phase !== 'importing' || records.folder !== broker.clusterId) {
       throw conflict(`${cluster.name} already has a cluster: choose another prefix, or delete its topics`);
     }
+    await cluster.raiseRules(broker.rules);
     if (keysFolder !== undefined) await importKeys(cluster, keysFolder);
     const moved: Moved[] = [];
     for (const [name, rule] of schedulerTopics(shards, options.history.retentionMs)) {
@@ -224,6 +225,7 @@ export async function moveFromKafka(cluster: KafkaCluster, options: MoveOptions)
         await elapse(clock, freshMs);
         await cluster.refresh();
         if (keys !== undefined) await restoreKeys(cluster, keys, folder);
+        await broker.raiseRules(records.needs.rules);
         await copyFromKafka(cluster, broker, options);
         if (offered !== undefined) await moveOutOfBucket({ cluster, offered, broker, folder, say });
       } catch (error) {

@@ -64,6 +64,15 @@ export class StoppedBroker {
     return this.#store.clusterId;
   }
 
+  /** The replay rules that the folder needs. */
+  get rules(): number {
+    return this.#store.needs.rules;
+  }
+
+  raiseRules(rules: number): Promise<void> {
+    return this.#store.raiseRules(rules);
+  }
+
   get topics(): readonly TopicInfo[] {
     return [...this.#cluster.shard.topics()];
   }

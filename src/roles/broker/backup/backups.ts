@@ -65,7 +65,7 @@ export class Backups {
     this.#hold = hold;
     const who = { token: stream.peer.principal?.name, peer: stream.peer.address, withKeys };
     logger.info(who, 'a backup has begun');
-    const { clusterId, diskId, space } = source.store;
+    const { diskId, space } = source.store;
     const assertWanted = (): void => {
       if (!stream.isOpen) throw new TaskdError(ErrorCode.CANCELLED, 'the client has gone');
       if (!hold.hasFiles || space.leftBytes >= roomFactor * space.minFreeBytes) return;
@@ -80,7 +80,7 @@ export class Backups {
       const warnings = [...cut.warnings, ...(tally?.warnings() ?? [])];
       for (const [path, bytes] of newJournalFiles(Buffer.from(diskId, 'hex'), states)) await sender.send(path, bytes);
       const { totals } = sender;
-      const meta = Buffer.from(encodeMeta({ clusterId, diskId })).toString();
+      const meta = Buffer.from(encodeMeta(source.store)).toString();
       await sender.push({ end: { ...totals, meta, warnings, gaps } });
       stream.end();
       logger.info({ ...who, ...totals }, 'a backup was sent');

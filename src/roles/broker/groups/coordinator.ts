@@ -32,11 +32,13 @@ import type { Runtime } from '../../../runtime/runtime.js';
 import { setBackMsMax } from '../../../storage/batch/append-time.js';
 import type { NewRecord } from '../../../storage/batch/record.js';
 import type { TrimmableLog } from '../../../storage/state-machine/task-log.js';
+import { knownTypes } from '../../../storage/state-machine/unknown-records.js';
 import type { Assignor } from './assign/assignor.js';
 import type { GroupTopics } from './broker-topics.js';
 import { CommitQueue } from './commit-queue.js';
 import type { Group } from './core/group.js';
 import {
+  GroupRecord,
   groupRemoved,
   memberJoined,
   memberOut,
@@ -110,7 +112,8 @@ export class GroupCoordinator {
     this.#runtime = runtime;
     this.#topics = topics;
     this.#ages = new AgeClock(runtime.clock);
-    this.#log = new GroupLog(this.shard, partition, runtime.logger, options);
+    const check = knownTypes(runtime, 'the log of the groups', GroupRecord);
+    this.#log = new GroupLog(this.shard, partition, runtime.logger, options, check);
     this.commits = new CommitQueue(
       runtime,
       (records) => this.#log.write(records),

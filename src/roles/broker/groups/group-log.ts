@@ -10,12 +10,14 @@
  * Replay restores the groups from the pieces only if the log begins with them. Otherwise replay skips the pieces,
  * because the earlier records have already produced the same state.
  */
+
 import { loggedText } from '../../../base/logged-error.js';
 import type { Logger } from '../../../base/logger.js';
 import { BatchClass } from '../../../storage/batch/header.js';
 import type { NewRecord } from '../../../storage/batch/record.js';
 import { ShardRuntime } from '../../../storage/state-machine/shard-runtime.js';
 import type { TrimmableLog } from '../../../storage/state-machine/task-log.js';
+import type { BatchCheck } from '../../../storage/state-machine/unknown-records.js';
 import { interrupted } from '../partitions/partition-errors.js';
 import type { GroupShard, GroupVerdict } from './core/group-shard.js';
 
@@ -47,11 +49,17 @@ export class GroupLog {
   #isHolding = false;
   #held: HeldWrite[] = [];
 
-  constructor(shard: GroupShard, partition: TrimmableLog, logger: Logger, options: GroupLogOptions = {}) {
+  constructor(
+    shard: GroupShard,
+    partition: TrimmableLog,
+    logger: Logger,
+    options: GroupLogOptions = {},
+    check?: BatchCheck,
+  ) {
     this.#shard = shard;
     this.#partition = partition;
     this.#logger = logger;
-    this.#runtime = new ShardRuntime(partition.tasks, shard, interrupted);
+    this.#runtime = new ShardRuntime(partition.tasks, shard, interrupted, check);
     this.#rewriteBytes = options.rewriteBytes ?? rewriteBytes;
   }
 

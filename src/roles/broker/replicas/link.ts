@@ -5,7 +5,7 @@
  * Each connection begins with the call `meet`, in which the two brokers exchange their identities. Frames travel in one
  * direction only, to the other broker. That broker opens its own connection for the frames that it sends.
  */
-import { ErrorCode, isTaskdError, type TaskdError } from '../../../base/errors.js';
+import { ErrorCode, isTaskdError, TaskdError } from '../../../base/errors.js';
 import { loggedText } from '../../../base/logged-error.js';
 import type { Reason } from '../../../base/reason.js';
 import { type ClientIdentity, dial, type RpcConnection } from '../../../net/rpc/connection.js';
@@ -45,6 +45,8 @@ export interface LinkHost {
   identity(): taskd.BrokerIdentity.$Properties;
   /** The fields of a frame besides its messages. */
   header(link: Link): taskd.ReplicaFrame.$Properties;
+  /** Notes the other broker's rules. Returns why it must get no records, or undefined. */
+  refuseOlder(link: Link, other: taskd.BrokerIdentity): string | undefined;
   /** Called after each attempt to connect, successful or not. `refusal` is set if the other broker refused it. */
   met(link: Link, refusal: TaskdError | undefined): void;
 }
@@ -82,6 +84,8 @@ export class Link {
   roomBytes = 0;
   /** How far the other broker's wall clock is ahead of the local clock. */
   clockAheadMs = 0;
+  /** The `BrokerIdentity.replay_rules` that the other broker has last announced. 0 if it has not. */
+  replayRules = 0;
   /** True once the first attempt to connect has ended. */
   wasTried = false;
   readonly #runtime: Runtime;
@@ -208,9 +212,13 @@ export class Link {
       connection = await dial(this.#runtime, this.address, this.#client, dialMs);
       const sender = this.#host.identity();
       const { message } = await connection.call(meetBroker, { sender, to: this.id }, { deadlineMs: 2 * dialMs });
+      const tooOld = this.#host.refuseOlder(this, message.receiver as taskd.BrokerIdentity);
+      if (tooOld !== undefined) throw new TaskdError(ErrorCode.UNSUPPORTED_VERSION, tooOld);
       // Discard the connection if this broker has joined the cluster during the call. The call introduced this broker
-      // as a non-member, so the other broker would ignore frames on this connection.
-      if (!this.#isClosed && sender.folder === this.#host.identity().folder) this.#opened(connection, message);
+      // as a non-member, so the other broker would ignore frames on this connection. Do the same if the rules were raised.
+      const { folder, neededRules } = this.#host.identity();
+      if (!this.#isClosed && sender.folder === folder && sender.neededRules === neededRules)
+        this.#opened(connection, message);
     } catch (error) {
       if (isTaskdError(error, ...refusals)) refusal = error;
       else this.#failed(error);

@@ -11,6 +11,7 @@ import { ErrorCode, Retry, TaskdError } from '../../../base/errors.js';
 import { loggedText } from '../../../base/logged-error.js';
 import { LoggedReasons } from '../../../base/logged-reasons.js';
 import { isOutsideValidity } from '../../../base/unverified.js';
+import { newerData, olderServer, ownRelease, type Release, uncheckedRelease } from '../../../model/releases.js';
 import type { ClientIdentity } from '../../../net/rpc/connection.js';
 import type { Peer, ServiceRegistry } from '../../../net/rpc/service.js';
 import { taskd } from '../../../net/wire/generated/messages.js';
@@ -18,6 +19,7 @@ import { meetBroker, replicaFrame } from '../../../net/wire/methods.js';
 import { reasonMessage } from '../../../net/wire/reason-codec.js';
 import { formatAddress } from '../../../runtime/net.js';
 import type { Runtime } from '../../../runtime/runtime.js';
+import { brokerStarting } from '../partitions/partition-errors.js';
 import { emptyFolder, firstCountOf, type Stamps } from './brokers-file.js';
 import { type BrokerList, checkOtherList, notYet } from './growth.js';
 import { Link, type LinkHost } from './link.js';
@@ -34,16 +36,26 @@ export class Peers implements LinkHost {
   folder: taskd.BrokerFolder | undefined;
   /** Called after each attempt to connect. */
   onMet: () => void = () => {};
-  /** Called if another broker reports that this broker's data folder was replaced by an older copy. */
+  /** Called if another broker reports that this broker's data folder is an older copy, or its release too old. */
   onOutdated: (error: TaskdError) => void = () => {};
   readonly #runtime: Runtime;
   readonly #list: BrokerList;
   readonly #process: number;
+  readonly #release: Release;
   readonly #refusals = new Map<Link, TaskdError>();
   readonly #logged = new LoggedReasons();
+  /** Resolves when each connected broker has heard of the rules that this folder needs. */
+  #rulesSpread: Promise<unknown> = Promise.resolve();
   #member: { readonly stamps: Stamps; readonly set: ReplicaSet } | undefined;
 
-  constructor(runtime: Runtime, services: ServiceRegistry, client: ClientIdentity, list: BrokerList) {
+  constructor(
+    runtime: Runtime,
+    services: ServiceRegistry,
+    client: ClientIdentity,
+    list: BrokerList,
+    release: Release = ownRelease,
+  ) {
+    this.#release = release;
     this.#runtime = runtime;
     this.#list = list;
     this.#process = runtime.random.u32();
@@ -105,7 +117,29 @@ export class Peers implements LinkHost {
     const count = addresses.length;
     const firstCount = file === undefined ? count : firstCountOf(file);
     const folder = this.folder ?? BrokerFolder.FOLDER_EMPTY;
-    return { id, count, firstCount, process: this.#process, folder, clusterId, founding, stamp };
+    const { rules: neededRules, name: neededRelease } = this.#needs;
+    const rules = { replayRules: this.#release.rules, neededRules, neededRelease };
+    return { id, count, firstCount, process: this.#process, folder, clusterId, founding, stamp, ...rules };
+  }
+
+  /**
+   * Marks the folders of all brokers as needing these replay rules. When it resolves, this broker sends records only to
+   * marked folders. A broker that is down gets the mark when it connects, but it must have announced the rules before.
+   */
+  async raiseRules(rules: number): Promise<void> {
+    if (this.#member === undefined) throw brokerStarting();
+    const older = rules > this.#needs.rules ? this.links.find(({ replayRules }) => replayRules < rules) : undefined;
+    if (older !== undefined) {
+      const text = `broker ${older.id} is down, runs an older release, or has --compatible-with`;
+      throw new TaskdError(ErrorCode.CONFLICT, text);
+    }
+    await this.#markFolder(rules);
+    await this.#rulesSpread;
+  }
+
+  refuseOlder(link: Link, { replayRules }: taskd.BrokerIdentity): string | undefined {
+    link.replayRules = replayRules;
+    return olderServer(`broker ${link.id}`, replayRules, this.#needs);
   }
 
   header(link: Link): taskd.ReplicaFrame.$Properties {
@@ -150,6 +184,17 @@ export class Peers implements LinkHost {
     this.onMet();
   }
 
+  get #needs(): Release {
+    return this.#member?.set.store.needs ?? uncheckedRelease;
+  }
+
+  /** Each `meet` carries the mark. So it is repeated on every connection, and one on which that fails is replaced. */
+  async #markFolder(rules: number): Promise<void> {
+    if (rules <= this.#needs.rules) return;
+    await this.#member!.set.store.raiseRules(rules);
+    this.#rulesSpread = Promise.all(this.links.map(async (link) => (await link.isAlive()) || link.reconnect()));
+  }
+
   async #meet(request: taskd.MeetRequest, peer: Peer): Promise<taskd.MeetResponse.$Properties> {
     if (this.folder === undefined) {
       throw new TaskdError(ErrorCode.NOT_READY, 'this broker is opening its folder', { retry: Retry.SAME });
@@ -162,6 +207,8 @@ export class Peers implements LinkHost {
       const text = `broker ${link.id} is already running at ${formatAddress(link.address)}`;
       throw new TaskdError(ErrorCode.DUPLICATE_ID, `${text}: stop it first, or correct --brokers`);
     }
+    const tooOld = this.refuseOlder(link, sender);
+    if (tooOld !== undefined) throw new TaskdError(ErrorCode.CONFLICT, tooOld);
     const member = this.#member;
     if (member !== undefined && link.id > member.stamps.file.count) await this.#grow(member.stamps);
     const seenStamp = member?.stamps.seenOf(link.id) ?? 0;
@@ -202,7 +249,14 @@ export class Peers implements LinkHost {
       const text = `the folder of broker ${link.id} is an older copy, so it lacks records that the broker has acknowledged`;
       throw new TaskdError(ErrorCode.DATA_REPLACED, `${text}: ${emptyFolder}`);
     }
+    const { neededRules: rules, neededRelease: name } = sender;
+    if (rules > this.#release.rules) {
+      const error = newerData("the cluster's data", { name, rules }, this.#release);
+      this.onOutdated(error);
+      throw error;
+    }
     stamps.saw(link.id, sender.stamp);
+    await this.#markFolder(rules);
     // A broker's *stamp* is a counter that grows as its data changes (see brokers-file.ts). If this is the sender's
     // first contact as a member, save its stamp before accepting any vote from it. If the sender later loses its disk,
     // the saved stamp shows that the sender was a member before, and so might have voted. See joining.ts.

@@ -14,7 +14,7 @@ import type { ClientIdentity } from '../../../net/rpc/connection.js';
 import type { Connections } from '../../../net/rpc/connections.js';
 import type { ServerCall } from '../../../net/rpc/service.js';
 import { taskd } from '../../../net/wire/generated/messages.js';
-import { blankLog, clusterHealth, drainBroker, finishWipe, moveLeader } from '../../../net/wire/methods.js';
+import { blankLog, clusterHealth, drainBroker, finishWipe, moveLeader, raiseRules } from '../../../net/wire/methods.js';
 import { type Address, formatAddress } from '../../../runtime/net.js';
 import type { Runtime } from '../../../runtime/runtime.js';
 import { elapse } from '../../../runtime/waiting.js';
@@ -68,7 +68,7 @@ export interface ReplicatedBrokerOptions extends BrokerOptions {
     preview(clusterId: string | undefined): Promise<string | undefined>;
     admit(clusterId: string, founding: number): Promise<void>;
   };
-  /** Called if the other brokers have seen a newer state of this broker's folder. The process must exit. */
+  /** Called if the other brokers have seen a newer state of this folder, or need a newer release. The process must exit. */
   readonly onOutdated: (error: TaskdError) => void;
 }
 
@@ -101,7 +101,7 @@ export class ReplicatedBroker {
     this.#stalls = new Stalls(runtime);
     this.#options = options;
     const { brokers, client } = options;
-    this.#peers = new Peers(runtime, services, client, brokers);
+    this.#peers = new Peers(runtime, services, client, brokers, options.release);
     this.#mirror = new FileMirror(
       runtime,
       services,
@@ -146,6 +146,12 @@ export class ReplicatedBroker {
     });
     services.onCall(drainBroker, ({ isDrained }, call) => {
       this.#drain(isDrained).then(
+        () => call.reply({}),
+        (error: unknown) => call.fail(error),
+      );
+    });
+    services.onCall(raiseRules, ({ rules }, call) => {
+      this.#peers.raiseRules(rules).then(
         () => call.reply({}),
         (error: unknown) => call.fail(error),
       );

@@ -10,7 +10,7 @@ type Handler = (request: never, other: never, payload: Uint8Array) => void;
  */
 export class SwitchedServices implements ServiceRegistry {
   readonly #server: ServiceRegistry;
-  readonly #refusal: () => Error | undefined;
+  readonly #refusal: (peer: Peer) => Error | undefined;
   readonly #hold: (answer: () => void, peer: Peer) => void;
   readonly #handlers = new Map<number, Handler>();
 
@@ -20,7 +20,7 @@ export class SwitchedServices implements ServiceRegistry {
    */
   constructor(
     server: ServiceRegistry,
-    refusal: () => Error | undefined,
+    refusal: (peer: Peer) => Error | undefined,
     hold: (answer: () => void, peer: Peer) => void = (answer) => answer(),
   ) {
     this.#hold = hold;
@@ -31,7 +31,7 @@ export class SwitchedServices implements ServiceRegistry {
   onCall<Q, A, QIn, AIn>(method: Method<Q, A, QIn, AIn>, handler: (request: Q, call: ServerCall<AIn>) => void): void {
     if (!this.#replace(method.id, handler)) return;
     const answer: typeof handler = (request, call) => {
-      const refusal = this.#refusal();
+      const refusal = this.#refusal(call.peer);
       if (refusal === undefined) (this.#handlers.get(method.id) as typeof handler)(request, call);
       else call.fail(refusal);
     };
@@ -52,7 +52,7 @@ export class SwitchedServices implements ServiceRegistry {
   ): void {
     if (!this.#replace(method.id, handler)) return;
     this.#server.onStream(method, (request, stream) => {
-      const refusal = this.#refusal();
+      const refusal = this.#refusal(stream.peer);
       if (refusal === undefined) (this.#handlers.get(method.id) as typeof handler)(request, stream);
       else stream.end(refusal);
     });

@@ -25,6 +25,7 @@ import type { LogStore } from '../../../storage/log/log-store.js';
 import { Broker } from '../broker.js';
 import type { FileMirror } from '../mirror/file-mirror.js';
 import type { MirrorTerm } from '../mirror/mirror-term.js';
+import { olderScheduler } from '../older-scheduler.js';
 import { Partitions } from '../partitions/partitions.js';
 import type { Scrub } from '../partitions/scrub.js';
 import type { Link } from './link.js';
@@ -120,7 +121,7 @@ export class Terms {
     this.#server = server;
     const services = new SwitchedServices(
       server,
-      () => this.refusal(),
+      (peer) => this.refusal() ?? olderScheduler(peer, this.#shared!.store.needs),
       (answer, peer) => {
         if (!this.isServing) this.onProbe(peer);
         this.#hold(answer);

@@ -7,12 +7,14 @@
  * last record that it covers, and must directly follow that record. If another record was appended in between, the
  * snapshot lacks that change. Replay then refuses the snapshot, and nothing is deleted.
  */
+
 import { loggedText } from '../../../base/logged-error.js';
 import type { Logger } from '../../../base/logger.js';
 import { BatchClass } from '../../../storage/batch/header.js';
 import type { NewRecord } from '../../../storage/batch/record.js';
 import { ShardRuntime } from '../../../storage/state-machine/shard-runtime.js';
 import type { TaskLog } from '../../../storage/state-machine/task-log.js';
+import type { BatchCheck } from '../../../storage/state-machine/unknown-records.js';
 import type { Partition } from '../partitions/partition.js';
 import { interrupted } from '../partitions/partition-errors.js';
 import type { ClusterShard, ClusterVerdict } from './cluster-shard.js';
@@ -21,6 +23,7 @@ export interface ClusterLogOptions {
   readonly tasks: TaskLog;
   readonly partition: Pick<Partition, 'logStart' | 'trimBefore' | 'rollSegment'>;
   readonly logger: Logger;
+  readonly check?: BatchCheck;
   /** Minimum growth of the log, in bytes, between two snapshots. Default 256 KiB. */
   readonly rewriteBytes?: number;
 }
@@ -44,7 +47,7 @@ export class ClusterLog {
   constructor(shard: ClusterShard, options: ClusterLogOptions) {
     this.#shard = shard;
     this.#options = options;
-    this.#runtime = new ShardRuntime(options.tasks, shard, interrupted);
+    this.#runtime = new ShardRuntime(options.tasks, shard, interrupted, options.check);
   }
 
   /** Replays the log to its end. Rejects with DATA_LOSS if it can't be read. */

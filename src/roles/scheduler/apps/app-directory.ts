@@ -4,8 +4,9 @@ import { newNameProblem } from '../../../model/name-rules.js';
 import { taskd } from '../../../net/wire/generated/messages.js';
 import { BatchClass } from '../../../storage/batch/header.js';
 import type { RecordHeader } from '../../../storage/batch/record.js';
-import { ShardRuntime } from '../../../storage/state-machine/shard-runtime.js';
+import { type Shard, ShardRuntime } from '../../../storage/state-machine/shard-runtime.js';
 import { needsRepair, type TaskLog } from '../../../storage/state-machine/task-log.js';
+import type { BatchCheck } from '../../../storage/state-machine/unknown-records.js';
 import { AppTable, appBind, appsMax, type BoundApp, isAppName } from './app-table.js';
 import { SplitTable } from './split-table.js';
 
@@ -24,11 +25,11 @@ export class AppDirectory {
   /** Why the topic can't be read, if it needs a repair. */
   #damage: TaskdError | undefined;
 
-  constructor(log: TaskLog, shards: number) {
+  constructor(log: TaskLog, shards: number, check?: BatchCheck) {
     this.#shards = shards;
     this.#table = new AppTable(shards);
     this.splits = new SplitTable(shards, (appId) => this.withId(appId));
-    this.#runtime = new ShardRuntime(log, {
+    const shard: Shard<BoundApp | undefined> = {
       replay: (record, batch) => {
         if (record.type === taskd.RecordType.APP_SPLIT) return this.splits.replay(record, batch);
         const app = this.#table.replay(record, batch);
@@ -42,7 +43,8 @@ export class AppDirectory {
       trouble: (error) => {
         this.#damage = needsRepair(error) ? error : undefined;
       },
-    });
+    };
+    this.#runtime = new ShardRuntime(log, shard, undefined, check);
   }
 
   start(): void {

@@ -9,6 +9,7 @@ import { ErrorCode, invalid, notReady, TaskdError } from '../../../base/errors.j
 import type { Reason } from '../../../base/reason.js';
 import { needsOf } from '../../../model/needed-rules.js';
 import { createsRun, type RunAdmission } from '../../../model/new-work.js';
+import { completeUpgrade } from '../../../model/releases.js';
 import {
   replayRulesArtifacts,
   replayRulesBackfills,
@@ -261,7 +262,7 @@ function checkRequestId(requestId: string, driver: ShardDriver): void {
 
 function checkRules(driver: ShardDriver, rules: number, what: string): void {
   if (driver.core.rules >= rules) return;
-  const message = `${what} are unavailable while a scheduler of an older release is still running: update it first`;
+  const message = `${what} are unavailable while a scheduler of an older release is still running: ${completeUpgrade}`;
   throw notReady(message, 1_000);
 }
 

@@ -1,5 +1,6 @@
 import { sameBytes } from '../../../base/bytes.js';
 import type { LabelList } from '../../../model/labels.js';
+import { releaseFor, uncheckedRelease } from '../../../model/releases.js';
 import { taskd } from '../../../net/wire/generated/messages.js';
 import { BatchClass } from '../../../storage/batch/header.js';
 import type { NewRecord, StoredRecord } from '../../../storage/batch/record.js';
@@ -259,7 +260,8 @@ export class ShardCore {
     this.#drop();
     this.#nonce = nonce;
     const generation = this.#state.ownership.generation + 1;
-    const value = taskd.Acquire.encode({ owner, address: { host, port }, generation, nonce, rules }).finish();
+    const release = rules > uncheckedRelease.rules ? releaseFor(rules).name : null;
+    const value = taskd.Acquire.encode({ owner, address: { host, port }, generation, nonce, rules, release }).finish();
     return { type: RecordType.ACQUIRE, value };
   }
 

@@ -6,7 +6,7 @@
  * A premise is believed only if a gap can explain it. So the decisions of a deposed owner stay void.
  */
 
-import { replayRulesDialects, replayRulesNewest } from '../../../model/replay-rules.js';
+import { replayRulesDialects } from '../../../model/replay-rules.js';
 import { stepsMax } from '../../../model/steps.js';
 import { taskd } from '../../../net/wire/generated/messages.js';
 import { BatchClass } from '../../../storage/batch/header.js';
@@ -48,11 +48,13 @@ export class Bridges {
   readonly outdatedJobs: Map<Job, number> = new Map<Job, number>();
   readonly #state: ShardState;
   readonly #replayer: Replayer;
+  readonly #folderRules: number;
   readonly #planner: JobPlanner;
   /** A job that was put again after its first JobPut was lost has another generation than its fires name. */
   readonly #byVersion = new Map<number, Job>();
 
-  constructor(state: ShardState, replayer: Replayer) {
+  constructor(state: ShardState, replayer: Replayer, folderRules: number) {
+    this.#folderRules = folderRules;
     this.#state = state;
     this.#replayer = replayer;
     this.#planner = new JobPlanner(planJob, state);
@@ -64,7 +66,7 @@ export class Bridges {
     this.gaps.push(gap);
     this.leasedRuns.clear();
     state.budgets.mayLackRecords = true;
-    if (state.ownership.generation === 0) state.rules = replayRulesNewest;
+    if (state.ownership.generation === 0) state.rules = this.#folderRules;
     state.ownership.epoch = Math.max(0, state.ownership.epoch);
     for (const job of [...state.jobs.proposed]) while (job.proposals.length > 0) this.#answer(job);
   }

@@ -118,7 +118,7 @@ export class ShardSalvage {
   /** The next offset that was never used. */
   #free: number;
 
-  private constructor(shard: number, log: DamagedLog, history: DamagedLog | undefined, nowMs: number) {
+  private constructor(shard: number, log: DamagedLog, history: DamagedLog | undefined, nowMs: number, rules: number) {
     this.#shard = shard;
     this.#log = log;
     this.#history = history;
@@ -126,19 +126,27 @@ export class ShardSalvage {
     this.#state = new ShardState(nowMs, endedRunsMaxDefault, deadLettersMax, recordBytesMax);
     this.#replayer = new Replayer(this.#state);
     this.#checkpoints = new Checkpoints(this.#state, this.#replayer.runs.waiting);
-    this.#bridges = new Bridges(this.#state, this.#replayer);
+    this.#bridges = new Bridges(this.#state, this.#replayer, rules);
   }
 
-  /** Steps 1 to 3, without the jobs' fires. `history` is the log of taskd.history, if there is one. */
+  /**
+   * Steps 1 to 3, without the jobs' fires. `history` is the log of taskd.history, if there is one. `rules` are the
+   * replay rules of the folder, which apply if the shard's first Acquire is lost.
+   */
   static async of(
     shard: number,
     log: DamagedLog,
     history: DamagedLog | undefined,
     nowMs: number,
+    rules: number,
   ): Promise<ShardSalvage> {
-    const salvage = new ShardSalvage(shard, log, history, nowMs);
+    const salvage = new ShardSalvage(shard, log, history, nowMs, rules);
     await salvage.#replay(nowMs);
     return salvage;
+  }
+
+  get rules(): number {
+    return this.#state.rules;
   }
 
   /** The apps that the state has. Their names are known if the history has one of their runs, and otherwise empty. */

@@ -21,16 +21,25 @@ import { smallReportBytes } from '../../../base/disk-pressure.js';
 import { ErrorCode, isTaskdError, notReady, Retry, TaskdError } from '../../../base/errors.js';
 import { loggedText } from '../../../base/logged-error.js';
 import { pickerNamed, pickerNames } from '../../../discovery/pickers/picker-names.js';
-import { replayRulesArtifacts, replayRulesNewest } from '../../../model/replay-rules.js';
+import { newerData, ownRelease, type Release } from '../../../model/releases.js';
+import { replayRulesArtifacts } from '../../../model/replay-rules.js';
+import { taskd } from '../../../net/wire/generated/messages.js';
 import type { Timer } from '../../../runtime/clock.js';
 import { type Address, formatAddress } from '../../../runtime/net.js';
 import type { Runtime } from '../../../runtime/runtime.js';
 import { elapse } from '../../../runtime/waiting.js';
 import { BatchClass } from '../../../storage/batch/header.js';
 import type { NewRecord } from '../../../storage/batch/record.js';
-import { type LogReader, needsRepair, type TaskLog } from '../../../storage/state-machine/task-log.js';
+import {
+  type CommittedBatch,
+  type LogReader,
+  needsRepair,
+  type TaskLog,
+} from '../../../storage/state-machine/task-log.js';
+import { type BatchCheck, knownTypes, stopAtNewerData } from '../../../storage/state-machine/unknown-records.js';
 import type { ShardAssignment } from '../assignment/shard-assignment.js';
 import type { DispatchEffect, Effect } from '../core/effects.js';
+import { noBytes, tryDecode } from '../core/hot-records.js';
 import type { JobDirectory } from '../core/jobs/dependencies.js';
 import { planJob } from '../core/jobs/job-planner.js';
 import { ShardCore } from '../core/shard-core.js';
@@ -67,8 +76,10 @@ export interface SchedulerProcess {
   readonly address: () => Address;
   /** See `ShardCoreOptions.endedRunsMax`. */
   readonly endedRunsMax?: number | undefined;
-  /** Resolves with the newest version of the replay rules that every registered scheduler supports. Never rejects. */
-  readonly replayRules: () => Promise<number>;
+  /** Resolves with the replay rules for the next Acquire of a shard that has the rules `current`. Never rejects. */
+  readonly replayRules: (current: number) => Promise<number>;
+  /** The scheduler stops at newer rules than those of this release. Default: `ownRelease`. */
+  readonly release?: Release | undefined;
   readonly assignment: Pick<ShardAssignment, 'isInReserve' | 'isMine'>;
   /**
    * True while this process owns no shard, and acquires none. It then decides nothing, so no limit, dependency or call
@@ -117,6 +128,8 @@ export class ShardDriver {
   readonly #warnings: ShardWarnings;
   readonly #sender: DispatchSender;
   readonly #block: WriteBlock;
+  readonly #release: Release;
+  readonly #knowsTypes: BatchCheck;
   #subscription: LazySubscription | undefined;
   #state: DriverState = 'reading';
   #reports: NewRecord[] = [];
@@ -158,6 +171,8 @@ export class ShardDriver {
     this.staleGuard = new StaleGuard(runtime.clock, () => this.#subscription?.poke());
     this.#scheduler = owner;
     this.#warnings = new ShardWarnings(runtime, shard);
+    this.#release = owner.release ?? ownRelease;
+    this.#knowsTypes = knownTypes(runtime, `shard ${shard}`, taskd.RecordType);
     this.#block = new WriteBlock(runtime, shard);
     this.core = new ShardCore(runtime.clock.wallMs(), {
       planner: planJob,
@@ -338,6 +353,7 @@ export class ShardDriver {
     return {
       isSlow: true,
       batch: (batch) => {
+        if (!this.#knowsRules(batch) || !this.#knowsTypes(batch)) return this.#stopReading();
         this.sessions.lastRead.offset = batch.baseOffset;
         this.sessions.lastRead.appendMs = batch.appendTimestampMs;
         this.#observeSuspensions();
@@ -361,7 +377,7 @@ export class ShardDriver {
         if (this.core.epoch !== this.#refusedEpoch) this.#inService();
         if (this.#state === 'reading' && this.#retry === undefined) this.#setState('following');
         if (this.#state === 'following' && this.#mayAcquire()) void this.#acquire();
-        else if (this.#state === 'active' && this.core.rules < replayRulesNewest) void this.#renewRules();
+        else if (this.#state === 'active' && this.core.rules < this.#release.rules) void this.#renewRules();
         else if (this.#state === 'acquiring') this.#block.stillWaiting(this.log.appendProblem);
         else if (this.#state === 'following') this.#block.clear(false);
         this.#subscription?.caughtUp(nextOffset, beganMs);
@@ -394,13 +410,36 @@ export class ShardDriver {
       this.checkpointShare = share;
       this.#scheduler.memory?.check();
     };
-    try {
-      await loadCheckpoint(this.log, this.core, this.#runtime.clock, () => this.loadedBatches++, onPart);
-    } catch (error) {
-      if (isTaskdError(error, ErrorCode.DATA_LOSS)) return this.#damaged(error);
-      await elapse(this.#runtime.clock, reacquireMs);
-    }
+    const loaded = loadCheckpoint(this.log, this.core, this.#runtime.clock, () => this.loadedBatches++, onPart);
+    const error = await loaded.catch((cause: unknown) => cause);
+    // The rules are loaded first. If they are newer, the rest may have seemed malformed.
+    if (!this.#knows({ name: '', rules: this.core.rules })) return this.#stopReading();
+    if (isTaskdError(error, ErrorCode.DATA_LOSS)) return this.#damaged(error);
+    if (error !== undefined) await elapse(this.#runtime.clock, reacquireMs);
     if (this.#state !== 'stopped') this.start();
+  }
+
+  /** Like `#knows`, for each Acquire in the batch. */
+  #knowsRules({ batchClass, records }: CommittedBatch): boolean {
+    if (batchClass !== BatchClass.OWNER) return true;
+    return records.every(({ type, value = noBytes }) => {
+      const acquire = type === taskd.RecordType.ACQUIRE ? tryDecode(taskd.Acquire, value) : undefined;
+      return acquire === undefined || this.#knows({ name: acquire.release, rules: acquire.rules });
+    });
+  }
+
+  /** If the shard needs newer rules than this server's, stops the server and returns false. */
+  #knows(needed: Release): boolean {
+    if (needed.rules <= this.#release.rules) return true;
+    stopAtNewerData(this.#runtime, newerData(`shard ${this.shard}`, needed, this.#release));
+    return false;
+  }
+
+  /** An embedded server takes a moment to stop, and must replay and write nothing more meanwhile. */
+  #stopReading(): void {
+    this.#subscription?.close();
+    this.core.abandon();
+    this.#loseShard('lost');
   }
 
   #damaged(error: TaskdError): void {
@@ -436,13 +475,13 @@ export class ShardDriver {
     const now = this.#runtime.clock.monotonicMs();
     if (now - this.#rulesCheckedMs < rulesCheckMs) return;
     this.#rulesCheckedMs = now;
-    const rules = await this.#scheduler.replayRules();
+    const rules = await this.#scheduler.replayRules(this.core.rules);
     if (rules > this.core.rules && this.#state === 'active') await this.#acquire();
   }
 
   async #acquire(): Promise<void> {
     this.#setState('acquiring');
-    const rules = await this.#scheduler.replayRules();
+    const rules = await this.#scheduler.replayRules(this.core.rules);
     if (this.#state !== 'acquiring') return;
     const from = this.core.owner?.owner;
     if (from !== undefined && from !== this.#scheduler.nodeId) {

@@ -11,6 +11,7 @@
 import { busy, ErrorCode, invalid, isTaskdError, notReady, type TaskdError } from '../../../base/errors.js';
 import { childLabels } from '../../../model/labels.js';
 import { settingBeyond } from '../../../model/needed-rules.js';
+import { completeUpgrade } from '../../../model/releases.js';
 import type { Principal } from '../../../net/rpc/access.js';
 import type { ServerCall } from '../../../net/rpc/service.js';
 import { taskd } from '../../../net/wire/generated/messages.js';
@@ -203,7 +204,9 @@ function prepareCalls(
       if (step.child?.parent != null) throw invalid("a child can't be an item of a map: omit parent");
       const newer = settingBeyond(step.child?.policy, core.rules);
       if (newer !== undefined) {
-        throw invalid(`${newer.name} is unavailable while a scheduler of an older release is running: update it first`);
+        throw invalid(
+          `${newer.name} is unavailable while a scheduler of an older release is running: ${completeUpgrade}`,
+        );
       }
       if (step.app === apps.directory.nameOf(ownAppId)) step.app = '';
       if (step.app !== '') principal?.demand('submit', step.app);

@@ -1,4 +1,5 @@
 import fs from 'node:fs';
+import { ownRelease } from '../../../../src/model/releases.js';
 import { checkBackupPlace } from '../../../../src/programs/taskctl/backup/backup-place.js';
 import { encodeMeta } from '../../../../src/storage/log/meta-file.js';
 import { parseNewFolder } from '../../../../src/text/paths.js';
@@ -14,7 +15,7 @@ t.test('a backup goes to a folder on this host', async (t) => {
 t.test('a backup inside a data folder or on its disk is noticed, also through a link', async (t) => {
   const folder = temporaryFolder(t);
   fs.mkdirSync(`${folder}/own`);
-  fs.writeFileSync(`${folder}/own/meta`, encodeMeta({ clusterId: 'c', diskId: '0'.repeat(32) }));
+  fs.writeFileSync(`${folder}/own/meta`, encodeMeta({ clusterId: 'c', diskId: '0'.repeat(32), needs: ownRelease }));
   fs.writeFileSync(`${folder}/meta`, 'another file');
   fs.symlinkSync('own', `${folder}/link`);
   const none = `${folder}/none`;

@@ -3,6 +3,7 @@ import { freePort } from '../../../../scripts/programs.js';
 import { NameServerClient } from '../../../../src/admin/operations/name-servers.js';
 import { silentLogger } from '../../../../src/base/logger.js';
 import { defaultNamespace } from '../../../../src/discovery/instance.js';
+import { ownRelease } from '../../../../src/model/releases.js';
 import { localKeys } from '../../../../src/programs/taskctl/backup/local-keys.js';
 import { type RestoreOptions, restore } from '../../../../src/programs/taskctl/backup/restore.js';
 import { FileError, type Files } from '../../../../src/runtime/files.js';
@@ -76,7 +77,7 @@ t.test('a refused restore changes nothing', async (t) => {
   await refused(/is the backup, or inside it/, backup, `${backup}/restored`);
   await refused(/has data: add --replace/, backup, copyOf(stopped));
   await refused(/not a taskd data folder/, backup, copyOf(`${backup}/data`), { mayReplace: true });
-  const meta = encodeMeta({ clusterId: 'other', diskId: '0'.repeat(32) });
+  const meta = encodeMeta({ clusterId: 'other', diskId: '0'.repeat(32), needs: ownRelease });
   await refused(/belongs to other/, backup, copyOf(stopped, { meta }), { mayReplace: true });
   const space = async () => ({ freeBytes: 1, totalBytes: 1e9 });
   const small = filesWith((name) => (name === 'space' ? space : undefined));

@@ -121,6 +121,7 @@ class Log {
       { start: this.start, end: this.end, gaps, batches },
       history,
       this.repairMs,
+      replayRulesNewest,
     );
     salvage.passLostFires(() => 'app');
     salvage.repeatLostErasures(() => 'app');
