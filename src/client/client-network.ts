@@ -1,6 +1,7 @@
 import { checkOptions, type OptionNames } from '../base/options.js';
 import { AskOrder } from '../discovery/ask-order.js';
 import { checkCachePath } from '../discovery/cache-file.js';
+import { ClusterDialer } from '../discovery/cluster-dialer.js';
 import { brokerService, type Instance, schedulerService } from '../discovery/instance.js';
 import { parseServers, type Servers } from '../discovery/name-servers.js';
 import { Registry } from '../discovery/registry.js';
@@ -101,6 +102,7 @@ export class ClusterNetwork implements ClientNetwork {
   readonly topics: TopicDirectory;
   readonly artifacts: TopicDirectory;
   readonly sender: Producer;
+  readonly dialer: ClusterDialer;
   readonly #runtime: Runtime;
   readonly #servers: readonly Address[];
   readonly #self: ClientIdentity;
@@ -125,8 +127,8 @@ export class ClusterNetwork implements ClientNetwork {
     this.#discoveryCache = discoveryCache;
     this.clock = runtime.clock;
     this.pageSizeMax = runtime.pageSizeMax;
-    this.#connections = new Connections(runtime, self);
-    this.#connections.refuseStrangers((nodeId) => this.#discovery().lacksServer(nodeId));
+    this.dialer = new ClusterDialer(runtime, self, () => servers);
+    this.#connections = new Connections(runtime, self, this.dialer);
     this.#brokers = new AskOrder(runtime.random, runtime.clock);
     this.#schedulers = new AskOrder(runtime.random, runtime.clock);
     this.#leading = new LeadingBroker(runtime.clock, this.#connections);
@@ -146,7 +148,7 @@ export class ClusterNetwork implements ClientNetwork {
   }
 
   async schedulers(): Promise<readonly Address[]> {
-    const known = await this.#discovery().known(schedulerService);
+    const known = await this.#known(schedulerService);
     // If no scheduler is listed, use the last known ones. After a single-server cluster restarts, its scheduler may
     // answer before it has registered again.
     if (known.length > 0) this.#lastSchedulers = known;
@@ -172,6 +174,7 @@ export class ClusterNetwork implements ClientNetwork {
       topics: this.topics,
       credentials,
       nameServers: this.#servers,
+      nodes: this.dialer.known.facts,
     };
   }
 
@@ -198,6 +201,7 @@ export class ClusterNetwork implements ClientNetwork {
 
   async #known(service: string): Promise<readonly Instance[]> {
     const instances = await this.#discovery().known(service);
+    this.dialer.known.listed(instances);
     return service === brokerService ? this.#leading.learn(instances) : instances;
   }
 

@@ -28,6 +28,9 @@ export {
   pickerNames,
   registerPicker,
 } from './pickers/picker-names.js';
+
+import { ClusterDialer } from './cluster-dialer.js';
+
 export type { CallerZones } from './pickers/zone-first-picker.js';
 export type { Plugin, PluginApi, WorkerCandidate, WorkerPicker, WorkerPickerFactory } from './plugin.js';
 export type { InstancesListener, Registration, Registry, Watch, WatchScope } from './registry.js';
@@ -115,7 +118,8 @@ export class Discovery {
     const { clientId = `client-${this.#runtime.random.u32().toString(36)}` } = options;
     const self = { clientId, kind: 'client', credentials };
     this.#zone = options.zone ?? '';
-    this.#connections = connections ?? new Connections(this.#runtime, self);
+    this.#connections =
+      connections ?? new Connections(this.#runtime, self, new ClusterDialer(this.#runtime, self, () => servers));
     this.registry = new Registry(this.#runtime, this.#connections, servers, self, options.cachePath);
   }
 

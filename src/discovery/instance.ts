@@ -12,6 +12,13 @@ export const nameServerService = 'taskd.nameserver';
 export const brokerService = 'taskd.broker';
 export const schedulerService = 'taskd.scheduler';
 export const artifactsService = 'taskd.artifacts';
+/** The services under which the servers of a cluster register. */
+export const ownServices: readonly string[] = [brokerService, schedulerService, artifactsService, nameServerService];
+/** Metadata keys under which each server registers the `incarnation` and the `clusterId` of its answers to a hello. */
+export const processKey = 'process';
+export const clusterKey = 'cluster';
+/** Like `processKey`, but only for a single broker or an artifact server. Older servers find their rivals by it. */
+export const startedKey = 'started';
 /**
  * Metadata key that is present if a server's cluster runs on Kafka. The value is `KafkaCluster.id`. On Kafka, each
  * scheduler also registers as a broker, so this key distinguishes it from a real broker.

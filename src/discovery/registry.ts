@@ -250,16 +250,6 @@ export class Registry {
   }
 
   /**
-   * True if a name server confirms that no instance with the id `nodeId` is registered in the default namespace and
-   * group. False if there is such an instance, or if no name server answers.
-   * @internal
-   */
-  async lacksServer(nodeId: string): Promise<boolean> {
-    const servers = this.isConnected ? await this.list().catch(() => undefined) : undefined;
-    return servers?.every(({ instanceId }) => instanceId !== nodeId) ?? false;
-  }
-
-  /**
    * Deregisters everything and stops the watches. Resolves when a name server has answered, when no name server can be
    * reached, or after 2 s.
    */

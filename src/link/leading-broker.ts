@@ -11,6 +11,7 @@
  * that scheduler fail in the same way.
  */
 import { ErrorCode, isTaskdError, mayRepeat, Retry, TaskdError } from '../base/errors.js';
+import { lacksRoute, mayLackRoute } from '../base/no-route.js';
 import { type Instance, listedBrokers } from '../discovery/instance.js';
 import type { Connections } from '../net/rpc/connections.js';
 import { describeTopics } from '../net/wire/methods.js';
@@ -216,6 +217,8 @@ export class LeadingBroker {
     const final = this.#members.filter(({ problem }) => problem !== undefined && !mayRepeat(problem));
     if (!mayRepeat(error) && final.length > this.#members.length / 2) this.#endSearch(error);
     const hinted = this.#hinted(error);
+    if (lacksRoute(hinted?.problem)) this.#endSearch(hinted!.problem!);
+    else if (this.#members.every(({ problem }) => lacksRoute(problem))) this.#endSearch(error);
     // A NOT_LEADER error names the leader in its hint. If the hint is empty or names a broker other than `#leader`,
     // then `#leader` might be hung, so start a search.
     if (error.code === ErrorCode.NOT_LEADER && isWatching && (hinted === undefined || hinted !== this.#leader))
@@ -232,6 +235,7 @@ export class LeadingBroker {
   #problem(): TaskdError {
     const problems = this.#members.flatMap(({ problem }) => (mayRepeat(problem) ? problem : []));
     return (
+      problems.map((problem) => this.#hinted(problem)?.problem).find(mayLackRoute) ??
       problems.find(({ code }) => code === ErrorCode.NOT_LEADER) ??
       problems.find(({ code }) => code === ErrorCode.NOT_SENT) ??
       new TaskdError(ErrorCode.NOT_SENT, `none of the brokers ${this.#list} answers`, { retry: Retry.OTHER })

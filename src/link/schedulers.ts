@@ -1,5 +1,6 @@
 import { ErrorCode, isTaskdError, mayRepeat, Retry, TaskdError } from '../base/errors.js';
 import { deliveryTimeoutMs } from '../base/limits.js';
+import { lacksRoute } from '../base/no-route.js';
 import { isUnverifiedServer } from '../base/unverified.js';
 import { checkName } from '../model/job-definition.js';
 import { completeUpgrade } from '../model/releases.js';
@@ -322,7 +323,7 @@ export class Schedulers implements Paging {
       }
       // Schedulers that could not be reached in this pass over the candidates. Skip them if a hint names them again,
       // because each call would wait for another connection attempt.
-      const unreachable = new Set<string>();
+      const unreachable = new Map<string, TaskdError>();
       for (const address of candidates) {
         let next: Address | undefined = address;
         // Follow NOT_OWNER hints, with a hop limit in case they form a cycle.
@@ -351,14 +352,18 @@ export class Schedulers implements Paging {
             deadline.failed(problem);
             deadline.noteEffect(method, problem);
             if (problem.code === ErrorCode.DEADLINE && leftMs <= tryMs) throw deadline.cause;
-            if (problem.code === ErrorCode.NOT_SENT) unreachable.add(formatAddress(next));
+            if (problem.code === ErrorCode.NOT_SENT) unreachable.set(formatAddress(next), problem);
             this.#owners.delete(shard);
             next = problem.code === ErrorCode.NOT_OWNER ? parseAddress(problem.hint) : undefined;
+            const ofOwner = next === undefined ? hops > 0 && problem : unreachable.get(formatAddress(next));
+            if (lacksRoute(ofOwner)) throw ofOwner;
           }
         }
       }
       if (this.#isClosed) continue;
-      // Give up before the deadline only if every scheduler failed the certificate check. If just some failed it, one
+      const withoutRoute = candidates.map((each) => unreachable.get(formatAddress(each))).filter(lacksRoute);
+      if (!isCached && withoutRoute.length > 0 && withoutRoute.length === candidates.length) throw withoutRoute[0];
+      // Give up before the deadline also if every scheduler failed the certificate check. If just some failed it, one
       // of the others may yet become the shard's owner.
       if (!isCached && unverified > 0 && unverified === candidates.length) throw deadline.cause;
       await deadline.pause(pauseLimitMs(pauseMinMs, pauseMaxMs, failures), signal);

@@ -7,7 +7,9 @@
 import { doubledMs } from '../base/doubling.js';
 import { ErrorCode, isTaskdError, mayRepeat, Retry, standbyHint, TaskdError } from '../base/errors.js';
 import { describedTopicsMax } from '../base/limits.js';
+import { lacksRoute } from '../base/no-route.js';
 import type { TopicConfig } from '../base/topic-config.js';
+import type { NodeFacts } from '../discovery/known-nodes.js';
 import { pauseLimitMs } from '../net/rpc/backoff.js';
 import type { Caller } from '../net/rpc/caller.js';
 import type { ConnectionKind } from '../net/rpc/connections.js';
@@ -47,6 +49,7 @@ export interface BrokerNetwork {
   readonly topics: TopicDirectory;
   readonly credentials?: Credentials | undefined;
   readonly nameServers?: readonly Address[];
+  readonly nodes?: NodeFacts;
 }
 
 export interface TopicMetadata {
@@ -84,7 +87,7 @@ export class TopicDirectory {
   readonly #answeredMs = new Map<number, number>();
   /** When a broker sent each cached entry. */
   readonly #learnedMs = new WeakMap<TopicMetadata, number>();
-  readonly #listeners = new Set<() => void>();
+  readonly #listeners = new Set<(noRoute?: TaskdError) => void>();
   #isAsking = false;
   /** Lookups in a row that failed, or found a partition without a leader. */
   #failures = 0;
@@ -227,10 +230,10 @@ export class TopicDirectory {
   }
 
   /**
-   * Calls `listener` when a background lookup was answered, and when the replicated brokers have a new leader. Returns
-   * a function that removes the listener.
+   * Calls `listener` when a background lookup was answered, and when the replicated brokers have a new leader. If a
+   * lookup has found no route to the broker, the listener gets that error. Returns a function that removes the listener.
    */
-  onChange(listener: () => void): () => void {
+  onChange(listener: (noRoute?: TaskdError) => void): () => void {
     this.#listeners.add(listener);
     return () => this.#listeners.delete(listener);
   }
@@ -277,8 +280,10 @@ export class TopicDirectory {
       } catch (error) {
         // No name server answers, or the brokers have no leader. Try again, because a server may still be starting.
         if (!mayRepeat(error)) throw error;
+        if (lacksRoute(error)) throw deadline.outcomeOf(error);
         deadline.failed(error);
       }
+      let withoutRoute = 0;
       for (const address of brokers) {
         const { leftMs } = deadline;
         if (leftMs <= 0) break;
@@ -289,6 +294,7 @@ export class TopicDirectory {
         } catch (error) {
           this.#source.report?.(address, error);
           if (!mayRepeat(error)) throw error;
+          if (lacksRoute(error) && ++withoutRoute === brokers.length) throw deadline.outcomeOf(error);
           if (deadline.cause === undefined || error.hint !== standbyHint) deadline.failed(error);
           this.#leading?.check();
         }
@@ -314,8 +320,8 @@ export class TopicDirectory {
     return [await this.#leading.find(Math.min(pauseMaxMs, deadline.leftMs))];
   }
 
-  #changed(): void {
-    for (const listener of [...this.#listeners]) listener();
+  #changed(noRoute?: TaskdError): void {
+    for (const listener of [...this.#listeners]) listener(noRoute);
   }
 
   #want(topicId: number): void {
@@ -350,6 +356,7 @@ export class TopicDirectory {
         // Move these topics to the end, so that the next request starts with different topics.
         for (const id of topicIds) if (this.#missing.delete(id)) this.#missing.add(id);
         this.#runtime.logger.debug({ error, topics: topicIds.length }, 'a topic lookup failed');
+        if (lacksRoute(error)) this.#changed(error as TaskdError);
       }
       if (isComplete) this.#failures = 0;
       else await elapse(this.#runtime.clock, doubledMs(pauseFirstMs, pauseMaxMs, ++this.#failures));

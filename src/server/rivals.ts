@@ -26,6 +26,7 @@ import {
   bucketKey,
   type Instance,
   kafkaKey,
+  startedKey,
 } from '../discovery/instance.js';
 import type { Registry } from '../discovery/registry.js';
 import { type ClientIdentity, dial, type ServerInfo } from '../net/rpc/connection.js';
@@ -34,7 +35,6 @@ import { type Address, formatAddress, plainAddress } from '../runtime/net.js';
 import type { Runtime } from '../runtime/runtime.js';
 import { elapse } from '../runtime/waiting.js';
 
-const startedKey = 'started';
 const dialMs = 2_000;
 /** Time limit for connecting to a name server. It is short, because a live one answers within milliseconds. */
 const nameServerDialMs = 1_000;

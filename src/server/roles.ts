@@ -6,7 +6,8 @@
 
 import type { MetricSet } from '../base/counters.js';
 import { connectionsMax, nameServerConnectionsMax } from '../base/limits.js';
-import { brokerService, kafkaKey, schedulerService } from '../discovery/instance.js';
+import { ClusterDialer } from '../discovery/cluster-dialer.js';
+import { brokerService, clusterKey, kafkaKey, processKey, schedulerService } from '../discovery/instance.js';
 import { Registry } from '../discovery/registry.js';
 import type { Problem } from '../model/problem.js';
 import { ownRelease, type Release } from '../model/releases.js';
@@ -256,10 +257,7 @@ class Roles implements RunningRoles {
   #openRegistry(): Registry {
     const { runtime, connections, client, roles, metrics } = this.#host;
     const registry = new Registry(runtime, connections, this.nameServers, client, this.#options.discoveryCacheFile);
-    // Without TLS, an address could now belong to a server of another cluster. So if a different node id answers at a
-    // known address, use that server only if it is registered. A server with a broker skips this check: brokers verify
-    // each other directly, and must connect to each other before they register.
-    if (!roles.includes('broker')) connections.refuseStrangers((nodeId) => registry.lacksServer(nodeId));
+    if (roles.includes('scheduler')) registry.watch(brokerService, (all) => this.#host.nodes.listed(all));
     // `Pins` needs the list of schedulers too.
     if (roles.some((role) => role !== 'nameserver'))
       registry.watch(schedulerService, (all) => this.#host.memory.listed(all));
@@ -307,7 +305,7 @@ function newHost(
   const address = { host: advertise.host, port: advertise.port || listen.port };
   const nodeId = options.nodeId ?? defaultNodeId(runtime, listen);
   const incarnation = runtime.clock.wallMs();
-  const advertised = options.advertise && plainAddress(address);
+  const advertised = plainAddress(address);
   const identity = { nodeId, incarnation, roles, clusterId: '', authority: protection?.authority, advertised };
   const isNameServerOnly = roles.length === 1 && roles[0] === 'nameserver';
   const clientsMax = isNameServerOnly ? nameServerConnectionsMax : connectionsMax;
@@ -318,7 +316,9 @@ function newHost(
     replayRules: release.rules,
     credentials: protection?.credentials,
   };
-  const connections = new Connections(runtime, client);
+  const entries = [listen, ...options.nameServers, ...(options.brokers ?? [])];
+  const dialer = new ClusterDialer(runtime, client, () => entries, { isServer: true });
+  const connections = new Connections(runtime, client, dialer);
   addHostMetrics(metrics, runtime, rpc, connections);
   const outlet = options.alarms?.outlet;
   // A server that is only a scheduler may have no folder of its own.
@@ -331,10 +331,14 @@ function newHost(
   return {
     memory: new ClusterMemory(runtime, nodeId, options.memoryGauge, roles.includes('scheduler')),
     healthAlarm: outlet && new HealthAlarm(runtime, { outlet, nodeId, connections, address, listen, memory }),
+    nodes: dialer.known,
     ...{ runtime, metrics, roles, dataFolder, listen, address, rpc, identity, client, connections, release },
     ...{ protection, kafka, discovery, pins, rivals: new Rivals(runtime, client, identity, options.brokers) },
     instance: (service, own = {}) => {
-      const metadata = { ...own, [replayRulesKey]: String(release.rules), ...(kafka && { [kafkaKey]: kafka.id }) };
+      const metadata: Record<string, string> = { ...own, [processKey]: String(incarnation) };
+      if (identity.clusterId !== '') metadata[clusterKey] = identity.clusterId;
+      if (kafka !== undefined) metadata[kafkaKey] = kafka.id;
+      metadata[replayRulesKey] = String(release.rules);
       return { service, instanceId: nodeId, addresses: [address], zone, metadata };
     },
   };

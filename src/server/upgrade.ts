@@ -9,9 +9,8 @@
  */
 import { loggedText } from '../base/logged-error.js';
 import { LoggedReasons } from '../base/logged-reasons.js';
-import { schedulerService } from '../discovery/instance.js';
+import { ownServices, schedulerService } from '../discovery/instance.js';
 import type { Registry } from '../discovery/registry.js';
-import { ownServices } from '../link/health/cluster-health.js';
 import { type Release, uncheckedRelease } from '../model/releases.js';
 import { replayRulesFirst } from '../model/replay-rules.js';
 import type { Runtime } from '../runtime/runtime.js';

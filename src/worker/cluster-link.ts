@@ -7,7 +7,6 @@ import { Schedulers } from '../link/schedulers.js';
 import { watchLoop } from '../link/watchdog/watch-loop.js';
 import { payloadBytesMax } from '../model/artifact-limits.js';
 import type { ClientIdentity } from '../net/rpc/connection.js';
-import { reach } from '../net/rpc/detours.js';
 import type { Address } from '../runtime/net.js';
 import type { Runtime } from '../runtime/runtime.js';
 import { BatchClass } from '../storage/batch/header.js';
@@ -78,7 +77,7 @@ export class ClusterLink implements OwnerLink {
   }
 
   dial(owner: Address): Promise<SessionConnection> {
-    return reach(this.#runtime, owner, this.#self);
+    return this.#network.dialer.dial(owner);
   }
 
   async append({ jobsTopicId, shard }: AppLocation, records: readonly NewRecord[], mark?: LogMark): Promise<number> {
@@ -95,6 +94,7 @@ export class ClusterLink implements OwnerLink {
       server: owner,
       others: this.#known,
       nameServers: this.#nameServers,
+      nodes: this.#network.dialer.known.facts,
       session,
     });
   }

@@ -1,5 +1,6 @@
 /** The requests behind `taskctl cluster`: checking the health, moving the leader, and draining a broker. */
 import { ErrorCode, isTaskdError, TaskdError } from '../../base/errors.js';
+import { mayLackRoute } from '../../base/no-route.js';
 import { brokerService, listedBrokers } from '../../discovery/instance.js';
 import { askAll, bestReport } from '../../link/health/broker-health.js';
 import { type ClusterHealth, checkHealth, type ListRegistered } from '../../link/health/cluster-health.js';
@@ -59,7 +60,7 @@ export class BrokerClient implements BrokerManager {
     if (address === undefined)
       throw new TaskdError(ErrorCode.INVALID, `there is no broker ${id}: the ids are 1 to ${addresses.length}`);
     await this.#ask(address, drainBroker, { isDrained }).catch((cause: unknown) => {
-      if (!isTaskdError(cause, ErrorCode.NOT_SENT, ErrorCode.UNKNOWN_METHOD)) throw cause;
+      if (!isTaskdError(cause, ErrorCode.NOT_SENT, ErrorCode.UNKNOWN_METHOD) || mayLackRoute(cause)) throw cause;
       const why = cause.code === ErrorCode.NOT_SENT ? 'does not answer: start it' : 'runs an older release: upgrade it';
       throw new TaskdError(cause.code, `broker ${id} at ${formatAddress(address)} ${why} first`, { cause });
     });

@@ -1,11 +1,14 @@
 import { ErrorCode, isTaskdError, Retry, TaskdError } from '../../base/errors.js';
 import { silentLogger } from '../../base/logger.js';
+import { mayLackRoute } from '../../base/no-route.js';
 import { isUnverifiedServer } from '../../base/unverified.js';
+import { ClusterDialer } from '../../discovery/cluster-dialer.js';
 import type { ClusterEntry } from '../../discovery/connection-string.js';
 import {
   artifactsService,
   brokerService,
   defaultNamespace,
+  instanceFrom,
   kafkaKey,
   listedBrokers,
   nameServerService,
@@ -148,6 +151,7 @@ export class NameServerClient implements NameServers {
   readonly #patience: Patience;
   readonly #runtime = nodeRuntime(silentLogger);
   readonly #self: ClientIdentity;
+  readonly #dialer: ClusterDialer;
   readonly #connections: Connections;
   #registry: Registry | undefined;
 
@@ -166,7 +170,8 @@ export class NameServerClient implements NameServers {
         return cluster.credentials;
       },
     };
-    this.#connections = new Connections(this.#runtime, this.#self);
+    this.#dialer = new ClusterDialer(this.#runtime, this.#self, () => cluster.servers);
+    this.#connections = new Connections(this.#runtime, this.#self, this.#dialer);
     const tokens = new TokenClient(
       cluster,
       (address, method, request) => this.#asked(address, method, request),
@@ -302,7 +307,10 @@ export class NameServerClient implements NameServers {
   }
 
   async instances(scope: Required<WatchScope>, service: string): Promise<Listed<RegisteredInstance>> {
-    return this.#pages(listInstances, { ...scope, service }, (answer) => answer.instances.map(registeredInstance));
+    return this.#pages(listInstances, { ...scope, service }, ({ instances }) => {
+      this.#dialer.known.listed(instances.map(instanceFrom));
+      return instances.map(registeredInstance);
+    });
   }
 
   async overrides(namespace: string): Promise<readonly InstanceOverride[]> {
@@ -440,7 +448,7 @@ export class NameServerClient implements NameServers {
         connection.close();
       }
     } catch (cause) {
-      if (!isTaskdError(cause, ErrorCode.NOT_SENT)) throw cause;
+      if (!isTaskdError(cause, ErrorCode.NOT_SENT) || mayLackRoute(cause)) throw cause;
       const remedy = 'is taskd running? specify other servers with --server or TASKD_SERVER';
       const text = `no name server answers at ${formatAddress(address)}: ${remedy} (${cause.message})`;
       throw new TaskdError(ErrorCode.NOT_SENT, text, { cause, retry: Retry.OTHER });

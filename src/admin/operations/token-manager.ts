@@ -1,5 +1,6 @@
 /** Issues, lists and revokes tokens for taskctl. Only a server with the cluster's keys can do this. */
 import { ErrorCode, isTaskdError, Retry, TaskdError } from '../../base/errors.js';
+import { mayLackRoute } from '../../base/no-route.js';
 import { isUnverifiedServer } from '../../base/unverified.js';
 import { type ClusterEntry, formatConnectionString } from '../../discovery/connection-string.js';
 import type { taskd } from '../../net/wire/generated/messages.js';
@@ -96,7 +97,7 @@ export class TokenClient implements TokenManager {
     // Prefer to report a timeout or lost connection, because that request may have taken effect.
     const lost = others.find((error) => isTaskdError(error, ErrorCode.DEADLINE, ErrorCode.CONNECTION_LOST));
     if (lost !== undefined) return lost;
-    const refusal = others.find(isUnable) ?? others.find(isUnverifiedServer);
+    const refusal = others.find(isUnable) ?? others.find(isUnverifiedServer) ?? others.find(mayLackRoute);
     if (refusal !== undefined) return refusal;
     if (others.length === failures.length) return failures[0]!;
     const where = asked.join(', ');

@@ -77,6 +77,7 @@ export class GroupSource implements PartitionSource {
       credentials: network.credentials,
       releaseTimeoutMs: settings.releaseTimeoutMs,
       nameServers: network.nameServers,
+      nodes: network.nodes,
       beatsWhileBlocked: true,
     });
     this.#committer = new Committer(parts.network.runtime.clock, leaders, group, memberId, {

@@ -1,4 +1,5 @@
 import { ErrorCode, invalid, isTaskdError, mayRepeat, TaskdError } from '../../base/errors.js';
+import { lacksRoute } from '../../base/no-route.js';
 import { shown } from '../../base/options.js';
 import { Deadline } from '../../link/deadline.js';
 import { detailsRemedy } from '../../link/history-search.js';
@@ -71,6 +72,7 @@ export async function runResult<V>(
         await poll.pause(missPauseMs, signal);
         continue;
       }
+      if (lacksRoute(error)) throw error;
       // Retry if the long poll timed out, or if the scheduler or the run's data folder is temporarily unavailable.
       if (!mayRepeat(error) && !isTaskdError(error, ErrorCode.DATA_REPLACED)) throw error;
       cause = error.code === ErrorCode.DEADLINE && error.cause === undefined ? undefined : error;

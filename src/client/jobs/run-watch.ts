@@ -5,6 +5,7 @@
  */
 import { onAbort } from '../../base/abortable.js';
 import { ErrorCode, isTaskdError, mayRepeat } from '../../base/errors.js';
+import { lacksRoute } from '../../base/no-route.js';
 import { dataReplaced } from '../../link/log-mark.js';
 import type { Schedulers } from '../../link/schedulers.js';
 import {
@@ -166,7 +167,7 @@ export class RunWatch {
       try {
         return await read();
       } catch (error) {
-        if (!mayRepeat(error)) throw error;
+        if (!mayRepeat(error) || lacksRoute(error)) throw error;
         await elapse(this.#clock, pauseMs, signal);
       }
     }

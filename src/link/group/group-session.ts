@@ -8,6 +8,7 @@
  */
 import { ErrorCode, isTaskdError, Retry, TaskdError } from '../../base/errors.js';
 import { isUnverifiedServer } from '../../base/unverified.js';
+import type { NodeFacts } from '../../discovery/known-nodes.js';
 import { Backoff } from '../../net/rpc/backoff.js';
 import type { Caller, ClientStream } from '../../net/rpc/caller.js';
 import type { taskd } from '../../net/wire/generated/messages.js';
@@ -33,6 +34,7 @@ export interface MemberOptions {
   readonly beatsWhileBlocked: boolean;
   /** The heartbeat thread looks up the brokers here, because a broker can restart at another address. */
   readonly nameServers?: readonly Address[] | undefined;
+  readonly nodes?: NodeFacts | undefined;
   /**
    * If true, the coordinator removes this member as soon as its connection closes, so that other members get its
    * partitions at once. `#closed` in roles/broker/groups/coordinator.ts lists the exceptions.
@@ -226,6 +228,7 @@ export class GroupSession<W> {
       server,
       others,
       nameServers: this.#options.nameServers ?? [],
+      nodes: this.#options.nodes,
     });
   }
 

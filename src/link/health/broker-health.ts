@@ -1,5 +1,6 @@
 /** Asks the brokers for their reports, and judges them. */
 import { ErrorCode, isTaskdError, TaskdError } from '../../base/errors.js';
+import { mayLackRoute } from '../../base/no-route.js';
 import type { Reason } from '../../base/reason.js';
 import { hasCode } from '../../base/reason-sentences.js';
 import { type Instance, kafkaKey, listedBrokers } from '../../discovery/instance.js';
@@ -47,8 +48,9 @@ interface Report {
 /** The key of every problem which means that no broker serves clients. */
 export const noBrokerKey = 'no-broker';
 
+/** True if the error is about the asking client, and so says nothing about the server's health. */
 export const isRefusal = (error: unknown): boolean =>
-  isTaskdError(error, ErrorCode.FORBIDDEN, ErrorCode.UNAUTHENTICATED);
+  isTaskdError(error, ErrorCode.FORBIDDEN, ErrorCode.UNAUTHENTICATED) || mayLackRoute(error);
 
 /** Returns the problem that a broker has sent. */
 export function problemIn({ problem, problemReason }: taskd.BrokerHealth | taskd.ReplicaFrame): Reason | undefined {
@@ -117,6 +119,7 @@ export async function bestReport(addresses: readonly Address[], asked: readonly 
   const leader = await Promise.any(serving).catch(() => undefined);
   if (leader !== undefined) return leader;
   const answers = await Promise.all(asked.map((each) => each.catch((error: TaskdError) => error)));
+  if (answers.some(mayLackRoute)) throw answers.find(mayLackRoute);
   const reports = answers.flatMap((each) => (isTaskdError(each) ? [] : each));
   const best = reports.find(({ health }) => health.leader === health.id) ?? reports[0];
   if (best !== undefined) return best;

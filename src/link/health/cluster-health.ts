@@ -6,7 +6,7 @@
  */
 import { ErrorCode, isTaskdError, type TaskdError } from '../../base/errors.js';
 import { hasCode } from '../../base/reason-sentences.js';
-import { artifactsService, brokerService, nameServerService, schedulerService } from '../../discovery/instance.js';
+import { ownServices } from '../../discovery/instance.js';
 import type { Problem } from '../../model/problem.js';
 import { jobsTopicName } from '../../model/system-topics.js';
 import type { taskd } from '../../net/wire/generated/messages.js';
@@ -40,9 +40,6 @@ export interface Servers {
   readonly reports: readonly taskd.ServerHealthResponse[];
 }
 
-/** The services under which the servers of a cluster register. */
-export const ownServices: readonly string[] = [brokerService, schedulerService, artifactsService, nameServerService];
-
 const shardsKey = 'shards';
 const startingKey = 'starting';
 const listedShardsMax = 8;
@@ -53,7 +50,7 @@ export function artifactsAway(address: string): Problem {
   return { key: 'artifacts', text, isShared: true };
 }
 
-/** Rejects if the registry can't be read, the token is refused, or none of several brokers answers. */
+/** Rejects if the registry can't be read, `isRefusal` holds for a server, or none of several brokers answers. */
 export async function checkHealth(ask: Ask, registered: ListRegistered): Promise<ClusterHealth> {
   return judgeHealth(ask, await askServers(ask, registered));
 }

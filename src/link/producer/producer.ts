@@ -1,4 +1,5 @@
 import { ErrorCode, isTaskdError, Retry, TaskdError } from '../../base/errors.js';
+import { lacksRoute } from '../../base/no-route.js';
 import { partitionKey } from '../../base/partition-key.js';
 import type { Caller } from '../../net/rpc/caller.js';
 import type { taskd } from '../../net/wire/generated/messages.js';
@@ -101,7 +102,9 @@ export class Producer {
     this.#timers = new Timers(runtime.clock);
     this.#settings = producerSettings(options);
     this.#buffer = new SendBuffer(this.#settings.bufferBytesMax, (call) => this.#enter(call));
-    this.#forgetTopics = topics.onChange(() => this.#touchAll());
+    this.#forgetTopics = topics.onChange((noRoute) =>
+      noRoute === undefined ? this.#touchAll() : this.#giveUp(noRoute),
+    );
   }
 
   /** Total size of the records in the send buffer that have not yet succeeded or failed. */
@@ -318,6 +321,12 @@ export class Producer {
     for (const state of this.#queues.values()) if (!state.queue.isEmpty) this.#touch(state);
   }
 
+  /** Fails the waiting records before their delivery timeout. */
+  #giveUp(error: TaskdError): void {
+    const nowMs = this.#runtime.clock.monotonicMs();
+    for (const { queue } of this.#queues.values()) if (!queue.isEmpty) this.#fail(queue.giveUp(error, nowMs));
+  }
+
   #pump(state: QueueState): void {
     if (this.#isClosed) return;
     const { queue, topicId, partition } = state;
@@ -419,7 +428,8 @@ export class Producer {
       this.#touchAll();
     } catch (error) {
       this.#idProblem = isTaskdError(error) ? error : unexpected(error);
-      this.#runtime.logger.warn({ error }, 'could not get a producer id from any broker; retrying');
+      if (lacksRoute(error)) this.#giveUp(this.#idProblem);
+      else this.#runtime.logger.warn({ error }, 'could not get a producer id from any broker; retrying');
       this.#timers.after(idRetryMs, () => {
         this.#idDeadline = undefined;
         this.#touchAll();

@@ -332,7 +332,7 @@ export class SendQueue<T> {
   }
 
   /**
-   * Fails all batches, because the partition does not exist. Does nothing while a batch is in flight. In that case,
+   * Fails all batches, because the partition is out of reach. Does nothing while a batch is in flight. In that case,
    * call `giveUp` again later.
    */
   giveUp(error: TaskdError, nowMs: number): Failure<T>[] {

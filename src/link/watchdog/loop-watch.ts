@@ -10,9 +10,10 @@
  */
 
 import { ErrorCode, isTaskdError } from '../../base/errors.js';
-import { brokerService, defaultNamespace, schedulerService } from '../../discovery/instance.js';
+import { ClusterDialer } from '../../discovery/cluster-dialer.js';
+import { brokerService, defaultNamespace, instanceFrom, schedulerService } from '../../discovery/instance.js';
+import type { NodeFacts } from '../../discovery/known-nodes.js';
 import type { ClientIdentity, RpcConnection } from '../../net/rpc/connection.js';
-import { reach } from '../../net/rpc/detours.js';
 import type { taskd } from '../../net/wire/generated/messages.js';
 import { groupBeat, listInstances, sessionPing, stalledWorker } from '../../net/wire/methods.js';
 import type { Timer } from '../../runtime/clock.js';
@@ -53,6 +54,8 @@ export interface WatchedLoop {
   readonly others: readonly Address[];
   /** Where to find more such servers. */
   readonly nameServers: readonly Address[];
+  /** How the event loop has reached and recognized the servers. */
+  readonly nodes?: NodeFacts | undefined;
   /** For a worker, its session. For a consumer, the heartbeat to send. */
   readonly session: WorkerSession | taskd.GroupBeat.$Properties;
 }
@@ -70,6 +73,7 @@ class Watched {
   readonly #runtime: Runtime;
   readonly #loop: WatchedLoop;
   readonly #signals: LoopSignals;
+  readonly #dialer: ClusterDialer;
   /** By address. Empty unless the event loop is blocked. */
   readonly #links = new Map<string, Link>();
   /** The server that answered last. */
@@ -88,6 +92,7 @@ class Watched {
     this.#runtime = runtime;
     this.#loop = loop;
     this.#signals = new LoopSignals(loop.memory);
+    this.#dialer = new ClusterDialer(runtime, loop.self, () => loop.nameServers, { facts: loop.nodes });
     this.#owner = loop.server;
     this.#others = loop.others;
   }
@@ -125,7 +130,7 @@ class Watched {
   async #dial(link: Link): Promise<void> {
     link.isDialling = true;
     try {
-      const connection = await reach(this.#runtime, link.address, this.#loop.self, answerMsMax);
+      const connection = await this.#dialer.dial(link.address, answerMsMax);
       link.connection = connection;
       connection.onClose(() => {
         if (link.connection === connection) link.connection = undefined;
@@ -169,14 +174,15 @@ class Watched {
 
   /** Refreshes the other servers. Queries all name servers in parallel, because some may not answer. */
   async #lookUp(): Promise<void> {
-    const { nameServers, session, self, stallMs } = this.#loop;
+    const { nameServers, session, stallMs } = this.#loop;
     const request = { namespace: defaultNamespace, service: 'key' in session ? schedulerService : brokerService };
     const ask = async (nameServer: Address): Promise<Address[]> => {
-      const connection = await reach(this.#runtime, nameServer, self, answerMsMax);
+      const connection = await this.#dialer.dial(nameServer, answerMsMax);
       try {
         const { message } = await connection.call(listInstances, request, { deadlineMs: answerMsMax });
-        const found = message.instances.flatMap(({ addresses }) => addresses?.slice(0, 1) ?? []);
-        return found.map(({ host, port }) => ({ host: host ?? '', port: port ?? 0 }));
+        const found = message.instances.map(instanceFrom);
+        this.#dialer.known.listed(found);
+        return found.flatMap(({ addresses }) => addresses.slice(0, 1));
       } finally {
         connection.close();
       }

@@ -11,20 +11,19 @@
  * - waiting: the random backoff after a failed dial, a lost connection or a GOAWAY.
  */
 import { ErrorCode, Retry, TaskdError } from '../../base/errors.js';
+import { mayLackRoute } from '../../base/no-route.js';
 import type { Timer } from '../../runtime/clock.js';
 import { type Address, formatAddress } from '../../runtime/net.js';
 import type { Runtime } from '../../runtime/runtime.js';
 import type { Method } from '../wire/methods.js';
 import { Backoff } from './backoff.js';
 import type { Answer, Caller, CallOptions, ClientStream, StreamEvents } from './caller.js';
-import { type ClientIdentity, type DialShare, pendingCall, pendingStream, type RpcConnection } from './connection.js';
-import { reach } from './detours.js';
-import type { MetServers } from './met-servers.js';
+import { pendingCall, pendingStream, type RpcConnection } from './connection.js';
 import { CallQueue, type PendingCall } from './pending-call.js';
 
 const backoffFirstMs = 50;
 const backoffMaxMs = 1_000;
-const dialTimeoutMs = 5_000;
+export const dialTimeoutMs = 5_000;
 /** When a connection ends, the backoff is reset only if the connection lasted at least this long. */
 const shortSessionMs = 10_000;
 const sweepMsMin = 5;
@@ -35,9 +34,7 @@ export class AddressCaller implements Caller {
   onStandby: (server: Address) => void = () => {};
   readonly #runtime: Runtime;
   readonly #address: Address;
-  readonly #self: ClientIdentity;
-  readonly #share: DialShare;
-  readonly #met: MetServers;
+  readonly #open: (signal: AbortSignal) => Promise<RpcConnection>;
   readonly #backoff: Backoff;
   readonly #queue = new CallQueue();
   readonly #alive = new Set<RpcConnection>();
@@ -54,12 +51,11 @@ export class AddressCaller implements Caller {
   #sweep: Timer | undefined;
   #sweepDueMs = Number.POSITIVE_INFINITY;
 
-  constructor(runtime: Runtime, address: Address, self: ClientIdentity, share: DialShare, met: MetServers) {
+  /** `open` connects to the server within about `dialTimeoutMs`. */
+  constructor(runtime: Runtime, address: Address, open: (signal: AbortSignal) => Promise<RpcConnection>) {
     this.#runtime = runtime;
     this.#address = address;
-    this.#self = self;
-    this.#share = share;
-    this.#met = met;
+    this.#open = open;
     this.#backoff = new Backoff(runtime.random, backoffFirstMs, backoffMaxMs);
   }
 
@@ -168,35 +164,19 @@ export class AddressCaller implements Caller {
     if (this.#state !== 'idle') return;
     this.#state = 'dialling';
     this.#dial = new AbortController();
-    reach(this.#runtime, this.#address, this.#self, dialTimeoutMs, this.#share, this.#dial.signal).then(
-      (connection) => this.#dialled(connection),
-      (error: Error) => this.#failed(this.#met.dialError(error)),
-    );
-  }
-
-  #dialled(connection: RpcConnection): void {
-    this.#dial = undefined;
-    const check = this.#met.check(this.#address, connection.server.nodeId);
-    if (check === undefined) {
-      this.#connected(connection);
-      return;
-    }
-    check.then(
-      () => (connection.isOpen ? this.#connected(connection) : this.#failed(new Error('the connection was closed'))),
-      (error: Error) => {
-        connection.close();
-        this.#failed(error);
-      },
+    this.#open(this.#dial.signal).then(
+      (connection) => this.#connected(connection),
+      (error: Error) => this.#failed(error),
     );
   }
 
   #connected(connection: RpcConnection): void {
+    this.#dial = undefined;
     if (this.#state === 'closed') {
       connection.close();
       return;
     }
     this.#state = 'connected';
-    this.#met.note(this.#address, connection.server.nodeId);
     this.#dialError = undefined;
     this.#abandonedUntilMs = Number.NEGATIVE_INFINITY;
     this.#connection = connection;
@@ -248,7 +228,7 @@ export class AddressCaller implements Caller {
   }
 
   #notSent(call: PendingCall, error: Error): TaskdError {
-    if (error instanceof TaskdError && error.code !== ErrorCode.NOT_SENT) return error;
+    if (error instanceof TaskdError && (error.code !== ErrorCode.NOT_SENT || mayLackRoute(error))) return error;
     const text = `${call.method.name}: not sent to ${formatAddress(this.#address)}: ${error.message}`;
     return new TaskdError(ErrorCode.NOT_SENT, text, { retry: Retry.OTHER, cause: error });
   }

@@ -2,11 +2,9 @@ import { ErrorCode, Retry, TaskdError } from '../../base/errors.js';
 import { type Address, formatAddress } from '../../runtime/net.js';
 import type { Runtime } from '../../runtime/runtime.js';
 import { Ticker } from '../transport/ticker.js';
-import { AddressCaller } from './address-caller.js';
+import { AddressCaller, dialTimeoutMs } from './address-caller.js';
 import type { Caller, OwnConnection } from './caller.js';
-import type { ClientIdentity, DialShare, ServerInfo } from './connection.js';
-import { reach } from './detours.js';
-import { MetServers, type StrangerTest } from './met-servers.js';
+import { type ClientIdentity, type DialShare, dial, type RpcConnection, type ServerInfo } from './connection.js';
 import { RpcStats } from './stats.js';
 
 /**
@@ -15,6 +13,12 @@ import { RpcStats } from './stats.js';
  */
 export type ConnectionKind = 'calls' | 'bulk';
 
+/** Decides how the server with an address is reached. See `dial` for the parameters. */
+export interface Dialer {
+  dial(address: Address, timeoutMs: number, share: DialShare, signal?: AbortSignal): Promise<RpcConnection>;
+  close?(): void;
+}
+
 /**
  * All outgoing connections of a process. The method `to()` shares one connection per address and kind. The method
  * `dial()` always opens a new connection.
@@ -22,16 +26,16 @@ export type ConnectionKind = 'calls' | 'bulk';
 export class Connections {
   readonly stats: RpcStats;
   readonly #runtime: Runtime;
-  readonly #self: ClientIdentity;
+  readonly #dialer: Dialer;
   readonly #share: DialShare;
   readonly #callers = new Map<string, AddressCaller>();
   readonly #own = new Set<OwnConnection>();
-  readonly #met = new MetServers();
   #isClosed = false;
 
-  constructor(runtime: Runtime, self: ClientIdentity) {
+  /** Without `dialer`, any server at an address is accepted. That is wrong for addresses that come from a server. */
+  constructor(runtime: Runtime, self: ClientIdentity, dialer?: Dialer) {
     this.#runtime = runtime;
-    this.#self = self;
+    this.#dialer = dialer ?? { dial: (address, ...rest) => dial(runtime, address, self, ...rest) };
     this.#share = { ticker: new Ticker(runtime.clock), stats: new RpcStats() };
     this.stats = this.#share.stats;
   }
@@ -49,21 +53,14 @@ export class Connections {
     const key = `${kind} ${formatAddress(address)}`;
     let caller = this.#callers.get(key);
     if (caller === undefined) {
-      caller = new AddressCaller(this.#runtime, address, this.#self, this.#share, this.#met);
+      caller = new AddressCaller(this.#runtime, address, (signal) =>
+        this.#dialer.dial(address, dialTimeoutMs, this.#share, signal),
+      );
       caller.onStandby = (server) => this.#callerOf(server, kind).connect();
       this.#callers.set(key, caller);
       if (this.#isClosed) caller.close();
     }
     return caller;
-  }
-
-  /**
-   * Sets the check for *strangers*: servers of another cluster. The check runs when a shared connection is opened, if
-   * the server's node id differs from the last one seen at that address. A connection to a stranger is closed. With
-   * TLS, this method does nothing, because the certificate proves that the server belongs to the cluster.
-   */
-  refuseStrangers(isStranger: StrangerTest): void {
-    if (this.#self.credentials === undefined) this.#met.isStranger = isStranger;
   }
 
   /**
@@ -97,13 +94,12 @@ export class Connections {
    * the hello.
    */
   async dial(address: Address, timeoutMs: number): Promise<OwnConnection> {
-    const connection = await reach(this.#runtime, address, this.#self, timeoutMs, this.#share);
+    const connection = await this.#dialer.dial(address, timeoutMs, this.#share);
     if (this.#isClosed) {
       connection.close();
       const text = `no connection to ${formatAddress(address)}: closed by this side`;
       throw new TaskdError(ErrorCode.NOT_SENT, text, { retry: Retry.OTHER });
     }
-    this.#met.note(address, connection.server.nodeId);
     this.#own.add(connection);
     connection.onClose(() => this.#own.delete(connection));
     return connection;
@@ -112,6 +108,7 @@ export class Connections {
   /** Closes all connections. By the time the promise resolves, all pending calls have failed. */
   async close(): Promise<void> {
     this.#isClosed = true;
+    this.#dialer.close?.();
     for (const caller of this.#callers.values()) caller.close();
     for (const connection of [...this.#own]) connection.close();
   }

@@ -40,7 +40,7 @@ export interface NodeIdentity {
   readonly clusterId: string;
   /** The public key hash of the cluster's certificate authority, as `sha256:<hash>`. Optional. */
   readonly authority?: string | undefined;
-  /** The server's `--advertise`, as `plainAddress` formats it. See detours.ts. */
+  /** The address that the server registers, as `plainAddress` formats it. */
   readonly advertised?: string | undefined;
 }
 

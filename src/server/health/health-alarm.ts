@@ -11,15 +11,10 @@
 
 import { ErrorCode, TaskdError } from '../../base/errors.js';
 import { thrownMessage } from '../../base/thrown.js';
+import { ownServices } from '../../discovery/instance.js';
 import type { Registry } from '../../discovery/registry.js';
 import { type Ask, isRefusal, noBrokerKey } from '../../link/health/broker-health.js';
-import {
-  askServers,
-  judgeHealth,
-  ownServices,
-  reportedProblems,
-  type Servers,
-} from '../../link/health/cluster-health.js';
+import { askServers, judgeHealth, reportedProblems, type Servers } from '../../link/health/cluster-health.js';
 import type { AlarmMessage, AlarmOutlet } from '../../model/alarm-rules.js';
 import type { Problem } from '../../model/problem.js';
 import type { Connections } from '../../net/rpc/connections.js';

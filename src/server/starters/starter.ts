@@ -1,5 +1,6 @@
 import type { MetricSet } from '../../base/counters.js';
 import type { NewInstance } from '../../discovery/instance.js';
+import type { KnownNodes } from '../../discovery/known-nodes.js';
 import type { Registry } from '../../discovery/registry.js';
 import type { Problem } from '../../model/problem.js';
 import type { Release } from '../../model/releases.js';
@@ -69,6 +70,8 @@ export interface Host {
   /** What the server says about itself to other servers. */
   readonly client: ClientIdentity;
   readonly connections: Connections;
+  /** What `connections` recognizes the other servers by. */
+  readonly nodes: KnownNodes;
   readonly rivals: Rivals;
   readonly pins: Pins;
   readonly memory: ClusterMemory;

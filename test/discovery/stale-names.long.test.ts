@@ -1,16 +1,16 @@
-import { freePort } from '../../../scripts/programs.js';
-import { MetricSet } from '../../../src/base/counters.js';
-import { silentLogger } from '../../../src/base/logger.js';
-import { TaskdClient } from '../../../src/client/client.js';
-import { reach } from '../../../src/net/rpc/detours.js';
-import { RpcServer } from '../../../src/net/rpc/server.js';
-import { type Address, type Net, NetError } from '../../../src/runtime/net.js';
-import { nodeRuntime } from '../../../src/runtime/node/node-runtime.js';
-import type { Runtime } from '../../../src/runtime/runtime.js';
-import { roleNames } from '../../../src/server/role-names.js';
-import { startRoles } from '../../../src/server/roles.js';
-import { Worker } from '../../../src/worker/worker.js';
-import t from '../../support/tap.js';
+import { freePort } from '../../scripts/programs.js';
+import { MetricSet } from '../../src/base/counters.js';
+import { silentLogger } from '../../src/base/logger.js';
+import { TaskdClient } from '../../src/client/client.js';
+import { ClusterDialer } from '../../src/discovery/cluster-dialer.js';
+import { RpcServer } from '../../src/net/rpc/server.js';
+import { type Address, type Net, NetError } from '../../src/runtime/net.js';
+import { nodeRuntime } from '../../src/runtime/node/node-runtime.js';
+import type { Runtime } from '../../src/runtime/runtime.js';
+import { roleNames } from '../../src/server/role-names.js';
+import { startRoles } from '../../src/server/roles.js';
+import { Worker } from '../../src/worker/worker.js';
+import t from '../support/tap.js';
 
 const host = '127.0.0.1';
 const pod = { host: 'Pod-0.test', port: 1 };
@@ -70,9 +70,10 @@ t.test('behind a load balancer, only the wanted server is accepted', async (t) =
     return port;
   };
   const [wanted, other] = [await serve('pod-0'), await serve('pod-1')];
-  const self = { clientId: 'c', kind: 'client' };
-  const answering = async (address: Address, client = self): Promise<string> => {
-    const connection = await reach(runtime, address, client);
+  const dialer = new ClusterDialer(runtime, { clientId: 'c', kind: 'client' }, () => [service]);
+  t.teardown(() => dialer.close());
+  const answering = async (address: Address): Promise<string> => {
+    const connection = await dialer.dial(address);
     t.ok(connection.isOpen);
     connection.close();
     return connection.server.nodeId;
@@ -83,7 +84,6 @@ t.test('behind a load balancer, only the wanted server is accepted', async (t) =
   await t.rejects(answering(pod), /Pod-0.test is missing/);
   names[service.host] = wanted;
   t.equal(await answering(pod), 'pod-0');
-  await t.rejects(answering(pod, { ...self }), /is missing/, 'clients share no detours');
   Object.assign(names, { [pod.host]: wanted, [service.host]: 'stale' });
-  t.equal(await answering(pod), 'pod-0', 'a dead detour does no harm');
+  t.equal(await answering(pod), 'pod-0', 'a dead balancer does no harm');
 });
