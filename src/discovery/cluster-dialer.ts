@@ -83,7 +83,8 @@ export class ClusterDialer implements Dialer {
     const errors = new Map<Way, Error>();
     const byEntry: Way = (attempt) => this.#byEntry(name, attempt);
     const byName: Way = (attempt) => this.#byName(address, attempt);
-    const bySearch: Way = (attempt) => this.#bySearch(name, attempt);
+    const knownEntry = this.known.entryOf(name);
+    const bySearch: Way = (attempt) => this.#bySearch(name, knownEntry, attempt);
     const ways = this.known.facts.direct.has(name) ? [byName, byEntry] : [byEntry, byName, bySearch];
     const connection = await this.#first(ways, { timeoutMs, share, signal }, errors);
     if (connection !== undefined) {
@@ -171,9 +172,8 @@ export class ClusterDialer implements Dialer {
     return connection;
   }
 
-  async #bySearch(name: string, attempt: Attempt): Promise<RpcConnection | undefined> {
+  async #bySearch(name: string, tried: Address | undefined, attempt: Attempt): Promise<RpcConnection | undefined> {
     const { known } = this;
-    const tried = known.entryOf(name);
     if (tried !== undefined && plainAddress(tried) === name) return undefined;
     const survey = this.#survey();
     await survey.until(() => known.entryOf(name) !== tried);

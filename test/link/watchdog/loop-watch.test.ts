@@ -64,3 +64,23 @@ t.test('all replicas, and a broker at a new address, hear of a blocked consumer'
   cluster.listed = 4;
   t.same(await heardWithin(1_500), [1, 2, 3, 4]);
 });
+
+t.test('heartbeats go through the forwarded port, and not to another server at the advertised address', async (t) => {
+  const world = new SimWorld(1);
+  const heard = new Set<number>();
+  for (const port of [1, 2]) {
+    world.process(`server ${port}`).start(async (runtime) => {
+      const server = new RpcServer(runtime, { ...identity, incarnation: port, advertised: '127.0.0.1:1' });
+      server.onSend(groupBeat, () => void heard.add(port));
+      await server.listen(at(port));
+    });
+  }
+  world.process('watchdog').start((runtime) => {
+    const signals = new LoopSignals();
+    signals.heartbeat(runtime.clock.monotonicMs());
+    const servers = { server: at(1), others: [], nameServers: [at(2)] };
+    new LoopWatch(runtime).add({ id: 1, memory: signals.memory, stallMs: 1_000, self: tester, session: {}, ...servers });
+  });
+  await world.run({ untilMs: 5_000 });
+  t.same([...heard], [2]);
+});
