@@ -1,4 +1,5 @@
 import { freePort } from '../../scripts/programs.js';
+import { NameServerClient } from '../../src/admin/operations/name-servers.js';
 import { MetricSet } from '../../src/base/counters.js';
 import { silentLogger } from '../../src/base/logger.js';
 import { TaskdClient } from '../../src/client/client.js';
@@ -11,7 +12,6 @@ import { roleNames } from '../../src/server/role-names.js';
 import { startRoles } from '../../src/server/roles.js';
 import { Worker } from '../../src/worker/worker.js';
 import t from '../support/tap.js';
-import { NameServerClient } from '../../src/admin/operations/name-servers.js';
 
 const host = '127.0.0.1';
 const pod = { host: 'Pod-0.test', port: 1 };
@@ -91,14 +91,20 @@ t.test('behind a load balancer, only the wanted server is accepted', async (t) =
 
 t.test('taskctl avoids another server at the advertised address', async (t) => {
   const runtime = nodeRuntime(silentLogger);
-  const [listen, advertise] = [{ host, port: await freePort() }, { host, port: await freePort() }];
+  const [listen, advertise] = [
+    { host, port: await freePort() },
+    { host, port: await freePort() },
+  ];
   const other = new RpcServer(runtime, { nodeId: 'same', incarnation: 1, roles: roleNames, clusterId: 'other' });
   await other.listen(advertise);
   const options = { roles: roleNames, nameServers: [], nodeId: 'same', shards: 1, dataFolder: t.testdir() };
   const server = await startRoles(runtime, { ...options, listen, advertise }, new MetricSet());
   const names = new NameServerClient({ servers: [listen], credentials: undefined });
   try {
-    t.same((await names.connections()).map(({ answer }) => (answer instanceof Error ? answer.message : answer.nodeId)), ['same']);
+    t.same(
+      (await names.connections()).map(({ answer }) => (answer instanceof Error ? answer.message : answer.nodeId)),
+      ['same'],
+    );
   } finally {
     await names.close();
     await server.stop();

@@ -127,7 +127,7 @@ t.test("a failing lookup of one topic doesn't block the others", async (t) => {
     return { topics: topicIds.map((topicId) => ({ topicId, name: `t${topicId}`, partitions: 1, leaders: [here] })) };
   });
   for (let id = 1; id <= 1_001; id++) topics.leader(id, 0);
-  await new Promise<void>((resolve) => void topics.onChange(resolve));
+  await new Promise<unknown>((resolve) => void topics.onChange(resolve));
   t.same(topics.leader(1_001, 0), here);
   topics.close();
 });

@@ -13,7 +13,7 @@ t.test('a topic that is forgotten right after a lookup does not count as deleted
     const connections = new Connections(runtime, { clientId: 'test', kind: 'client' });
     const topics = new TopicDirectory(runtime, connections, fixedBrokers(listen));
     const { topicId } = await topics.create('orders', 1, false);
-    const answered = () => new Promise<void>((resolve) => topics.onChange(resolve));
+    const answered = () => new Promise<unknown>((resolve) => topics.onChange(resolve));
     topics.stale(topicId);
     await answered();
     topics.forgetNamed('orders');

@@ -102,7 +102,7 @@ t.test('a partition that was added just after a lookup is read', async (t) => {
   const { topics, runtime, connections } = client;
   const { topicId } = await topics.create('words', 1, false);
   topics.stale(topicId);
-  await new Promise<void>((resolve) => topics.onChange(resolve));
+  await new Promise<unknown>((resolve) => topics.onChange(resolve));
   await topics.ask(alterTopic, { name: 'words', partitions: 2 });
   const outcome = await new Promise((resolve) => {
     const events = { batch: () => {}, caughtUp: () => resolve('read'), gone: resolve };

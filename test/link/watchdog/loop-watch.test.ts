@@ -79,7 +79,14 @@ t.test('heartbeats go through the forwarded port, and not to another server at t
     const signals = new LoopSignals();
     signals.heartbeat(runtime.clock.monotonicMs());
     const servers = { server: at(1), others: [], nameServers: [at(2)] };
-    new LoopWatch(runtime).add({ id: 1, memory: signals.memory, stallMs: 1_000, self: tester, session: {}, ...servers });
+    new LoopWatch(runtime).add({
+      id: 1,
+      memory: signals.memory,
+      stallMs: 1_000,
+      self: tester,
+      session: {},
+      ...servers,
+    });
   });
   await world.run({ untilMs: 5_000 });
   t.same([...heard], [2]);
