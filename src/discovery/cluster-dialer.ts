@@ -284,7 +284,8 @@ export class ClusterDialer implements Dialer {
     const node = survey.running.get(name);
     const before = this.#missed.get(name);
     this.#missed.delete(name);
-    if (node === undefined || survey.hasGaps || survey.answered.has(node.nodeId)) return undefined;
+    const hasAnswered = survey.answered.some((server) => this.known.hasName(server, name));
+    if (node === undefined || survey.hasGaps || hasAnswered) return undefined;
     const goesOn = before?.version === node.version && beganMs - before.lastMs < silenceNoticedMs;
     const firstMs = goesOn ? before.firstMs : beganMs;
     this.#missed.set(name, { version: node.version, firstMs, lastMs: survey.beganMs });

@@ -7,13 +7,24 @@
  */
 import type { ServerInfo } from '../net/rpc/connection.js';
 import { type Address, parseAddress, plainAddress } from '../runtime/net.js';
-import { clusterKey, defaultNamespace, type Instance, ownServices, processKey, startedKey } from './instance.js';
+import {
+  brokerService,
+  clusterKey,
+  defaultNamespace,
+  type Instance,
+  kafkaKey,
+  ownServices,
+  processKey,
+  startedKey,
+} from './instance.js';
 
 const nodesMax = 256;
 
 /** The process that has registered a name. */
 interface Listing {
   readonly nodeId: string;
+  /** One of its roles. Servers may share a node id if they have no role in common. */
+  readonly role: string;
   /** `Instance.incarnation`. All roles of a process have the same. */
   readonly version: number;
   /** The `incarnation` in its answers to a hello. Up to 0.3.0, only single brokers and artifact servers register it. */
@@ -26,7 +37,7 @@ interface Listing {
 export interface NodeFacts {
   /** By name. A listing is kept when its node leaves the registry. */
   readonly listed: Map<string, Listing>;
-  /** By node id: the entry at which the node has last answered. The latest is last. */
+  /** By `keyOf`: the entry at which the node has last answered. The latest is last. */
   readonly met: Map<string, { readonly entry: Address; readonly server: ServerInfo }>;
   /** By name: the nodes that have answered at their own names. */
   readonly direct: Map<string, ServerInfo>;
@@ -52,18 +63,20 @@ export class KnownNodes {
     // A static instance has the incarnation 0, and its id need not be a node's.
     const own = instances.filter((each) => isOwn(each) && each.incarnation > 0);
     own.sort((a, b) => a.incarnation - b.incarnation);
-    for (const { instanceId: nodeId, incarnation: version, addresses, metadata } of own) {
+    for (const { instanceId: nodeId, incarnation: version, service, addresses, metadata } of own) {
       const name = plainAddress(addresses[0]!);
       const before = listed.get(name);
       const ofOtherRole = before?.nodeId === nodeId && before.version === version ? before.process : undefined;
       const process = metadata[processKey] ?? metadata[startedKey] ?? ofOtherRole;
       const clusterId = processKey in metadata ? (metadata[clusterKey] ?? '') : undefined;
-      put(listed, name, { nodeId, version, process, clusterId });
+      // On Kafka, schedulers register as brokers too.
+      const role = service === brokerService && kafkaKey in metadata ? 'scheduler' : service.slice('taskd.'.length);
+      put(listed, name, { nodeId, role, version, process, clusterId });
     }
   }
 
   metAt(entry: Address, server: ServerInfo): void {
-    put(this.facts.met, server.nodeId, { entry, server });
+    put(this.facts.met, keyOf(server), { entry, server });
   }
 
   reachedAt(name: string, server: ServerInfo): void {
@@ -82,7 +95,7 @@ export class KnownNodes {
 
   /** True if `server`, which is known to belong to the cluster, is the node with this name. */
   hasName(server: ServerInfo, name: string): boolean {
-    return server.advertised === name || this.facts.listed.get(name)?.nodeId === server.nodeId;
+    return server.advertised === name || isNodeOf(this.facts.listed.get(name), server);
   }
 
   /**
@@ -91,7 +104,7 @@ export class KnownNodes {
    */
   isProven(name: string, server: ServerInfo): boolean {
     const { listed, met, direct } = this.facts;
-    if (isSameProcess(met.get(server.nodeId)?.server, server) && this.hasName(server, name)) return true;
+    if (isSameProcess(met.get(keyOf(server))?.server, server) && this.hasName(server, name)) return true;
     const listing = listed.get(name);
     if (listing?.process === undefined) return isSameProcess(direct.get(name), server) && this.#hasIds(name, server);
     return listing.process === String(server.incarnation) && this.#hasIds(name, server);
@@ -107,7 +120,7 @@ export class KnownNodes {
     const name = plainAddress(address);
     if (!direct.has(name) && this.entryOf(name) !== undefined) return false;
     // A host can have several names, but another port number shows that the port is forwarded to another node.
-    const ownName = server.advertised ?? [...listed].findLast(([, { nodeId }]) => nodeId === server.nodeId)?.[0];
+    const ownName = server.advertised ?? [...listed].findLast(([, each]) => isNodeOf(each, server))?.[0];
     if (ownName !== undefined && parseAddress(ownName)?.port !== address.port && !listed.has(name)) return false;
     const listing = listed.get(name);
     if (listing?.process !== undefined && (isListedUp || this.isOutside)) return false;
@@ -118,7 +131,7 @@ export class KnownNodes {
   #hasIds(name: string, server: ServerInfo): boolean {
     const { listed, met } = this.facts;
     const listing = listed.get(name);
-    if (listing !== undefined && listing.nodeId !== server.nodeId) return false;
+    if (listing !== undefined && !isNodeOf(listing, server)) return false;
     if (listing?.clusterId !== undefined) return listing.clusterId === server.clusterId;
     if (listing?.process === String(server.incarnation) || brokersClusterId(server) === '') return true;
     const ids = [...met.values()].map((each) => brokersClusterId(each.server));
@@ -130,6 +143,12 @@ export class KnownNodes {
 /** Empty unless the server has a broker that has opened its folder. An artifact server's folder has an id of its own. */
 export function brokersClusterId({ roles, clusterId }: ServerInfo): string {
   return roles.includes('broker') ? clusterId : '';
+}
+
+const keyOf = ({ nodeId, roles }: ServerInfo): string => `${nodeId} ${roles.join()}`;
+
+function isNodeOf(listing: Listing | undefined, { nodeId, roles }: ServerInfo): boolean {
+  return listing?.nodeId === nodeId && roles.includes(listing.role);
 }
 
 function isOwn({ namespace, group, service, addresses }: Instance): boolean {

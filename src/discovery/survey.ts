@@ -1,7 +1,7 @@
-import type { RpcConnection } from '../net/rpc/connection.js';
+import type { RpcConnection, ServerInfo } from '../net/rpc/connection.js';
 import { listInstances, listNodes } from '../net/wire/methods.js';
 import { plainAddress } from '../runtime/net.js';
-import { defaultNamespace, instanceFrom, ownServices } from './instance.js';
+import { defaultNamespace, instanceFrom, nameServerService, ownServices } from './instance.js';
 import type { KnownNodes } from './known-nodes.js';
 
 /** The time limit for connecting to an entry, and that for its answers. */
@@ -20,8 +20,8 @@ export class Survey {
   readonly beganMs: number;
   /** By name. */
   readonly running: Map<string, RunningNode> = new Map<string, RunningNode>();
-  /** The ids of the nodes that have answered at an entry. */
-  readonly answered: Set<string> = new Set<string>();
+  /** The nodes that have answered at an entry. */
+  readonly answered: ServerInfo[] = [];
   /** True if an entry has not answered. */
   hasGaps = false;
   /** True once a name server that reaches most of its peers has answered. */
@@ -49,7 +49,7 @@ export class Survey {
   }
 
   async #ask(connection: RpcConnection, known: KnownNodes): Promise<void> {
-    this.answered.add(connection.server.nodeId);
+    this.answered.push(connection.server);
     if (!connection.server.roles.includes('nameserver')) return;
     const options = { deadlineMs: surveyMs };
     const [{ message: view }, ...lists] = await Promise.all([
@@ -68,7 +68,9 @@ export class Survey {
       const { instanceId: nodeId, incarnation: version, health, addresses } = instanceFrom(each);
       // The instances of a failed name server stay `up` for a while.
       if (health !== 'up' || !isConnected.get(each.owner) || isConnected.get(nodeId) === false) continue;
-      this.running.set(plainAddress(addresses[0]!), { nodeId, version, isPeer: isConnected.has(nodeId) });
+      const name = plainAddress(addresses[0]!);
+      const isPeer = each.service === nameServerService || this.running.get(name)?.isPeer === true;
+      this.running.set(name, { nodeId, version, isPeer });
     }
   }
 }

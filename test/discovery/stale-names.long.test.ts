@@ -96,9 +96,9 @@ t.test('taskctl avoids another server at the advertised address', async (t) => {
     { host, port: await freePort() },
   ];
   const other = new RpcServer(runtime, { nodeId: 'same', incarnation: 1, roles: roleNames, clusterId: 'other' });
-  await other.listen(advertise);
   const options = { roles: roleNames, nameServers: [], nodeId: 'same', shards: 1, dataFolder: t.testdir() };
   const server = await startRoles(runtime, { ...options, listen, advertise }, new MetricSet());
+  await other.listen(advertise);
   const names = new NameServerClient({ servers: [listen], credentials: undefined });
   try {
     t.same(
