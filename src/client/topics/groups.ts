@@ -85,7 +85,7 @@ export interface OffsetReset {
   readonly topic: string;
   /** Where the group goes on: at the beginning or the end of each partition, at a time, or at an offset. */
   readonly to: Position;
-  /** The numbers of the partitions whose offsets are moved. Default: all partitions of the topic. */
+  /** The numbers of the partitions whose offsets are moved. An empty list moves none. Default: all partitions. */
   readonly partitions?: readonly number[];
   /** True: reports the changes without making them. */
   readonly dryRun?: boolean;
@@ -190,10 +190,12 @@ export class Groups {
     checkOptions(options, 'groups.reset', resetNames);
     const { topic, dryRun = false } = options;
     checkBoolean(dryRun, 'dryRun');
-    const partitions = checkPartitions(options.partitions, 'partitions') ?? [];
+    const partitions = checkPartitions(options.partitions, 'partitions');
     const to = checkPosition(options.to, 'to');
     checkName(topic, 'the topic');
-    const request = { group: name, topic, partitions: [...partitions], dryRun, ...target(to) };
+    // In the request, an empty list means all partitions.
+    if (partitions?.length === 0) return [];
+    const request = { group: name, topic, partitions: [...(partitions ?? [])], dryRun, ...target(to) };
     const { changes } = await this.#leaders.askCoordinator(name, resetOffsets, request, deadlineMs);
     return changes.map((change) => ({
       partition: change.partition ?? 0,

@@ -72,3 +72,9 @@ t.test('reset sends each kind of position, and tells offset 0 from no commit', a
     t.same(requests, [{ group: 'g', topic: 'orders', partitions: [], dryRun: false, ...sent }]);
   }
 });
+
+t.test('reset moves no offset if the list of partitions is empty', async (t) => {
+  const { groups, requests } = answering({ changes: [{ partition: 0, to: 0 }] });
+  t.strictSame(await groups.reset('g', { topic: 'orders', to: 'earliest', partitions: [] }), []);
+  t.strictSame(requests, []);
+});

@@ -108,7 +108,7 @@ export const groupRoutes: readonly Route[] = [
     body: namedObject('ResetRequest', {
       topic: text,
       to: position.describe('The start or end of the log, the first record at or after a given time, or an offset'),
-      partitions: z.array(count).nullish().describe('Default: all'),
+      partitions: z.array(count).nullish().describe('An empty list resets none. Default: all'),
       dryRun: z.boolean().default(false).describe('If true, report what would change without changing it'),
     }),
     status: 200,
