@@ -6,14 +6,12 @@
 import { mkdtempSync, readdirSync, readFileSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { isDeepStrictEqual } from 'node:util';
 import { healthyLeader } from '../../scripts/bench/three-brokers.js';
 import { root } from '../../scripts/programs.js';
 import { silentLogger } from '../../src/base/logger.js';
 import { type Run, TaskdClient } from '../../src/client/client.js';
 import { Worker, type WorkerOptions } from '../../src/worker/worker.js';
 import { unpackFolder } from '../support/packed-folder.js';
-import { poll } from '../support/poll.js';
 import {
   apps,
   askLeased,
@@ -139,11 +137,6 @@ export async function checkReleases({ name, size }: (typeof clusters)[number]): 
       t.teardown(() => stop().then(() => rmSync(temporary, { recursive: true, force: true })));
       const compareStored = async (when: string): Promise<void> => {
         const stored = await askStored(client);
-        // Any scheduler may list the apps, and one that is still reading a shard doesn't know its pauses yet.
-        await poll(async () => {
-          stored['apps'] = await client.apps.list();
-          return isDeepStrictEqual(stored['apps'], answers.stored['apps']);
-        });
         for (const [subject, answer] of Object.entries(answers.stored)) {
           t.strictSame(stored[subject], answer, `${when}: ${subject}`);
         }

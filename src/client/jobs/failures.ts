@@ -66,7 +66,7 @@ export async function failuresOf(schedulers: Schedulers, filter: FailureFilter):
   const deadline = schedulers.queryDeadline();
   const apps =
     app === undefined
-      ? (await schedulers.ask(anyShard, listApps, {}, deadline)).apps
+      ? (await schedulers.ask(anyShard, listApps, { mayBeStale: true }, deadline)).apps
       : [(await schedulers.locate(app, { deadline })).app];
   const asked = new Set<number>();
   const answers = new Map<number, taskd.ListFailuresResponse>();

@@ -113,9 +113,13 @@ function addClusterRoutes(services: ServiceRegistry, deps: SchedulerDeps, schedu
       }),
     );
   }
-  onCurrent(methods.listApps, ({ apps, splits }, _request, call) => {
+  onCurrent(methods.listApps, ({ apps, splits, drivers }, { mayBeStale }, call) => {
     const all = apps.list();
     const visible = all.filter(({ name }) => mayViewApp(name, call.peer));
+    // Only its shards know whether an app is paused or deleted.
+    const shards = mayBeStale ? [] : visible.flatMap(({ shard, appId }) => [shard, ...apps.extraShards(appId)]);
+    const unread = shards.find((shard) => drivers[shard]?.isLoading);
+    if (unread !== undefined) throw notReady(`the scheduler is still reading shard ${unread}: try again`, 100);
     const usedShards = [...new Set(all.flatMap(({ shard, appId }) => [shard, ...apps.extraShards(appId)]))];
     call.reply({ apps: visible.flatMap((app) => splits.listed(app) ?? []), usedShards });
   });

@@ -102,7 +102,7 @@ export class ShardSet {
     this.topics = topics;
     this.apps = apps;
     this.assignment = new ShardAssignment(runtime, group, options.fitness, () => ({
-      isLoading: this.drivers.some(({ checkedMs, isDamaged }) => !Number.isFinite(checkedMs) && !isDamaged),
+      isLoading: this.drivers.some(({ isLoading }) => isLoading),
       isMemoryFilling: options.memory?.isFilling === true,
     }));
     const disk = new DiskLimits(runtime.logger, () => this.drivers);

@@ -224,6 +224,11 @@ export class ShardDriver {
     return this.isFollowing && this.#runtime.clock.monotonicMs() - this.#logReadMs < silentMs;
   }
 
+  /** True until the driver has read the log to its end for the first time, unless damage prevents that. */
+  get isLoading(): boolean {
+    return !Number.isFinite(this.checkedMs) && !this.isDamaged;
+  }
+
   /** True while the driver pauses between two reads, so that its state may lack the latest records. */
   get isLagging(): boolean {
     return this.#subscription?.isPaused === true;
