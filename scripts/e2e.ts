@@ -29,6 +29,7 @@ const scripts = new Map<string, Script>([
   ['hosts', { file: 'hosts/e2e-hosts.js', ...onHosts }],
   ['kafka', { file: 'kafka/e2e-kafka.js' }],
   ['keycloak', { file: 'keycloak/e2e-keycloak.js', needs: ['mvn --version'] }],
+  ['keys', { file: 'e2e-keys.js' }],
   ['kill', { file: 'e2e-kill.js' }],
   ['map', { file: 'e2e-map.js' }],
   ['memory', { file: 'e2e-memory.js' }],

@@ -54,6 +54,14 @@ groups:
           (last_over_time(job:runs_failed:max[1d] offset 10m) or 0 * job:runs_failed:max)
         annotations:
           summary: "Runs of {{ $labels.app }} {{ $labels.job }} failed for the last time: see taskctl dlq ls {{ $labels.app }}"
+      - record: app:runs_refused:max
+        expr: sum by (app) (max by (app, shard) (taskd_runs_refused_total))
+      - alert: TaskdRunsRefused
+        expr: >-
+          app:runs_refused:max >
+          (last_over_time(app:runs_refused:max[1d] offset 10m) or 0 * app:runs_refused:max)
+        annotations:
+          summary: "Runs of {{ $labels.app }} will never start: see taskctl runs ls {{ $labels.app }} --state REFUSED"
       - alert: TaskdFiresSkipped
         expr: >-
           job:fires_skipped:max >

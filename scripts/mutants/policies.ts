@@ -143,7 +143,11 @@ const rules: Record<string, Edit[]> = {
   'a replay respects an unfinished run with its key': edit('runs/run-creator', 'this.#takenKey(dead)', 'undefined'),
   "a parent's replay after a repair respects its key": edit('runs/run-creator', 'this.#takenKey(row)', 'undefined'),
   "a part's replay respects its parent's key": edit('runs/run-creator', 'group?.idempotencyKey ?? ', ''),
-  'a replay takes over its key': edit('runs/run-creator', 'app.idempotencyKeys?.handOver(key, id, appendMs);', ''),
+  'a replay takes over its key': edit(
+    'runs/run-creator',
+    'app.idempotencyKeys?.handOver(key, id, appendMs, this.#state.idempotencyKeysMax);',
+    '',
+  ),
   'a repair replays the parent': edit('runs/run-machine', 'group.repairedAt = cause;', ''),
   'only the last dead part repairs its parent': edit('runs/run-machine', ' && group.isSettled', ''),
   'no repair of a parent that would die again': edit('runs/run-machine', ' && canSucceed', ''),

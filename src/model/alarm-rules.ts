@@ -10,8 +10,18 @@ import type { taskd } from '../net/wire/generated/messages.js';
  * - `badWorker`: a worker is held back, because it fails a processor where others succeed.
  * - `queueLength`: an app has too many ready runs.
  * - `queueAge`: an app's oldest ready run has waited too long.
+ * - `refused`: a submission was stored, but its run will never start.
  */
-export const alarmKinds = ['dead', 'slow', 'skipped', 'noWorker', 'badWorker', 'queueLength', 'queueAge'] as const;
+export const alarmKinds = [
+  'dead',
+  'slow',
+  'skipped',
+  'noWorker',
+  'badWorker',
+  'queueLength',
+  'queueAge',
+  'refused',
+] as const;
 export type AlarmKind = (typeof alarmKinds)[number];
 
 /**
@@ -69,7 +79,7 @@ export interface AlarmMessage {
 
 export interface AlarmChange {
   readonly alarm: taskd.Alarm;
-  /** Why a `dead` alarm ended: its run was "replayed" or "dropped". Empty in all other cases. */
+  /** Why a `dead` alarm ended: its run was "replayed" or "dropped". A sentence for `refused`. Otherwise empty. */
   readonly reason: string;
 }
 
@@ -79,6 +89,16 @@ export interface AlarmOutlet {
   readonly settings: AlarmSettings;
   /** Rejects if delivery fails. The error never contains a secret. */
   send(receiver: string, message: AlarmMessage): Promise<void>;
+}
+
+/**
+ * Returns the rules, followed by those that keep `refused` on unless a rule turns it off. It goes to the receivers of
+ * the app's dead runs, or else to all.
+ */
+export function withDefaultRules({ rules, receivers }: AlarmSettings): AlarmRule[] {
+  const ofDead = rules.filter((rule) => rule.limits.dead !== undefined && rule.receivers.length > 0);
+  const routes = [...ofDead, { apps: ['*'], jobs: ['*'], receivers }];
+  return [...rules, ...routes.map((route) => ({ ...route, limits: { refused: 0 } }))];
 }
 
 const foundMax = 10_000;

@@ -80,6 +80,7 @@ const rule = z
     badWorker: condition(parseDuration),
     queueLength: condition(parseCount(1, 1_000_000_000)),
     queueAge: condition(parseDuration),
+    refused: truth,
     unhealthy: truth,
     to: names.optional(),
   })
@@ -91,6 +92,9 @@ const rule = z
   })
   .refine(({ jobs, badWorker }) => jobs === undefined || !badWorker, {
     error: 'badWorker applies to whole apps: put it in a rule without jobs',
+  })
+  .refine(({ jobs, refused }) => jobs === undefined || refused === undefined, {
+    error: 'refused applies to whole apps: put it in a rule without jobs',
   });
 type Rule = z.infer<typeof rule>;
 type Conditions = Partial<Omit<Rule, 'apps' | 'jobs' | 'to'>>;

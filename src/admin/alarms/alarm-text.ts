@@ -21,6 +21,7 @@ export interface Entry {
 const partLengthMax = 300;
 const nouns: Readonly<Record<string, readonly [one: string, many: string]>> = {
   dead: ['dead run', 'dead runs'],
+  refused: ['app with refused runs', 'apps with refused runs'],
   slow: ['slow run', 'slow runs'],
   skipped: ['job that did not fire', 'jobs that did not fire'],
   noWorker: ['processor without a worker', 'processors without a worker'],
@@ -55,6 +56,8 @@ export function lineOf(alarm: DescribedAlarm): string {
       return `scheduler ${plain(alarm.server ?? '')} can't reach any name server, or no broker is registered`;
     case 'dead':
       return error === '' ? subject : `${subject}: ${plain(error)}`;
+    case 'refused':
+      return `${subject} was refused, and will never start${error && `: ${plain(error)}`}`;
     case 'slow':
       return `${subject}: running since ${since}, limit ${duration(limit)}`;
     case 'skipped':

@@ -16,6 +16,7 @@ const overviewRowsMax = 5;
 
 const titles = {
   dead: 'alarmDead',
+  refused: 'alarmRefused',
   slow: 'alarmSlow',
   skipped: 'alarmSkipped',
   noWorker: 'alarmNoWorker',

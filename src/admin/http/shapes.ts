@@ -277,6 +277,7 @@ export const appStats: z.ZodType = namedObject('AppStats', {
   ...{ scheduled: count, ready: count, running: count, retryWait: count, dead: count },
   ...{ submittedTotal: count, succeededTotal: count, failedAttemptsTotal: count },
   ...{ lostTotal: count, cancelledTotal: count, expiredTotal: count, replayedTotal: count, paused },
+  refusedTotal: count.optional().describe('Number of submitted runs that ended as REFUSED. Absent if none did'),
   throttledTotal: count.optional().describe('How often a run was throttled. Absent if none was'),
   throttles: z
     .array(

@@ -8,7 +8,7 @@ const testDeadlineMs = 30_000;
 /** An active alarm. */
 export interface Alarm {
   /**
-   * The type of alarm. About an app: `dead`, `slow`, `skipped`, `noWorker`, `badWorker`, `queueLength` or
+   * The type of alarm. About an app: `dead`, `refused`, `slow`, `skipped`, `noWorker`, `badWorker`, `queueLength` or
    * `queueAge`. About the cluster: `unhealthy`. About a scheduler: `stalled` or `unregistered`.
    */
   readonly kind: string;
@@ -27,6 +27,7 @@ export interface Alarm {
   /**
    * The meaning depends on `kind`:
    * - `dead`: when the run failed.
+   * - `refused`: when the run was refused.
    * - `slow`: when the run started.
    * - `skipped`: when the job should have fired, or when it was found unable to fire.
    * - `badWorker`: when the worker was held back.

@@ -164,6 +164,8 @@ export interface AppStats {
   readonly replayedTotal: number;
   /** How often a run has waited because it threw `Throttled`. Absent if none has. */
   readonly throttledTotal?: number;
+  /** Number of submitted runs that ended as REFUSED. Skips by `overlap` don't count. Absent if there is none. */
+  readonly refusedTotal?: number;
   /** At most 20 of the throttles in force. Absent if there is none. */
   readonly throttles?: readonly AppThrottle[];
   /** The workers that are connected for this app now. */
@@ -419,6 +421,7 @@ async function statsOf(schedulers: Schedulers, app: App, deadline: Deadline): Pr
     cancelledTotal: sum('cancelledTotal'),
     expiredTotal: sum('expiredTotal'),
     replayedTotal: sum('replayedTotal'),
+    ...(sum('refusedTotal') > 0 && { refusedTotal: sum('refusedTotal') }),
     ...(sum('throttledTotal') > 0 && { throttledTotal: sum('throttledTotal') }),
     ...(throttles.length > 0 && { throttles }),
     workers: workersOf(answers),

@@ -287,6 +287,8 @@ export class Jobs<T extends TaskMap<T> = AnyTasks> {
    *
    * The runs execute one at a time, oldest first, and the job's regular runs take precedence. They don't count for the
    * job's `overlap`: up to 1,000 fires that a backfill holds up create runs that wait, even with 'skip'.
+   *
+   * Rejects with CONFLICT if the job reaches its limit of unfinished runs. The runs for the earlier times stay.
    */
   async backfill(
     appName: string,

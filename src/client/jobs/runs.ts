@@ -199,6 +199,9 @@ export class Runs<T extends TaskMap<T> = AnyTasks> {
   /**
    * Resolves once the submission is on disk. After that, the run will reach a final state even if clients, workers or
    * servers crash.
+   *
+   * With `idempotencyKey`, `debounce`, `uses` or `overlap: 'skip'`, it also waits for the scheduler, and rejects if that
+   * refuses the run. Any other submit needs no scheduler. If its run ends as REFUSED, the alarm `refused` reports that.
    */
   submit<P extends ProcessorName<T>>(
     appName: string,

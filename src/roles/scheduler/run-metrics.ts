@@ -65,6 +65,12 @@ export function addRunMetrics(
     }),
   });
   metrics.family({
+    name: 'runs_refused_total',
+    help: 'Submissions that were stored and then refused, so that their runs never start, by app. Skips by overlap are not counted',
+    kind: 'counter',
+    read: perApp(({ refusedTotal = 0 }, labels) => [{ labels, value: refusedTotal }]),
+  });
+  metrics.family({
     name: 'runs_expired_total',
     help: 'Runs that ended as timed_out because no attempt could start within their startWithinMs, by app and job',
     kind: 'counter',

@@ -6,6 +6,7 @@ import { parseAlarmFile } from '../../../src/admin/alarms/alarm-file.js';
 import { FileOutlet } from '../../../src/admin/alarms/file-outlet.js';
 import type { Logger } from '../../../src/base/logger.js';
 import { silentLogger } from '../../../src/base/logger.js';
+import { AlarmRules, withDefaultRules } from '../../../src/model/alarm-rules.js';
 import t from '../../support/tap.js';
 
 const key = `whsec_${Buffer.alloc(32, 7).toString('base64')}`;
@@ -170,4 +171,17 @@ t.test('names in rules are read as they were typed', async (t) => {
   );
   t.throws(() => withRules('[{ queueLength: 1.000 }]'), /queueLength: it must be a whole number/);
   t.throws(() => withRules('[{ apps: [] }]'), /would never apply/);
+});
+
+t.test('only a rule that names "refused" turns it off', async (t) => {
+  const receiversWith = (rules: string): unknown => {
+    const { settings } = read(`receivers:\n  a: &a { type: slack, url: "https://h" }\n  b: *a\nrules: ${rules}`);
+    return new AlarmRules(withDefaultRules(settings)).find('refused', 'shop')?.receivers;
+  };
+  for (const rules of ['[]', '[{}]', '[{ slow: 1m, to: a }]', '[{ dead: false }]', '[{ apps: x, refused: false }]'])
+    t.strictSame(receiversWith(rules), ['a', 'b'], rules);
+  t.strictSame(receiversWith('[{ apps: x, dead: true, to: a }, { dead: true, to: b }]'), ['b']);
+  t.strictSame(receiversWith('[{ dead: true, to: a }, { refused: true, to: b }]'), ['b']);
+  t.equal(receiversWith('[{ dead: true }, { apps: shop, refused: false }]'), undefined);
+  t.throws(() => receiversWith('[{ jobs: j, refused: true }]'), /whole apps/);
 });

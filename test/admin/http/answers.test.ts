@@ -53,7 +53,7 @@ const job = {
 };
 const stats = {
   ...numbers(
-    'scheduled ready running retryWait dead submittedTotal succeededTotal failedAttemptsTotal lostTotal cancelledTotal expiredTotal replayedTotal throttledTotal',
+    'scheduled ready running retryWait dead submittedTotal succeededTotal failedAttemptsTotal lostTotal cancelledTotal expiredTotal replayedTotal throttledTotal refusedTotal',
   ),
   throttles: [{ scope: 'key', name: 'k', untilMs: 9 }],
   workers: [

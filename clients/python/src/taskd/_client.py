@@ -7,6 +7,7 @@ import math
 import time
 from collections.abc import AsyncIterator, Generator, Iterable, Iterator, Mapping, Sequence
 from contextlib import suppress
+from dataclasses import replace
 from typing import TYPE_CHECKING, Any, TypeVar, cast
 from urllib.parse import quote
 from weakref import WeakValueDictionary
@@ -433,7 +434,7 @@ def _keyed_post(path: str, body: dict[str, Any], key: str | None) -> Request:
 
 def _submit(app: str, processor: str, arguments: Any, key: str | None, options: RunOptions) -> Request:
     body = {"processor": processor, "arguments": arguments, **run_fields_of(options)}
-    return _keyed_post(path_of("apps", app, "runs"), body, key)
+    return replace(_keyed_post(path_of("apps", app, "runs"), body, key), is_quota_final=True)
 
 
 def _signal(run: str | RunKey, name: str, value: Any, key: str | None, submit: Submission | None) -> Request:

@@ -62,6 +62,8 @@ class Request:
     """Release 0.2 lacks the path. Its 404 must not raise `NotFound`, which would say that there is nothing to erase."""
     is_optional: bool = False
     """It is tried once, and the answer is None if that fails."""
+    is_quota_final: bool = False
+    """It is not repeated after `QUOTA`. Each repeat of a submit would store another refused run."""
 
 
 def explained(refusal: str) -> str:
@@ -146,6 +148,8 @@ class _Tries:
         response = self._response
         if response is None or response.status in (502, 503, 504):
             self._server.leave(self._endpoint)
+        if error.code == "QUOTA" and self._request.is_quota_final:
+            raise error from self._cause
         if not (isinstance(error, Unavailable) or (self._request.repeatable and isinstance(error, OutcomeUnknown))):
             raise error from self._cause
         self._cause = error

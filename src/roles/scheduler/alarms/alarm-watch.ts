@@ -1,7 +1,7 @@
 import type { AlarmKind, AlarmRule, AlarmRules } from '../../../model/alarm-rules.js';
 import type { taskd } from '../../../net/wire/generated/messages.js';
 import type { Job } from '../core/jobs/job-table.js';
-import type { AlarmFacts, QueueFact, RunFact } from '../core/queries/alarm-facts.js';
+import type { AlarmFacts, QueueFact, RefusalFact, RunFact } from '../core/queries/alarm-facts.js';
 import type { AlarmTable } from './alarm-table.js';
 
 type Change = taskd.AlarmRecord.$Properties;
@@ -12,7 +12,7 @@ type NewAlarm = taskd.Alarm.$Properties;
  * reported, by rule and app.
  */
 const deadMax = 500;
-/** Once a shard has this many active alarms, new alarms are raised only for dead runs. */
+/** Once a shard has this many active alarms, new alarms are raised only for dead and refused runs. */
 const lastingMax = 1_000;
 /** To prevent flapping, an alarm for which `mayFlap` holds ends only after its condition has been false this long. */
 const calmMs = 30_000;
@@ -23,6 +23,8 @@ const calmMs = 30_000;
 const jobsMax = 5_000;
 /** How long a job must be unable to fire before it gets an alarm. A deploy may create its upstream job a moment later. */
 const stuckMs = 10_000;
+/** An app has one alarm for all its refused runs. It ends when none has been refused for this long. */
+const refusalsOverMs = 10 * 60_000;
 /** How long to wait for a dead run's app to appear in the app list, which can lag behind the shard. */
 const unknownAppMs = 60_000;
 /** A record in taskd.alarms that is still needed is written again at this age, so that retention doesn't lose it. */
@@ -113,15 +115,22 @@ export class AlarmWatch {
     for (const [key, { alarm, isDue }] of found) {
       if (isDue && !lasting.has(key) && room-- > 0) changes.push({ began: alarm });
     }
-    this.#findDead(view, table, rules, changes, wallMs);
+    this.#findFailed(view, table, rules, changes, wallMs);
     return changes;
   }
 
   /**
-   * Checks whether an alarm of kind `dead`, `slow` or `skipped` should end. If so, returns the reason, which may be ''.
-   * Returns undefined if the alarm stays active, and for all other kinds.
+   * Checks whether an alarm of kind `dead`, `refused`, `slow` or `skipped` should end. If so, returns the reason, which
+   * may be ''. Returns undefined if the alarm stays active, and for all other kinds.
    */
-  #endOf({ kind, run, token, appId, job, error }: taskd.Alarm, facts: AlarmFacts, wallMs: number): string | undefined {
+  #endOf(
+    { key, kind, run, token, appId, job, error }: taskd.Alarm,
+    facts: AlarmFacts,
+    wallMs: number,
+  ): string | undefined {
+    // A clock that was set back must not prolong the alarm.
+    if (key === refusedKey(appId))
+      return Math.abs(wallMs - facts.refusedMs(appId)) < refusalsOverMs ? undefined : 'no further run was refused';
     if (kind === 'skipped' && error !== '') return facts.dependencyProblem(appId, job) === '' ? '' : undefined;
     if (kind === 'skipped') return facts.isMissed(appId, job, wallMs) ? undefined : '';
     if (kind === 'dead') {
@@ -131,7 +140,8 @@ export class AlarmWatch {
     return kind === 'slow' && !facts.isLeased(run ?? 0, token) ? '' : undefined;
   }
 
-  #findDead(
+  /** Finds the runs that have died or were refused since the last check, by any owner. */
+  #findFailed(
     { facts, nextOffset, nameOf }: ShardView,
     table: AlarmTable,
     rules: AlarmRules,
@@ -140,26 +150,32 @@ export class AlarmWatch {
   ): void {
     const shard = this.#shard;
     const read = table.readIn(shard);
+    const from = read?.offset ?? 0;
+    const all = [...facts.deadSince(from), ...facts.refusedSince(from)].sort((a, b) => a.causeAt - b.causeAt);
     if (read === undefined) {
       // This shard has never been scanned for dead runs. Only store where the scan begins: after the runs that died
       // before this scheduler started. The next check raises alarms for the dead runs from there on.
-      const first = facts.deadSince(0).find(({ sinceMs }) => sinceMs >= this.#startedMs);
+      const first = all.find(({ sinceMs }) => sinceMs >= this.#startedMs);
       changes.push({ read: { shard, offset: first?.causeAt ?? nextOffset } });
       return;
     }
-    const all = facts.deadSince(read.offset);
     // Stop at the first run whose app isn't known yet. A later check resumes from that run.
     const end = all.findIndex(({ appId, sinceMs }) => nameOf(appId) === '' && wallMs - sinceMs < unknownAppMs);
-    const dead = end === -1 ? all : all.slice(0, end);
-    const last = dead.at(-1);
+    const failed = end === -1 ? all : all.slice(0, end);
+    const last = failed.at(-1);
     if (last !== undefined || wallMs - read.writtenMs > refreshMs) {
       changes.push({ read: { shard, offset: last === undefined ? read.offset : last.causeAt + 1 } });
     }
     let room = deadMax;
     for (const { alarm } of table.lastingIn(shard).values()) if (alarm.kind === 'dead') room--;
     const others = new Map<AlarmRule, Map<string, NewAlarm & { count: number }>>();
-    for (const run of dead) {
+    for (const run of failed) {
       const app = nameOf(run.appId);
+      if ('isRefusal' in run) {
+        const rule = table.lastingIn(shard).has(refusedKey(run.appId)) ? undefined : rules.find('refused', app);
+        if (rule !== undefined) changes.push({ began: this.#refusalAlarm(run, rule, app, facts) });
+        continue;
+      }
       const rule = rules.find('dead', app, run.job);
       if (rule === undefined) continue;
       if (room-- > 0) {
@@ -175,6 +191,17 @@ export class AlarmWatch {
     for (const counts of others.values()) {
       for (const alarm of counts.values()) changes.push({ began: alarm });
     }
+  }
+
+  #refusalAlarm(
+    { run, appId, processor, sinceMs }: RefusalFact,
+    rule: AlarmRule,
+    app: string,
+    facts: AlarmFacts,
+  ): NewAlarm {
+    const alarm = { ...this.#alarm('refused', `${appId}`, rule, app, sinceMs), run, appId, processor };
+    // Release 0.3.0 would describe an unknown kind as an old queue, and would never end the alarm.
+    return facts.hasRefusedKind ? alarm : { ...alarm, kind: 'dead', error: 'refused: ' };
   }
 
   #findSlow({ facts, nameOf }: ShardView, rules: AlarmRules, found: Map<string, Found>, wallMs: number): void {
@@ -334,6 +361,8 @@ export class AlarmWatch {
     return { shard: this.#shard, key: `${kind}/${subject}`, kind, app, sinceMs, receivers: [...receivers] };
   }
 }
+
+const refusedKey = (appId: number): string => `refused/${appId}`;
 
 function mayFlap({ kind }: taskd.Alarm): boolean {
   return kind === 'noWorker' || kind === 'badWorker' || kind === 'queueLength' || kind === 'queueAge';

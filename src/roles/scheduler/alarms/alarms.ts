@@ -7,7 +7,7 @@
 import { ErrorCode, notReady, TaskdError } from '../../../base/errors.js';
 import { loggedText } from '../../../base/logged-error.js';
 import { thrownMessage } from '../../../base/thrown.js';
-import { type AlarmOutlet, AlarmRules } from '../../../model/alarm-rules.js';
+import { type AlarmOutlet, AlarmRules, withDefaultRules } from '../../../model/alarm-rules.js';
 import { alarmsTopicName } from '../../../model/system-topics.js';
 import type { ServerCall } from '../../../net/rpc/service.js';
 import { taskd } from '../../../net/wire/generated/messages.js';
@@ -80,7 +80,7 @@ export class Alarms {
     this.#options = options;
     this.#watches = drivers.map(({ shard }) => new AlarmWatch(shard, runtime.clock.wallMs()));
     this.#settings = options.outlet.settings;
-    this.#rules = new AlarmRules(this.#settings.rules);
+    this.#rules = new AlarmRules(withDefaultRules(this.#settings));
     this.#table = this.#newTable();
     this.#sender = this.#newSender();
   }
@@ -225,7 +225,7 @@ export class Alarms {
     const { settings } = this.#options.outlet;
     if (settings !== this.#settings) {
       this.#settings = settings;
-      this.#rules = new AlarmRules(settings.rules);
+      this.#rules = new AlarmRules(withDefaultRules(settings));
     }
     const { clock } = this.#runtime;
     const nameOf = (appId: number): string => this.#apps.nameOf(appId);
@@ -254,15 +254,17 @@ export class Alarms {
     };
   }
 
-  /** Adds the run's error to each new `dead` alarm. A check raises at most 500 of them for a shard. */
+  /** Adds the run's error to each new alarm about an ended run, after the text that it has. */
   async #addErrors(changes: readonly taskd.AlarmRecord.$Properties[]): Promise<void> {
-    const dead = changes.flatMap(({ began }) => (began?.kind === 'dead' && began.run != null ? [began] : []));
+    const ended = changes.flatMap(({ began }) =>
+      (began?.kind === 'dead' || began?.kind === 'refused') && began.run != null ? [began] : [],
+    );
     await Promise.all(
-      [...new Set(dead.map(({ shard }) => shard!))].map(async (shard) => {
-        const alarms = dead.filter((alarm) => alarm.shard === shard);
+      [...new Set(ended.map(({ shard }) => shard!))].map(async (shard) => {
+        const alarms = ended.filter((alarm) => alarm.shard === shard);
         const runs = alarms.map(({ run }) => run!);
         const errors = await readErrors(this.#drivers[shard]!, runs, errorLengthMax);
-        for (const [i, alarm] of alarms.entries()) alarm.error = errors[i]!;
+        for (const [i, alarm] of alarms.entries()) alarm.error = (alarm.error ?? '') + errors[i]!;
       }),
     );
   }

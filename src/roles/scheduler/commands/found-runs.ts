@@ -5,7 +5,6 @@
  * stored in any case: if the runs aren't known soon, the acknowledgement goes out without them.
  */
 
-import { TaskdError } from '../../../base/errors.js';
 import { restartMsMin } from '../../../link/schedulers.js';
 import type { taskd } from '../../../net/wire/generated/messages.js';
 import type { Clock } from '../../../runtime/clock.js';
@@ -72,7 +71,7 @@ function runsOf(driver: ShardDriver, baseOffset: number, endOffset: number): num
   const runs: number[] = [];
   for (let offset = baseOffset; offset < endOffset; offset++) {
     const found = runOfRecord(driver, undefined, offset);
-    runs.push(found instanceof TaskdError || found.isUpdate ? 0 : found.run!);
+    runs.push(found === undefined || found.isUpdate ? 0 : found.run!);
   }
   return runs;
 }

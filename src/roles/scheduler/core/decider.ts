@@ -1,4 +1,3 @@
-import { ErrorCode } from '../../../base/errors.js';
 import { replayRulesBegun } from '../../../model/replay-rules.js';
 import { taskd } from '../../../net/wire/generated/messages.js';
 import type { NewRecord } from '../../../storage/batch/record.js';
@@ -155,11 +154,11 @@ export class Decider {
   /** Refuses invalid runs. */
   #refuse(): void {
     const { runs, bad, ownership } = this.#state;
-    for (const [run, message] of bad) {
+    for (const [run, { code, message }] of bad) {
       if (this.#decisions.room === 0) return;
       const row = runs.find(run);
       if (runs.hasMark(row, Mark.PENDING)) continue;
-      const refusal = { epoch: ownership.epoch, run, code: ErrorCode.INVALID, message };
+      const refusal = { epoch: ownership.epoch, run, code, message };
       this.#decisions.addOnRun(row, RecordType.RUN_REFUSED, taskd.RunRefused.encode(refusal).finish());
     }
   }

@@ -50,6 +50,7 @@ function savedApp(app: App, nowMs: number): taskd.SavedApp.$Properties {
     calendars: Array.from(app.calendars, ([name, days]) => ({ name, days: [...days] })),
     budgets: Array.from(app.budgets.values(), (budget) => budget.saved(nowMs)),
     throttled: app.throttledTotal || null,
+    refusals: app.refusals ?? null,
     isDeleted: app.isDeleted,
     retention: app.retention ?? null,
   };
@@ -66,6 +67,7 @@ function restoreApp(app: App, saved: taskd.SavedApp): void {
     app.calendars = new Map(saved.calendars.map(({ name, days }) => [name!, new Set(days)]));
   for (const budget of saved.budgets as taskd.SavedBudget[]) app.budgets.set(budget.name, Budget.restored(budget));
   app.throttledTotal = saved.throttled;
+  app.refusals = (saved.refusals as taskd.SavedRefusals | null) ?? undefined;
   app.isDeleted = saved.isDeleted;
   app.retention = (saved.retention as taskd.Retention | null) ?? undefined;
 }

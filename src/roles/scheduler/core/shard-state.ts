@@ -1,6 +1,7 @@
 import { ByteInterner } from '../../../base/byte-interner.js';
 import { ErrorCode } from '../../../base/errors.js';
 import {
+  replayRulesAdmission,
   replayRulesArtifacts,
   replayRulesDecisions,
   replayRulesFirst,
@@ -30,7 +31,7 @@ import { DeadLetters } from './runs/dead-letters.js';
 import { Debounces } from './runs/debounces.js';
 import { EndedRuns } from './runs/ended-runs.js';
 import { Gates } from './runs/gates.js';
-import { Duplicates, IdempotencyKeys, IdempotencyStore } from './runs/idempotency-keys.js';
+import { Duplicates, IdempotencyKeys, IdempotencyStore, idempotencyKeysMax } from './runs/idempotency-keys.js';
 import { RunRelations } from './runs/part-group.js';
 import { PastAttempts } from './runs/past-attempts.js';
 import { LogClock } from './runs/rate-window.js';
@@ -42,6 +43,7 @@ import { RunStats } from './runs/run-stats.js';
 import { RunTable } from './runs/run-table.js';
 import { RunWaits } from './runs/run-waits.js';
 import { StartDeadlines } from './runs/start-deadlines.js';
+import type { Refusal } from './runs/submit-rules.js';
 import { Throttles } from './runs/throttles.js';
 import { Traces } from './runs/traces.js';
 import { Calls } from './steps/calls.js';
@@ -208,7 +210,7 @@ export class ShardState {
   rules: number = replayRulesFirst;
   readonly ownership: Ownership = { epoch: -1, generation: 0, owner: '', host: '', port: 0 };
   /** Invalid runs that the owner must refuse: run id → reason. */
-  readonly bad: Map<number, string> = new Map<number, string>();
+  readonly bad: Map<number, Refusal> = new Map<number, Refusal>();
   /** See held-fires.ts. 0 if fires were never held, and infinite while they are. */
   firesHeldUntilMs = 0;
   observer: Observer = noObserver;
@@ -257,6 +259,11 @@ export class ShardState {
   /** Returns the app's idempotency keys, in order to add one. */
   idempotencyKeysOf(app: App): IdempotencyKeys {
     return (app.idempotencyKeys ??= new IdempotencyKeys(this.runs, this.relations.keys, app.id));
+  }
+
+  /** How many idempotency keys an app may have under the replay rules in force. */
+  get idempotencyKeysMax(): number {
+    return this.rules >= replayRulesAdmission ? Number.POSITIVE_INFINITY : idempotencyKeysMax;
   }
 
   /** Stores the verdict of a client's change, and tells a client that waits for it. */

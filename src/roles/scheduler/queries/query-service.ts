@@ -4,7 +4,7 @@ import { listsLength } from '../../../model/labels.js';
 import { endedParts, isFinal } from '../../../model/run.js';
 import { formatRunId, restoreGapMin } from '../../../model/run-id.js';
 import type { Peer, ServerCall } from '../../../net/rpc/service.js';
-import type { taskd } from '../../../net/wire/generated/messages.js';
+import { taskd } from '../../../net/wire/generated/messages.js';
 import type { Clock } from '../../../runtime/clock.js';
 import { pageSize } from '../../../runtime/paging.js';
 import type { StoredRecord } from '../../../storage/batch/record.js';
@@ -186,11 +186,15 @@ export class QueryService {
         return;
       }
       const found = runOfRecord(driver, appId, atLeast ?? 0);
-      if (found instanceof TaskdError) throw found;
+      if (found === undefined) {
+        const fail = (error: unknown): void => call.fail(error);
+        whyNoRun(driver, appId, atLeast ?? 0).then(fail, fail);
+        return;
+      }
       const answers: taskd.IFindRunResponse[] = [];
       for (const offset of earlier) {
         const answer = runOfRecord(driver, appId, offset);
-        if (answer instanceof TaskdError) return call.reply(found);
+        if (answer === undefined) return call.reply(found);
         answers.push(answer);
       }
       call.reply({ ...found, earlier: answers });
@@ -347,31 +351,43 @@ export class QueryService {
   }
 }
 
-export const refusalOf = ({ code, message, hint }: Verdict): TaskdError =>
+export const refusalOf = ({ code, message, hint }: Omit<Verdict, 'accepted'>): TaskdError =>
   new TaskdError(code as ErrorCode, message, { hint: hint ?? '' });
 
 const noSuchRun = (): TaskdError => new TaskdError(ErrorCode.NOT_FOUND, 'the app has no such run');
 
 /**
- * Returns the run that the record at `offset` has created, repeated or updated, or the reason why there is none. Without
- * `appId`, the run may belong to any app.
+ * Returns the run that the record at `offset` has created, repeated or updated. Returns undefined if there is none, or
+ * if it was refused: `whyNoRun` then has the reason. Without `appId`, the run may belong to any app.
  */
 export function runOfRecord(
-  { shard, core: { views } }: ShardDriver,
+  { core: { views } }: ShardDriver,
   appId: number | undefined,
   offset: number,
-): taskd.IFindRunResponse | TaskdError {
-  const verdict = views.verdict(offset);
-  if (verdict?.accepted === false) return refusalOf(verdict);
+): taskd.IFindRunResponse | undefined {
+  if (views.verdict(offset)?.accepted === false) return undefined;
   const run = views.original(offset);
   if (run !== offset) return { run, isUpdate: views.isUpdate(offset) };
   const itsApp = views.appOf(run);
-  if (itsApp === undefined || itsApp !== (appId ?? itsApp)) return noSuchRun();
-  if (!views.mayLackVerdict(offset) || !views.isRefused(run)) return { run };
-  return new TaskdError(
-    ErrorCode.INVALID,
-    `the scheduler has refused the run ${formatRunId(shard, run)}: read its error`,
-  );
+  return itsApp === undefined || itsApp !== (appId ?? itsApp) || views.isRefused(run) ? undefined : { run };
+}
+
+/** A refused run has its own reason, so the answer is the same at each owner, and after any number of other refusals. */
+async function whyNoRun(
+  { shard, core: { views }, records }: ShardDriver,
+  appId: number,
+  offset: number,
+): Promise<TaskdError> {
+  const verdict = views.verdict(offset);
+  if (verdict?.accepted === false) return refusalOf(verdict);
+  const run = views.run(offset);
+  if (run?.appId !== appId) return noSuchRun();
+  const pending = views.pendingRefusal(offset);
+  if (pending !== undefined) return refusalOf(pending);
+  const cause = run.isErased ? undefined : await records.at(run.causeAt);
+  if (cause?.type === taskd.RecordType.RUN_REFUSED) return refusalOf(taskd.RunRefused.decode(cause.value!));
+  const unknown = `run ${formatRunId(shard, offset)} was refused, and the reason is no longer stored: submit it again`;
+  return new TaskdError(ErrorCode.CONFLICT, runOutcome(run, cause).error || unknown);
 }
 
 /** Adds results and errors to the parts. Returns only as many parts as fit into a page. */

@@ -1,6 +1,8 @@
 /** Writes the records with which an owner shortens its shard's log. cleaner.ts explains them. */
 
 import { recordBytesMax } from '../../../base/limits.js';
+import { replayRulesAdmission } from '../../../model/replay-rules.js';
+import { readBytesMax } from '../../../net/wire/fields.js';
 import { taskd } from '../../../net/wire/generated/messages.js';
 import type { Clock } from '../../../runtime/clock.js';
 import { elapse } from '../../../runtime/waiting.js';
@@ -15,8 +17,8 @@ const MIB = 1024 * 1024;
 
 /** Number of pieces or Carry records in one append. Scheduling decisions may have to wait behind such an append. */
 const appendPieces = 16;
-/** Maximum size of a checkpoint. The Protobuf reader can't decode a larger message. */
-const checkpointBytesMax = 512 * MIB - 1;
+/** A checkpoint is loaded into one array, and Node.js 20 has no larger ones. */
+const checkpointBytesMax = 4_096 * MIB - 1;
 /**
  * Maximum size of a record that fits into a Carry. A larger record is copied without its value. Such a record can only
  * belong to a refused run or a refused job.
@@ -53,10 +55,10 @@ export class LogRewrite {
   }
 
   takeCheckpoint(): TakenCheckpoint {
-    const { checkpoints } = this.#driver.core;
+    const { checkpoints, rules } = this.#driver.core;
     const { asOf, weight, space } = checkpoints;
     const parts = checkpoints.save();
-    return { parts, about: { asOf, bytes: checkedBytes(parts), weight, logBytes: space.bytes } };
+    return { parts, about: { asOf, bytes: checkedBytes(parts, rules), weight, logBytes: space.bytes } };
   }
 
   async writeCheckpoint({ parts, about }: TakenCheckpoint): Promise<void> {
@@ -154,10 +156,13 @@ function takeBytes(parts: Uint8Array[], count: number): Uint8Array {
   return taken.length === 1 ? taken[0]! : Buffer.concat(taken);
 }
 
-function checkedBytes(parts: readonly Uint8Array[]): number {
+function checkedBytes(parts: readonly Uint8Array[], rules: number): number {
   const bytes = parts.reduce((sum, { length }) => sum + length, 0);
-  if (bytes <= checkpointBytesMax) return bytes;
+  // Schedulers with earlier rules read a checkpoint as one message, and later ones read each part by itself.
+  const isInParts = rules >= replayRulesAdmission && parts.every(({ length }) => length <= readBytesMax);
+  const bytesMax = isInParts ? checkpointBytesMax : readBytesMax;
+  if (bytes <= bytesMax) return bytes;
   throw new RangeError(
-    `the shard's state has ${bytes} bytes, but a checkpoint holds at most 512 MiB: move jobs to other apps`,
+    `the shard's state has ${bytes} bytes, but a checkpoint holds at most ${Math.ceil(bytesMax / MIB)} MiB: move jobs to other apps, or lower idempotencyMs`,
   );
 }

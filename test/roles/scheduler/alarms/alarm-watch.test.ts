@@ -1,5 +1,6 @@
 import { inEnglish } from '../../../../src/base/reason-sentences.js';
 import { type AlarmRule, AlarmRules } from '../../../../src/model/alarm-rules.js';
+import { replayRulesBudgets } from '../../../../src/model/replay-rules.js';
 import { taskd } from '../../../../src/net/wire/generated/messages.js';
 import { AlarmTable } from '../../../../src/roles/scheduler/alarms/alarm-table.js';
 import { AlarmWatch } from '../../../../src/roles/scheduler/alarms/alarm-watch.js';
@@ -21,7 +22,7 @@ class Watched extends Harness {
   /** Makes upstream jobs unknown, as if their shard were being read. */
   isReading = false;
 
-  constructor(limits: AlarmRule['limits'], more: Partial<AlarmRule> = {}) {
+  constructor(limits: AlarmRule['limits'], more: Partial<AlarmRule> = {}, rules?: number) {
     super({
       directory: {
         nameOf: () => 'shop',
@@ -33,7 +34,7 @@ class Watched extends Harness {
       },
     });
     this.#rules = new AlarmRules([{ apps: ['shop'], jobs: ['*'], limits, receivers: ['chat'], ...more }]);
-    this.acquire();
+    this.acquire('me', rules);
     this.check();
   }
 
@@ -394,3 +395,27 @@ t.test('a pause raises no alarm, and the time for the backlog begins with the re
   t.strictSame(pass(270_000), [`+queueLength/${appId}`, `+skipped/${appId}/j`]);
   t.end();
 });
+
+for (const [rules, kind] of [
+  [undefined, 'refused'],
+  [replayRulesBudgets, 'dead'],
+] as const) {
+  t.test(`refused runs share one alarm of the kind ${kind}, until none was refused for ten minutes`, async (t) => {
+    const h = new Watched({ refused: 0 }, {}, rules);
+    const refuse = (): number => h.client(encode.submit({ priority: 10 }));
+    const run = refuse();
+    t.strictSame(h.check(), [`+refused/${appId}`]);
+    t.match(h.table.lasting(), [{ kind, run, processor: 'p' }]);
+    h.pass(500_000);
+    refuse();
+    h.pass(500_000);
+    t.strictSame(h.check(), []);
+    h.pass(100_000);
+    t.strictSame(h.check(), [`-refused/${appId} no further run was refused`]);
+    t.strictSame(h.check(), []);
+    refuse();
+    h.pass(3_600_000);
+    h.takeOver();
+    t.strictSame(h.check(), [`+refused/${appId}`], 'a later owner reports what the earlier one has not');
+  });
+}

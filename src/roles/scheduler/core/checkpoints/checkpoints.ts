@@ -7,12 +7,20 @@
  * by offset (see `needed`).
  */
 
-import { FieldReader, range } from '../../../../net/wire/fields.js';
+import { FieldReader, range, readBytesMax } from '../../../../net/wire/fields.js';
 import { taskd } from '../../../../net/wire/generated/messages.js';
 import { jobSection } from '../jobs/saved-jobs.js';
 import type { RunWaiting } from '../runs/run-waiting.js';
 import { groupSection, inputSection, runKeySection } from '../runs/saved-relations.js';
-import { type Forgettable, forgettable, orderSection, rowsById, runSection, tableSection } from '../runs/saved-runs.js';
+import {
+  type Forgettable,
+  forgettable,
+  orderSection,
+  problemSection,
+  rowsById,
+  runSection,
+  tableSection,
+} from '../runs/saved-runs.js';
 import { appSection, idempotencyKeySection } from '../saved-apps.js';
 import type { ShardState } from '../shard-state.js';
 import { journalSection } from '../steps/saved-journals.js';
@@ -59,7 +67,7 @@ function sectionsOf(state: ShardState, waiting: RunWaiting): { [F in Field]: Sec
     attempts: state.pastAttempts,
     outputs: state.outputs,
     traces: textSection(state.traces.byRun),
-    problems: textSection(state.bad),
+    problems: problemSection(state),
     requestIds: state.requests,
     audit: state.audit,
     verdicts: state.verdicts,
@@ -113,13 +121,15 @@ export class Checkpoints {
     const loading: Loading = { monoMs, indexes: { queue: [0], spec: [0], policy: [0], worker: [0], job: [0] } };
     const reader = new FieldReader();
     const part = range();
-    for (reader.begin(bytes, 0, bytes.length); reader.hasMore; ) {
+    // The whole may be too large for the reader, so it begins anew at each part.
+    for (let rest = bytes; rest.length > 0; rest = rest.subarray(part.end)) {
+      reader.begin(rest, 0, Math.min(rest.length, readBytesMax));
       reader.number();
       reader.range(part);
-      this.#restore(taskd.SavedState.decode(bytes.subarray(part.start, part.end)), loading);
-      onPart?.(part.end / bytes.length);
+      if (!reader.hasMore && !reader.isWhole) throw new RangeError('the checkpoint is cut off');
+      this.#restore(taskd.SavedState.decode(rest.subarray(part.start, part.end)), loading);
+      onPart?.((bytes.length - rest.length + part.end) / bytes.length);
     }
-    if (!reader.isWhole) throw new RangeError('the checkpoint is cut off');
     for (const section of this.#sections.values()) section.loaded?.(loading);
   }
 

@@ -76,6 +76,8 @@ export class App {
   /** Undefined while nothing in the app is throttled. */
   throttles: AppThrottles | undefined;
   throttledTotal = 0;
+  /** The number of submitted runs that were refused, and the last of them. Undefined if none was. */
+  refusals: Pick<taskd.SavedRefusals, 'total' | 'run' | 'causeAt' | 'appendMs'> | undefined;
   readonly window: RateWindow = new RateWindow();
   /** Number of leases that the owner has decided but not read back. */
   leasing = 0;

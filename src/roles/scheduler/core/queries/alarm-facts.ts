@@ -1,4 +1,5 @@
 import { inEnglish } from '../../../../base/reason-sentences.js';
+import { replayRulesAdmission } from '../../../../model/replay-rules.js';
 import { taskd } from '../../../../net/wire/generated/messages.js';
 import type { ReadyQueue } from '../dispatch/ready-queue.js';
 import type { Session } from '../dispatch/session.js';
@@ -30,6 +31,11 @@ export interface RunFact {
   readonly timeoutMs: number;
   /** True if a leased run is still waiting for a free slot at its worker. */
   readonly isWaiting: boolean;
+}
+
+/** The submitted run of an app that was refused last. `processor` is empty if the shard has forgotten the run. */
+export interface RefusalFact extends Pick<RunFact, 'run' | 'appId' | 'processor' | 'causeAt' | 'sinceMs'> {
+  readonly isRefusal: true;
 }
 
 /**
@@ -84,6 +90,27 @@ export class AlarmFacts {
       }
     }
     return found.sort((a, b) => a.causeAt - b.causeAt);
+  }
+
+  /** Yields each app's last refusal, if that is at or after log offset `from`. */
+  *refusedSince(from: number): IterableIterator<RefusalFact> {
+    const { runs, queues } = this.#state;
+    for (const { id: appId, refusals } of queues.apps.values()) {
+      if (refusals === undefined || refusals.causeAt < from) continue;
+      const { run, causeAt, appendMs: sinceMs } = refusals;
+      const row = runs.find(run);
+      yield { isRefusal: true, run, appId, processor: row === 0 ? '' : queues.of(row).processor, causeAt, sinceMs };
+    }
+  }
+
+  /** When a submitted run of the app was last refused, or 0. */
+  refusedMs(appId: number): number {
+    return this.#state.queues.apps.get(appId)?.refusals?.appendMs ?? 0;
+  }
+
+  /** False while a scheduler that doesn't know the kind `refused` may read the alarms. */
+  get hasRefusedKind(): boolean {
+    return this.#state.rules >= replayRulesAdmission;
   }
 
   /**

@@ -132,7 +132,12 @@ export interface WorkerSnapshot {
 }
 
 export interface AppSnapshot
-  extends Omit<taskd.AppStatsResponse, 'workers' | 'applied' | 'extraShards' | 'throttledTotal' | 'throttles'> {
+  extends Omit<
+    taskd.AppStatsResponse,
+    'workers' | 'applied' | 'extraShards' | 'throttledTotal' | 'throttles' | 'refusedTotal'
+  > {
+  /** Absent if it is 0. */
+  readonly refusedTotal?: number;
   /** Absent if it is 0. */
   readonly throttledTotal?: number;
   /** Absent if nothing is throttled. */

@@ -17,6 +17,7 @@ import type { Owner } from '../owner.js';
 import type { PartGroup } from '../runs/part-group.js';
 import type { JobStats } from '../runs/run-stats.js';
 import { Flag, Trait } from '../runs/run-table.js';
+import type { Refusal } from '../runs/submit-rules.js';
 import type { ShardState } from '../shard-state.js';
 import { type JournalView, journalView } from '../steps/journal-view.js';
 import { type Timeline, timelineOf } from '../steps/timeline.js';
@@ -107,6 +108,11 @@ export class Views {
   /** True if the owner has refused the run, or is about to. */
   isRefused(run: number): boolean {
     return this.#state.bad.has(run) || this.stateOf(run) === RunState.REFUSED;
+  }
+
+  /** Why the owner is about to refuse the run. Afterwards, only the log has the reason. */
+  pendingRefusal(run: number): Refusal | undefined {
+    return this.#state.bad.get(run);
   }
 
   /** The offset of the first client record with this request id. Undefined if the id is unknown or was forgotten. */
@@ -520,6 +526,7 @@ export class Views {
       replayedTotal: app?.replayedTotal ?? 0,
       earliestDueMs: Number.isFinite(earliestDueMs) ? earliestDueMs : undefined,
       paused: app?.pauses?.shown() ?? null,
+      ...(app?.refusals && { refusedTotal: app.refusals.total }),
       ...(app?.throttledTotal && { throttledTotal: app.throttledTotal }),
       ...(app?.throttles && { throttles: this.#state.throttles.shown(app) }),
       workers,

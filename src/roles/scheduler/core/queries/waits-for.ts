@@ -54,7 +54,7 @@ function obstacle(state: ShardState, owner: Owner, row: number): OwnReason | und
     return { code: 'batch', worker: workerId, size: batch.size, waitMs: batch.waitMs, deadlock };
   }
   if (runState === RunState.CANCELLING) return { code: 'attemptStop' };
-  const error = state.bad.get(runs.id.get(row));
+  const error = state.bad.get(runs.id.get(row))?.message;
   if (error !== undefined) return { code: 'refusal', error };
   if (runs.hasFlag(row, Flag.PARKED)) return { code: 'jobTurn', run: jobs.at(runs.job.get(row)).turn };
   if (runs.hasPlace(row, Place.HELD)) return state.lines.waitReason(row) ?? partsReason(state, row);

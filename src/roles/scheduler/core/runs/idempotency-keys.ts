@@ -6,8 +6,8 @@ import { KeyTable } from './key-table.js';
 import type { RunTable } from './run-table.js';
 
 /**
- * Maximum number of keys per app. Never change it. Replay refuses a run whose key would exceed this limit, so another
- * limit would change the meaning of old logs.
+ * Maximum number of keys per app before `replayRulesAdmission`. Never change it. Replay refuses a run whose key would
+ * exceed this limit, so another limit would change the meaning of old logs.
  */
 export const idempotencyKeysMax = 2_000_000;
 /**
@@ -119,14 +119,20 @@ export class IdempotencyKeys {
   }
 
   /** Gives a key that no unfinished run holds to the replay `run`. The key's period continues, if it has one. */
-  handOver(key: string, run: number, appendMs: number): void {
+  handOver(key: string, run: number, appendMs: number, sizeMax?: number): void {
     const slot = this.#listed(key);
-    if (slot === 0) this.add(key, run, appendMs, 0);
+    if (slot === 0) this.add(key, run, appendMs, 0, sizeMax);
     else this.#store.run.set(slot, run);
   }
 
-  /** Gives a free key to a run. Returns false if the app has too many keys. */
-  add(key: string, run: number, appendMs: number, periodMs: number): boolean {
+  /** Gives a free key to a run. Returns false if the app has `sizeMax` keys. */
+  add(
+    key: string,
+    run: number,
+    appendMs: number,
+    periodMs: number,
+    sizeMax: number = Number.POSITIVE_INFINITY,
+  ): boolean {
     // Sweep a few expired keys. Doing this during replay, not on a timer, keeps the keys identical in every process.
     for (let i = 0; i < 4; i++) {
       const slot = this.#after(this.#cursor);
@@ -136,7 +142,7 @@ export class IdempotencyKeys {
         this.#passed++;
       } else this.#removeAfter(this.#cursor);
     }
-    if (this.#size >= idempotencyKeysMax) return false;
+    if (this.size >= sizeMax) return false;
     this.#set(key, run, periodMs === 0 ? 0 : appendMs + periodMs);
     return true;
   }

@@ -21,7 +21,6 @@ import type { ShardState } from '../shard-state.js';
 import { handOver } from '../steps/handover.js';
 import { stepWith } from '../steps/rewind.js';
 import { scopeOf } from './debounces.js';
-import { idempotencyKeysMax } from './idempotency-keys.js';
 import { OutboxKeys } from './outbox-keys.js';
 import { type Part, PartGroup } from './part-group.js';
 import { type LabelledPolicy, labelledPolicy } from './policy-labels.js';
@@ -30,14 +29,12 @@ import { cancelRivals, skippedFor } from './rivals.js';
 import type { RunMachine } from './run-machine.js';
 import { Flag, Trait } from './run-table.js';
 import type { RunWaiting } from './run-waiting.js';
-import { checkedDebounce, keysProblem, submitProblem } from './submit-rules.js';
+import { asInvalid, checkedDebounce, keysProblem, type Refusal, submitProblem, tooManyKeys } from './submit-rules.js';
 
 const { RunState, Overlap } = taskd;
 
 /** An encoded RunSubmit, and the offset of the record that contains it. */
 type Submission = Pick<StoredRecord, 'offset' | 'value'>;
-
-const tooManyKeys = `the app has ${idempotencyKeysMax} idempotency keys, which is the limit: let new keys expire sooner`;
 
 const fromUtf8 = new TextDecoder('utf-8', { ignoreBOM: true });
 
@@ -60,10 +57,10 @@ export class RunCreator {
   /**
    * RunSubmit: creates a run, unless an earlier run has the same idempotency key, or the record updates a debounced run
    * or is skipped. An invalid run is created too, but never starts: the owner later refuses it with RunRefused. A
-   * `refusal` makes the run invalid.
+   * `problem` makes the run invalid.
    */
-  submitted(record: Submission, appendMs: number, refusal = ''): boolean {
-    return this.#submitted(record, readSubmit(record.value ?? noBytes, this.#submit), appendMs, refusal);
+  submitted(record: Submission, appendMs: number, problem = ''): boolean {
+    return this.#submitted(record, readSubmit(record.value ?? noBytes, this.#submit), appendMs, problem);
   }
 
   /** Like `submitted`, for a client's record, which may be a row of an outbox. */
@@ -78,13 +75,13 @@ export class RunCreator {
     const keys = (this.#state.queues.app(appId).outboxKeys ??= new OutboxKeys());
     if (row === undefined || !keys.take(row, record.offset)) return false;
     this.#submitted(record, isRead, appendMs, '', row.lateMs);
-    const problem = this.#state.bad.get(record.offset);
-    if (problem !== undefined) keys.refuse(row.key, record.offset, problem);
+    const refusal = this.#state.bad.get(record.offset);
+    if (refusal !== undefined) keys.refuse(row.key, record.offset, refusal.message);
     return true;
   }
 
   /** `#submit` has the record's fields if `isRead` is true. */
-  #submitted(record: Submission, isRead: boolean, appendMs: number, refusal: string, lateMs = 0): boolean {
+  #submitted(record: Submission, isRead: boolean, appendMs: number, problem: string, lateMs = 0): boolean {
     const { runs, queues, specs, hasPolicies } = this.#state;
     const value = record.value ?? noBytes;
     const fields = this.#submit;
@@ -107,19 +104,21 @@ export class RunCreator {
       isRead && retry.end - retry.start <= retryBytesMax
         ? specs.intern(value, retry.start, retry.end, fields.timeoutMs)
         : specs.intern(noBytes, 0, 0, 0);
-    let problem = refusal || (isRead ? submitProblem(fields, specs.at(spec), appendMs) : 'the record is malformed');
+    let refusal = asInvalid(
+      problem || (isRead ? submitProblem(fields, specs.at(spec), appendMs) : 'the record is malformed'),
+    );
     let debounce: taskd.Debounce | undefined;
     let scope = '';
-    if (fields.debounce.end > 0 && problem === '' && this.#state.rules >= replayRulesTiming) {
+    if (fields.debounce.end > 0 && refusal === undefined && this.#state.rules >= replayRulesTiming) {
       const checked = checkedDebounce(value, fields);
-      if (typeof checked === 'string') problem = checked;
+      if (typeof checked === 'string') refusal = asInvalid(checked);
       else {
         debounce = checked;
         scope = scopeOf(fields.appId, queues.at(queue).processor, debounce.key);
         const open = this.#state.debounces.newest(scope);
         if (open !== 0 && this.#state.debounces.isOpen(open)) {
-          problem = this.#update(open, record, isArtifact, debounce, key, appendMs);
-          if (problem === '') {
+          refusal = this.#update(open, record, isArtifact, debounce, key, appendMs);
+          if (refusal === undefined) {
             queues.release(queue);
             specs.release(spec);
             return true;
@@ -127,10 +126,11 @@ export class RunCreator {
         }
       }
     }
-    const rival = hasKeys && problem === '' ? skippedFor(this.#state, queues.at(queue), value, fields) : undefined;
+    const rival =
+      hasKeys && refusal === undefined ? skippedFor(this.#state, queues.at(queue), value, fields) : undefined;
     if (rival !== undefined) {
-      problem = this.#skip(rival, record, key, appendMs);
-      if (problem === '') {
+      refusal = this.#skip(rival, record, key, appendMs);
+      if (refusal === undefined) {
         queues.release(queue);
         specs.release(spec);
         return false;
@@ -143,19 +143,19 @@ export class RunCreator {
     if (hasKeys) {
       // A refused run has its labels too, because an erasure must find its arguments.
       const labelled = this.#applyLabels(row, value);
-      problem ||= keysProblem(fields) || this.#applyKeys(row, value, labelled?.rest, key, appendMs);
+      refusal ??= asInvalid(keysProblem(fields)) ?? this.#applyKeys(row, value, labelled?.rest, key, appendMs);
     }
-    if (hasKeys && problem === '') this.#state.lines.join(row);
-    if (problem !== '') {
+    if (hasKeys && refusal === undefined) this.#state.lines.join(row);
+    if (refusal !== undefined) {
       runs.setFlag(row, Flag.INVALID);
-      this.#state.bad.set(record.offset, problem);
+      this.#state.bad.set(record.offset, refusal);
       runs.due.set(row, appendMs);
     } else if (debounce !== undefined) {
       this.#mention(record.offset, value, appendMs);
       this.#machine.debouncer.begin(row, scope, debounce, appendMs);
     } else if (fields.runAtMs >= 0) this.#waiting.waitUntil(row, fields.runAtMs, appendMs);
     else this.#waiting.waitFor(row, RunState.SCHEDULED, Math.max(0, fields.delayMs), appendMs);
-    if (hasKeys && problem === '') {
+    if (hasKeys && refusal === undefined) {
       const dueMs = runs.due.get(row);
       // A row of an outbox may have become due while it waited in its table.
       const firstDueMs = Math.min(dueMs, Math.max(0, fields.runAtMs, dueMs - lateMs));
@@ -165,7 +165,7 @@ export class RunCreator {
     return true;
   }
 
-  /** Applies a RunSubmit as an update of a debounced run. Returns the reason why that is impossible, or ''. */
+  /** Applies a RunSubmit as an update of a debounced run. Returns the reason if that is impossible. */
   #update(
     row: number,
     record: Submission,
@@ -173,7 +173,7 @@ export class RunCreator {
     { delayMs }: taskd.Debounce,
     key: string,
     appendMs: number,
-  ): string {
+  ): Refusal | undefined {
     const { runs, traces } = this.#state;
     const id = runs.id.get(row);
     if (!this.#addKey(key, id, appendMs)) return tooManyKeys;
@@ -182,22 +182,23 @@ export class RunCreator {
     traces.ended(id);
     traces.add(id, record.value!, this.#submit.traceparent);
     this.#machine.debouncer.update(row, record.offset, isArtifact, delayMs, appendMs);
-    return '';
+    return undefined;
   }
 
-  /** Makes a RunSubmit a duplicate of its rival `run`. Returns the reason why that is impossible, or ''. */
-  #skip(run: number, { offset, value }: Submission, key: string, appendMs: number): string {
+  /** Makes a RunSubmit a duplicate of its rival `run`. Returns the reason if that is impossible. */
+  #skip(run: number, { offset, value }: Submission, key: string, appendMs: number): Refusal | undefined {
     if (!this.#addKey(key, run, appendMs)) return tooManyKeys;
     this.#state.duplicates.add(offset, run);
     this.#mention(run, value!, appendMs);
-    return '';
+    return undefined;
   }
 
-  /** Gives an earlier run the submission's idempotency key, if any. Returns false if the app has too many keys. */
+  /** Gives a run the submission's idempotency key, if any. Returns false if the app has too many keys. */
   #addKey(key: string, run: number, appendMs: number): boolean {
     const { appId, idempotencyMs } = this.#submit;
     if (key === '') return true;
-    return this.#state.idempotencyKeysOf(this.#state.queues.app(appId)).add(key, run, appendMs, idempotencyMs);
+    const keys = this.#state.idempotencyKeysOf(this.#state.queues.app(appId));
+    return keys.add(key, run, appendMs, idempotencyMs, this.#state.idempotencyKeysMax);
   }
 
   /** The artifacts of a duplicate are released with those of its run, or now if that is erased or has expired. */
@@ -353,7 +354,7 @@ export class RunCreator {
     const key = relations.keys.get(dead);
     if (key !== undefined) {
       relations.keys.set(row, app.id, key);
-      app.idempotencyKeys?.handOver(key, id, appendMs);
+      app.idempotencyKeys?.handOver(key, id, appendMs, this.#state.idempotencyKeysMax);
     }
     const scope = this.#state.debounces.of(dead)?.scope;
     if (scope !== undefined) this.#state.debounces.add(row, { scope, sinceMs: appendMs, leftMs: 0 });
@@ -467,31 +468,37 @@ export class RunCreator {
 
   /**
    * Gives a submitted run its policy and its idempotency key. `rest` replaces a policy that has labels. Returns the
-   * reason for refusing the run, or ''.
+   * reason for refusing the run, if there is one.
    */
-  #applyKeys(row: number, value: Uint8Array, rest: Uint8Array | undefined, key: string, appendMs: number): string {
+  #applyKeys(
+    row: number,
+    value: Uint8Array,
+    rest: Uint8Array | undefined,
+    key: string,
+    appendMs: number,
+  ): Refusal | undefined {
     const { runs, queues } = this.#state;
-    const { policy, idempotencyMs } = this.#submit;
+    const { policy } = this.#submit;
     const { app, processor } = queues.of(row);
     const { start, end } = rest === undefined ? policy : { start: 0, end: rest.length };
     const index = end === start ? 0 : runs.policies.intern(rest ?? value, start, end, 0);
     let problem = index === 0 ? '' : runs.policies.at(index).problem;
     if (problem === '' && index !== 0) {
       problem = this.#state.budgets.problem(app, runs.policies.at(index).policy);
-      // The client couldn't check this, so it waits for a verdict.
+      // A scheduler of 0.3.0 that loads this state rejects the submit only if it finds this verdict.
       if (problem !== '') this.#state.refuse(runs.id.get(row), ErrorCode.INVALID, problem);
     }
-    if (problem === '' && key !== '') {
-      if (!this.#state.idempotencyKeysOf(app).add(key, runs.id.get(row), appendMs, idempotencyMs)) {
-        problem = tooManyKeys;
-      } else if (this.#state.keepsDecisions) this.#state.relations.keys.set(row, app.id, key);
+    let refusal = asInvalid(problem);
+    if (refusal === undefined && key !== '') {
+      if (!this.#addKey(key, runs.id.get(row), appendMs)) refusal = tooManyKeys;
+      else if (this.#state.keepsDecisions) this.#state.relations.keys.set(row, app.id, key);
     }
-    if (index === 0) return problem;
-    if (problem === '') this.#setPolicy(row, index);
+    if (index === 0) return refusal;
+    if (refusal === undefined) this.#setPolicy(row, index);
     runs.policies.release(index);
     const { map = false, parts = 0 } = runs.policyOf(row) ?? {};
     if (map) this.#adopt(new PartGroup(runs.id.get(row), parts, processor, []), row, appendMs);
-    return problem;
+    return refusal;
   }
 
   /**

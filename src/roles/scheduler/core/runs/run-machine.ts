@@ -89,6 +89,10 @@ export class RunMachine {
     const { runs } = this.#state;
     const row = runs.find(run);
     if (row === 0 || !runs.isWaiting(row)) return false;
+    if (runs.hasFlag(row, Flag.INVALID)) {
+      const { app } = this.#state.queues.of(row);
+      app.refusals = { total: (app.refusals?.total ?? 0) + 1, run, causeAt: offset, appendMs };
+    }
     this.waiting.stopWaiting(row);
     this.end(row, RunState.REFUSED, offset, appendMs);
     return true;

@@ -1,5 +1,7 @@
 /** Runs in checkpoints: their columns, the values that they share, their order, and the records that they refer to. */
+
 import type { ByteInterner } from '../../../../base/byte-interner.js';
+import { ErrorCode } from '../../../../base/errors.js';
 import { taskd } from '../../../../net/wire/generated/messages.js';
 import { sortedSet } from '../checkpoints/log-space.js';
 import { packNumbers, unpackNumbers } from '../checkpoints/packed-numbers.js';
@@ -258,4 +260,13 @@ export function forgettable(state: ShardState, endedBefore: number): Forgettable
   };
   const halfAt = others.length === 0 ? 0 : runs.cause.get(others[others.length >> 1]!) + 1;
   return { deleted: recordsOf(deleted), others: recordsOf(others), halfAt };
+}
+
+/** The invalid runs that the owner has yet to refuse. */
+export function problemSection({ bad }: ShardState): Section<taskd.SavedProblem.$Properties> {
+  return {
+    saved: () => Array.from(bad, ([offset, { code, message }]) => ({ offset, code, text: message })),
+    restore: ({ offset, code, text }: taskd.SavedProblem) =>
+      bad.set(offset, { code: code || ErrorCode.INVALID, message: text }),
+  };
 }

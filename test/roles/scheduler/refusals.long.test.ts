@@ -1,0 +1,147 @@
+/** Refusals under faults. test/e2e/refusals.long.test.ts has the table of all reasons and clients. */
+import { mock } from 'node:test';
+import { ErrorCode } from '../../../src/base/errors.js';
+import { TaskdClient } from '../../../src/client/client.js';
+import type { AlarmMessage } from '../../../src/model/alarm-rules.js';
+import { replayRulesAdmission, replayRulesBudgets } from '../../../src/model/replay-rules.js';
+import { Job } from '../../../src/roles/scheduler/core/jobs/job-table.js';
+import { liveRunsMax } from '../../../src/roles/scheduler/core/jobs/overlap.js';
+import { IdempotencyKeys, idempotencyKeysMax } from '../../../src/roles/scheduler/core/runs/idempotency-keys.js';
+import { ShardCore } from '../../../src/roles/scheduler/core/shard-core.js';
+import { BatchClass } from '../../../src/storage/batch/header.js';
+import t, { type Test } from '../../support/tap.js';
+import { appId, encode, everyPlanner, Harness, stored } from './core/harness.js';
+import { Rig } from './rig.js';
+import { onSplitStage } from './split/split-stage.js';
+
+const keyed = { processor: 'p', idempotencyKey: 'k' };
+const quota = { code: ErrorCode.QUOTA, message: /2000000 idempotency keys.*: update all servers/ };
+
+function fillKeys(t: Test): void {
+  mock.getter(IdempotencyKeys.prototype, 'size', () => idempotencyKeysMax);
+  t.teardown(() => mock.restoreAll());
+}
+
+/** `stored` is awaited between the write of each record and its acknowledgement. */
+async function open(t: Test, rules: number, stored?: (rig: Rig) => Promise<void>): Promise<TaskdClient> {
+  const rig = new Rig();
+  rig.replayRules = rules;
+  await rig.startScheduler();
+  const network = rig.network();
+  const { send } = network.sender;
+  network.sender.send = (...given) => send(...given).finally(() => stored?.(rig));
+  const client = new TaskdClient({ servers: ['127.0.0.1:1'] }, network);
+  t.teardown(() => client.close().then(() => rig.close()));
+  return client;
+}
+
+t.test('only earlier rules limit the keys of new runs, updates and skips', async (t) => {
+  fillKeys(t);
+  const [earlier, now] = [await open(t, replayRulesBudgets), await open(t, replayRulesAdmission)];
+  const kinds = [{}, { debounce: { key: 'd', delayMs: 60_000 } }, { key: 'o', overlap: 'skip' }] as const;
+  for (const [i, kind] of kinds.entries()) {
+    for (const { runs } of [earlier, now]) await runs.submit('a', { processor: 'p', ...kind });
+    const submission = { processor: 'p', idempotencyKey: `k${i}`, ...kind };
+    await t.rejects(earlier.runs.submit('a', submission), quota);
+    const { id } = await now.runs.submit('a', submission);
+    t.strictSame(await now.runs.submit('a', submission), { id, isDuplicate: true });
+  }
+});
+
+t.test('the next owner gives the same answer, and so does a repeat after a lost answer', async (t) => {
+  fillKeys(t);
+  let writes = 0;
+  const { runs } = await open(t, replayRulesBudgets, async (rig) => {
+    await rig.stopScheduler();
+    await rig.startScheduler(`next-${++writes}`);
+    if (writes === 1) throw new Error('the answer is lost');
+  });
+  await t.rejects(runs.submit('a', keyed), /is lost/);
+  await t.rejects(runs.submit('a', keyed), quota);
+  t.equal(await runs.withKey('a', 'k'), undefined);
+});
+
+t.test('a checkpoint keeps the count, and the code of a refusal that is not written yet', async (t) => {
+  fillKeys(t);
+  const h = new Harness();
+  h.acquire('me', replayRulesBudgets);
+  const refused = h.client(encode.submit(keyed));
+  const baseOffset = h.core.nextOffset;
+  const records = [stored(encode.submit(keyed), baseOffset)];
+  h.core.replay({ baseOffset, appendTimestampMs: h.wallMs, batchClass: BatchClass.CLIENT, records }, h.nowMs);
+  const loaded = new ShardCore(h.wallMs, { planner: everyPlanner });
+  loaded.checkpoints.load(Buffer.concat(h.core.checkpoints.save()), 0);
+  t.match(loaded.views.pendingRefusal(baseOffset), quota);
+  t.equal(loaded.views.stats(appId).refusedTotal, 1);
+  t.match([...loaded.facts.refusedSince(0)], [{ run: refused }]);
+});
+
+t.test('a checkpoint of more than 512 MiB is loaded, unless it is cut off', async (t) => {
+  const h = new Harness();
+  h.acquire();
+  const run = h.client(encode.submit(keyed));
+  const state = Buffer.concat(h.core.checkpoints.save());
+  // Two parts of 256 MiB with only the unknown field 2047.
+  const header = Buffer.from('0a8780808001fa7f8080808001', 'hex');
+  const partBytes = header.length + 2 ** 28;
+  const bytes = Buffer.alloc(2 * partBytes + state.length);
+  for (const [i, piece] of [header, header, state].entries()) bytes.set(piece, i * partBytes);
+  const load = (length: number): ShardCore => {
+    const core = new ShardCore(h.wallMs, { planner: everyPlanner });
+    core.checkpoints.load(bytes.subarray(0, length), 0);
+    return core;
+  };
+  t.equal(load(bytes.length).views.runWithKey(appId, 'k'), run);
+  t.throws(() => load(bytes.length - 1), /cut off/);
+});
+
+t.test("a backfill rejects at the job's limit of unfinished runs", async (t) => {
+  const { jobs } = await open(t, replayRulesAdmission);
+  await jobs.put('a', 'j', { processor: 'p', cron: '0 0 1 1 *' });
+  mock.getter(Job.prototype, 'liveCount', () => liveRunsMax);
+  t.teardown(() => mock.restoreAll());
+  await t.rejects(jobs.backfill('a', 'j', { fromMs: Date.UTC(2020, 5), toMs: Date.UTC(2021, 5) }), {
+    code: ErrorCode.CONFLICT,
+    message: /backfill the rest later/,
+  });
+});
+
+t.test('a plain submit needs no scheduler, and its refusal is counted and reported; a skip is neither', async (t) => {
+  const sent: AlarmMessage[] = [];
+  const send = async (_: string, message: AlarmMessage): Promise<void> => void sent.push(message);
+  const outlet = { settings: { rules: [], receivers: ['chat'], healthReceivers: [] }, send };
+  await onSplitStage(
+    async (stage) => {
+      const { runs, jobs, apps } = stage.client;
+      const counted = (): unknown[] =>
+        stage.metrics.flatMap((each) => [
+          ...each
+            .families()
+            .find(({ name }) => name === 'runs_refused_total')!
+            .read(),
+        ]);
+      const single = { processor: 'p', key: 'k', overlap: 'skip' } as const;
+      const first = await runs.submit('a', single);
+      t.strictSame(await runs.submit('a', single), { ...first, isDuplicate: true });
+      await jobs.put('a', 'j', { processor: 'p' });
+      await t.rejects(Promise.all([1, 2, 3].map(() => jobs.run('a', 'j'))), { code: ErrorCode.CONFLICT });
+      await stage.elapse(20_000);
+      t.strictSame(sent, []);
+      t.match(counted(), [{ labels: { app: 'a' }, value: 0 }]);
+
+      for (const scheduler of stage.schedulers) scheduler.pause(2_000);
+      // The client's clock is wrong, so its own check passes.
+      const runAtMs = stage.runtime.clock.wallMs() + 4_000 * 86_400_000;
+      const wrongClock = mock.method(stage.runtime.clock, 'wallMs', () => runAtMs);
+      const submitting = runs.submit('a', { processor: 'p', runAtMs });
+      wrongClock.mock.restore();
+      const { id } = (await Promise.race([submitting, stage.elapse(1_000)]))!;
+      await stage.elapse(20_000);
+      t.match(sent, [{ kind: 'refused', isOver: false, alarms: [{ alarm: { app: 'a', error: /ten years.*clock/ } }] }]);
+      t.match((await stage.client.alarms.list()).alarms, [{ kind: 'refused', run: id }]);
+      t.equal((await apps.stats('a')).refusedTotal, 1);
+      t.match(counted(), [{ labels: { app: 'a' }, value: 1 }]);
+    },
+    { alarms: { outlet } },
+  );
+});
