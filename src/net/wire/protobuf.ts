@@ -35,6 +35,8 @@ export interface Writer {
   view: DataView | null;
   /** The same as `pos`. */
   readonly len: number;
+  /** Empties the writer, and keeps its buffer. */
+  reset(): Writer;
   uint32(value: number): Writer;
   uint32s(values: readonly number[]): Writer;
   fixed32(value: number): Writer;

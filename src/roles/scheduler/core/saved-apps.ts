@@ -21,7 +21,10 @@ const totals = [
 
 export function appSection({ queues, logClock }: ShardState): Section<taskd.SavedApp.$Properties> {
   return {
-    saved: () => Array.from(queues.apps.values(), (app) => savedApp(app, logClock.nowMs)),
+    *saved() {
+      for (const app of queues.apps.values()) yield savedApp(app, logClock.nowMs);
+    },
+    sizeOf: ({ calendars, budgets }) => 1 + 32 * (calendars?.length ?? 0) + (budgets?.length ?? 0),
     restore: (saved: taskd.SavedApp) => restoreApp(queues.app(saved.id), saved),
   };
 }

@@ -104,10 +104,13 @@ export class Checkpoints {
   save(): Uint8Array[] {
     const rows = rowsById(this.#state.runs);
     const parts: Uint8Array[] = [];
+    // A new writer for each part would leave up to four times the checkpoint's size as garbage.
+    const writer = taskd.SavedStates.encode({});
     for (const [field, section] of this.#sections) {
       const entries = section.saved(rows);
-      for (const value of isWhole(field) ? entries : inParts(entries, section.partEntriesMax ?? partEntriesMax)) {
-        parts.push(taskd.SavedStates.encode({ parts: [{ [field]: value }] }).finish());
+      const max = section.partEntriesMax ?? partEntriesMax;
+      for (const value of isWhole(field) ? entries : inParts(entries, max, section.sizeOf)) {
+        parts.push(taskd.SavedStates.encode({ parts: [{ [field]: value }] }, writer.reset()).finish());
       }
     }
     return parts;

@@ -19,6 +19,8 @@ export interface Section<Entry> {
   weight?(): number;
   /** Maximum number of entries in one part, for sections with large entries. */
   readonly partEntriesMax?: number;
+  /** For entries whose sizes differ widely: as how many entries this one counts in a part. */
+  sizeOf?(entry: Entry): number;
 }
 
 export interface Loading {
@@ -52,13 +54,17 @@ export function copyFields<To, Name extends keyof To>(
   return to;
 }
 
-/** Yields the entries in lists of at most `max`. */
-export function* inParts<T>(entries: Iterable<T>, max: number): Generator<T[]> {
+/** Yields the entries in lists of at most `max`. With `sizeOf`, a list ends when its sizes have reached `max`. */
+export function* inParts<T>(entries: Iterable<T>, max: number, sizeOf?: (entry: T) => number): Generator<T[]> {
   let part: T[] = [];
+  let size = 0;
   for (const entry of entries) {
-    if (part.push(entry) < max) continue;
+    part.push(entry);
+    size += sizeOf?.(entry) ?? 1;
+    if (size < max) continue;
     yield part;
     part = [];
+    size = 0;
   }
   if (part.length > 0) yield part;
 }

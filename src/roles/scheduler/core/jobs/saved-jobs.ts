@@ -39,6 +39,7 @@ export function jobSection(state: ShardState): Section<taskd.SavedJob.$Propertie
     *inputs() {
       for (const job of jobs.all()) if (!job.isDeleted) yield job;
     },
+    sizeOf: ({ put }) => 1 + ((put?.arguments?.length ?? 0) >> 10),
     weight: () => jobs.size * jobWeight,
   };
 }

@@ -20,6 +20,7 @@ export function journalSection(state: ShardState): Section<taskd.SavedJournal.$P
       for (const journal of state.journals.byRow.values()) yield savedJournal(journal);
     },
     restore: (saved: taskd.SavedJournal) => restoreJournal(state, saved),
+    sizeOf: ({ waits, inbox, taken }) => 1 + ((waits!.length + (inbox?.length ?? 0) + (taken?.length ?? 0)) >> 3),
     weight: () => state.journals.byRow.size,
   };
 }
