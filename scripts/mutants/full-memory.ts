@@ -8,7 +8,10 @@ export const fullMemoryMutants: MutantList = {
   simulation: 'full-memory',
   seeds: 6,
   mutants: [
-    { name: 'low memory refuses new runs', edits: [['server/cluster-memory.js', 'this.own?.admit(newRuns);', ';']] },
+    {
+      name: 'low memory refuses new runs',
+      edits: [['server/cluster-memory.js', 'this.own.admit(shard, records);', ';']],
+    },
     {
       name: "brokers learn of a scheduler's low memory",
       edits: [['server/membership.js', 'this.#amendments.set(service, metadata);', ';']],
@@ -17,7 +20,7 @@ export const fullMemoryMutants: MutantList = {
       name: 'garbage is not counted as used memory',
       edits: [[`${memory}/memory-watch.js`, 'this.#gauge.collect();', ';']],
     },
-    { name: 'low memory holds fires', edits: [['roles/scheduler/shard-set.js', 'memory?.shortage', 'undefined']] },
+    { name: 'low memory holds fires', edits: [['roles/scheduler/shard-set.js', 'memory?.pressure', 'undefined']] },
     { name: 'short memory forgets ended runs', edits: [[`${memory}/forgetter.js`, 'if (isNeeded)', 'if (false)']] },
   ],
 };

@@ -44,7 +44,9 @@ const ofRunsAndJobs = {
   budgetTooSmall:
     'the budget {"budget"} to be raised: it allows {limit}, but the cost is {cost}; raise it, or cancel the run',
   budgetMissing: 'the budget {"budget"}, which doesn\'t exist: create it, or cancel the run',
-  memory: 'memory: it is nearly full, and many runs of {processor} already wait between their steps',
+  memory: 'memory: it is nearly full, and the runs of {processor} that have started take much of it',
+  stepMemory:
+    'memory for its next steps: it goes on when other runs have ended or are cancelled, or the limit is raised',
   noWorker: 'a worker with a processor {processor}; none is connected',
   noRoutedWorker: 'a worker with {needs}; none is connected',
   noStepsWorker:

@@ -70,6 +70,14 @@ export class HttpExecution {
     if (kind === 'call' && stored === undefined && !this.#mayGoOn()) return this.#dismiss();
     await this.steps.add(kind, this.#traced(step), number);
     this.permits.stored(name);
+    if (this.steps.defersWaits && this.steps.find(name) === undefined) {
+      // The worker suspends the run, as for any open wait. Its next execution asks for this one again.
+      return {
+        step: { name, kind, state: 'waiting', startedMs: this.#clock.wallMs() },
+        outcome: undefined,
+        isSeen: false,
+      };
+    }
     return this.steps.find(name)!.step.state === 'waiting' || this.#mayGoOn() ? this.steps.tell(name) : this.#dismiss();
   }
 
@@ -100,7 +108,7 @@ export class HttpExecution {
 
   /** True if the run may have work left. Only an earlier server knew what the worker of an adopted attempt has seen. */
   get #isReady(): boolean {
-    return this.permits.hasDenied || this.#attempt.isAdopted === true;
+    return this.permits.hasDenied || this.steps.defersWaits || this.#attempt.isAdopted === true;
   }
 
   /** Keeps a child in the run's trace, and stores the worker's span only if the run has no trace context. */

@@ -1,6 +1,7 @@
 import { ErrorCode, invalid, TaskdError } from '../../base/errors.js';
 import { shown } from '../../base/options.js';
 import { type ListedStep, stepList } from '../../client/jobs/step-list.js';
+import { beginsWait } from '../../model/step-kinds.js';
 import { taskd } from '../../net/wire/generated/messages.js';
 import type { JournalEntry, JournalLink, JournalStart, Refusal, Step } from '../../worker/steps/journal-link.js';
 import { patchName, stepKey, waitName } from '../../worker/steps/step-keys.js';
@@ -29,6 +30,8 @@ export interface ToldStep extends ListedStep {
  * reads the journal, checks names, applies a cancel, and knows what the worker has seen when it suspends the run.
  */
 export class HttpSteps {
+  /** True once a wait was left to the next execution: see `StoreAnswer.defersWaits`. So are all later ones. */
+  defersWaits = false;
   readonly #link: JournalLink;
   readonly #start: JournalStart;
   readonly #mustSuspend: () => void;
@@ -101,6 +104,7 @@ export class HttpSteps {
         await this.#store(
           isRetry ? { ...step, idempotencyKey: retry?.idempotencyKey ?? stepKey(this.#start, name) } : step,
         );
+        if (this.defersWaits && beginsWait(step)) return;
         const isRefused = this.#start.isCancelled && (kind === 'sleep' || kind === 'waitFor');
         if (isRefused && this.#get(name).step.state === 'waiting') {
           await this.#store({ ...cancelled, name, closes: this.#byName.get(name)![0]!.id });
@@ -208,8 +212,9 @@ export class HttpSteps {
   }
 
   async #store(step: Step): Promise<void> {
-    for (;;) {
-      const { ids, length, refusal, isDraining } = await this.#link.store([step]);
+    while (!(this.defersWaits && beginsWait(step))) {
+      const { ids, length, refusal, isDraining, defersWaits } = await this.#link.store([step]);
+      if (defersWaits) this.defersWaits = true;
       if (isDraining) this.#mustSuspend();
       if (refusal !== undefined) throw refused(refusal);
       if (ids.length === 0) continue;

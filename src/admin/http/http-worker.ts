@@ -326,7 +326,7 @@ export class HttpWorker {
 
   #succeed(token: number, result: Uint8Array): HeldRun {
     const run = this.#removeForReport(token);
-    if (run.execution?.isDismissed) run.execution.suspend();
+    if (run.execution?.isDismissed || run.execution?.steps.defersWaits) run.execution.suspend();
     else if (!AttemptContext.attemptOf(run.context).journalStart.isCancelled) run.resolve(result);
     else run.reject(new ReportedFailure({ outcome: taskd.Outcome.OUTCOME_CANCELLED, error: 'the run was cancelled' }));
     return run;

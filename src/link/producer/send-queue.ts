@@ -30,7 +30,7 @@
  */
 import { assert, ErrorCode, type TaskdError } from '../../base/errors.js';
 import { producerWindowBatches } from '../../base/limits.js';
-import { createsRun } from '../../model/new-work.js';
+import { growthOf } from '../../model/state-growth.js';
 import { pauseLimitMs } from '../../net/rpc/backoff.js';
 import type { Random } from '../../runtime/random.js';
 import { BatchMemory } from '../../storage/batch/batch-memory.js';
@@ -217,8 +217,7 @@ export class SendQueue<T> {
     const open = this.#open;
     if (open !== undefined && (open.batchClass !== batchClass || Math.abs(sinceMs - open.createdMs) > this.#slackMs))
       this.#seal();
-    if (sinceMs < this.#lowDiskMs + lowDiskMsMax && createsRun(record.type) !== createsRun(this.#lastType))
-      this.#seal();
+    if (sinceMs < this.#lowDiskMs + lowDiskMsMax && growthOf(record.type) !== growthOf(this.#lastType)) this.#seal();
     this.#lastType = record.type;
     if (this.#builder === undefined || !this.#builder.append(record)) {
       this.#seal();

@@ -1,6 +1,6 @@
 import type { Schedulers } from '../../link/schedulers.js';
-import type { RunAdmission } from '../../model/new-work.js';
 import type { Release } from '../../model/releases.js';
+import type { StateAdmission } from '../../model/state-growth.js';
 import type { Runtime } from '../../runtime/runtime.js';
 import type { SpaceOptions } from '../../storage/log/disk-space.js';
 import { LogStore } from '../../storage/log/log-store.js';
@@ -28,7 +28,7 @@ export interface BrokerOptions {
   /** See `LogStoreOptions`. */
   readonly tailCacheBytesMax?: number | undefined;
   /** Default: only the disk limits new runs. */
-  readonly runAdmission?: RunAdmission;
+  readonly stateAdmission?: StateAdmission;
   /** Read rate of the scrub, a background task that checks old segments for bit rot. Absent or 0: no scrub. */
   readonly scrubBytesPerSecond?: number;
   readonly delay?: DelayLevelsOptions;

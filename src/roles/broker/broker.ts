@@ -141,7 +141,7 @@ export abstract class Broker {
 
   /** Opens and reads `__cluster`. Rejects if its log is damaged. */
   protected async open(storage: BrokerStorage): Promise<BrokerParts> {
-    storage.partitions.runAdmission = this.options.runAdmission;
+    storage.partitions.stateAdmission = this.options.stateAdmission;
     await storage.partitions.openTopic(clusterTopic);
     this.assertRunning();
     this.#parts = new BrokerParts(this.runtime, storage, this.#address, this.options);

@@ -99,6 +99,7 @@ export class ShardSet {
     const check = knownTypes(runtime, 'the list of apps', taskd.RecordType);
     const apps = new AppDirectory(deps.taskLog(topics.apps.topicId, 0), partitions, check);
     apps.onReplaced = host.logReplaced;
+    apps.admit = (count) => options.memory?.admitApp(count);
     this.topics = topics;
     this.apps = apps;
     this.assignment = new ShardAssignment(runtime, group, options.fitness, () => ({
@@ -132,7 +133,7 @@ export class ShardSet {
       allowance: (shard, appId) => limits.allowance(shard, appId),
       shortage: (driver) => {
         const diskLeases = disk.of(driver);
-        const lowMemory = memory?.shortage;
+        const lowMemory = memory?.pressure;
         if (diskLeases !== undefined) return { leases: diskLeases, isDiskLow: true, memory: lowMemory };
         if (lowMemory === undefined) return undefined;
         // Ended runs stay in memory until the history has them, so workers must not outrun its writer.

@@ -11,7 +11,7 @@ import { crc32 } from '../../base/crc32.js';
 import { ErrorCode, isTaskdError, Retry, TaskdError } from '../../base/errors.js';
 import { checkedMarksMax } from '../../base/limits.js';
 import { groupsTopic, schedulersGroup } from '../../model/group-partition.js';
-import { createsRun, type RunAdmission } from '../../model/new-work.js';
+import type { StateAdmission } from '../../model/state-growth.js';
 import { type Peer, replyWith, type ServiceRegistry } from '../../net/rpc/service.js';
 import { taskd } from '../../net/wire/generated/messages.js';
 import * as methods from '../../net/wire/methods.js';
@@ -64,7 +64,7 @@ export interface GatewayParts {
   readonly jobs: KafkaTopic;
   readonly history: HistoryService;
   readonly wipe: KafkaWipe;
-  readonly runAdmission: RunAdmission | undefined;
+  readonly stateAdmission: StateAdmission | undefined;
   readonly assignment: () => BeatAssignment | undefined;
   /** The address of this scheduler. */
   readonly address: Address;
@@ -127,11 +127,10 @@ export class Gateway {
         assertRecordsFit(log.partition, records, destination.batchClass);
       return { batchClass: destination.batchClass, records };
     });
-    this.#parts.runAdmission?.admit(() =>
-      batchClass === BatchClass.CLIENT
-        ? batches.flatMap(({ records }) => records).filter(({ type }) => createsRun(type)).length
-        : 0,
-    );
+    if (batchClass === BatchClass.CLIENT) {
+      const records = batches.flatMap((batch) => batch.records);
+      this.#parts.stateAdmission?.admit(shard, records);
+    }
     this.#store(log, batches, this.#sequenceOf(produced[0]!.header)).then(
       (stored) => call.reply(stored),
       (error: unknown) => {

@@ -9,7 +9,7 @@ import type { MetricSet } from '../../base/counters.js';
 import { ErrorCode, TaskdError } from '../../base/errors.js';
 import { artifactsService, brokerService, kafkaKey, schedulerService } from '../../discovery/instance.js';
 import type { Registry } from '../../discovery/registry.js';
-import type { RunAdmission } from '../../model/new-work.js';
+import type { StateAdmission } from '../../model/state-growth.js';
 import { appsTopicName, historyTopicName, jobsTopicName } from '../../model/system-topics.js';
 import type { Connections } from '../../net/rpc/connections.js';
 import type { ServiceRegistry } from '../../net/rpc/service.js';
@@ -39,7 +39,7 @@ export interface KafkaLogsOptions {
   readonly shards: number;
   readonly history: HistoryOptions;
   readonly services: ServiceRegistry;
-  readonly runAdmission?: RunAdmission;
+  readonly stateAdmission?: StateAdmission;
   readonly metrics: MetricSet;
 
   /** Resolves with the registry client, after this process has checked that no running scheduler has its node id. */
@@ -93,7 +93,7 @@ export async function openKafkaLogs(
     wipe,
     address,
     assignment: () => assignment,
-    runAdmission: options.runAdmission,
+    stateAdmission: options.stateAdmission,
   });
   gateway.register(options.services);
   history.start();

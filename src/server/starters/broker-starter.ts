@@ -215,7 +215,7 @@ type HostedOptions = BrokerOptions & { readonly backups: Backups; readonly sched
 function hostedOptions(host: Host, settings: BrokerSettings): HostedOptions {
   const { runtime, dataFolder, memory } = host;
   const backups = new Backups(runtime, dataFolder);
-  const limits = { runAdmission: memory, tailCacheBytesMax: memory.cacheBytes };
+  const limits = { stateAdmission: memory, tailCacheBytesMax: memory.cacheBytes };
   return { autoCreateTopics: false, ...limits, ...settings, dataFolder, backups, schedulers: clusterSchedulers(host) };
 }
 

@@ -119,7 +119,8 @@ export class SchedulerStarter implements Starter {
 
   async check(membership: Membership): Promise<void> {
     const { kafka, rivals, memory } = this.#host;
-    if (memory.own !== undefined) memory.own.onLow = (fill) => membership.amend(this.service, memoryMetadata(fill));
+    if (memory.own !== undefined)
+      memory.own.onLevel = (level, fill) => membership.amend(this.service, memoryMetadata(level, fill));
     await membership.check(this.service);
     if (kafka !== undefined) await rivals.refuseOtherKafka(await membership.listed(this.service), kafka.id);
   }
@@ -183,7 +184,7 @@ export class SchedulerStarter implements Starter {
     }
     const options = { nodeId: identity.nodeId, address, dataFolder, shards, history, services: rpc, discovery };
     const { memory, metrics } = this.#host;
-    return kafkaLogs(kafka, connections, listen, { ...options, runAdmission: memory, metrics });
+    return kafkaLogs(kafka, connections, listen, { ...options, stateAdmission: memory, metrics });
   }
 
   #fitnessChecks(): FitnessChecks {

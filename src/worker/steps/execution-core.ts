@@ -15,6 +15,7 @@
  * - A try that was throttled leaves its slot THROTTLED for the rest of the execution, which then suspends.
  * - The answer of `patched` is given at once, and is also stored before the processor goes on.
  */
+import { beginsWait } from '../../model/step-kinds.js';
 import { childCancelled } from '../../model/steps.js';
 import { taskd } from '../../net/wire/generated/messages.js';
 import { type Due, DueHeap } from '../../runtime/due-heap.js';
@@ -269,6 +270,15 @@ export class ExecutionCore<A> {
     const steps = this.#outbox.splice(0, indexes.length);
     for (const [i, step] of steps.entries()) this.#add(indexes[i]!, { id: ids[i]!, step });
     this.#length = Math.max(this.#length, length);
+  }
+
+  /** Takes the waits out of the outbox, as if a pause had come before they began. */
+  deferWaits(): void {
+    this.isDraining = this.isHeld = true;
+    const slots = this.#outbox.filter(beginsWait).map(({ name }) => this.#slots.get(name!)!);
+    this.#outbox = this.#outbox.filter((step) => !beginsWait(step));
+    for (const slot of slots) slot.state = 'new';
+    this.#toBegin = [...new Set([...slots, ...this.#toBegin])];
   }
 
   /**

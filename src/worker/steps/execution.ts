@@ -719,10 +719,11 @@ export class Execution {
     void this.#link.store(this.#spans?.marked(steps) ?? steps).then((answer) => this.#stored(answer));
   }
 
-  #stored({ indexes, ids, length, refusal, isDraining }: StoreAnswer): void {
+  #stored({ indexes, ids, length, refusal, isDraining, defersWaits }: StoreAnswer): void {
     this.#isStoring = false;
     this.#core.stored(indexes, ids, length);
     if (isDraining) this.#core.isDraining = true;
+    if (defersWaits) this.#core.deferWaits();
     this.#plan();
     if (refusal === undefined) return;
     const error = this.#errorOf(refusal);

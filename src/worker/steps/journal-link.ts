@@ -50,6 +50,8 @@ export interface StoreAnswer {
   readonly refusal?: Refusal;
   /** The worker is draining or the run is paused, so the execution must suspend instead of beginning another step. */
   readonly isDraining?: boolean;
+  /** The scheduler has no memory for more waits. The execution stores its other steps, and leaves the waits to the next. */
+  readonly defersWaits?: boolean;
 }
 
 export interface JournalPage {

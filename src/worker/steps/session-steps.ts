@@ -325,8 +325,12 @@ export class SessionSteps implements StepHost<Attempt> {
     const { lease, resolve } = sending;
     const isRefused = code !== 0 && !passingCodes.includes(code as ErrorCode);
     if (!isRefused && indexes.length === 0) {
-      this.#warn({ error: message }, notStored);
-      this.#enqueueLater([sending]);
+      if (code !== ErrorCode.BUSY) this.#warn({ error: message }, notStored);
+      if (code === ErrorCode.STORAGE_FULL && isPaused) {
+        // A step that awaits one of the waits makes the execution try again, so don't answer at once.
+        this.#stalled(lease);
+        void this.#pause(lease).then(() => resolve({ indexes, ids, length, isDraining: true, defersWaits: true }));
+      } else this.#enqueueLater([sending]);
       return;
     }
     lease.sequence += indexes.length;

@@ -59,6 +59,19 @@ t.test('an execution that has stored a step at another server takes the new code
   }
 });
 
+t.test('without memory for waits, an execution stores none, but still its results', async (t) => {
+  const sent: string[] = [];
+  const store = async ([step]: Step[]) => {
+    sent.push(step!.name!);
+    return step!.kind === STEP_KIND_SLEEP ? { ids: [], length: 0, defersWaits: true } : { ids: [1], length: 1 };
+  };
+  const steps = new HttpSteps({ store } as never, { length: 0 } as never, () => {});
+  for (const name of ['a', 'b']) await steps.add('sleep', { kind: STEP_KIND_SLEEP, name, delayMs: 5 }, 1);
+  await steps.add('step', result('c'), 1);
+  t.same(sent, ['a', 'c']);
+  t.same([steps.find('a'), steps.find('c')?.step.state], [undefined, 'succeeded']);
+});
+
 t.test('a step without a lease gets NOT_FOUND, on which a worker gives its run up', async (t) => {
   const steps = stepsOf([], { code: ErrorCode.CONFLICT, message: 'no' });
   await t.rejects(steps.add('step', result('a'), 1), { code: ErrorCode.NOT_FOUND });

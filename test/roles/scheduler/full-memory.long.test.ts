@@ -4,33 +4,12 @@ import { chunkRows } from '../../../src/roles/scheduler/core/runs/columns.js';
 import { RunTable } from '../../../src/roles/scheduler/core/runs/run-table.js';
 import { cgroupMemoryLimit } from '../../../src/runtime/cgroups.js';
 import type { ProcessorContext } from '../../../src/worker/worker.js';
-import { MIB, ModelMemory } from '../../support/model-memory.js';
+import { MIB } from '../../support/model-memory.js';
 import t from '../../support/tap.js';
-import { onStage, range, type Stage } from './policy-world.js';
+import { withBacklog } from './memory-world.js';
+import { range } from './policy-world.js';
 
 const refused = { code: ErrorCode.STORAGE_FULL, message: /refused.*memory.*of 88 MiB.*is 224 MiB.*start workers/ };
-
-interface MemoryStage extends Stage {
-  readonly memory: ModelMemory;
-  /** Makes the server use this many MiB, and waits until it has noticed. */
-  use(mib: number): Promise<void>;
-  submit(processor?: string): Promise<string>;
-}
-
-function withBacklog(runs: number, play: (stage: MemoryStage) => Promise<void>): Promise<void> {
-  const memory = new ModelMemory();
-  const begin = async (stage: Stage): Promise<void> => {
-    const submit = async (processor = 'absent') =>
-      (await stage.client.runs.submit('a', { processor, retry: { attemptsMax: 1 } })).id;
-    const use = (mib: number): Promise<void> => {
-      memory.liveBytes = () => mib * MIB;
-      return stage.elapse(12_000);
-    };
-    await Promise.all(range(runs).map(() => submit()));
-    await play({ ...stage, memory, use, submit });
-  };
-  return onStage(begin, { memoryGauge: memory });
-}
 
 t.test('low memory refuses what brings new work, and takes what finishes or removes work', (t) =>
   withBacklog(1_000, async ({ client: { runs, jobs, dead }, worker, logged, memory, use, submit }) => {
@@ -60,15 +39,16 @@ t.test('low memory refuses what brings new work, and takes what finishes or remo
   }),
 );
 
-t.test('parts and calls go on while memory is low, and wait while it is critical', (t) =>
+t.test('parts and many calls go on while memory is low, and wait while it is full', (t) =>
   withBacklog(1_000, async ({ client: { runs }, worker, use, submit }) => {
     const ids = [await submit('caller'), (await runs.submit('a', { processor: 'leaf', broadcast: true })).id];
     await use(120);
     let leaves = 0;
-    const caller = (_: unknown, context: ProcessorContext) => context.call('child', { processor: 'leaf' });
+    const caller = (_: unknown, context: ProcessorContext) =>
+      Promise.all(range(9).map((i) => context.call(`child ${i}`, { processor: 'leaf' })));
     await worker({ caller, leaf: () => void leaves++ });
     await use(120);
-    t.equal(leaves, 0);
+    t.equal(leaves, 1, 'an execution stores its first step');
     await use(100);
     for (const id of ids) t.equal((await runs.result(id)).state, 'SUCCEEDED');
   }),
@@ -88,7 +68,7 @@ t.test('jobs are a backlog: a new one is refused, and the others can be changed 
   }),
 );
 
-t.test('critical memory refuses runs whatever has filled it', (t) =>
+t.test('full memory refuses runs whatever has filled it', (t) =>
   withBacklog(0, async ({ use, submit }) => {
     await use(120);
     await t.rejects(submit(), refused);

@@ -3,7 +3,7 @@
 import { MetricSet } from '../../../src/base/counters.js';
 import { ErrorCode, Retry } from '../../../src/base/errors.js';
 import { silentLogger } from '../../../src/base/logger.js';
-import type { RunAdmission } from '../../../src/model/new-work.js';
+import type { StateAdmission } from '../../../src/model/state-growth.js';
 import { historyTopicName, jobsTopicName } from '../../../src/model/system-topics.js';
 import { taskd } from '../../../src/net/wire/generated/messages.js';
 import { type HistoryOptions, HistoryStore, historyDefaults } from '../../../src/roles/broker/history/history-store.js';
@@ -20,7 +20,7 @@ import t, { type Test } from '../../support/tap.js';
 const dayMs = 86_400_000;
 
 /** Opens the logs. `kafka.historyMs` is the `retention.ms` of the history topic. No partition has a known leader. */
-async function open(t: Test, kafka: { historyMs: number }, runAdmission?: RunAdmission) {
+async function open(t: Test, kafka: { historyMs: number }, stateAdmission?: StateAdmission) {
   const settings = { servers: [], prefix: 'taskd', replicas: 1 } as unknown as KafkaSettings;
   const cluster = new KafkaCluster(nodeRuntime(silentLogger), settings, 0);
   const rules = schedulerTopics(1, 0);
@@ -47,7 +47,7 @@ async function open(t: Test, kafka: { historyMs: number }, runAdmission?: RunAdm
   });
   const opened = t.capture(HistoryStore, 'open', async () => ({ stop: async () => {} }));
   const services = { onCall: () => {}, onStream: () => {} };
-  const options = { dataFolder: t.testdir(), shards: 1, history: historyDefaults, services, runAdmission };
+  const options = { dataFolder: t.testdir(), shards: 1, history: historyDefaults, services, stateAdmission };
   const logs = await openKafkaLogs(cluster, { ...options, metrics: new MetricSet() } as unknown as KafkaLogsOptions);
   t.teardown(async () => {
     await logs.close();
@@ -91,8 +91,8 @@ t.test("a scheduler that can't reach Kafka tells producers to try another one", 
 });
 
 t.test('new runs need memory before they go to Kafka', async (t) => {
-  const admit = (newRuns: () => number): never => {
-    throw new Error(`no room for ${newRuns()}`);
+  const admit = (shard: number, records: readonly unknown[]): never => {
+    throw new Error(`no room for ${records.length} in shard ${shard}`);
   };
   const { cluster, logs } = await open(t, { historyMs: dayMs }, { admit });
   const { topicId } = cluster.records.topics.get(jobsTopicName)!;
@@ -101,5 +101,5 @@ t.test('new runs need memory before they go to Kafka', async (t) => {
   for (const type of [RUN_SUBMIT, RUN_CANCEL, JOB_RUN]) builder.append({ type });
   const batchClass = BatchClass.CLIENT;
   const call = { payload: builder.finish({ baseTimestamp: 0, batchClass }) } as unknown as ProduceCall;
-  t.throws(() => logs.produce({ topicId, partition: 0, batchClass, startId: 0 }, call), /no room for 2/);
+  t.throws(() => logs.produce({ topicId, partition: 0, batchClass, startId: 0 }, call), /no room for 3 in shard 0/);
 });

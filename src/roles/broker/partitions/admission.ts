@@ -1,15 +1,15 @@
 /**
  * Says which batches of taskd's own topics bring new work. A disk that is low on space refuses these, and keeps the rest
  * of its room for the records that finish or remove work: leases, reports, cancels, deletions and checkpoints. Users'
- * own topics need no rule here, because their logs refuse every record on a low disk. New runs also need room
+ * own topics need no rule here, because their logs refuse every record on a low disk. Clients' records also need room
  * in the schedulers' memory.
  */
 import { smallReportBytes } from '../../../base/disk-pressure.js';
-import { createsRun, type RunAdmission } from '../../../model/new-work.js';
+import { growthOf, type StateAdmission } from '../../../model/state-growth.js';
 import { historyTopicName, jobsTopicName, runLogsTopicName } from '../../../model/system-topics.js';
 import { taskd } from '../../../net/wire/generated/messages.js';
 import { BatchClass, type BatchHeader, batchClass, headerBytes, readHeader } from '../../../storage/batch/header.js';
-import { readRecords } from '../../../storage/batch/record.js';
+import { readRecords, type StoredRecord } from '../../../storage/batch/record.js';
 import type { DiskSpace } from '../../../storage/log/disk-space.js';
 import { storageFull, workRefused } from '../../../storage/log/storage-error.js';
 
@@ -20,11 +20,11 @@ export type Admission = (batch: Uint8Array, space: DiskSpace) => void;
 const historyFactor = 3;
 
 /** Returns undefined if the topic takes all batches. */
-export function admissionOf(topicName: string, memory?: RunAdmission): Admission | undefined {
+export function admissionOf(topicName: string, partition: number, memory?: StateAdmission): Admission | undefined {
   if (topicName === jobsTopicName) {
     return (batch, space) => {
       admitRuns(batch, space);
-      memory?.admit(() => newRunsIn(batch));
+      memory?.admit(partition, commandsIn(batch));
     };
   }
   if (topicName === runLogsTopicName) return admitLines;
@@ -33,7 +33,7 @@ export function admissionOf(topicName: string, memory?: RunAdmission): Admission
 
 const admitRuns: Admission = (batch, space) => {
   if (hasRoom(batch, space)) return;
-  if (newRunsIn(batch) > 0) throw workRefused('new runs', space);
+  if (commandsIn(batch).some(({ type }) => growthOf(type) === 'run')) throw workRefused('new runs', space);
   if (isTooLargeReport(batch, space)) throw storageFull('a large result', 'the disk is full');
 };
 
@@ -66,12 +66,10 @@ function isTooLargeReport(batch: Uint8Array, { pressure }: DiskSpace): boolean {
 }
 
 /** An owner's batches always pass. The owner itself holds back the fires and parts that would create runs. */
-function newRunsIn(batch: Uint8Array): number {
+function commandsIn(batch: Uint8Array): StoredRecord[] {
   const header = readHeader(batch, 0) as BatchHeader;
-  if (batchClass(header) !== BatchClass.CLIENT) return 0;
-  let count = 0;
-  readRecords(batch.subarray(headerBytes), 0, header.recordCount, ({ type }) => {
-    if (createsRun(type)) count++;
-  });
-  return count;
+  const records: StoredRecord[] = [];
+  if (batchClass(header) !== BatchClass.CLIENT) return records;
+  readRecords(batch.subarray(headerBytes), 0, header.recordCount, (record) => records.push(record));
+  return records;
 }

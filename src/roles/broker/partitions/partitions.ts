@@ -4,7 +4,7 @@ import type { Logger } from '../../../base/logger.js';
 import { partitionKey } from '../../../base/partition-key.js';
 import { thrownMessage } from '../../../base/thrown.js';
 import { fullTopicConfig } from '../../../base/topic-config.js';
-import type { RunAdmission } from '../../../model/new-work.js';
+import type { StateAdmission } from '../../../model/state-growth.js';
 import { runLogsTopicName } from '../../../model/system-topics.js';
 import type { LogStore } from '../../../storage/log/log-store.js';
 import { offsetMinOf } from '../timeline/timeline.js';
@@ -64,7 +64,7 @@ export class Partitions {
   /** See `ClusterShard.timelineStart`. Set it before opening any topic other than `__cluster`. */
   timelineStart = 0;
   /** Set it before opening the topic of the shards. */
-  runAdmission: RunAdmission | undefined;
+  stateAdmission: StateAdmission | undefined;
   readonly #store: LogStore;
   readonly #shared: SharedLogs | undefined;
   readonly #host: { logger: Logger; snapshotBytes: number };
@@ -266,7 +266,7 @@ export class Partitions {
     // taskd replays its own topics, except the logs of runs. With replicas, a damaged log is copied from the others.
     leader.log.needsAllRecords = internal && name !== runLogsTopicName && !leader.hasFollowers;
     const opened = new Partition(leader.log, internal, this.#host, leader);
-    opened.admit = admissionOf(name, this.runAdmission);
+    opened.admit = admissionOf(name, opened.partition, this.stateAdmission);
     opened.onCommitted = (each) => this.onCommitted(each);
     this.#byKey.set(opened.key, opened);
     const share = Math.floor(unsavedBytesMax / this.#byKey.size);

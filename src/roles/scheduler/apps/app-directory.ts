@@ -14,6 +14,8 @@ import { SplitTable } from './split-table.js';
 export class AppDirectory {
   /** Called if the topic was restored from an older copy. */
   onReplaced: () => void = () => {};
+  /** Gets the number of apps, and throws if there is no memory for another. */
+  admit: (count: number) => void = () => {};
   readonly splits: SplitTable;
   readonly #table: AppTable;
   readonly #runtime: ShardRuntime<BoundApp | undefined>;
@@ -115,6 +117,7 @@ export class AppDirectory {
     }
     const problem = newNameProblem(name);
     if (problem !== '') throw new TaskdError(ErrorCode.INVALID, `the app ${problem}`);
+    if (!this.#binding.has(name)) this.admit(this.#createdMs.size + this.#binding.size);
     const binding = this.#binding.get(name) ?? this.#bind(name);
     this.#binding.set(name, binding);
     return binding;

@@ -8,7 +8,6 @@ import { digestOf } from '../../../base/digest.js';
 import { ErrorCode, invalid, notReady, TaskdError } from '../../../base/errors.js';
 import type { Reason } from '../../../base/reason.js';
 import { needsOf } from '../../../model/needed-rules.js';
-import { createsRun, type RunAdmission } from '../../../model/new-work.js';
 import { completeUpgrade } from '../../../model/releases.js';
 import {
   replayRulesArtifacts,
@@ -26,6 +25,8 @@ import type { NewRecord } from '../../../storage/batch/record.js';
 import type { AppDirectory } from '../apps/app-directory.js';
 import { headersOf, isTypedSubmit, withAuthor } from '../audit/authors.js';
 import { isAuditedCommand } from '../core/audit/audit-recorder.js';
+import type { MemoryWatch } from '../memory/memory-watch.js';
+import { assertRoom } from '../memory/refusals.js';
 import { checkAccepted, type QueryService, refusalOf } from '../queries/query-service.js';
 import { CommandCheck } from '../rights.js';
 import type { ProduceCall, SchedulerDeps } from '../scheduler-deps.js';
@@ -51,14 +52,14 @@ export class CommandService {
   readonly #jobsTopicId: number;
   readonly #apps: AppDirectory;
   readonly #queries: QueryService;
-  readonly #memory: RunAdmission | undefined;
+  readonly #memory: MemoryWatch | undefined;
 
   constructor(
     deps: SchedulerDeps,
     jobsTopicId: number,
     apps: AppDirectory,
     queries: QueryService,
-    memory?: RunAdmission,
+    memory?: MemoryWatch,
   ) {
     this.#memory = memory;
     this.#deps = deps;
@@ -107,7 +108,8 @@ export class CommandService {
     const needs = needsOf(request.submit ?? request.putJob ?? {}).sort((a, b) => a.rules - b.rules);
     for (const { rules, scheduler } of needs) checkRules(driver, rules, scheduler);
     if (request.command === 'signal') checkRules(driver, replayRulesSteps, 'signals');
-    this.#memory?.admit(() => Number(createsRun(record.type)));
+    // This append may pass no broker's admission.
+    assertRoom(this.#memory?.pressure, [record], driver.core.memory);
     const key = requestId === '' ? '' : await commandKey(driver, record, requestId);
     const authored = isAuditedCommand(record.type!) ? { ...record, headers: headersOf(call.peer) } : record;
     const keyed = key === '' ? authored : { ...authored, key: Buffer.from(key) };

@@ -1,4 +1,5 @@
 import { replayRulesBegun } from '../../../model/replay-rules.js';
+import { MemoryLevel } from '../../../model/state-growth.js';
 import { taskd } from '../../../net/wire/generated/messages.js';
 import type { NewRecord } from '../../../storage/batch/record.js';
 import type { Decisions } from './decisions.js';
@@ -69,7 +70,7 @@ export class Decider {
     this.#jobs.decide(wallMs, monoMs, shortage);
     this.#splitter.decide(monoMs, shortage);
     this.#leasesLeft = shortage?.leases ?? Number.POSITIVE_INFINITY;
-    this.#owner.heldStarts.review(shortage?.memory, monoMs);
+    this.#owner.heldRuns.review(shortage?.memory?.level ?? MemoryLevel.ENOUGH, monoMs);
     this.#owner.avoidance.health.review(monoMs);
     this.#state.budgets.noteStarts((row) => this.#owner.starts.isWaiting(row));
     this.#owner.budgetTurns.review();
@@ -168,7 +169,7 @@ export class Decider {
    * 16th lease goes to the oldest run.
    */
   #lease(): void {
-    const { heldStarts } = this.#owner;
+    const { heldRuns } = this.#owner;
     const apps: App[] = [];
     this.#rateDueMs = Number.POSITIVE_INFINITY;
     for (const appId of this.#owner.sessions.appIds()) {
@@ -188,7 +189,7 @@ export class Decider {
             (this.#owner.router.hasRoom(queue, this.#monoMs) || this.#owner.avoidance.applies(queue, queue.first())),
       );
       if (app.pauses !== undefined || app.throttles !== undefined) app.open = app.open.filter(isOpen);
-      if (!heldStarts.isEmpty) app.open = app.open.filter((queue) => !heldStarts.covers(queue));
+      if (!heldRuns.isEmpty) app.open = app.open.filter((queue) => !heldRuns.covers(queue));
       if (app.open.length > 0) apps.push(app);
     }
     while (apps.length > 0 && this.#leasesLeft > 0 && this.#decisions.room > 0) {
@@ -226,9 +227,9 @@ export class Decider {
     return route?.budgets === undefined || this.#owner.budgetTurns.next(queue, suspects) !== 0;
   }
 
-  /** If a limit or a throttle forbids the lease, the run leaves its place in the queue. */
+  /** If a limit, a throttle or low memory forbids the lease, the run leaves its place in the queue. */
   #mayLease(row: number): boolean {
-    return this.#state.throttles.mayLease(row) && this.#state.gates.mayLease(row);
+    return this.#state.throttles.mayLease(row) && this.#state.gates.mayLease(row) && this.#owner.heldRuns.mayLease(row);
   }
 
   #leaseOne(app: App): boolean {

@@ -17,6 +17,7 @@
  */
 
 import { restoreGapMin } from '../../../model/run-id.js';
+import { MemoryLevel } from '../../../model/state-growth.js';
 import { taskd } from '../../../net/wire/generated/messages.js';
 import { BatchClass } from '../../../storage/batch/header.js';
 import type { StoredRecord } from '../../../storage/batch/record.js';
@@ -25,7 +26,7 @@ import { Decisions } from './decisions.js';
 import { Avoidance } from './dispatch/avoidance.js';
 import { AwaitedBatches } from './dispatch/awaited-batches.js';
 import type { Allowance, Control } from './dispatch/control.js';
-import { HeldStarts } from './dispatch/held-starts.js';
+import { HeldRuns } from './dispatch/held-runs.js';
 import { LeaseEnds } from './dispatch/lease-ends.js';
 import { cutOffMs, killGraceMs } from './dispatch/lease-times.js';
 import { PendingReports } from './dispatch/pending-reports.js';
@@ -75,7 +76,7 @@ export class Owner implements Observer {
   readonly recalls: Recalls;
   readonly router: Router;
   readonly avoidance: Avoidance;
-  readonly heldStarts: HeldStarts;
+  readonly heldRuns: HeldRuns;
   readonly budgetTurns: BudgetTurns;
   readonly awaitedBatches: AwaitedBatches;
   readonly heartbeats: WorkerHeartbeats;
@@ -99,7 +100,7 @@ export class Owner implements Observer {
     this.starts = new Starts(state, this.sessions, this.decisions, effects);
     this.recalls = new Recalls(state, this.sessions, this.starts, this.decisions, effects, allowance);
     this.router = new Router(state, this.sessions, pickers);
-    this.heldStarts = new HeldStarts(state);
+    this.heldRuns = new HeldRuns(state);
     this.budgetTurns = new BudgetTurns(state, this.router);
     this.awaitedBatches = new AwaitedBatches(state, this.sessions, this.starts, this.budgetTurns, effects);
     this.avoidance = new Avoidance(state, this.sessions, this.router, effects);
@@ -189,6 +190,7 @@ export class Owner implements Observer {
       for (let row = unclaimed.head; row !== 0; row = runs.next.get(row)) runs.clearMark(row, Mark.REPORTED);
     }
     this.decisions.clear((run) => this.#clearPending(run));
+    this.heldRuns.review(MemoryLevel.ENOUGH, this.#monoMs);
     this.#state.gates.drop();
     this.#state.budgets.drop();
     this.budgetTurns.clear();
@@ -212,6 +214,7 @@ export class Owner implements Observer {
     const { runs } = this.#state;
     this.#ends.cancelTimer(row);
     this.heartbeats.forget(row);
+    this.heldRuns.leaseEnds(row);
     const holder = runs.holder.get(row);
     if (holder !== 0) {
       const session = this.sessions.at(holder)!;
@@ -520,7 +523,9 @@ export class Owner implements Observer {
     const token = report.token ?? 0;
     const outcome = writtenOutcome(report);
     const row = runs.find(run);
-    if (this.#isInApp(row, session) && !(report.unfit === true && this.#passOn(row, session, report))) {
+    const hasWaitedForMemory = outcome === Outcome.OUTCOME_TIMED_OUT && this.heldRuns.hasRefused(row);
+    if (hasWaitedForMemory && this.#isInApp(row, session) && runs.lease.get(row) === token) this.#ends.handBack(row);
+    else if (this.#isInApp(row, session) && !(report.unfit === true && this.#passOn(row, session, report))) {
       const isCurrent = row !== 0 && runs.lease.get(row) === token;
       const isLeased = isCurrent && runs.isLeased(row);
       if (isLeased && !detached.has(row) && !runs.hasMark(row, Mark.REPORTED)) {

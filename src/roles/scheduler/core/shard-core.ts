@@ -1,6 +1,7 @@
 import { sameBytes } from '../../../base/bytes.js';
 import type { LabelList } from '../../../model/labels.js';
 import { releaseFor, uncheckedRelease } from '../../../model/releases.js';
+import type { MemoryLevel } from '../../../model/state-growth.js';
 import { taskd } from '../../../net/wire/generated/messages.js';
 import { BatchClass } from '../../../storage/batch/header.js';
 import type { NewRecord, StoredRecord } from '../../../storage/batch/record.js';
@@ -466,6 +467,12 @@ export class ShardCore {
     return checked;
   }
 
+  /** Returns how many of the lease's steps there is memory for. See dispatch/held-runs.ts. */
+  admitSteps(appId: number, lease: taskd.LeaseSteps, level: MemoryLevel): number {
+    const row = leasedRow(this.#state, appId, lease);
+    return row === 0 ? lease.steps.length : this.#owner.heldRuns.admitSteps(row, lease, level);
+  }
+
   /** The labels that the children of a run inherit. Empty if the run is unknown. */
   labelsOf(run: number): LabelList {
     const { runs } = this.#state;
@@ -476,8 +483,11 @@ export class ShardCore {
   /** Returns the answer for the worker. `refusal` is that of `checkSteps`. */
   storedSteps(appId: number, lease: taskd.LeaseSteps, refusal: Refusal | undefined): taskd.StoredSteps.$Properties {
     const stored = storedSteps(this.#state, appId, lease, refusal);
-    const row = lease.steps.some(isFailedTry) ? leasedRow(this.#state, appId, lease) : 0;
-    if (row !== 0 && this.#owner.avoidance.shouldMove(row, this.#owner.monoMs)) stored.shouldMove = true;
+    const row = leasedRow(this.#state, appId, lease);
+    if (row === 0) return stored;
+    const { avoidance, heldRuns, monoMs } = this.#owner;
+    if (lease.steps.some(isFailedTry) && avoidance.shouldMove(row, monoMs)) stored.shouldMove = true;
+    if (heldRuns.holds(row)) stored.isPaused = true;
     return stored;
   }
 

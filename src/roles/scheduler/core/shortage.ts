@@ -1,3 +1,5 @@
+import type { MemoryLevel } from '../../../model/state-growth.js';
+
 /** Limits an owner's decisions while disk space or memory is low. In both cases, it fires no jobs. */
 export interface Shortage {
   /** The owner grants at most this many leases. */
@@ -5,8 +7,8 @@ export interface Shortage {
   /** If true, the owner creates no parts. */
   readonly isDiskLow: boolean;
   /**
-   * Set while memory is low. The owner then refuses new jobs with `refusal`, and holds some starts (see
-   * dispatch/held-starts.ts). If memory is critical, it creates no parts either.
+   * Set while memory is low. The owner then refuses new jobs with `refusal`, and holds runs back (see
+   * dispatch/held-runs.ts). At the level FULL, it creates no parts either.
    */
-  readonly memory: { readonly isCritical: boolean; refusal(): string } | undefined;
+  readonly memory: { readonly level: MemoryLevel; refusal(): Error } | undefined;
 }

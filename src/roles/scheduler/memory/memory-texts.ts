@@ -22,7 +22,15 @@ export function memoryRefusal(nodeId: string, fill: string): TaskdError {
   const cause = `the memory of server ${nodeId} is nearly full (${fill})`;
   return new TaskdError(
     ErrorCode.STORAGE_FULL,
-    `new runs and jobs are refused, because ${cause}: ${memoryRemedy}; then try again`,
+    `new runs, jobs and other additions are refused, because ${cause}: ${memoryRemedy}; then try again`,
+  );
+}
+
+export function appRefusal(nodeId: string, apps: number, fill: string): TaskdError {
+  const cause = `there are ${apps}, and the memory of server ${nodeId} is short (${fill})`;
+  return new TaskdError(
+    ErrorCode.STORAGE_FULL,
+    `new apps are refused, because ${cause}: use an existing app, or raise that limit`,
   );
 }
 

@@ -4,9 +4,12 @@
  *
  * A cheap reading includes garbage, so it can only lower the known use. The use rises only after a garbage collection.
  * The watch forces one when a reading is high, and so never while there is plenty of memory.
+ *
+ * A measurement sees only what was replayed. So the watch counts the estimated bytes of the records that it has admitted
+ * until they are replayed. While these *pending* bytes might fill the budget, further records wait.
  */
 import type { MetricSet } from '../../../base/counters.js';
-import { notReady, type TaskdError } from '../../../base/errors.js';
+import { busy } from '../../../base/errors.js';
 import {
   cacheBytesOf,
   fillOf,
@@ -17,39 +20,52 @@ import {
   type MemoryUse,
 } from '../../../base/memory-budget.js';
 import type { Problem } from '../../../model/problem.js';
+import {
+  growthBytes,
+  growthOf,
+  MemoryLevel,
+  type StateAdmission,
+  type TypedRecord,
+} from '../../../model/state-growth.js';
+import { taskd } from '../../../net/wire/generated/messages.js';
 import type { MemoryGauge } from '../../../runtime/memory.js';
 import type { Runtime } from '../../../runtime/runtime.js';
-import type { Shortage } from '../core/shortage.js';
 import type { ShardDriver } from '../shard/shard-driver.js';
 import { LoadProgress } from './load-progress.js';
-import { describeFill, memoryRefusal, memoryRemedy, tooLargeText } from './memory-texts.js';
+import { appRefusal, describeFill, memoryRefusal, memoryRemedy, tooLargeText } from './memory-texts.js';
+import { assertRoom, type Pressure } from './refusals.js';
 
 /** From here on memory is *short*: shards forget ended runs that the history has. */
 const shortShare = 0.7;
 /** The cluster is unhealthy. */
 const fillingShare = 0.8;
-/** Memory is *low*: new runs and jobs are refused, and fires are held. */
-const lowShare = 1;
-/** Parts and calls wait too. Up to here they go on, because accepted runs can't finish without them. */
-const criticalShare = 1.3;
+/** Where the levels LOW, CRITICAL and FULL begin. model/state-growth.ts says what each of them stops. */
+const levelShares = [1, 1.15, 1.3] as const;
+const [lowShare, , fullShare] = levelShares;
+/** This much may be pending however full the memory is. Above the budget, it is measured after each such growth. */
+const stepShare = 0.04;
+/** This much may be admitted while the shards load. Otherwise each start of a full server would let a flood in. */
+const loadingShare = 0.25;
 /** The alarm and the refusals end this far below where they began. */
 const hysteresis = 0.05;
 /**
  * A smaller backlog is not what fills the memory. Refusing runs would free nothing, and so would never end. Above
- * `criticalShare`, they are refused whatever the cause.
+ * `fullShare`, they are refused whatever the cause.
  */
 const backlogMin = 1_000;
 
 const readingMs = 20;
 const limitsMs = 10_000;
-/** While the shards load, one new run is accepted for this many bytes of the budget. */
-const loadingRunBytes = 4_096;
+/** A record that is not in its log this long after its admission has probably failed to be stored. */
+const pendingMsMax = 3_000;
+/** Fewer apps take no memory worth a refusal. */
+const fewApps = 1_000;
 
-export class MemoryWatch {
-  /** Called when memory becomes low, with the figures, and with undefined when that ends. */
-  onLow: (fill: string | undefined) => void = () => {};
-  /** Returns the error for new runs while another scheduler's memory is low. */
-  peerRefusal: () => TaskdError | undefined = () => undefined;
+export class MemoryWatch implements StateAdmission {
+  /** Called when this scheduler's level changes, with the figures. */
+  onLevel: (level: MemoryLevel, fill: string) => void = () => {};
+  /** Undefined unless another scheduler's memory is low. */
+  peerPressure: () => Pressure | undefined = () => undefined;
   readonly #runtime: Runtime;
   readonly #gauge: MemoryGauge;
   readonly #nodeId: string;
@@ -61,13 +77,19 @@ export class MemoryWatch {
   /** The lowest reading since the last collection. */
   #fill: MemoryFill;
   #collected = { atMs: Number.NEGATIVE_INFINITY, tookMs: 0, runs: 0, backlog: 0, unfinished: 0, spareBytes: 0 };
+  /** See `ShardMemory.tidy`. This much is kept free for the next checkpoint. Each collection corrects it. */
+  #copiedBytes = 0;
   #readMs = Number.NEGATIVE_INFINITY;
   #limitsReadMs: number;
   #isFilling = false;
-  #isLow = false;
+  #level: MemoryLevel = MemoryLevel.ENOUGH;
   #isLoading = true;
   #progress: LoadProgress | undefined;
-  #runsWhileLoading = 0;
+  #pendingBytes = 0;
+  #admittedMs = 0;
+  /** The estimated growth by replay since the last reading, and since the last collection. */
+  #unreadBytes = 0;
+  #grownBytes = 0;
 
   constructor(runtime: Runtime, gauge: MemoryGauge, nodeId: string) {
     this.#runtime = runtime;
@@ -85,7 +107,7 @@ export class MemoryWatch {
 
   /** True if the memory of any scheduler is low. */
   get isLow(): boolean {
-    return this.#isLow || this.peerRefusal() !== undefined;
+    return this.#isLow || this.peerPressure() !== undefined;
   }
 
   get isFilling(): boolean {
@@ -96,13 +118,22 @@ export class MemoryWatch {
     return this.#fill.share >= shortShare || this.isLow;
   }
 
-  get isCritical(): boolean {
-    return this.#isLow && this.#fill.share >= criticalShare;
+  /** That of the fullest scheduler. Undefined unless its memory is low. */
+  get pressure(): Pressure | undefined {
+    const peer = this.peerPressure();
+    if (this.#level <= (peer?.level ?? MemoryLevel.ENOUGH)) return peer;
+    return { level: this.#level, refusal: () => memoryRefusal(this.#nodeId, describeFill(this.#fill)) };
   }
 
-  /** Undefined unless memory is low. */
-  get shortage(): Shortage['memory'] {
-    return this.isLow ? { isCritical: this.isCritical, refusal: () => this.#refusal()?.message ?? '' } : undefined;
+  /** True while records that can wait must do so, until the pending ones have been measured. */
+  get mustWait(): boolean {
+    const { share, budgetBytes } = this.#reading;
+    const freeShare = Math.min(lowShare - share, this.#isLoading ? loadingShare : lowShare);
+    return this.#pendingBytes >= Math.max(stepShare, freeShare) * budgetBytes;
+  }
+
+  get #isLow(): boolean {
+    return this.#level !== MemoryLevel.ENOUGH;
   }
 
   /** Call this before the drivers start. */
@@ -110,27 +141,57 @@ export class MemoryWatch {
     this.#drivers = drivers;
   }
 
-  /** Throws if there is no room for a request. `newRuns` counts the runs in it, and is rarely called. */
-  admit(newRuns: () => number): void {
-    const count = this.isLow || this.#isLoading ? newRuns() : 0;
-    if (count === 0) return;
-    const refusal = this.#refusal();
-    if (refusal !== undefined) throw refusal;
-    // Otherwise each start of a full server would let a flood of runs in.
-    if (this.#runsWhileLoading * loadingRunBytes > this.#reading.budgetBytes) {
-      throw notReady(
-        'the server accepts more runs when it has loaded its shards, and knows how much memory is free',
-        200,
-      );
+  admit(shard: number, records: readonly TypedRecord[]): void {
+    assertRoom(this.pressure, records, this.#drivers[shard]?.core.memory);
+    if (this.mustWait && records.some(({ type }) => growthOf(type) !== 'none')) {
+      throw busy('the server accepts more when it has read its logs, and knows how much memory is free', 20);
     }
-    this.#runsWhileLoading += count;
+    if (!this.#drivers[shard]?.isDamaged) this.charge(records);
+  }
+
+  /** Nothing frees the memory of an app, so apps must leave room for runs. `apps` is their number so far. */
+  admitApp(apps: number): void {
+    this.check();
+    if (apps >= fewApps && this.isShort) throw appRefusal(this.#nodeId, apps, describeFill(this.#fill));
+  }
+
+  /** Counts records that are about to be stored as pending. */
+  charge(records: readonly TypedRecord[]): void {
+    // Steps never stop, and must not keep the bytes of lost records pending for ever.
+    if (records.length > 0 && !this.mustWait) this.#admittedMs = this.#runtime.clock.monotonicMs();
+    for (const record of records) this.#pendingBytes += growthBytes(record);
+  }
+
+  /** Call this with the records of each batch that a shard has replayed. */
+  replayed(records: readonly TypedRecord[]): void {
+    let bytes = 0;
+    for (const record of records) {
+      bytes += growthBytes(record);
+      if (record.type === taskd.RecordType.JOB_PUT) this.#copiedBytes += record.value?.length ?? 0;
+    }
+    if (!this.#isLoading) this.#pendingBytes = Math.max(0, this.#pendingBytes - bytes);
+    this.#grownBytes += bytes;
+    this.#unreadBytes += bytes;
+    if (this.#isReadingOutgrown) this.check();
+  }
+
+  get #isReadingOutgrown(): boolean {
+    return this.#unreadBytes >= (stepShare / 2) * this.#reading.budgetBytes;
+  }
+
+  #hasReadLogs(afterMs: number): boolean {
+    return this.#drivers.every(({ checkedMs, isDamaged }) => checkedMs > afterMs || isDamaged);
   }
 
   check(): void {
     const nowMs = this.#runtime.clock.monotonicMs();
-    if (nowMs - this.#readMs < readingMs && !this.#isLoading) return;
+    if (nowMs - this.#readMs < readingMs && !this.#isLoading && !this.#isReadingOutgrown) return;
     this.#readMs = nowMs;
-    this.#isLoading &&= this.#drivers.some(({ checkedMs, isDamaged }) => !Number.isFinite(checkedMs) && !isDamaged);
+    this.#unreadBytes = 0;
+    if (this.#hasReadLogs(this.#isLoading ? Number.NEGATIVE_INFINITY : this.#admittedMs + pendingMsMax)) {
+      this.#isLoading = false;
+      this.#pendingBytes = 0;
+    }
     if (nowMs - this.#limitsReadMs >= limitsMs) {
       this.#limitsReadMs = nowMs;
       this.#limits = this.#gauge.limits();
@@ -159,14 +220,10 @@ export class MemoryWatch {
     metrics.gauge('memory_low', '1 while new runs are refused for lack of memory', () => Number(this.isLow));
   }
 
-  #refusal(): TaskdError | undefined {
-    return this.#isLow ? memoryRefusal(this.#nodeId, describeFill(this.#fill)) : this.peerRefusal();
-  }
-
   #read(): void {
     const { heapBytes, totalBytes } = this.#gauge.use();
     const { unfinished, spareBytes } = this.#collected;
-    const reservedBytes = finishingBytesOf(this.#limits, Math.min(unfinished, this.#runs()));
+    const reservedBytes = this.#copiedBytes + finishingBytesOf(this.#limits, Math.min(unfinished, this.#runs()));
     this.#reading = fillOf(this.#limits, { heapBytes, totalBytes: totalBytes + reservedBytes }, spareBytes);
   }
 
@@ -179,7 +236,8 @@ export class MemoryWatch {
     const { atMs, tookMs, runs, spareBytes } = this.#collected;
     // New runs may have taken the spare room.
     if (share + spareBytes / budgetBytes < shortShare) return false;
-    const step = this.#isLow && !this.#isLoading ? 0.3 : 0.15;
+    const garbageShare = this.#isLow && !this.#isLoading ? 0.3 : 0.15;
+    const step = this.#grownBytes >= stepShare * budgetBytes && !this.#isLoading ? stepShare : garbageShare;
     if (share >= Math.max(lowShare, this.#fill.share + step)) return true;
     // Other collections take at most 5 % of the time, and much less while the number of runs stays the same.
     const hasChanged = Math.abs(this.#runs() - runs) > runs / 50;
@@ -189,13 +247,16 @@ export class MemoryWatch {
   #collect(atMs: number): void {
     const { clock } = this.#runtime;
     let [backlog, unfinished, spareBytes] = [0, 0, 0];
+    this.#copiedBytes = 0;
     for (const { core } of this.#drivers) {
       const shard = core.memory.tidy(clock.wallMs());
       backlog += shard.backlog;
       unfinished += shard.unfinished;
       spareBytes += shard.spareBytes;
+      this.#copiedBytes += shard.copiedBytes;
     }
     this.#gauge.collect();
+    this.#grownBytes = 0;
     // A pause of the process must not delay the next collection for long.
     const tookMs = Math.min(clock.monotonicMs() - atMs, 2_000);
     this.#collected = { atMs, tookMs, runs: this.#runs(), backlog, unfinished, spareBytes };
@@ -206,7 +267,7 @@ export class MemoryWatch {
 
   #haltIfTooLarge(): void {
     const fill = fillOf(this.#limits, this.#gauge.use());
-    if (fill.share < criticalShare || !(isExhausted(fill) || this.#gauge.isNearKill())) return;
+    if (fill.share < fullShare || !(isExhausted(fill) || this.#gauge.isNearKill())) return;
     const emptyBytes = fill.source === 'heap' ? this.#emptyUse.heapBytes : this.#emptyUse.totalBytes;
     const neededBytes = emptyBytes + (fill.usedBytes - emptyBytes) / (this.#progress?.share ?? 1);
     this.#runtime.logger.error({}, tooLargeText(fill, Math.max(neededBytes, fill.usedBytes)));
@@ -216,17 +277,17 @@ export class MemoryWatch {
 
   #judge(): void {
     const { logger } = this.#runtime;
-    const isExcused = this.#collected.backlog < backlogMin && this.#fill.share < criticalShare;
+    const isExcused = this.#collected.backlog < backlogMin && this.#fill.share < fullShare;
     const share = isExcused ? 0 : this.#fill.share;
-    const [wasFilling, wasLow] = [this.#isFilling, this.#isLow];
+    const [wasFilling, wasLow, before] = [this.#isFilling, this.#isLow, this.#level];
     this.#isFilling = share >= fillingShare - (wasFilling ? hysteresis : 0);
-    this.#isLow = share >= lowShare - (wasLow ? hysteresis : 0);
-    if (this.#isFilling === wasFilling && this.#isLow === wasLow) return;
+    this.#level = levelShares.filter((from, i) => share >= from - (before > i ? hysteresis : 0)).length as MemoryLevel;
+    if (this.#isFilling === wasFilling && this.#level === before) return;
     const memory = describeFill(this.#fill);
     if (this.#isFilling && !wasFilling) logger.warn({ memory }, `memory is filling: ${memoryRemedy}`);
+    if (this.#level !== before) this.onLevel(this.#level, memory);
     if (this.#isLow === wasLow) return;
     if (this.#isLow) logger.error({ memory }, 'memory is nearly full: new runs are refused, and jobs fire late');
     else logger.info({ memory }, 'there is enough memory again: new runs are accepted');
-    this.onLow(this.#isLow ? memory : undefined);
   }
 }

@@ -48,7 +48,7 @@ import { StaleGuard } from '../queries/stale-guard.js';
 import { Waiters } from '../queries/waiters.js';
 import { DispatchSender, type InputReader } from '../sessions/dispatch-sender.js';
 import { SessionService } from '../sessions/session-service.js';
-import { StepStore } from '../steps/step-store.js';
+import { type StepMemory, StepStore } from '../steps/step-store.js';
 import { LazySubscription } from './lazy-subscription.js';
 import { RecordReader } from './record-reader.js';
 import { loadCheckpoint } from './shard-loader.js';
@@ -94,8 +94,7 @@ export interface SchedulerProcess {
   readonly allowance: (shard: number, appId: number) => number;
   /** See `ShardCoreOptions.hasBudget`. */
   readonly hasBudget?: (appId: number, name: string) => boolean;
-  /** See `MemoryWatch`. */
-  readonly memory?: { readonly isCritical: boolean; check(): void; admit(newRuns: () => number): void } | undefined;
+  readonly memory?: (StepMemory & { check(): void; replayed(records: readonly NewRecord[]): void }) | undefined;
   /** See `ShardCoreOptions.argumentsBytesMax`. */
   readonly argumentsBytesMax?: number | undefined;
   /** Undefined unless disk space or memory is low. */
@@ -198,11 +197,13 @@ export class ShardDriver {
       for (const record of records) this.#reports.push(record);
       this.#planTurn();
     };
-    const admitCalls = (count: () => number): void => {
-      if (owner.memory?.isCritical) owner.memory.admit(count);
-    };
     const monotonicMs = (): number => runtime.clock.monotonicMs();
-    this.steps = new StepStore(this.core, { notOwner: () => this.notOwner(), monotonicMs, append, admitCalls });
+    this.steps = new StepStore(this.core, {
+      notOwner: () => this.notOwner(),
+      monotonicMs,
+      append,
+      memory: owner.memory,
+    });
     this.#sender = new DispatchSender(runtime, this, owner.jobs, append);
   }
 
@@ -363,14 +364,17 @@ export class ShardDriver {
         this.sessions.lastRead.appendMs = batch.appendTimestampMs;
         this.#observeSuspensions();
         this.core.replay(batch, this.#runtime.clock.monotonicMs());
+        this.#scheduler.memory?.replayed(batch.records);
         if (this.waiters.count > 0) this.records.keepReplayed(batch);
         this.#planTurn();
       },
       preview: (batch) => {
         this.#observeSuspensions();
         const isTaken = this.core.preview(batch, this.#runtime.clock.monotonicMs());
-        if (isTaken) this.#planTurn();
-        return isTaken;
+        if (!isTaken) return false;
+        this.#scheduler.memory?.replayed(batch.records);
+        this.#planTurn();
+        return true;
       },
       caughtUp: (nextOffset, beganMs) => {
         this.#logReadMs = this.#runtime.clock.monotonicMs();

@@ -12,6 +12,8 @@ import { busy, ErrorCode, invalid, isTaskdError, notReady, type TaskdError } fro
 import { childLabels } from '../../../model/labels.js';
 import { settingBeyond } from '../../../model/needed-rules.js';
 import { completeUpgrade } from '../../../model/releases.js';
+import { MemoryLevel } from '../../../model/state-growth.js';
+import { beginsWait } from '../../../model/step-kinds.js';
 import type { Principal } from '../../../net/rpc/access.js';
 import type { ServerCall } from '../../../net/rpc/service.js';
 import { taskd } from '../../../net/wire/generated/messages.js';
@@ -20,6 +22,7 @@ import type { AppDirectory } from '../apps/app-directory.js';
 import { checkedSubmit } from '../commands/command-fields.js';
 import type { ShardCore } from '../core/shard-core.js';
 import type { Refusal } from '../core/steps/step-rules.js';
+import type { Pressure } from '../memory/refusals.js';
 
 const { StepKind } = taskd;
 
@@ -30,14 +33,31 @@ interface Apps {
   childShard(run: number, step: taskd.Step): number | null;
 }
 
+/** See `MemoryWatch`. */
+export interface StepMemory {
+  readonly pressure: Pressure | undefined;
+  readonly mustWait: boolean;
+  charge(records: readonly NewRecord[]): void;
+}
+
+/** The first of a lease's steps that is not written. */
+interface Cut {
+  readonly index: number;
+  readonly refusal: Refusal;
+}
+
+const unmeasured: Refusal = {
+  code: ErrorCode.BUSY,
+  message: 'the server is measuring its memory: send the steps again',
+};
+
 /** What the store needs from the shard's driver. */
 interface StepStoreDeps {
   notOwner(): TaskdError;
   monotonicMs(): number;
   /** Queues the records for the next append, and plans a turn. */
   append(records: readonly NewRecord[]): void;
-  /** Throws STORAGE_FULL if there is no memory for children. The worker then repeats its request. */
-  admitCalls?(count: () => number): void;
+  readonly memory?: StepMemory | undefined;
 }
 
 /** A request whose records are being written. */
@@ -128,21 +148,19 @@ export class StepStore {
       // Otherwise each repetition would queue its records again while the disk is low.
       if (this.#tokens.has(token)) throw busy(`earlier steps of the lease ${token} are still being written`, 20);
     }
-    this.#deps.admitCalls?.(
-      () => leases.flatMap(({ steps }) => steps).filter(({ kind }) => kind === StepKind.STEP_KIND_CALL).length,
-    );
     const { records, answers: throttles } =
       thrown.length === 0
         ? { records: [] as NewRecord[], answers: [] }
         : core.checkThrottles(appId, thrown, this.#deps.monotonicMs());
     const tokens: number[] = [];
     const refusals = leases.map((lease) => {
-      const refusedCall = prepareCalls(lease, appId, apps, call.peer.principal, problems, core);
-      const steps = refusedCall && lease.steps.slice(0, refusedCall.index);
-      const checked = core.checkSteps(appId, steps === undefined ? lease : new taskd.LeaseSteps({ ...lease, steps }));
+      const held = this.#admit(appId, lease);
+      const cut = prepareCalls(before(held, lease), appId, apps, call.peer.principal, problems, core) ?? held;
+      const checked = core.checkSteps(appId, before(cut, lease));
+      this.#deps.memory?.charge(checked.records);
       if (checked.records.length > 0) tokens.push(lease.token);
       for (const record of checked.records) records.push(record);
-      return checked.refusal ?? refusedCall?.refusal;
+      return checked.refusal ?? cut?.refusal;
     });
     const store = { call, appId, leases, refusals, throttles, tokens, offset: -1 };
     if (records.length === 0) {
@@ -154,10 +172,26 @@ export class StepStore {
     this.#deps.append(records);
   }
 
+  /** Returns undefined if there is memory for all steps. */
+  #admit(appId: number, lease: taskd.LeaseSteps): Cut | undefined {
+    const { pressure, mustWait } = this.#deps.memory ?? {};
+    const index = this.#core.admitSteps(appId, lease, pressure?.level ?? MemoryLevel.ENOUGH);
+    if (index < lease.steps.length) {
+      return { index, refusal: { code: ErrorCode.STORAGE_FULL, message: pressure!.refusal().message } };
+    }
+    // Single waits are limited by the number of leases.
+    if (!mustWait || lease.steps.filter(beginsWait).length < 2) return undefined;
+    return { index: lease.steps.findIndex(beginsWait), refusal: unmeasured };
+  }
+
   #answer({ call, appId, leases, refusals, throttles, tokens }: Store): void {
     for (const token of tokens) this.#tokens.delete(token);
     call.reply({ leases: leases.map((lease, i) => this.#core.storedSteps(appId, lease, refusals[i])), throttles });
   }
+}
+
+function before(cut: Cut | undefined, lease: taskd.LeaseSteps): taskd.LeaseSteps {
+  return cut === undefined ? lease : new taskd.LeaseSteps({ ...lease, steps: lease.steps.slice(0, cut.index) });
 }
 
 /** Returns the apps that calls name, that don't exist yet, and that the token may create. Undefined if there are none. */
@@ -176,12 +210,12 @@ function missingApps(
   return missing;
 }
 
-/** Resolves with the errors of the apps that can never be created. Rejects if a later try may succeed. */
+/** Resolves with the errors of the apps that are refused. Rejects if the next try may succeed. */
 async function createApps(names: ReadonlySet<string>, apps: Apps): Promise<Map<string, TaskdError>> {
   const problems = new Map<string, TaskdError>();
   for (const name of names) {
     await apps.directory.resolve(name, true).catch((error: unknown) => {
-      if (!isTaskdError(error, ErrorCode.INVALID, ErrorCode.QUOTA)) throw error;
+      if (!isTaskdError(error, ErrorCode.INVALID, ErrorCode.QUOTA, ErrorCode.STORAGE_FULL)) throw error;
       problems.set(name, error);
     });
   }
@@ -196,7 +230,7 @@ function prepareCalls(
   principal: Principal | undefined,
   problems: ReadonlyMap<string, TaskdError> | undefined,
   core: Pick<ShardCore, 'rules' | 'labelsOf'>,
-): { index: number; refusal: Refusal } | undefined {
+): Cut | undefined {
   for (let index = 0; index < steps.length; index++) {
     const step = steps[index] as taskd.Step;
     if (step.kind !== StepKind.STEP_KIND_CALL) continue;

@@ -106,7 +106,7 @@ export class JobDecider {
       }
       // Programs put their jobs again when they start, so a change is accepted.
       if (memory !== undefined && !job.isInForce) {
-        const refusal = { ...about, code: ErrorCode.STORAGE_FULL, message: memory.refusal() };
+        const refusal = { ...about, code: ErrorCode.STORAGE_FULL, message: memory.refusal().message };
         this.#add(job, RecordType.JOB_REFUSED, taskd.JobRefused.encode(refusal));
         continue;
       }

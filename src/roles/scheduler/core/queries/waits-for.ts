@@ -43,6 +43,8 @@ function obstacle(state: ShardState, owner: Owner, row: number): OwnReason | und
   const { runs, jobs, workers, gates } = state;
   const runState = runs.state.get(row);
   if (state.detached.has(row)) return { code: 'callback' };
+  const isHeld = runState === RunState.READY ? owner.heldRuns.holds(row) : owner.heldRuns.hasRefused(row);
+  if (isHeld) return { code: 'stepMemory' };
   if (runState === RunState.RUNNING) {
     if (!owner.starts.isWaiting(row)) return undefined;
     if (state.throttles.holds(row)) return state.throttles.waitReason(row);
@@ -110,7 +112,7 @@ function workerReason({ runs, queues, logClock }: ShardState, owner: Owner, row:
   if (serving.length === 0) return unservedReason(owner, queue);
   const budget = owner.budgetTurns.waitReason(row);
   if (budget !== undefined) return budget;
-  if (owner.heldStarts.covers(queue)) return { code: 'memory', processor };
+  if (owner.heldRuns.covers(queue)) return { code: 'memory', processor };
   const limit = app.limitReached(logClock.nowMs);
   if (limit === 'concurrency') return { code: 'appConcurrency', limit: app.limits!.concurrency! };
   if (limit === 'rate' && queue.route?.steps !== 'resumed')

@@ -84,6 +84,11 @@ export class RunOutputs {
     this.#runs = runs;
   }
 
+  /** Calls `visit` for each run with output, with about the memory that this takes. */
+  eachSize(visit: (row: number, bytes: number) => void): void {
+    for (const [row, { leases }] of this.#byRow) visit(row, 500 + 64 * leases.length);
+  }
+
   /** Oldest first. Undefined if the run has no output. */
   leasesOf(row: number): readonly OutputLease[] | undefined {
     return this.#find(row)?.leases;

@@ -85,7 +85,7 @@ export const Mark = {
   WATCHED: 8,
   /** The run is PENDING, and the owner's decision will end its lease. */
   ENDING: 16,
-  /** The run is READY but not in its queue, because a decision on it is pending. */
+  /** The run is READY but not in its queue, because a decision on it is pending, or it waits for memory. */
   OFF_QUEUE: 32,
   /**
    * The attempt counts as started, because the worker has announced its start (see starts.ts) or has claimed its lease.

@@ -1,3 +1,4 @@
+import { MemoryLevel } from '../../../../model/state-growth.js';
 import { taskd } from '../../../../net/wire/generated/messages.js';
 import type { Owner } from '../owner.js';
 import type { ShardState } from '../shard-state.js';
@@ -28,7 +29,7 @@ export class Splitter {
 
   decide(monoMs: number, shortage: Shortage | undefined): void {
     // Everything but a join creates runs.
-    const onlyJoins = shortage?.isDiskLow === true || shortage?.memory?.isCritical === true;
+    const onlyJoins = shortage?.isDiskLow === true || shortage?.memory?.level === MemoryLevel.FULL;
     let unborn = 0;
     const { runs, queues, relations, ownership } = this.#state;
     const { epoch } = ownership;

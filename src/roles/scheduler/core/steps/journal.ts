@@ -105,6 +105,12 @@ export class Journal {
     return this.#numbers.length / entryNumbers;
   }
 
+  /** About how much memory the journal takes. */
+  get memoryBytes(): number {
+    const named = (this.waits?.size ?? 0) + (this.inbox?.length ?? 0) + (this.taken?.length ?? 0);
+    return 600 + 32 * this.length + 256 * named;
+  }
+
   head(isCancelled: boolean): taskd.JournalHead.$Properties {
     const { length, originRun, originMs, seenEntries, answeredEntries, busyMs } = this;
     const head: taskd.JournalHead.$Properties = { length, originRun, originMs, isCancelled };

@@ -70,7 +70,7 @@ export function applySignal(
   return true;
 }
 
-function oldestWaitFor(journal: Journal | undefined, name: string): Wait | undefined {
+export function oldestWaitFor(journal: Journal | undefined, name: string): Wait | undefined {
   for (const wait of journal?.waits?.values() ?? []) {
     if (wait.kind === StepKind.STEP_KIND_WAIT && wait.name === name) return wait;
   }

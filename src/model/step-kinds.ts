@@ -1,0 +1,8 @@
+import { taskd } from '../net/wire/generated/messages.js';
+
+const { STEP_KIND_SLEEP, STEP_KIND_WAIT, STEP_KIND_CALL } = taskd.StepKind;
+
+/** True for a sleep, a wait or a call. It has no outcome of any work, so a later execution can store it instead. */
+export function beginsWait({ kind }: taskd.Step.$Properties): boolean {
+  return kind === STEP_KIND_SLEEP || kind === STEP_KIND_WAIT || kind === STEP_KIND_CALL;
+}

@@ -1,0 +1,184 @@
+/**
+ * Holds accepted runs back while memory is low, because a run can take far more memory once it has started. The outcome
+ * of a step is always stored, and no attempt is counted. Each processor is judged by itself.
+ *
+ * - From LOW on, a processor whose started runs take much memory starts no more.
+ * - From CRITICAL on, a run can't *fan out*, which is to have many waits and calls open.
+ * - At FULL, a run gets a few steps in which to finish, and is held at its next wait.
+ *
+ * A held run is told to suspend, as by a pause, and then stays out of its ready queue. If all runs were held, none would
+ * end and free memory. So one run of each processor is its *leader*, which is treated as at the level below until it
+ * ends. A run deeper in a chain of calls leads too, because the leader may be waiting for it.
+ */
+import { MemoryLevel } from '../../../../model/state-growth.js';
+import { beginsWait } from '../../../../model/step-kinds.js';
+import type { taskd } from '../../../../net/wire/generated/messages.js';
+import { Mark, Trait } from '../runs/run-table.js';
+import { eachStartedRun } from '../shard-memory.js';
+import type { ShardState } from '../shard-state.js';
+import type { App, ReadyQueue } from './ready-queue.js';
+
+const { ENOUGH, CRITICAL, FULL } = MemoryLevel;
+
+/** A processor starts no more runs once its started ones take this much: about 1,000 sleeping runs, and 16 at FULL. */
+const startedBytesMax = 850_000;
+const fullStartedBytesMax = 16_000;
+/** From CRITICAL on, an app with this many throttles starts no runs. */
+const throttlesMax = 1_000;
+/** A run with more open waits fans out. */
+const fewWaits = 4;
+/** At FULL, an execution is held after this many steps. */
+const fewSteps = 16;
+/** At FULL, once this many runs of a processor have failed to finish, the others don't try. Each try stores something. */
+const heldMax = 256;
+/** Counting visits every journal, so the pause between two counts grows with their number. */
+const pauseMsMin = 100;
+const journalsPerPauseMs = 500;
+
+interface Processor {
+  startedBytes: number;
+  /** For each held run, by its id: the level from which it is held. */
+  readonly held: Map<number, MemoryLevel>;
+  /** The ids of the leaders, the deepest last. */
+  leaders: number[];
+}
+
+export class HeldRuns {
+  readonly #state: ShardState;
+  readonly #processors = new Map<App, Map<string, Processor>>();
+  /** The rows of the leased runs whose latest waits were refused. */
+  readonly #refused = new Set<number>();
+  #level: MemoryLevel = ENOUGH;
+  #countMs = Number.NEGATIVE_INFINITY;
+
+  constructor(state: ShardState) {
+    this.#state = state;
+  }
+
+  get isEmpty(): boolean {
+    return this.#level === ENOUGH && this.#processors.size === 0;
+  }
+
+  /** True if the queue's runs must not start. */
+  covers(queue: ReadyQueue): boolean {
+    const bytesMax = this.#level === FULL ? fullStartedBytesMax : startedBytesMax;
+    if (this.#level === ENOUGH || queue.route?.steps !== undefined) return false;
+    // Each throttled key is a started run's too. Its processor isn't known, but the throttle ends by itself.
+    if (this.#level >= CRITICAL && (queue.app.throttles?.size ?? 0) >= throttlesMax) return true;
+    return (this.#find(queue)?.startedBytes ?? 0) >= bytesMax;
+  }
+
+  /** True if the run must not begin another step. */
+  holds(row: number): boolean {
+    return !this.isEmpty && this.#find(this.#state.queues.of(row))?.held.has(this.#state.runs.id.get(row)) === true;
+  }
+
+  /** True if the run's worker may still be trying to store waits. */
+  hasRefused(row: number): boolean {
+    return this.#refused.has(row);
+  }
+
+  leaseEnds(row: number): void {
+    if (this.#refused.size > 0) this.#refused.delete(row);
+  }
+
+  /** Returns how many of a lease's steps may be stored, from the first on. */
+  admitSteps(row: number, { sequence, steps }: taskd.LeaseSteps, level: MemoryLevel): number {
+    if (level === ENOUGH && this.#refused.size === 0) return steps.length;
+    this.#level = level;
+    const journal = this.#state.journals.of(row);
+    const repeated = Math.max(0, (journal?.stored?.length ?? 0) + 1 - sequence);
+    const waits = steps.slice(repeated).filter(beginsWait).length;
+    if (waits === 0 && (this.holds(row) || sequence + steps.length <= fewSteps)) return steps.length;
+    const fansOut = waits > 0 && waits + (journal?.waits?.size ?? 0) > fewWaits;
+    this.#refused.delete(row);
+    if (this.#judge(row, fansOut ? CRITICAL : FULL) || !fansOut) return steps.length;
+    // Each lease stores its first step, because replay counts a run as lost if it often suspends without an entry.
+    const count = steps.findIndex((step, i) => i >= repeated && sequence + i > 1 && beginsWait(step));
+    if (count < 0) return steps.length;
+    this.#refused.add(row);
+    return count;
+  }
+
+  /** If the ready run is held, it leaves its queue. */
+  mayLease(row: number): boolean {
+    if (this.isEmpty) return true;
+    const { runs, queues, journals } = this.#state;
+    const queue = queues.of(row);
+    const held = this.#find(queue)?.held;
+    if (held === undefined || !journals.hasEntries(row)) return true;
+    const from = held.get(runs.id.get(row)) ?? (held.size >= heldMax ? FULL : undefined);
+    if (from === undefined || this.#judge(row, from)) return true;
+    queue.take(runs, row);
+    runs.setMark(row, Mark.OFF_QUEUE);
+    return false;
+  }
+
+  /** Call this before granting leases, and with ENOUGH when this process no longer owns the shard. */
+  review(level: MemoryLevel, monoMs: number): void {
+    this.#level = level;
+    if (level === ENOUGH ? this.isEmpty : monoMs < this.#countMs) return;
+    const { runs, journals } = this.#state;
+    for (const ofApp of this.#processors.values()) {
+      for (const processor of ofApp.values()) {
+        processor.startedBytes = 0;
+        processor.leaders = processor.leaders.filter((run) => this.#liveRow(run) !== 0);
+        for (const [run, from] of processor.held) {
+          const row = this.#liveRow(run);
+          if (row !== 0 && !this.#judge(row, from)) continue;
+          processor.held.delete(run);
+          if (row === 0 || !runs.hasMark(row, Mark.OFF_QUEUE) || runs.hasMark(row, Mark.PENDING)) continue;
+          runs.clearMark(row, Mark.OFF_QUEUE);
+          this.#state.queues.of(row).push(runs, row);
+        }
+      }
+    }
+    if (level === ENOUGH) this.#processors.clear();
+    else this.#count();
+    this.#countMs = level === ENOUGH ? monoMs : monoMs + Math.max(pauseMsMin, journals.byRow.size / journalsPerPauseMs);
+  }
+
+  #count(): void {
+    const { runs, relations } = this.#state;
+    eachStartedRun(this.#state, (row, bytes) => {
+      // Only a person removes dead letters, so they hold runs back as late as possible.
+      if (runs.isLive(row) || this.#level === FULL) this.#of(row).startedBytes += bytes;
+    });
+    if (this.#level === FULL) return;
+    // Callers can't end without their children, which may have the callers' own processor.
+    for (const row of relations.callers.keys()) if (runs.isLive(row)) this.#of(row).startedBytes = 0;
+  }
+
+  /** Returns true if the run may do what is stopped at the level `from`. Otherwise the run is held. */
+  #judge(row: number, from: MemoryLevel): boolean {
+    const { runs, relations } = this.#state;
+    const { held, leaders } = this.#of(row);
+    const run = runs.id.get(row);
+    const depthOf = (id: number): number => relations.callers.get(runs.find(id))?.depth ?? 0;
+    const isFree = this.#level < from || runs.hasTrait(row, Trait.COMPENSATES);
+    if (this.#level > from && leaders.includes(run)) leaders.splice(leaders.indexOf(run), 1);
+    const mayLead = leaders.length === 0 || depthOf(run) > depthOf(leaders.at(-1)!);
+    if (!isFree && this.#level === from && mayLead) leaders.push(run);
+    if (isFree || leaders.includes(run)) held.delete(run);
+    else held.set(run, from);
+    return !held.has(run);
+  }
+
+  #liveRow(run: number): number {
+    const row = this.#state.runs.find(run);
+    return row !== 0 && this.#state.runs.isLive(row) ? row : 0;
+  }
+
+  #find({ app, processor }: ReadyQueue): Processor | undefined {
+    return this.#processors.get(app)?.get(processor);
+  }
+
+  #of(row: number): Processor {
+    const queue = this.#state.queues.of(row);
+    const known = this.#find(queue);
+    if (known !== undefined) return known;
+    const processor: Processor = { startedBytes: 0, held: new Map(), leaders: [] };
+    this.#processors.set(queue.app, (this.#processors.get(queue.app) ?? new Map()).set(queue.processor, processor));
+    return processor;
+  }
+}

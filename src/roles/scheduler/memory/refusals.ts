@@ -1,0 +1,23 @@
+import type { TaskdError } from '../../../base/errors.js';
+import { growthOf, MemoryLevel, type TypedRecord } from '../../../model/state-growth.js';
+import type { ShardMemory } from '../core/shard-memory.js';
+
+/** The state of a scheduler whose memory is low. */
+export interface Pressure {
+  readonly level: MemoryLevel;
+  refusal(): TaskdError;
+}
+
+/**
+ * Throws if one of a client's records is refused. Without the shard's state, an addition might be one that frees
+ * memory, so it is refused as late as possible.
+ */
+export function assertRoom(pressure: Pressure | undefined, records: readonly TypedRecord[], shard?: ShardMemory): void {
+  if (pressure === undefined) return;
+  const refusesAdditions = pressure.level >= (shard === undefined ? MemoryLevel.FULL : MemoryLevel.CRITICAL);
+  for (const record of records) {
+    const growth = growthOf(record.type);
+    const isRefused = growth === 'addition' ? refusesAdditions && !shard?.hasPlaceFor(record) : growth === 'run';
+    if (isRefused) throw pressure.refusal();
+  }
+}
