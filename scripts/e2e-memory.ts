@@ -1,7 +1,9 @@
 /**
- * `npm run e2e -- memory`: fills servers that each have a cgroup of 256 MiB. The argument `one`, `three` or `parts`
- * runs one case. The script creates the cgroups below its own. That needs root, and with cgroup v2 a cgroup in which the script is alone:
- * `systemd-run --scope -p Delegate=yes node build/scripts/e2e-memory.js`.
+ * `npm run e2e -- memory`: fills servers that each have a cgroup of 256 MiB. Arguments select cases: `one`,
+ * `three`, `parts`, or a record type such as `RUN_STEP`.
+ *
+ * The script creates the cgroups below its own. That needs root, and with cgroup v2 a cgroup in which the script is
+ * alone: `systemd-run --scope -p Delegate=yes node build/scripts/e2e-memory.js`.
  *
  * 1. Runs with idempotency keys are submitted until they are refused.
  * 2. A server is killed with `kill -9`, and starts again. Of three, the other two first take over its shards.
@@ -9,18 +11,29 @@
  * 4. New runs are accepted again, and no server has died.
  *
  * In the case `parts`, a few runs fill one server after they were accepted, by being split.
+ *
+ * Each record type that grows the state has a case too: see memory-loads.ts. Its load is sent until it is refused. The
+ * server must live, start again after `kill -9`, and accept runs once the load's apps are removed.
  */
+
 import { mkdirSync, mkdtempSync, readFileSync, rmdirSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+import { setTimeout as sleep } from 'node:timers/promises';
+import { ErrorCode, isTaskdError } from '../src/base/errors.js';
+import { silentLogger } from '../src/base/logger.js';
 import { TaskdClient } from '../src/client/client.js';
 import { locateCgroups } from '../src/runtime/cgroups.js';
 import { Worker } from '../src/worker/worker.js';
+import { type Load, loads } from './memory-loads.js';
 import { freePort, Program, root } from './programs.js';
 import { until } from './until.js';
 
 const limitBytes = 256 * 2 ** 20;
 const runsMax = 2_000_000;
+const roundsMax = 1_000;
+/** The time in which accepted work goes on, and a checkpoint is begun. */
+const settleMs = 16_000;
 const waitMsMax = 600_000;
 const say = (text: string): void => void process.stdout.write(`${Math.round(process.uptime())} s: ${text}\n`);
 const read = (path: string): string => readFileSync(path, 'utf8');
@@ -142,14 +155,65 @@ async function play(all: readonly LimitedServer[], hasParts: boolean): Promise<v
   await client.close();
 }
 
-for (const [layout, count] of Object.entries({ one: 1, three: 3, parts: 1 })) {
-  if ((process.argv[2] ?? layout) !== layout) continue;
+async function fill(server: LimitedServer, { send, processors, isSmall }: Load): Promise<void> {
+  const options = { servers: [server.listen], logger: silentLogger };
+  const report = async (what: string): Promise<void> => say(`${what} (${await server.figures()})`);
+  await server.start(options.servers);
+  const client = new TaskdClient(options);
+  const apps = new Set<string>();
+  const app = (suffix: number | string = ''): string => {
+    apps.add(`load${suffix}`);
+    return `load${suffix}`;
+  };
+  const isRefused = (sending: Promise<unknown>): Promise<boolean> =>
+    sending.then(
+      () => false,
+      (error: unknown) => isTaskdError(error, ErrorCode.STORAGE_FULL) || Promise.reject(error),
+    );
+  const probe = (): Promise<unknown> => client.runs.submit('probe', { processor: 'p' });
+  const worker = processors && new Worker({ ...options, app: app(), slots: 300, processors });
+  try {
+    await probe();
+    await worker?.on('failed', () => {}).start();
+    for (let round = 0; ; round++) {
+      if (round === roundsMax) throw new Error('nothing was refused');
+      if (isSmall) await isRefused(loads.CALENDAR_PUT.send(client, round, app));
+      if (await isRefused(send(client, round, app))) break;
+      await sleep(100);
+    }
+    await sleep(settleMs);
+    await report('refused');
+    await server.kill();
+    await server.start(options.servers);
+    await sleep(settleMs);
+    await report('started again after kill -9');
+    for (const name of apps) await client.apps.remove(name);
+    await until('runs were accepted', async () => server.hasDied || !(await isRefused(probe())));
+    await report('runs are accepted again');
+  } finally {
+    if (server.hasDied) say(`the server has died:\n${server.program!.lastLines.join('\n')}`);
+    await worker?.stop();
+    await client.close();
+  }
+}
+
+async function runCase(names: string[], count: number, use: (all: LimitedServer[]) => Promise<void>): Promise<void> {
+  const chosen = process.argv.slice(2);
+  if (chosen.length > 0 && !names.some((name) => chosen.includes(name))) return;
   const all: LimitedServer[] = [];
   try {
     while (all.length < count) all.push(new LimitedServer(await freePort(), await freePort()));
-    await play(all, layout === 'parts');
+    await use(all);
   } finally {
     for (const server of all) await server.remove();
   }
-  say(`${layout}: passed`);
+  say(`${names.join(', ')}: passed`);
+}
+
+for (const [layout, count] of Object.entries({ one: 1, three: 3, parts: 1 })) {
+  await runCase([layout], count, (all) => play(all, layout === 'parts'));
+}
+for (const load of new Set(Object.values(loads))) {
+  const types = Object.entries(loads).flatMap(([type, each]) => (each === load ? [type] : []));
+  await runCase(types, 1, ([server]) => fill(server!, load));
 }
