@@ -26,6 +26,8 @@ import type { JournalEntry, JournalLink, JournalPage, Refusal, Step, StepHost, S
 
 /** Size at which a request is full. Its message may have 1 MiB, and the last lease may double this size. */
 const requestBytesMax = 384 * 1_024;
+/** Further steps wait while this much is unanswered, so that pings and reports don't queue behind a burst. */
+const unansweredBytesMax = 8 * requestBytesMax;
 const againMs = 200;
 /** How long the owner may hold a read. The read can't be withdrawn when its run is suspended, so this is short. */
 const pollMs = 5_000;
@@ -91,6 +93,7 @@ export class SessionSteps implements StepHost<Attempt> {
   readonly #events: StepEvents;
   #queue: Sending[] = [];
   #isPlanned = false;
+  #unansweredBytes = 0;
   #reads = 0;
   #warnedMs = Number.NEGATIVE_INFINITY;
   readonly #lingering = new Map<Attempt, { readonly lease: Lease; readonly timer: Timer; readonly end: () => void }>();
@@ -264,7 +267,11 @@ export class SessionSteps implements StepHost<Attempt> {
 
   #enqueue(sending: Sending): void {
     this.#queue.push(sending);
-    if (this.#isPlanned) return;
+    this.#planFlush();
+  }
+
+  #planFlush(): void {
+    if (this.#isPlanned || this.#queue.length === 0) return;
     this.#isPlanned = true;
     this.clock.defer(this.#flush);
   }
@@ -288,6 +295,10 @@ export class SessionSteps implements StepHost<Attempt> {
         later.push(sending);
         continue;
       }
+      if (this.#unansweredBytes >= unansweredBytesMax) {
+        this.#queue.push(sending);
+        continue;
+      }
       part.push(sending);
       bytes += sending.bytes;
       if (bytes <= requestBytesMax) continue;
@@ -304,7 +315,9 @@ export class SessionSteps implements StepHost<Attempt> {
     const leases = part.map(({ lease: { attempt, sequence }, steps }) => {
       return { run: attempt.run, token: attempt.token, sequence, steps };
     });
-    this.#connectionFor(lease)!
+    const bytes = part.reduce((sum, sending) => sum + sending.bytes, 0);
+    this.#unansweredBytes += bytes;
+    void this.#connectionFor(lease)!
       .call(storeSteps, { shard: lease.attempt.shard, leases })
       .then(
         ({ message }) => {
@@ -318,7 +331,11 @@ export class SessionSteps implements StepHost<Attempt> {
             for (const { resolve } of part) resolve({ indexes: [], ids: [], length: 0, refusal });
           }
         },
-      );
+      )
+      .finally(() => {
+        this.#unansweredBytes -= bytes;
+        this.#planFlush();
+      });
   }
 
   #answered(sending: Sending, { indexes, ids, length, code, message, isPaused, shouldMove }: taskd.StoredSteps): void {
