@@ -34,6 +34,7 @@ const scripts = new Map<string, Script>([
   ['map', { file: 'e2e-map.js' }],
   ['memory', { file: 'e2e-memory.js' }],
   ['outages', { file: 'e2e-outages.js' }],
+  ['pools', { file: 'e2e-pools.js' }],
   ['registry', { file: 'e2e-registry.js' }],
   ['replicas', { file: 'replicas/e2e-replicas.js', ...onHosts }],
   ['rollback', { file: 'replicas/e2e-rollback.js' }],

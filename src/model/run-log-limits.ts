@@ -37,8 +37,6 @@ export const logPartitions: number = 8;
 export const logRetentionMs: number = 30 * dayMs;
 /** Retention size per partition. */
 export const logRetentionBytes: number = 512 * MIB;
-/** Maximum bytes of a scheduler's log writes in flight. Above this, workers get BUSY, and drop the lines. */
-export const logStoringBytesMax: number = 8 * MIB;
 /** Clients read a run's log in pages. A page ends once it reaches this size. */
 export const logPageBytes: number = 256 * KIB;
 /** Maximum bytes of the partition that are scanned for one page. */

@@ -1,4 +1,5 @@
 import type { Logger } from '../base/logger.js';
+import type { MemoryLimited } from '../base/pool-sizes.js';
 import type { Clock } from './clock.js';
 import type { ComputeThread } from './compute.js';
 import type { Files } from './files.js';
@@ -8,7 +9,7 @@ import type { Process } from './process.js';
 import type { Random } from './random.js';
 
 /** taskd's interface to the operating system. `node/` has the real implementation, and `sim/` has the simulated one. */
-export interface Runtime extends Paging {
+export interface Runtime extends Paging, MemoryLimited {
   readonly clock: Clock;
   readonly random: Random;
   readonly files: Files;

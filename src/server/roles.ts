@@ -115,8 +115,8 @@ function startersFor(host: Host, options: RolesOptions): Starter[] {
 export async function startRoles(runtime: Runtime, options: RolesOptions, metrics: MetricSet): Promise<RunningRoles> {
   // Bind the port before anything on disk changes.
   const port = await reservePort(runtime.net, options.listen, options.protection?.identity);
-  const { clock, random, files, process, logger, computeThread, pageSizeMax } = runtime;
-  const seams = { clock, random, files, net: port.net, process, logger, computeThread, pageSizeMax };
+  const { clock, random, files, process, logger, computeThread, pageSizeMax, memoryLimitBytes } = runtime;
+  const seams = { clock, random, files, net: port.net, process, logger, computeThread, pageSizeMax, memoryLimitBytes };
   const roles = new Roles(seams, port, options, metrics);
   try {
     await roles.start();

@@ -6,12 +6,15 @@
 import { dirname } from 'node:path';
 import type { MetricSet } from '../base/counters.js';
 import { ErrorCode, TaskdError } from '../base/errors.js';
+import { isAmple } from '../base/pool-sizes.js';
 import { thrownMessage } from '../base/thrown.js';
 import { type ClusterEntry, parseConnectionString } from '../discovery/connection-string.js';
 import type { AlarmOutlet } from '../model/alarm-rules.js';
 import type { AlarmOptions } from '../roles/scheduler/alarms/alarms.js';
 import { StallAlarm } from '../roles/scheduler/alarms/stall-alarm.js';
 import { type Address, formatAddress, isLoopback } from '../runtime/net.js';
+import { GarbageLimit, limitGarbage } from '../runtime/node/garbage-limit.js';
+import { loadMallocTrim } from '../runtime/node/kernel-calls.js';
 import { NodeMemory } from '../runtime/node/node-memory.js';
 import type { NodeRuntime } from '../runtime/node/node-runtime.js';
 import { tryZeroCopy } from '../runtime/node/zero-copy.js';
@@ -160,6 +163,7 @@ export class Server {
 
   async #startRoles(): Promise<RunningRoles> {
     const [runtime, config] = [this.#runtime, this.#config];
+    if (!isAmple(runtime)) await this.#limitGarbage();
     if (config.hasFolder) await assertRestored(runtime.files, config.dataFolder);
     await this.#useZeroCopy();
     for (const file of config.pluginFiles ?? []) {
@@ -202,6 +206,17 @@ export class Server {
     this.stop().catch((error: unknown) =>
       this.#runtime.logger.error({ error }, 'the server could not close its files'),
     );
+  }
+
+  async #limitGarbage(): Promise<void> {
+    const gauge = new NodeMemory();
+    // With `off`, the server loads no native code.
+    const trim = this.#config.zeroCopy === 'off' ? undefined : await loadMallocTrim();
+    const collect = (): void => {
+      gauge.collect();
+      trim?.(0);
+    };
+    limitGarbage(new GarbageLimit(this.#runtime, { use: () => gauge.use(), collect }));
   }
 
   async #useZeroCopy(): Promise<void> {

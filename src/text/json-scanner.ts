@@ -47,6 +47,8 @@ const words = new Map(['true', 'false', 'null'].map((word) => [codeOf(word), [..
 /** The methods throw a `SyntaxError`, or a `RangeError` for nesting that is too deep. They don't check UTF-8. */
 export class JsonScanner {
   at = 0;
+  /** The number of members of arrays and objects before `at`. */
+  members = 0;
   #pauseAt = sliceBytes;
   readonly #bytes: Buffer;
   readonly #depthMax: number;
@@ -124,6 +126,7 @@ export class JsonScanner {
   }
 
   #hasNext(opening: number): boolean {
+    this.members++;
     this.peek();
     if (this.#take(opening + toClosing)) return false;
     return this.#take(comma) || this.#fail(`',' or '${String.fromCharCode(opening + toClosing)}'`);

@@ -2,7 +2,7 @@
 import { isUtf8 } from 'node:buffer';
 import { randomBytes } from 'node:crypto';
 import { jsonText, payloadValue } from './json.js';
-import { atOnce, type Scan, scanJson } from './json-scanner.js';
+import { atOnce, scanJson } from './json-scanner.js';
 
 /** Up to this size, JSON is tidied. */
 const tidiedBytesMax = 1024 * 1024;
@@ -41,14 +41,10 @@ function tidied(bytes: Buffer): Buffer {
 
 /** Like `payloadValue`, but returns JSON as a `RawJson`. */
 export function rawPayload(payload: Uint8Array): unknown {
-  return checked.get(payload) ?? atOnce(scanPayload(payload));
-}
-
-/** Like `rawPayload`, for a payload that may be large. */
-export function* scanPayload(payload: Uint8Array): Scan<unknown> {
+  if (checked.has(payload)) return checked.get(payload);
   if (payload.length === 0 || !isUtf8(payload)) return payloadValue(payload);
   const bytes = Buffer.from(payload.buffer, payload.byteOffset, payload.length);
-  const verdict = yield* scanJson(bytes);
+  const verdict = atOnce(scanJson(bytes));
   if (verdict !== 'too deep') return verdict === 'valid' ? new RawJson(bytes) : bytes.toString();
   // The HTTP API sends it as text, because a client's parser would fail on the whole answer.
   return { toJSON: () => (met === undefined ? payloadValue(bytes) : bytes.toString()) };

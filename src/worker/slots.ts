@@ -19,7 +19,7 @@ export class Slots {
 export class SlotQueue<L> {
   readonly slots: Slots;
   readonly #isWaiting: (lease: L) => boolean;
-  #leases: L[] = [];
+  #leases: (L | undefined)[] = [];
   #head = 0;
 
   constructor(slots: Slots, isWaiting: (lease: L) => boolean) {
@@ -40,7 +40,8 @@ export class SlotQueue<L> {
     while (this.#head < this.#leases.length) {
       const lease = this.#leases[this.#head]!;
       if (accepts?.(lease) === false && this.#isWaiting(lease)) return undefined;
-      this.#head++;
+      // A lease that stayed here would keep the values of its run in memory.
+      this.#leases[this.#head++] = undefined;
       if (this.#head > 1_024 && this.#head * 2 > this.#leases.length) {
         this.#leases = this.#leases.slice(this.#head);
         this.#head = 0;

@@ -52,6 +52,7 @@ export async function openHttpServer(
     provider,
     publicUrl,
     pageSizeMax,
+    memoryLimitBytes,
     now = () => Date.now(),
   }: {
     isProtected?: boolean;
@@ -60,11 +61,12 @@ export async function openHttpServer(
     provider?: ProviderSettings;
     publicUrl?: string;
     pageSizeMax?: number | undefined;
+    memoryLimitBytes?: number;
     now?: () => number;
   } = {},
 ): Promise<HttpServer> {
   const dataFolder = mkdtempSync(join(tmpdir(), 'taskd-http-'));
-  const runtime = { ...nodeRuntime(silentLogger), pageSizeMax };
+  const runtime = { ...nodeRuntime(silentLogger, memoryLimitBytes), pageSizeMax };
   const keeper = isProtected ? await ClusterKeeper.open(dataFolder, now) : undefined;
   const protection = keeper === undefined ? undefined : new Protection(runtime, keeper);
   const listen = { host: '127.0.0.1', port: 0 };

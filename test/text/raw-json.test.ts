@@ -1,5 +1,5 @@
-import { atOnce } from '../../src/text/json-scanner.js';
-import { jsonChunks, RawJson, rawPayload, scanPayload } from '../../src/text/raw-json.js';
+import { atOnce, scanJson } from '../../src/text/json-scanner.js';
+import { jsonChunks, RawJson, rawPayload } from '../../src/text/raw-json.js';
 import t from '../support/tap.js';
 
 function isJson(text: string): boolean {
@@ -37,7 +37,7 @@ t.test('the scan of a large payload pauses, wherever a slice ends', async (t) =>
   const item = '{"k":"a\\"\\u00e4"},';
   const texts = [...item].map((_, i) => `[${' '.repeat(i)}${item.repeat(60_000)}0]`);
   for (const text of [...texts, `"${'x'.repeat(2 ** 21)}"`]) {
-    const scan = scanPayload(Buffer.from(text));
-    t.ok(!scan.next().done && !scan.next().done && atOnce(scan) instanceof RawJson);
+    const scan = scanJson(Buffer.from(text));
+    t.ok(!scan.next().done && !scan.next().done && atOnce(scan) === 'valid');
   }
 });

@@ -4,9 +4,11 @@ import { z } from 'zod';
 import { ErrorCode, isTaskdError } from '../../base/errors.js';
 import type { Logger } from '../../base/logger.js';
 import { isTraceparent } from '../../base/traceparent.js';
+import type { StoredPayload } from '../../client/artifacts/large-payloads.js';
 import type { AccessControl, Principal } from '../../net/rpc/access.js';
 import type { Clock } from '../../runtime/clock.js';
 import type { SignIn } from '../sign-in/sign-in.js';
+import { AnswerWriter } from './answer-writer.js';
 import { type ApiClient, ApiClients } from './api-clients.js';
 import { EventStreams, failedEvent } from './event-stream.js';
 import { checkSite, tokenAdvice, tokenIn } from './guard.js';
@@ -14,15 +16,17 @@ import { type CreateDriver, HttpWorkers } from './http-workers.js';
 import { openApi } from './openapi.js';
 import { checked, draining, HttpProblem, problemOf } from './problems.js';
 import { readBody } from './request-body.js';
+import { type HttpPools, RequestMemory } from './request-memory.js';
 import type { RequestSource } from './request-source.js';
 import type { ApiCall, OpenCall } from './route.js';
 import { RouteTable, routes, routesByTag } from './routes.js';
 import type { SignInLimiter } from './sign-in-limiter.js';
-import { type OpenPayloads, writeJson } from './stand-ins.js';
 
 const prefix = '/api/v1';
 const noQuery: z.ZodType = z.strictObject({});
 const streamCheckMs = 500;
+/** Reserved for a page of a list, whose size is known only when it has been read. */
+const pageBytes = 4 * 1024 * 1024;
 /** The default reason of an abort, made once: it would otherwise cost a stack trace for each request. */
 const responseClosed: unknown = AbortSignal.abort().reason;
 
@@ -39,6 +43,7 @@ export interface ApiOptions {
   /** Creates a client with the rights of the token. */
   connect(token: string | undefined): ApiClient;
   readonly createDriver: CreateDriver;
+  readonly pools: HttpPools;
   /** An HTTP worker is considered lost after this long without a request. */
   readonly workerSilentMs?: number;
   readonly logger: Logger;
@@ -62,7 +67,7 @@ export class HttpApi {
     const isRefused = async (token: string): Promise<boolean> =>
       isTaskdError(await options.access?.check(token).catch((error: unknown) => error), ErrorCode.UNAUTHENTICATED);
     this.#clients = new ApiClients((token) => options.connect(token), isRefused, options.clock);
-    this.#workers = new HttpWorkers(options.createDriver, options.workerSilentMs);
+    this.#workers = new HttpWorkers(options.createDriver, options.workerSilentMs, options.pools.server);
   }
 
   /** Handles one request. Never rejects: errors are sent as HTTP responses. */
@@ -74,16 +79,22 @@ export class HttpApi {
   ): Promise<void> {
     const gone = new AbortController();
     response.once('close', () => gone.abort(responseClosed));
+    const memory = new RequestMemory(this.#options.pools, this.#options.clock, gone.signal);
+    const writer = new AnswerWriter(response, memory);
     try {
-      const { status, body, open } = await this.#answer(request, response, source, signIns, gone);
-      await send(response, status, body, open);
+      const { status, body } = await this.#answer(request, response, source, signIns, gone, memory, writer);
+      await send(response, writer, status, body);
     } catch (error) {
       if (gone.signal.aborted) return;
       const { status, code, message, headers } = problemOf(error);
       if (status === 500) this.#options.logger.error({ error, path: request.url }, 'an HTTP API request failed');
       if (!response.headersSent) for (const [name, value] of Object.entries(headers)) response.setHeader(name, value);
       if (status === 401 && !response.headersSent) response.setHeader('www-authenticate', 'Bearer');
-      await send(response, status === 401 && hasProxyPassword(request) ? 403 : status, { error: { code, message } });
+      await send(response, writer, status === 401 && hasProxyPassword(request) ? 403 : status, {
+        error: { code, message },
+      });
+    } finally {
+      memory.release();
     }
   }
 
@@ -101,7 +112,9 @@ export class HttpApi {
     source: RequestSource,
     signIns: SignInLimiter,
     abort: AbortController,
-  ): Promise<{ status: number; body: unknown; open?: OpenPayloads }> {
+    memory: RequestMemory,
+    writer: AnswerWriter,
+  ): Promise<{ status: number; body: unknown }> {
     const gone = abort.signal;
     const { headers, url = '/' } = request;
     const { access } = this.#options;
@@ -122,7 +135,16 @@ export class HttpApi {
     const token = caller?.token;
     const principal = caller?.principal;
     const query = checked(route.query ?? noQuery, queryOf(url.slice(path.length), route.repeatable), 'the query');
-    const given = method === 'GET' ? undefined : await readBody(request, route.isOpen === true, gone);
+    const { worker } = variables;
+    // A worker that waits for memory, or receives a long answer, is not silent.
+    const keepWorker = (): void => {
+      if (worker === undefined || gone.aborted) return;
+      this.#workers.use(worker, token, () => once(gone, 'abort')).catch(() => {});
+    };
+    memory.onWait = keepWorker;
+    memory.isUrgent = worker !== undefined;
+    if (method === 'GET' && 'limit' in (query as object)) await memory.reserve('pages', pageBytes);
+    const given = method === 'GET' ? undefined : await readBody(request, route.isOpen === true, memory);
     if (route.body === undefined) checkNoBody(given, `${method} ${route.path}`);
     const body = route.body === undefined ? undefined : checked(route.body, given, 'the body');
     if (route.isOpen) {
@@ -131,9 +153,9 @@ export class HttpApi {
       const answer = await route.handle({ signIn: this.#options.signIn, response, body, limited });
       return { status: route.status, body: answer };
     }
-    if (route.event !== undefined && principal !== undefined) this.#endWith(principal, response, abort);
+    if (route.event !== undefined && principal !== undefined) this.#endWith(principal, response, writer, abort);
     const follow: ApiCall['follow'] = (name, read) => this.#streams.follow(response, gone, name, read);
-    const relay: ApiCall['relay'] = (open) => this.#streams.relay(response, gone, open);
+    const relay: ApiCall['relay'] = (open) => this.#streams.relay(response, gone, open, writer);
     const streams = { follow, relay, lastEventId: headers['last-event-id']?.toString() || undefined };
     const { traceparent: trace = '' } = headers;
     const traceparent = typeof trace === 'string' && isTraceparent(trace) ? trace : undefined;
@@ -146,18 +168,15 @@ export class HttpApi {
       body,
       traceparent,
       gone,
+      holdsScarceMemory: memory.isScarce,
       ...streams,
     };
-    const answer = await this.#clients.use(token, (clients) => route.handle({ ...clients, ...call }));
-    const open: OpenPayloads = () => {
-      const { worker } = variables;
-      // A worker that receives a long answer is not silent.
-      if (worker !== undefined && !gone.aborted) {
-        this.#workers.use(worker, token, () => once(gone, 'abort')).catch(() => {});
-      }
-      return (app, digest) => this.#clients.use(token, ({ client }) => client.artifacts.read(app, digest));
+    writer.open = () => {
+      keepWorker();
+      return (payload) => this.#clients.use(token, (clients) => readPayload(clients, payload));
     };
-    return { status: route.status, body: answer, open };
+    const answer = await this.#clients.use(token, (clients) => route.handle({ ...clients, ...call }));
+    return { status: route.status, body: answer };
   }
 
   /** Checks the request's token, or else its session. Resolves with undefined if the cluster has no tokens. */
@@ -171,11 +190,12 @@ export class HttpApi {
   }
 
   /** Ends an event stream when its token or session ends. Its source could be idle, or keep trying to reconnect. */
-  #endWith(principal: Principal, response: ServerResponse, gone: AbortController): void {
+  #endWith(principal: Principal, response: ServerResponse, writer: AnswerWriter, gone: AbortController): void {
     const timer = setInterval(() => {
       const message = principal.endedBy(this.#options.clock.wallMs());
       if (message === undefined || !response.headersSent || response.writableEnded) return;
-      response.write(failedEvent('UNAUTHENTICATED', message));
+      if (writer.isWriting) response.destroy();
+      else response.write(failedEvent('UNAUTHENTICATED', message));
       gone.abort();
     }, streamCheckMs);
     if (gone.signal.aborted) clearInterval(timer);
@@ -221,7 +241,18 @@ function queryOf(text: string, repeatable: readonly string[] = []): Record<strin
   return Object.fromEntries(query);
 }
 
-async function send(response: ServerResponse, status: number, body: unknown, open?: OpenPayloads): Promise<void> {
+/** Unlike `artifacts.read`, this holds the payload only once. */
+async function readPayload({ client }: ApiClient, { app, digest, size }: StoredPayload): Promise<Buffer> {
+  const bytes = Buffer.allocUnsafeSlow(size);
+  let length = 0;
+  for await (const chunk of client.artifacts.stream(app, digest)) {
+    bytes.set(chunk, length);
+    length += chunk.length;
+  }
+  return bytes.subarray(0, length);
+}
+
+async function send(response: ServerResponse, writer: AnswerWriter, status: number, body: unknown): Promise<void> {
   if (response.headersSent) {
     // The response was an event stream, whose events were already sent. Just end it.
     response.end();
@@ -235,9 +266,5 @@ async function send(response: ServerResponse, status: number, body: unknown, ope
     return;
   }
   response.setHeader('content-type', 'application/json; charset=utf-8');
-  await writeJson(response, body, open).catch((error: unknown) => {
-    // A part of an answer must not look like a whole one.
-    if (response.headersSent) response.destroy();
-    throw error;
-  });
+  await writer.end(body);
 }

@@ -1,4 +1,5 @@
 import { httpDeliveryTimeoutMs } from '../../base/limits.js';
+import { isAmple } from '../../base/pool-sizes.js';
 import { TaskdClient } from '../../client/client.js';
 import { formatConnectionString } from '../../discovery/connection-string.js';
 import { parseServers } from '../../discovery/name-servers.js';
@@ -11,7 +12,8 @@ import { NameServerClient } from '../operations/name-servers.js';
 import type { ProviderSettings } from '../sign-in/provider-file.js';
 import { SignIn } from '../sign-in/sign-in.js';
 import { HttpApi } from './api.js';
-import { heldBytesMax, loadingStandIns } from './stand-ins.js';
+import { HttpPools } from './request-memory.js';
+import { heldBytesMax, loadingStandIns, runStandIns } from './stand-ins.js';
 
 interface Protection {
   readonly access: AccessControl;
@@ -34,7 +36,9 @@ export function clusterApi(
     if (token === undefined) return nameServers;
     return formatConnectionString({ servers: nameServers, credentials: { ...protection!.credentials, token } });
   };
+  const pools = new HttpPools(runtime);
   return new HttpApi({
+    pools,
     access: protection?.access,
     signIn:
       protection &&
@@ -49,12 +53,16 @@ export function clusterApi(
     connect: (token) => {
       const client = new TaskdClient({ servers: serversFor(token), runtime, deliveryTimeoutMs: httpDeliveryTimeoutMs });
       client.payloads.loadedBytesMax = heldBytesMax;
+      if (!isAmple(runtime)) {
+        client.payloads.runsThrough = runStandIns(pools);
+        client.payloads.pageBytesMax = heldBytesMax;
+      }
       client.shardLog.via = 'HTTP API';
       return { client, names: new NameServerClient(parseServers(serversFor(token))) };
     },
     createDriver: (token, worker, { app, processors, slots, placement, steps, prefetch = 0 }) => {
       const link = new ClusterLink(runtime, parseServers(serversFor(token)), app, worker.id);
-      link.loadPayload = loadingStandIns(link.loadPayload);
+      link.loadPayload = loadingStandIns(link.loadPayload, pools);
       return new StandInDriver(runtime, link, {
         app,
         workerId: worker.id,

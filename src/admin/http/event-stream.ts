@@ -2,7 +2,9 @@ import { once } from 'node:events';
 import type { ServerResponse } from 'node:http';
 import { setTimeout as elapse } from 'node:timers/promises';
 import { jsonChunks } from '../../text/raw-json.js';
+import type { AnswerWriter } from './answer-writer.js';
 import { draining, HttpProblem, problemOf } from './problems.js';
+import { hasStandIn } from './stand-ins.js';
 
 const streamsMax = 100;
 const checkMs = 1_000;
@@ -54,15 +56,24 @@ export class EventStreams {
    * Sends the events of `open`, as fast as the client receives them. An error before the first event is thrown, so that
    * it gets a status. A later one is also sent, as the event `failed`.
    */
-  async relay(response: ServerResponse, gone: AbortSignal, open: () => AsyncIterable<ServerEvent>): Promise<void> {
+  async relay(
+    response: ServerResponse,
+    gone: AbortSignal,
+    open: () => AsyncIterable<ServerEvent>,
+    writer: AnswerWriter,
+  ): Promise<void> {
     await this.#counted(gone, async () => {
       let alive: NodeJS.Timeout | undefined;
       try {
         for await (const { name, id, data } of open()) {
           if (!response.headersSent) response.writeHead(200, streamHeaders);
           if (response.req.method === 'HEAD') return;
-          alive ??= setInterval(() => response.writableNeedDrain || response.write(':\n\n'), aliveMs);
-          await write(response, gone, (id === undefined ? '' : `id: ${id}\n`) + eventText(name, jsonLine(data)));
+          alive ??= setInterval(
+            () => writer.isWriting || response.writableNeedDrain || response.write(':\n\n'),
+            aliveMs,
+          );
+          const text = (id === undefined ? '' : `id: ${id}\n`) + eventText(name, jsonLine(data));
+          await (hasStandIn(text) ? writer.write([text]) : write(response, gone, text));
         }
       } catch (cause) {
         const error = this.#isDraining() ? draining() : cause;

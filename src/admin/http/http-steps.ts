@@ -32,6 +32,8 @@ export interface ToldStep extends ListedStep {
 export class HttpSteps {
   /** True once a wait was left to the next execution: see `StoreAnswer.defersWaits`. So are all later ones. */
   defersWaits = false;
+  /** A step with a larger value is read back after it was stored, so that a stand-in replaces the value. */
+  heldBytesMax: number = Number.POSITIVE_INFINITY;
   readonly #link: JournalLink;
   readonly #start: JournalStart;
   readonly #mustSuspend: () => void;
@@ -224,7 +226,8 @@ export class HttpSteps {
         if (this.#byName.get(step.name!)?.some(({ id }) => id === ids[0]) || !this.#names.has(ids[0]!)) return;
         continue;
       }
-      if (length === this.#length + 1 && step.child == null) this.#note({ id: ids[0]!, step });
+      const isHeld = step.child == null && (step.value?.length ?? 0) <= this.heldBytesMax;
+      if (length === this.#length + 1 && isHeld) this.#note({ id: ids[0]!, step });
       return this.#readTo(length);
     }
   }

@@ -67,6 +67,8 @@ export interface StepUse {
 
 interface HttpWorkerOptions extends StepUse {
   readonly slots?: number;
+  /** See `HttpSteps.heldBytesMax`. */
+  readonly heldStepBytesMax?: number | undefined;
   readonly batches?: ReadonlyMap<string, BatchSettings> | undefined;
   /** Only for a resumable worker. `running`: the lease tokens that it brings from an earlier login. */
   readonly resumption?: (Omit<Succession, 'inherited'> & { readonly running: readonly number[] }) | undefined;
@@ -113,6 +115,7 @@ export class HttpWorker {
   readonly batches: ReadonlyMap<string, BatchSettings>;
   readonly #driver: StandInDriver;
   readonly #slots: number;
+  readonly #heldStepBytesMax: number;
   readonly #inherited: readonly number[];
   /** The attempts that `end` has reported, until `unstored` finds them on disk. */
   readonly #reported = new Map<number, Attempt>();
@@ -134,6 +137,7 @@ export class HttpWorker {
       steps = false,
       announcesSteps = false,
       slots = Number.POSITIVE_INFINITY,
+      heldStepBytesMax = Number.POSITIVE_INFINITY,
       batches,
       resumption,
     }: HttpWorkerOptions = {},
@@ -142,6 +146,7 @@ export class HttpWorker {
     this.#usesSteps = steps;
     this.#announcesSteps = announcesSteps;
     this.#slots = slots;
+    this.#heldStepBytesMax = heldStepBytesMax;
     this.batches = batches ?? new Map();
     this.#inherited = resumption?.running ?? [];
     this.succession = resumption && {
@@ -372,6 +377,12 @@ export class HttpWorker {
     return [...this.#reported.keys()];
   }
 
+  /** Resolves when the `end` of these runs is on disk, or after `storeMsMax`. */
+  async endsStored(tokens: readonly number[]): Promise<void> {
+    const attempts = tokens.flatMap((token) => this.#reported.get(token) ?? []);
+    await Promise.all(attempts.map((attempt) => this.#driver.reportStored(attempt, storeMsMax)));
+  }
+
   /** Leaves the worker's runs to its next login. Waits at most `limitMs` for the last reports and log lines. */
   async passOn(limitMs: number): Promise<void> {
     this.#lostWhy = 'the worker has left this server';
@@ -461,6 +472,7 @@ export class HttpWorker {
 
   async #load(run: HeldRun): Promise<void> {
     run.execution = new HttpExecution(run.context, this.#announcesSteps, () => this.#isDraining);
+    run.execution.steps.heldBytesMax = this.#heldStepBytesMax;
     try {
       if (run.isGiven) {
         run.execution.permits.inherited();

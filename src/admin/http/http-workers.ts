@@ -1,7 +1,8 @@
 import { randomBytes } from 'node:crypto';
 import { ErrorCode, invalid, TaskdError } from '../../base/errors.js';
-import { nameLengthMax } from '../../base/limits.js';
+import { nameLengthMax, runArgumentsBytesMax } from '../../base/limits.js';
 import { shown } from '../../base/options.js';
+import { isAmple, type MemoryLimited, poolBytes } from '../../base/pool-sizes.js';
 import { type BatchSettings, checkBatch } from '../../model/batches.js';
 import { checkName } from '../../model/job-definition.js';
 import { NodeClock } from '../../runtime/node/node-clock.js';
@@ -11,9 +12,8 @@ import type { StandInDriver } from '../../worker/stand-in-driver.js';
 import { HttpWorker, type StepUse } from './http-worker.js';
 import { HttpProblem } from './problems.js';
 
-const workersMax = 2_560;
-/** Maximum number of slots across all HTTP workers. Bounds the memory used for run arguments. */
-const slotsMax = 10_240;
+/** What a slot counts in the pool `httpWorkers`. */
+const slotBytes = 4 * 1024;
 /** Maximum number of runs that one worker executes at once, with a full batch in each slot. */
 export const runsAtOnceMax = 20_000;
 /** Time limit for connecting to the app's scheduler. */
@@ -56,11 +56,13 @@ interface Entry {
 
 /** The HTTP workers of this server. A worker is lost if it sends no request for `silentMs`. */
 export class HttpWorkers {
+  readonly #server: MemoryLimited;
   readonly #create: CreateDriver;
   readonly #silentMs: number;
   readonly #entries = new Map<string, Entry>();
 
-  constructor(create: CreateDriver, silentMs: number = silentMsMax) {
+  constructor(create: CreateDriver, silentMs: number = silentMsMax, server: MemoryLimited = {}) {
+    this.#server = server;
     this.#create = create;
     this.#silentMs = silentMs;
   }
@@ -94,11 +96,13 @@ export class HttpWorkers {
     }
     if (this.#entries.has(id)) throw gone(id);
     const slotsUsed = [...this.#entries.values()].reduce((sum, each) => sum + each.slots, 0);
+    const slotsMax = Math.floor(poolBytes(this.#server, 'httpWorkers') / slotBytes);
+    const workersMax = Math.floor(slotsMax / 4);
     if (this.#entries.size >= workersMax || slotsUsed + slots > slotsMax) {
       const limits = `${workersMax} HTTP workers with ${slotsMax} slots in total`;
       throw new TaskdError(
         ErrorCode.QUOTA,
-        `a server allows at most ${limits}: use another server, or log out workers`,
+        `${isAmple(this.#server) ? 'a server' : "this server's memory limit"} allows at most ${limits}: use another server, or log out workers`,
       );
     }
     const resumption = isResumable
@@ -106,6 +110,7 @@ export class HttpWorkers {
       : undefined;
     const worker = new HttpWorker(workerId, (created) => this.#create(token, created, profile), {
       ...profile,
+      heldStepBytesMax: isAmple(this.#server) ? undefined : runArgumentsBytesMax,
       batches,
       resumption,
     });
@@ -143,14 +148,17 @@ export class HttpWorkers {
       });
     } finally {
       entry.calls.delete(fail);
-      if (entry.calls.size === 0 && this.#entries.get(id) === entry) {
-        const why = `the HTTP worker sent no request for ${entry.silentMs} ms`;
-        entry.timer = setTimeout(
-          () => void (entry.worker.mayHaveMoved ? this.#passOn(id) : this.#remove(id, why, false)),
-          entry.silentMs,
-        );
-      }
+      if (entry.calls.size === 0 && this.#entries.get(id) === entry) this.#awaitRequest(id, entry);
     }
+  }
+
+  /** Inside `use`, the timer's closure would keep the body of the last request in memory. */
+  #awaitRequest(id: string, entry: Entry): void {
+    const why = `the HTTP worker sent no request for ${entry.silentMs} ms`;
+    entry.timer = setTimeout(
+      () => void (entry.worker.mayHaveMoved ? this.#passOn(id) : this.#remove(id, why, false)),
+      entry.silentMs,
+    );
   }
 
   logOut(id: string, token: string | undefined): Promise<void> {

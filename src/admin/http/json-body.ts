@@ -31,10 +31,23 @@ export function* parseJsonBody(json: Buffer | string, what: string): Scan<unknow
     }
     return body;
   } catch (error) {
-    if (error instanceof HttpProblem) throw error;
-    const why = error instanceof RangeError ? 'it is nested too deeply' : (error as Error).message;
-    throw new HttpProblem(400, 'INVALID', `${what} is not JSON that taskd can read: ${why}`);
+    throw unreadable(error, what);
   }
+}
+
+/** Counts the values that `parseJsonBody` would build, without building them. A payload is one value. */
+export function* countValues(bytes: Buffer, what: string): Scan<number> {
+  try {
+    return yield* findPayloads(bytes, what, () => {});
+  } catch (error) {
+    throw unreadable(error, what);
+  }
+}
+
+function unreadable(error: unknown, what: string): HttpProblem {
+  if (error instanceof HttpProblem) return error;
+  const why = error instanceof RangeError ? 'it is nested too deeply' : (error as Error).message;
+  return new HttpProblem(400, 'INVALID', `${what} is not JSON that taskd can read: ${why}`);
 }
 
 /** Parses a JSON number. If a JavaScript number can't represent it exactly, keeps its text in a `LosslessNumber`. */
@@ -53,21 +66,38 @@ function* split(
   bytes: Buffer,
   what: string,
 ): Scan<{ settings: string; payloads: { path: Key[]; payload: RawJson }[] }> {
-  const scanner = new JsonScanner(bytes);
   const payloads: { path: Key[]; payload: RawJson }[] = [];
   let settings = '';
   let copied = 0;
+  yield* findPayloads(bytes, what, (path, start, end) => {
+    payloads.push({ path, payload: new RawJson(bytes.subarray(start, end)) });
+    settings += `${bytes.toString('utf8', copied, start)}0`;
+    copied = end;
+  });
+  return { settings: settings + bytes.toString('utf8', copied), payloads };
+}
+
+/** Checks a body's syntax and sizes. Returns the number of values outside its payloads. */
+function* findPayloads(
+  bytes: Buffer,
+  what: string,
+  found: (path: Key[], start: number, end: number) => void,
+): Scan<number> {
+  const scanner = new JsonScanner(bytes);
+  let settingsLength = 0;
+  let passed = 0;
   const checkSize = (): void => {
-    if (settings.length + scanner.at - copied <= settingsBytesMax) return;
+    if (settingsLength + scanner.at - passed <= settingsBytesMax) return;
     throw tooLarge(`${what}, without its arguments and results,`, settingsBytesMax, 'send less in one request');
   };
   const cut = function* (path: Key[]): Scan {
-    const start = scanner.at;
+    const { at: start, members } = scanner;
     yield* scanner.skipValue();
     if (scanner.at - start > payloadBytesMax) throw tooLarge(`the field ${path.join('.')}`, payloadBytesMax);
-    payloads.push({ path, payload: new RawJson(bytes.subarray(start, scanner.at)) });
-    settings += `${bytes.toString('utf8', copied, start)}0`;
-    copied = scanner.at;
+    found(path, start, scanner.at);
+    settingsLength += bytes.toString('utf8', passed, start).length + 1;
+    passed = scanner.at;
+    scanner.members = members;
   };
   const skipLabel = (name: Key): Scan => {
     // The parser would drop this label, and a selector would then match more runs.
@@ -87,5 +117,5 @@ function* split(
   yield* visit([]);
   scanner.end();
   checkSize();
-  return { settings: settings + bytes.toString('utf8', copied), payloads };
+  return scanner.members;
 }

@@ -24,6 +24,8 @@ export interface ApiCall<Q = unknown, B = unknown> {
   readonly traceparent: string | undefined;
   /** Aborted when the caller no longer waits for the answer. */
   readonly gone: AbortSignal;
+  /** True if other requests may wait for the memory of this one. */
+  readonly holdsScarceMemory: boolean;
   /**
    * Polls `read` and streams its results as server-sent events named `name`: the first result, then each changed
    * result. Only for routes that set `Route.event`.

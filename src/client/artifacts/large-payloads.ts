@@ -33,7 +33,20 @@ function notStored(what: string, digest: string | undefined): string[] {
   return digest === undefined ? [] : [`${what} no longer stored: the artifact ${digest} has expired or is damaged`];
 }
 
+export interface StoredPayload {
+  readonly app: string;
+  readonly digest: string;
+  readonly size: number;
+}
+
+/** Decides when a payload is loaded, and what is kept of it. */
+export type LoadThrough = (payload: StoredPayload, load: () => Promise<Uint8Array>) => Promise<Uint8Array>;
+
 export class LargePayloads {
+  /** Applies to the payloads that the method `run` loads in full. */
+  runsThrough: { readonly arguments?: LoadThrough; readonly result?: LoadThrough } = {};
+  /** A page of a search ends once its values have this size. */
+  pageBytesMax: number = 32 * 1024 * 1024;
   /**
    * Size of the largest payload that is loaded in full. If a payload is larger, the methods `run` and `result` return
    * only its first bytes, and the method `job` doesn't add the arguments to the job.
@@ -75,8 +88,8 @@ export class LargePayloads {
    */
   async run(run: Run, { withArguments, limitMs }: { withArguments?: boolean; limitMs?: number } = {}): Promise<Run> {
     const [given, result] = await Promise.all([
-      withArguments ? this.load(run.app, run.argumentsArtifact, limitMs) : undefined,
-      this.load(run.app, run.resultArtifact, limitMs),
+      withArguments ? this.load(run.app, run.argumentsArtifact, limitMs, this.runsThrough.arguments) : undefined,
+      this.load(run.app, run.resultArtifact, limitMs, this.runsThrough.result),
     ]);
     const warning = [
       withArguments && given === undefined ? notStored('the arguments are', run.argumentsArtifact) : [],
@@ -117,12 +130,15 @@ export class LargePayloads {
     app: string,
     text: string | undefined,
     limitMs: number = Number.POSITIVE_INFINITY,
+    through: LoadThrough = (_, load) => load(),
   ): Promise<{ bytes: Uint8Array; fullBytes?: number } | undefined> {
     if (text === undefined) return undefined;
     try {
       const transfers = this.#transfers.within(limitMs);
       const info = await transfers.stat(app, parseDigest(text));
-      if (info.size <= this.loadedBytesMax) return { bytes: await transfers.load(app, text, info.size) };
+      const load = (): Promise<Uint8Array> => transfers.load(app, text, info.size);
+      if (info.size <= this.loadedBytesMax)
+        return { bytes: await through({ app, digest: text, size: info.size }, load) };
       const first = await transfers.read(app, info, 0, historyPayloadBytesMax).next();
       return { bytes: first.value as Uint8Array, fullBytes: info.size };
     } catch (error) {

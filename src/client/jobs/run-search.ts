@@ -72,8 +72,6 @@ export interface RunSearchPage<R = unknown> {
 
 /** A page that isn't full is returned after this long. */
 const fillMsMax = 2_000;
-/** A page ends once its values have this size. */
-const pageBytesMax = 32 * 1024 * 1024;
 /** The most large results that are loaded at the same time. */
 const loadsMax = 4;
 /** How many runs an iterator asks each source for. Many callers want only the newest ones. */
@@ -144,7 +142,7 @@ export async function foundPage(sources: RunSources, options: RunSearchPageOptio
   const query = { ...queryOf(options), countMax: Math.min(limit + 1, historyPageMax) };
   const endMs = sources.clock.monotonicMs() + fillMsMax;
   const isLate = (): boolean => sources.clock.monotonicMs() >= endMs;
-  const bytesMax = pageSize(sources.schedulers, pageBytesMax);
+  const bytesMax = pageSize(sources.schedulers, sources.payloads.pageBytesMax);
   const runs: FoundRun[] = [];
   let bytes = 0;
   for await (const page of searchPages(sources, query)) {

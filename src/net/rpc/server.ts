@@ -1,5 +1,5 @@
 import { ErrorCode, TaskdError } from '../../base/errors.js';
-import { connectionsMax, drainMs, gatheredBytesMax, preHelloConnectionsMax } from '../../base/limits.js';
+import { connectionsMax, drainMs, preHelloConnectionsMax } from '../../base/limits.js';
 import { ByHost } from '../../runtime/by-host.js';
 import { type Address, type Connection, formatAddress, isLoopback, type Listener } from '../../runtime/net.js';
 import type { Runtime } from '../../runtime/runtime.js';
@@ -41,10 +41,10 @@ export class RpcServer extends Routes {
   readonly #runtime: Runtime;
   readonly #identity: NodeIdentity;
   readonly #ticker: Ticker;
-  readonly #gathered = new GatherBudget(gatheredBytesMax);
+  readonly #gathered: GatherBudget;
   readonly #backlog: Backlog;
   readonly #open = new Map<Channel, Dispatcher>();
-  readonly #unread = new UnreadBudget({ [Symbol.iterator]: () => this.#open.keys() });
+  readonly #unread: UnreadBudget;
   /** Connections that haven't completed the hello, the protocol's handshake. */
   readonly #pending = new ByHost<Channel>();
   /** Time of the last wrong-protocol warning, by host. */
@@ -76,6 +76,8 @@ export class RpcServer extends Routes {
     this.#identity = identity;
     this.#ticker = new Ticker(runtime.clock);
     this.#backlog = new Backlog(runtime.clock);
+    this.#gathered = GatherBudget.of(runtime);
+    this.#unread = new UnreadBudget({ [Symbol.iterator]: () => this.#open.keys() }, runtime);
   }
 
   serves({ id }: Pick<Method, 'id'>): boolean {
@@ -184,6 +186,8 @@ export class RpcServer extends Routes {
           peer.clientId = request.clientId;
           peer.kind = request.kind;
           peer.replayRules = request.replayRules;
+          codec.takesTurns = !/broker|scheduler/.test(request.kind);
+          codec.isUrgent = request.kind === 'worker';
           this.#pending.delete(host, channel);
           this.#open.set(channel, dispatcher);
           this.stats.connectionsPending = this.#pending.size;

@@ -1,5 +1,6 @@
 import { ErrorCode, TaskdError } from '../../base/errors.js';
 import { controlFrameBytesMax, frameBytesMax, preHelloBytesMax, unfinishedFrameMs } from '../../base/limits.js';
+import { type MemoryPool, Pace, type Reservation } from '../../base/memory-pool.js';
 import type { Frame } from '../wire/frame.js';
 import { FrameDecoder, type FrameLimits, type OpenPayload } from '../wire/frame-decoder.js';
 import type { OutboundFrame } from '../wire/frame-writer.js';
@@ -13,6 +14,8 @@ import { Handler, type Inbound } from './channel.js';
  * For each received chunk, the interval starts at 1 frame and doubles up to this maximum.
  */
 const framesPerClockReadMax = 8;
+/** Frames up to this length never wait for memory. A submit or a report with its largest inline value is one of them. */
+const turnlessBytes = 128 * 1024;
 
 /** Returns the maximum frame length of a method, which depends on its size class. */
 function methodFrameBytesMax(method: number): number {
@@ -44,6 +47,12 @@ export const openLimits: FrameLimits = {
  * later turn.
  */
 export class FrameCodec extends Handler {
+  /** Whether large frames wait for `GatherBudget.turns`. Those of other servers must not wait behind clients. */
+  takesTurns = false;
+  /** True for a worker, whose reports free memory. */
+  isUrgent = false;
+  /** The turn of the incomplete frame, which `gather` identifies. */
+  #turn: { readonly gather: number; readonly reservation: Reservation; readonly pace: Pace } | undefined;
   readonly #decoder: FrameDecoder;
   #isOpen = false;
   #helloBytes = 0;
@@ -99,6 +108,7 @@ export class FrameCodec extends Handler {
     // frame.
     if (this.channel.isTimeSliced) this.channel.turnMs();
     const used = this.#decoder.feed(chunk);
+    if (this.takesTurns && this.#budget?.turns !== undefined) this.#takeTurn(this.#budget.turns);
     // If part of the chunk is left, handle it in a later turn. Even if nothing is left, stop reading until a later turn
     // if the chunk was large and the peer's time slice is used up. After a large chunk, more data is probably waiting.
     if (this.channel.isActive && (used < chunk.length || (chunk.length >= bulkBytes && this.#hasUsedShare()))) {
@@ -114,6 +124,7 @@ export class FrameCodec extends Handler {
 
   override channelInactive(error: Error | undefined): void {
     this.#decoder.stop();
+    this.#turn?.reservation.release();
     this.next.channelInactive(error);
   }
 
@@ -122,7 +133,27 @@ export class FrameCodec extends Handler {
       this.channel.close('reset', `a frame was not complete ${unfinishedFrameMs} ms after its first byte`);
       return;
     }
+    const turn = this.channel.isReading || !this.channel.isWritable ? this.#turn : undefined;
+    if (turn?.reservation.isGranted && turn.pace.isTooSlow(this.#decoder.gatheredBytes, this.#budget!.turns!)) {
+      this.channel.close('reset', 'a large frame arrived too slowly while others waited for its memory');
+      return;
+    }
     this.next.tick(nowMs, wasPaused);
+  }
+
+  /** Ends the turn of a frame that is complete, and stops reading while the next one has to wait. */
+  #takeTurn(turns: MemoryPool): void {
+    const { channel } = this;
+    const { declaredBytes, gathersBegun: gather } = this.#decoder;
+    if (declaredBytes === 0 || this.#turn?.gather !== gather) {
+      this.#turn?.reservation.release();
+      this.#turn = undefined;
+    }
+    if (declaredBytes <= turnlessBytes || !channel.isActive) return;
+    // While the channel isn't writable, the dispatcher has stopped reading, and will resume it.
+    const granted = (): unknown => channel.isWritable && channel.resumeReading();
+    this.#turn ??= { gather, reservation: turns.reserve(declaredBytes, granted, this.isUrgent), pace: new Pace() };
+    if (!this.#turn.reservation.isGranted) channel.stopReading();
   }
 
   /** True if the rest of the chunk must wait for a later turn. */

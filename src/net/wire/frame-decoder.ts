@@ -77,6 +77,11 @@ export class FrameDecoder {
     return this.#gathered.length;
   }
 
+  /** The length that the incomplete frame declares, or 0 until its header has arrived. */
+  get declaredBytes(): number {
+    return this.#gathered.length < headerBytes ? 0 : readU32(this.#gathered.start, 0);
+  }
+
   /** Number of frames that had to be gathered. When this count grows, the decoder has begun to gather a new frame. */
   get gathersBegun(): number {
     return this.#begun;
@@ -153,6 +158,7 @@ export class FrameDecoder {
         this.#mustGather = false;
         const whole = gathered.take();
         this.#emit(whole, 0, total);
+        this.#frame.dropBytes();
         this.#budget?.used(whole);
         return at;
       }

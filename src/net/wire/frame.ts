@@ -89,6 +89,12 @@ export class Frame {
     return this.payloadEnd === this.metaEnd ? noBytes : this.buffer.subarray(this.metaEnd, this.payloadEnd);
   }
 
+  /** Without this, each connection would keep its last large frame in memory. */
+  dropBytes(): void {
+    this.buffer = this.#viewingReader.buf = this.#copyingReader.buf = noBytes;
+    this.#viewingReader.view = this.#copyingReader.view = null;
+  }
+
   /**
    * Decodes the meta with `codec`. Throws MALFORMED if the bytes are not a valid message.
    *

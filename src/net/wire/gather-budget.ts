@@ -1,4 +1,7 @@
 import { ErrorCode, TaskdError } from '../../base/errors.js';
+import { frameBytesMax } from '../../base/limits.js';
+import { MemoryPool } from '../../base/memory-pool.js';
+import { isAmple, type MemoryLimited, poolBytes } from '../../base/pool-sizes.js';
 
 /**
  * A *gather buffer* is where a decoder collects an incomplete frame. Each connection has at most one. Buffers up to
@@ -14,8 +17,6 @@ export const freeGatherBytes: number = 4 * 1024;
 export const largeGatherShare = 0.75;
 const largeBytes = 256 * 1024;
 
-/** Maximum number of buffers kept for reuse. */
-const sparesMax = 8;
 /** Buffers larger than this are not kept for reuse. */
 const spareBytesMax = 2 * 1024 * 1024;
 
@@ -28,9 +29,22 @@ export class GatherBudget {
   #bytes = 0;
   readonly #spares: Buffer[] = [];
   readonly #used: Buffer[] = [];
+  /** Maximum number of buffers kept for reuse. */
+  readonly #sparesMax: number;
+  /** On a small server, large frames wait here for their turn. Otherwise a few of them would use up the budget. */
+  readonly turns: MemoryPool | undefined;
 
-  constructor(bytesMax: number) {
+  constructor(bytesMax: number, turns?: MemoryPool) {
     this.#bytesMax = bytesMax;
+    this.turns = turns;
+    this.#sparesMax = Math.min(8, Math.ceil((turns?.bytesMax ?? Number.POSITIVE_INFINITY) / spareBytesMax / 2));
+  }
+
+  static of(server: MemoryLimited): GatherBudget {
+    const bytes = poolBytes(server, 'frames');
+    if (isAmple(server)) return new GatherBudget(bytes);
+    // The largest frame must fit, beside the beginnings of those that wait.
+    return new GatherBudget(Math.max(bytes, 2 * frameBytesMax), new MemoryPool(bytes / 2));
   }
 
   /** Number of bytes currently charged to the budget. */
@@ -87,8 +101,8 @@ export class GatherBudget {
     const spares = this.#spares;
     spares.push(...this.#used);
     this.#used.length = 0;
-    if (spares.length <= sparesMax) return;
+    if (spares.length <= this.#sparesMax) return;
     spares.sort((a, b) => a.length - b.length);
-    spares.splice(0, spares.length - sparesMax);
+    spares.splice(0, spares.length - this.#sparesMax);
   }
 }

@@ -7,6 +7,7 @@ import { thrownMessage } from '../../base/thrown.js';
 import type { Failure, FromThread, Question, ThreadSettings, ToThread } from '../../embedded/thread-messages.js';
 import { FileError } from '../../runtime/files.js';
 import { formatAddress, NetError } from '../../runtime/net.js';
+import { NodeMemory } from '../../runtime/node/node-memory.js';
 import { type NodeRuntime, nodeRuntime } from '../../runtime/node/node-runtime.js';
 import { StderrLogger } from '../../runtime/node/stderr-logger.js';
 import { SkippingClock } from '../../runtime/skipping-clock.js';
@@ -45,10 +46,12 @@ export class ThreadServer {
     this.#settings = settings;
     this.#send = send;
     this.#exit = exit;
-    const runtime = nodeRuntime(new StderrLogger((line) => this.#log(line)));
+    const config = configOf(settings);
+    const { totalBytes } = new NodeMemory(config.memoryBytesMax).limits();
+    const runtime = nodeRuntime(new StderrLogger((line) => this.#log(line)), totalBytes);
     this.#runtime = settings.isForTests ? { ...runtime, clock: new SkippingClock(runtime.clock) } : runtime;
     logClockJumps(runtime);
-    this.#server = new Server(this.#runtime, configOf(settings), {
+    this.#server = new Server(this.#runtime, config, {
       metrics: this.#metrics,
       environment: {},
       invite() {},
@@ -99,7 +102,7 @@ export class ThreadServer {
     const { roles } = this.#server;
     if (roles === undefined) return undefined;
     this.#api ??= loadApi(this.#runtime.logger).then(({ clusterApi }) =>
-      clusterApi(nodeRuntime(this.#runtime.logger), roles.nameServers, undefined),
+      clusterApi(nodeRuntime(this.#runtime.logger, this.#runtime.memoryLimitBytes), roles.nameServers, undefined),
     );
     return this.#api;
   }

@@ -8,6 +8,7 @@ import type { Logger } from '../../base/logger.js';
 import { thrownMessage } from '../../base/thrown.js';
 import { formatAddress, isLoopback } from '../../runtime/net.js';
 import { withComputeThread } from '../../runtime/node/node-compute-thread.js';
+import { NodeMemory } from '../../runtime/node/node-memory.js';
 import type { NodeRuntime } from '../../runtime/node/node-runtime.js';
 import { nodeRuntime } from '../../runtime/node/node-runtime.js';
 import { logClockJumps } from '../../server/clock-jumps.js';
@@ -32,6 +33,7 @@ const loadApi = lateCode('the HTTP API', () => import('../../admin/http/cluster-
  */
 export class Daemon {
   readonly #config: DaemonConfig;
+  readonly #memoryLimitBytes: number;
   readonly #log: Logger;
   readonly #metrics: MetricSet = new MetricSet();
   readonly #admin: AdminServer;
@@ -44,6 +46,7 @@ export class Daemon {
 
   constructor(config: DaemonConfig) {
     this.#config = config;
+    this.#memoryLimitBytes = new NodeMemory(config.memoryBytesMax).limits().totalBytes;
     this.#log = openLog(config);
     this.#admin = new AdminServer(
       this.#metrics,
@@ -58,7 +61,7 @@ export class Daemon {
     process.on('uncaughtException', (error) => this.#crash(error));
     process.on('unhandledRejection', (error) => this.#crash(error));
     const config = this.#config;
-    const runtime = withComputeThread(nodeRuntime(this.#log), config.memoryBytesMax);
+    const runtime = withComputeThread(nodeRuntime(this.#log, this.#memoryLimitBytes), config.memoryBytesMax);
     runtime.process.onStop((signal) => this.#onSignal(signal));
     logClockJumps(runtime);
     onHangup({
@@ -129,7 +132,9 @@ export class Daemon {
     const { roles, protection } = this.#server ?? {};
     if (roles === undefined) return undefined;
     this.#api ??= loadApi(this.#log).then(({ clusterApi }) =>
-      clusterApi(nodeRuntime(this.#log), roles.nameServers, protection, { provider: this.#provider }),
+      clusterApi(nodeRuntime(this.#log, this.#memoryLimitBytes), roles.nameServers, protection, {
+        provider: this.#provider,
+      }),
     );
     return this.#api;
   }

@@ -75,8 +75,8 @@ export class BrokerParts {
     this.topics = new TopicService(runtime, this.cluster, partitions, address, options.autoCreateTopics);
     this.rights = new TopicRights((id) => (id === clusterTopic.topicId ? clusterTopic : shard.topic(id))?.name);
     this.delay = new DelayLevels(runtime, partitions, this.cluster, this.topics, options.delay);
-    this.produce = new ProduceService(partitions, shard, this.delay, this.produceQuota, clock, this.timers);
-    this.fetch = new FetchService(partitions, this.timers, this.fetchQuota, clock);
+    this.produce = new ProduceService(partitions, shard, this.delay, this.produceQuota, clock, this.timers, runtime);
+    this.fetch = new FetchService(partitions, this.timers, this.fetchQuota, clock, runtime);
     this.maintenance = new Maintenance(
       clock,
       logger,

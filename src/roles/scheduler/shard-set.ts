@@ -153,8 +153,8 @@ export class ShardSet {
     this.audit = new AuditService(apps, drivers, this.queries, runtime);
     const cores = drivers.map(({ core }) => core);
     logEntries(runtime.logger, apps, cores);
-    this.logs = new RunLogs(deps, runtime.clock, apps, this.queries);
-    this.output = new OutputService(this.logs, apps, this.queries);
+    this.logs = new RunLogs(deps, runtime, apps, this.queries);
+    this.output = new OutputService(this.logs, apps, this.queries, runtime);
     this.steps = new StepReader(runtime.clock, apps, this.queries, new AppPlaces(runtime.clock, apps, drivers));
     this.deadlocks = new CallDeadlocks(runtime.clock, apps, drivers);
     const meter = new LoadMeter(runtime, drivers);

@@ -7,6 +7,7 @@ import {
   type ServerOptions,
   type ServerResponse,
 } from 'node:http';
+import { countMoved } from './garbage-limit.js';
 
 /** A refused client that has sent nothing for this long may be waiting for the end of the connection. */
 const silentMs = 1_000;
@@ -41,6 +42,7 @@ function discardBody(request: IncomingMessage): void {
   const { socket } = request;
   if (socket.destroyed) return;
   const { destroySoon } = socket;
+  request.on('data', ({ length }: Buffer) => countMoved(length));
   request.once('end', () => (socket.destroySoon = destroySoon)).resume();
   // Node.js calls this after the last answer of a connection, and has no option for a lingering close.
   socket.destroySoon = () => {

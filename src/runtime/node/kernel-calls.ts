@@ -136,3 +136,13 @@ export class KernelCalls {
     return this.#koffi.errno() === this.#errno['EAGAIN'] ? false : undefined;
   }
 }
+
+/**
+ * Resolves with a function that returns free pages to the kernel. glibc keeps those that lie between live buffers.
+ * Resolves with undefined without koffi, or with another C library.
+ */
+export function loadMallocTrim(): Promise<((keptBytes: number) => void) | undefined> {
+  return import('koffi')
+    .then((library) => library.default.load(null).func('int malloc_trim(size_t)'))
+    .catch(() => undefined);
+}

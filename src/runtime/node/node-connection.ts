@@ -2,6 +2,7 @@ import type * as net from 'node:net';
 import { TLSSocket } from 'node:tls';
 import { FileRegion, type Piece, releasePieces } from '../file-region.js';
 import { type Address, type Connection, type ConnectionEvents, NetError } from '../net.js';
+import { countMoved } from './garbage-limit.js';
 import { toNetError } from './node-net-error.js';
 import { setImmediate, setTimeout } from './real-timers.js';
 import type { RegionSender } from './region-sender.js';
@@ -96,12 +97,13 @@ export class NodeConnection implements Connection {
   #writeBytes(chunks: readonly Uint8Array[]): void {
     const socket = this.#socket;
     if (chunks.length === 0) return;
+    let bytes = 0;
+    for (const chunk of chunks) bytes += chunk.length;
+    countMoved(bytes);
     if (chunks.length === 1) {
       socket.write(chunks[0]!, this.#written);
       return;
     }
-    let bytes = 0;
-    for (const chunk of chunks) bytes += chunk.length;
     if (bytes <= joinBytesMax) {
       socket.write(Buffer.concat(chunks, bytes), this.#written);
       return;
@@ -147,6 +149,7 @@ export class NodeConnection implements Connection {
   }
 
   readonly #receive = (chunk: Uint8Array): boolean => {
+    countMoved(chunk.length);
     if (this.#isPaused || this.#held.length > 0) {
       const copy = chunk.slice();
       this.#held.push(() => this.#events!.data(copy));

@@ -17,6 +17,7 @@ import {
 import { backgroundReadBytesMax } from '../read-pace.js';
 import { backgroundReads } from './background-reads.js';
 import { isLockFile, lockFolder } from './folder-lock.js';
+import { countMoved } from './garbage-limit.js';
 import type { KernelCalls } from './kernel-calls.js';
 import { blockBytes, syncFolder } from './shared-folders.js';
 
@@ -150,6 +151,7 @@ export class NodeFileHandle implements FileHandle {
   }
 
   #read(into: Uint8Array, position: number): Promise<number> {
+    countMoved(into.length);
     return new Promise((resolve, reject) => {
       let filled = 0;
       const next = (): void => {

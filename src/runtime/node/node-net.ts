@@ -4,6 +4,7 @@ import { promisify } from 'node:util';
 import { hostConnectionsMax } from '../../base/limits.js';
 import { loggedText } from '../../base/logged-error.js';
 import type { Logger } from '../../base/logger.js';
+import type { MemoryLimited } from '../../base/pool-sizes.js';
 import type { RegionStats } from '../file-region.js';
 import {
   type Address,
@@ -64,11 +65,11 @@ export class NodeNet implements Net {
   readonly #hostConnections: number;
 
   /** `hostConnections`: maximum number of connections from one host, for servers with TLS. */
-  constructor(logger: Logger, hostConnections: number = hostConnectionsMax) {
+  constructor(logger: Logger, hostConnections: number = hostConnectionsMax, server: MemoryLimited = {}) {
     this.#logger = logger;
     this.#hostConnections = hostConnections;
-    this.#sender = new RegionSender(logger);
-    this.#readBuffer = new ReadBuffer(this.#sender);
+    this.#sender = new RegionSender(logger, server);
+    this.#readBuffer = new ReadBuffer(this.#sender, server);
   }
 
   get regions(): RegionStats {

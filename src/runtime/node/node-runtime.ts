@@ -15,13 +15,14 @@ export interface NodeRuntime extends Runtime {
 const thisProcess = new NodeProcess();
 
 /** The runtime for production, with the real clock, files and sockets. Create only one per process. */
-export function nodeRuntime(logger: Logger): NodeRuntime {
+export function nodeRuntime(logger: Logger, memoryLimitBytes?: number): NodeRuntime {
   return {
     clock: new NodeClock(),
     random: new NodeRandom(),
     files: new NodeFiles(),
-    net: new NodeNet(logger),
+    net: new NodeNet(logger, undefined, { memoryLimitBytes }),
     process: thisProcess,
     logger,
+    memoryLimitBytes,
   };
 }

@@ -1,12 +1,7 @@
 import * as net from 'node:net';
+import { type MemoryLimited, poolBytes } from '../../base/pool-sizes.js';
 import { NodeConnection, type Receive } from './node-connection.js';
 import type { RegionSender } from './region-sender.js';
-
-/**
- * Size of the buffer into which all connections read. One buffer is enough, because the event loop delivers the bytes
- * of one socket before it reads the next socket. The bytes passed to a read callback are valid only until it returns.
- */
-const readBufferBytes = 1024 * 1024;
 
 /** A socket with Node's internal handle. */
 type AcceptedSocket = net.Socket & { _handle?: object | null };
@@ -15,6 +10,9 @@ type AcceptedSocket = net.Socket & { _handle?: object | null };
  * Creates connections that share one read buffer. Without it, Node.js allocates 64 KiB for each read. At hundreds of
  * megabytes per second, these allocations keep the garbage collector busy. The shared buffer is also larger, so fewer
  * frames are split across two reads.
+ *
+ * One buffer is enough, because the event loop delivers the bytes of one socket before it reads the next socket. The
+ * bytes passed to a read callback are valid only until it returns.
  */
 export class ReadBuffer {
   readonly #sender: RegionSender;
@@ -23,15 +21,18 @@ export class ReadBuffer {
    * copy them with `slice`. On a `Buffer`, `slice` returns a view, whose bytes the next read would overwrite.
    */
   #bytes: Uint8Array | undefined;
+  /** Each paused connection may keep a copy of one read, so a small server reads less at once. */
+  readonly #size: number;
 
-  constructor(sender: RegionSender) {
+  constructor(sender: RegionSender, server: MemoryLimited) {
+    this.#size = Math.min(1024 * 1024, Math.floor(poolBytes(server, 'frames') / 128));
     this.#sender = sender;
   }
 
   /** Returns the `onread` option for a new socket, and a function that wraps this socket in a connection. */
   reader(): { readonly onread: net.OnReadOpts; connection(socket: net.Socket): NodeConnection } {
     let receive: Receive | undefined;
-    this.#bytes ??= new Uint8Array(readBufferBytes);
+    this.#bytes ??= new Uint8Array(this.#size);
     return {
       onread: {
         buffer: this.#bytes,

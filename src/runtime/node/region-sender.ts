@@ -1,4 +1,5 @@
 import type { Logger } from '../../base/logger.js';
+import { type MemoryLimited, poolBytes } from '../../base/pool-sizes.js';
 import type { RegionStats } from '../file-region.js';
 import type { KernelCalls } from './kernel-calls.js';
 
@@ -13,8 +14,6 @@ const shareBytesMin = 64 * 1024;
  * Maximum number of concurrent file reads, over all sockets. It keeps some of Node's thread pool free for other work.
  */
 const readsMax = 6;
-/** Memory limit for the buffers that copy file data to sockets. Once it is reached, sockets get small buffers. */
-const bufferBytesMax = 64 * 1024 * 1024;
 const bufferBytes = 256 * 1024;
 const smallBufferBytes = 8 * 1024;
 /** Buffers kept for reuse. */
@@ -59,7 +58,11 @@ export class RegionSender implements RegionStats {
   #isTurnPlanned = false;
   #isSending = false;
 
-  constructor(logger: Logger) {
+  /** Memory limit for the buffers that copy file data to sockets. Once it is reached, sockets get small buffers. */
+  readonly #bufferedMax: number;
+
+  constructor(logger: Logger, server: MemoryLimited = {}) {
+    this.#bufferedMax = poolBytes(server, 'unread') / 8;
     this.logger = logger;
   }
 
@@ -131,7 +134,7 @@ export class RegionSender implements RegionStats {
 
   /** Returns a buffer that may be smaller than `wanted` bytes, and is not zeroed. Release it with `giveBack`. */
   takeBuffer(wanted: number): Buffer {
-    const isSmall = wanted <= smallBufferBytes || this.#buffered + bufferBytes > bufferBytesMax;
+    const isSmall = wanted <= smallBufferBytes || this.#buffered + bufferBytes > this.#bufferedMax;
     const length = isSmall ? smallBufferBytes : bufferBytes;
     this.#buffered += length;
     return (isSmall ? undefined : this.#spare.pop()) ?? Buffer.allocUnsafeSlow(length);

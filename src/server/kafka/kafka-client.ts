@@ -1,5 +1,6 @@
 import { deleteRecordsV2 } from '@platformatic/kafka';
 import { isTaskdError } from '../../base/errors.js';
+import { poolBytes } from '../../base/pool-sizes.js';
 import type { Timer } from '../../runtime/clock.js';
 import type { Address } from '../../runtime/net.js';
 import type { Runtime } from '../../runtime/runtime.js';
@@ -36,7 +37,7 @@ export class KafkaClient {
     this.brokers = new KafkaBrokers(runtime, bootstrap, access);
     this.offsets = new KafkaOffsets(this.brokers);
     this.fetches = new Fetches(this.brokers);
-    this.queues = new ProduceQueues(this.brokers);
+    this.queues = new ProduceQueues(this.brokers, poolBytes(runtime, 'produce'));
     this.#planCheck();
   }
 

@@ -2,7 +2,6 @@
 
 import { createAPI, initProducerIdV4, produceV9, Writer } from '@platformatic/kafka';
 import { ErrorCode, Retry, TaskdError } from '../../base/errors.js';
-import { produceBytesMax } from '../../base/limits.js';
 import { byTopic, type KafkaBrokers, type KafkaPartition } from './brokers.js';
 import { refusal, retryMs } from './connection.js';
 import { tooLarge } from './message-limit.js';
@@ -82,8 +81,10 @@ export class ProduceQueues {
    */
   readonly #queues = new Map<string, Queued[]>();
   #bytes = 0;
+  readonly #bytesMax: number;
 
-  constructor(brokers: KafkaBrokers) {
+  constructor(brokers: KafkaBrokers, bytesMax: number) {
+    this.#bytesMax = bytesMax;
     this.#brokers = brokers;
   }
 
@@ -104,8 +105,8 @@ export class ProduceQueues {
    */
   send(purpose: string, partition: KafkaPartition, bytes: Buffer): Promise<Produced> {
     return new Promise((resolve, reject) => {
-      if (this.#bytes > produceBytesMax) {
-        const message = `more than ${produceBytesMax} bytes are waiting for Kafka`;
+      if (this.#bytes > this.#bytesMax) {
+        const message = `more than ${this.#bytesMax} bytes are waiting for Kafka`;
         throw new TaskdError(ErrorCode.BUSY, message, { retry: Retry.AFTER, retryAfterMs: retryMs });
       }
       const { leader } = partition;

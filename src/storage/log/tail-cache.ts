@@ -77,7 +77,8 @@ export class TailCacheBudget {
 
   /** Keeps the memory of a dropped slab for reuse. The slab's batches must be on disk. */
   recycle({ bytes, isLent }: Slab): void {
-    if (!isLent && bytes.length === slabBytesMax && this.#spare.length < spareSlabsMax) this.#spare.push(bytes);
+    const sparesMax = Math.min(spareSlabsMax, this.#bytesMax / slabBytesMax / 3);
+    if (!isLent && bytes.length === slabBytesMax && this.#spare.length < sparesMax) this.#spare.push(bytes);
   }
 
   /** Memory of at least `length` bytes, with arbitrary content. */

@@ -1,6 +1,7 @@
 /** What the API does for all routes. The cluster is a fake. */
 import { AdminServer } from '../../../src/admin/admin-server.js';
 import { HttpApi } from '../../../src/admin/http/api.js';
+import { HttpPools } from '../../../src/admin/http/request-memory.js';
 import { MetricSet } from '../../../src/base/counters.js';
 import { silentLogger } from '../../../src/base/logger.js';
 import { fakeClient } from '../../support/fake-control-client.js';
@@ -15,6 +16,7 @@ async function open(t: Test) {
   const api = new HttpApi({
     ...{ access: undefined, signIn: undefined, logger: silentLogger, clock: new ManualClock() },
     connect: () => ({ client, names: new FakeNameServers() }),
+    pools: new HttpPools({}),
     createDriver: () => ({}) as never,
   });
   const admin = new AdminServer(

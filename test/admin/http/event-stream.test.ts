@@ -15,11 +15,16 @@ t.test('a stream forbids buffering, and ends with its error', async (t) => {
     write: (text: string) => written.push(text),
   };
   await t.rejects(
-    new EventStreams(() => false).relay(response as never, gone, async function* () {
-      yield { name: 'output', id: 'c', data: 'a\nb' };
-      yield { name: 'log', data: 0 };
-      throw failure('NOT_FOUND');
-    }),
+    new EventStreams(() => false).relay(
+      response as never,
+      gone,
+      async function* () {
+        yield { name: 'output', id: 'c', data: 'a\nb' };
+        yield { name: 'log', data: 0 };
+        throw failure('NOT_FOUND');
+      },
+      {} as never,
+    ),
   );
   t.same(written, [
     { 'content-type': 'text/event-stream', 'cache-control': 'no-store', 'x-accel-buffering': 'no' },

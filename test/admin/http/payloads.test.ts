@@ -1,4 +1,3 @@
-import { PayloadMemory } from '../../../src/admin/http/payload-memory.js';
 import { openHttpServer } from '../../support/http-server.js';
 import t from '../../support/tap.js';
 
@@ -36,18 +35,3 @@ for (const json of [exact, large]) {
     if (json === exact) has(await ask('GET', '/apps/shop/jobs/j'), 'arguments');
   });
 }
-
-t.test('requests wait for memory in their order, and may leave while they wait', async (t) => {
-  const memory = new PayloadMemory(10);
-  const [first, second] = [new AbortController(), new AbortController()];
-  const order: string[] = [];
-  await memory.reserve(6, first.signal);
-  const leaving = memory.reserve(6, second.signal);
-  const others = [10, 1].map((bytes) => memory.use(bytes, async () => order.push(`${bytes}`)));
-  second.abort(new Error('gone'));
-  await t.rejects(leaving, /gone/);
-  t.same(order, []);
-  first.abort();
-  await Promise.all(others);
-  t.same(order, ['10', '1']);
-});

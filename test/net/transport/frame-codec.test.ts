@@ -19,6 +19,7 @@ class Side {
     const codec = new FrameCodec(budget);
     this.embedded = new EmbeddedChannel(new ManualClock(), [codec]);
     codec.open();
+    codec.takesTurns = true;
   }
 
   /** Ticks until `ms` have passed. Returns true if the connection was reset by then. */
@@ -95,4 +96,26 @@ t.test('the connection that would exceed the budget is closed, the others stay o
   first.embedded.feed(bytes.subarray(40_000));
   t.equal(budget.bytes, 0);
   t.end();
+});
+
+t.test('on a small server, large frames take turns, and a stalled one is cut only if others wait', async (t) => {
+  const budget = GatherBudget.of({ memoryLimitBytes: 256 * 2 ** 20 });
+  const large = frameBytes({ kind: Kind.REQ, method: produce.id, payload: [Buffer.alloc(15 * 2 ** 20)] });
+  const begin = (frame: Uint8Array): Side => {
+    const side = new Side(budget);
+    side.embedded.feed(frame.subarray(0, 20_000));
+    return side;
+  };
+  const stalled = begin(large);
+  t.notOk(stalled.pass(5_000));
+  const others = [begin(large), begin(large), begin(bytes)];
+  const reading = (): boolean[] => others.map(({ embedded }) => embedded.channel.isReading);
+  t.same(reading(), [false, false, true]);
+  t.notOk(others[0]!.pass(2 * unfinishedFrameMs), 'the wait does not count against the peer');
+  t.ok(stalled.pass(tickMs));
+  stalled.embedded.closed();
+  t.same(reading(), [true, false, true]);
+  others[0]!.embedded.feed(large.subarray(20_000));
+  t.same(reading(), [true, true, true]);
+  t.notOk(others[0]!.embedded.wasReset);
 });

@@ -165,3 +165,12 @@ t.test('unfinished large frames leave a quarter of the budget to smaller frames'
   t.equal(frames, 12);
   t.end();
 });
+
+t.test('a decoder keeps nothing of a gathered frame', async (t) => {
+  const bytes = frameBytes({ kind: Kind.REQ, method: produce.id, payload: [Buffer.alloc(500_000)] });
+  const frames: { buffer: Uint8Array }[] = [];
+  const decoder = new FrameDecoder(openLimits, (frame) => frames.push(frame));
+  decoder.feed(bytes.subarray(0, 1_000));
+  decoder.feed(bytes.subarray(1_000));
+  t.equal(frames[0]!.buffer.length, 0);
+});

@@ -4,6 +4,7 @@ import { partJson } from '../../operations/runs.js';
 import { namedObject } from '../named-shapes.js';
 import { type Route, route } from '../route.js';
 import { mapSubmission, payload, runState, submitted } from '../shapes.js';
+import { sizeOf } from '../stand-ins.js';
 import { jsonBytes, workOf } from '../work-body.js';
 
 const pageMax = 1_000;
@@ -56,7 +57,7 @@ export const partRoutes: readonly Route[] = [
       for await (const each of client.runs.parts(path['id']!, from)) {
         if (parts.length === limit || bytes >= bytesMax) return { parts, next: each.index };
         parts.push(partJson(each));
-        bytes += each.result.length;
+        bytes += sizeOf(each.result);
       }
       return { parts, next: null };
     },

@@ -9,7 +9,7 @@ import { namedObject } from '../named-shapes.js';
 import { HttpProblem } from '../problems.js';
 import { type Route, route } from '../route.js';
 import { run } from '../shapes.js';
-import { withStandIns } from '../stand-ins.js';
+import { sizeOf, withStandIns } from '../stand-ins.js';
 
 const pageMax = 1_000;
 
@@ -56,7 +56,7 @@ function labelsOf(pairs: readonly string[]): Record<string, string> {
 function fitting(runs: readonly Run[], bytesMax: number): number {
   let bytes = 0;
   const tooMany = runs.findIndex((each) => {
-    bytes += (each.argumentsBytes ?? each.arguments.length) + (each.resultBytes ?? each.result.length);
+    bytes += (each.argumentsBytes ?? sizeOf(each.arguments)) + (each.resultBytes ?? sizeOf(each.result));
     return bytes > bytesMax;
   });
   return tooMany < 0 ? runs.length : Math.max(1, tooMany);

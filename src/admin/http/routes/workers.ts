@@ -303,7 +303,7 @@ export const workerRoutes: readonly Route[] = [
         .array(leaseToken)
         .describe('The ends from this and earlier exchanges that are not on disk yet. Keep them for the next login'),
     }),
-    handle: ({ workers, token, path, body, gone }) =>
+    handle: ({ workers, token, path, body, gone, holdsScarceMemory }) =>
       workers.use(path['worker']!, token, async (worker) => {
         if (worker.succession === undefined) {
           throw new HttpProblem(400, 'INVALID', 'this worker is not resumable: create it with "resumable": true');
@@ -314,7 +314,9 @@ export const workerRoutes: readonly Route[] = [
         for (const each of body.returned) worker.end(each, 'returned');
         for (const each of body.givenUp) worker.end(each, 'given-up');
         worker.lookahead.want(body.ahead);
-        const runs = await worker.poll(body.waitMs, gone, true);
+        // The results stay in memory until they are stored, so the request keeps its reservation for that long.
+        if (holdsScarceMemory) await worker.endsStored(body.reports.map((each) => each.leaseToken));
+        const runs = await worker.poll(holdsScarceMemory ? 0 : body.waitMs, gone, true);
         const stop = worker.stopping();
         const finishStep = stop.filter((each) => worker.mayFinishStep(each));
         return { runs: runs.map(takenJson), stop, finishStep, refused, unstored: worker.unstored() };

@@ -10,6 +10,7 @@ import type { MetricSet } from '../../../base/counters.js';
 import { digestAt, digestBytes, hexOf } from '../../../base/digest.js';
 import { ErrorCode, invalid, Retry, TaskdError } from '../../../base/errors.js';
 import { loggedText } from '../../../base/logged-error.js';
+import { poolBytes } from '../../../base/pool-sizes.js';
 import {
   artifactBytesMax,
   artifactPageMax,
@@ -42,7 +43,7 @@ const collectMsMin = 1_000;
 const settleMs = 100;
 /** The log of `artifactsTopic` is compacted when (obsolete entries − live entries) exceeds this number. */
 const logSlack = 100_000;
-/** Maximum number of concurrent requests. Each request holds up to `transferBytesMax` of memory. */
+/** Maximum number of concurrent requests. */
 const callsMax = 64;
 /** Maximum number of concurrent requests on one connection. */
 const peerCallsMax = 16;
@@ -76,6 +77,8 @@ export class ArtifactService {
   readonly #runtime: Runtime;
   readonly #calls = new Map<Peer, number>();
   #callCount = 0;
+  /** The bytes that the running requests upload or read. */
+  #callBytes = 0;
   #host: ArtifactHost | undefined;
   #opening: Promise<Parts> | undefined;
   #parts: Parts | undefined;
@@ -109,11 +112,19 @@ export class ArtifactService {
     services.onCall(methods.getArtifacts, ({ app, ranges }, call) => {
       const own = checkedRanges(ranges as taskd.ArtifactRange[]);
       if (!this.#hasStore(call, app, 'read') && own.length > 0) throw noSuchArtifact(app, own[0]!.digest);
-      this.#serve(call, app, 'read', async ({ reads }) => {
-        const { artifacts, pieces } = await reads.get(app, own);
-        call.reply({ artifacts }, pieces);
-        return {};
-      });
+      // A single range is small, or is sent directly from its file.
+      const isFromFile = own.length === 1 && this.#host?.bucket === undefined;
+      this.#serve(
+        call,
+        app,
+        'read',
+        async ({ reads }) => {
+          const { artifacts, pieces } = await reads.get(app, own);
+          call.reply({ artifacts }, pieces);
+          return {};
+        },
+        isFromFile ? 0 : own.reduce((sum, { length }) => sum + length, 0),
+      );
     });
     services.onCall(methods.addArtifactFolder, ({ app, digest, keepMs, isText }, call) => {
       const own = checkedDigest(digest);
@@ -255,7 +266,13 @@ export class ArtifactService {
     throw brokerStarting();
   }
 
-  #serve<A>(call: ServerCall<A>, app: string, use: Use, answer: (parts: Parts) => Promise<A>): void {
+  #serve<A>(
+    call: ServerCall<A>,
+    app: string,
+    use: Use,
+    answer: (parts: Parts) => Promise<A>,
+    bytes: number = call.payload.length,
+  ): void {
     const { peer } = call;
     checkRights(peer, app, use);
     const host = this.#needHost();
@@ -264,11 +281,18 @@ export class ArtifactService {
       const message = `at most ${callsMax} artifact requests may run at once (${peerCallsMax} on one connection)`;
       throw new TaskdError(ErrorCode.BUSY, message, { retry: Retry.AFTER, retryAfterMs: 20 });
     }
+    const bytesMax = poolBytes(this.#runtime, 'artifacts');
+    if (bytes > 0 && this.#callBytes >= bytesMax) {
+      const message = `the server's memory limit leaves ${bytesMax} bytes for artifacts in transfer, and they are in use: try again`;
+      throw new TaskdError(ErrorCode.BUSY, message, { retry: Retry.AFTER, retryAfterMs: 20 });
+    }
+    this.#callBytes += bytes;
     this.#callCount++;
     this.#calls.set(peer, own + 1);
     this.#open(host)
       .then((parts) => host.bucket?.confirm().then(() => answer(parts)) ?? answer(parts))
       .finally(() => {
+        this.#callBytes -= bytes;
         this.#callCount--;
         const left = this.#calls.get(peer)! - 1;
         if (left === 0) this.#calls.delete(peer);

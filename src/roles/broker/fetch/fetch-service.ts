@@ -12,6 +12,7 @@
  */
 import { ErrorCode, Retry, TaskdError } from '../../../base/errors.js';
 import { partitionKey } from '../../../base/partition-key.js';
+import { type MemoryLimited, poolBytes } from '../../../base/pool-sizes.js';
 import { taskdErrorInfo } from '../../../net/rpc/error-info.js';
 import type { ServerCall } from '../../../net/rpc/service.js';
 import type { taskd } from '../../../net/wire/generated/messages.js';
@@ -53,20 +54,20 @@ const peerQueuedBytesMax = 256 * 1024 * 1024;
  */
 const checkedBytesMax: number = 1024 * 1024;
 /**
- * Total memory for `checked` answers that are read from disk. An answer counts from the start of its read until it is
+ * The part of the pool `unread` for `checked` answers that are read from disk. An answer counts from the start of its read until it is
  * sent.
  */
-const ownedBytesMax: number = 64 * 1024 * 1024;
+const ownedShare = 1 / 8;
 /**
- * Like `ownedBytesMax`, per peer. While a peer is at this limit, its `checked` fetches that need a disk read fail with
+ * The limit on those for one peer. While a peer is at this limit, its `checked` fetches that need a disk read fail with
  * BUSY.
  */
 const peerOwnedBytesMax: number = 1024 * 1024;
 /**
- * Limit on queued answer bytes that share memory with a log's buffers. If a client stops reading, its answers keep
+ * The part for queued answers that share memory with a log's buffers. If a client stops reading, its answers keep
  * these buffers in memory even after the log has dropped them. Above the limit, fetches are served from files.
  */
-const lentBytesMax = 32 * 1024 * 1024;
+const lentShare = 1 / 16;
 
 interface Wanted {
   readonly topicId: number;
@@ -104,15 +105,18 @@ export class FetchService {
   readonly #rates: ClientQuota;
   readonly #quota: FetchQuota<Fetch>;
   readonly #purgatory = new Purgatory<Fetch>(waitingLimits);
-  readonly #lent = new AnswerBudget(lentBytesMax);
-  readonly #owned = new AnswerBudget(ownedBytesMax, peerOwnedBytesMax);
+  readonly #lent: AnswerBudget;
+  readonly #owned: AnswerBudget;
   readonly #coldQueue: Fetch[] = [];
   #coldReads = 0;
   /** Number of bytes that were sent from memory, for metrics. */
   memoryBytes = 0;
   #isStopped = false;
 
-  constructor(partitions: Partitions, timers: Timers, quota: ClientQuota, clock: Clock) {
+  constructor(partitions: Partitions, timers: Timers, quota: ClientQuota, clock: Clock, server: MemoryLimited) {
+    const unreadBytes = poolBytes(server, 'unread');
+    this.#lent = new AnswerBudget(lentShare * unreadBytes);
+    this.#owned = new AnswerBudget(Math.max(ownedShare * unreadBytes, 4 * checkedBytesMax), peerOwnedBytesMax);
     this.#partitions = partitions;
     this.#timers = timers;
     this.#rates = quota;

@@ -7,6 +7,7 @@
  * protect a leader that doesn't have the newer files yet: `revised` and `unknown_below`.
  */
 import { loggedText } from '../../../base/logged-error.js';
+import { poolBytes } from '../../../base/pool-sizes.js';
 import { taskd } from '../../../net/wire/generated/messages.js';
 import { FileError } from '../../../runtime/files.js';
 import type { Runtime } from '../../../runtime/runtime.js';
@@ -31,12 +32,7 @@ import type { Erasures } from './erasures.js';
 import { Rewriter } from './rewriter.js';
 import type { SearchedBlock } from './search.js';
 
-/** The indexes for a million runs need about 40 MiB. */
-const indexBytesMax = 64 * 1024 * 1024;
-/** The times for a million runs need 22 MiB, plus the names of their jobs. */
-const timesBytesMax = 64 * 1024 * 1024;
-/** The lookups for a million runs need 20 MiB, plus 6 MiB for each label. */
-const lookupBytesMax = 64 * 1024 * 1024;
+type CacheOf<Read extends 'readIndex' | 'readTimes' | 'readLookup'> = BlockCache<Awaited<ReturnType<BlockFile[Read]>>>;
 
 const damage = 'a history file is damaged: searches will miss its runs';
 
@@ -53,22 +49,12 @@ export class BlockFolder {
   readonly #erasures: Erasures;
   /** Undefined without replicas. */
   readonly #added: (() => void) | undefined;
-  readonly #indexes = new BlockCache(
-    indexBytesMax,
-    (file) => file.readIndex(),
-    (head) => head.indexBytes,
-  );
-  /** Times that are computed from the entries are smaller than the index. */
-  readonly #times = new BlockCache(
-    timesBytesMax,
-    (file) => file.readTimes(),
-    (head) => head.timesBytes ?? head.indexBytes,
-  );
-  readonly #lookups = new BlockCache(
-    lookupBytesMax,
-    (file) => file.readLookup(),
-    (head) => (head.lookup === undefined ? head.indexBytes : lookupBytes(head.lookup)),
-  );
+  /** The indexes for a million runs need about 40 MiB. */
+  readonly #indexes: CacheOf<'readIndex'>;
+  /** The times for a million runs need 22 MiB, plus the names of their jobs. */
+  readonly #times: CacheOf<'readTimes'>;
+  /** The lookups for a million runs need 20 MiB, plus 6 MiB for each label. */
+  readonly #lookups: CacheOf<'readLookup'>;
   /** Resolves when all calls of `inTurn` so far have ended. */
   #changing: Promise<unknown> = Promise.resolve();
   #isStopped = false;
@@ -80,6 +66,23 @@ export class BlockFolder {
     this.#erasures = erasures;
     this.#added = added;
     this.rewriter = new Rewriter(runtime, path, erasures);
+    const bytesMax = poolBytes(runtime, 'historyIndexes') / 3;
+    this.#indexes = new BlockCache(
+      bytesMax,
+      (file) => file.readIndex(),
+      (head) => head.indexBytes,
+    );
+    // Times that are computed from the entries are smaller than the index.
+    this.#times = new BlockCache(
+      bytesMax,
+      (file) => file.readTimes(),
+      (head) => head.timesBytes ?? head.indexBytes,
+    );
+    this.#lookups = new BlockCache(
+      bytesMax,
+      (file) => file.readLookup(),
+      (head) => (head.lookup === undefined ? head.indexBytes : lookupBytes(head.lookup)),
+    );
   }
 
   /**

@@ -18,6 +18,7 @@
 
 import { ErrorCode, notReady, TaskdError } from '../../../base/errors.js';
 import { loggedText } from '../../../base/logged-error.js';
+import { isAmple, poolBytes } from '../../../base/pool-sizes.js';
 import { taskd } from '../../../net/wire/generated/messages.js';
 import { AgeClock } from '../../../runtime/age-clock.js';
 import type { Timer } from '../../../runtime/clock.js';
@@ -76,10 +77,6 @@ export interface WipeOptions {
   readonly isAutomatic?: boolean;
 }
 
-/** Stop reading the topic when more than this many full blocks are waiting to be written. */
-const fullBlocksMax = 4;
-/** With more full blocks than this, a block is scanned in one go. */
-const scanningBlocksMax = 2;
 /** Call `indexPending` when this many batches are pending. */
 const pendingMax = 4;
 /** Call `indexPending` at the latest when a batch has been pending for this long. */
@@ -517,7 +514,8 @@ export class HistoryStore {
         const isDuplicate = !this.#advanceEnd(this.#entry);
         this.#erasures.noteEntry(this.#entry, offset, isDuplicate);
         if (!isDuplicate) this.#open.add(offset, this.#entry, appendTimestampMs, pieces);
-        if (this.#open.isFull || this.#open.bytes >= this.#blockBytes) this.#close();
+        const fillsPool = pieces.length > 0 && this.#open.detailBytes >= poolBytes(this.#runtime, 'historyBlock');
+        if (this.#open.isFull || this.#open.bytes >= this.#blockBytes || fillsPool) this.#close();
       }
     }
   }
@@ -560,6 +558,11 @@ export class HistoryStore {
     return end;
   }
 
+  /** Reading pauses when more blocks wait to be written. With more than half as many, a block is scanned in one go. */
+  get #fullBlocksMax(): number {
+    return isAmple(this.#runtime) ? 4 : 2;
+  }
+
   /** Begins a new block, and writes the full one. */
   #close(): void {
     const ends = Array.from(this.#ends, ([shard, { cause, run }]) => [shard, cause, run] as const);
@@ -567,7 +570,7 @@ export class HistoryStore {
     this.#full.push({ builder: this.#open, ends, state });
     this.#open = new BlockBuilder(this.#open.end, this.#spare);
     this.#spare = undefined;
-    if (this.#full.length > fullBlocksMax) this.#pause();
+    if (this.#full.length > this.#fullBlocksMax) this.#pause();
     this.#writing ??= this.#write();
   }
 
@@ -578,7 +581,7 @@ export class HistoryStore {
         next.builder = next.builder.withoutDetails();
       }
       // Waiting for the scan must not let so many blocks pile up that reading pauses.
-      await next.builder.scan(this.#runtime, () => this.#isStopped || this.#full.length > scanningBlocksMax);
+      await next.builder.scan(this.#runtime, () => this.#isStopped || this.#full.length > this.#fullBlocksMax / 2);
       const { head, parts } = next.builder.finish(next.ends, { state: next.state });
       const path = `${this.#folder.path}/${blockName(head)}`;
       const bytes = blockBytes(head);

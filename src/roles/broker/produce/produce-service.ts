@@ -1,5 +1,6 @@
 import { ErrorCode, Retry, TaskdError } from '../../../base/errors.js';
-import { peerProduceBytesMax, produceBytesMax } from '../../../base/limits.js';
+import { peerProduceBytesMax, runArgumentsBytesMax } from '../../../base/limits.js';
+import { type MemoryLimited, poolBytes } from '../../../base/pool-sizes.js';
 import type { Principal } from '../../../net/rpc/access.js';
 import type { ServerCall } from '../../../net/rpc/service.js';
 import type { taskd } from '../../../net/wire/generated/messages.js';
@@ -41,6 +42,7 @@ export class ProduceService {
   waitingBytes = 0;
   /** `waitingBytes` by connection. */
   readonly #peerBytes = new Map<number, number>();
+  readonly #bytesMax: number;
 
   constructor(
     partitions: Partitions,
@@ -49,7 +51,9 @@ export class ProduceService {
     quota: ClientQuota,
     clock: Clock,
     timers: Timers,
+    server: MemoryLimited = {},
   ) {
+    this.#bytesMax = poolBytes(server, 'produce');
     this.#partitions = partitions;
     this.#topics = topics;
     this.#delay = delay;
@@ -96,8 +100,10 @@ export class ProduceService {
     const partition = this.#partitions.get(topicId, number);
     partition.assertWritable();
     const bytes = call.payload.length;
-    if (this.waitingBytes > 0 && this.waitingBytes + bytes > produceBytesMax) {
-      throw busy('all connections', this.waitingBytes, produceBytesMax);
+    // Reports and cancels are small records of internal topics. They get through while large records fill the pool.
+    const spareBytes = partition.internal && bytes <= runArgumentsBytesMax ? this.#bytesMax / 8 : 0;
+    if (this.waitingBytes > 0 && this.waitingBytes + bytes > this.#bytesMax + spareBytes) {
+      throw busy('all connections', this.waitingBytes, this.#bytesMax);
     }
     const { id: peerId, clientId } = call.peer;
     const peerBytes = this.#peerBytes.get(peerId) ?? 0;

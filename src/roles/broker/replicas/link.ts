@@ -7,6 +7,7 @@
  */
 import { ErrorCode, isTaskdError, TaskdError } from '../../../base/errors.js';
 import { loggedText } from '../../../base/logged-error.js';
+import { poolBytes } from '../../../base/pool-sizes.js';
 import type { Reason } from '../../../base/reason.js';
 import { type ClientIdentity, dial, type RpcConnection } from '../../../net/rpc/connection.js';
 import type { taskd } from '../../../net/wire/generated/messages.js';
@@ -35,7 +36,6 @@ const newMs = 1_500;
  * to resume than a new one takes to open.
  */
 const redialMs = 3_000;
-const queuedBytesMax = 64 * 1024 * 1024;
 /** A frame is sent immediately once it has this many payload bytes. It can exceed the limit by one batch. */
 const framePayloadBytes = 4 * 1024 * 1024;
 /** A frame is sent immediately once it has this many messages. */
@@ -148,7 +148,7 @@ export class Link {
 
   /** Adds a message to the next frame. */
   add({ fields, payload }: Outgoing): void {
-    if (this.#connection === undefined || this.queuedBytes > queuedBytesMax) return;
+    if (this.#connection === undefined || this.queuedBytes > 4 * poolBytes(this.#runtime, 'replication')) return;
     if (payload !== undefined) {
       fields.payloadBytes = bytesOf(payload);
       this.#payloadBytes += fields.payloadBytes;

@@ -10,6 +10,7 @@
  */
 import type { Logger } from '../../../base/logger.js';
 import { isPartition, partitionKey } from '../../../base/partition-key.js';
+import { poolBytes } from '../../../base/pool-sizes.js';
 import { inEnglish, type OwnReason } from '../../../base/reason-sentences.js';
 import { thrownMessage } from '../../../base/thrown.js';
 import { problemIn } from '../../../link/health/broker-health.js';
@@ -61,7 +62,6 @@ const maintainTicks = 200;
 const problemWaitMs = 2_000;
 /** Maximum disk reads per tick for followers that are catching up. Each reads 1 MiB, so the total is 80 MiB/s. */
 const readsPerTick = 4;
-const congestedBytes = 16 * 1024 * 1024;
 const openingMax = 16;
 
 export interface ReplicaSetEvents {
@@ -97,6 +97,7 @@ export class ReplicaSet implements ReplicaHost, SharedLogs {
   isLeaving = false;
   readonly contact: LeaderContact;
   readonly missing: MissingReplicas;
+  readonly #congestedBytes: number;
   readonly #links: readonly Link[];
   readonly #events: ReplicaSetEvents;
   readonly #startedMs: number;
@@ -127,6 +128,7 @@ export class ReplicaSet implements ReplicaHost, SharedLogs {
   #isStopped = false;
 
   constructor(runtime: Runtime, store: LogStore, members: Members, links: readonly Link[], events: ReplicaSetEvents) {
+    this.#congestedBytes = poolBytes(runtime, 'replication');
     this.clock = runtime.clock;
     this.random = runtime.random;
     this.logger = runtime.logger;
@@ -280,7 +282,7 @@ export class ReplicaSet implements ReplicaHost, SharedLogs {
   }
 
   mayRead(): boolean {
-    if (this.#links.some((link) => link.isUp && link.queuedBytes > congestedBytes)) return false;
+    if (this.#links.some((link) => link.isUp && link.queuedBytes > this.#congestedBytes)) return false;
     return this.#readsLeft-- > 0;
   }
 

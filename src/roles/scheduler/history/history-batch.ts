@@ -1,3 +1,4 @@
+import { runArgumentsBytesMax } from '../../../base/limits.js';
 import { taskd } from '../../../net/wire/generated/messages.js';
 import type { NewRecord, StoredRecord } from '../../../storage/batch/record.js';
 import type { AppDirectory } from '../apps/app-directory.js';
@@ -39,6 +40,7 @@ export class HistoryBatch {
   readonly #records: (NewRecord | NewRecord[])[] = [];
   readonly #unread = new Map<ShardDriver, Unread[]>();
   #items = 0;
+  #itemsPerRead: number = itemsMax;
 
   constructor(apps: Pick<AppDirectory, 'nameOf'>) {
     this.#apps = apps;
@@ -65,12 +67,33 @@ export class HistoryBatch {
       this.#records.push(this.#entry(driver, run, details));
       return;
     }
+    this.#addUnread(driver, run, timeline);
+  }
+
+  #addUnread(driver: ShardDriver, run: RunSnapshot, timeline: Timeline | undefined): void {
     if (timeline !== undefined)
       this.#items += timeline.entries.length + timeline.inbox.length + timeline.attempts.length;
     const unread = this.#unread.get(driver) ?? [];
     this.#unread.set(driver, unread);
     unread.push({ run, timeline, index: this.#records.length });
     this.#records.push([]);
+  }
+
+  /** Yields the same runs in batches that read about `bytesMax` at once, even if all values have their largest size. */
+  *split(bytesMax: number): Generator<HistoryBatch> {
+    const valuesMax = Math.ceil(bytesMax / runArgumentsBytesMax);
+    const unreadAt = new Map<number, [ShardDriver, Unread]>();
+    for (const [driver, unread] of this.#unread) for (const each of unread) unreadAt.set(each.index, [driver, each]);
+    for (let next = 0; next < this.#records.length; ) {
+      const part = new HistoryBatch(this.#apps);
+      part.#itemsPerRead = valuesMax;
+      for (; next < this.#records.length && 2 * part.#records.length + part.#items < valuesMax; next++) {
+        const [driver, unread] = unreadAt.get(next) ?? [];
+        if (unread === undefined) part.#records.push(this.#records[next]!);
+        else part.#addUnread(driver!, unread.run, unread.timeline);
+      }
+      yield part;
+    }
   }
 
   /** Resolves with all records, in the order of their runs. */
@@ -98,8 +121,9 @@ export class HistoryBatch {
     let items: (StoredRecord | undefined)[] = [];
     let next = 0;
     const nextRecord = async (): Promise<StoredRecord | undefined> => {
-      if (next % itemsMax === 0) items = await read(driver, itemOffsets.slice(next, next + itemsMax));
-      return items[next++ % itemsMax];
+      const count = this.#itemsPerRead;
+      if (next % count === 0) items = await read(driver, itemOffsets.slice(next, next + count));
+      return items[next++ % count];
     };
     for (const [i, { run, timeline, index }] of unread.entries()) {
       const details = runDetails(run, records[3 * i], records[3 * i + 1], records[3 * i + 2]);

@@ -12,6 +12,7 @@
 
 import { ErrorCode, TaskdError } from '../../../base/errors.js';
 import { loggedText } from '../../../base/logged-error.js';
+import { poolBytes } from '../../../base/pool-sizes.js';
 import { historyTopicBytes } from '../../../model/history-limits.js';
 import { historyTopicName } from '../../../model/system-topics.js';
 import { aligned, type Timer } from '../../../runtime/clock.js';
@@ -193,22 +194,34 @@ export class HistoryWriter {
     }
     const batch = this.#take(active);
     if (batch.isEmpty) return false;
-    const records = await batch.records((driver, offsets) => this.#withReadTimeout(driver.records.all(offsets)));
-    const topicId = await this.#needTopic();
+    const bytes = poolBytes(this.#runtime, 'historyBatch');
+    const room = { bytes };
+    // The size of the values is known only once they are read, and most batches are far below their worst case.
+    await this.#write(batch, active, room).catch(async (error: unknown) => {
+      if (room.bytes >= 0) throw error;
+      for (const part of batch.split(bytes)) if (!this.#isStopped) await this.#write(part, active);
+    });
     if (this.#isStopped) return false;
-    const sources = active.map(({ log }) => log);
-    for (let from = 0, to = 0; from < records.length; from = to) {
-      for (let bytes = 0; to < records.length && bytes < appendBytes; to++) bytes += records[to]!.value!.length;
-      await this.#deps.taskLog(topicId, 0).append(records.slice(from, to), BatchClass.OWNER, sources);
-    }
     const moved = [...this.#queues.values()].filter(({ taken, written }) => taken !== written);
     for (const queue of this.#queues.values()) {
       queue.written = queue.taken;
       queue.driver.core.unwritten.keepAfter(queue.taken.cause);
     }
-    this.#unreadBytes += batch.pieceBytes;
     if (this.#unreadBytes >= unreadBytesMax) await this.#awaitReader(moved);
     return batch.isFull || active.some((driver) => this.#queues.get(driver)?.backlog !== undefined);
+  }
+
+  /** If the batch exceeds `room`, rejects before it appends anything. */
+  async #write(batch: HistoryBatch, active: readonly ShardDriver[], room?: { bytes: number }): Promise<void> {
+    const records = await batch.records((driver, offsets) => this.#withReadTimeout(driver.records.all(offsets, room)));
+    const topicId = await this.#needTopic();
+    if (this.#isStopped) return;
+    const sources = active.map(({ log }) => log);
+    for (let from = 0, to = 0; from < records.length; from = to) {
+      for (let bytes = 0; to < records.length && bytes < appendBytes; to++) bytes += records[to]!.value!.length;
+      await this.#deps.taskLog(topicId, 0).append(records.slice(from, to), BatchClass.OWNER, sources);
+    }
+    this.#unreadBytes += batch.pieceBytes;
   }
 
   /**

@@ -7,6 +7,7 @@
  */
 
 import { busy, ErrorCode, TaskdError } from '../../../base/errors.js';
+import { poolBytes } from '../../../base/pool-sizes.js';
 import { isFinal } from '../../../model/run.js';
 import { formatRunId } from '../../../model/run-id.js';
 import {
@@ -17,12 +18,12 @@ import {
   logReadersReserve,
   logRetentionBytes,
   logRetentionMs,
-  logStoringBytesMax,
 } from '../../../model/run-log-limits.js';
 import { runLogsTopicName } from '../../../model/system-topics.js';
 import type { Peer, ServerCall } from '../../../net/rpc/service.js';
 import { taskd } from '../../../net/wire/generated/messages.js';
 import type { Clock } from '../../../runtime/clock.js';
+import type { Runtime } from '../../../runtime/runtime.js';
 import { BatchClass } from '../../../storage/batch/header.js';
 import type { TaskLog } from '../../../storage/state-machine/task-log.js';
 import type { AppDirectory } from '../apps/app-directory.js';
@@ -63,10 +64,13 @@ export class RunLogs {
   readonly #moreUntilMs = new Map<string, number>();
   /** The last append to each partition. */
   readonly #appends = new Map<number, Promise<unknown>>();
+  /** Maximum bytes of log writes in flight. Above this, workers get BUSY, and drop the lines. */
+  readonly #storingBytesMax: number;
 
-  constructor(deps: SchedulerDeps, clock: Clock, apps: AppDirectory, queries: QueryService) {
+  constructor(deps: SchedulerDeps, runtime: Runtime, apps: AppDirectory, queries: QueryService) {
     this.#deps = deps;
-    this.#clock = clock;
+    this.#clock = runtime.clock;
+    this.#storingBytesMax = poolBytes(runtime, 'runLogs');
     this.#apps = apps;
     this.#queries = queries;
   }
@@ -94,7 +98,7 @@ export class RunLogs {
       bytes += value.length;
       records.push({ run: part.run, value });
     }
-    if (this.#storingBytes + bytes > logStoringBytesMax) {
+    if (this.#storingBytes + bytes > this.#storingBytesMax) {
       throw busy('too many log lines are being stored', 1_000);
     }
     this.#storingBytes += bytes;

@@ -11,6 +11,7 @@
  * the parts in memory.
  */
 import { busy, ErrorCode, invalid, notReady, TaskdError } from '../../../base/errors.js';
+import { type MemoryLimited, poolBytes } from '../../../base/pool-sizes.js';
 import { replayRulesBudgets } from '../../../model/replay-rules.js';
 import { isFinal } from '../../../model/run.js';
 import { formatRunId } from '../../../model/run-id.js';
@@ -25,10 +26,7 @@ import { checkMayWork } from '../rights.js';
 import type { ShardDriver } from '../shard/shard-driver.js';
 import { OutputPage } from './output-page.js';
 
-/** Maximum size of the parts that are being appended. */
-const storingBytesMax = 16 * 1024 * 1024;
-/** Size of the latest parts that stay in memory. Each counts with `recentOverhead` more. */
-const recentBytesMax = 8 * 1024 * 1024;
+/** Counted for each of the latest parts that stay in memory, besides its size. */
 const recentOverhead = 256;
 /** Maximum number of readers that search the log at the same time. */
 const searchesMax = 64;
@@ -53,8 +51,10 @@ export class OutputService {
   readonly #recent = new Map<string, { readonly bytes: Uint8Array; readonly offset: number }>();
   #recentBytes = 0;
   #searches = 0;
+  readonly #server: MemoryLimited;
 
-  constructor(logs: RunLogs, apps: AppDirectory, queries: QueryService) {
+  constructor(logs: RunLogs, apps: AppDirectory, queries: QueryService, server: MemoryLimited) {
+    this.#server = server;
     this.#logs = logs;
     this.#apps = apps;
     this.#queries = queries;
@@ -66,7 +66,7 @@ export class OutputService {
     if (core.rules < replayRulesBudgets) {
       throw new TaskdError(ErrorCode.UNKNOWN_METHOD, 'a scheduler of an older release is running');
     }
-    if (this.#storingBytes > storingBytesMax) throw busy('too much output is being stored', 200);
+    if (this.#storingBytes > poolBytes(this.#server, 'output')) throw busy('too much output is being stored', 200);
     const leases = request.leases as taskd.LeaseOutput[];
     const ids = new Set<string>();
     const plans = leases.map((lease): OutputPlan => {
@@ -120,7 +120,7 @@ export class OutputService {
     this.#recent.set(key, { bytes, offset });
     this.#recentBytes += bytes.length + recentOverhead;
     for (const oldest of this.#recent.keys()) {
-      if (this.#recentBytes <= recentBytesMax) break;
+      if (this.#recentBytes <= poolBytes(this.#server, 'recentOutput')) break;
       this.#forget(oldest);
     }
   }

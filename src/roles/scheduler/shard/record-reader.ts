@@ -115,17 +115,27 @@ export class RecordReader {
   /**
    * Resolves with the record at each offset, like `at()`. Negative offsets give undefined. For many records, this
    * method is much faster than `at()`. It uses its own passes, so it doesn't delay concurrent `at()` calls.
+   * Subtracts the size of the records from `room`, and rejects with TOO_LARGE as soon as that is used up.
    */
-  async all(offsets: readonly number[]): Promise<(StoredRecord | undefined)[]> {
+  async all(
+    offsets: readonly number[],
+    room: { bytes: number } = { bytes: Number.POSITIVE_INFINITY },
+  ): Promise<(StoredRecord | undefined)[]> {
     const places = offsets.map((offset) => (offset < 0 ? -1 : this.#space.placeOf(offset)));
     const targets = new Float64Array(places.filter((place) => place >= 0)).sort();
     const found: (StoredRecord | undefined)[] = [];
     while (found.length < targets.length) {
-      await this.#pass(targets.subarray(found.length), (_offset, record) => found.push(record) > 0);
+      await this.#pass(targets.subarray(found.length), (_offset, record) => {
+        // One Carry record holds many of the targets.
+        if (record !== found.at(-1)) room.bytes -= record?.value?.length ?? 0;
+        found.push(record);
+        return room.bytes >= 0;
+      });
+      if (room.bytes < 0) throw new TaskdError(ErrorCode.TOO_LARGE, 'the records are too large: read fewer at once');
     }
     const records = places.map((place) => (place < 0 ? undefined : found[lastAtMost(targets, place)]));
     if (records.some((record, i) => record === undefined && this.#hasMoved(offsets[i]!, places[i]!))) {
-      return this.all(offsets);
+      return this.all(offsets, room);
     }
     return records.map((record, i) => this.#within(record, offsets[i]!));
   }

@@ -1,6 +1,7 @@
 import { historyPayloadBytesMax, historyPieceBytes } from '../../../../src/model/history-limits.js';
 import { formatRunId } from '../../../../src/model/run-id.js';
 import { taskd } from '../../../../src/net/wire/generated/messages.js';
+import { HistoryBatch } from '../../../../src/roles/scheduler/history/history-batch.js';
 import { readLog } from '../../../../src/roles/scheduler/shard/shard-loader.js';
 import type { StoredRecord } from '../../../../src/storage/batch/record.js';
 import type { TaskLog } from '../../../../src/storage/state-machine/task-log.js';
@@ -107,6 +108,31 @@ t.test('a long journal is written in pieces, directly before its run', async (t)
     ],
   );
   await worker.stop();
+  await client.close();
+  await rig.close();
+});
+
+t.test('a small server reads the values of many ended runs in parts, and writes each run once', async (t) => {
+  const rig = new Rig();
+  Object.assign(rig.runtime, { memoryLimitBytes: 16 * 2 ** 20 });
+  await rig.startScheduler();
+  const client = rig.client();
+  const ids: string[] = [];
+  while (ids.length < 9) {
+    ids.push((await client.runs.submit('shop', { processor: 'p', arguments: 'x'.repeat(60_000 + ids.length) })).id);
+    await client.runs.cancel(ids.at(-1)!);
+  }
+  await entries(rig.logs.history, ids.length);
+  // The broker reports no runs to the next owner, so that one writes them all in one batch.
+  await rig.stopScheduler();
+  const splits = t.capture(HistoryBatch.prototype, 'split', HistoryBatch.prototype.split);
+  await rig.startScheduler('node-2');
+  const written = (await entries(rig.logs.history, 2 * ids.length)).slice(ids.length);
+  t.same(
+    written.map(({ run, argumentsBytes }) => [formatRunId(run.shard, run.run), argumentsBytes]),
+    ids.map((id, i) => [id, 60_002 + i]),
+  );
+  t.equal(splits().length, 1);
   await client.close();
   await rig.close();
 });

@@ -1,0 +1,88 @@
+/**
+ * The sizes of a server's pools, queues and caches. Below `ampleBytes`, each has a fixed share of the memory limit. The
+ * shares of `transitPools` together fit beside the budget for data (see memory-budget.ts), and `cachePools` inside it.
+ */
+import { gatheredBytesMax, produceBytesMax, unreadBytesMax } from './limits.js';
+
+const MIB = 1024 * 1024;
+const unlimited = Number.POSITIVE_INFINITY;
+
+/** From this limit on, every pool has its full size. */
+export const ampleBytes: number = 4_096 * MIB;
+
+/** A runtime, or an object that passes on its runtime's value. */
+export interface MemoryLimited {
+  /** A server's memory limit at its start. Undefined in clients and workers. */
+  readonly memoryLimitBytes?: number | undefined;
+}
+
+/** The MiB for each 256 MiB of the limit, and the full size. */
+type Size = readonly [share: number, fullBytes: number];
+
+type TransitPool =
+  | 'largeBodies'
+  | 'smallBodies'
+  | 'parsedBodies'
+  | 'waitingRequests'
+  | 'answerPayloads'
+  | 'pages'
+  | 'frames'
+  | 'unread'
+  | 'produce'
+  | 'artifacts'
+  | 'replication'
+  | 'output'
+  | 'runLogs'
+  | 'historyBatch'
+  | 'garbage';
+type CachePool = 'historyIndexes' | 'historyBlock' | 'recentOutput' | 'httpWorkers';
+export type PoolName = TransitPool | CachePool;
+
+export const transitPools: Readonly<Record<TransitPool, Size>> = {
+  // HTTP bodies above 1 MiB, those below, and the objects that are made of them.
+  largeBodies: [20, 130 * MIB],
+  smallBodies: [4, unlimited],
+  parsedBodies: [4, unlimited],
+  // What Node.js has read of the requests that wait for another pool.
+  waitingRequests: [8, unlimited],
+  answerPayloads: [8, 128 * MIB],
+  pages: [8, unlimited],
+  // Incomplete frames of the binary protocol.
+  frames: [12, gatheredBytesMax],
+  // Data that peers have not read yet. The answers to fetches get parts of it.
+  unread: [10, unreadBytesMax],
+  // Records that wait for the disk, for replicas or for Kafka.
+  produce: [8, produceBytesMax],
+  artifacts: [6, 256 * MIB],
+  replication: [3, 16 * MIB],
+  output: [2, 16 * MIB],
+  runLogs: [2, 8 * MIB],
+  // The values of the ended runs that are being written to the history.
+  historyBatch: [4, unlimited],
+  garbage: [16, unlimited],
+};
+
+export const cachePools: Readonly<Record<CachePool, Size>> = {
+  historyIndexes: [12, 192 * MIB],
+  // The details in the history's open block.
+  historyBlock: [2, 16 * MIB],
+  recentOutput: [1, 8 * MIB],
+  httpWorkers: [4, 40 * MIB],
+};
+
+const sizes = { ...transitPools, ...cachePools };
+
+export function isAmple({ memoryLimitBytes = ampleBytes }: MemoryLimited): boolean {
+  return memoryLimitBytes >= ampleBytes;
+}
+
+export function poolBytes(server: MemoryLimited, name: PoolName): number {
+  const [share, fullBytes] = sizes[name];
+  return isAmple(server) ? fullBytes : Math.min(fullBytes, Math.floor((share * server.memoryLimitBytes!) / 256));
+}
+
+/** The remedy for a request that needs `bytes` of a pool. */
+export function raiseLimitFor(name: PoolName, bytes: number): string {
+  const mib = 64 * Math.ceil((4 * bytes) / sizes[name][0] / MIB);
+  return `raise the server's memory limit (--memory-max, or that of its container) to ${mib} MiB`;
+}
