@@ -5,6 +5,7 @@ import { nodeRuntime } from '../runtime/node/node-runtime.js';
 import { StderrLogger } from '../runtime/node/stderr-logger.js';
 import type { Runtime } from '../runtime/runtime.js';
 import { Balancer, type BalancerOptions } from './balancer.js';
+import { ClusterDialer } from './cluster-dialer.js';
 import { parseServers, type Servers } from './name-servers.js';
 import { defaultPicker, pickerNamed } from './pickers/picker-names.js';
 import { Registry, type WatchScope } from './registry.js';
@@ -28,9 +29,6 @@ export {
   pickerNames,
   registerPicker,
 } from './pickers/picker-names.js';
-
-import { ClusterDialer } from './cluster-dialer.js';
-
 export type { CallerZones } from './pickers/zone-first-picker.js';
 export type { Plugin, PluginApi, WorkerCandidate, WorkerPicker, WorkerPickerFactory } from './plugin.js';
 export type { InstancesListener, Registration, Registry, Watch, WatchScope } from './registry.js';

@@ -8,7 +8,7 @@ import { schedulersGroup } from '../../../src/model/group-partition.js';
 import { dial } from '../../../src/net/rpc/connection.js';
 import { Connections } from '../../../src/net/rpc/connections.js';
 import { describeGroup } from '../../../src/net/wire/methods.js';
-import type { Broker } from '../../../src/roles/broker/broker.js';
+import type { SingleBroker } from '../../../src/roles/broker/single-broker.js';
 import { nodeRuntime } from '../../../src/runtime/node/node-runtime.js';
 import { reservePort } from '../../../src/server/reserved-port.js';
 import { roleNames } from '../../../src/server/role-names.js';
@@ -26,7 +26,7 @@ t.test('if the partitions of a known topic can not be created, the error gives t
       if (isFull) throw new TaskdError(ErrorCode.STORAGE_FULL, 'the disk is full');
       return 2;
     },
-  } as unknown as Broker;
+  } as unknown as SingleBroker;
   const runtime = nodeRuntime(silentLogger);
   const connections = new Connections(runtime, { clientId: 'test', kind: 'scheduler' });
   const logs = localLogs(runtime, connections, broker, { host: '127.0.0.1', port: 1 }, Promise.resolve());
