@@ -94,6 +94,7 @@ t.test('revoking a token ends its sessions, and their event streams', async (t) 
 
 t.test('a link works once, and an administrator ends the session', async (t) => {
   const { body } = await server.ask('POST', '/sign-in/links', { ...admin, body: { name: 'fay', rights: ['view'] } });
+  t.equal(body.error, undefined);
   const link = body.fragment.split('=')[1];
   const answers = (await Promise.all([signIn({ link }), signIn({ link })])).sort((a, b) => a.status - b.status);
   t.match(answers, [{ status: 201, body: { name: 'fay' } }, refusal(/already used: ask for a new one/)]);
