@@ -1,7 +1,9 @@
+import { downloadBackup } from '../../src/admin/operations/backup/backup-download.js';
 import { MetricSet } from '../../src/base/counters.js';
 import { lacksRoute } from '../../src/base/no-route.js';
 import { TaskdClient } from '../../src/client/client.js';
 import { ClusterDialer } from '../../src/discovery/cluster-dialer.js';
+import { Connections } from '../../src/net/rpc/connections.js';
 import type { Address, Net } from '../../src/runtime/net.js';
 import type { Runtime } from '../../src/runtime/runtime.js';
 import { SimWorld } from '../../src/runtime/sim/sim-world.js';
@@ -81,6 +83,16 @@ class Machines {
 
   client(...ports: number[]): TaskdClient {
     return new TaskdClient({ servers: ports.map(at), runtime: this.runtime });
+  }
+
+  async backup(port: number): Promise<unknown> {
+    const { runtime } = this;
+    const entry = at(port);
+    const self = { clientId: 'c', kind: 'client' };
+    const connections = new Connections(runtime, self, new ClusterDialer(runtime, self, () => [entry]));
+    await connections.dial(entry, 1_000);
+    const stop = new AbortController().signal;
+    return downloadBackup({ runtime, connections, brokers: three.map(at), folder: '/backup', stop });
   }
 
   pass(ms: number): Promise<boolean> {
@@ -197,10 +209,15 @@ for (const kind of ['closed', 'silent', 'taken', 'closed, and the tunnel keeps i
     await machines.replicas();
     const follower = (machines.leader % 3) + 1;
     const port = machines.forward(kind.includes('keeps') ? follower : 11, follower);
-    const calls = [submit(machines.client(port)), machines.client(port).topics.list()];
+    const calls = [
+      submit(machines.client(port)),
+      machines.client(port).topics.list(),
+      machines.client(port).groups.describe('g'),
+    ];
     const errors = await machines.outcome(Promise.all(calls.map((call) => call.catch((error) => error))), 10_000);
     const error = { codeName: 'NOT_SENT', message: /forward one port to each server/ };
-    t.match(errors, [error, error]);
+    t.match(errors, [error, error, error]);
+    t.match(await machines.outcome(machines.backup(port)), error);
     if (kind === 'taken') for (const each of three) t.same(await machines.appsAt(each), []);
   });
 }
@@ -212,9 +229,11 @@ await t.test('behind a single tunnel, an outage is waited out, but not a leader 
   const others = three.filter((port) => port !== leader);
   const client = machines.client(machines.forward(11, leader));
   t.equal(await machines.outcome(submit(client)), 'stored');
+  t.match(await machines.outcome(client.groups.describe('g')), { codeName: 'NOT_FOUND' });
   world.process(`remote${leader}`).pause(5_000);
   await machines.pass(10_000);
   t.ok(lacksRoute(await machines.outcome(submit(client))));
+  t.ok(lacksRoute(await machines.outcome(client.groups.describe('g'), 10_000)), 'also if the topic is cached');
   for (const port of others) world.process(`remote${port}`).kill();
   await machines.pass(2_000);
   t.equal(await machines.outcome(submit(client), 30_000), 'pending');

@@ -1,4 +1,5 @@
 import { ErrorCode, isTaskdError, mayRepeat, Retry, TaskdError } from '../../base/errors.js';
+import { lacksRoute } from '../../base/no-route.js';
 import { groupPartition, groupsTopic } from '../../model/group-partition.js';
 import { Backoff } from '../../net/rpc/backoff.js';
 import type { Caller } from '../../net/rpc/caller.js';
@@ -68,7 +69,14 @@ export class LeaderCaller {
         throw new TaskdError(ErrorCode.NOT_READY, message, { retry: Retry.AFTER, retryAfterMs: retryMaxMs });
       }
       const waitMs = Math.min(lookMs, untilMs - runtime.clock.monotonicMs());
-      await wokenWithin(runtime.clock, waitMs, (wake) => topics.onChange(wake));
+      let problem: unknown;
+      await wokenWithin(runtime.clock, waitMs, (wake) =>
+        topics.onChange((noRoute) => {
+          problem = noRoute;
+          wake();
+        }),
+      );
+      if (lacksRoute(problem)) throw problem;
     }
   }
 
@@ -152,6 +160,7 @@ export class LeaderCaller {
       } catch (error) {
         if (!mayRepeat(error)) throw error;
         stale();
+        if (lacksRoute(error)) throw deadline.outcomeOf(error);
         deadline.failed(error);
         deadline.noteEffect(method, error);
         await deadline.pause(Math.max(error.retryAfterMs, backoff.failed()));

@@ -1,6 +1,7 @@
 /** Gets a backup from the broker that serves clients, and stores it in a folder on this host. */
 import { crc32 } from '../../../base/crc32.js';
 import { ErrorCode, isTaskdError, TaskdError } from '../../../base/errors.js';
+import { lacksRoute } from '../../../base/no-route.js';
 import { thrownMessage } from '../../../base/thrown.js';
 import type { Connections } from '../../../net/rpc/connections.js';
 import type { taskd } from '../../../net/wire/generated/messages.js';
@@ -81,11 +82,16 @@ async function receiveFromAny(job: BackupJob, target: BackupFolder): Promise<tas
   const endMs = clock.monotonicMs() + searchMs;
   for (;;) {
     const reasons: string[] = [];
+    const withoutRoute = new Map<string, TaskdError>();
+    let leader = job.brokers.length === 1 ? formatAddress(job.brokers[0]!) : undefined;
     for (const address of job.brokers) {
       try {
         return await receive(job, address, target);
       } catch (error) {
         if (target.totals.files > 0 || !isTaskdError(error, ...passing)) throw error;
+        if (error.code === ErrorCode.NOT_LEADER) leader = error.hint;
+        if (lacksRoute(error)) withoutRoute.set(formatAddress(address), error);
+        if (leader !== undefined && withoutRoute.has(leader)) throw withoutRoute.get(leader);
         const isOld = error.code === ErrorCode.UNKNOWN_METHOD;
         reasons.push(`${formatAddress(address)}: ${isOld ? "its version can't make backups" : thrownMessage(error)}`);
       }
