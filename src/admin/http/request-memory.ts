@@ -8,7 +8,6 @@ import { isAmple, type MemoryLimited, poolBytes } from '../../base/pool-sizes.js
 import type { Clock } from '../../runtime/clock.js';
 import { HttpProblem } from './problems.js';
 
-const waitMsMax = 10_000;
 /** What a waiting request costs: its connection, and up to two reads of its body. */
 const connectionBytes = 16 * 1024;
 const readAheadBytes = 112 * 1024;
@@ -42,7 +41,7 @@ export class HttpPools {
 /** The reservations of one request. */
 export class RequestMemory {
   readonly pools: HttpPools;
-  /** True for the requests of workers, because finishing runs frees memory. They go first, and may wait without limit. */
+  /** True for the requests of workers, because finishing runs frees memory. They go first, and are never refused. */
   isUrgent = false;
   /** Called when the request begins to wait. */
   onWait: (() => void) | undefined;
@@ -61,7 +60,7 @@ export class RequestMemory {
     return this.#reservations.length > 0 && !isAmple(this.pools.server);
   }
 
-  /** Waits for room. Rejects with the status 429 if too many requests wait, or if the wait is too long. */
+  /** Waits for room. Rejects with the status 429 if too many requests wait. */
   async reserve(name: keyof typeof contents, bytes: number, unreadBytes = 0): Promise<Reservation> {
     const { pools } = this;
     this.#gone.throwIfAborted();
@@ -73,13 +72,11 @@ export class RequestMemory {
     const cost = connectionBytes + Math.min(unreadBytes, readAheadBytes);
     if (isPatient || pools.waitingBytes + cost <= poolBytes(pools.server, 'waitingRequests')) {
       const woken = new Promise<void>((resolve) => (wake = resolve));
-      const timer = isPatient ? undefined : this.#clock.timer(waitMsMax, wake);
       this.#gone.addEventListener('abort', wake);
       pools.waitingBytes += cost;
       this.onWait?.();
       await woken;
       pools.waitingBytes -= cost;
-      timer?.cancel();
       if (reservation.isGranted) return reservation;
     }
     reservation.release();

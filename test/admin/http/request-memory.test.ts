@@ -12,16 +12,18 @@ async function occupied() {
   return { pools, clock, request, holder };
 }
 
-t.test('a full queue and a long wait refuse a request, but not that of a worker', async (t) => {
+t.test('a request waits for as long as it takes, and a full queue refuses all but those of workers', async (t) => {
   const { pools, clock, request, holder } = await occupied();
   const refusal = { status: 429, message: /20971520 bytes .* --memory-max/ };
-  const waiting = Array.from({ length: 64 }, () => t.rejects(request().reserve('largeBodies', bytes, bytes), refusal));
+  const waiting = Array.from({ length: 64 }, async () =>
+    (await request().reserve('largeBodies', bytes, bytes)).release(),
+  );
   await t.rejects(request().reserve('largeBodies', bytes, bytes), refusal);
   const report = Object.assign(request(), { isUrgent: true }).reserve('largeBodies', bytes, bytes);
   await clock.advance(60_000);
-  await Promise.all(waiting);
   holder.release();
-  t.ok((await report).isGranted);
+  (await report).release();
+  await Promise.all(waiting);
   t.equal(pools.waitingBytes, 0);
 });
 
