@@ -5,13 +5,16 @@
 
 import { cacheBytesOf } from '../base/memory-budget.js';
 import type { Instance } from '../discovery/instance.js';
-import { MemoryLevel, type StateAdmission, type TypedRecord } from '../model/state-growth.js';
+import { growthOf, MemoryLevel, type StateAdmission, type TypedRecord } from '../model/state-growth.js';
+import type { Connections } from '../net/rpc/connections.js';
 import { memoryRefusal } from '../roles/scheduler/memory/memory-texts.js';
 import { MemoryWatch } from '../roles/scheduler/memory/memory-watch.js';
 import { assertRoom, type Pressure } from '../roles/scheduler/memory/refusals.js';
 import type { Clock } from '../runtime/clock.js';
 import type { MemoryGauge } from '../runtime/memory.js';
+import type { Address } from '../runtime/net.js';
 import type { Runtime } from '../runtime/runtime.js';
+import { RoomChecks } from './room-checks.js';
 
 /** The metadata key. It has the figures while memory is low, and `no` afterwards. Before that, it is absent. */
 const lowKey = 'memoryLow';
@@ -24,17 +27,32 @@ export function memoryMetadata(level: MemoryLevel, fill: string): Record<string,
   return { [lowKey]: level === MemoryLevel.ENOUGH ? 'no' : fill, [levelKey]: String(level) };
 }
 
+interface LowScheduler extends Pressure {
+  readonly address: Address;
+  untilMs: number;
+}
+
 export class ClusterMemory implements StateAdmission {
   /** The watch of this server's scheduler. */
   readonly own: MemoryWatch | undefined;
   readonly cacheBytes: number | undefined;
   readonly #clock: Clock;
+  readonly #connections: Connections;
+  readonly #checks: RoomChecks;
   readonly #nodeId: string;
   /** The other schedulers whose memory is low, by node id. */
-  readonly #low = new Map<string, Pressure & { untilMs: number }>();
+  readonly #low = new Map<string, LowScheduler>();
 
-  constructor(runtime: Runtime, nodeId: string, gauge: MemoryGauge | undefined, isScheduler: boolean) {
+  constructor(
+    runtime: Runtime,
+    connections: Connections,
+    nodeId: string,
+    gauge: MemoryGauge | undefined,
+    isScheduler: boolean,
+  ) {
     this.#clock = runtime.clock;
+    this.#connections = connections;
+    this.#checks = new RoomChecks(runtime.clock);
     this.#nodeId = nodeId;
     this.cacheBytes = gauge && cacheBytesOf(gauge.limits());
     if (gauge === undefined || !isScheduler) return;
@@ -43,29 +61,37 @@ export class ClusterMemory implements StateAdmission {
   }
 
   /** Call this with each new list of schedulers. */
-  listed(schedulers: readonly Pick<Instance, 'instanceId' | 'metadata'>[]): void {
+  listed(schedulers: readonly Pick<Instance, 'instanceId' | 'addresses' | 'metadata'>[]): void {
     // Without a scheduler, the backlog can't have become smaller.
     if (schedulers.length === 0) return;
     for (const low of this.#low.values()) low.untilMs = Math.min(low.untilMs, this.#clock.monotonicMs() + restartMs);
-    for (const { instanceId, metadata } of schedulers) {
+    for (const { instanceId, addresses, metadata } of schedulers) {
       const fill = metadata[lowKey];
       if (fill === undefined || instanceId === this.#nodeId) continue;
       const level = Number(metadata[levelKey] ?? MemoryLevel.LOW) as MemoryLevel;
       const refusal: Pressure['refusal'] = () => memoryRefusal(instanceId, fill);
       if (fill === 'no') this.#low.delete(instanceId);
-      else this.#low.set(instanceId, { level, refusal, untilMs: Number.POSITIVE_INFINITY });
+      else this.#low.set(instanceId, { level, refusal, address: addresses[0]!, untilMs: Number.POSITIVE_INFINITY });
     }
   }
 
   admit(shard: number, records: readonly TypedRecord[]): void {
-    if (this.own === undefined) assertRoom(this.#peerPressure(), records);
+    if (this.own === undefined) this.#admitByPeer(shard, records);
     else this.own.admit(shard, records);
   }
 
+  /** Asking slows producers down, so additions pass unchecked below FULL. */
+  #admitByPeer(shard: number, records: readonly TypedRecord[]): void {
+    const peer = this.#peerPressure();
+    assertRoom(peer, records);
+    if (peer?.level !== MemoryLevel.FULL || !records.some(({ type }) => growthOf(type) === 'addition')) return;
+    if (!this.#checks.hasRoom(this.#connections.to(peer.address, 'calls'), shard, records)) throw peer.refusal();
+  }
+
   /** That of the fullest other scheduler. */
-  #peerPressure(): Pressure | undefined {
+  #peerPressure(): LowScheduler | undefined {
     if (this.#low.size === 0) return undefined;
-    let fullest: Pressure | undefined;
+    let fullest: LowScheduler | undefined;
     for (const [nodeId, low] of this.#low) {
       if (this.#clock.monotonicMs() >= low.untilMs) this.#low.delete(nodeId);
       else if (fullest === undefined || low.level > fullest.level) fullest = low;

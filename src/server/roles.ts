@@ -329,7 +329,7 @@ function newHost(
     : options.nameServers;
   const pins = new Pins(runtime, { client, self: identity, path: pinsPath(options), nameServers });
   return {
-    memory: new ClusterMemory(runtime, nodeId, options.memoryGauge, roles.includes('scheduler')),
+    memory: new ClusterMemory(runtime, connections, nodeId, options.memoryGauge, roles.includes('scheduler')),
     healthAlarm: outlet && new HealthAlarm(runtime, { outlet, nodeId, connections, address, listen, memory }),
     nodes: dialer.known,
     ...{ runtime, metrics, roles, dataFolder, listen, address, rpc, identity, client, connections, release },

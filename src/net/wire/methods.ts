@@ -494,6 +494,13 @@ export const checkShardMarks: MethodOf<typeof taskd.CheckMarksRequest, typeof ta
   taskd.CheckMarksResponse,
   { role: 'observer', idempotent: true },
 );
+export const checkRoom: MethodOf<typeof taskd.CheckRoomRequest, typeof taskd.Empty> = method(
+  0x0484,
+  'scheduler.checkRoom',
+  taskd.CheckRoomRequest,
+  taskd.Empty,
+  { role: 'node', idempotent: true, size: 'data' },
+);
 export const findRun: MethodOf<typeof taskd.FindRunRequest, typeof taskd.FindRunResponse> = method(
   0x040c,
   'scheduler.findRun',

@@ -126,6 +126,11 @@ function addClusterRoutes(services: ServiceRegistry, deps: SchedulerDeps, schedu
   services.onCall(methods.command, (request, call) => {
     opened(scheduler).commands.command(request, call, (shard) => driverFor(current(scheduler), { shard }));
   });
+  onCurrent(methods.checkRoom, (set, request, call) => {
+    const records = request.types.map((type, i) => ({ type, value: request.values[i] }));
+    set.commands.checkRoom(driverFor(set, request), records);
+    call.reply({});
+  });
   onCurrent(methods.readAudit, ({ audit }, request, call) => audit.read(request, call));
   services.onCall(methods.listAlarms, (_request, call) => {
     const { alarms } = opened(scheduler);

@@ -18,6 +18,7 @@ import {
   replayRulesTiming,
 } from '../../../model/replay-rules.js';
 import { formatRunId, parseRunId } from '../../../model/run-id.js';
+import type { TypedRecord } from '../../../model/state-growth.js';
 import type { ServerCall } from '../../../net/rpc/service.js';
 import { taskd } from '../../../net/wire/generated/messages.js';
 import { BatchClass } from '../../../storage/batch/header.js';
@@ -80,6 +81,10 @@ export class CommandService {
     this.#deps.produce({ topicId: this.#jobsTopicId, partition: driver.shard, batchClass, startId }, call);
   }
 
+  checkRoom(driver: ShardDriver, records: readonly TypedRecord[]): void {
+    assertRoom(this.#memory?.pressure, records, driver.core.memory);
+  }
+
   command(request: taskd.CommandRequest, call: CommandCall, driverOf: (shard: number) => ShardDriver): void {
     this.#command(request, call, driverOf).catch((error: unknown) => call.fail(error));
   }
@@ -109,7 +114,7 @@ export class CommandService {
     for (const { rules, scheduler } of needs) checkRules(driver, rules, scheduler);
     if (request.command === 'signal') checkRules(driver, replayRulesSteps, 'signals');
     // This append may pass no broker's admission.
-    assertRoom(this.#memory?.pressure, [record], driver.core.memory);
+    this.checkRoom(driver, [record]);
     const key = requestId === '' ? '' : await commandKey(driver, record, requestId);
     const authored = isAuditedCommand(record.type!) ? { ...record, headers: headersOf(call.peer) } : record;
     const keyed = key === '' ? authored : { ...authored, key: Buffer.from(key) };

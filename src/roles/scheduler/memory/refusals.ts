@@ -8,16 +8,13 @@ export interface Pressure {
   refusal(): TaskdError;
 }
 
-/**
- * Throws if one of a client's records is refused. Without the shard's state, an addition might be one that frees
- * memory, so it is refused as late as possible.
- */
+/** Throws if one of a client's records is refused. Additions are checked only if the shard's state is given. */
 export function assertRoom(pressure: Pressure | undefined, records: readonly TypedRecord[], shard?: ShardMemory): void {
   if (pressure === undefined) return;
-  const refusesAdditions = pressure.level >= (shard === undefined ? MemoryLevel.FULL : MemoryLevel.CRITICAL);
+  const refusesAdditions = shard !== undefined && pressure.level >= MemoryLevel.CRITICAL;
   for (const record of records) {
     const growth = growthOf(record.type);
-    const isRefused = growth === 'addition' ? refusesAdditions && !shard?.hasPlaceFor(record) : growth === 'run';
+    const isRefused = growth === 'addition' ? refusesAdditions && !shard.hasPlaceFor(record) : growth === 'run';
     if (isRefused) throw pressure.refusal();
   }
 }
