@@ -101,3 +101,25 @@ t.test('a burst from many clients stops near the budget', (t) =>
     t.ok(runs() > 4_000 && runs() < 13_000, `${runs()} runs, where 4,096 fill the budget`);
   }),
 );
+
+t.test('a call that would create an app waits for memory, and loses no attempt and no result', (t) =>
+  withBacklog(0, async ({ client: { runs }, worker, use, elapse, shardSet, outage }) => {
+    const submit = (processor: string) => runs.submit('a', { processor, timeoutMs: 5_000, retry: { attemptsMax: 1 } });
+    const submitted = [await submit('flow'), await submit('bare')];
+    await Promise.all(range(1_000).map((i) => shardSet().apps.resolve(`app-${i}`, true)));
+    await use(65);
+    let works = 0;
+    const bare = (_: unknown, { call }: ProcessorContext) => call('child', { app: 'new', processor: 'child' });
+    const flow = (_: unknown, context: ProcessorContext) =>
+      Promise.all([bare(_, context), context.step('work', () => elapse(900).then(() => ++works))]);
+    await worker({ flow, bare }, { slots: 1 });
+    await elapse(20_000);
+    await outage(100);
+    await elapse(20_000);
+    for (const { id } of submitted) t.match(await runs.get(id), { state: 'READY', waitReason: { code: 'stepMemory' } });
+    await use(20);
+    await worker({ child: () => {} }, { app: 'new' });
+    for (const { id } of submitted) t.equal((await runs.result(id)).state, 'SUCCEEDED');
+    t.equal(works, 1);
+  }),
+);

@@ -190,6 +190,7 @@ export class Owner implements Observer {
       for (let row = unclaimed.head; row !== 0; row = runs.next.get(row)) runs.clearMark(row, Mark.REPORTED);
     }
     this.decisions.clear((run) => this.#clearPending(run));
+    this.heldRuns.releaseForApps(true);
     this.heldRuns.review(MemoryLevel.ENOUGH, this.#monoMs);
     this.#state.gates.drop();
     this.#state.budgets.drop();

@@ -473,6 +473,17 @@ export class ShardCore {
     return row === 0 ? lease.steps.length : this.#owner.heldRuns.admitSteps(row, lease, level);
   }
 
+  /** See `HeldRuns.holdForApp`. */
+  holdForApp(appId: number, lease: taskd.LeaseSteps): void {
+    const row = leasedRow(this.#state, appId, lease);
+    if (row !== 0) this.#owner.heldRuns.holdForApp(row);
+  }
+
+  /** Call this before `decide`. */
+  releaseForApps(canCreate: boolean): void {
+    this.#owner.heldRuns.releaseForApps(canCreate);
+  }
+
   /** The labels that the children of a run inherit. Empty if the run is unknown. */
   labelsOf(run: number): LabelList {
     const { runs } = this.#state;

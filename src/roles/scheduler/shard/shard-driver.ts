@@ -564,6 +564,7 @@ export class ShardDriver {
     this.steps.answerReplayed();
     const { clock } = this.#runtime;
     this.#scheduler.memory?.check();
+    this.core.releaseForApps(!this.#scheduler.memory?.isShort);
     const shortage = this.#scheduler.shortage(this);
     if (this.#appendsInFlight < appendsMax) {
       const records = this.#takeReports();

@@ -36,6 +36,7 @@ interface Apps {
 /** See `MemoryWatch`. */
 export interface StepMemory {
   readonly pressure: Pressure | undefined;
+  readonly isShort: boolean;
   readonly mustWait: boolean;
   charge(records: readonly NewRecord[]): void;
 }
@@ -155,7 +156,9 @@ export class StepStore {
     const tokens: number[] = [];
     const refusals = leases.map((lease) => {
       const held = this.#admit(appId, lease);
-      const cut = prepareCalls(before(held, lease), appId, apps, call.peer.principal, problems, core) ?? held;
+      const badCall = prepareCalls(before(held, lease), appId, apps, call.peer.principal, problems, core);
+      if (badCall?.refusal.code === ErrorCode.STORAGE_FULL && this.#deps.memory?.isShort) core.holdForApp(appId, lease);
+      const cut = badCall ?? held;
       const checked = core.checkSteps(appId, before(cut, lease));
       this.#deps.memory?.charge(checked.records);
       if (checked.records.length > 0) tokens.push(lease.token);

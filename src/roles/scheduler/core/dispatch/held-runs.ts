@@ -2,6 +2,7 @@
  * Holds accepted runs back while memory is low, because a run can take far more memory once it has started. The outcome
  * of a step is always stored, and no attempt is counted. Each processor is judged by itself.
  *
+ * - While no app can be created, a run that calls a new app is held, whatever the level.
  * - From LOW on, a processor whose started runs take much memory starts no more.
  * - From CRITICAL on, a run can't *fan out*, which is to have many waits and calls open.
  * - At FULL, a run gets a few steps in which to finish, and is held at its next wait.
@@ -48,6 +49,8 @@ export class HeldRuns {
   readonly #processors = new Map<App, Map<string, Processor>>();
   /** The rows of the leased runs whose latest waits were refused. */
   readonly #refused = new Set<number>();
+  /** The ids of the runs that wait until apps can be created. */
+  readonly #awaitingApp = new Set<number>();
   #level: MemoryLevel = ENOUGH;
   #countMs = Number.NEGATIVE_INFINITY;
 
@@ -56,7 +59,7 @@ export class HeldRuns {
   }
 
   get isEmpty(): boolean {
-    return this.#level === ENOUGH && this.#processors.size === 0;
+    return this.#level === ENOUGH && this.#processors.size === 0 && this.#awaitingApp.size === 0;
   }
 
   /** True if the queue's runs must not start. */
@@ -70,7 +73,26 @@ export class HeldRuns {
 
   /** True if the run must not begin another step. */
   holds(row: number): boolean {
-    return !this.isEmpty && this.#find(this.#state.queues.of(row))?.held.has(this.#state.runs.id.get(row)) === true;
+    if (this.isEmpty) return false;
+    const run = this.#state.runs.id.get(row);
+    return this.#awaitingApp.has(run) || this.#find(this.#state.queues.of(row))?.held.has(run) === true;
+  }
+
+  /** Holds a leased run whose call would create an app, until `releaseForApps`. */
+  holdForApp(row: number): void {
+    const { runs } = this.#state;
+    this.#refused.add(row);
+    if (!runs.hasTrait(row, Trait.COMPENSATES)) this.#awaitingApp.add(runs.id.get(row));
+  }
+
+  /** Releases all runs that wait for an app if apps can be created, and otherwise those that are cancelled or over. */
+  releaseForApps(canCreate: boolean): void {
+    for (const run of this.#awaitingApp) {
+      const row = this.#liveRow(run);
+      if (!canCreate && row !== 0 && !this.#state.runs.hasTrait(row, Trait.COMPENSATES)) continue;
+      this.#awaitingApp.delete(run);
+      this.#requeue(row);
+    }
   }
 
   /** True if the run's worker may still be trying to store waits. */
@@ -102,23 +124,34 @@ export class HeldRuns {
 
   /** If the ready run is held, it leaves its queue. */
   mayLease(row: number): boolean {
-    if (this.isEmpty) return true;
-    const { runs, queues, journals } = this.#state;
-    const queue = queues.of(row);
-    const held = this.#find(queue)?.held;
-    if (held === undefined || !journals.hasEntries(row)) return true;
-    const from = held.get(runs.id.get(row)) ?? (held.size >= heldMax ? FULL : undefined);
-    if (from === undefined || this.#judge(row, from)) return true;
-    queue.take(runs, row);
+    if (this.isEmpty || !this.#mustStay(row)) return true;
+    const { runs, queues } = this.#state;
+    queues.of(row).take(runs, row);
     runs.setMark(row, Mark.OFF_QUEUE);
     return false;
+  }
+
+  #mustStay(row: number): boolean {
+    const { runs, queues, journals } = this.#state;
+    if (this.#awaitingApp.has(runs.id.get(row))) return true;
+    const held = this.#find(queues.of(row))?.held;
+    if (held === undefined || !journals.hasEntries(row)) return false;
+    const from = held.get(runs.id.get(row)) ?? (held.size >= heldMax ? FULL : undefined);
+    return from !== undefined && !this.#judge(row, from);
+  }
+
+  #requeue(row: number): void {
+    const { runs, queues } = this.#state;
+    if (row === 0 || !runs.hasMark(row, Mark.OFF_QUEUE) || runs.hasMark(row, Mark.PENDING)) return;
+    runs.clearMark(row, Mark.OFF_QUEUE);
+    queues.of(row).push(runs, row);
   }
 
   /** Call this before granting leases, and with ENOUGH when this process no longer owns the shard. */
   review(level: MemoryLevel, monoMs: number): void {
     this.#level = level;
     if (level === ENOUGH ? this.isEmpty : monoMs < this.#countMs) return;
-    const { runs, journals } = this.#state;
+    const { journals } = this.#state;
     for (const ofApp of this.#processors.values()) {
       for (const processor of ofApp.values()) {
         processor.startedBytes = 0;
@@ -127,9 +160,7 @@ export class HeldRuns {
           const row = this.#liveRow(run);
           if (row !== 0 && !this.#judge(row, from)) continue;
           processor.held.delete(run);
-          if (row === 0 || !runs.hasMark(row, Mark.OFF_QUEUE) || runs.hasMark(row, Mark.PENDING)) continue;
-          runs.clearMark(row, Mark.OFF_QUEUE);
-          this.#state.queues.of(row).push(runs, row);
+          this.#requeue(row);
         }
       }
     }
