@@ -1,3 +1,4 @@
+import { ErrorCode, isTaskdError } from '../../../base/errors.js';
 import type { Peer, ServerCall, ServerStream, ServiceRegistry } from '../../../net/rpc/service.js';
 import { describeTopics, type Method } from '../../../net/wire/methods.js';
 
@@ -15,7 +16,7 @@ export class SwitchedServices implements ServiceRegistry {
   readonly #handlers = new Map<number, Handler>();
 
   /**
-   * `refusal` is called for each call and stream. It returns an error to refuse the request, or undefined to serve it.
+   * `refusal` is called for each request. It returns an error to refuse a call or stream, or undefined to serve it.
    * `hold` gets each `describeTopics`, with which clients search for the leader. It must call `answer`, now or soon.
    */
   constructor(
@@ -63,9 +64,11 @@ export class SwitchedServices implements ServiceRegistry {
     handler: (request: Q, peer: Peer, payload: Uint8Array) => void,
   ): void {
     if (!this.#replace(method.id, handler)) return;
-    this.#server.onSend(method, (request, peer, payload) =>
-      (this.#handlers.get(method.id) as typeof handler)(request, peer, payload),
-    );
+    this.#server.onSend(method, (request, peer, payload) => {
+      // A peer that is refused permanently must not stay in its group, and keep its shards, by sending heartbeats.
+      if (isTaskdError(this.#refusal(peer), ErrorCode.INVALID)) return;
+      (this.#handlers.get(method.id) as typeof handler)(request, peer, payload);
+    });
   }
 
   /** Sets the handler of a method. Returns true if the method had no handler before. */
