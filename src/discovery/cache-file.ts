@@ -39,6 +39,7 @@ export class CacheFile {
   readonly #runtime: Runtime;
   readonly #path: string;
   readonly #lists = new CachedLists();
+  #earlier: CachedLists | undefined;
   #isDirty = false;
   #hasFolder = false;
   #timer: Timer | undefined;
@@ -56,6 +57,12 @@ export class CacheFile {
 
   find(target: WatchTarget): readonly Instance[] | undefined {
     return this.#lists.find(target);
+  }
+
+  /** The list that the previous process has left in the file, even if it has been replaced since. */
+  async earlier(target: WatchTarget): Promise<readonly Instance[] | undefined> {
+    await this.loaded;
+    return this.#earlier?.find(target);
   }
 
   /** Stores a list that a name server has sent. The list is written to the file within about 5 s. */
@@ -90,6 +97,7 @@ export class CacheFile {
       const bytes = await readFile(files, path, bytesMax);
       if (bytes === undefined) return;
       const lists = CachedLists.decode(bytes);
+      this.#earlier = lists;
       if (lists === undefined) logger.warn({ path }, 'the discovery cache is damaged: ignoring it');
       else this.#lists.addOlder(lists);
     } catch (error) {

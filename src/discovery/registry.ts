@@ -264,6 +264,14 @@ export class Registry {
     await this.#cache?.close();
   }
 
+  /**
+   * The instances that the cache file listed when this process started.
+   * @internal
+   */
+  async earlier(service: string): Promise<readonly Instance[]> {
+    return (await this.#cache?.earlier(targetOf(service, {}))) ?? [];
+  }
+
   /** Resolves with the connection to a name server. Rejects if all name servers were tried without success. */
   #connection(): Promise<OwnConnection> {
     if (this.#isClosed) return Promise.reject(closedError());

@@ -106,6 +106,11 @@ export class Rivals {
     }
   }
 
+  /** True if this server answers at its listed address. */
+  async isRunning({ instanceId, addresses: [address] }: Instance): Promise<boolean> {
+    return address !== undefined && (await this.#answering(address, dialMs))?.nodeId === instanceId;
+  }
+
   /** Resolves once a name server answers. */
   async connected(registry: Registry, service: string): Promise<void> {
     await this.#listed(registry, service, false);

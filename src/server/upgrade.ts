@@ -9,10 +9,11 @@
  */
 import { loggedText } from '../base/logged-error.js';
 import { LoggedReasons } from '../base/logged-reasons.js';
-import { ownServices, schedulerService } from '../discovery/instance.js';
+import { type Instance, ownServices, schedulerService } from '../discovery/instance.js';
 import type { Registry } from '../discovery/registry.js';
 import { type Release, uncheckedRelease } from '../model/releases.js';
 import { replayRulesFirst } from '../model/replay-rules.js';
+import { coldMs } from '../roles/nameserver/core/readiness.js';
 import type { Runtime } from '../runtime/runtime.js';
 import { elapse } from '../runtime/waiting.js';
 
@@ -26,6 +27,7 @@ export interface UpgradeOptions {
   readonly nodeId: string;
   readonly release: Release;
   readonly discovery: Promise<Registry>;
+  readonly isRunning: (server: Instance) => Promise<boolean>;
   /** Step 2. Rejects if the data can't be marked now. */
   readonly raiseRules: (rules: number) => Promise<void>;
 }
@@ -36,6 +38,8 @@ export class Upgrade {
   readonly #logged = new LoggedReasons();
   /** All shards ask at about the same time, and share this. */
   #marking: Promise<number> | undefined;
+  #earlier: Promise<readonly Instance[]> | undefined;
+  #earlierUntilMs = 0;
 
   constructor(runtime: Runtime, options: UpgradeOptions) {
     this.#runtime = runtime;
@@ -64,15 +68,34 @@ export class Upgrade {
   async #announced(services: readonly string[], unnamed: number): Promise<number> {
     const { discovery, nodeId, release } = this.#options;
     const registry = await discovery;
-    const servers = (await Promise.all(services.map((service) => registry.known(service)))).flat();
+    const earlier = await (this.#earlier ??= this.#earlierSchedulers(registry));
+    const listed = (await Promise.all(services.map((service) => registry.known(service)))).flat();
+    const isEarly = this.#runtime.clock.monotonicMs() < this.#earlierUntilMs;
+    const unlisted = earlier.filter(
+      ({ instanceId }) => isEarly && !listed.some((each) => each.instanceId === instanceId),
+    );
     let common = release.rules;
-    for (const { instanceId, metadata } of servers) {
+    for (const { instanceId, metadata } of [...listed, ...unlisted]) {
       const rules = Number(metadata[replayRulesKey] ?? unnamed);
       if (instanceId === nodeId || rules >= release.rules) continue;
       this.#waits(`the server ${instanceId} runs an older release, or has --compatible-with`);
       common = Math.min(common, rules);
     }
     return common;
+  }
+
+  /**
+   * The older schedulers that this server knew before its restart, and that still run. If the only name server has
+   * restarted too, it may not list them yet. They count until its lists are complete.
+   */
+  async #earlierSchedulers(registry: Registry): Promise<readonly Instance[]> {
+    const { nodeId, release, isRunning } = this.#options;
+    const older = (await registry.earlier(schedulerService)).filter(
+      ({ instanceId, metadata }) => instanceId !== nodeId && Number(metadata[replayRulesKey] ?? 0) < release.rules,
+    );
+    const answers = await Promise.all(older.map(isRunning));
+    this.#earlierUntilMs = this.#runtime.clock.monotonicMs() + coldMs;
+    return older.filter((_, i) => answers[i]);
   }
 
   #orElse(step: Promise<number>, fallback: number): Promise<number> {

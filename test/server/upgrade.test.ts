@@ -4,6 +4,7 @@ import { fixedBrokers, TopicDirectory } from '../../src/link/topic-directory.js'
 import { ownRelease, parseRelease, type Release, uncheckedRelease } from '../../src/model/releases.js';
 import { Connections } from '../../src/net/rpc/connections.js';
 import { taskd } from '../../src/net/wire/generated/messages.js';
+import { raiseRules } from '../../src/net/wire/methods.js';
 import type { Runtime } from '../../src/runtime/runtime.js';
 import { SimWorld } from '../../src/runtime/sim/sim-world.js';
 import { readFile, replaceFile } from '../../src/runtime/whole-file.js';
@@ -56,8 +57,12 @@ class Cluster {
   }
 
   shardRules(i: number): number | undefined {
+    return this.metric(i, 'scheduler_replay_rules');
+  }
+
+  metric(i: number, wanted: string): number | undefined {
     return this.#metrics[i]!.all()
-      .find(({ name }) => name === 'scheduler_replay_rules')
+      .find(({ name }) => name === wanted)
       ?.read();
   }
 
@@ -163,6 +168,35 @@ for (const [last, role] of roleNames.entries()) {
     t.match(cluster.refusals[2], /needs taskd 0.4.0 or later .*start the scheduler server2 with that release/);
   });
 }
+
+await t.test('the upgrade waits for a scheduler that a restarted name server does not list yet', async (t) => {
+  const cached = { discoveryCacheFile: '/data/discovery-cache' };
+  for (const isRunning of [true, false]) {
+    const cluster = await new Cluster().start(0, older, cached).pass();
+    await cluster.start(1, older, { roles: ['scheduler'] }).pass(upgradeMs);
+    cluster.stop(0);
+    if (!isRunning) cluster.stop(1);
+    await cluster.pass(upgradeMs);
+    await cluster.start(0, newest, cached).pass();
+    t.same(await cluster.needs(0), [isRunning ? older : newest]);
+    await cluster.start(1, newest, { roles: ['scheduler'] }).pass(upgradeMs);
+    t.equal(cluster.shardRules(0), newest.rules);
+  }
+});
+
+await t.test('an older scheduler that is connected while the upgrade completes loses its shards', async (t) => {
+  const cluster = await new Cluster().start(0, older, { roles: ['nameserver'] }).pass();
+  await cluster.start(1, newest, { roles: ['broker', 'scheduler'], shards: 2 }).pass();
+  await cluster.start(2, older, { roles: ['scheduler'] }).pass(upgradeMs);
+  t.equal(cluster.metric(1, 'scheduler_shards_owned'), 1);
+  await cluster.on(1, (runtime) =>
+    new Connections(runtime, { clientId: 'marker', kind: 'client' })
+      .to(addresses[1]!)
+      .call(raiseRules, { rules: newest.rules }),
+  );
+  await cluster.pass(upgradeMs);
+  t.equal(cluster.metric(1, 'scheduler_shards_owned'), 2);
+});
 
 const acquire = (release: string): NewRecord => ({
   type: taskd.RecordType.ACQUIRE,

@@ -99,7 +99,13 @@ export class SchedulerStarter implements Starter {
     const { shards, alarms, writesHistory, cleanerPace, endedRunsMax } = this.#settings;
     const logs = await this.#openLogs();
     this.#logs = logs;
-    const upgrade = new Upgrade(runtime, { nodeId: identity.nodeId, release, discovery, raiseRules: logs.raiseRules });
+    const upgrade = new Upgrade(runtime, {
+      nodeId: identity.nodeId,
+      release,
+      discovery,
+      raiseRules: logs.raiseRules,
+      isRunning: (server) => this.#host.rivals.isRunning(server),
+    });
     this.#upgrade = upgrade;
     const options = {
       shards,
