@@ -152,7 +152,7 @@ export class ClusterNetwork implements ClientNetwork {
     // If no scheduler is listed, use the last known ones. After a single-server cluster restarts, its scheduler may
     // answer before it has registered again.
     if (known.length > 0) this.#lastSchedulers = known;
-    return this.#schedulers.order(this.#lastSchedulers);
+    return this.dialer.known.reachableFirst(this.#schedulers.order(this.#lastSchedulers));
   }
 
   report(scheduler: Address, error?: unknown): void {

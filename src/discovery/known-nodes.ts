@@ -88,6 +88,13 @@ export class KnownNodes {
     return [...this.facts.met.values()].findLast(({ server }) => this.hasName(server, name))?.entry;
   }
 
+  /** Through forwarded ports, each try of a node without an entry can cost seconds. So those nodes come last. */
+  reachableFirst(addresses: readonly Address[]): readonly Address[] {
+    if (!this.isOutside) return addresses;
+    const lacksEntry = (address: Address): number => Number(this.entryOf(plainAddress(address)) === undefined);
+    return addresses.toSorted((a, b) => lacksEntry(a) - lacksEntry(b));
+  }
+
   /** How many nodes have last answered at `entry`. Several suggest a load balancer. */
   countAt(entry: Address): number {
     return [...this.facts.met.values()].filter((each) => plainAddress(each.entry) === plainAddress(entry)).length;

@@ -3,8 +3,9 @@ import { MetricSet } from '../../src/base/counters.js';
 import { lacksRoute } from '../../src/base/no-route.js';
 import { TaskdClient } from '../../src/client/client.js';
 import { ClusterDialer } from '../../src/discovery/cluster-dialer.js';
+import { KnownNodes } from '../../src/discovery/known-nodes.js';
 import { Connections } from '../../src/net/rpc/connections.js';
-import type { Address, Net } from '../../src/runtime/net.js';
+import { type Address, type Net, plainAddress } from '../../src/runtime/net.js';
 import type { Runtime } from '../../src/runtime/runtime.js';
 import { SimWorld } from '../../src/runtime/sim/sim-world.js';
 import { type Role, roleNames } from '../../src/server/role-names.js';
@@ -221,6 +222,12 @@ for (const kind of ['closed', 'silent', 'taken', 'closed, and the tunnel keeps i
     if (kind === 'taken') for (const each of three) t.same(await machines.appsAt(each), []);
   });
 }
+
+await t.test('behind a single tunnel, the scheduler at its end is asked first', async (t) => {
+  const known = new KnownNodes();
+  known.metAt(at(11), { nodeId: 'n', roles: ['scheduler'], advertised: plainAddress(at(3)) } as never);
+  t.same(known.reachableFirst([1, 2, 3].map(at)), [3, 1, 2].map(at));
+});
 
 await t.test('behind a single tunnel, an outage is waited out, but not a leader out of reach', async (t) => {
   const machines = new Machines();

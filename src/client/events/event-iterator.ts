@@ -2,8 +2,10 @@
  * Merges the ended runs of an app's shards. It holds at most one page of each shard, and reads only when the consumer
  * asks for an event. The cursor moves only when an event is handed over.
  */
+
 import { checkSignal, onAbort } from '../../base/abortable.js';
 import { ErrorCode, isTaskdError, mayRepeat, TaskdError } from '../../base/errors.js';
+import { lacksRoute } from '../../base/no-route.js';
 import { checkOptions, type OptionNames } from '../../base/options.js';
 import { wholeRun } from '../../link/history-search.js';
 import type { App } from '../../link/schedulers.js';
@@ -139,7 +141,7 @@ export class EventIterator implements AppEvents {
       } catch (error) {
         // A shard whose disk has failed is back after its broker's restart.
         const isPassing = mayRepeat(error) || isTaskdError(error, ErrorCode.STORAGE_FAILED, ErrorCode.STORAGE_FULL);
-        if (!isPassing) throw error;
+        if (!isPassing || lacksRoute(error)) throw error;
       }
       await elapse(this.#deps.clock, retryMs, this.#stop.signal);
     }
