@@ -86,3 +86,24 @@ export function raiseLimitFor(name: PoolName, bytes: number): string {
   const mib = 64 * Math.ceil((4 * bytes) / sizes[name][0] / MIB);
   return `raise the server's memory limit (--memory-max, or that of its container) to ${mib} MiB`;
 }
+
+type Count = 'partitions' | 'artifacts' | 'dueRecords' | 'dueBytes';
+
+/** For each 256 MiB of the limit. These take their memory later or in large steps, so `TableRoom` can't measure them. */
+const counts: Record<Count, number> = {
+  partitions: 1_280,
+  artifacts: 250_000,
+  // For each partition of the last delay level.
+  dueRecords: 6_250,
+  dueBytes: 2 * MIB,
+};
+
+/** `full` is the limit on a server with ample memory. */
+export function countMax(server: MemoryLimited, name: Count, full: number): number {
+  return isAmple(server) ? full : Math.min(full, Math.floor((counts[name] * server.memoryLimitBytes!) / (256 * MIB)));
+}
+
+/** The end of a remedy. It is empty unless memory has lowered the limit from `full` to `most`. */
+export function orRaiseLimit(most: number, full: number): string {
+  return most < full ? ", or raise the server's memory limit (--memory-max, or that of its container)" : '';
+}

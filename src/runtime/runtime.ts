@@ -1,5 +1,6 @@
 import type { Logger } from '../base/logger.js';
 import type { MemoryLimited } from '../base/pool-sizes.js';
+import type { TableRoom } from '../base/table-room.js';
 import type { Clock } from './clock.js';
 import type { ComputeThread } from './compute.js';
 import type { Files } from './files.js';
@@ -18,4 +19,6 @@ export interface Runtime extends Paging, MemoryLimited {
   readonly logger: Logger;
   /** Only the program `taskd` has one. */
   readonly computeThread?: ComputeThread | undefined;
+  /** Only the roles of a server without ample memory have one. */
+  readonly tableRoom?: Pick<TableRoom, 'refusal'> | undefined;
 }

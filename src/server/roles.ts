@@ -6,6 +6,8 @@
 
 import type { MetricSet } from '../base/counters.js';
 import { connectionsMax, nameServerConnectionsMax } from '../base/limits.js';
+import { isAmple } from '../base/pool-sizes.js';
+import { TableRoom } from '../base/table-room.js';
 import { ClusterDialer } from '../discovery/cluster-dialer.js';
 import { brokerService, clusterKey, kafkaKey, processKey, schedulerService } from '../discovery/instance.js';
 import { Registry } from '../discovery/registry.js';
@@ -117,7 +119,9 @@ export async function startRoles(runtime: Runtime, options: RolesOptions, metric
   const port = await reservePort(runtime.net, options.listen, options.protection?.identity);
   const { clock, random, files, process, logger, computeThread, pageSizeMax, memoryLimitBytes } = runtime;
   const seams = { clock, random, files, net: port.net, process, logger, computeThread, pageSizeMax, memoryLimitBytes };
-  const roles = new Roles(seams, port, options, metrics);
+  const gauge = isAmple(runtime) ? undefined : options.memoryGauge;
+  const tableRoom = gauge && new TableRoom(gauge, () => clock.monotonicMs());
+  const roles = new Roles({ ...seams, tableRoom }, port, options, metrics);
   try {
     await roles.start();
   } catch (error) {

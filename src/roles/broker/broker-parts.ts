@@ -70,7 +70,7 @@ export class BrokerParts {
     const partition = partitions.get(clusterTopic.topicId, 0);
     const tasks = new PartitionTaskLog(runtime, partition);
     const check = knownTypes(runtime, clusterTopic.name, ClusterRecord);
-    this.cluster = new Cluster({ tasks, partition, logger, check }, runtime.random);
+    this.cluster = new Cluster({ tasks, partition, logger, check }, runtime.random, runtime);
     const { shard } = this.cluster;
     this.topics = new TopicService(runtime, this.cluster, partitions, address, options.autoCreateTopics);
     this.rights = new TopicRights((id) => (id === clusterTopic.topicId ? clusterTopic : shard.topic(id))?.name);

@@ -83,6 +83,7 @@ const leaveCheckMs = 20;
 export class NameServer {
   readonly #clock: Clock;
   readonly #logger: Logger;
+  readonly #room: Runtime['tableRoom'];
   readonly #options: NameServerOptions;
   readonly #folder: NodeFolder;
   readonly #core: RegistryCore;
@@ -108,6 +109,7 @@ export class NameServer {
     const { nodeId } = identity;
     this.#clock = clock;
     this.#logger = logger;
+    this.#room = runtime.tableRoom;
     this.#options = options;
     this.#folder = folder;
     this.#overrides = new OverrideStore(folder, logger, nodeId, {
@@ -164,6 +166,7 @@ export class NameServer {
     services.onStream(watchInstances, (request, stream) => {
       try {
         server.#refuseUnlessReady();
+        server.#admit('watches', request.service, server.#clients.watcherCount);
         server.#watchService.open(request, stream);
       } catch (error) {
         stream.end(error);
@@ -252,12 +255,22 @@ export class NameServer {
     if (!this.#core.isReady) throw notReady('is starting and has not caught up with the others yet');
   }
 
+  /** Throws QUOTA if there is no memory for a new entry. taskd's own services always pass. */
+  #admit(table: 'instances' | 'watches', service: string, count: number, extraBytes = 0): void {
+    const refusal = isClusterName(service) ? undefined : this.#room?.refusal(table, () => count, extraBytes);
+    if (refusal !== undefined) throw refusal;
+  }
+
   #register(request: taskd.RegisterRequest, peer: Peer): taskd.RegisterResponse.$Properties {
     const claim = claimFrom(request.instance as taskd.Instance | null | undefined);
     checkVersion(claim.version);
     checkServiceRight(peer.principal, claim.service);
     const nowMs = this.#clock.monotonicMs();
     this.#clients.write(peer, nowMs);
+    if (this.#room !== undefined && this.#core.visible(claim) === undefined) {
+      const count = this.#core.instanceCount + this.#core.tombstoneCount;
+      this.#admit('instances', claim.service, count, JSON.stringify(claim).length);
+    }
     this.#core.register(peer.id, claim, nowMs);
     this.#track(peer);
     return {};

@@ -18,6 +18,7 @@
 import { digestAt, digestBytes, digestOf, digestsIn, formatDigest } from '../../../base/digest.js';
 import { ErrorCode, TaskdError } from '../../../base/errors.js';
 import { inParallel } from '../../../base/in-parallel.js';
+import { countMax, orRaiseLimit } from '../../../base/pool-sizes.js';
 import { folderListBytesMax } from '../../../model/artifact-limits.js';
 import { FieldReader, range } from '../../../net/wire/fields.js';
 import type { Runtime } from '../../../runtime/runtime.js';
@@ -402,9 +403,13 @@ export class ArtifactStore {
       const what = `the artifacts of the app "${app}" use ${used} of ${quota} bytes, and this upload needs ${charged} more`;
       throw new TaskdError(ErrorCode.QUOTA, `${what}: delete some with "taskctl artifacts", or raise --artifact-quota`);
     }
-    if (this.count >= artifactsMax || (tables.size >= appsMax && !tables.has(app))) {
-      const what = `a broker stores at most ${artifactsMax} artifacts of at most ${appsMax} apps`;
-      throw new TaskdError(ErrorCode.QUOTA, `${what}: delete some with "taskctl artifacts"`);
+    const most = countMax(this.#runtime, 'artifacts', artifactsMax);
+    if (this.count >= most || (tables.size >= appsMax && !tables.has(app))) {
+      const what = `a broker stores at most ${most} artifacts of at most ${appsMax} apps`;
+      throw new TaskdError(
+        ErrorCode.QUOTA,
+        `${what}: delete some with "taskctl artifacts"${orRaiseLimit(most, artifactsMax)}`,
+      );
     }
     const hasInodes = this.#room.inodes() > 0;
     if (hasInodes && diskBytes <= this.#room.bytes()) {

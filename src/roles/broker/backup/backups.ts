@@ -42,9 +42,20 @@ export class Backups {
   #released: Promise<void> = Promise.resolve();
 
   constructor(runtime: Runtime, dataFolder: string) {
-    const { clock, random, net, process, logger, computeThread, pageSizeMax, memoryLimitBytes } = runtime;
+    const { clock, random, net, process, logger, computeThread, pageSizeMax, memoryLimitBytes, tableRoom } = runtime;
     const files = heldFiles(runtime.files, () => this.#hold);
-    this.runtime = { clock, random, files, net, process, logger, computeThread, pageSizeMax, memoryLimitBytes };
+    this.runtime = {
+      clock,
+      random,
+      files,
+      net,
+      process,
+      logger,
+      computeThread,
+      pageSizeMax,
+      memoryLimitBytes,
+      tableRoom,
+    };
     this.#own = runtime;
     this.#folder = dataFolder;
   }

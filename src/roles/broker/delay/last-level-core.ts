@@ -23,6 +23,7 @@
  */
 
 import { isPartition, partitionKey } from '../../../base/partition-key.js';
+import { countMax, type MemoryLimited } from '../../../base/pool-sizes.js';
 import { lastDelayLevel } from '../../../model/delay-level.js';
 import { setBackMsMax } from '../../../storage/batch/append-time.js';
 import { TimingWheel } from '../../../timer/timing-wheel.js';
@@ -77,6 +78,9 @@ export class LastLevelCore {
   readonly #cancelWheel: TimingWheel;
   readonly #heldMax: number;
   readonly #payloadBytesMax: number;
+  /** Makes records wait on disk in the earlier levels. Reading them back from this level would take more memory. */
+  readonly #pendingBytesMax: number;
+  #pendingBytes = 0;
   #payloadBytes = 0;
   #openRecords = 0;
   #nowMs: number;
@@ -85,12 +89,13 @@ export class LastLevelCore {
   fires = 0;
   cancelledCount = 0;
 
-  constructor(nowMs: number, limits: { heldMax?: number; payloadBytesMax?: number } = {}) {
+  constructor(nowMs: number, limits: { heldMax?: number; payloadBytesMax?: number } = {}, server: MemoryLimited = {}) {
     this.#nowMs = nowMs;
     this.#wheel = new TimingWheel(nowMs);
     this.#cancelWheel = new TimingWheel(nowMs);
-    this.#heldMax = limits.heldMax ?? heldMax;
+    this.#heldMax = limits.heldMax ?? countMax(server, 'dueRecords', heldMax);
     this.#payloadBytesMax = limits.payloadBytesMax ?? payloadBytesMax;
+    this.#pendingBytesMax = countMax(server, 'dueBytes', Number.POSITIVE_INFINITY);
   }
 
   /** Number of records that have arrived, and are neither cancelled nor listed in a committed Fire. */
@@ -112,12 +117,12 @@ export class LastLevelCore {
   }
 
   get hasRoom(): boolean {
-    return this.held < this.#heldMax;
+    return this.held < this.#heldMax && this.#pendingBytes < this.#pendingBytesMax;
   }
 
   /** True if memory is short, in which case records for unavailable targets should be diverted. */
   get isCrowded(): boolean {
-    return this.held * 2 >= this.#heldMax;
+    return this.held * 2 >= this.#heldMax || this.#pendingBytes * 2 >= this.#pendingBytesMax;
   }
 
   /** Number of target partitions that have pending records, or Fires that are not done. */
@@ -162,6 +167,7 @@ export class LastLevelCore {
     const kept = isKept ? record : undefined;
     const pending = { offset, origin, dueMs, target, timestampMs, bytes, record: kept, isOver: false };
     this.#pending.set(offset, pending);
+    this.#pendingBytes += bytes;
     this.#byOrigin.set(origin, pending);
     target.pending++;
     if (this.#isActive) this.#wheel.add(dueMs, offset);
@@ -457,6 +463,7 @@ export class LastLevelCore {
   #removePending(record: Pending): void {
     record.isOver = true;
     this.#pending.delete(record.offset);
+    this.#pendingBytes -= record.bytes;
     this.#byOrigin.delete(record.origin);
     record.target.pending--;
   }

@@ -141,7 +141,7 @@ export class LastLevel implements CommitListener {
     this.#partition = partition;
     this.#pump = new Pump(host.runtime.clock, () => this.#work());
     const { heldMax } = host;
-    this.core = new LastLevelCore(host.runtime.clock.wallMs(), heldMax === undefined ? {} : { heldMax });
+    this.core = new LastLevelCore(host.runtime.clock.wallMs(), heldMax === undefined ? {} : { heldMax }, host.runtime);
     this.#from = partition.logStart;
     this.#batches = new BatchCursor(host.runtime, partition, this.#from, () => this.wake());
     this.#producerId = moverProducerId(fireCursor, partition.topicId, partition.partition);
@@ -179,7 +179,10 @@ export class LastLevel implements CommitListener {
    */
   cancel(cancel: Omit<Cancel, 'carried'>): Promise<boolean> {
     if (!this.#isActive || this.#pump.isStopped) return Promise.reject(notReady());
-    if (this.core.liveCancels + this.#cancels.size >= liveCancelsMax) return Promise.reject(tooManyCancels());
+    const count = this.core.liveCancels + this.#cancels.size;
+    const refusal =
+      count >= liveCancelsMax ? tooManyCancels() : this.#host.runtime.tableRoom?.refusal('cancellations', () => count);
+    if (refusal !== undefined) return Promise.reject(refusal);
     return new Promise((resolve, reject) => {
       const offset = this.#append([cancelRecord({ ...cancel, carried: false })], reject);
       if (offset === undefined) return;

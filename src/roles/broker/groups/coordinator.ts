@@ -76,6 +76,9 @@ export const offsetsKeptMs: number = 7 * 24 * 60 * 60 * 1_000;
 /** The assignor that balances by the load that members report in their heartbeats. */
 const byLoad = 'least-dispatched';
 
+/** Approximate memory for the owner and the offset of one partition in one group. */
+const partitionBytes = 300;
+
 const Reason = taskd.MemberOutReason;
 
 export class GroupCoordinator {
@@ -173,10 +176,12 @@ export class GroupCoordinator {
     return this.#log.write(records);
   }
 
-  /** Returns an error if there is no room for the new `group`, because `most` groups exist or are being created. */
-  limitError(group: string, most: number): TaskdError | undefined {
+  /** Returns an error if there is no room for the new `group`, because of the limit `most`, or for lack of memory. */
+  limitError(group: string, most: number, partitions: number): TaskdError | undefined {
     const count = this.shard.groups.size + this.#joining.size + this.commits.newGroups;
-    return count >= most ? tooManyGroups(group) : undefined;
+    if (count >= most) return tooManyGroups(group);
+    if (group === schedulersGroup) return undefined;
+    return this.#runtime.tableRoom?.refusal('groups', () => count, partitions * partitionBytes);
   }
 
   /** Like `write`, for a record that might create `group`. During the write, `limitError` counts that group. */
@@ -309,11 +314,16 @@ export class GroupCoordinator {
   // ---- internals
 
   #full(request: taskd.JoinGroupRequest, group: Group | undefined): TaskdError | undefined {
-    if (group === undefined) return this.limitError(request.group, groupsMax);
+    if (group === undefined) {
+      const partitions = request.topics.reduce((sum, name) => sum + (this.#topics.named(name)?.partitions ?? 0), 0);
+      return this.limitError(request.group, groupsMax, partitions);
+    }
     if (group.members.has(request.memberId)) return undefined;
     if (request.instanceId !== '' && group.memberOfInstance(request.instanceId) !== undefined) return undefined;
     const count = group.members.size + (this.#joining.get(request.group) ?? 0);
-    return count >= groupMembersMax ? groupFull(request.group) : undefined;
+    if (count >= groupMembersMax) return groupFull(request.group);
+    if (request.group === schedulersGroup) return undefined;
+    return this.#runtime.tableRoom?.refusal('group members', () => this.memberCount);
   }
 
   #countJoin(group: string, by: number): void {

@@ -51,7 +51,9 @@ export class OffsetService {
       commitProblem(request) ??
       coordinator.refusal ??
       earlierTimeline(request, this.#topics.timelineStart) ??
-      (isWithoutMember ? memberlessProblem(coordinator, request.group, call.peer.clientId) : undefined) ??
+      (isWithoutMember
+        ? memberlessProblem(coordinator, request.group, call.peer.clientId, request.offsets.length)
+        : undefined) ??
       (commits.waiting > offsetsWaitingMax ? busy(commits.waiting) : undefined);
     const verdict = problem !== undefined || isWithoutMember ? undefined : shard.judgeCommit(request);
     const refusal = problem ?? verdict?.refusal;
@@ -117,7 +119,9 @@ export class OffsetService {
     clientId: string,
   ): Promise<taskd.ResetOffsetsResponse.$Properties> {
     const refusal =
-      groupNameProblem(request.group) ?? coordinator.refusal ?? memberlessProblem(coordinator, request.group, clientId);
+      groupNameProblem(request.group) ??
+      coordinator.refusal ??
+      memberlessProblem(coordinator, request.group, clientId, 0);
     if (refusal !== undefined) throw refusal;
     const changes = await this.#changes(coordinator, request);
     // Check again that the topic exists. For a reset to a time, `#changes` reads the log from disk, and the topic might
@@ -133,7 +137,7 @@ export class OffsetService {
       partition: partition!,
       offset: to!,
     }));
-    const limitError = memberlessProblem(coordinator, group, clientId);
+    const limitError = memberlessProblem(coordinator, group, clientId, offsets.length);
     if (limitError !== undefined) throw limitError;
     const written = coordinator.writeNew(group, offsetsCommitted({ group, offsets }));
     if (!coordinator.shard.groups.has(group)) coordinator.memberless.created(group, clientId);
@@ -225,10 +229,17 @@ function isStored(group: Group | undefined, commit: Commit): boolean {
   return stored?.offset === (commit.offset ?? 0) && stored.metadata === (commit.metadata ?? '');
 }
 
-function memberlessProblem(coordinator: GroupCoordinator, name: string, clientId: string): TaskdError | undefined {
+function memberlessProblem(
+  coordinator: GroupCoordinator,
+  name: string,
+  clientId: string,
+  partitions: number,
+): TaskdError | undefined {
   const group = coordinator.shard.groups.get(name);
   if (group === undefined) {
-    return coordinator.limitError(name, memberlessGroupsMax) ?? coordinator.memberless.problem(name, clientId);
+    return (
+      coordinator.limitError(name, memberlessGroupsMax, partitions) ?? coordinator.memberless.problem(name, clientId)
+    );
   }
   return group.members.size > 0 ? hasMembers(name, group.members.size) : undefined;
 }

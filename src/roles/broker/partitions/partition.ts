@@ -83,6 +83,8 @@ export class Partition {
   onCommitted: (partition: Partition) => void = () => {};
   /** Refuses the new work in this internal topic while the disk is low. */
   admit: Admission | undefined;
+  /** Returns the size of all producer tables of the broker. */
+  allProducers: () => number = () => this.producers;
   readonly #log: PartitionLog;
   readonly #leader: LeaderLog;
   readonly #state: PartitionState;
@@ -398,6 +400,13 @@ export class Partition {
     return `partition ${this.partition} of topic ${this.topicId}`;
   }
 
+  #admitProducer(producerId: number): void {
+    const { tableRoom, clock } = this.#log.runtime;
+    if (tableRoom === undefined || !this.#state.producers.wouldGrow(producerId, clock.wallMs())) return;
+    const refusal = tableRoom.refusal('producers', this.allProducers);
+    if (refusal !== undefined) throw refusal;
+  }
+
   #appendOne(batch: ProducedBatch, isLater: boolean): Appended {
     const { header, bytes } = batch;
     const verdict = this.#state.producers.check(header, this.#log.runtime.clock.wallMs());
@@ -416,6 +425,7 @@ export class Partition {
         duplicate: true,
       };
     }
+    if (!this.internal) this.#admitProducer(header.producerId);
     let baseOffset: number;
     try {
       this.admit?.(bytes, this.#log.space);

@@ -267,6 +267,7 @@ export class Partitions {
     leader.log.needsAllRecords = internal && name !== runLogsTopicName && !leader.hasFollowers;
     const opened = new Partition(leader.log, internal, this.#host, leader);
     opened.admit = admissionOf(name, opened.partition, this.stateAdmission);
+    opened.allProducers = () => [...this.all()].reduce((sum, each) => sum + each.producers, 0);
     opened.onCommitted = (each) => this.onCommitted(each);
     this.#byKey.set(opened.key, opened);
     const share = Math.floor(unsavedBytesMax / this.#byKey.size);

@@ -156,6 +156,16 @@ export class ProducerTable {
     return outOfOrder(batch, `the next sequence must be ${last.lastSequence + 1}`);
   }
 
+  /**
+   * True if a batch of this producer would make the table larger. While an idle producer is left, it doesn't: only
+   * appends advance the log time, which removes that producer.
+   */
+  wouldGrow(producerId: number, nowMs: number): boolean {
+    if (producerId === 0 || isMoverId(producerId) || this.#stateOf(producerId) !== undefined) return false;
+    const oldest = this.#committed.values().next().value;
+    return oldest === undefined || !this.#isIdle(oldest, nowMs);
+  }
+
   /** Notes that `batch` was appended. `check` must have returned `append` for it in the same event-loop turn. */
   appended(batch: AppendedBatch): void {
     this.#passed(batch.appendTimestamp);

@@ -1,5 +1,6 @@
 import { ErrorCode, Retry, TaskdError } from '../../../base/errors.js';
 import { moverProducerIdMin } from '../../../base/limits.js';
+import { countMax, type MemoryLimited, orRaiseLimit } from '../../../base/pool-sizes.js';
 import { type TopicConfig, type TopicSetting, topicConfigProblem } from '../../../base/topic-config.js';
 import type { Random } from '../../../runtime/random.js';
 import type { NewRecord } from '../../../storage/batch/record.js';
@@ -59,13 +60,15 @@ export class Cluster {
   readonly shard: ClusterShard = new ClusterShard();
   readonly #log: ClusterLog;
   readonly #random: Random;
+  readonly #partitionsMax: number;
   /** The lowest ids that this process may issue. Chosen at random at each start: see `IdRanges`. */
   #firstIds = { topic: 0, producer: 0 };
   #last: Promise<unknown> = Promise.resolve();
   /** Producer ids that this process has reserved but not issued yet. */
   #freeIds = { next: 0, end: 0 };
 
-  constructor(log: ClusterLogOptions, random: Random) {
+  constructor(log: ClusterLogOptions, random: Random, server: MemoryLimited = {}) {
+    this.#partitionsMax = countMax(server, 'partitions', clusterPartitionsMax);
     this.#random = random;
     this.#log = new ClusterLog(this.shard, log);
   }
@@ -163,12 +166,12 @@ export class Cluster {
 
   #checkPartitions(name: string, more: number): void {
     const have = this.shard.partitionCount;
-    const most = clusterPartitionsMax + (hasReserve(name) ? reservedPartitions : 0);
+    const most = hasReserve(name) ? clusterPartitionsMax + reservedPartitions : this.#partitionsMax;
     if (more <= 0 || isBrokersName(name) || have + more <= most) return;
     const text = `topic "${name}" needs ${more} more partitions, but the cluster has ${have} already (limit: ${most})`;
     throw new TaskdError(
       ErrorCode.QUOTA,
-      `${text}: use fewer partitions, or store several kinds of records in one topic`,
+      `${text}: use fewer partitions, or store several kinds of records in one topic${orRaiseLimit(most, clusterPartitionsMax)}`,
     );
   }
 
