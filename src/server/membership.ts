@@ -19,7 +19,7 @@ import type { Registry } from '../discovery/registry.js';
 import type { Runtime } from '../runtime/runtime.js';
 import type { Rivals } from './rivals.js';
 
-type RivalChecks = Omit<Rivals, 'refuseNameServers' | 'refuseOtherKafka'>;
+type RivalChecks = Omit<Rivals, 'refuseNameServers' | 'refuseOtherKafka' | 'isRunning'>;
 
 export class Membership {
   readonly #runtime: Runtime;
