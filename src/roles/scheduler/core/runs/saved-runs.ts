@@ -263,10 +263,10 @@ export function forgettable(state: ShardState, endedBefore: number): Forgettable
 }
 
 /** The invalid runs that the owner has yet to refuse. */
-export function problemSection({ bad }: ShardState): Section<taskd.SavedProblem.$Properties> {
+export function problemSection({ bad }: ShardState): Section<taskd.SavedText.$Properties> {
   return {
     saved: () => Array.from(bad, ([offset, { code, message }]) => ({ offset, code, text: message })),
-    restore: ({ offset, code, text }: taskd.SavedProblem) =>
+    restore: ({ offset, code, text }: taskd.SavedText) =>
       bad.set(offset, { code: code || ErrorCode.INVALID, message: text }),
   };
 }
