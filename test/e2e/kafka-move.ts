@@ -6,7 +6,7 @@ import type { LocalKafka } from '../../scripts/kafka/local-kafka.js';
 import { root, runProgram } from '../../scripts/programs.js';
 import { MetricSet } from '../../src/base/counters.js';
 import { TaskdClient } from '../../src/client/client.js';
-import { ownRelease } from '../../src/model/releases.js';
+import { ownRelease, uncheckedRelease } from '../../src/model/releases.js';
 import { parseKafkaUrl } from '../../src/programs/taskd/kafka/kafka-url.js';
 import { moveFromKafka, moveToKafka } from '../../src/programs/taskd/kafka/move.js';
 import { historyDefaults } from '../../src/roles/broker/history/history-store.js';
@@ -136,7 +136,7 @@ export async function testMoves(t: Test, kafka: LocalKafka): Promise<void> {
         code: 0,
         out: /^moved: /m,
       });
-      t.same((await readMeta(runtime.files, fresh, undefined)).needs, ownRelease, 'the mark has moved with the data');
+      t.same((await readMeta(runtime.files, fresh, undefined)).needs, uncheckedRelease, 'a move is no upgrade');
       t.strictSame(await showFolder(fresh, false), before);
       await t.rejects(connected(t, url), /has moved from/);
       await t.rejects(move(moveFromKafka, url, fresh), /has jobs of its own/);
@@ -223,6 +223,7 @@ export async function testMoves(t: Test, kafka: LocalKafka): Promise<void> {
     const id = await serve(folder, undefined, withWorker(begin));
     await move(moveToKafka, url, folder);
     const cluster = await connected(t, url);
+    t.same(cluster.records.needs, ownRelease);
     const goOn = async (client: TaskdClient): Promise<void> => {
       await client.runs.signal(id, 'left folder', 'a');
       await waits(client, id, 'left kafka');
@@ -230,6 +231,7 @@ export async function testMoves(t: Test, kafka: LocalKafka): Promise<void> {
     await serve(folder, cluster, withWorker(goOn));
     cluster.close();
     await move(moveFromKafka, url, fresh);
+    t.same((await readMeta(runtime.files, fresh, undefined)).needs, ownRelease, 'the mark has moved with the data');
     const end = async ({ runs }: TaskdClient): Promise<unknown> => {
       await runs.signal(id, 'left kafka', 'b');
       return (await runs.result(id)).value;
