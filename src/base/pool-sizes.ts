@@ -34,6 +34,7 @@ type TransitPool =
   | 'output'
   | 'runLogs'
   | 'historyBatch'
+  | 'logReads'
   | 'garbage';
 type CachePool = 'historyIndexes' | 'historyBlock' | 'recentOutput' | 'httpWorkers';
 export type PoolName = TransitPool | CachePool;
@@ -59,7 +60,9 @@ export const transitPools: Readonly<Record<TransitPool, Size>> = {
   runLogs: [2, 8 * MIB],
   // The values of the ended runs that are being written to the history.
   historyBatch: [4, unlimited],
-  garbage: [16, unlimited],
+  // For each shard: the buffers of concurrent reads of its log, and as much again for the long pages of its journals.
+  logReads: [2, unlimited],
+  garbage: [14, unlimited],
 };
 
 export const cachePools: Readonly<Record<CachePool, Size>> = {

@@ -14,7 +14,7 @@ t.test('garbage is collected when it exceeds its pool and the free budget', asyn
     limit.moved(MIB);
     return usedMib;
   };
-  t.same([120, 125].map(after), [120, 40]);
+  t.same([118, 125].map(after), [118, 40]);
   liveMib = 150;
-  t.same([155, 165, 170].map(after), [150, 165, 150], 'live data above the budget causes no endless collections');
+  t.same([155, 163, 170].map(after), [150, 163, 150], 'live data above the budget causes no endless collections');
 });

@@ -1,4 +1,6 @@
 import { busy, ErrorCode, isTaskdError, notReady, Retry, TaskdError } from '../../../base/errors.js';
+import { MemoryPool } from '../../../base/memory-pool.js';
+import { isAmple, type MemoryLimited, poolBytes } from '../../../base/pool-sizes.js';
 import type { Clock } from '../../../runtime/clock.js';
 import type { StoredRecord } from '../../../storage/batch/record.js';
 import type { CommittedBatch, LogSubscription, TaskLog } from '../../../storage/state-machine/task-log.js';
@@ -15,6 +17,9 @@ const gapMax = 4_096;
 const gapBytesMax = 1024 * 1024;
 /** Maximum number of records in one result of `copies`. */
 const copiesMax = 16_384;
+
+/** About the size of the buffer into which a pass reads. */
+const passBytes = 1024 * 1024;
 
 /** Maximum number of batches that `justReplayed` searches. */
 const replayedMax = 16;
@@ -44,12 +49,15 @@ export class RecordReader {
   readonly #requests: Map<number, Waiting[]> = new Map<number, Waiting[]>();
   /** The passes in progress, each with the function that rejects its promise. */
   readonly #passes = new Map<LogSubscription, (error: TaskdError) => void>();
+  /** On a small server, the calls of `all` take turns. */
+  readonly #turns: MemoryPool | undefined;
   #replayed: CommittedBatch[] = [];
   /** True while a pass for `#requests` is scheduled or in progress. */
   #isBusy = false;
   #isClosed = false;
 
-  constructor(log: TaskLog, clock: Clock, space: Pick<LogSpace, 'base' | 'placeOf'>) {
+  constructor(log: TaskLog, clock: Clock, space: Pick<LogSpace, 'base' | 'placeOf'>, server: MemoryLimited = {}) {
+    this.#turns = isAmple(server) ? undefined : new MemoryPool(poolBytes(server, 'logReads'));
     this.#space = space;
     this.#log = log;
     this.#clock = clock;
@@ -117,25 +125,31 @@ export class RecordReader {
    * method is much faster than `at()`. It uses its own passes, so it doesn't delay concurrent `at()` calls.
    * Subtracts the size of the records from `room`, and rejects with TOO_LARGE as soon as that is used up.
    */
-  async all(
+  all(
     offsets: readonly number[],
     room: { bytes: number } = { bytes: Number.POSITIVE_INFINITY },
   ): Promise<(StoredRecord | undefined)[]> {
+    return this.#turns?.use(passBytes, () => this.#all(offsets, room)) ?? this.#all(offsets, room);
+  }
+
+  async #all(offsets: readonly number[], room: { bytes: number }): Promise<(StoredRecord | undefined)[]> {
     const places = offsets.map((offset) => (offset < 0 ? -1 : this.#space.placeOf(offset)));
     const targets = new Float64Array(places.filter((place) => place >= 0)).sort();
     const found: (StoredRecord | undefined)[] = [];
     while (found.length < targets.length) {
       await this.#pass(targets.subarray(found.length), (_offset, record) => {
         // One Carry record holds many of the targets.
-        if (record !== found.at(-1)) room.bytes -= record?.value?.length ?? 0;
-        found.push(record);
+        if (record === undefined || record.offset === found.at(-1)?.offset)
+          return found.push(record && found.at(-1)) > 0;
+        room.bytes -= record.value?.length ?? 0;
+        found.push(this.#turns === undefined ? record : copyOf(record));
         return room.bytes >= 0;
       });
       if (room.bytes < 0) throw new TaskdError(ErrorCode.TOO_LARGE, 'the records are too large: read fewer at once');
     }
     const records = places.map((place) => (place < 0 ? undefined : found[lastAtMost(targets, place)]));
     if (records.some((record, i) => record === undefined && this.#hasMoved(offsets[i]!, places[i]!))) {
-      return this.all(offsets, room);
+      return this.#all(offsets, room);
     }
     return records.map((record, i) => this.#within(record, offsets[i]!));
   }
@@ -264,6 +278,13 @@ function isNear(gap: number, last: readonly StoredRecord[]): boolean {
   let bytes = 0;
   for (const { value } of last) bytes += value?.length ?? 0;
   return gap <= gapMax && gap * bytes <= gapBytesMax * last.length;
+}
+
+/** The record itself would keep the whole buffer of its pass in memory. */
+function copyOf(record: StoredRecord): StoredRecord {
+  const { key, value } = record;
+  const headers = record.headers.map((header) => ({ ...header, value: new Uint8Array(header.value) }));
+  return { ...record, key: key && new Uint8Array(key), value: value && new Uint8Array(value), headers };
 }
 
 function closed(): TaskdError {

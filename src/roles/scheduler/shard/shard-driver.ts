@@ -20,6 +20,8 @@
 import { smallReportBytes } from '../../../base/disk-pressure.js';
 import { ErrorCode, isTaskdError, notReady, Retry, TaskdError } from '../../../base/errors.js';
 import { loggedText } from '../../../base/logged-error.js';
+import { MemoryPool } from '../../../base/memory-pool.js';
+import { isAmple, poolBytes } from '../../../base/pool-sizes.js';
 import { pickerNamed, pickerNames } from '../../../discovery/pickers/picker-names.js';
 import { newerData, ownRelease, type Release } from '../../../model/releases.js';
 import { replayRulesArtifacts } from '../../../model/replay-rules.js';
@@ -122,6 +124,8 @@ export class ShardDriver {
   readonly staleGuard: StaleGuard;
   /** Reads records that the core no longer keeps. */
   readonly records: RecordReader;
+  /** On a small server, long pages of journals take turns here. */
+  readonly journalPages: MemoryPool | undefined;
   readonly #runtime: Runtime;
   readonly #scheduler: SchedulerProcess;
   readonly #warnings: ShardWarnings;
@@ -182,7 +186,8 @@ export class ShardDriver {
       allowance: (appId) => owner.allowance(shard, appId),
       pickers: (name) => (pickerNames().includes(name) ? pickerNamed(name, runtime) : undefined),
     });
-    this.records = new RecordReader(log, runtime.clock, this.core.checkpoints.space);
+    this.records = new RecordReader(log, runtime.clock, this.core.checkpoints.space, runtime);
+    this.journalPages = isAmple(runtime) ? undefined : new MemoryPool(poolBytes(runtime, 'logReads'));
     this.sessions = new SessionService(runtime, this.core, {
       nextSessionId: () => owner.nextSessionId(),
       noSession: () => this.#noSession(),

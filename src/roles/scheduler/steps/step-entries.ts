@@ -18,7 +18,7 @@ type StepEntry = taskd.StepEntry.$Properties;
 /** Size limit of the entries of a page. Together with the inbox and the attempts, a page fits into a frame's meta. */
 const pageBytesMax = 400 * 1024;
 /** The size of an entry is unknown until it is read. So read this many first, and estimate from them how many fit. */
-const firstReadEntries = 64;
+export const firstReadEntries = 64;
 
 /** Returns the first of `entries` that fit into a page, and at least one. Rejects with DATA_LOSS if one is unreadable. */
 export async function readEntries(driver: ShardDriver, run: number, entries: readonly Entry[]): Promise<StepEntry[]> {

@@ -1,4 +1,4 @@
-import type { TaskdError } from '../../../base/errors.js';
+import { busy, type TaskdError } from '../../../base/errors.js';
 import type { ServerCall } from '../../../net/rpc/service.js';
 import type { taskd } from '../../../net/wire/generated/messages.js';
 import type { Clock } from '../../../runtime/clock.js';
@@ -9,7 +9,7 @@ import type { JournalView } from '../core/steps/journal-view.js';
 import { forgetOnCancel, noRun, type QueryService, waiterOf } from '../queries/query-service.js';
 import type { ShardDriver } from '../shard/shard-driver.js';
 import type { AppPlaces } from './app-places.js';
-import { inboxEntry, readAttempts, readEntries } from './step-entries.js';
+import { firstReadEntries, inboxEntry, readAttempts, readEntries } from './step-entries.js';
 
 type ReadCall = ServerCall<taskd.IReadStepsResponse>;
 
@@ -18,6 +18,8 @@ const pageEntriesMax = 4_096;
 const inboxBytesMax = 400 * 1024;
 /** The size of an inbox's entry without the name. */
 const signalBytes = 16;
+/** About the memory of a full page while it is read. */
+const longPageBytes = 2 * 1024 * 1024;
 const waitMsMax = 60_000;
 /** A long poll ends after this part of its deadline, so that the answer arrives in time. */
 const waitShare = 0.9;
@@ -41,7 +43,9 @@ export class StepReader {
       request.holdsPlace && (this.#places.areNeeded(appId) || driver.core.slots.isBudgetNeeded(run));
     const answer = (view: JournalView): void => {
       const need = view.entries.length === 0 && isNeeded(view) ? { isPlaceNeeded: true } : undefined;
-      this.#page(driver, request, view).then(
+      const mustWait = driver.journalPages !== undefined && view.entries.length > firstReadEntries;
+      const read = mustWait ? this.#pageInTurn(driver, request, call) : this.#page(driver, request, view);
+      read.then(
         (page) => call.reply({ ...page, ...need }),
         (error: unknown) => call.fail(error),
       );
@@ -83,6 +87,14 @@ export class StepReader {
     stops.push(driver.waiters.awaitStepped(run, { done }));
     forgetOnCancel(call, forget);
     driver.core.watchJournal(run);
+  }
+
+  /** After a restart, all running flows ask for their journals at once. A request holds no entries while it waits. */
+  #pageInTurn(driver: ShardDriver, request: taskd.ReadStepsRequest, call: ReadCall): Promise<taskd.IReadStepsResponse> {
+    return driver.journalPages!.use(longPageBytes, async () => {
+      if (call.isCancelled || call.remainingMs() <= 0) throw busy('too many journals are being read: try again', 100);
+      return this.#page(driver, request, this.#view(driver, request, call));
+    });
   }
 
   async #page(

@@ -41,6 +41,21 @@ async function filled(batches: readonly number[]): Promise<{ clock: ManualClock;
   return { clock, log: new CountingLog(memory), end };
 }
 
+t.test('on a small server, reads take turns, and their records share no buffer with the log', async (t) => {
+  const { clock, log } = await filled([20, 20]);
+  const reader = new RecordReader(log, clock, new LogSpace(), { memoryLimitBytes: 256 * 2 ** 20 });
+  const reads = Array.from({ length: 30 }, (_, i) => reader.all([i, i, 99]));
+  await Promise.resolve();
+  t.equal(log.passes, 2);
+  await clock.settle();
+  const found = await Promise.all(reads);
+  t.same(
+    found.map((each) => each.map((record) => record?.offset)),
+    reads.map((_, i) => [i, i, undefined]),
+  );
+  t.equal(Buffer.from(found[12]![0]!.value!.buffer).toString(), '12');
+});
+
 t.test('all requests of one turn are read in one pass', async (t) => {
   const { clock, log, end } = await filled(new Array(50).fill(20));
   const reader = new RecordReader(log, clock, new LogSpace());
