@@ -36,7 +36,7 @@ import type { Random } from '../../runtime/random.js';
 import { BatchMemory } from '../../storage/batch/batch-memory.js';
 import { Compression } from '../../storage/batch/body.js';
 import { BatchBuilder } from '../../storage/batch/builder.js';
-import { BatchClass, sequenceBatch } from '../../storage/batch/header.js';
+import { type BatchClass, sequenceBatch } from '../../storage/batch/header.js';
 import type { NewRecord } from '../../storage/batch/record.js';
 import {
   isFinal,
@@ -108,8 +108,8 @@ const compressedGrowth = 4;
 const backoffFirstMs = 10;
 const backoffMaxMs = 1_000;
 const outOfOrderRetryMs = 2;
-/** See `SendQueue.#needsOwnBatch`. */
-const shortageMsMax = 60_000;
+/** See `SendQueue.#lowDiskMs`. */
+const lowDiskMsMax = 60_000;
 /**
  * After this idle time the queue starts a new epoch, because the broker may have forgotten the producer. Brokers
  * remember an idle producer for at least 10 minutes.
@@ -146,8 +146,11 @@ export class SendQueue<T> {
   #resetting: TaskdError | undefined;
   #settledMs = 0;
   #sealedBytes = 0;
-  /** When the broker last refused a batch for lack of disk space or memory. */
-  #shortageMs = Number.NEGATIVE_INFINITY;
+  /**
+   * When the broker last refused a batch for a low disk. It refuses a whole batch for one new run, so for a while, new runs
+   * don't share their batches with other records, such as the cancels that free the space.
+   */
+  #lowDiskMs = Number.NEGATIVE_INFINITY;
   #lastType: number | undefined;
 
   constructor(random: Random, options: SendQueueOptions, memory: BatchMemory = new BatchMemory()) {
@@ -214,8 +217,7 @@ export class SendQueue<T> {
     const open = this.#open;
     if (open !== undefined && (open.batchClass !== batchClass || Math.abs(sinceMs - open.createdMs) > this.#slackMs))
       this.#seal();
-    if (record.type !== this.#lastType && batchClass === BatchClass.CLIENT && this.#needsOwnBatch(record, sinceMs))
-      this.#seal();
+    if (sinceMs < this.#lowDiskMs + lowDiskMsMax && growthOf(record.type) !== growthOf(this.#lastType)) this.#seal();
     this.#lastType = record.type;
     if (this.#builder === undefined || !this.#builder.append(record)) {
       this.#seal();
@@ -277,7 +279,7 @@ export class SendQueue<T> {
       batch.retryAtMs = nowMs + outOfOrderRetryMs;
       if (this.#sent[0] === batch) this.#resetting ??= producerStateLost(error);
     } else if (isFinal(error)) {
-      if (error.code === ErrorCode.STORAGE_FULL) this.#shortageMs = nowMs;
+      if (error.code === ErrorCode.STORAGE_FULL) this.#lowDiskMs = nowMs;
       failures.push({ batch, error: batch.maybeAppended ? outcomeUnknown(error) : error });
       this.#settle(batch, nowMs);
       this.#resetting ??= refusedBefore(error);
@@ -358,15 +360,6 @@ export class SendQueue<T> {
       due = Math.min(due, this.#open.createdMs + this.#options.lingerMs);
     }
     return due;
-  }
-
-  /**
-   * A broker that lacks disk space or memory refuses a whole batch. So records that are always admitted, such as cancels,
-   * never share one with those that grow the state. For a while after a refusal, each kind of growth has its own too.
-   */
-  #needsOwnBatch({ type }: NewRecord, nowMs: number): boolean {
-    const [last, next] = [growthOf(this.#lastType), growthOf(type)];
-    return last !== next && (last === 'none' || next === 'none' || nowMs < this.#shortageMs + shortageMsMax);
   }
 
   #canReset(): boolean {

@@ -1,6 +1,5 @@
 import { ErrorCode, errorCodeName, Retry, TaskdError } from '../../../src/base/errors.js';
 import { type QueuedBatch, SendQueue } from '../../../src/link/producer/send-queue.js';
-import { taskd } from '../../../src/net/wire/generated/messages.js';
 import { ProducerTable } from '../../../src/roles/broker/partitions/producer-table.js';
 import { SeededRandom } from '../../../src/runtime/seeded-random.js';
 import { Compression } from '../../../src/storage/batch/body.js';
@@ -104,19 +103,6 @@ t.test('a record of another batch class starts a new batch', (t) => {
   put(queue, 'b', 0, BatchClass.OWNER);
   t.equal(queue.next(0)!.batchClass, BatchClass.CLIENT);
   t.equal(queue.next(5)!.batchClass, BatchClass.OWNER);
-  t.end();
-});
-
-t.test("a client's cancel is never refused together with a submit", (t) => {
-  const { RUN_SUBMIT, RUN_SIGNAL, RUN_CANCEL } = taskd.RecordType;
-  const queue = newQueue();
-  for (const [name, type] of Object.entries({ a: RUN_SUBMIT, b: RUN_SIGNAL, c: RUN_CANCEL, d: RUN_SUBMIT })) {
-    queue.add({ type }, BatchClass.CLIENT, name, 0, 1_000);
-  }
-  t.same(
-    [1, 2, 3].map(() => owners(queue.next(5)!)),
-    [['a', 'b'], ['c'], ['d']],
-  );
   t.end();
 });
 
