@@ -6,7 +6,7 @@ import { ErrorCode, isTaskdError, Retry, TaskdError } from './errors.js';
 
 const hint = 'no-route';
 
-/** `isCertain`: this has lasted for so long that the name servers would have noticed a failure of the server. */
+/** `isCertain`: the server has been unreachable for longer than the name servers need to detect a failure. */
 export function noRoute(message: string, isCertain: boolean): TaskdError {
   return new TaskdError(ErrorCode.NOT_SENT, message, { hint, retry: isCertain ? Retry.NEVER : Retry.OTHER });
 }

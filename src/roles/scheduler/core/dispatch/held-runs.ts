@@ -7,7 +7,7 @@
  * - From CRITICAL on, a run can't *fan out*, which is to have many waits and calls open.
  * - At FULL, a run gets a few steps in which to finish, and is held at its next wait.
  *
- * A held run is told to suspend, as by a pause, and then stays out of its ready queue. If all runs were held, none would
+ * The worker suspends a held run, and the owner then keeps it out of its ready queue. If all runs were held, none would
  * end and free memory. So one run of each processor is its *leader*, which is treated as at the level below until it
  * ends. A run deeper in a chain of calls leads too, because the leader may be waiting for it.
  */
