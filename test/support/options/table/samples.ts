@@ -42,3 +42,9 @@ export const inAMonth = (path: string): Row => ({
   effect: ({ received }) =>
     valuesAt(received, path).some((ms) => Math.abs(Number(ms) - ahead.getTime()) < monthMs / 30),
 });
+
+/** A duration that arrives without the part of it that has passed since the call. */
+export const restOfADay = (path: string): Row => ({
+  value: 86_400_000,
+  effect: ({ received }) => valuesAt(received, path).some((ms) => Math.ceil(Number(ms) / 3_600_000) === 24),
+});

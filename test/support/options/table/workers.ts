@@ -3,7 +3,7 @@ import { taskd } from '../../../../src/net/wire/generated/messages.js';
 import { except, mentions, no, type Operation, type Row, sends, type Values, within } from '../row.js';
 import type { Stage } from '../stage.js';
 import { budget, takenRun } from './hooks.js';
-import { ahead, payload, traceparent } from './samples.js';
+import { ahead, payload, restOfADay, traceparent } from './samples.js';
 import { runSettings } from './settings.js';
 
 const onlyHttp = {
@@ -138,7 +138,7 @@ export const workerOperations: readonly Operation[] = [
     at: 'StoreStepsRequest.throttles',
     ...ownRun,
     given: lease,
-    rows: { leaseToken, budget: { value: 'tokens' }, retryAfterMs: { value: 3_600_500, at: 'delayMs' } },
+    rows: { leaseToken, budget: { value: 'tokens' }, retryAfterMs: restOfADay('StoreStepsRequest.throttles.delayMs') },
   },
   {
     id: 'suspendRun',
