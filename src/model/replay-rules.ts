@@ -60,6 +60,8 @@ export const replayRulesErasure = 20;
 export const replayRulesBudgets = 21;
 /** Only memory limits the number of an app's idempotency keys. */
 export const replayRulesAdmission = 22;
+/** Changes what happens where features meet, such as keys with children, or retention with erasure. See `Acquire.rules`. */
+export const replayRulesTogether = 23;
 
 /** The newest rules that this program knows. */
-export const replayRulesNewest: number = replayRulesAdmission;
+export const replayRulesNewest: number = replayRulesTogether;
