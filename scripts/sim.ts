@@ -8,7 +8,10 @@
  *   npm run sim -- --delay-crash-points      a crash at each operation of a broker with 24 delayed records
  * Each seed runs in every world; --world NAME selects one. --stop stops at the first failure. Prints the progress and
  * the failing seeds with their problems. Exits with 1 if a seed failed.
+ * In the world `together`, --features A,B replaces the features that a seed draws.
  */
+import { allPairs } from '../test/sim/together/pairs.js';
+import { allFeatures, table } from '../test/sim/together/features.js';
 import { performance } from 'node:perf_hooks';
 import { parseArgs } from 'node:util';
 import { runDelayedCrashPoint, runManyDelayed } from '../test/sim/delayed-scenario.js';
@@ -26,6 +29,7 @@ const { values } = parseArgs({
     delay: { type: 'string' },
     crashes: { type: 'string' },
     'delay-crash-points': { type: 'boolean', default: false },
+    features: { type: 'string' },
     world: { type: 'string' },
     from: { type: 'string', default: '1' },
     minutes: { type: 'string' },
@@ -59,7 +63,7 @@ function inWords(counts: Readonly<Record<string, number>>): string {
     .join(', ');
 }
 
-function report(world: World, result: WorldResult, withLog: boolean): void {
+async function report(world: World, result: WorldResult, withLog: boolean): Promise<void> {
   process.stdout.write(`\nseed ${result.seed} FAILED: ${world.name}: ${result.problem?.message}\n`);
   process.stdout.write(`  ${inWords(result.counts)}; ${result.faults}\n`);
   if (withLog) {
@@ -68,6 +72,8 @@ function report(world: World, result: WorldResult, withLog: boolean): void {
     if (cause instanceof Error) process.stdout.write(`caused by ${cause.stack}\n`);
   }
   process.stdout.write(`  again: npm run sim -- --world ${world.name} --seed ${result.seed} --print\n`);
+  const fewest = values.print ? undefined : await result.shrink?.();
+  if (fewest !== undefined) process.stdout.write(`  the smallest set that still fails: --features "${fewest}"\n`);
 }
 
 /** The results of one world over all seeds. */
@@ -77,6 +83,7 @@ class Tally {
   #done = 0;
   #ms = 0;
   readonly #counts = new Map<string, number>();
+  readonly #pairs = new Set<string>();
 
   constructor(world: World) {
     this.world = world;
@@ -85,6 +92,7 @@ class Tally {
   add(result: WorldResult, ms: number): void {
     this.#done++;
     this.#ms += ms;
+    for (const pair of result.pairs ?? []) this.#pairs.add(pair);
     if (result.problem !== undefined) this.failed.push(result.seed);
     for (const [name, count] of Object.entries(result.counts)) {
       this.#counts.set(name, (this.#counts.get(name) ?? 0) + count);
@@ -95,7 +103,14 @@ class Tally {
     const each = (this.#ms / Math.max(1, this.#done)).toFixed(0);
     const failed = `${this.failed.length} failed${this.failed.length === 0 ? '' : `: ${this.failed.join(' ')}`}`;
     const sums = inWords(Object.fromEntries(this.#counts));
-    return `${this.world.name}: ${this.#done} seeds in ${(this.#ms / 1000).toFixed(1)} s (${each} ms each), ${sums}, ${failed}\n`;
+    return `${this.world.name}: ${this.#done} seeds in ${(this.#ms / 1000).toFixed(1)} s (${each} ms each), ${sums}, ${failed}\n${this.#pairsLine()}`;
+  }
+
+  #pairsLine(): string {
+    if (this.#pairs.size === 0) return '';
+    const missing = allPairs.filter((pair) => !this.#pairs.has(pair));
+    const named = missing.length > 0 && missing.length <= 50 ? `; not ${missing.join(', ')}` : '';
+    return `  ${this.#pairs.size} of ${allPairs.length} pairs of features have met on a run or a key${named}\n`;
   }
 }
 
@@ -133,6 +148,12 @@ async function runDelayCrashPoints(): Promise<never> {
 if (values.delay !== undefined) await runDelay();
 if (values['delay-crash-points']) await runDelayCrashPoints();
 
+const features = values.features?.split(',').filter(Boolean);
+const unknown = features?.find((name) => !Object.hasOwn(table, name));
+if (unknown !== undefined) {
+  process.stderr.write(`sim: --features has "${unknown}", which is none of: ${allFeatures.join(', ')}\n`);
+  process.exit(2);
+}
 const single = values.seed !== undefined;
 const first = single ? number('seed', 1) : number('from', 1);
 const minutes = number('minutes', Number.POSITIVE_INFINITY);
@@ -147,11 +168,11 @@ let lastLine = 0;
 async function runOne(tally: Tally, seed: number): Promise<void> {
   const print = values.print ? (line: string) => process.stdout.write(`${line}\n`) : undefined;
   const beganMs = performance.now();
-  const result = await tally.world.run(seed, print === undefined ? {} : { print });
+  const result = await tally.world.run(seed, { ...(print && { print }), ...(features && { features }) });
   tally.add(result, performance.now() - beganMs);
   if (result.problem !== undefined) {
     failures++;
-    report(tally.world, result, single && !values.print);
+    await report(tally.world, result, single && !values.print);
   } else if (single) {
     const time = `${(result.virtualMs / 1000).toFixed(1)} s of virtual time`;
     process.stdout.write(

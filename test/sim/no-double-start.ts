@@ -11,7 +11,7 @@
  */
 
 /** A lease is valid for at least this time after a start. */
-const leaseSureMs = 4_000;
+export const leaseSureMs = 4_000;
 
 export interface Start {
   readonly run: string;

@@ -1,3 +1,4 @@
+import { runTogetherSeed } from './together-scenario.js';
 import { runAdoptionSeed } from './adoption-scenario.js';
 import { runArtifactsSeed } from './artifacts-scenario.js';
 import { runBadWorkersSeed } from './bad-workers-scenario.js';
@@ -38,6 +39,7 @@ export const worlds: readonly World[] = [
   { name: 'steps', run: runStepsSeed },
   { name: 'timing', run: runTimingSeed },
   { name: 'budgets', run: runBudgetsSeed },
+  { name: 'together', run: runTogetherSeed },
   { name: 'policies', run: runPoliciesSeed },
   { name: 'checkpoints', run: runCheckpointsSeed },
   { name: 'bad-workers', run: runBadWorkersSeed },

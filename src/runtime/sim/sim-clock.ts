@@ -12,7 +12,7 @@ export interface WallClock {
 }
 
 /** The wall clock at virtual time 0 (2026-01-01, UTC). */
-const worldEpochMs: number = 1_767_225_600_000;
+export const worldEpochMs: number = 1_767_225_600_000;
 
 /** The clocks of one simulated process. */
 export class SimClock implements Clock {

@@ -1,4 +1,5 @@
 /** What processors, clients and watchers observe. The checkers know nothing else. All notes can be stored as JSON. */
+import { leaseSureMs } from '../no-double-start.js';
 import { parseRunId } from '../../../src/model/run-id.js';
 import type { Task, Word } from './tasks.js';
 
@@ -65,8 +66,6 @@ export interface Work {
   readonly toMs: number;
 }
 
-/** A lease is valid for at least this time after a start: see no-double-start.ts. */
-const leaseSureMs = 4_000;
 /** No call of a processor lasts longer in a calm cluster. */
 const callMsMax = 3_000;
 /** Append times and timers are whole milliseconds. */
@@ -162,8 +161,8 @@ export class Notes {
 }
 
 /** Yields for each work the works that are under way when it begins, with itself as the last. */
-export function* concurrent(works: readonly Work[]): Generator<readonly Work[]> {
-  let open: Work[] = [];
+export function* concurrent<W extends Omit<Work, 'call'>>(works: readonly W[]): Generator<readonly W[]> {
+  let open: W[] = [];
   for (const work of works) {
     open = [...open.filter(({ toMs }) => toMs > work.fromMs), work];
     yield open;

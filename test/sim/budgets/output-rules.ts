@@ -7,8 +7,8 @@ function partsOf({ wait }: Task): string[] {
 }
 
 /** The values that no discard names. */
-function shownOf(outputs: readonly Output[]): Output[] {
-  let shown: Output[] = [];
+export function shownOf<O extends { readonly value?: unknown; readonly passage: number }>(outputs: readonly O[]): O[] {
+  let shown: O[] = [];
   for (const output of outputs)
     shown = output.value === undefined ? shown.filter(({ passage }) => passage !== output.passage) : [...shown, output];
   return shown;

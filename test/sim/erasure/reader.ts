@@ -9,19 +9,19 @@ import { labelsOf, marker, markersIn, type Order, partsCount, payloadOf, stepsOf
 
 const text = (bytes: Uint8Array): string => Buffer.from(bytes).toString('latin1');
 
-function textOf(answer: unknown): string {
+export function textOf(answer: unknown): string {
   if (answer instanceof Uint8Array) return text(answer);
   if (answer instanceof Error) return answer.message;
   return typeof answer === 'object' && answer !== null ? Object.values(answer).map(textOf).join() : String(answer);
 }
 
-async function all<T>(items: AsyncIterable<T>): Promise<T[]> {
+export async function all<T>(items: AsyncIterable<T>): Promise<T[]> {
   const found: T[] = [];
   for await (const item of items) found.push(item);
   return found;
 }
 
-function ifNotFound(error: unknown): undefined {
+export function ifNotFound(error: unknown): undefined {
   if (!isTaskdError(error, ErrorCode.NOT_FOUND)) throw error;
 }
 

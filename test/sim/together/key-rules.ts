@@ -1,0 +1,91 @@
+/** Checkers of the rules between the runs of a key or a job. Each yields the broken rules. */
+import { concurrent, groupBy } from '../budgets/notes.js';
+import { described, type Known, type Ledger } from './ledger.js';
+
+const shareKey = (a: Known, b: Known): boolean =>
+  a.settings.key !== undefined && a.settings.key === b.settings.key && a.recipe!.app === b.recipe!.app;
+
+/** True if the `overlap` of one of the runs would concern the other. */
+export function areRivals(a: Known, b: Known): boolean {
+  return shareKey(a, b) && a.settings.processor === b.settings.processor && !a.has('jobs') && !b.has('jobs');
+}
+
+function waitsFor(later: Known, earlier: Known): boolean {
+  if (!earlier.isBefore(later)) return false;
+  if (later.has('ordered') && earlier.has('ordered') && shareKey(later, earlier)) return true;
+  if (later.has('debounce') && later.recipe === earlier.recipe) return true;
+  return later.settings.overlap !== undefined && areRivals(later, earlier);
+}
+
+/**
+ * Once a run has started, those that it had to wait for do no more work, and neither do their descendants. A dead letter
+ * frees its place: its children go on, and a replay is a run of its own.
+ */
+export function* checkPlaces({ works, runs }: Ledger): Generator<string> {
+  for (const { call, what, toMs } of works) {
+    const { path } = call.run;
+    const free = path.findIndex((run, i) => i > 0 && (run.isDead || path[i - 1]!.replayOf !== undefined));
+    for (const holder of free < 0 ? path : path.slice(0, free)) {
+      const next = runs.find((run) => run.calls[0]?.atMs! < toMs && waitsFor(run, holder) && !path.includes(run));
+      if (next !== undefined)
+        yield `places: ${described(next.calls[0]!)} is behind ${holder}, but ${call.run} does "${what}" until ${toMs.toFixed(0)} ms`;
+    }
+  }
+}
+
+/** One client's ordered runs get their ids in the order of its calls. */
+export function* checkCallOrder({ submits }: Ledger): Generator<string> {
+  const runs = submits.flatMap(({ run, isDuplicate }) => (run?.has('ordered') && !isDuplicate ? [run] : []));
+  for (const [i, run] of runs.entries()) {
+    const passing = runs.slice(i).find((later) => shareKey(run, later) && later.isBefore(run));
+    if (passing !== undefined) yield `order of calls: ${passing} was submitted after ${run}`;
+  }
+}
+
+/** Where the newest submission wins, no replay brings back an older one, and the last update isn't dropped. */
+export function* checkNewest({ runs, submits }: Ledger): Generator<string> {
+  for (const replay of runs.filter(({ replayOf, created }) => replayOf && created)) {
+    const replaces = (run: Known) =>
+      replay.has('debounce') ? run.recipe === replay.recipe : run.has('cancel-previous') && areRivals(run, replay);
+    const newer = runs.find(
+      (run) => replaces(run) && replay.origin.isBefore(run.origin) && run.isBefore(replay) && run.view?.state === 'SUCCEEDED',
+    );
+    if (newer !== undefined) yield `the newest wins: ${replay} was accepted after ${newer}`;
+  }
+  const updates = submits.filter(({ recipe, isDuplicate }) => recipe.features.has('debounce') && !isDuplicate);
+  for (const ofKey of groupBy(updates, ({ recipe }) => recipe.name).values()) {
+    const { run, number } = ofKey.at(-1)!;
+    if (ofKey.every((each) => each.run) && run!.calls.some(({ task }) => task.number !== number))
+      yield `the newest wins: ${run} lacks the last update, number ${number}`;
+  }
+}
+
+/** An idempotency key has one run, with its replays. Only such a key or `skip` makes a duplicate. */
+export function* checkDuplicates(ledger: Ledger): Generator<string> {
+  const answered = ledger.submits.filter(({ run }) => run !== undefined);
+  for (const { run, recipe, number, isDuplicate, idempotencyKey } of answered) {
+    const same = ledger.submits.filter((each) => each.number === number);
+    if (isDuplicate && same.length === 1 && !recipe.features.has('skip') && ledger.isCalm())
+      yield `duplicates: the new submission ${number} has got ${run}`;
+    if (idempotencyKey === undefined || recipe.settings.idempotencyMs === 0 || ledger.has('wrong clocks')) continue;
+    const other = same.find((each) => each.run && each.run.origin !== run!.origin);
+    if (other !== undefined) yield `duplicates: submission ${number} has both ${run} and ${other.run}`;
+  }
+}
+
+/** Each fire has one run, and the runs of a job don't overlap. The replay of a part doesn't wait for its turn. */
+export function* checkJobs({ runs, works, fires }: Ledger): Generator<string> {
+  for (const { view, isPart, replayOf } of runs) {
+    if (view?.fireMs !== undefined && !isPart && !replayOf) fires.fired(view.job, view.fireMs, view.id);
+  }
+  const wholeOf = (run: Known): Known => (run.isPart ? run.above! : run);
+  const inTurn = works.filter(
+    ({ call: { run } }) => run.has('jobs') && run.settings.overlap !== 'allow' && !(run.isPart && run.replayOf),
+  );
+  for (const ofJob of groupBy(inTurn, ({ call }) => call.task.recipe).values()) {
+    for (const open of concurrent(ofJob)) {
+      const [first, last] = [open[0]!.call, open.at(-1)!.call];
+      if (wholeOf(first.run) !== wholeOf(last.run)) yield `turns: ${described(first)} and ${described(last)} overlap`;
+    }
+  }
+}

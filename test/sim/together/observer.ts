@@ -1,0 +1,119 @@
+/** Reads runs, and checks the promises that need an answer of the cluster: progress, search, output and erasure. */
+import { ErrorCode } from '../../../src/base/errors.js';
+import { finalStates, type Run, runStates } from '../../../src/model/run.js';
+import { shownOf } from '../budgets/output-rules.js';
+import { all, ifNotFound, textOf } from '../erasure/reader.js';
+import type { Known } from './ledger.js';
+import { words } from './processors.js';
+import { apps, personal } from './recipes.js';
+import { User } from './user.js';
+
+/** Longer than any wait that ends by itself. The longest is that of a broadcast's part for its lost worker. */
+const stillMsMax = 45_000;
+/** The runs of a deadlock must stay as they are for this long. No sleep or deadline of the load is longer. */
+const deadlockMs = 5_000;
+const states = runStates.filter((state) => !finalStates.has(state));
+
+export class Observer extends User {
+  readonly #watchers: Promise<void>[] = [];
+
+  /** Waits until all runs have ended. Cancels those that say, truly, that they never will. */
+  async awaitEnds(): Promise<void> {
+    const { client, ledger } = this;
+    let [before, sinceMs] = ['', ledger.nowMs];
+    for (; ; await this.wait(1_000)) {
+      const lists = await Promise.all(apps.map((app) => this.persist(() => client.runs.list(app, { states }))));
+      const runs = lists.flat().map((view) => ledger.saw(view));
+      const now = `${ledger.calls.length} ${runs.map(({ id }) => id)}`;
+      if (now !== before) [before, sinceMs] = [now, ledger.nowMs];
+      else if (runs.length === 0) return;
+      const stillMs = ledger.nowMs - sinceMs;
+      const deadlocked = runs.find(({ view }) => view!.waitReason?.code === 'runDeadlock');
+      if (deadlocked && !ledger.has("children on their callers' keys")) ledger.broken(`deadlocks: ${deadlocked}`);
+      const hopeless = runs.filter(({ view }) => this.#isHopeless(view!));
+      if (deadlocked && stillMs > deadlockMs && hopeless.length === 0) {
+        ledger.count('deadlocks');
+        hopeless.push(deadlocked);
+      }
+      if (stillMs > stillMsMax) ledger.broken(`progress: nothing happens to ${runs.join('; ')}`);
+      for (const run of hopeless) {
+        run.actions.push('cancel');
+        ledger.note(`gives up ${run}`);
+        await this.try(() => client.runs.cancel(run.id), ErrorCode.CONFLICT);
+      }
+    }
+  }
+
+  /** True if the run waits for a worker that doesn't exist, or for the items of a map whose call has failed. */
+  #isHopeless({ waitReason }: Run): boolean {
+    const { needs, missing } = (waitReason ?? {}) as { needs?: { tags?: string[] }; missing?: number };
+    const hasFailedMap = this.ledger.submits.some(({ recipe, run }) => recipe.features.has('map') && run === undefined);
+    return needs?.tags?.includes('mistyped') === true || (missing !== undefined && hasFailedMap);
+  }
+
+  /** A search yields each run once, and misses none that is still kept. */
+  async searchAll(): Promise<void> {
+    const { client, ledger } = this;
+    const known = ledger.runs;
+    const found = (await this.persist(() => all(client.runs.search()))).map((view) => ledger.saw(view));
+    const repeated = found.find((run, i) => found.indexOf(run) < i);
+    if (repeated !== undefined) ledger.broken(`search: ${repeated} comes twice`);
+    for (const run of known.filter((each) => !found.includes(each))) {
+      const view = await this.persist(() => client.runs.get(run.id).catch(ifNotFound));
+      if (view !== undefined) ledger.saw(view);
+      if (view !== undefined && !view.isErased) ledger.broken(`search: ${run} is missing`);
+      if (view === undefined && !this.#mayBeGone(run)) ledger.broken(`no run is dropped: ${run} is not found`);
+    }
+  }
+
+  #mayBeGone(run: Known): boolean {
+    return (this.ledger.has('retention') && run.hasEnded) || this.ledger.has('full disk') || this.ledger.has('wrong clocks');
+  }
+
+  /** Follows the output of a new run. */
+  watch(run: Known): void {
+    if (run.has('output')) this.#watchers.push(this.#checkOutput(run));
+  }
+
+  async checkOutputs(): Promise<void> {
+    await Promise.all(this.#watchers.splice(0));
+    for (const run of this.ledger.runs) if (run.has('output') && run.calls.length > 0) await this.#checkOutput(run);
+  }
+
+  /** A watch delivers all that is stored. After a success, that is each value once. */
+  async #checkOutput(run: Known): Promise<void> {
+    const outputs: { value?: unknown; passage: number; cursor: string }[] = [];
+    const isErased = () => run.path.some(({ actions }) => actions.includes('erase'));
+    const read = async (): Promise<boolean> => {
+      const after = outputs.at(-1)?.cursor;
+      for await (const event of this.client.runs.watch(run.id, after ? { after } : {})) {
+        if ('cursor' in event) outputs.push(event);
+        if (event.type === 'end') this.ledger.saw(event.run);
+      }
+      return true;
+    };
+    const isWhole = await this.persist(() =>
+      read().catch((error: { code: ErrorCode; message: string }) => {
+        if (error.code !== ErrorCode.NOT_FOUND && error.code !== ErrorCode.OFFSET_OUT_OF_RANGE) throw error;
+        if (!isErased() && !this.#mayBeGone(run)) this.ledger.broken(`output: ${run}: ${error.message}`);
+      }),
+    );
+    // A parent emits nothing, and a replay doesn't repeat the step that has emitted.
+    const emits = run.calls.some(({ isSummary }) => !isSummary) && !(run.replayOf && run.has('steps'));
+    if (!isWhole || !emits || isErased() || run.view?.state !== 'SUCCEEDED') return;
+    const shown = shownOf(outputs).map(({ value }) => value);
+    if (shown.join() !== words.join()) this.ledger.broken(`output: ${run} has ${shown}`);
+    this.ledger.count('whole outputs');
+  }
+
+  /** No call returns data of an erased run or of its descendants. */
+  async checkErased(erased: Known): Promise<void> {
+    const { runs } = this.client;
+    for (const run of this.ledger.runs.filter(({ path }) => path.includes(erased))) {
+      for (const read of [() => runs.get(run.id), () => runs.timeline(run.id), () => all(runs.watch(run.id))]) {
+        const answer = await this.try<unknown>(read, ErrorCode.NOT_FOUND);
+        if (textOf(answer).includes(personal)) this.ledger.broken(`erasure: ${run} is left after that of ${erased}`);
+      }
+    }
+  }
+}

@@ -1,0 +1,195 @@
+/** The workers of one process. Their processors do what each recipe says, and note it in the ledger. */
+import type { Servers } from '../../../src/discovery/name-servers.js';
+import type { Runtime } from '../../../src/runtime/runtime.js';
+import { elapse } from '../../../src/runtime/waiting.js';
+import {
+  type AttemptStopped,
+  type ChildRun,
+  NonRetryable,
+  type ProcessorContext,
+  type RunContext,
+  StepFailed,
+  Throttled,
+  Worker,
+} from '../../../src/worker/worker.js';
+import { leaseSureMs } from '../no-double-start.js';
+import type { Dice } from './features.js';
+import { type Call, described, type Ledger } from './ledger.js';
+import { apps, personal, type Task, taskOf } from './recipes.js';
+
+export const words: readonly string[] = Array.from({ length: 8 }, (_, i) => `${personal} ${i}`);
+export const resultOf = ({ recipe, number }: Task): string => `${personal} of ${recipe} ${number}`;
+
+/** A cancelled piece of work needs this long to stop. */
+const cleanUpMs = 120;
+const throttleMs = 1_200;
+const batch = { size: 3, waitMs: 100 };
+
+type Context = RunContext & Pick<ProcessorContext, 'emit'>;
+
+export function createWorkers(servers: Servers, runtime: Runtime, ledger: Ledger): Worker[] {
+  const workerId = runtime.process.hostName;
+  const run = (task: Task, context: Context) => new Execution(runtime, ledger, task, context).run();
+  const runAll = (tasks: Task[], contexts: Context[]) => {
+    if (tasks.length > batch.size) ledger.broken(`batches: one has ${tasks.length} runs`);
+    return Promise.all(tasks.map((task, i) => run(task, contexts[i]!).catch((error: Error) => error)));
+  };
+  const processors = { work: run, other: run, summary: run, batch: { batch, run: runAll } };
+  const place = workerId === 'worker-1' ? { tags: ['large'], zone: 'zone-1' } : { zone: 'zone-2' };
+  const slots = ledger.dice.for(workerId).pick(1, 2, 4, 8);
+  return apps
+    .filter((app) => app === 'shop' || ledger.has('children in another app'))
+    .map((app) => new Worker({ servers, runtime, workerId, app, processors, slots, ...place }).on('failed', () => {}));
+}
+
+/** One call of a processor. */
+class Execution {
+  readonly #runtime: Runtime;
+  readonly #ledger: Ledger;
+  readonly #context: Context;
+  readonly #call: Call;
+  /** The same for a submission's run and its replays. */
+  readonly #name: string;
+  readonly #dice: Dice;
+  readonly #isAlive: () => boolean;
+  #isWorking = false;
+
+  constructor(runtime: Runtime, ledger: Ledger, task: Task, context: Context) {
+    this.#runtime = runtime;
+    this.#ledger = ledger;
+    this.#context = context;
+    const { runId, leaseToken: lease, attempt, part, processor } = context;
+    const worker = runtime.process.hostName;
+    const process = ledger.world.process(worker);
+    // A process that is killed in a turn still runs to the end of that turn.
+    this.#isAlive = () => process.isAlive && process.runtime === runtime;
+    const run = ledger.linked(runId, context);
+    run.recipe = ledger.recipes.get(task.recipe)!;
+    if (run.isPart) run.above!.recipe = run.recipe;
+    const isStart = !run.has('steps') || run.calls.every((each) => each.attempt < attempt);
+    this.#call = { run, task, lease, attempt, worker, atMs: ledger.nowMs, isStart, isSummary: processor === 'summary' };
+    this.#name = `${task.recipe} ${task.number || runId} ${part?.index}`;
+    this.#dice = ledger.dice.for(this.#name);
+  }
+
+  async run(): Promise<string> {
+    const { run, task, isSummary } = this.#call;
+    if (this.#isAlive()) this.#noteCall();
+    if (isSummary) await this.#work('summary', this.#context.signal);
+    else if (run.has('steps')) await this.#flow(this.#context as ProcessorContext);
+    else {
+      await this.#work('all', this.#context.signal, this.#context.emit);
+      this.#meetFate();
+    }
+    run.did.set('return', this.#ledger.nowMs);
+    return resultOf(task);
+  }
+
+  #noteCall(): void {
+    const ledger = this.#ledger;
+    const { run, lease, worker, atMs } = this.#call;
+    ledger.note(`${worker} calls ${described(this.#call)}`);
+    ledger.calls.push(this.#call);
+    run.calls.push(this.#call);
+    const isRunning = () => this.#isWorking && this.#isAlive() && !this.#context.signal.aborted;
+    ledger.starts.started({ run: run.id, leaseToken: lease, worker, atMs, isRunning });
+    for (const [name, value] of Object.entries(run.settings.labels ?? {})) {
+      if (this.#context.labels?.[name] !== value) ledger.broken(`labels: ${run} lacks ${name}`);
+    }
+    ledger.onPromise(false);
+  }
+
+  /** Writes, waits and confirms. If it is cancelled after the write, it undoes that. */
+  async #flow(context: ProcessorContext): Promise<void> {
+    const { run, task } = this.#call;
+    await this.#step(context, 'write');
+    try {
+      const waits: Promise<unknown>[] = run.recipe!.children.map(async (child) => {
+        const given = taskOf(child, task.number);
+        const value = await context.call(child.name, { ...(child.settings as ChildRun), app: child.app, arguments: given });
+        const { parts, broadcast, summary } = child.settings;
+        if (value !== resultOf(given) && (summary || !(parts || broadcast)))
+          this.#ledger.broken(`results: ${run} has got ${value} from its child ${child.name}`);
+      });
+      if (run.has('signals')) waits.push(this.#awaitSignal(context));
+      const style = this.#dice.for('style').pick('strict', 'tolerant', 'tolerant', 'impatient');
+      const nap = context.sleep('nap', this.#dice.for('nap').pick(30, 400, 1_300));
+      const all = Promise.all([nap, ...waits]);
+      await (style === 'impatient' ? Promise.race([nap, all]) : all).catch((error: unknown) => {
+        if (style === 'strict' || !(error instanceof StepFailed)) throw error;
+      });
+      this.#meetFate();
+      await this.#step(context, 'confirm');
+    } catch (error) {
+      if ((error as AttemptStopped).stopCause === 'cancelled') await this.#step(context, 'undo');
+      else run.did.set('fail', this.#ledger.nowMs);
+      throw error;
+    }
+  }
+
+  async #awaitSignal(context: ProcessorContext): Promise<void> {
+    const { run } = this.#call;
+    const signal = await context.waitFor('go', { timeoutMs: 1_000 });
+    if (signal === undefined && run.did.get('signal')! < run.did.get('write')!)
+      this.#ledger.broken(`signals: the wait of ${run} has missed an earlier signal`);
+  }
+
+  async #step(context: ProcessorContext, name: 'write' | 'confirm' | 'undo'): Promise<void> {
+    const { run } = this.#call;
+    const [key] = await context.step(
+      name,
+      async ({ idempotencyKey, signal, emit }) => {
+        // A child that is created anew for a replay executes its steps again, with the same keys.
+        const key = `${run.above === undefined ? '' : run.id} ${idempotencyKey}`;
+        if (this.#ledger.storedSteps.has(key) && this.#isSure()) this.#ledger.broken(`steps: ${run} repeats the stored ${name}`);
+        await this.#work(name, signal, name === 'write' ? emit : undefined);
+        return [key, personal];
+      },
+      { cancellable: name !== 'undo' },
+    );
+    this.#ledger.storedSteps.add(key!);
+    if (name !== 'confirm' && !run.did.has(name)) run.did.set(name, this.#ledger.nowMs);
+  }
+
+  /** True if the call's lease is certainly valid. */
+  #isSure(): boolean {
+    const { atMs } = this.#call;
+    return this.#isAlive() && (this.#ledger.nowMs < atMs + leaseSureMs || this.#ledger.isCalm(atMs));
+  }
+
+  async #work(what: string, signal: AbortSignal, emit?: Context['emit']): Promise<void> {
+    const [ledger, call, { clock }] = [this.#ledger, this.#call, this.#runtime];
+    const ms = this.#dice.for(what).pick(5, 40, 120, 400);
+    signal.throwIfAborted();
+    const work = { call, what, fromMs: ledger.nowMs, toMs: ledger.nowMs };
+    if (this.#isSure()) ledger.works.push(work);
+    ledger.note(`run ${call.run.id} begins ${what}, for ${ms} ms`);
+    this.#isWorking = true;
+    try {
+      if (emit === undefined || !call.run.has('output')) return await elapse(clock, ms, signal);
+      for (const word of words) {
+        await elapse(clock, ms / words.length, signal);
+        await emit(word);
+      }
+    } catch (reason) {
+      if ((reason as AttemptStopped).stopCause === 'cancelled') await elapse(clock, cleanUpMs);
+      throw reason;
+    } finally {
+      this.#isWorking = false;
+      if (this.#isSure()) work.toMs = ledger.nowMs;
+    }
+  }
+
+  /** A run fails or is throttled at most once, so its retry or replay succeeds. */
+  #meetFate(): void {
+    const [ledger, call] = [this.#ledger, this.#call];
+    if (call.run.has('throttles') && this.#dice.unit('throttle') < 0.25 && ledger.isFirst(`throttle ${this.#name}`)) {
+      ledger.throttles.push({ call, fromMs: ledger.nowMs, toMs: ledger.nowMs + throttleMs });
+      throw new Throttled(throttleMs);
+    }
+    const Failure = this.#dice.for('fate').pick(NonRetryable, NonRetryable, Error, undefined, undefined);
+    if (Failure === undefined || !call.run.has('failures') || !ledger.isFirst(`failure ${this.#name}`)) return;
+    call.run.did.set('fail', ledger.nowMs);
+    throw new Failure(`no success with ${personal}`);
+  }
+}

@@ -1,0 +1,82 @@
+/** Checkers of single runs. Each yields the broken rules. */
+import type { RunWithValue } from '../../../src/model/run.js';
+import { groupBy, roundingMs } from '../budgets/notes.js';
+import { areRivals } from './key-rules.js';
+import { described, type Known, type Ledger } from './ledger.js';
+import { resultOf } from './processors.js';
+
+/** Without faults, a processor is called within this time after its start is stored. */
+const startMsMax = 600;
+
+/** Each run ends in a state for which there was a cause. */
+export function* checkEnds(ledger: Ledger): Generator<string> {
+  for (const run of ledger.runs) {
+    if (run.recipe !== undefined && run.hasEnded && !hasCause(ledger, run)) yield `ends: nothing explains ${run}`;
+  }
+}
+
+function hasCause(ledger: Ledger, run: Known): boolean {
+  const { state, parts, isErased, value } = run.view as RunWithValue;
+  const { settings, calls } = run;
+  const hasFailedPart = parts !== undefined && parts.succeeded < parts.total;
+  switch (state) {
+    case 'SUCCEEDED':
+      if (parts !== undefined && !run.has('summary')) return !hasFailedPart;
+      return isErased || (run.did.has('return') && (value === undefined || value === resultOf(calls.at(-1)!.task)));
+    case 'CANCELLED':
+      return (
+        run.above !== undefined ||
+        run.actions.some((action) => action === 'cancel' || action === 'erase') ||
+        (run.has('jobs') && settings.overlap === 'cancel-previous') ||
+        (run.replayOf !== undefined && run.has('steps') && run.did.has('undo')) ||
+        ledger.runs.some((newer) => run.isBefore(newer) && replaces(newer, run))
+      );
+    case 'TIMED_OUT':
+      return run.has('timeoutMs') || run.has('startWithinMs');
+    case 'REFUSED':
+      return run.has('jobs') || run.above !== undefined;
+    default:
+      return run.did.has('fail') || hasFailedPart || (run.has('after') && ledger.has('erase')) || !ledger.isCalm();
+  }
+}
+
+function replaces(newer: Known, run: Known): boolean {
+  if (newer.recipe === undefined || (run.has('debounce') && newer.recipe === run.recipe)) return true;
+  return newer.has('cancel-previous') && areRivals(newer, run);
+}
+
+/** A cancelled flow undoes its stored step. A second cancel or an erasure may cut that short. */
+export function* checkUndoing({ runs }: Ledger): Generator<string> {
+  for (const run of runs) {
+    if (run.view?.state !== 'CANCELLED' || !run.did.has('write') || run.did.has('undo')) continue;
+    const cancels = run.actions.filter((action) => action === 'cancel').length;
+    if (cancels < 2 && !run.path.some(({ actions }) => actions.includes('erase'))) yield `undoing: ${run} did none`;
+  }
+}
+
+/** A call creates its child once. */
+export function* checkChildren({ runs }: Ledger): Generator<string> {
+  const children = runs.filter(({ above, isPart, replayOf, recipe }) => above && recipe && !isPart && !replayOf);
+  for (const ofCall of groupBy(children, ({ above, recipe }) => `${above!.id} ${recipe!.name}`).values())
+    if (ofCall.length > 1) yield `children: one call has ${ofCall.join(' and ')}`;
+}
+
+/** Each call has a worker, a time and an attempt that the run's settings allow. */
+export function* checkStarts(ledger: Ledger): Generator<string> {
+  for (const call of ledger.calls.filter(({ isSummary }) => !isSummary)) {
+    const { run, worker, attempt, atMs } = call;
+    const { tags, retry, delayMs = 0, startWithinMs = Number.POSITIVE_INFINITY } = run.settings;
+    if (((tags || run.settings.worker) && worker !== 'worker-1') || tags?.includes('mistyped'))
+      yield `routes: ${described(call)} is on ${worker}`;
+    const isRepeat = call !== run.calls[0] && !run.has('throttles');
+    if (!run.has('steps') && (attempt > retry!.attemptsMax! || (retry!.attemptsMax === 1 && isRepeat)))
+      yield `attempts: ${described(call)} is one too many`;
+    const { created, replayOf, actions } = run.isPart && !run.replayOf ? run.above! : run;
+    if (created === undefined || ledger.has('wrong clocks')) continue;
+    if (!replayOf && !actions.includes('retryNow') && atMs < created.fromMs + delayMs - roundingMs)
+      yield `delays: ${described(call)} is early`;
+    const isLate = atMs > created.toMs + delayMs + startWithinMs + startMsMax;
+    if (isLate && call.isStart && !run.did.has('undo') && ledger.isCalm(created.fromMs, atMs))
+      yield `deadlines: ${described(call)} is late`;
+  }
+}
