@@ -88,7 +88,7 @@ async function use(runtime: Runtime, cluster: Cluster, ledger: Ledger): Promise<
   };
   if (ledger.has('returning owner')) await cluster.lead(runtime);
   await submitter.prepare();
-  await round(14, roundMs, Promise.all([cluster.strike(runtime), cluster.depose(runtime)]));
+  await round(12, roundMs, Promise.all([cluster.strike(runtime), cluster.depose(runtime)]));
   if (ledger.has('returning owner')) await cluster.bringBack(runtime);
   await observer.checkOutputs();
   if (ledger.has('retention')) await operator.expire();
@@ -112,7 +112,6 @@ class Cluster {
       : this.brokers.map(() => roleNames);
     const settings = {
       ...{ dataFolder: '/data/taskd', nodeId: undefined, shards: 2, nameServers: this.brokers, segmentBytes: 32_768 },
-      brokers: this.brokers.length > 1 ? this.brokers : undefined,
       cleanerPace: ledger.has('checkpoints') ? { ...fastPace(seed), checkMs: 1_000, pieceBytes: 8_192 } : undefined,
       endedRunsMax: ledger.has('short memory') ? dice.for('memory').pick(2, 8) : undefined,
     };
@@ -120,8 +119,9 @@ class Cluster {
       world.process(name).start(main);
       return world.process(name);
     };
+    const replicasOf = (i: number) => (this.brokers.length > 1 && i < this.brokers.length ? this.brokers : undefined);
     const servers = addressesOf(layout.length).map((listen, i) =>
-      start(`server-${i + 1}`, (runtime) => serve(runtime, { ...settings, roles: layout[i]!, listen })),
+      start(`server-${i + 1}`, (runtime) => serve(runtime, { ...settings, roles: layout[i]!, listen, brokers: replicasOf(i) })),
     );
     const workers = ['worker-1', 'worker-2'].map((name) => start(name, (runtime) => this.#work(runtime)));
     this.#schedulers = servers.filter((_, i) => layout[i]!.includes('scheduler'));

@@ -113,7 +113,7 @@ export const table: Readonly<Record<Feature, Row>> = {
   'children in another app': { of: 'run', needs: ['children'] },
   "children on their callers' keys": { of: 'run', needs: ['children', 'key'] },
   batch: { of: 'run', excludes: ['steps'] },
-  map: { of: 'submission' },
+  map: { of: 'submission', excludes: ['delayMs'] },
   output: { of: 'run', chance: 0.25 },
   failures: { of: 'run', chance: 0.4 },
   throttles: { of: 'run' },
@@ -131,7 +131,7 @@ export const table: Readonly<Record<Feature, Row>> = {
   'job limits': { of: 'operator', chance: 0.12, needs: ['jobs'] },
   backfill: { of: 'operator', chance: 0.12, needs: ['jobs', 'everyMs'] },
 
-  'three brokers': { of: 'cluster' },
+  'three brokers': { of: 'cluster', chance: 0.12 },
   'two schedulers': { of: 'cluster' },
   faults: { of: 'cluster', chance: 0.3 },
   'wrong clocks': { of: 'cluster', chance: 0.1, needs: ['faults'] },

@@ -31,14 +31,15 @@ export class Operator extends User {
         if (await this.try(() => act(run), CONFLICT, NOT_FOUND)) ledger.count(feature);
       });
     const busy = async () => [...ledger.runs.slice(-4), ...ledger.calls.slice(-3).flatMap(({ run }) => run.path)];
-    const withCallers = async () => ledger.runs.flatMap(({ path }) => path);
+    // The more descendants a run has, the more likely it is.
+    const tops = async () => ledger.runs.map(({ path }) => path.at(-1)!);
     const once = isFirst ? 1 : 0;
     await Promise.all([
       ...toRuns('cancel', 4, busy, async ({ id }) => ledger.saw(await client.runs.cancel(id))),
       ...toRuns('retryNow', 4, busy, ({ id }) => client.runs.retryNow(id)),
       ...toRuns('replay', 4, () => this.#deadLetters(), (run) => this.#replay(run)),
       ...toRuns('purge', 2, () => this.#deadLetters(), ({ id }) => client.dead.purge(id)),
-      ...toRuns('erase', isFirst ? 2 : 8, isFirst ? busy : withCallers, async (run) => {
+      ...toRuns('erase', isFirst ? 2 : 8, isFirst ? busy : tops, async (run) => {
         await client.runs.erase(run.id);
         run.did.set('erase', ledger.nowMs);
         await onErased(run);
