@@ -7,9 +7,13 @@ const edit = (file: string, find: string, replace: string): Edit[] => [
 /** Each mutant is named after the rule that it removes. */
 const rules: Record<string, Edit[]> = {
   'the concurrency of a key or job': edit('runs/gates', 'concurrency > 0 && permits >= concurrency', 'false'),
-  'the rate of a key or job': edit('runs/gates', 'gate.window.add(rate, appendMs);', ';'),
+  'the rate of a key or job': edit('runs/gates', 'gate.countStart(rate, appendMs);', ';'),
   'pending leases count for the rate of a key': edit('runs/gates', '> starting', '> 0'),
-  'limits are checked again before each lease': edit('runs/gates', 'this.#allows(gate, row, gate.permits - 1)', 'true'),
+  'limits are checked again before each lease': edit(
+    'runs/gates',
+    'this.#allows(gate, runs.policyOf(row), gate.permits - 1)',
+    'true',
+  ),
   'a replayed lease takes a permit': edit(
     'runs/gates',
     'gate.permits++;\n        runs.setPlace(row, Place.PERMIT);',

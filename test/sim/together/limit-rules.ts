@@ -14,13 +14,22 @@ function* lastingLimits({ recipes }: Ledger): Generator<Omit<Control, 'fromMs' |
     const name = `the key ${key} of ${app}`;
     const isOfKey = ({ run }: Call) => run.recipe!.app === app && run.settings.key === key;
     if (concurrency)
-      yield { name, limits: { concurrency }, costOf: (call) => +(isOfKey(call) && call.run.settings.concurrency! <= concurrency) };
+      yield {
+        name,
+        limits: { concurrency },
+        costOf: (call) => +(isOfKey(call) && call.run.settings.concurrency! <= concurrency),
+      };
     if (rate)
-      yield { name, limits: { rate }, costOf: (call) => +(isOfKey(call) && isDeepStrictEqual(call.run.settings.rate, rate)) };
+      yield {
+        name,
+        limits: { rate },
+        costOf: (call) => +(isOfKey(call) && isDeepStrictEqual(call.run.settings.rate, rate)),
+      };
   }
   for (const app of apps) {
     for (const [budget, limits] of Object.entries(budgets)) {
-      const costOf = ({ run, isSummary }: Call) => (run.recipe!.app === app && !isSummary && run.settings.uses?.[budget]) || 0;
+      const costOf = ({ run, isSummary }: Call) =>
+        (run.recipe!.app === app && !isSummary && run.settings.uses?.[budget]) || 0;
       yield { name: `the budget ${budget} of ${app}`, limits, costOf };
     }
   }
@@ -33,11 +42,13 @@ export function* checkLimits(ledger: Ledger): Generator<string> {
     const sumOf = (calls: readonly Call[]): number => calls.reduce((sum, call) => sum + costOf(call), 0);
     // A pause stops steps too. Other new limits concern only the calls that begin under them.
     const works = ledger.works.filter(
-      (work) => costOf(work.call) > 0 && (concurrency === 0 ? work.fromMs : work.call.atMs) > fromMs && work.fromMs < toMs,
+      (work) =>
+        costOf(work.call) > 0 && (concurrency === 0 ? work.fromMs : work.call.atMs) > fromMs && work.fromMs < toMs,
     );
     for (const open of concurrent(works)) {
       const calls = open.map(({ call }) => call);
-      if (sumOf(calls) > concurrency) yield `concurrency: ${name} allows ${concurrency}: ${calls.map(described).join(', ')}`;
+      if (sumOf(calls) > concurrency)
+        yield `concurrency: ${name} allows ${concurrency}: ${calls.map(described).join(', ')}`;
     }
     if (rate === undefined || ledger.has('wrong clocks')) continue;
     // A rate counts leases, and a start can come any time after its lease. These leases were certainly within one period.
@@ -68,7 +79,12 @@ export function* checkThrottles(ledger: Ledger): Generator<string> {
     const isHeld = ({ run, isSummary }: Call): boolean =>
       run.recipe!.app === thrower.run.recipe!.app &&
       (key === undefined ? run.settings.processor === processor && !isSummary : run.settings.key === key);
-    const late = ledger.calls.find((call) => isHeld(call) && call.atMs > fromMs + recallMs && call.atMs < toMs - roundingMs);
-    if (late !== undefined) yield `throttles: ${described(late)} is in that of ${thrower.run} from ${fromMs.toFixed(0)} ms`;
+    // `retryNow` ends the throttles that hold its run.
+    if (ledger.calls.some((call) => isHeld(call) && call.run.actions.includes('retryNow'))) continue;
+    const late = ledger.calls.find(
+      (call) => isHeld(call) && call.atMs > fromMs + recallMs && call.atMs < toMs - roundingMs,
+    );
+    if (late !== undefined)
+      yield `throttles: ${described(late)} is in that of ${thrower.run} from ${fromMs.toFixed(0)} ms`;
   }
 }

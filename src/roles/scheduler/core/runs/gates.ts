@@ -4,6 +4,9 @@
  * order. A run keeps its permit until the run ends or has to wait for a retry. A suspended run *rests*: it keeps its
  * permit, and its next lease is no new start for a rate.
  *
+ * The runs of a key can have unequal limits. Each run is checked against its own. A start is remembered for the period of
+ * its own rate, and counts in that time for each run of the key whose period includes it.
+ *
  * Permits aren't recorded in the log, so a scheduler that only replays the log (a non-owner) might give them to
  * different runs than the owner did. When the non-owner replays a RunLeased for a run without a permit, it issues an
  * extra permit. So after a takeover, a gate may have issued too many permits. The owner therefore rechecks the limits
@@ -33,6 +36,10 @@ interface GateState {
 }
 
 const recentMax = 4_096;
+const none: readonly never[] = [];
+
+const haveSameLimits = (a: taskd.RunPolicy, b: taskd.RunPolicy): boolean =>
+  a.concurrency === b.concurrency && a.rate?.count === b.rate?.count && a.rate?.perMs === b.rate?.perMs;
 
 class Gate {
   name: string;
@@ -40,8 +47,10 @@ class Gate {
   appId = -1;
   key = '';
   readonly waiting: RunList = new RunList();
-  /** Undefined until `window` is used. Most gates have no rate. */
-  usedWindow: RateWindow | undefined;
+  /** The recent starts, in one window for each period. */
+  windows: readonly RateWindow[] = none;
+  /** The different limits of the runs that got a permit since all permit holders last had a lease, or rested. */
+  admitted: readonly taskd.RunPolicy[] = none;
   /** Number of runs that hold a permit. */
   permits = 0;
   /** Number of permit holders that are leased. */
@@ -60,8 +69,20 @@ class Gate {
     this.name = name;
   }
 
-  get window(): RateWindow {
-    return (this.usedWindow ??= new RateWindow());
+  windowOf({ perMs }: taskd.Rate): RateWindow | undefined {
+    return this.windows.find((each) => each.perMs === perMs);
+  }
+
+  countStart(rate: taskd.Rate, atMs: number): void {
+    const window = this.windowOf(rate) ?? new RateWindow();
+    if (window.perMs === 0)
+      this.windows = this.windows.filter((each) => each.waitMs(atMs) !== undefined).concat(window);
+    window.add(rate, atMs);
+  }
+
+  /** Time until fewer starts count for this period. Infinite if none does. */
+  waitMs(nowMs: number, perMs = Number.POSITIVE_INFINITY): number {
+    return this.windows.reduce((ms, each) => Math.min(ms, each.waitMs(nowMs, perMs) ?? ms), Number.POSITIVE_INFINITY);
   }
 }
 
@@ -123,7 +144,7 @@ export class Gates {
     const { runs } = this.#state;
     if (!runs.hasPlace(row, Place.PERMIT) || runs.hasPlace(row, Place.RESTING)) return true;
     const gate = this.#of(row)!;
-    if (this.#allows(gate, row, gate.permits - 1)) return true;
+    if (this.#allows(gate, runs.policyOf(row)!, gate.permits - 1)) return true;
     this.#sendBack(gate, row);
     gate.waiting.insertBefore(runs, row, gate.waiting.head);
     this.#admit(gate);
@@ -142,7 +163,7 @@ export class Gates {
     const { newest, waiting, permits } = gate;
     const isOldest =
       runs.policyOf(row)!.rate == null || waiting.size === 0 || runs.id.get(row) < runs.id.get(waiting.head);
-    if (isOldest && this.#allows(gate, row, permits - 1)) return;
+    if (isOldest && this.#allows(gate, runs.policyOf(row)!, permits - 1)) return;
     const mayYield =
       isOldest && newest !== 0 && !runs.hasMark(newest, Mark.OFF_QUEUE) && runs.id.get(newest) > runs.id.get(row);
     const younger = mayYield ? newest : row;
@@ -188,7 +209,7 @@ export class Gates {
     const gate = this.#of(row);
     if (gate === undefined) return;
     const { rate } = runs.policyOf(row)!;
-    if (rate != null && appendMs !== undefined) gate.window.add(rate as taskd.Rate, appendMs);
+    if (rate != null && appendMs !== undefined) gate.countStart(rate as taskd.Rate, appendMs);
     if (!runs.hasPlace(row, Place.PERMIT)) gate.permits++;
     runs.setPlace(row, Place.PERMIT);
     this.stopResting(row);
@@ -237,14 +258,18 @@ export class Gates {
     if (journals.isResumed(row)) return;
     const leasedMs = runs.started.get(row);
     queues.of(row).app.window.remove(leasedMs);
-    if (runs.policyOf(row)?.rate != null) this.#of(row)!.window.remove(leasedMs);
+    const rate = runs.policyOf(row)?.rate;
+    if (rate != null)
+      this.#of(row)!
+        .windowOf(rate as taskd.Rate)
+        ?.remove(leasedMs);
   }
 
   /** Returns the limit that blocks a run at its gate. */
   waitReason(row: number): OwnReason {
     const { runs } = this.#state;
     const gate = this.#of(row)!;
-    const { key, concurrency, rate } = runs.policyOf(gate.waiting.head)!;
+    const { key, concurrency, rate } = this.#reachedLimits(gate) ?? runs.policyOf(gate.waiting.head)!;
     const of: OwnReason = key === '' ? { code: 'ownJob' } : { code: 'key', key };
     const counts: OwnReason = {
       code: 'limitCounts',
@@ -292,17 +317,20 @@ export class Gates {
   /** A gate outlasts the runs of its key, which may be erased. So only the hash of its name is saved. */
   *saved(): Generator<taskd.SavedWindow.$Properties> {
     const hashes = this.#state.rules >= replayRulesErasure;
-    for (const gate of this.#byName.values()) {
-      const { name, usedWindow } = gate;
-      if (usedWindow?.isEmpty === false) yield usedWindow.saved(hashes && !isKeyHash(name) ? keyHash(name) : name);
+    for (const { name, windows } of this.#byName.values()) {
+      // Release 0.3.0 keeps only the last window of a gate.
+      for (const window of windows.toSorted((a, b) => a.perMs - b.perMs))
+        if (!window.isEmpty) yield window.saved(hashes && !isKeyHash(name) ? keyHash(name) : name);
     }
   }
 
   restore(saved: taskd.SavedWindow): void {
-    const gate = new Gate(saved.name);
-    gate.window.restore(saved);
+    const gate = this.#byName.get(saved.name) ?? new Gate(saved.name);
+    if (gate.windows.length === 0 && isKeyHash(saved.name)) this.#hashed++;
+    const window = new RateWindow();
+    window.restore(saved);
+    gate.windows = gate.windows.concat(window);
     this.#byName.set(saved.name, gate);
-    if (isKeyHash(saved.name)) this.#hashed++;
   }
 
   /** Returns the run's gate, or undefined if the run has no limits. */
@@ -338,13 +366,13 @@ export class Gates {
     return gate;
   }
 
-  /** Checks the next few gates, and removes each one that has no runs and an empty rate window. */
+  /** Checks the next few gates, and removes each one that has no runs and no recent starts. */
   #sweep(): void {
     const { logClock } = this.#state;
     for (let i = 0; i < 3; i++) {
       const { done, value: gate } = this.#cursor.next() as IteratorResult<Gate, undefined>;
       if (done) this.#cursor = this.#byName.values();
-      else if (gate.permits + gate.waiting.size === 0 && gate.usedWindow?.waitMs(logClock.nowMs) === undefined) {
+      else if (gate.permits + gate.waiting.size === 0 && gate.waitMs(logClock.nowMs) === Number.POSITIVE_INFINITY) {
         this.#byName.delete(gate.name);
         if (isKeyHash(gate.name)) this.#hashed--;
         gate.appId = -1;
@@ -353,20 +381,37 @@ export class Gates {
   }
 
   /**
-   * True if the limits allow this run while `permits` other runs hold a permit. A run that holds a permit but has no
+   * True if these limits allow a run while `permits` other runs hold a permit. A run that holds a permit but has no
    * lease yet already counts against the rate, because it is about to be leased.
    */
-  #allows(gate: Gate, row: number, permits: number): boolean {
-    const { concurrency, rate } = this.#state.runs.policyOf(row)!;
+  #allows(gate: Gate, { concurrency, rate }: taskd.RunPolicy, permits: number): boolean {
     if (concurrency > 0 && permits >= concurrency) return false;
     const starting = permits - gate.leased - gate.resting;
-    return rate == null || gate.window.room(rate as taskd.Rate, this.#state.logClock.nowMs) > starting;
+    if (rate == null) return true;
+    let room = rate.count!;
+    for (const window of gate.windows) room -= window.countWithin(rate.perMs!, this.#state.logClock.nowMs);
+    return room > starting;
+  }
+
+  /**
+   * The limits that keep the first waiting run from a permit: its own, or those of an earlier run that still waits for
+   * its lease. Otherwise runs with higher limits would send that run back to the gate again and again.
+   */
+  #reachedLimits(gate: Gate): taskd.RunPolicy | undefined {
+    const own = this.#state.runs.policyOf(gate.waiting.head)!;
+    if (!this.#allows(gate, own, gate.permits)) return own;
+    return gate.admitted.find((each) => !this.#allows(gate, each, gate.permits));
   }
 
   #admit(gate: Gate): void {
     const { runs, queues, logClock } = this.#state;
+    if (gate.permits === gate.leased + gate.resting) gate.admitted = none;
+    let reached: taskd.RunPolicy | undefined;
     for (let row = gate.waiting.head; row !== 0; row = gate.waiting.head) {
-      if (!this.#allows(gate, row, gate.permits)) break;
+      reached = this.#reachedLimits(gate);
+      if (reached !== undefined) break;
+      const policy = runs.policyOf(row)!;
+      if (!gate.admitted.some((each) => haveSameLimits(each, policy))) gate.admitted = gate.admitted.concat(policy);
       gate.waiting.remove(runs, row);
       runs.clearPlace(row, Place.AT_GATE);
       runs.setPlace(row, Place.PERMIT);
@@ -374,9 +419,9 @@ export class Gates {
       gate.newest = row;
       queues.of(row).push(runs, row);
     }
-    if (gate.waiting.size === 0 || this.#wheel === undefined) return;
-    const waitMs = gate.usedWindow?.waitMs(logClock.nowMs);
-    if (waitMs === undefined) return;
+    if (reached?.rate == null || this.#wheel === undefined) return;
+    const waitMs = gate.waitMs(logClock.nowMs, reached.rate.perMs!);
+    if (waitMs === Number.POSITIVE_INFINITY) return;
     const dueMs = logClock.elapsedMs + Math.ceil(waitMs);
     if (gate.timer !== 0) {
       // Keep the timer unless it is too late. It may have been set for a slower rate, or for a run that was cancelled.

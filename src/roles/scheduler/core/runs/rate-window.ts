@@ -48,6 +48,10 @@ export class RateWindow {
   /** The window length from the latest call of `add` or `room`. */
   #perMs = 0;
 
+  get perMs(): number {
+    return this.#perMs;
+  }
+
   get isEmpty(): boolean {
     return this.#first === this.#times.length;
   }
@@ -67,15 +71,31 @@ export class RateWindow {
   /** Number of leases that the rate allows now. */
   room({ count, perMs }: taskd.Rate, nowMs: number): number {
     this.#perMs = perMs;
-    this.#expire(nowMs);
-    return count - (this.#times.length - this.#first);
+    return count - this.countWithin(perMs, nowMs);
   }
 
-  /** Time until the oldest lease leaves the window; undefined if the window is empty. */
-  waitMs(nowMs: number): number | undefined {
+  /** Number of the window's leases that are younger than `perMs`. */
+  countWithin(perMs: number, nowMs: number): number {
+    const first = this.#firstWithin(perMs, nowMs);
+    return this.#times.length - first;
+  }
+
+  /** Time until `countWithin` falls; undefined if it is 0. */
+  waitMs(nowMs: number, perMs: number = this.#perMs): number | undefined {
+    const first = this.#firstWithin(perMs, nowMs);
+    const oldest = this.#times[first];
+    return oldest === undefined ? undefined : oldest + Math.min(perMs, this.#perMs) - nowMs;
+  }
+
+  #firstWithin(perMs: number, nowMs: number): number {
     this.#expire(nowMs);
-    const oldest = this.#times[this.#first];
-    return oldest === undefined ? undefined : oldest + this.#perMs - nowMs;
+    let low = this.#first;
+    for (let high = perMs < this.#perMs ? this.#times.length : low; low < high; ) {
+      const middle = (low + high) >>> 1;
+      if (this.#times[middle]! <= nowMs - perMs) low = middle + 1;
+      else high = middle;
+    }
+    return low;
   }
 
   saved(name: string): taskd.SavedWindow.$Properties {
