@@ -128,9 +128,11 @@ const others = {
   replicaBehind: 'partition {partition} of topic {topic} is catching up[, and {more} more have problems]',
   replicaDiskFull: 'partition {partition} of topic {topic} is on a full disk[, and {more} more have problems]',
 
-  // Why a command is refused. The error has the code as its `hint`.
+  // Why a replay is refused. Both errors have the `hint` 'superseded'.
   superseded:
     'this dead letter is superseded by a newer run with the debounce key {"key"}: purge it, or submit its arguments again if they are still right',
+  supersededByRival:
+    'this dead letter is superseded by a newer run with the key {"key"}: purge it, or submit its arguments again if they are still right',
 } as const;
 
 type Sentences = typeof ofRunsAndJobs & typeof others;

@@ -132,8 +132,9 @@ export interface Submission extends Work {
    *   cancelled cause no skip. The call needs an answer from the scheduler.
    *
    * A new run starts only when the earlier ones have ended. So does the replay of its dead letter, which cancels nothing
-   * and is never skipped. A submission whose `idempotencyKey` is known changes nothing. One client stores its
-   * submissions for a key in the order of its calls. Can't be combined with `debounce`, `parts` or `broadcast`.
+   * and is never skipped, but can be superseded: see `dead.replay`. A submission whose `idempotencyKey` is known changes
+   * nothing. One client stores its submissions for a key in the order of its calls.
+   * Can't be combined with `debounce`, `parts` or `broadcast`.
    */
   readonly overlap?: 'cancel-previous' | 'skip';
 }

@@ -73,7 +73,10 @@ export class DeadLetters {
   /**
    * Creates a new run with the dead letter's arguments and removes the dead letter from the list. Resolves once the new
    * run exists. Rejects with CONFLICT if the run is not a dead letter, if another client replayed it first, or if an
-   * unfinished run has its idempotency key or its debounce key. Otherwise the new run takes over these keys.
+   * unfinished run has its idempotency key. Otherwise the new run takes over that key.
+   *
+   * With `debounce` or `overlap: 'cancel-previous'`, it rejects with CONFLICT and the hint 'superseded' if the key has a
+   * newer run that hasn't ended as CANCELLED. So does the replay of the older run's parts, and its descendants in its app.
    *
    * The replay of a parent runs its failed parts again, except those that were cancelled or purged. When the replay of
    * a parent's last dead part succeeds, the scheduler replays the parent too, unless that was cancelled or purged. This

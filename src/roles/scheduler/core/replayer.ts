@@ -15,6 +15,7 @@ import {
   replayRulesSteps,
   replayRulesTeam,
   replayRulesTiming,
+  replayRulesTogether,
 } from '../../../model/replay-rules.js';
 import { taskd } from '../../../net/wire/generated/messages.js';
 import { BatchClass } from '../../../storage/batch/header.js';
@@ -30,6 +31,7 @@ import type { Job } from './jobs/job-table.js';
 import { hurry } from './runs/hurry.js';
 import { RunCreator } from './runs/run-creator.js';
 import { RunMachine } from './runs/run-machine.js';
+import { rowsById } from './runs/saved-runs.js';
 import type { ShardState } from './shard-state.js';
 import { CallMachine } from './steps/call-machine.js';
 import { applySignal } from './steps/signals.js';
@@ -525,7 +527,9 @@ export class Replayer {
     if (message === undefined || message.generation !== ownership.generation + 1) return false;
     if (message.rules > this.#state.rules) {
       const wasFirst = this.#state.rules === replayRulesFirst;
+      const getsClaims = this.#state.rules < replayRulesTogether && message.rules >= replayRulesTogether;
       this.#state.rules = message.rules;
+      if (getsClaims) this.#state.claims.rulesChanged(rowsById(this.#state.runs));
       if (wasFirst) this.runs.rulesChanged();
     }
     ownership.epoch = offset;

@@ -1,5 +1,6 @@
 import { ByteInterner } from '../../../base/byte-interner.js';
 import { ErrorCode } from '../../../base/errors.js';
+import type { ReasonCode } from '../../../base/reason-sentences.js';
 import {
   replayRulesAdmission,
   replayRulesArtifacts,
@@ -27,6 +28,7 @@ import { JobTable } from './jobs/job-table.js';
 import type { Verdict } from './queries/snapshots.js';
 import { RequestIds } from './request-ids.js';
 import { ArgumentsCache } from './runs/arguments-cache.js';
+import { Claims } from './runs/claims.js';
 import { DeadLetters } from './runs/dead-letters.js';
 import { Debounces } from './runs/debounces.js';
 import { EndedRuns } from './runs/ended-runs.js';
@@ -151,8 +153,8 @@ class Verdicts {
     for (const [offset, verdict] of this.#verdicts) yield { offset, ...verdict };
   }
 
-  restore({ offset, accepted, code, message }: taskd.SavedVerdict): void {
-    this.set(offset, { accepted, code, message });
+  restore({ offset, accepted, code, message, hint }: taskd.SavedVerdict): void {
+    this.set(offset, { accepted, code, message, ...(hint !== '' && { hint: hint as ReasonCode }) });
   }
 }
 
@@ -186,7 +188,8 @@ export class ShardState {
   readonly wheel: TimingWheel;
   readonly waits: RunWaits = new RunWaits(this.runs);
   readonly journals: Journals = new Journals(this.runs, (row) => this.#keepTimeline(row));
-  readonly debounces: Debounces = new Debounces(this.runs, this.journals);
+  readonly claims: Claims = new Claims(this);
+  readonly debounces: Debounces = new Debounces(this.runs, this.journals, this.claims);
   readonly lines: RunLines = new RunLines(this);
   readonly compensations: Compensations = new Compensations(this);
   readonly waitTimers: WaitTimers = new WaitTimers();

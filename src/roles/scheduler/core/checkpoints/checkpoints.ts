@@ -58,6 +58,7 @@ function sectionsOf(state: ShardState, waiting: RunWaiting): { [F in Field]: Sec
     journals: journalSection(state),
     debounces: state.debounces,
     debounceUpdates: state.debounces.updates,
+    claims: state.claims,
     calls: state.calls,
     deadlines: state.deadlines,
     notes: state.notes,

@@ -9,12 +9,11 @@
  * A successor *replaces* a run that only waits for a retry and has no stored steps: that run is cancelled, because its
  * arguments are outdated. A run with steps must finish, or its work would stay half done. Failed tries don't count.
  *
- * A newer run of a key *supersedes* the key's older dead letters, unless it was cancelled. They can't be replayed, because
- * their arguments would overwrite newer ones.
+ * claims.ts decides which dead letters of a key can be replayed.
  */
 
 import { flatText } from '../../../../base/flat-text.js';
-import { taskd } from '../../../../net/wire/generated/messages.js';
+import type { taskd } from '../../../../net/wire/generated/messages.js';
 import type { Journals } from '../steps/journal.js';
 import { Duplicates } from './idempotency-keys.js';
 import type { RunTable } from './run-table.js';
@@ -32,18 +31,24 @@ export interface Debounced {
 export const scopeOf = (appId: number, processor: string, key: string): string =>
   JSON.stringify([appId, processor, key]);
 
+/** What `Debounces` uses of `Claims`, for `SavedDebounce.is_last_dead`. */
+interface DeadClaims {
+  isLastDead(row: number): boolean;
+  restoreLastDead(row: number, isLastDead: boolean): void;
+}
+
 export class Debounces {
+  readonly #claims: DeadClaims;
   readonly #runs: RunTable;
   readonly #journals: Journals;
   readonly #byRow = new Map<number, Debounced>();
   /** The rows of each key's unfinished runs, oldest first. */
   readonly #lines = new Map<string, number[]>();
-  /** The row of each key's newest dead letter, until a newer run of the key succeeds. */
-  readonly #lastDead = new Map<string, number>();
   /** Maps the offsets of recent updates to their runs. */
   readonly updates: Duplicates = new Duplicates();
 
-  constructor(runs: RunTable, journals: Journals) {
+  constructor(runs: RunTable, journals: Journals, claims: DeadClaims) {
+    this.#claims = claims;
     this.#runs = runs;
     this.#journals = journals;
   }
@@ -65,11 +70,6 @@ export class Debounces {
   /** Returns the row of the key's newest unfinished run, or 0. */
   newest(scope: string): number {
     return this.#lines.get(scope)?.at(-1) ?? 0;
-  }
-
-  isSuperseded(dead: number): boolean {
-    const scope = this.of(dead)?.scope;
-    return scope !== undefined && (this.#lines.has(scope) || this.#lastDead.get(scope) !== dead);
   }
 
   /** A run is open again after its first lease was returned unstarted. */
@@ -114,9 +114,7 @@ export class Debounces {
   ended(row: number): number {
     const scope = this.of(row)?.scope;
     if (scope === undefined) return 0;
-    if (this.#runs.isDeadLetter(row)) this.#lastDead.set(scope, row);
-    else this.forget(row);
-    if (this.#runs.state.get(row) === taskd.RunState.SUCCEEDED) this.#lastDead.delete(scope);
+    if (!this.#runs.isDeadLetter(row)) this.forget(row);
     const line = this.#lines.get(scope)!;
     const at = line.indexOf(row);
     line.splice(at, 1);
@@ -126,28 +124,24 @@ export class Debounces {
 
   /** Call this when a run stops being a dead letter. */
   forget(row: number): void {
-    const scope = this.of(row)?.scope;
-    if (scope === undefined) return;
-    if (this.#lastDead.get(scope) === row) this.#lastDead.delete(scope);
     this.#byRow.delete(row);
   }
 
   *saved(): Generator<taskd.SavedDebounce.$Properties> {
     for (const [row, { scope, sinceMs, leftMs }] of this.#byRow) {
-      const isLastDead = this.#lastDead.get(scope) === row;
       yield {
         run: this.#runs.id.get(row),
         scope,
         sinceMs,
         leftMs: Number.isFinite(leftMs) ? leftMs : null,
-        isLastDead,
+        isLastDead: this.#claims.isLastDead(row),
       };
     }
   }
 
   restore({ run, scope, sinceMs, leftMs, isLastDead }: taskd.SavedDebounce): void {
     const row = this.#runs.find(run);
-    if (isLastDead) this.#lastDead.set(scope, row);
     this.add(row, { scope, sinceMs, leftMs: leftMs ?? Number.POSITIVE_INFINITY });
+    this.#claims.restoreLastDead(row, isLastDead);
   }
 }

@@ -161,6 +161,7 @@ export class RunCreator {
       const firstDueMs = Math.min(dueMs, Math.max(0, fields.runAtMs, dueMs - lateMs));
       this.#state.deadlines.begin(row, firstDueMs, fields.runAtMs > appendMs ? 'wall' : 'log');
       cancelRivals(this.#state, this.#machine, row, appendMs);
+      this.#state.claims.submitted(row);
     }
     return true;
   }
@@ -265,9 +266,9 @@ export class RunCreator {
       verdicts.set(id, { accepted: false, code: ErrorCode.NOT_FOUND, message });
       return false;
     }
-    const { debounces } = this.#state;
-    if (debounces.isSuperseded(dead)) {
-      const message = inEnglish({ code: 'superseded', key: debounces.keyOf(dead)! });
+    const conflict = this.#state.claims.conflict(dead);
+    if (conflict !== undefined) {
+      const message = inEnglish(conflict);
       verdicts.set(id, { accepted: false, code: ErrorCode.CONFLICT, message, hint: 'superseded' });
       return false;
     }
@@ -310,6 +311,7 @@ export class RunCreator {
     // If another run has the key or the fire, that run does the work again. The owner must not repeat this record.
     relations.groups.get(row)!.repairedAt = -1;
     if (this.#takenKey(row) !== undefined || isFireTaken(this.#state, row)) return false;
+    if (this.#state.claims.conflict(row) !== undefined) return false;
     this.#replay(row, id, appendMs);
     return true;
   }
@@ -332,6 +334,7 @@ export class RunCreator {
     queues.retain(runs.queue.get(dead));
     const row = this.#createLike(dead, id, runs.queue.get(dead), appendMs);
     runs.setFlag(row, Flag.IS_REPLAY);
+    this.#state.claims.replayed(dead, row);
     runs.setTrait(row, runs.traits.get(dead) & (Trait.CONCURRENT | Trait.PART));
     this.#machine.changes.replayed(row, dead);
     const caller = relations.callers.get(row);
@@ -603,6 +606,7 @@ export class RunCreator {
     runs.setPolicy(row, runs.policy.get(model));
     if (runs.policy.get(row) !== 0) runs.policies.retain(runs.policy.get(row));
     relations.copy(model, row);
+    this.#state.claims.share(model, row);
     return row;
   }
 

@@ -152,6 +152,11 @@ export class RunLines {
     for (let row = last; row !== 0; row = this.#rivals.previous(row)) yield row;
   }
 
+  /** The name that the run shares with its rivals. Undefined if it can have none. */
+  rivalScope(row: number): string | undefined {
+    return this.#isRival(row) ? this.#rivalsName(row) : undefined;
+  }
+
   /** The entries of `Caller.held_keys` for the lines in which this run, or its parent, has a place. */
   heldBy(row: number): string[] {
     const { runs } = this.#state;

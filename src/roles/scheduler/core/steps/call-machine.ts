@@ -1,4 +1,4 @@
-import { replayRulesBudgets, replayRulesTiming } from '../../../../model/replay-rules.js';
+import { replayRulesBudgets, replayRulesTiming, replayRulesTogether } from '../../../../model/replay-rules.js';
 import { callDepthMax } from '../../../../model/steps.js';
 import { taskd } from '../../../../net/wire/generated/messages.js';
 import type { RunCreator } from '../runs/run-creator.js';
@@ -6,6 +6,10 @@ import { callerConflict } from '../runs/run-lines.js';
 import type { RunMachine } from '../runs/run-machine.js';
 import type { ShardState } from '../shard-state.js';
 import { type CallId, callKey, type Guest, heldKey } from './calls.js';
+
+const superseded =
+  'the earlier child of this call is superseded by a newer run with its key: if its arguments are still right, replay from this step';
+const heldUp = 'the earlier child of this call is held up by another run: replay again when that has ended';
 
 /**
  * Applies the records that create children, and those of calls.proto. A child that can't be created as it was asked for
@@ -39,6 +43,7 @@ export class CallMachine {
     calls.addCall({ id, appendMs, journal, appId, shard: -1, child: id });
     const origin = calls.originOf(message.run, step.name, -1);
     this.#create(id, { ...step.child, appId }, new taskd.Caller({ ...caller, ...origin }), '', appendMs);
+    this.#state.claims.share(runs.find(message.run), runs.find(id));
   }
 
   taken({ call, caller, callerAppId, child, earlier }: taskd.CallTaken, id: number, appendMs: number): boolean {
@@ -66,32 +71,38 @@ export class CallMachine {
   /** Gives a call the run of an earlier call. Returns false if that run has changed since the owner looked. */
   #adopt(
     guest: Guest,
-    { run, state, cause }: taskd.EarlierChild,
+    { run, state, cause, isSuperseded }: taskd.EarlierChild,
     caller: taskd.Caller,
     child: taskd.RunSubmit.$Properties,
     appendMs: number,
   ): boolean {
-    const { runs, calls, relations, erasures } = this.#state;
+    const { runs, calls, relations, erasures, claims, budgets, queues, rules } = this.#state;
     if (erasures.covers(guest.appId, run)) return false;
     if (state !== 0) {
       calls.addGuest({ ...guest, child: run, state, cause });
       return true;
     }
+    const id = guest.child;
+    const refuse = (refusal: string): true => {
+      calls.addGuest(guest);
+      this.#create(id, { ...child, appId: guest.appId }, caller, refusal, appendMs);
+      return true;
+    };
+    if (isSuperseded) return refuse(superseded);
     const row = runs.find(run);
     if (row === 0 || !(runs.isLive(row) || runs.isDeadLetter(row))) return false;
     if (runs.isLive(row) && !calls.liveGuests.has(run) && !calls.open.has(run)) {
       calls.addGuest({ ...guest, child: run });
       return true;
     }
-    const id = guest.child;
+    if (runs.isLive(row)) return refuse(heldUp);
+    if (claims.isSuperseded(row)) return refuse(superseded);
+    const misfit = rules >= replayRulesTogether ? budgets.problem(queues.of(row).app, runs.policyOf(row)) : '';
+    if (misfit !== '') return refuse(misfit);
+    if (!this.#creator.childReplayed(id, row, appendMs)) return refuse(heldUp);
     calls.addGuest(guest);
-    if (runs.isDeadLetter(row) && this.#creator.childReplayed(id, row, appendMs)) {
-      relations.setCaller(runs, runs.find(id), caller);
-      this.#state.continueTrace(id, child.traceparent ?? '');
-    } else {
-      const refusal = 'the earlier child of this call is held up by another run: replay again when that has ended';
-      this.#create(id, { ...child, appId: guest.appId }, caller, refusal, appendMs);
-    }
+    relations.setCaller(runs, runs.find(id), caller);
+    this.#state.continueTrace(id, child.traceparent ?? '');
     return true;
   }
 

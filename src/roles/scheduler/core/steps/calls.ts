@@ -8,6 +8,7 @@ import { replayRulesBudgets } from '../../../../model/replay-rules.js';
 import { taskd } from '../../../../net/wire/generated/messages.js';
 import { inParts } from '../checkpoints/section.js';
 import type { ReadyQueues } from '../dispatch/ready-queue.js';
+import type { Claims } from '../runs/claims.js';
 import type { RunRelations } from '../runs/part-group.js';
 import type { RunLines } from '../runs/run-lines.js';
 import { Flag, type RunTable } from '../runs/run-table.js';
@@ -55,6 +56,7 @@ interface CallState {
   readonly relations: RunRelations;
   readonly journals: Journals;
   readonly lines: RunLines;
+  readonly claims: Claims;
   readonly rules: number;
 }
 
@@ -156,9 +158,13 @@ export class Calls {
     const { runs, queues, relations } = this.#state;
     const row = relations.latestChildren.get(originRun);
     if (row === undefined || relations.callers.get(row)!.originMs !== originMs) return undefined;
-    if (queues.of(row).app.id !== appId || runs.hasFlag(row, Flag.REPLAYED | Flag.DROPPED)) return undefined;
+    if (queues.of(row).app.id !== appId || runs.hasFlag(row, Flag.REPLAYED)) return undefined;
     if (runs.isErased(row)) return undefined;
     const run = runs.id.get(row);
+    if (runs.hasFlag(row, Flag.DROPPED)) {
+      // A new child would cancel or overwrite the newer run.
+      return this.#state.claims.isSuperseded(row) ? { run, isSuperseded: true } : undefined;
+    }
     if (runs.isLive(row) || runs.isDeadLetter(row)) return { run };
     const state = runs.state.get(row);
     return state === taskd.RunState.REFUSED ? undefined : { run, state, cause: runs.cause.get(row) };

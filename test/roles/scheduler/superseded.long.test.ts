@@ -1,0 +1,70 @@
+import { ErrorCode } from '../../../src/base/errors.js';
+import { NonRetryable, type ProcessorContext } from '../../../src/worker/worker.js';
+import t from '../../support/tap.js';
+import { onStage } from './policy-world.js';
+
+const newest = { key: 'page', overlap: 'cancel-previous' } as const;
+
+class Page {
+  isDown = true;
+  readonly versions: number[] = [];
+  readonly write = (version: number): void => {
+    if (this.isDown) throw new NonRetryable('the store is down');
+    this.versions.push(version);
+  };
+}
+
+t.test('a bulk replay skips outdated runs and their children, also those that a replay has called', (t) =>
+  onStage(async ({ client, worker, elapse }) => {
+    const page = new Page();
+    const edit = (version: number, { call }: ProcessorContext) =>
+      call('write', { processor: 'write', arguments: version });
+    await worker({ edit, write: page.write });
+    const submit = (version: number) => client.runs.submit('a', { processor: 'edit', arguments: version, ...newest });
+    const first = await submit(1);
+    await client.runs.result(first.id);
+    const { id } = await client.dead.replay(first.id, { fromStep: 'write' });
+    await client.runs.result(id);
+    await client.runs.result((await submit(2)).id);
+    page.isDown = false;
+    await t.rejects(client.dead.replay(id), { code: ErrorCode.CONFLICT, hint: 'superseded', message: /key "page"/ });
+    await (await client.bulk.runs('a', 'replay')).apply();
+    await elapse(2_000);
+    t.same([page.versions, (await client.dead.list('a')).length], [[2], 3]);
+  }),
+);
+
+t.test("a caller's replay neither replays nor recreates a superseded child, except from its step", (t) =>
+  onStage(async ({ client, worker }) => {
+    const page = new Page();
+    const write = (version: number) => ({ processor: 'write', arguments: version, ...newest });
+    await worker({ edit: (_: unknown, { call }: ProcessorContext) => call('write', write(1)), write: page.write });
+    let { id } = await client.runs.submit('a', { processor: 'edit' });
+    await client.runs.result(id);
+    const [child] = await client.dead.list('a');
+    page.isDown = false;
+    await client.runs.result((await client.runs.submit('a', write(2))).id);
+    for (let round = 0; round < 4; round++) {
+      if (round === 2) await client.dead.purge(child!.id);
+      ({ id } = await client.dead.replay(id));
+      t.match(await client.runs.result(id), { state: 'DEAD', error: /superseded by a newer run/ });
+    }
+    t.same(page.versions, [2]);
+    await client.runs.result((await client.dead.replay(id, { fromStep: 'write' })).id);
+    t.same(page.versions, [2, 1]);
+  }),
+);
+
+t.test("a caller's replay does not replay a child whose cost no longer fits its budget", (t) =>
+  onStage(async ({ client, worker }) => {
+    const page = new Page();
+    const child = { processor: 'write', arguments: 1, uses: { store: 5 } };
+    await worker({ edit: (_: unknown, { call }: ProcessorContext) => call('write', child), write: page.write });
+    await client.budgets.put('a', 'store', { concurrency: 5 });
+    const dead = await client.runs.submit('a', { processor: 'edit' });
+    await client.runs.result(dead.id);
+    await client.budgets.put('a', 'store', { concurrency: 4 });
+    const { id } = await client.dead.replay(dead.id);
+    t.match(await client.runs.result(id, { timeoutMs: 10_000 }), { state: 'DEAD', error: /the cost 5/ });
+  }),
+);
