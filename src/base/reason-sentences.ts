@@ -15,6 +15,8 @@ const ofRunsAndJobs = {
   overlapTurn: 'run [{shard}:]{run} with the same processor and key {"key"} to end',
   debounceQuiet: 'its debounce key {"key"} to be quiet',
   debounceTurn: 'run [{shard}:]{run} with the same debounce key {"key"} to end',
+  runDeadlock:
+    'the end of a deadlock: the runs {runs|, }[ and {more} more] wait for each other, so cancel one of them[. This run waits for {first}]',
   appPaused: 'its paused app to be resumed',
   processorPaused: 'its paused processor {processor} to be resumed',
   budgetThrottled: 'the throttle of its budget {"budget"} to end at {time}',
@@ -129,6 +131,10 @@ const others = {
   replicaDiskFull: 'partition {partition} of topic {topic} is on a full disk[, and {more} more have problems]',
 
   // Why a replay is refused. Both errors have the `hint` 'superseded'.
+  // The error of an alarm.
+  deadlockAlarm: 'deadlock: the runs {runs}[ and {more} more] wait for each other, so cancel one of them',
+
+  // Why a command is refused. The error has the code as its `hint`.
   superseded:
     'this dead letter is superseded by a newer run with the debounce key {"key"}: purge it, or submit its arguments again if they are still right',
   supersededByRival:

@@ -11,6 +11,7 @@ import type { taskd } from '../net/wire/generated/messages.js';
  * - `queueLength`: an app has too many ready runs.
  * - `queueAge`: an app's oldest ready run has waited too long.
  * - `refused`: a submission was stored, but its run will never start.
+ * - `deadlock`: runs wait for each other.
  */
 export const alarmKinds = [
   'dead',
@@ -21,6 +22,7 @@ export const alarmKinds = [
   'queueLength',
   'queueAge',
   'refused',
+  'deadlock',
 ] as const;
 export type AlarmKind = (typeof alarmKinds)[number];
 
@@ -92,13 +94,13 @@ export interface AlarmOutlet {
 }
 
 /**
- * Returns the rules, followed by those that keep `refused` on unless a rule turns it off. It goes to the receivers of
- * the app's dead runs, or else to all.
+ * Returns the rules, followed by those that keep `refused` and `deadlock` on unless a rule turns them off. They go to
+ * the receivers of the app's dead runs, or else to all.
  */
 export function withDefaultRules({ rules, receivers }: AlarmSettings): AlarmRule[] {
   const ofDead = rules.filter((rule) => rule.limits.dead !== undefined && rule.receivers.length > 0);
   const routes = [...ofDead, { apps: ['*'], jobs: ['*'], receivers }];
-  return [...rules, ...routes.map((route) => ({ ...route, limits: { refused: 0 } }))];
+  return [...rules, ...routes.map((route) => ({ ...route, limits: { refused: 0, deadlock: 0 } }))];
 }
 
 const foundMax = 10_000;

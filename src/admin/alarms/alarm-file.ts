@@ -81,6 +81,7 @@ const rule = z
     queueLength: condition(parseCount(1, 1_000_000_000)),
     queueAge: condition(parseDuration),
     refused: truth,
+    deadlock: truth,
     unhealthy: truth,
     to: names.optional(),
   })

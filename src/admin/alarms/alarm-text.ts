@@ -22,6 +22,7 @@ const partLengthMax = 300;
 const nouns: Readonly<Record<string, readonly [one: string, many: string]>> = {
   dead: ['dead run', 'dead runs'],
   refused: ['app with refused runs', 'apps with refused runs'],
+  deadlock: ['deadlock', 'deadlocks'],
   slow: ['slow run', 'slow runs'],
   skipped: ['job that did not fire', 'jobs that did not fire'],
   noWorker: ['processor without a worker', 'processors without a worker'],
@@ -55,6 +56,7 @@ export function lineOf(alarm: DescribedAlarm): string {
     case 'unregistered':
       return `scheduler ${plain(alarm.server ?? '')} can't reach any name server, or no broker is registered`;
     case 'dead':
+    case 'deadlock':
       return error === '' ? subject : `${subject}: ${plain(error)}`;
     case 'refused':
       return `${subject} was refused, and will never start${error && `: ${plain(error)}`}`;

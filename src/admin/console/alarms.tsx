@@ -17,6 +17,7 @@ const overviewRowsMax = 5;
 const titles = {
   dead: 'alarmDead',
   refused: 'alarmRefused',
+  deadlock: 'alarmDeadlock',
   slow: 'alarmSlow',
   skipped: 'alarmSkipped',
   noWorker: 'alarmNoWorker',

@@ -147,9 +147,10 @@ export const chineseMessages: Readonly<Record<string, string>> = {
   '{some} name such as Europe/Berlin, or UTC': 'IANA 名称，例如 Asia/Shanghai 或 UTC',
 };
 
-/** Why a broker should not lead, and why a replay is refused. */
+/** Why a broker should not lead, why a replay is refused, and the error of a deadlock's alarm. */
 // biome-ignore format: a sentence in each line
 const otherReasons: Readonly<Partial<Record<ReasonCode, string>>> = {
+  deadlockAlarm: '死锁：运行 {runs} [及另外 {more} 个运行]互相等待，请取消其中一个',
   notJoined: '它尚未加入集群',
   stopping: '它正在停止',
   drained: '它已被排空',

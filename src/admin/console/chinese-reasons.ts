@@ -10,6 +10,7 @@ export const chineseReasons: Readonly<Record<ShownReasonCode, string>> = {
   overlapTurn: '处理器相同且键同为 {"key"} 的运行 [{shard}:]{run} 结束',
   debounceQuiet: '防抖键 {"key"} 不再有新的提交',
   debounceTurn: '防抖键同为 {"key"} 的运行 [{shard}:]{run} 结束',
+  runDeadlock: '死锁解除：运行 {runs|、} [及另外 {more} 个运行]互相等待，请取消其中一个[。此运行等待{first}]',
   appPaused: '已暂停的应用恢复',
   processorPaused: '已暂停的处理器 {processor} 恢复',
   budgetThrottled: '预算 {"budget"} 的限流结束（{time}）',

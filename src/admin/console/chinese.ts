@@ -324,6 +324,7 @@ export const chinese: Readonly<Record<TextKey, string>> = {
   alarmSkipped: '错过触发',
   alarmNoWorker: '没有执行器',
   alarmQueueLength: '队列过长',
+  alarmDeadlock: '死锁',
   alarmRefused: '提交被拒绝',
   alarmBadWorker: '执行器已被限制派发',
   alarmQueueAge: '排队过久',

@@ -324,6 +324,7 @@ export const english = {
   alarmSkipped: 'Missed fire',
   alarmNoWorker: 'No worker',
   alarmQueueLength: 'Long queue',
+  alarmDeadlock: 'Deadlock',
   alarmRefused: 'Refused run',
   alarmBadWorker: 'Worker held back',
   alarmQueueAge: 'Old runs in the queue',

@@ -8,8 +8,8 @@ const testDeadlineMs = 30_000;
 /** An active alarm. */
 export interface Alarm {
   /**
-   * The type of alarm. About an app: `dead`, `refused`, `slow`, `skipped`, `noWorker`, `badWorker`, `queueLength` or
-   * `queueAge`. About the cluster: `unhealthy`. About a scheduler: `stalled` or `unregistered`.
+   * The type of alarm. About an app: `dead`, `refused`, `deadlock`, `slow`, `skipped`, `noWorker`, `badWorker`,
+   * `queueLength` or `queueAge`. About the cluster: `unhealthy`. About a scheduler: `stalled` or `unregistered`.
    */
   readonly kind: string;
   /** The scheduler's node id. Set only in an alarm about a scheduler or the cluster. */
@@ -28,6 +28,7 @@ export interface Alarm {
    * The meaning depends on `kind`:
    * - `dead`: when the run failed.
    * - `refused`: when the run was refused.
+   * - `deadlock`: when it was found.
    * - `slow`: when the run started.
    * - `skipped`: when the job should have fired, or when it was found unable to fire.
    * - `badWorker`: when the worker was held back.
@@ -37,8 +38,8 @@ export interface Alarm {
    */
   readonly sinceMs: number;
   /**
-   * Why the run failed, cut to 300 characters; the `problem` of a job that can't fire; or the problems of the cluster,
-   * one in each line. Otherwise empty.
+   * Why the run failed, cut to 300 characters; the runs of a deadlock; the `problem` of a job that can't fire; or the
+   * problems of the cluster, one in each line. Otherwise empty.
    */
   readonly error: string;
   /** The limit that was exceeded, in milliseconds or as a number of runs. 0 if the alarm involves no limit. */

@@ -130,6 +130,10 @@ export class ShardSet {
         const home = app && this.drivers[app.shard];
         return home?.state === 'reading' || home?.core.views.app(appId)?.budgets.has(name) === true;
       },
+      deadlockOf: (shard, run) => {
+        const verdict = this.deadlocks.graph.verdictOn({ shard, run }, runtime.clock.monotonicMs());
+        return typeof verdict === 'string' ? undefined : verdict.reason;
+      },
       allowance: (shard, appId) => limits.allowance(shard, appId),
       shortage: (driver) => {
         const diskLeases = disk.of(driver);
@@ -162,7 +166,7 @@ export class ShardSet {
     this.splits = new Splits(apps, drivers, meter, this.queries);
     this.controls = new SharedControls(runtime.clock, apps, drivers, this.queries, limits);
     const autoSplit = new AutoSplit(runtime, apps, drivers, meter, this.splits);
-    this.alarms = options.alarms && new Alarms(runtime, deps, drivers, apps, options.alarms);
+    this.alarms = options.alarms && new Alarms(runtime, deps, drivers, apps, this.deadlocks.graph, options.alarms);
     this.isHistoryOff = options.writesHistory === false;
     const history = this.isHistoryOff ? undefined : new HistoryWriter(runtime, deps, apps, drivers);
     this.events = new EventService(runtime, deps, { jobsTopicId, apps, queries: this.queries, history });

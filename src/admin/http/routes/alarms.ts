@@ -15,10 +15,14 @@ const alarm = namedObject('Alarm', {
       'The node id of the scheduler, for the kinds "unhealthy", "stalled" and "unregistered". Their "app" is empty',
     ),
   ...{ app: text, job: text.nullable(), processor: text.nullable(), run: text.nullable() },
-  since: time.describe('When the run failed or started, the fire was planned, or the oldest ready run was due'),
+  since: time.describe(
+    'When the run failed, started or was found in a deadlock, the fire was planned, or the oldest ready run was due',
+  ),
   error: text
     .nullable()
-    .describe("The beginning of the run's error, why the job cannot fire, or the cluster's problems"),
+    .describe(
+      "The beginning of the run's error, the runs of a deadlock, why the job cannot fire, or the cluster's problems",
+    ),
   limit: z.int().nullable().describe('The limit that was exceeded: milliseconds, or a number of runs'),
   worker: z.string().optional().describe('Only for badWorker: the id of the worker'),
   ready: z.int().nullable().describe('Number of ready runs when the alarm began'),

@@ -12,7 +12,7 @@ type NewAlarm = taskd.Alarm.$Properties;
  * reported, by rule and app.
  */
 const deadMax = 500;
-/** Once a shard has this many active alarms, new alarms are raised only for dead and refused runs. */
+/** Once a shard has this many active alarms, new alarms are raised only for dead and refused runs, and deadlocks. */
 const lastingMax = 1_000;
 /** To prevent flapping, an alarm for which `mayFlap` holds ends only after its condition has been false this long. */
 const calmMs = 30_000;
@@ -99,7 +99,7 @@ export class AlarmWatch {
     this.#findBadWorkers(view, rules, found);
     const calm = new Map<string, number>();
     for (const [key, { alarm, writtenMs }] of lasting) {
-      const reason = this.#endOf(alarm, view.facts, wallMs);
+      const reason = isDeadlockAlarm(alarm) ? undefined : this.#endOf(alarm, view.facts, wallMs);
       if (reason !== undefined) changes.push({ ended: { shard: this.#shard, key, reason } });
       else if (mayFlap(alarm) && !found.has(key)) {
         const sinceMs = this.#calmSinceMs.get(key) ?? monoMs;
@@ -201,7 +201,7 @@ export class AlarmWatch {
   ): NewAlarm {
     const alarm = { ...this.#alarm('refused', `${appId}`, rule, app, sinceMs), run, appId, processor };
     // Release 0.3.0 would describe an unknown kind as an old queue, and would never end the alarm.
-    return facts.hasRefusedKind ? alarm : { ...alarm, kind: 'dead', error: 'refused: ' };
+    return facts.hasNewKinds ? alarm : { ...alarm, kind: 'dead', error: 'refused: ' };
   }
 
   #findSlow({ facts, nameOf }: ShardView, rules: AlarmRules, found: Map<string, Found>, wallMs: number): void {
@@ -363,6 +363,9 @@ export class AlarmWatch {
 }
 
 const refusedKey = (appId: number): string => `refused/${appId}`;
+
+/** deadlock-watch.ts begins and ends these. Their kind is `dead` until an upgrade from 0.3.0 is complete. */
+export const isDeadlockAlarm = ({ key }: NewAlarm): boolean => key!.startsWith('deadlock/');
 
 function mayFlap({ kind }: taskd.Alarm): boolean {
   return kind === 'noWorker' || kind === 'badWorker' || kind === 'queueLength' || kind === 'queueAge';

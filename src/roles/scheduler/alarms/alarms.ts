@@ -21,9 +21,11 @@ import { readErrors } from '../queries/run-errors.js';
 import { mayViewApp } from '../rights.js';
 import type { SchedulerDeps } from '../scheduler-deps.js';
 import type { ShardDriver } from '../shard/shard-driver.js';
+import type { WaitGraph } from '../steps/wait-graph.js';
 import { AlarmSender } from './alarm-sender.js';
 import { AlarmTable } from './alarm-table.js';
-import { AlarmWatch, type ShardView } from './alarm-watch.js';
+import { AlarmWatch, isDeadlockAlarm, type ShardView } from './alarm-watch.js';
+import { DeadlockWatch } from './deadlock-watch.js';
 import type { ListedAlarm } from './direct-alarm.js';
 import type { StallAlarm } from './stall-alarm.js';
 
@@ -57,7 +59,8 @@ export class Alarms {
   readonly #drivers: readonly ShardDriver[];
   readonly #apps: AppDirectory;
   readonly #options: AlarmOptions;
-  readonly #watches: readonly AlarmWatch[];
+  /** By shard. */
+  readonly #watches: readonly [AlarmWatch, DeadlockWatch][];
   #rules: AlarmRules;
   #settings: AlarmOutlet['settings'];
   #table: AlarmTable;
@@ -71,6 +74,7 @@ export class Alarms {
     deps: SchedulerDeps,
     drivers: readonly ShardDriver[],
     apps: AppDirectory,
+    graph: WaitGraph,
     options: AlarmOptions,
   ) {
     this.#runtime = runtime;
@@ -78,7 +82,10 @@ export class Alarms {
     this.#drivers = drivers;
     this.#apps = apps;
     this.#options = options;
-    this.#watches = drivers.map(({ shard }) => new AlarmWatch(shard, runtime.clock.wallMs()));
+    this.#watches = drivers.map(({ shard }) => [
+      new AlarmWatch(shard, runtime.clock.wallMs()),
+      new DeadlockWatch(shard, graph),
+    ]);
     this.#settings = options.outlet.settings;
     this.#rules = new AlarmRules(withDefaultRules(this.#settings));
     this.#table = this.#newTable();
@@ -231,9 +238,15 @@ export class Alarms {
     const nameOf = (appId: number): string => this.#apps.nameOf(appId);
     const changes: taskd.AlarmRecord.$Properties[] = [];
     for (const { shard, state, core } of this.#drivers) {
-      if (state !== 'active') continue;
+      const [usual, deadlocks] = this.#watches[shard]!;
+      if (state !== 'active') {
+        deadlocks.reset();
+        continue;
+      }
       const view = { facts: core.facts, nextOffset: core.nextOffset, nameOf, ...this.#splitQueues(shard) };
-      changes.push(...this.#watches[shard]!.check(view, this.#table, this.#rules, clock.wallMs(), clock.monotonicMs()));
+      for (const watch of [usual, deadlocks]) {
+        changes.push(...watch.check(view, this.#table, this.#rules, clock.wallMs(), clock.monotonicMs()));
+      }
     }
     await this.#addErrors(changes);
     if (changes.length > 0) await this.#write(changes);
@@ -257,7 +270,9 @@ export class Alarms {
   /** Adds the run's error to each new alarm about an ended run, after the text that it has. */
   async #addErrors(changes: readonly taskd.AlarmRecord.$Properties[]): Promise<void> {
     const ended = changes.flatMap(({ began }) =>
-      (began?.kind === 'dead' || began?.kind === 'refused') && began.run != null ? [began] : [],
+      (began?.kind === 'dead' || began?.kind === 'refused') && began.run != null && !isDeadlockAlarm(began)
+        ? [began]
+        : [],
     );
     await Promise.all(
       [...new Set(ended.map(({ shard }) => shard!))].map(async (shard) => {

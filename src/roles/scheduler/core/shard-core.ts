@@ -29,7 +29,7 @@ import { AppEnds } from './queries/app-ends.js';
 import { FailureGroups } from './queries/failure-groups.js';
 import { RunSearch } from './queries/run-search.js';
 import { SlotFacts } from './queries/slot-facts.js';
-import { Views } from './queries/views.js';
+import { type DeadlockOf, Views } from './queries/views.js';
 import { Replayer } from './replayer.js';
 import { deadLettersMax } from './runs/dead-letters.js';
 import { endedRunsMaxDefault, type UnwrittenRuns } from './runs/ended-runs.js';
@@ -74,6 +74,8 @@ export interface ShardCoreOptions {
   readonly pickers?: PickerSource;
   /** If omitted, only the limits stored in this shard's own log apply. */
   readonly allowance?: Allowance;
+  /** Searches all shards for the deadlock in or behind which a run is stuck. If omitted, no run reports one. */
+  readonly deadlockOf?: DeadlockOf;
   /** True if the app's home shard may have the budget. If omitted, only the budgets of this shard exist. */
   readonly hasBudget?: ((appId: number, name: string) => boolean) | undefined;
 }
@@ -157,7 +159,7 @@ export class ShardCore {
     this.audit = this.#state.audit;
     this.unwritten = this.#state.ended;
     this.checkpoints = new Checkpoints(this.#state, waiting);
-    this.views = new Views(this.#state, this.#owner, planner, dependencies);
+    this.views = new Views(this.#state, this.#owner, planner, dependencies, options.deadlockOf);
     this.slots = new SlotFacts(this.#state, this.#owner);
     this.search = new RunSearch(this.#state, this.views);
     this.facts = new AlarmFacts(this.#state, this.#owner, dependencies);

@@ -48,7 +48,7 @@ export function runView(shard: number, app: string, run: RunSnapshot): RunView {
 
 /** The core doesn't know its shard, so it names another run only by its offset. */
 function withShard(reason: OwnReason, shard: number): OwnReason {
-  if (reason.code === 'alsoPaused') return { ...reason, first: withShard(reason.first as OwnReason, shard) };
+  if (reason['first'] !== undefined) return { ...reason, first: withShard(reason['first'] as OwnReason, shard) };
   return reason['run'] === undefined ? reason : { ...reason, shard };
 }
 

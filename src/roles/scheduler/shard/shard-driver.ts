@@ -22,6 +22,7 @@ import { ErrorCode, isTaskdError, notReady, Retry, TaskdError } from '../../../b
 import { loggedText } from '../../../base/logged-error.js';
 import { MemoryPool } from '../../../base/memory-pool.js';
 import { isAmple, poolBytes } from '../../../base/pool-sizes.js';
+import type { OwnReason } from '../../../base/reason-sentences.js';
 import { pickerNamed, pickerNames } from '../../../discovery/pickers/picker-names.js';
 import { newerData, ownRelease, type Release } from '../../../model/releases.js';
 import { replayRulesArtifacts } from '../../../model/replay-rules.js';
@@ -94,6 +95,8 @@ export interface SchedulerProcess {
   readonly relay: { turn(driver: ShardDriver): void };
   /** Returns how many leases the owner of `shard` is allowed to grant for the app now. See `SharedLimits.allowance`. */
   readonly allowance: (shard: number, appId: number) => number;
+  /** See `ShardCoreOptions.deadlockOf`. */
+  readonly deadlockOf?: (shard: number, run: number) => OwnReason | undefined;
   /** See `ShardCoreOptions.hasBudget`. */
   readonly hasBudget?: (appId: number, name: string) => boolean;
   readonly memory?: (StepMemory & { check(): void; replayed(records: readonly NewRecord[]): void }) | undefined;
@@ -183,6 +186,7 @@ export class ShardDriver {
       argumentsBytesMax: owner.argumentsBytesMax,
       directory: owner.jobs,
       hasBudget: owner.hasBudget,
+      deadlockOf: (run) => owner.deadlockOf?.(shard, run),
       allowance: (appId) => owner.allowance(shard, appId),
       pickers: (name) => (pickerNames().includes(name) ? pickerNamed(name, runtime) : undefined),
     });

@@ -108,8 +108,8 @@ export class AlarmFacts {
     return this.#state.queues.apps.get(appId)?.refusals?.appendMs ?? 0;
   }
 
-  /** False while a scheduler that doesn't know the kind `refused` may read the alarms. */
-  get hasRefusedKind(): boolean {
+  /** False while a scheduler that doesn't know the kinds `refused` and `deadlock` may read the alarms. */
+  get hasNewKinds(): boolean {
     return this.#state.rules >= replayRulesAdmission;
   }
 
@@ -124,6 +124,18 @@ export class AlarmFacts {
     const row = runs.find(run);
     if (row !== 0 && runs.isDeadLetter(row)) return 'dead';
     return row !== 0 && runs.hasFlag(row, Flag.REPLAYED) ? 'replayed' : 'dropped';
+  }
+
+  /** Yields the id of the caller of each open call. The state may change between two values. */
+  *callers(): Generator<number, undefined> {
+    for (const { journal } of this.#state.calls.open.values()) yield journal.run;
+  }
+
+  /** Undefined if the run has ended. */
+  unfinished(run: number): RunFact | undefined {
+    const { runs } = this.#state;
+    const row = runs.find(run);
+    return row !== 0 && runs.isLive(row) ? this.#fact(row, runs.created.get(row)) : undefined;
   }
 
   /** True while the run has the lease with this token. */

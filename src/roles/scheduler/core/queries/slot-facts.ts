@@ -3,12 +3,7 @@ import type { ReadyQueue } from '../dispatch/ready-queue.js';
 import { offers, type Session, type SessionInfo } from '../dispatch/session.js';
 import type { Owner } from '../owner.js';
 import type { ShardState } from '../shard-state.js';
-
-/** A run in any shard. */
-export interface RunAddress {
-  readonly shard: number;
-  readonly run: number;
-}
+import { type AwaitsInStep, type Blockers, blockersOf, childOf, type RunAddress } from './blockers.js';
 
 /** What a live run needs in order to end. */
 export interface Needs {
@@ -23,7 +18,7 @@ export interface Needs {
 
 export type Taker = Pick<Session, 'info' | 'isDraining'>;
 
-/** Tells which runs need a slot, or a place in their app's limit or in a budget. Changes nothing. */
+/** Tells what runs need: a slot, a place in their app's limit or in a budget, or other runs. Changes nothing. */
 export class SlotFacts {
   readonly #state: ShardState;
   readonly #owner: Owner;
@@ -57,10 +52,12 @@ export class SlotFacts {
     return row !== 0 && this.#state.runs.isLeased(row) && this.#owner.budgetTurns.isAwaited(row);
   }
 
-  /** The child of a call in this shard, whose number is `shard`. `run` is -1 if the call is closed or has no child yet. */
   childOf(shard: number, callId: number): RunAddress {
-    const call = this.#state.calls.open.get(callId);
-    return { shard: call !== undefined && call.shard >= 0 ? call.shard : shard, run: call?.child ?? -1 };
+    return childOf(this.#state, shard, callId);
+  }
+
+  blockersOf(address: RunAddress, awaitsInStep: AwaitsInStep): Blockers | undefined {
+    return blockersOf(this.#state, address, awaitsInStep);
   }
 
   /** Undefined if the run has ended, or can end without a worker. */

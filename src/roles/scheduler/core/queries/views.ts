@@ -51,18 +51,28 @@ interface Activity {
 
 const noActivity = (): Activity => ({ workers: [], waiting: 0, dueMs: Number.POSITIVE_INFINITY });
 
+export type DeadlockOf = (run: number) => OwnReason | undefined;
+
 /** Answers queries from a shard's state. Changes nothing. */
 export class Views {
   readonly #state: ShardState;
   readonly #owner: Owner;
   readonly #planner: JobPlanner;
   readonly #dependencies: Dependencies;
+  readonly #deadlockOf: DeadlockOf | undefined;
 
-  constructor(state: ShardState, owner: Owner, planner: JobPlanner, dependencies: Dependencies) {
+  constructor(
+    state: ShardState,
+    owner: Owner,
+    planner: JobPlanner,
+    dependencies: Dependencies,
+    deadlockOf?: DeadlockOf,
+  ) {
     this.#state = state;
     this.#owner = owner;
     this.#planner = planner;
     this.#dependencies = dependencies;
+    this.#deadlockOf = deadlockOf;
   }
 
   /** Returns the lease with this token if it has a note. See lease-notes.ts. */
@@ -590,11 +600,17 @@ export class Views {
       isErased,
       argumentsAt: isErased ? -1 : runs.argumentsAt(row),
       causeAt: runs.cause.get(row),
-      waitReason: isLive && !isErased ? waitReason(this.#state, this.#owner, row) : undefined,
+      waitReason: isLive && !isErased ? this.#waitReason(row) : undefined,
       links: isErased && links !== null ? { ...links, key: '', labels: [] } : links,
       outputLeases: isErased ? undefined : this.#state.outputs.leasesOf(row),
       lacksItems: isLive && (this.#state.relations.groups.get(row)?.missing ?? 0) > 0,
     };
+  }
+
+  #waitReason(row: number): OwnReason | undefined {
+    const first = waitReason(this.#state, this.#owner, row);
+    const deadlock = this.#deadlockOf?.(this.#state.runs.id.get(row));
+    return deadlock === undefined ? first : ({ ...deadlock, first } as OwnReason);
   }
 
   #job(job: Job): JobSnapshot {

@@ -21,6 +21,7 @@ import type { ReadyQueues } from '../dispatch/ready-queue.js';
 import { isKeyHash, keyHash } from '../erasure/key-hash.js';
 import type { JobTable } from '../jobs/job-table.js';
 import type { Journals } from '../steps/journal.js';
+import { SmallMap } from '../steps/small-map.js';
 import { type LogClock, RateWindow, rateReason } from './rate-window.js';
 import { RunList } from './run-list.js';
 import { Mark, Place, type RunTable } from './run-table.js';
@@ -57,6 +58,8 @@ class Gate {
   leased = 0;
   /** Number of permit holders that rest. */
   resting = 0;
+  /** The rows of the permit holders that are leased or rest, each by itself. */
+  underway: SmallMap<number> | undefined;
   /** The run that got a permit last, or 0 if that run is leased or has lost its permit. */
   newest = 0;
   /** Handle of the timer that fires when the rate allows the next lease, or 0. */
@@ -214,6 +217,7 @@ export class Gates {
     runs.setPlace(row, Place.PERMIT);
     this.stopResting(row);
     gate.leased++;
+    (gate.underway ??= new SmallMap()).set(row, row);
     if (gate.newest === row) gate.newest = 0;
     this.#admit(gate);
   }
@@ -228,7 +232,9 @@ export class Gates {
 
   leaseEnded(row: number): void {
     if (!this.#state.runs.hasPlace(row, Place.PERMIT)) return;
-    this.#of(row)!.leased--;
+    const gate = this.#of(row)!;
+    gate.leased--;
+    gate.underway?.delete(row);
     if (this.#state.journals.isResumed(row)) this.rest(row);
   }
 
@@ -240,13 +246,16 @@ export class Gates {
     if (!runs.hasPlace(row, Place.PERMIT)) gate.permits++;
     runs.setPlace(row, Place.PERMIT | Place.RESTING);
     gate.resting++;
+    (gate.underway ??= new SmallMap()).set(row, row);
   }
 
   stopResting(row: number): void {
     const { runs } = this.#state;
     if (!runs.hasPlace(row, Place.RESTING)) return;
     runs.clearPlace(row, Place.RESTING);
-    this.#of(row)!.resting--;
+    const gate = this.#of(row)!;
+    gate.resting--;
+    gate.underway?.delete(row);
   }
 
   /**
@@ -281,6 +290,24 @@ export class Gates {
     return rate == null || (concurrency > 0 && gate.permits >= concurrency)
       ? { code: 'concurrency', of, limit: concurrency, counts }
       : { code: 'rate', of, limit: rateReason(rate as taskd.Rate), counts };
+  }
+
+  /**
+   * For a run whose attempt has not begun: the runs that are underway at its gate, if they alone fill its concurrency.
+   * That is the same object for all runs of a gate. Otherwise the first run of its line, if they block that one.
+   */
+  blockingRows(row: number): Pick<SmallMap<number>, 'values'> | number | undefined {
+    const { runs } = this.#state;
+    const isAtGate = runs.hasPlace(row, Place.AT_GATE);
+    const gate = isAtGate || runs.policyOf(row)?.concurrency ? this.#byName.get(this.#nameOf(row)) : undefined;
+    if (gate?.underway === undefined) return undefined;
+    const { underway, waiting } = gate;
+    const isFullFor = (each: number): boolean => {
+      const { concurrency } = runs.policyOf(each)!;
+      return concurrency > 0 && underway.size >= concurrency;
+    };
+    if (isFullFor(row)) return underway;
+    return isAtGate && isFullFor(waiting.head) ? waiting.head : undefined;
   }
 
   /** Call this when this process has acquired the shard. */
@@ -335,14 +362,14 @@ export class Gates {
 
   /** Returns the run's gate, or undefined if the run has no limits. */
   #of(row: number): Gate | undefined {
-    const { runs, queues, jobs } = this.#state;
+    const { runs, queues } = this.#state;
     const policy = runs.policyOf(row);
     if (policy === undefined || (policy.concurrency === 0 && policy.rate == null)) return undefined;
     const { app } = queues.of(row);
     const slot = runs.policy.get(row) % recentMax;
     const recent = (this.#recent ??= new Array(recentMax))[slot] as Gate | undefined;
     if (recent?.appId === app.id && recent.key === policy.key) return recent;
-    const name = policy.key === '' ? `${app.id} job ${jobs.at(runs.job.get(row)).name}` : `${app.id} key ${policy.key}`;
+    const name = this.#nameOf(row);
     let gate = this.#byName.get(name) ?? this.#restored(name);
     if (gate === undefined) {
       this.#sweep();
@@ -354,6 +381,13 @@ export class Gates {
       this.#recent[slot] = gate;
     }
     return gate;
+  }
+
+  #nameOf(row: number): string {
+    const { runs, queues, jobs } = this.#state;
+    const { app } = queues.of(row);
+    const { key } = runs.policyOf(row)!;
+    return key === '' ? `${app.id} job ${jobs.at(runs.job.get(row)).name}` : `${app.id} key ${key}`;
   }
 
   /** Gives a restored gate its name back. */

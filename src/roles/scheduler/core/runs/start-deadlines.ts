@@ -179,7 +179,12 @@ export class StartDeadlines {
    * on after a suspension, compensates, or is a parent that has been split: then only its parts have the deadline.
    */
   applies(row: number): boolean {
-    if (this.#byRow.size === 0 || this.#timers === undefined || !this.#byRow.has(row)) return false;
+    return this.#timers !== undefined && this.binds(row);
+  }
+
+  /** Like `applies`, but also in a process that doesn't own the shard. */
+  binds(row: number): boolean {
+    if (this.#byRow.size === 0 || !this.#byRow.has(row)) return false;
     const { runs, journals, relations } = this.#state;
     return !journals.isResumed(row) && !runs.hasTrait(row, Trait.COMPENSATES) && !relations.groups.has(row);
   }
