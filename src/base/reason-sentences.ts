@@ -130,11 +130,10 @@ const others = {
   replicaBehind: 'partition {partition} of topic {topic} is catching up[, and {more} more have problems]',
   replicaDiskFull: 'partition {partition} of topic {topic} is on a full disk[, and {more} more have problems]',
 
-  // Why a replay is refused. Both errors have the `hint` 'superseded'.
   // The error of an alarm.
   deadlockAlarm: 'deadlock: the runs {runs}[ and {more} more] wait for each other, so cancel one of them',
 
-  // Why a command is refused. The error has the code as its `hint`.
+  // Why a replay is refused. Both errors have the `hint` 'superseded'.
   superseded:
     'this dead letter is superseded by a newer run with the debounce key {"key"}: purge it, or submit its arguments again if they are still right',
   supersededByRival:

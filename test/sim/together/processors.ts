@@ -106,7 +106,11 @@ class Execution {
     try {
       const waits: Promise<unknown>[] = run.recipe!.children.map(async (child) => {
         const given = taskOf(child, task.number);
-        const value = await context.call(child.name, { ...(child.settings as ChildRun), app: child.app, arguments: given });
+        const value = await context.call(child.name, {
+          ...(child.settings as ChildRun),
+          app: child.app,
+          arguments: given,
+        });
         const { parts, broadcast, summary } = child.settings;
         if (value !== resultOf(given) && (summary || !(parts || broadcast)))
           this.#ledger.broken(`results: ${run} has got ${value} from its child ${child.name}`);
@@ -141,7 +145,8 @@ class Execution {
       async ({ idempotencyKey, signal, emit }) => {
         // A child that is created anew for a replay executes its steps again, with the same keys.
         const key = `${run.above === undefined ? '' : run.id} ${idempotencyKey}`;
-        if (this.#ledger.storedSteps.has(key) && this.#isSure()) this.#ledger.broken(`steps: ${run} repeats the stored ${name}`);
+        if (this.#ledger.storedSteps.has(key) && this.#isSure())
+          this.#ledger.broken(`steps: ${run} repeats the stored ${name}`);
         await this.#work(name, signal, name === 'write' ? emit : undefined);
         return [key, personal];
       },
@@ -187,7 +192,9 @@ class Execution {
       ledger.throttles.push({ call, fromMs: ledger.nowMs, toMs: ledger.nowMs + throttleMs });
       throw new Throttled(throttleMs);
     }
-    const Failure = this.#dice.for('fate').pick(NonRetryable, NonRetryable, Error, undefined, undefined);
+    const Failure = this.#dice
+      .for('fate')
+      .pick<(new (text: string) => Error) | undefined>(NonRetryable, NonRetryable, Error, undefined, undefined);
     if (Failure === undefined || !call.run.has('failures') || !ledger.isFirst(`failure ${this.#name}`)) return;
     call.run.did.set('fail', ledger.nowMs);
     throw new Failure(`no success with ${personal}`);

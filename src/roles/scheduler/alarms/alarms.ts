@@ -20,6 +20,7 @@ import type { QueueFact } from '../core/queries/alarm-facts.js';
 import { readErrors } from '../queries/run-errors.js';
 import { mayViewApp } from '../rights.js';
 import type { SchedulerDeps } from '../scheduler-deps.js';
+import { PerEpoch } from '../shard/per-epoch.js';
 import type { ShardDriver } from '../shard/shard-driver.js';
 import type { WaitGraph } from '../steps/wait-graph.js';
 import { AlarmSender } from './alarm-sender.js';
@@ -59,8 +60,7 @@ export class Alarms {
   readonly #drivers: readonly ShardDriver[];
   readonly #apps: AppDirectory;
   readonly #options: AlarmOptions;
-  /** By shard. */
-  readonly #watches: readonly [AlarmWatch, DeadlockWatch][];
+  readonly #watches: PerEpoch<[AlarmWatch, DeadlockWatch]>;
   #rules: AlarmRules;
   #settings: AlarmOutlet['settings'];
   #table: AlarmTable;
@@ -82,10 +82,8 @@ export class Alarms {
     this.#drivers = drivers;
     this.#apps = apps;
     this.#options = options;
-    this.#watches = drivers.map(({ shard }) => [
-      new AlarmWatch(shard, runtime.clock.wallMs()),
-      new DeadlockWatch(shard, graph),
-    ]);
+    const startedMs = runtime.clock.wallMs();
+    this.#watches = new PerEpoch(({ shard }) => [new AlarmWatch(shard, startedMs), new DeadlockWatch(shard, graph)]);
     this.#settings = options.outlet.settings;
     this.#rules = new AlarmRules(withDefaultRules(this.#settings));
     this.#table = this.#newTable();
@@ -237,16 +235,16 @@ export class Alarms {
     const { clock } = this.#runtime;
     const nameOf = (appId: number): string => this.#apps.nameOf(appId);
     const changes: taskd.AlarmRecord.$Properties[] = [];
-    for (const { shard, state, core } of this.#drivers) {
-      const [usual, deadlocks] = this.#watches[shard]!;
+    for (const driver of this.#drivers) {
+      const { shard, state, core } = driver;
       if (state !== 'active') {
-        deadlocks.reset();
+        // The iterator of a DeadlockWatch would keep each outgrown table of its map.
+        this.#watches.drop(driver);
         continue;
       }
       const view = { facts: core.facts, nextOffset: core.nextOffset, nameOf, ...this.#splitQueues(shard) };
-      for (const watch of [usual, deadlocks]) {
+      for (const watch of this.#watches.of(driver))
         changes.push(...watch.check(view, this.#table, this.#rules, clock.wallMs(), clock.monotonicMs()));
-      }
     }
     await this.#addErrors(changes);
     if (changes.length > 0) await this.#write(changes);

@@ -66,12 +66,6 @@ export class DeadlockWatch {
     return changes;
   }
 
-  /** Call this while another process owns the shard. An iterator that rests would keep each outgrown table of its map. */
-  reset(): void {
-    this.#callers = undefined;
-    this.#unconfirmed.clear();
-  }
-
   *#starts({ facts }: ShardView, active: readonly taskd.Alarm[]): Generator<number> {
     for (const { run } of active) yield run!;
     yield* this.#unconfirmed.values();

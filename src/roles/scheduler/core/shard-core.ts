@@ -124,7 +124,7 @@ export class ShardCore {
   readonly erasures: Erasures;
   /** For the other shards of a split app. */
   readonly throttles: Throttles;
-  readonly outputs: Pick<RunOutputs, 'plan' | 'answer'>;
+  readonly outputs: Pick<RunOutputs, 'plan' | 'answer' | 'lastPartAt'>;
   readonly memory: ShardMemory;
   /** For a test server. */
   readonly skips: TimeSkips;

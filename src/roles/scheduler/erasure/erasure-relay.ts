@@ -23,6 +23,7 @@ import { inParts } from '../core/checkpoints/section.js';
 import type { Unrelayed } from '../core/erasure/erasures.js';
 import type { DatedDigest } from '../core/erasure/mentions.js';
 import type { SchedulerDeps } from '../scheduler-deps.js';
+import { PerEpoch } from '../shard/per-epoch.js';
 import type { ShardDriver } from '../shard/shard-driver.js';
 
 const checkMs = 1_000;
@@ -38,6 +39,12 @@ const stepRecords = 1_000;
 
 type Erasure = taskd.Erasure.$Properties;
 
+interface Progress {
+  /** The offset of the last ErasuresDone. The next round waits until it is replayed. */
+  writtenAt: number;
+  problem: string | undefined;
+}
+
 export class ErasureRelay {
   readonly #runtime: Runtime;
   readonly #deps: SchedulerDeps;
@@ -45,9 +52,7 @@ export class ErasureRelay {
   readonly #drivers: readonly ShardDriver[];
   /** The shards that are in a round, or in the pause after a failed one. */
   readonly #busy = new Set<ShardDriver>();
-  /** The offset of each shard's last ErasuresDone. The next round waits until it is replayed. */
-  readonly #writtenAt = new Map<ShardDriver, number>();
-  readonly #problems = new Map<ShardDriver, string>();
+  readonly #progress = new PerEpoch<Progress>(() => ({ writtenAt: -1, problem: undefined }));
   #timer: Timer | undefined;
 
   constructor(runtime: Runtime, deps: SchedulerDeps, apps: AppDirectory, drivers: readonly ShardDriver[]) {
@@ -70,33 +75,35 @@ export class ErasureRelay {
 
   /** Why the shard's last round has failed. Undefined if it hasn't. */
   problemOf(driver: ShardDriver): string | undefined {
-    return this.#problems.get(driver);
+    return this.#progress.of(driver).problem;
   }
 
   /** Begins a round if the shard needs one. */
   check(driver: ShardDriver): void {
     const { state, core } = driver;
     if (core.erasures.unrelayed.length === 0 || state !== 'active' || this.#busy.has(driver)) return;
-    if (core.nextOffset > (this.#writtenAt.get(driver) ?? -1) && this.#apps.isCaughtUp) void this.#try(driver);
+    if (core.nextOffset > this.#progress.of(driver).writtenAt && this.#apps.isCaughtUp) void this.#try(driver);
   }
 
   async #try(driver: ShardDriver): Promise<void> {
+    const progress = this.#progress.of(driver);
     this.#busy.add(driver);
     try {
-      await this.#round(driver);
-      this.#problems.delete(driver);
+      progress.writtenAt = await this.#round(driver);
+      progress.problem = undefined;
     } catch (error) {
-      const level = this.#problems.has(driver) || driver.state !== 'active' ? 'debug' : 'warn';
+      const level = progress.problem !== undefined || driver.state !== 'active' ? 'debug' : 'warn';
       const fields = { shard: driver.shard, error: loggedText(error) };
       this.#runtime.logger[level](fields, 'an erasure could not be passed to the history; trying again');
-      this.#problems.set(driver, fields.error);
+      progress.problem = fields.error;
       await elapse(this.#runtime.clock, checkMs);
     } finally {
       this.#busy.delete(driver);
     }
   }
 
-  async #round(driver: ShardDriver): Promise<void> {
+  /** Resolves with the offset of its ErasuresDone. */
+  async #round(driver: ShardDriver): Promise<number> {
     const { core, log, shard } = driver;
     const { epoch, erasures } = core;
     const relayedBefore = erasures.unrelayed.slice(0, roundEntriesMax).at(-1)!.cause + 1;
@@ -123,7 +130,7 @@ export class ErasureRelay {
     }
     const value = taskd.ErasuresDone.encode({ epoch, relayedBefore }).finish();
     const [offset] = await log.append([{ type: taskd.RecordType.ERASURES_DONE, value }], BatchClass.OWNER);
-    this.#writtenAt.set(driver, offset!);
+    return offset!;
   }
 
   /** A record can name an app that doesn't exist. That must not hold up the others for ever. */

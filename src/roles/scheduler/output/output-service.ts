@@ -8,7 +8,8 @@
  * A failure between these stages leaves a part that nothing counts, and the worker sends its values again.
  *
  * A reader waits on the shard's state, and not on the log, so many may wait. Those that keep up get their values from
- * the parts in memory.
+ * the parts in memory, but only from those that replay has counted. A former owner's part can reach the log behind later
+ * values, so a reader that went on from its offset would miss them.
  */
 import { busy, ErrorCode, invalid, notReady, TaskdError } from '../../../base/errors.js';
 import { type MemoryLimited, poolBytes } from '../../../base/pool-sizes.js';
@@ -40,6 +41,12 @@ interface ReadRun {
   readonly hasEnded: boolean;
 }
 
+interface RecentPart {
+  readonly bytes: Uint8Array;
+  readonly offset: number;
+  isCounted: boolean;
+}
+
 export class OutputService {
   readonly #logs: RunLogs;
   readonly #apps: AppDirectory;
@@ -48,7 +55,7 @@ export class OutputService {
   readonly #storing = new Set<string>();
   #storingBytes = 0;
   /** The latest parts, oldest first, by run and index of their first value. */
-  readonly #recent = new Map<string, { readonly bytes: Uint8Array; readonly offset: number }>();
+  readonly #recent = new Map<string, RecentPart>();
   #recentBytes = 0;
   #searches = 0;
   readonly #server: MemoryLimited;
@@ -80,7 +87,10 @@ export class OutputService {
       ids.add(id);
       return plan;
     });
-    const answer = (): void => call.reply({ leases: leases.map((lease, i) => core.outputs.answer(lease, plans[i]!)) });
+    const answer = (): void => {
+      for (const { record } of plans) if (record !== undefined) this.#confirm(driver, record.run, record.index);
+      call.reply({ leases: leases.map((lease, i) => core.outputs.answer(lease, plans[i]!)) });
+    };
     if (ids.size === 0) {
       answer();
       return;
@@ -117,12 +127,23 @@ export class OutputService {
 
   #remember(key: string, bytes: Uint8Array, offset: number): void {
     this.#forget(key);
-    this.#recent.set(key, { bytes, offset });
+    this.#recent.set(key, { bytes, offset, isCounted: false });
     this.#recentBytes += bytes.length + recentOverhead;
     for (const oldest of this.#recent.keys()) {
       if (this.#recentBytes <= poolBytes(this.#server, 'recentOutput')) break;
       this.#forget(oldest);
     }
+  }
+
+  /**
+   * Marks and returns the part that begins at `index`, if it is in memory and replay has counted it. The core knows that
+   * only of a run's last part. So a store calls this before its answer, and so does a reader, which replay may wake earlier.
+   */
+  #confirm({ shard, core }: ShardDriver, run: number, index: number): RecentPart | undefined {
+    const part = this.#recent.get(recentKey(shard, run, index));
+    if (part === undefined) return undefined;
+    part.isCounted ||= part.offset === core.outputs.lastPartAt(run);
+    return part.isCounted ? part : undefined;
   }
 
   #forget(key: string): void {
@@ -168,7 +189,7 @@ export class OutputService {
     const page = new OutputPage(outputLeases, index, offset, driver);
     for (let before = -1; page.index > before && !page.isFull; ) {
       before = page.index;
-      const recent = this.#recent.get(recentKey(shard, run, before));
+      const recent = this.#confirm(driver, run, before);
       if (recent !== undefined) page.add(recent.bytes, recent.offset);
     }
     if (page.values.length === 0) {

@@ -40,6 +40,7 @@ import { unsweptRunsMax } from '../core/erasure/erasures.js';
 import type { HistoryWriter } from '../history/history-writer.js';
 import type { ClusterJobs } from './cluster-jobs.js';
 import { LogRewrite } from './log-rewrite.js';
+import { PerEpoch } from './per-epoch.js';
 import { Reclaimer } from './reclaimer.js';
 import type { ShardDriver } from './shard-driver.js';
 
@@ -140,7 +141,7 @@ export class Cleaner {
   readonly #history: History | undefined;
   readonly #jobs: Pick<ClusterJobs, 'isErased'>;
   readonly #pace: CleanerPace;
-  readonly #progress = new Map<ShardDriver, Progress>();
+  readonly #progress = new PerEpoch<Progress>((driver) => this.#newProgress(driver));
   /** The shards that are in a round or a trim. */
   readonly #busy = new Set<ShardDriver>();
   #timer: Timer | undefined;
@@ -181,7 +182,7 @@ export class Cleaner {
 
   /** Asks for a sweep of the relayed erasures up to `offset`. Call it until they are swept. Returns what they wait for. */
   sweepSoon(driver: ShardDriver, offset: number): string {
-    const progress = this.#progressOf(driver);
+    const progress = this.#progress.of(driver);
     progress.wantedAt = Math.max(progress.wantedAt, offset);
     if (driver.state === 'active' && !this.#busy.has(driver) && this.#isSweepDue(driver, progress))
       void this.#check(driver);
@@ -192,7 +193,7 @@ export class Cleaner {
   }
 
   async #check(driver: ShardDriver): Promise<void> {
-    const progress = this.#progressOf(driver);
+    const progress = this.#progress.of(driver);
     const { base } = driver.core.checkpoints.space;
     if (!isShort(driver)) progress.reclaimer = undefined;
     this.#busy.add(driver);
@@ -220,15 +221,12 @@ export class Cleaner {
     }
   }
 
-  #progressOf(driver: ShardDriver): Progress {
-    const { epoch, checkpoints } = driver.core;
-    const known = this.#progress.get(driver);
-    if (known?.rewrite.epoch === epoch) return known;
+  #newProgress(driver: ShardDriver): Progress {
     // A trim needs two checkpoints, and the previous owner may have written only the first. So if the log is large and
     // has a checkpoint, make another round due.
-    const { checkpoint, keptBytes } = checkpoints.space;
+    const { checkpoint, keptBytes } = driver.core.checkpoints.space;
     const isOwed = checkpoint !== undefined && keptBytes >= this.#pace.gainBytes + startFactor * checkpoint.bytes;
-    const progress = {
+    return {
       rewrite: new LogRewrite(driver, this.#pace.pieceBytes),
       reclaimer: undefined,
       passAtMs: 0,
@@ -242,8 +240,6 @@ export class Cleaner {
       wantedAt: -1,
       problem: '',
     };
-    this.#progress.set(driver, progress);
-    return progress;
   }
 
   async #reclaim(driver: ShardDriver, progress: Progress): Promise<void> {

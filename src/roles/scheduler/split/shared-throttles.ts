@@ -11,6 +11,7 @@ import { taskd } from '../../../net/wire/generated/messages.js';
 import { BatchClass } from '../../../storage/batch/header.js';
 import type { SplitTable } from '../apps/split-table.js';
 import type { Throttle } from '../core/dispatch/throttle.js';
+import { PerEpoch } from '../shard/per-epoch.js';
 import type { ShardDriver } from '../shard/shard-driver.js';
 
 interface Copy {
@@ -22,8 +23,8 @@ interface Copy {
 export class SharedThrottles {
   readonly #splits: SplitTable;
   readonly #drivers: () => readonly ShardDriver[];
-  /** The copies of each throttle, by the shard that has them. */
-  readonly #copies = new WeakMap<Throttle, Copy[]>();
+  /** The copies that were written to each shard. A takeover makes those void that it overtakes. */
+  readonly #copies = new PerEpoch(() => new WeakMap<Throttle, Copy>());
 
   constructor(splits: SplitTable, drivers: () => readonly ShardDriver[]) {
     this.#splits = splits;
@@ -51,9 +52,10 @@ export class SharedThrottles {
     const throttles = from.core.throttles.ofApp(appId);
     if (throttles === undefined || from.state === 'reading') return;
     if (to.state !== 'active' || to.core.rules < replayRulesBudgets) return;
+    const copies = this.#copies.of(to);
     for (const throttle of [...throttles.processor.values(), ...throttles.budget.values()]) {
-      if (!this.#copies.has(throttle)) this.#copies.set(throttle, []);
-      const copy = (this.#copies.get(throttle)![to.shard] ??= { cause: 0, isWriting: false });
+      if (!copies.has(throttle)) copies.set(throttle, { cause: 0, isWriting: false });
+      const copy = copies.get(throttle)!;
       const { scope, name, cause } = throttle;
       const leftMs = from.core.throttles.leftMs(throttle);
       if (copy.cause === cause || copy.isWriting || leftMs === 0) continue;
@@ -63,8 +65,7 @@ export class SharedThrottles {
       to.log.append([{ type: taskd.RecordType.THROTTLE_COPY, value }], BatchClass.OWNER, [to.log, from.log]).then(
         () => {
           copy.isWriting = false;
-          // The record is void if the shard was acquired before it.
-          if (to.core.epoch === epoch) copy.cause = cause;
+          copy.cause = cause;
           to.planEffects();
         },
         // A later turn tries again.

@@ -152,6 +152,12 @@ export class RunOutputs {
     return { taken, roomBytes: outputRunBytesMax - last.bytes, ...(isVoid ? undefined : refusal) };
   }
 
+  /** The offset in taskd.run-logs of the run's last part that counts. Undefined if it has none. */
+  lastPartAt(run: number): number | undefined {
+    const { last } = this.#of(this.#runs.find(run));
+    return last.count === 0 ? undefined : last.offset;
+  }
+
   /** Replays a RunOutput. */
   stored(record: taskd.RunOutput): boolean {
     const runs = this.#runs;

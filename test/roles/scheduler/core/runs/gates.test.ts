@@ -13,6 +13,7 @@ function submit(h: TwinShard, ...limits: taskd.IRunPolicy[]): number[] {
     limits.map((each) => encode.submit({ policy: { key: 'acme', ...each } })),
     BatchClass.CLIENT,
   );
+  h.settle();
   return limits.map((_, i) => first + i);
 }
 
