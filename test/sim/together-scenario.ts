@@ -83,6 +83,7 @@ async function use(runtime: Runtime, cluster: Cluster, ledger: Ledger): Promise<
       operator.act(ms + 1_000, (run) => observer.checkErased(run)),
       trouble,
     ]);
+    if (ledger.has('remove job')) await operator.removeJob();
     await observer.awaitEnds();
     await observer.searchAll();
   };
@@ -94,6 +95,7 @@ async function use(runtime: Runtime, cluster: Cluster, ledger: Ledger): Promise<
   if (ledger.has('retention')) await operator.expire();
   await round(4, roundMs / 3);
   for (const run of ledger.runs) if (run.did.has('erase')) await observer.checkErased(run);
+  await observer.checkCounts();
 }
 
 /** The servers and workers, and what happens to them. */
@@ -113,6 +115,7 @@ class Cluster {
     const settings = {
       ...{ dataFolder: '/data/taskd', nodeId: undefined, shards: 2, nameServers: this.brokers, segmentBytes: 32_768 },
       cleanerPace: ledger.has('checkpoints') ? { ...fastPace(seed), checkMs: 1_000, pieceBytes: 8_192 } : undefined,
+      alarms: { outlet: { settings: { receivers: ['chat'], rules: [] }, send: async () => {} } },
       endedRunsMax: ledger.has('short memory') ? dice.for('memory').pick(2, 8) : undefined,
     };
     const start = (name: string, main: (runtime: Runtime) => Promise<void>): SimProcess => {
@@ -121,7 +124,9 @@ class Cluster {
     };
     const replicasOf = (i: number) => (this.brokers.length > 1 && i < this.brokers.length ? this.brokers : undefined);
     const servers = addressesOf(layout.length).map((listen, i) =>
-      start(`server-${i + 1}`, (runtime) => serve(runtime, { ...settings, roles: layout[i]!, listen, brokers: replicasOf(i) })),
+      start(`server-${i + 1}`, (runtime) =>
+        serve(runtime, { ...settings, roles: layout[i]!, listen, brokers: replicasOf(i) }),
+      ),
     );
     const workers = ['worker-1', 'worker-2'].map((name) => start(name, (runtime) => this.#work(runtime)));
     this.#schedulers = servers.filter((_, i) => layout[i]!.includes('scheduler'));

@@ -1,6 +1,7 @@
 /** The features of the world `together`, and which of them a seed has. */
-import type { SettingName } from '../../../src/model/generated/settings.js';
+
 import { createHash } from 'node:crypto';
+import type { SettingName } from '../../../src/model/generated/settings.js';
 import { worldEpochMs } from '../../../src/runtime/sim/sim-clock.js';
 
 /**
@@ -31,8 +32,8 @@ export class Dice {
 export type Feature =
   | SettingName | 'delayMs' | 'cancel-previous' | 'skip' | 'debounce' | 'jobs'
   | 'steps' | 'signals' | 'children' | 'children in another app' | "children on their callers' keys"
-  | 'batch' | 'map' | 'output' | 'failures' | 'throttles'
-  | 'cancel' | 'retryNow' | 'replay' | 'purge' | 'erase' | 'backfill'
+  | 'batch' | 'map' | 'output' | 'failures' | 'throttles' | 'step retries' | 'children that undo' | 'large values'
+  | 'cancel' | 'retryNow' | 'replay' | 'purge' | 'erase' | 'backfill' | 'bulk cancel' | 'fromStep' | 'remove job'
   | 'pause' | 'app limits' | 'budget limits' | 'job limits' | 'retention' | 'split'
   | 'three brokers' | 'two schedulers' | 'checkpoints' | 'short memory'
   | 'faults' | 'wrong clocks' | 'full disk' | 'returning owner';
@@ -43,7 +44,7 @@ interface Row {
    * `submission`: one that is both. `job`: a job. Those of the `operator` are actions, and the `cluster`'s concern all runs.
    */
   readonly of: 'run' | 'single' | 'root' | 'submission' | 'job' | 'operator' | 'cluster';
-  /** The share of the seeds that draw it; for a setting of jobs, of the seeds with jobs. */
+  /** The share of the seeds that draw it; if it needs jobs, of the seeds with jobs. */
   readonly chance?: number;
   readonly needs?: readonly Feature[];
   /** A run can't have these too. Its key can. */
@@ -85,7 +86,7 @@ export const table: Readonly<Record<Feature, Row>> = {
   idempotencyKey: { of: 'submission' },
   idempotencyMs: { of: 'submission', needs: ['idempotencyKey'], values: [0, 600_000] },
 
-  jobs: { of: 'job', chance: 0.35 },
+  jobs: { of: 'job', chance: 0.45 },
   description: { of: 'job', values: ['a job'] },
   owner: { of: 'job', values: ['a team'] },
   externalId: { of: 'job', values: ['7'] },
@@ -109,9 +110,12 @@ export const table: Readonly<Record<Feature, Row>> = {
 
   steps: { of: 'run' },
   signals: { of: 'root', needs: ['steps'] },
-  children: { of: 'run', chance: 0.2, needs: ['steps'] },
+  children: { of: 'run', chance: 0.1, needs: ['steps'] },
   'children in another app': { of: 'run', needs: ['children'] },
   "children on their callers' keys": { of: 'run', needs: ['children', 'key'] },
+  'children that undo': { of: 'run', chance: 0.1, needs: ['children'] },
+  'step retries': { of: 'run', needs: ['steps', 'failures'] },
+  'large values': { of: 'run', chance: 0.1 },
   batch: { of: 'run', excludes: ['steps'] },
   map: { of: 'submission', excludes: ['delayMs'] },
   output: { of: 'run', chance: 0.25 },
@@ -119,17 +123,20 @@ export const table: Readonly<Record<Feature, Row>> = {
   throttles: { of: 'run' },
 
   cancel: { of: 'operator', chance: 0.3 },
+  'bulk cancel': { of: 'operator' },
   retryNow: { of: 'operator' },
   pause: { of: 'operator' },
   'app limits': { of: 'operator' },
   'budget limits': { of: 'operator', needs: ['uses'] },
   replay: { of: 'operator', chance: 0.3, needs: ['failures'] },
+  fromStep: { of: 'operator', needs: ['steps', 'failures'] },
   purge: { of: 'operator', chance: 0.2, needs: ['failures'] },
   erase: { of: 'operator', chance: 0.25 },
   retention: { of: 'operator' },
   split: { of: 'operator' },
-  'job limits': { of: 'operator', chance: 0.12, needs: ['jobs'] },
-  backfill: { of: 'operator', chance: 0.12, needs: ['jobs', 'everyMs'] },
+  'job limits': { of: 'operator', chance: 0.35, needs: ['jobs'] },
+  'remove job': { of: 'operator', chance: 0.35, needs: ['jobs'] },
+  backfill: { of: 'operator', chance: 0.35, needs: ['jobs', 'everyMs'] },
 
   'three brokers': { of: 'cluster', chance: 0.12 },
   'two schedulers': { of: 'cluster' },
@@ -152,7 +159,7 @@ export function withNeeds(feature: Feature): Feature[] {
 export function featuresOf(seed: number): Feature[] {
   const dice = new Dice(seed, 'features');
   const isDrawn = (name: Feature) => dice.unit(name) < (table[name].chance ?? (table[name].of === 'job' ? 0.3 : 0.15));
-  const drawn = allFeatures.filter((name) => isDrawn(name) && (table[name].of !== 'job' || isDrawn('jobs')));
+  const drawn = allFeatures.filter((name) => isDrawn(name) && (!withNeeds(name).includes('jobs') || isDrawn('jobs')));
   const needed = new Set(drawn.flatMap(withNeeds));
   return allFeatures.filter((name) => needed.has(name));
 }

@@ -143,7 +143,10 @@ export class Ledger {
     this.dice = new Dice(seed);
     this.features = features;
     this.roots = recipesOf(this.dice, features);
-    const withChildren = (recipe: Recipe): Recipe[] => [recipe, ...recipe.children.flatMap(withChildren)];
+    const withChildren = (recipe: Recipe): Recipe[] => [
+      recipe,
+      ...recipe.children.concat(recipe.undoer ?? []).flatMap(withChildren),
+    ];
     this.recipes = new Map(this.roots.flatMap(withChildren).map((recipe) => [recipe.name, recipe]));
     for (const { name, app, features, settings } of this.recipes.values())
       this.note(`recipe ${name} in ${app}: ${[...features].join(', ')}: ${JSON.stringify(settings)}`);
@@ -174,7 +177,10 @@ export class Ledger {
     if (run.view?.state !== view.state) this.note(`run ${view.id} is ${view.state}: ${view.waitsFor || view.error}`);
     if (!run.hasEnded) run.view = view;
     if (view.replayOf !== undefined) run.replayOf = this.run(view.replayOf);
-    const task = view.arguments.length === 0 ? undefined : (JSON.parse(Buffer.from(view.arguments).toString()) as Task);
+    const task =
+      view.arguments.length === 0 || view.argumentsBytes
+        ? undefined
+        : (JSON.parse(Buffer.from(view.arguments).toString()) as Task);
     run.recipe ??= this.recipes.get(task?.recipe ?? view.job) ?? run.replayOf?.recipe;
     if (run.hasEnded) this.starts.isOver(view.id, view.state, this.nowMs);
     return run;

@@ -24,6 +24,10 @@ export class Observer extends User {
     for (; ; await this.wait(1_000)) {
       const lists = await Promise.all(apps.map((app) => this.persist(() => client.runs.list(app, { states }))));
       const runs = lists.flat().map((view) => ledger.saw(view));
+      const silent = lists
+        .flat()
+        .find(({ state, waitsFor, isErased }) => !waitsFor && !isErased && state !== 'RUNNING');
+      if (silent !== undefined) ledger.broken(`progress: ${ledger.run(silent.id)} doesn't say what it waits for`);
       const now = `${ledger.calls.length} ${runs.map(({ id }) => id)}`;
       if (now !== before) [before, sinceMs] = [now, ledger.nowMs];
       else if (runs.length === 0) return;
@@ -31,7 +35,7 @@ export class Observer extends User {
       const deadlocked = runs.find(({ view }) => view!.waitReason?.code === 'runDeadlock');
       if (deadlocked && !ledger.has("children on their callers' keys")) ledger.broken(`deadlocks: ${deadlocked}`);
       const hopeless = runs.filter(({ view }) => this.#isHopeless(view!));
-      if (deadlocked && stillMs > deadlockMs && hopeless.length === 0) {
+      if (deadlocked && stillMs > deadlockMs && hopeless.length === 0 && (await this.#hasDeadlockAlarm())) {
         ledger.count('deadlocks');
         hopeless.push(deadlocked);
       }
@@ -41,6 +45,26 @@ export class Observer extends User {
         ledger.note(`gives up ${run}`);
         await this.try(() => client.runs.cancel(run.id), ErrorCode.CONFLICT);
       }
+    }
+  }
+
+  async #hasDeadlockAlarm(): Promise<boolean> {
+    return (await this.persist(() => this.client.alarms.list())).active.some(({ kind }) => kind === 'deadlock');
+  }
+
+  /** When all runs have ended, none is counted as unfinished, and none holds a part of a budget. */
+  async checkCounts(): Promise<void> {
+    for (const app of apps) {
+      const { scheduled, ready, running, retryWait } = await this.persist(() => this.client.apps.stats(app));
+      const budgets = await this.persist(() => this.client.budgets.list(app));
+      const counts = [
+        scheduled,
+        ready,
+        running,
+        retryWait,
+        ...budgets.flatMap(({ inUse, waiting }) => [inUse, waiting]),
+      ];
+      if (counts.some((count) => count !== 0)) this.ledger.broken(`counts: ${app} still has ${counts}`);
     }
   }
 
@@ -67,7 +91,7 @@ export class Observer extends User {
   }
 
   #mayBeGone(run: Known): boolean {
-    return (this.ledger.has('retention') && run.hasEnded) || this.ledger.has('full disk') || this.ledger.has('wrong clocks');
+    return run.actions.includes('retention') || this.ledger.has('full disk') || this.ledger.has('wrong clocks');
   }
 
   /** Follows the output of a new run. */

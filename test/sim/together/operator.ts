@@ -1,6 +1,8 @@
 /** Does what an operator does: to single runs, to jobs and to apps. */
+
 import { ErrorCode } from '../../../src/base/errors.js';
 import { worldEpochMs } from '../../../src/runtime/sim/sim-clock.js';
+import { ifNotFound } from '../erasure/reader.js';
 import type { Dice, Feature } from './features.js';
 import type { Control, Known } from './ledger.js';
 import { apps, budgets } from './recipes.js';
@@ -22,7 +24,12 @@ export class Operator extends User {
         await this.wait(dice.unit('time') * ms);
         await act(dice);
       });
-    const toRuns = (feature: Feature, count: number, among: () => Promise<Known[]>, act: (run: Known) => Promise<unknown>) =>
+    const toRuns = (
+      feature: Feature,
+      count: number,
+      among: () => Promise<Known[]>,
+      act: (run: Known) => Promise<unknown>,
+    ) =>
       repeat(feature, count, async (dice) => {
         const run = dice.pick(...(await among())) as Known | undefined;
         if (run === undefined) return;
@@ -37,13 +44,30 @@ export class Operator extends User {
     await Promise.all([
       ...toRuns('cancel', 4, busy, async ({ id }) => ledger.saw(await client.runs.cancel(id))),
       ...toRuns('retryNow', 4, busy, ({ id }) => client.runs.retryNow(id)),
-      ...toRuns('replay', 4, () => this.#deadLetters(), (run) => this.#replay(run)),
-      ...toRuns('purge', 2, () => this.#deadLetters(), ({ id }) => client.dead.purge(id)),
+      ...toRuns(
+        'replay',
+        4,
+        () => this.#deadLetters(),
+        (run) => this.#replay(run),
+      ),
+      ...toRuns(
+        'fromStep',
+        3,
+        async () => (await this.#deadLetters()).filter(({ did }) => did.has('write')),
+        (run) => this.#replay(run, { fromStep: 'write' }),
+      ),
+      ...toRuns(
+        'purge',
+        2,
+        () => this.#deadLetters(),
+        ({ id }) => client.dead.purge(id),
+      ),
       ...toRuns('erase', isFirst ? 2 : 8, isFirst ? busy : tops, async (run) => {
         await client.runs.erase(run.id);
         run.did.set('erase', ledger.nowMs);
         await onErased(run);
       }),
+      ...repeat('bulk cancel', once, () => this.try(() => this.#cancelAll())),
       ...repeat('pause', once, (dice) => this.#pause(dice)),
       ...repeat('app limits', once, (dice) => this.#limitApp(dice)),
       ...repeat('budget limits', once, () => this.#limitBudget()),
@@ -59,8 +83,33 @@ export class Operator extends User {
       .for('retention')
       .pick([minuteMs, dayMs], [minuteMs, dayMs], [dayMs, minuteMs], [minuteMs, minuteMs]);
     for (const app of apps) await this.persist(() => this.client.apps.setRetention(app, { succeededMs, failedMs }));
+    const expiring = this.ledger.runs.filter(
+      ({ view }) => view && (['SUCCEEDED', 'CANCELLED'].includes(view.state) ? succeededMs : failedMs) === minuteMs,
+    );
+    for (const run of expiring) run.actions.push('retention');
     await this.wait(minuteMs + 1_000);
     for (const app of apps) await this.persist(() => this.client.apps.wipe(app));
+    // A job's result stays for the job that runs after it.
+    for (const run of expiring.filter((each) => !(each.has('jobs') && this.ledger.has('after')))) {
+      const kept = await this.persist(() => this.client.runs.get(run.id).catch(ifNotFound));
+      if (kept !== undefined && !this.ledger.has('wrong clocks')) this.ledger.broken(`retention: ${run} is still kept`);
+    }
+  }
+
+  /** Call this when nothing else changes the job any more. */
+  async removeJob(): Promise<void> {
+    const { client, ledger } = this;
+    const job = ledger.recipes.get(ledger.dice.for('remove job').pick('j1', 'j2'))!;
+    ledger.note(`removes the job ${job.name}`);
+    await this.persist(() => client.jobs.remove(job.app, job.name).catch(ifNotFound));
+    for (const run of ledger.runs) if (run.recipe === job) run.actions.push('remove job');
+  }
+
+  async #cancelAll(): Promise<void> {
+    const selection = await this.client.bulk.runs('shop', 'cancel');
+    for (const id of selection.ids) this.ledger.run(id).actions.push('bulk cancel');
+    this.ledger.note(`cancels ${selection.ids}`);
+    await selection.apply();
   }
 
   async #deadLetters(): Promise<Known[]> {
@@ -68,9 +117,9 @@ export class Operator extends User {
     return lists.flatMap((list) => list?.value ?? []).map((view) => this.ledger.saw(view));
   }
 
-  async #replay(dead: Known): Promise<void> {
+  async #replay(dead: Known, options: { fromStep?: string } = {}): Promise<void> {
     const fromMs = this.ledger.nowMs;
-    const replay = this.ledger.run((await this.client.dead.replay(dead.id)).id);
+    const replay = this.ledger.run((await this.client.dead.replay(dead.id, options)).id);
     this.ledger.note(`run ${replay.id} replays run ${dead.id}`);
     replay.recipe ??= dead.recipe;
     replay.replayOf = dead;

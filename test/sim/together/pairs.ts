@@ -11,7 +11,7 @@ export const allPairs: readonly string[] = pairsOf(allFeatures);
 
 /** A run counts if its processor was called, or if the operator has acted on it. */
 export function metPairs(ledger: Ledger): string[] {
-  const ofAll = ledger.features.filter((each) => table[each].of === 'cluster' || each === 'retention' || each === 'split');
+  const ofAll = ledger.features.filter((each) => table[each].of === 'cluster' || each === 'split');
   const featuresOf = (run: Known): Feature[] => {
     const controls = ledger.controls.filter(({ costOf, fromMs, toMs }) =>
       run.calls.some((call) => costOf(call) > 0 && call.atMs > fromMs && run.seenMs < toMs),

@@ -15,10 +15,10 @@ import {
 import { leaseSureMs } from '../no-double-start.js';
 import type { Dice } from './features.js';
 import { type Call, described, type Ledger } from './ledger.js';
-import { apps, personal, type Task, taskOf } from './recipes.js';
+import { apps, personal, type Recipe, type Task, taskOf } from './recipes.js';
 
 export const words: readonly string[] = Array.from({ length: 8 }, (_, i) => `${personal} ${i}`);
-export const resultOf = ({ recipe, number }: Task): string => `${personal} of ${recipe} ${number}`;
+export const resultOf = ({ recipe, number, data }: Task): string => `${recipe} ${number} ${data}`;
 
 /** A cancelled piece of work needs this long to stop. */
 const cleanUpMs = 120;
@@ -101,20 +101,10 @@ class Execution {
 
   /** Writes, waits and confirms. If it is cancelled after the write, it undoes that. */
   async #flow(context: ProcessorContext): Promise<void> {
-    const { run, task } = this.#call;
+    const { run } = this.#call;
     await this.#step(context, 'write');
     try {
-      const waits: Promise<unknown>[] = run.recipe!.children.map(async (child) => {
-        const given = taskOf(child, task.number);
-        const value = await context.call(child.name, {
-          ...(child.settings as ChildRun),
-          app: child.app,
-          arguments: given,
-        });
-        const { parts, broadcast, summary } = child.settings;
-        if (value !== resultOf(given) && (summary || !(parts || broadcast)))
-          this.#ledger.broken(`results: ${run} has got ${value} from its child ${child.name}`);
-      });
+      const waits = run.recipe!.children.map((child) => this.#callChild(context, child));
       if (run.has('signals')) waits.push(this.#awaitSignal(context));
       const style = this.#dice.for('style').pick('strict', 'tolerant', 'tolerant', 'impatient');
       const nap = context.sleep('nap', this.#dice.for('nap').pick(30, 400, 1_300));
@@ -122,13 +112,31 @@ class Execution {
       await (style === 'impatient' ? Promise.race([nap, all]) : all).catch((error: unknown) => {
         if (style === 'strict' || !(error instanceof StepFailed)) throw error;
       });
-      this.#meetFate();
+      if (!run.has('step retries')) this.#meetFate();
       await this.#step(context, 'confirm');
     } catch (error) {
-      if ((error as AttemptStopped).stopCause === 'cancelled') await this.#step(context, 'undo');
+      if ((error as AttemptStopped).stopCause === 'cancelled') await this.#undo(context);
       else run.did.set('fail', this.#ledger.nowMs);
       throw error;
     }
+  }
+
+  async #undo(context: ProcessorContext): Promise<void> {
+    const { recipe, did } = this.#call.run;
+    await this.#step(context, 'undo');
+    if (recipe!.undoer === undefined) return;
+    await this.#callChild(context, recipe!.undoer).catch((error: unknown) => {
+      did.set('fail', this.#ledger.nowMs);
+      throw error;
+    });
+  }
+
+  async #callChild(context: ProcessorContext, child: Recipe): Promise<void> {
+    const task = taskOf(child, this.#call.task.number);
+    const value = await context.call(child.name, { ...(child.settings as ChildRun), app: child.app, arguments: task });
+    const { parts, broadcast, summary } = child.settings;
+    if (value !== resultOf(task) && (summary || !(parts || broadcast)))
+      this.#ledger.broken(`results: ${this.#call.run} has got another value from its child ${child.name}`);
   }
 
   async #awaitSignal(context: ProcessorContext): Promise<void> {
@@ -148,9 +156,10 @@ class Execution {
         if (this.#ledger.storedSteps.has(key) && this.#isSure())
           this.#ledger.broken(`steps: ${run} repeats the stored ${name}`);
         await this.#work(name, signal, name === 'write' ? emit : undefined);
-        return [key, personal];
+        if (name === 'confirm' && run.has('step retries')) this.#meetFate();
+        return [key, this.#call.task.data];
       },
-      { cancellable: name !== 'undo' },
+      { cancellable: name !== 'undo', ...(run.has('step retries') && { retry: { attemptsMax: 3, delaysMs: [300] } }) },
     );
     this.#ledger.storedSteps.add(key!);
     if (name !== 'confirm' && !run.did.has(name)) run.did.set(name, this.#ledger.nowMs);

@@ -20,6 +20,8 @@ export interface Recipe {
   readonly features: ReadonlySet<Feature>;
   readonly settings: Omit<Submission, 'overlap'> & JobDefinition;
   readonly children: readonly Recipe[];
+  /** The child that it calls after a cancel. */
+  readonly undoer: Recipe | undefined;
 }
 
 /** The arguments of a run. */
@@ -32,7 +34,12 @@ export interface Task {
 
 /** All values of runs contain this text. An erased run must show it nowhere. */
 export const personal = 'personal-data';
-export const taskOf = ({ name }: Recipe, number: number): Task => ({ recipe: name, number, data: personal });
+/** A value of this size is stored as an artifact. */
+const large = personal.padEnd(70_000, '.');
+
+export function taskOf({ name, features }: Recipe, number: number): Task {
+  return { recipe: name, number, data: features.has('large values') ? large : personal };
+}
 
 const holders = {
   submission: ['run', 'single', 'root', 'submission'],
@@ -54,7 +61,8 @@ export function recipesOf(dice: Dice, features: readonly Feature[]): Recipe[] {
     const childKeys = has.has("children on their callers' keys") ? keys : `${keys}-child`;
     const names = has.has('children') ? own.for('children').pick(['a'], ['a'], ['a', 'b']) : [];
     const children = names.map((each) => draw(name + each, 'child', childApp, depth + 1, childKeys));
-    return { name, app, features: has, settings: settingsOf(name, has, keys, own), children };
+    const undoer = has.has('children that undo') ? draw(`${name}u`, 'child', childApp, depthMax, childKeys) : undefined;
+    return { name, app, undoer, features: has, settings: settingsOf(name, has, keys, own), children };
   };
   return [
     ...['s1', 's2', 's3', 's4'].map((name) => draw(name, 'submission', 'shop', 0, 'key')),

@@ -25,9 +25,9 @@ function hasCause(ledger: Ledger, run: Known): boolean {
       return isErased || (run.did.has('return') && (value === undefined || value === resultOf(calls.at(-1)!.task)));
     case 'CANCELLED':
       return (
-        run.above !== undefined ||
-        run.actions.some((action) => action === 'cancel' || action === 'erase') ||
-        (run.has('jobs') && settings.overlap === 'cancel-previous') ||
+        (run.above !== undefined && (!run.isPart || run.above.view?.state === 'CANCELLED')) ||
+        run.actions.some((action) => ['cancel', 'bulk cancel', 'erase'].includes(action)) ||
+        (run.has('jobs') && (settings.overlap === 'cancel-previous' || ledger.has('remove job'))) ||
         (run.replayOf !== undefined && run.has('steps') && run.did.has('undo')) ||
         ledger.runs.some((newer) => run.isBefore(newer) && replaces(newer, run))
       );
@@ -50,7 +50,10 @@ export function* checkUndoing({ runs }: Ledger): Generator<string> {
   for (const run of runs) {
     if (run.view?.state !== 'CANCELLED' || !run.did.has('write') || run.did.has('undo')) continue;
     const cancels = run.actions.filter((action) => action === 'cancel').length;
-    if (cancels < 2 && !run.path.some(({ actions }) => actions.includes('erase'))) yield `undoing: ${run} did none`;
+    const mayBeCancelledOtherwise =
+      run.above !== undefined || run.has('key') || run.has('jobs') || run.actions.includes('bulk cancel');
+    if (cancels + Number(mayBeCancelledOtherwise) < 2 && !run.path.some(({ actions }) => actions.includes('erase')))
+      yield `undoing: ${run} did none`;
   }
 }
 

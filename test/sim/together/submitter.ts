@@ -35,7 +35,7 @@ export class Submitter extends User {
     };
     const pause = async ({ app, name }: Recipe): Promise<void> => {
       await this.wait(ms);
-      await this.persist(() => client.jobs.pause(app, name));
+      await this.persist(() => client.jobs.pause(app, name).catch(ifNotFound));
     };
     await Promise.all([...Array.from({ length: count }, () => submit(++this.#number)), ...this.#jobs.map(pause)]);
   }
@@ -46,7 +46,11 @@ export class Submitter extends User {
 
   async #runJob(recipe: Recipe): Promise<Known | undefined> {
     const fromMs = this.ledger.nowMs;
-    const answer = await this.try(() => this.client.jobs.run(recipe.app, recipe.name), ErrorCode.CONFLICT);
+    const answer = await this.try(
+      () => this.client.jobs.run(recipe.app, recipe.name),
+      ErrorCode.CONFLICT,
+      ErrorCode.NOT_FOUND,
+    );
     const created = { fromMs, toMs: this.ledger.nowMs };
     return answer && Object.assign(this.ledger.run(answer.value.id), { recipe, created });
   }
