@@ -75,7 +75,14 @@ export const stepsMutants: MutantList = {
     },
     {
       name: 'a child in another shard is cancelled when its call is gone',
-      edits: [[`${steps}/call-machine.js`, 'guest?.state === 0', 'false']],
+      edits: [
+        [`${steps}/call-machine.js`, 'guest?.state === 0', 'false'],
+        [
+          `${steps}/call-machine.js`,
+          'calls.endGuest(guest, state, 0);',
+          'calls.endGuest(guest, state, 0); return true;',
+        ],
+      ],
     },
     {
       name: 'a cancelled run is executed again, so that it can compensate',

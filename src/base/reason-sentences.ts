@@ -17,6 +17,10 @@ const ofRunsAndJobs = {
   debounceTurn: 'run [{shard}:]{run} with the same debounce key {"key"} to end',
   runDeadlock:
     'the end of a deadlock: the runs {runs|, }[ and {more} more] wait for each other, so cancel one of them[. This run waits for {first}]',
+  descendantEnd:
+    'run [{shard}:]{run} to end, a cancelled descendant of the run before it; to stop waiting, cancel that descendant again',
+  descendantCancel:
+    'shard {shard} to cancel a descendant of the run before it; if this lasts, check the scheduler of that shard',
   appPaused: 'its paused app to be resumed',
   processorPaused: 'its paused processor {processor} to be resumed',
   budgetThrottled: 'the throttle of its budget {"budget"} to end at {time}',

@@ -54,7 +54,7 @@ export function waitsForSlot({ waitReason, waitsFor }: AwaitedRun): boolean {
 
 /** True if the run can't start until the run with the id `runId` has ended. */
 export function waitsBehind({ waitReason }: AwaitedRun, runId: string): boolean {
-  if (!hasCode(waitReason, 'orderTurn', 'debounceTurn', 'jobTurn')) return false;
+  if (!hasCode(waitReason, 'orderTurn', 'debounceTurn', 'jobTurn', 'descendantEnd')) return false;
   return `${waitReason!['shard']}:${waitReason!['run']}` === runId;
 }
 

@@ -11,6 +11,8 @@ export const chineseReasons: Readonly<Record<ShownReasonCode, string>> = {
   debounceQuiet: '防抖键 {"key"} 不再有新的提交',
   debounceTurn: '防抖键同为 {"key"} 的运行 [{shard}:]{run} 结束',
   runDeadlock: '死锁解除：运行 {runs|、} [及另外 {more} 个运行]互相等待，请取消其中一个[。此运行等待{first}]',
+  descendantEnd: '运行 [{shard}:]{run} 结束，它是前一个运行已取消的后代；如不想等待，请再次取消该后代',
+  descendantCancel: '分片 {shard} 取消前一个运行的后代；如果持续如此，请检查该分片的调度器',
   appPaused: '已暂停的应用恢复',
   processorPaused: '已暂停的处理器 {processor} 恢复',
   budgetThrottled: '预算 {"budget"} 的限流结束（{time}）',

@@ -156,6 +156,8 @@ function causeOf(reason: Reason, run: KnownRun, steps: readonly TimelineStep[]):
     case 'orderTurn':
     case 'overlapTurn':
       return [['openThatRun', linkTo(['runs', `${id.split(':')[0]}:${reason['run']}`])]];
+    case 'descendantEnd':
+      return [['openThatRun', linkTo(['runs', `${reason['shard']}:${reason['run']}`])]];
     case 'concurrency':
     case 'rate':
       return [['showLimited', linkTo(['runs'], key === undefined ? { app, job: job ?? '' } : { app, key })]];

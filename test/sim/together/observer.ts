@@ -49,7 +49,7 @@ export class Observer extends User {
   }
 
   async #hasDeadlockAlarm(): Promise<boolean> {
-    return (await this.persist(() => this.client.alarms.list())).active.some(({ kind }) => kind === 'deadlock');
+    return (await this.persist(() => this.client.alarms.list())).alarms.some(({ kind }) => kind === 'deadlock');
   }
 
   /** When all runs have ended, none is counted as unfinished, and none holds a part of a budget. */

@@ -394,7 +394,7 @@ class _ResultWait:
     def is_over(self, run: Run) -> bool:
         if not run.has_ended:
             reason = run.raw.get("waitReason", {})
-            is_in_line = reason.get("code") in ("orderTurn", "debounceTurn", "jobTurn")
+            is_in_line = reason.get("code") in ("orderTurn", "debounceTurn", "jobTurn", "descendantEnd")
             if is_in_line and f"{reason.get('shard')}:{reason.get('run')}" == self._own_id:
                 raise InvalidRequest(
                     f"run {run.id} can't start until this processor's run {self._own_id} has ended, so result() would"

@@ -87,7 +87,8 @@ export class Decider {
       (this.#state.wheel.nextDueMs() ?? Number.POSITIVE_INFINITY) - wallMs,
       (this.#owner.nextDueMs() ?? Number.POSITIVE_INFINITY) - monoMs,
       this.#state.waitTimers.nextWakeMs(wallMs, elapsedMs),
-      this.#state.compensations.nextDueMs - monoMs,
+      this.#state.compensations.limits.nextDueMs - monoMs,
+      this.#state.windDowns.limits.nextDueMs - monoMs,
       this.#state.throttles.nextDueMs - elapsedMs,
       this.#state.deadlines.nextWakeMs(wallMs, elapsedMs),
       this.#owner.budgetTurns.dueMs - elapsedMs,
@@ -114,12 +115,18 @@ export class Decider {
   }
 
   #expireCompensations(monoMs: number): void {
-    const { compensations, ownership } = this.#state;
-    while (compensations.nextDueMs <= monoMs && this.#decisions.room > 0) {
-      const run = compensations.takeNext();
+    const { compensations, windDowns, ownership } = this.#state;
+    while (compensations.limits.nextDueMs <= monoMs && this.#decisions.room > 0) {
+      const run = compensations.limits.takeNext();
       if (run === undefined) continue;
       const message = { epoch: ownership.epoch, run };
       this.#decisions.add(RecordType.COMPENSATION_EXPIRED, taskd.CompensationExpired.encode(message).finish());
+    }
+    while (windDowns.limits.nextDueMs <= monoMs && this.#decisions.room > 0) {
+      const id = windDowns.takeExpired();
+      if (id === undefined) continue;
+      const message = { epoch: ownership.epoch, id };
+      this.#decisions.add(RecordType.WIND_DOWN_CHANGED, taskd.WindDownChanged.encode(message).finish());
     }
   }
 

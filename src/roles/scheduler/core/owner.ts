@@ -160,6 +160,7 @@ export class Owner implements Observer {
     for (const job of jobs.all()) if (job.isInForce && job.liveCount > 0) jobs.outdated.add(job);
     waits.activate(elapsedMs, appendMs);
     this.#state.compensations.activate(this.#monoMs, appendMs);
+    this.#state.windDowns.activate(this.#monoMs, appendMs);
     this.#state.deadlines.activate();
     this.#state.throttles.activate(elapsedMs, appendMs);
     waitTimers.activate(elapsedMs, appendMs);
@@ -204,7 +205,8 @@ export class Owner implements Observer {
     }
     this.#state.waits.drop();
     this.#state.waitTimers.drop();
-    this.#state.compensations.drop();
+    this.#state.compensations.limits.drop();
+    this.#state.windDowns.limits.drop();
     this.#state.deadlines.drop();
     this.#state.throttles.drop();
   }

@@ -101,6 +101,7 @@ const recordTypes: readonly (readonly [type: taskd.RecordType, writers: number, 
   [RecordType.CALL_TAKEN, byOwner, replayRulesSteps],
   [RecordType.CALL_ANSWERED, byOwner, replayRulesSteps],
   [RecordType.CALL_DROPPED, byOwner, replayRulesSteps],
+  [RecordType.WIND_DOWN_CHANGED, byOwner, replayRulesTogether],
   [RecordType.COMPENSATION_EXPIRED, byOwner],
   [RecordType.RUNS_EXPIRED, byOwner, replayRulesErasure],
   [RecordType.ERASURES_DONE, byOwner, replayRulesErasure],
@@ -231,6 +232,10 @@ export class Replayer {
       case RecordType.CALL_DROPPED: {
         const message = this.#decision(taskd.CallDropped, value);
         return message !== undefined && this.#calls.dropped(message, offset, appendMs);
+      }
+      case RecordType.WIND_DOWN_CHANGED: {
+        const message = this.#decision(taskd.WindDownChanged, value);
+        return message !== undefined && this.runs.windDowns.changed(message);
       }
       case RecordType.STEP_DUE: {
         const message = this.#decision(taskd.StepDue, value);

@@ -44,6 +44,7 @@ import type { Shortage } from './shortage.js';
 import type { Calls } from './steps/calls.js';
 import { type CheckedSteps, checkSteps, checkWake, leasedRow, storedSteps } from './steps/step-requests.js';
 import type { Refusal } from './steps/step-rules.js';
+import type { WindDowns } from './steps/wind-downs.js';
 import { TimeSkips } from './time-skips.js';
 
 /** An owner that writes a decision is assumed to have logged the audit entries that are older than this. */
@@ -120,6 +121,7 @@ export class ShardCore {
   readonly checkpoints: Checkpoints;
   /** For the relay of remote calls. Only replay changes them. */
   readonly calls: Calls;
+  readonly windDowns: WindDowns;
   /** For the relay of erasures and the cleaner. Only replay changes them. */
   readonly erasures: Erasures;
   /** For the other shards of a split app. */
@@ -149,6 +151,7 @@ export class ShardCore {
     this.#jobs = jobs;
     this.#decider = new Decider(this.#state, this.#owner, waiting, jobs, allowance);
     this.calls = this.#state.calls;
+    this.windDowns = this.#state.windDowns;
     this.outputs = this.#state.outputs;
     this.erasures = this.#state.erasures;
     this.throttles = this.#state.throttles;

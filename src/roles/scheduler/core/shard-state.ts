@@ -53,6 +53,7 @@ import { Compensations } from './steps/compensations.js';
 import { Journals } from './steps/journal.js';
 import { timelineOf } from './steps/timeline.js';
 import { WaitTimers } from './steps/wait-timers.js';
+import { WindDowns } from './steps/wind-downs.js';
 
 /**
  * Replay calls these methods when a run or a proposal changes. It does so even if this process doesn't own the shard.
@@ -207,6 +208,7 @@ export class ShardState {
   readonly throttles: Throttles = new Throttles(this);
   readonly relations: RunRelations;
   readonly calls: Calls = new Calls(this);
+  readonly windDowns: WindDowns = new WindDowns(this);
   readonly duplicates: Duplicates = new Duplicates();
   readonly stats: RunStats = new RunStats(this.runs, this.queues, this.jobs);
   /** The replay rules in force. */

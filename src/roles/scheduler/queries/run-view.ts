@@ -49,7 +49,7 @@ export function runView(shard: number, app: string, run: RunSnapshot): RunView {
 /** The core doesn't know its shard, so it names another run only by its offset. */
 function withShard(reason: OwnReason, shard: number): OwnReason {
   if (reason['first'] !== undefined) return { ...reason, first: withShard(reason['first'] as OwnReason, shard) };
-  return reason['run'] === undefined ? reason : { ...reason, shard };
+  return reason['run'] === undefined ? reason : { ...reason, shard: reason['shard'] ?? shard };
 }
 
 type ReadRecord = (offset: number) => Promise<StoredRecord | undefined>;

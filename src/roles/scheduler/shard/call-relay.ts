@@ -13,7 +13,7 @@
 
 import { loggedText } from '../../../base/logged-error.js';
 import { settingBeyond } from '../../../model/needed-rules.js';
-import { replayRulesErasure, replayRulesSteps } from '../../../model/replay-rules.js';
+import { replayRulesErasure, replayRulesSteps, replayRulesTogether } from '../../../model/replay-rules.js';
 import { taskd } from '../../../net/wire/generated/messages.js';
 import type { Runtime } from '../../../runtime/runtime.js';
 import { elapse } from '../../../runtime/waiting.js';
@@ -21,7 +21,8 @@ import { BatchClass } from '../../../storage/batch/header.js';
 import type { NewRecord } from '../../../storage/batch/record.js';
 import type { AppDirectory } from '../apps/app-directory.js';
 import { childIn } from '../core/runs/arguments-cache.js';
-import { type Call, type CallId, callKey, type Guest } from '../core/steps/calls.js';
+import { type Call, type CallId, callKey, type Guest, type RemoteCall } from '../core/steps/calls.js';
+import type { WindDown } from '../core/steps/wind-downs.js';
 import { childOutcome, erasedChild } from '../queries/run-view.js';
 import type { ShardDriver } from './shard-driver.js';
 
@@ -108,14 +109,14 @@ export class CallRelay {
       const concerns = (peer: number): boolean => peer >= 0 && (other === own || peer === shard);
       this.#note(
         other.shard,
-        [...open.values()].filter((call) => concerns(call.shard)),
+        [...open.values(), ...other.core.windDowns.byId.values()].filter((call) => concerns(call.shard)),
         [...guests.values()].filter((guest) => concerns(guest.call.shard)),
       );
     }
   }
 
   /** Queues these calls and guests of `shard` on both sides. */
-  #note(shard: number, calls: readonly Call[], guests: readonly Guest[]): void {
+  #note(shard: number, calls: readonly RemoteCall[], guests: readonly Guest[]): void {
     const links: Link[] = [
       ...calls.map(({ id, appendMs, shard: childShard }) => ({ call: { shard, id, appendMs }, childShard })),
       ...guests.map(({ call }) => ({ call, childShard: shard })),
@@ -207,6 +208,14 @@ export class CallRelay {
     const to = this.#drivers()[childShard]!;
     const call = openCall(from, link);
     const guest = to.core.calls.guests.get(callKey(id));
+    const windDown = linked(from.core.windDowns.byId, link);
+    if (windDown !== undefined && guest !== undefined && guest.state !== 0) {
+      return own === from ? windDownChange(epoch, windDown, to, guest) : undefined;
+    }
+    if (own === to && windDown !== undefined && own.core.rules >= replayRulesTogether) {
+      const value = taskd.CallDropped.encode({ epoch, call: id, windsDown: true }).finish();
+      return { type: RecordType.CALL_DROPPED, value };
+    }
     if (own === to && call === undefined && guest !== undefined) {
       return { type: RecordType.CALL_DROPPED, value: taskd.CallDropped.encode({ epoch, call: id }).finish() };
     }
@@ -238,14 +247,29 @@ export class CallRelay {
             ...(guest.cause === 0 ? erasedChild : childOutcome(state, cause)),
             app: isForeign ? this.#apps.nameOf(guest.appId) : '',
           };
-    const answer = { epoch, call: id.id, childShard, child: guest.child, outcome };
+    const windsDown = to.core.windDowns.byId.has(guest.child) || null;
+    const answer = { epoch, call: id.id, childShard, child: guest.child, outcome, windsDown };
     return { type: RecordType.CALL_ANSWERED, value: taskd.CallAnswered.encode(answer).finish() };
   }
 }
 
 const isCurrent = ({ own, epoch }: Term): boolean => own.core.isActive && own.core.epoch === epoch;
 
-function openCall({ core }: ShardDriver, { call: { id, appendMs }, childShard }: Link): Call | undefined {
-  const call = core.calls.open.get(id);
+/** Returns the record that makes a caller's wind-down follow that of its ended guest in `to`, if they differ. */
+function windDownChange(epoch: number, { id, remote }: WindDown, to: ShardDriver, guest: Guest): NewRecord | undefined {
+  const ofGuest = to.core.windDowns.byId.get(guest.child);
+  const found = ofGuest && to.core.windDowns.awaited(ofGuest);
+  const awaited = found ? { shard: found.shard < 0 ? to.shard : found.shard, run: found.run } : null;
+  if (awaited?.shard === remote!.shard && awaited.run === remote!.run) return undefined;
+  return { type: RecordType.WIND_DOWN_CHANGED, value: taskd.WindDownChanged.encode({ epoch, id, awaited }).finish() };
+}
+
+const openCall = ({ core }: ShardDriver, link: Link): Call | undefined => linked(core.calls.open, link);
+
+function linked<T extends RemoteCall>(
+  calls: ReadonlyMap<number, T>,
+  { call: { id, appendMs }, childShard }: Link,
+): T | undefined {
+  const call = calls.get(id);
   return call?.appendMs === appendMs && call.shard === childShard ? call : undefined;
 }

@@ -1,4 +1,5 @@
 import type { DiskPressure } from '../../../../src/base/disk-pressure.js';
+import { compensationMsMax } from '../../../../src/model/steps.js';
 import { taskd } from '../../../../src/net/wire/generated/messages.js';
 import type { DispatchEffect } from '../../../../src/roles/scheduler/core/effects.js';
 import type { ShardCore } from '../../../../src/roles/scheduler/core/shard-core.js';
@@ -9,7 +10,7 @@ import { BatchClass } from '../../../../src/storage/batch/header.js';
 import type { NewRecord } from '../../../../src/storage/batch/record.js';
 import { ManualClock } from '../../../support/manual-clock.js';
 import t from '../../../support/tap.js';
-import { RunState } from '../core/harness.js';
+import { encode, Outcome, RunState } from '../core/harness.js';
 import { CallingShard } from '../core/steps/calling-shard.js';
 import { range } from '../policy-world.js';
 
@@ -112,4 +113,82 @@ t.test('shards that were restored to different times agree again', async (t) => 
   older.end(older.dispatch());
   await turns();
   t.equal(from.outcomes(parent.run).length, 1, 'a call whose child is lost gets a new one');
+});
+
+const cancelled = { outcome: Outcome.OUTCOME_CANCELLED };
+
+/** Returns an ordered caller in shard 0 that has called a child for shard 1, and the next run of its key. */
+function callingInOrder(): ReturnType<typeof calling> & { next: number; turns: () => Promise<void> } {
+  const [from, to] = [new CallingShard(), new CallingShard()];
+  const inOrder = { policy: { key: 'k', ordered: true } };
+  const parent = from.start(inOrder);
+  from.call(parent, {}, 1);
+  const next = from.client(encode.submit(inOrder));
+  return { from, to, parent, next, turns: relayOf(new Driver(0, from), new Driver(1, to)) };
+}
+
+for (const ending of ['is cancelled', 'has succeeded']) {
+  t.test(`the next run waits for a grandchild below a remote child that ${ending}`, async (t) => {
+    const { from, to, parent, next, turns } = callingInOrder();
+    await turns();
+    const child = to.dispatch();
+    to.call(child, {}, 0);
+    await turns();
+    const grandchild = from.dispatch();
+    if (ending === 'has succeeded') to.end(child);
+    await turns();
+    from.end(parent);
+    await turns();
+    if (ending === 'is cancelled') {
+      t.match((await from.view(next)).waitsFor, `run 1:${child.run} to end`);
+      to.end(child, cancelled);
+      to.end(to.dispatch(), cancelled);
+      await turns();
+    }
+    for (const core of [from.core, from.reloaded()[0]]) {
+      t.strictSame(core.views.run(next)!.waitReason, { code: 'descendantEnd', shard: 0, run: grandchild.run });
+    }
+    from.end(grandchild, cancelled);
+    await turns();
+    t.equal(from.dispatch().run, next);
+    for (const { core } of [from, to]) t.same([core.calls.guests.size, core.windDowns.byId.size], [0, 0]);
+  });
+}
+
+for (const isTakenLate of [false, true]) {
+  t.test(
+    `the next run waits for the answer to a call that is ${isTakenLate ? 'taken late' : 'never taken'}`,
+    async (t) => {
+      const { from, to, parent, next } = callingInOrder();
+      const [stale] = from.reloaded();
+      from.end(parent);
+      await relayOf(new Driver(0, from), new Driver(1, to, to.reloaded()[0]))();
+      t.same(from.core.views.run(next)!.waitReason, { code: 'descendantCancel', shard: 1 });
+      if (isTakenLate) await relayOf(new Driver(0, from, stale), new Driver(1, to))();
+      const turns = relayOf(new Driver(0, from), new Driver(1, to));
+      await turns();
+      if (isTakenLate) {
+        t.equal(from.state(next), RunState.SCHEDULED);
+        to.end(to.dispatch(), cancelled);
+        await turns();
+      }
+      t.equal(from.dispatch().run, next);
+      t.same([to.take('dispatch'), to.core.calls.guests.size], [[], 0]);
+    },
+  );
+}
+
+t.test("the child's shard limits the wait for a remote child without a worker", async (t) => {
+  const { from, to, parent, next, turns } = callingInOrder();
+  await turns();
+  const child = to.dispatch();
+  to.step(child, { kind: taskd.StepKind.STEP_KIND_WAIT });
+  to.suspend(child);
+  to.acquire('next');
+  from.end(parent);
+  await turns();
+  t.equal(from.state(next), RunState.SCHEDULED);
+  to.pass(compensationMsMax);
+  await turns();
+  t.equal(from.dispatch().run, next);
 });

@@ -60,6 +60,7 @@ function sectionsOf(state: ShardState, waiting: RunWaiting): { [F in Field]: Sec
     debounceUpdates: state.debounces.updates,
     claims: state.claims,
     calls: state.calls,
+    windDowns: state.windDowns,
     deadlines: state.deadlines,
     notes: state.notes,
     groups: groupSection(state),

@@ -114,6 +114,7 @@ export class Starts {
    *   kinds as READY.
    * - Broadcasts (runs with one part for each worker) that wait until at least one worker is connected.
    * - The second run of each line that is held up (see run-lines.ts), so that a stuck key raises the alarm on old runs.
+   * - For the same reason, the runs that wait for cancelled descendants (see wind-downs.ts).
    *
    * If `appId` is given, visits only the runs of that app.
    */
@@ -127,6 +128,9 @@ export class Starts {
     const { undecided, groups } = this.#state.relations;
     for (const row of undecided) {
       if (!runs.hasPlace(row, Place.HELD) || groups.has(row)) continue;
+      if (appId === undefined || queues.of(row).app.id === appId) visit(row);
+    }
+    for (const row of this.#state.windDowns.held.keys()) {
       if (appId === undefined || queues.of(row).app.id === appId) visit(row);
     }
     this.#state.lines.eachNext((row) => {

@@ -129,6 +129,7 @@ export class JobChanges {
     for (const row of rows) runs.setTrait(row, Trait.CONCURRENT, isConcurrent);
     if (isConcurrent) {
       for (const row of turns.exempt(job, rows)) this.#waiting.scheduleNext(row);
+      for (const row of rows) if (this.#state.windDowns.held.has(row)) this.#waiting.reconsider(row);
       return;
     }
     const isExecuting = (row: number): boolean =>

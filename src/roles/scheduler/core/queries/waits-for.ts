@@ -59,7 +59,8 @@ function obstacle(state: ShardState, owner: Owner, row: number): OwnReason | und
   const error = state.bad.get(runs.id.get(row))?.message;
   if (error !== undefined) return { code: 'refusal', error };
   if (runs.hasFlag(row, Flag.PARKED)) return { code: 'jobTurn', run: jobs.at(runs.job.get(row)).turn };
-  if (runs.hasPlace(row, Place.HELD)) return state.lines.waitReason(row) ?? partsReason(state, row);
+  if (runs.hasPlace(row, Place.HELD))
+    return state.lines.waitReason(row) ?? windDownReason(state, row) ?? partsReason(state, row);
   if (runState === RunState.RETRY_WAIT) return { code: 'retry', attempt: runs.attempts.get(row) };
   if (state.journals.awaitsChildren(row)) return { code: 'childrenStop' };
   if (state.journals.isSuspended(row)) return stepsReason(state.journals.of(row)!);
@@ -70,6 +71,14 @@ function obstacle(state: ShardState, owner: Owner, row: number): OwnReason | und
   const misfit = state.budgets.misfit(row);
   if (misfit !== undefined) return misfit;
   return runs.hasPlace(row, Place.AT_GATE) ? gates.waitReason(row) : workerReason(state, owner, row);
+}
+
+function windDownReason({ windDowns }: ShardState, row: number): OwnReason | undefined {
+  const windDown = windDowns.held.get(row);
+  if (windDown === undefined) return undefined;
+  const { shard, run } = windDowns.awaited(windDown);
+  if (run === null) return { code: 'descendantCancel', shard };
+  return { code: 'descendantEnd', run, ...(shard >= 0 && { shard }) };
 }
 
 function timeReason({ runs, debounces }: ShardState, row: number): OwnReason {

@@ -50,8 +50,9 @@ class Lines {
     return this.#previous.get(row) ?? 0;
   }
 
+  /** Returns the first row of the line for this run's key, or 0. */
   first(row: number): number {
-    return this.#byName.get(this.#nameOf(row))!.first;
+    return this.#byName.get(this.#nameOf(row))?.first ?? 0;
   }
 
   /** Returns the last row of the line with this name, or 0. */
@@ -163,6 +164,18 @@ export class RunLines {
     const { key = '', ordered = false } = runs.policyOf(row) ?? {};
     const held = ordered ? [heldOrder(this.#appOf(row).id, key)] : [];
     return key !== '' && runs.job.get(row) === 0 ? [...held, keyHash(this.#rivalsName(row))] : held;
+  }
+
+  /** Those of `heldBy` in which the run waits for earlier runs. */
+  neededBy(row: number): string[] {
+    const { key = '', ordered = false, overlap = 0 } = this.#state.runs.policyOf(row) ?? {};
+    const needed = ordered ? [heldOrder(this.#appOf(row).id, key)] : [];
+    return overlap === 0 ? needed : [...needed, keyHash(this.#rivalsName(row))];
+  }
+
+  /** The first row of each line for this run's key, or 0. The run itself may have ended. */
+  firsts(row: number): number[] {
+    return [this.#ordered.first(row), this.#rivals.first(row)];
   }
 
   #blocking(row: number): Lines | undefined {

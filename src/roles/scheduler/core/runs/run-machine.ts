@@ -53,6 +53,7 @@ import { successOf } from '../jobs/successes.js';
 import type { ShardState } from '../shard-state.js';
 import { Children } from '../steps/children.js';
 import { StepMachine } from '../steps/step-machine.js';
+import { WindDownMachine } from '../steps/wind-down-machine.js';
 import { Debouncer } from './debouncer.js';
 import type { Part } from './part-group.js';
 import { lostDelayMs, lostMax, retryDelayMs, stopsMax } from './retry-policy.js';
@@ -68,6 +69,7 @@ export class RunMachine {
   readonly steps: StepMachine;
   readonly debouncer: Debouncer;
   readonly children: Children;
+  readonly windDowns: WindDownMachine;
   readonly #turns: JobTurns;
   readonly #leased: LeasedFields = newLeasedFields();
   /** The last RunReport that was read. */
@@ -78,7 +80,10 @@ export class RunMachine {
     this.waiting = new RunWaiting(state);
     this.changes = new JobChanges(state, this.waiting);
     this.steps = new StepMachine(state, this.waiting);
-    this.children = new Children(state, this.steps, (run, offset, appendMs) => this.cancelled(run, offset, appendMs));
+    this.windDowns = new WindDownMachine(state, this.waiting);
+    this.children = new Children(state, this.steps, this.windDowns, (run, offset, appendMs) =>
+      this.cancelled(run, offset, appendMs),
+    );
     this.#turns = this.waiting.turns;
     this.debouncer = new Debouncer(state, this.waiting, (run, offset, appendMs) =>
       this.cancelled(run, offset, appendMs),
@@ -320,6 +325,7 @@ export class RunMachine {
     const row = runs.find(run);
     if (!hasSteps || row === 0 || !runs.isLive(row) || !runs.isCancelled(row)) return false;
     this.cancelFinally(run, offset, appendMs);
+    this.windDowns.giveUp(run);
     return true;
   }
 
@@ -650,6 +656,8 @@ export class RunMachine {
     runs.clearFlag(row, Flag.TIMED_OUT);
     this.#freeArguments(row);
     this.steps.runEnded(row);
+    const journal = this.#state.journals.of(row);
+    if (journal !== undefined && !runs.isDeadLetter(row)) this.windDowns.beginOpen(journal);
     if (runs.hasTrait(row, Trait.COMPENSATES)) this.#state.compensations.ended(row);
     const { app } = queues.of(row);
     this.#state.stats.ended(row, how?.isExpired ?? false);
@@ -679,6 +687,7 @@ export class RunMachine {
     if (runs.arguments.get(row) !== 0) records.push(runs.argumentsAt(row));
     if (runs.cause.get(row) >= 0) records.push(runs.cause.get(row));
     journal?.addRecords(records);
+    this.windDowns.beginOpen(journal);
     erasures.unfinished.delete(runs.id.get(row));
     runs.arguments.set(row, 0);
     journals.remove(row);

@@ -8,8 +8,9 @@ const { RunState } = taskd;
 
 /**
  * Moves a run through the stages of waiting. In order, a run waits for its due time, earlier runs with its key
- * (run-lines.ts), its turn among the runs of its job (job-turns.ts) or debounce key (debounces.ts), its parts
- * (part-group.ts), a permit from its gate (gates.ts), and a worker (ready-queue.ts).
+ * (run-lines.ts), its turn among the runs of its job (job-turns.ts) or debounce key (debounces.ts), the cancelled
+ * descendants of those runs (wind-downs.ts), its parts (part-group.ts), a permit from its gate (gates.ts), and a worker
+ * (ready-queue.ts).
  */
 export class RunWaiting {
   readonly turns: JobTurns;
@@ -53,10 +54,11 @@ export class RunWaiting {
 
   /** Call this when a run with a policy has ended. The runs that have waited behind it in a line proceed. */
   leaveLines(row: number): void {
-    this.#state.lines.leave(row, this.#leftLine);
+    this.#state.lines.leave(row, this.reconsider);
   }
 
-  readonly #leftLine = (row: number): void => {
+  /** Takes a due run through the stages again, because what it must wait for has changed. */
+  readonly reconsider = (row: number): void => {
     this.stopWaiting(row);
     this.due(row);
   };
@@ -104,7 +106,7 @@ export class RunWaiting {
   #makeReady(row: number): void {
     const { runs, queues, gates } = this.#state;
     if (runs.hasTrait(row, Trait.PARENT)) {
-      this.hold(row);
+      if (!this.#awaitsWindDown(row)) this.hold(row);
       return;
     }
     if (this.#state.lines.predecessor(row) !== 0) {
@@ -116,11 +118,23 @@ export class RunWaiting {
       this.setState(row, RunState.SCHEDULED);
       return;
     }
+    if (this.#awaitsWindDown(row)) return;
     this.setState(row, RunState.READY);
     const journal = this.#state.journals.of(row);
     if (journal !== undefined) queues.routeSteps(row, stepsRouteOf(journal));
     if (runs.policy.get(row) === 0) queues.of(row).push(runs, row);
     else gates.enter(row);
+  }
+
+  #awaitsWindDown(row: number): boolean {
+    const { runs, gates, windDowns } = this.#state;
+    if (!windDowns.hold(row)) return false;
+    this.setState(row, RunState.SCHEDULED);
+    runs.setPlace(row, Place.HELD);
+    // Its delay is over, so a new owner must set no timer for it.
+    runs.waitsSince.set(row, 0);
+    gates.release(row);
+    return true;
   }
 
   stopWaiting(row: number): void {
@@ -133,8 +147,10 @@ export class RunWaiting {
     runs.timer.set(row, 0);
     runs.waitsSince.set(row, 0);
     if (runs.hasMark(row, Mark.OFF_QUEUE)) runs.clearMark(row, Mark.OFF_QUEUE);
-    else if (runs.hasPlace(row, Place.HELD)) runs.clearPlace(row, Place.HELD);
-    else if (runs.hasPlace(row, Place.AT_GATE)) this.#state.gates.leave(row);
+    else if (runs.hasPlace(row, Place.HELD)) {
+      runs.clearPlace(row, Place.HELD);
+      this.#state.windDowns.stopHolding(row);
+    } else if (runs.hasPlace(row, Place.AT_GATE)) this.#state.gates.leave(row);
     else if (runs.state.get(row) === RunState.READY) queues.of(row).remove(runs, row);
   }
 

@@ -43,7 +43,7 @@ export class Splitter {
         continue;
       }
       const run = runs.id.get(row);
-      const isDue = runs.hasPlace(row, Place.HELD);
+      const isDue = runs.hasPlace(row, Place.HELD) && !this.#state.windDowns.held.has(row);
       if (relations.awaitsReplay(runs, row)) {
         if (onlyJoins) continue;
         decisions.addOnRun(row, RecordType.PARENT_REPLAY, taskd.ParentReplay.encode({ epoch, run }).finish());

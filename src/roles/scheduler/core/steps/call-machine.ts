@@ -80,6 +80,7 @@ export class CallMachine {
     if (erasures.covers(guest.appId, run)) return false;
     if (state !== 0) {
       calls.addGuest({ ...guest, child: run, state, cause });
+      this.#state.windDowns.beginLocal(run);
       return true;
     }
     const id = guest.child;
@@ -106,22 +107,38 @@ export class CallMachine {
     return true;
   }
 
-  answered({ call: id, child, outcome }: taskd.CallAnswered, at: number, appendMs: number): boolean {
+  answered({ call: id, child, outcome, windsDown }: taskd.CallAnswered, at: number, appendMs: number): boolean {
     const { runs, calls } = this.#state;
     const call = calls.open.get(id);
     if (call === undefined || call.shard < 0) return false;
     call.child = child;
     if (outcome == null) return true;
     calls.removeCall(id);
+    if (windsDown) this.#runs.windDowns.leftBehind(call);
     if (outcome.app && outcome.valueArtifact) calls.addLoan(call.journal, call.appId, at);
     this.#runs.steps.add(runs.find(call.journal.run), { at, closes: id, appendMs });
     return true;
   }
 
-  dropped({ call }: taskd.CallDropped, offset: number, appendMs: number): boolean {
+  dropped({ call, windsDown }: taskd.CallDropped, offset: number, appendMs: number): boolean {
+    if (windsDown && call != null) return this.#cancelGuest(call as CallId, offset, appendMs);
     const guest = call == null ? undefined : this.#state.calls.removeGuest(call as CallId);
     if (guest?.state === 0) this.#runs.cancelled(guest.child, offset, appendMs);
     return guest !== undefined;
+  }
+
+  /** A call without a guest gets one whose child is `offset`, which is the id of no run. */
+  #cancelGuest(call: CallId, offset: number, appendMs: number): boolean {
+    const { calls } = this.#state;
+    const state = taskd.RunState.CANCELLED;
+    const guest = calls.guests.get(callKey(call));
+    if (guest === undefined) calls.addGuest({ call, appId: 0, child: offset, state, cause: 0 });
+    else if (guest.state !== 0) return false;
+    else {
+      calls.endGuest(guest, state, 0);
+      this.#runs.cancelled(guest.child, offset, appendMs);
+    }
+    return true;
   }
 
   #create(id: number, child: Child, caller: taskd.Caller, refusal: string, appendMs: number): void {

@@ -13,6 +13,8 @@ import type { RunRelations } from '../runs/part-group.js';
 import type { RunLines } from '../runs/run-lines.js';
 import { Flag, type RunTable } from '../runs/run-table.js';
 import type { Journal, Journals } from './journal.js';
+import { SetMap } from './set-map.js';
+import type { WindDown, WindDowns } from './wind-downs.js';
 
 /** A call whose child's end will close it. */
 export interface Call {
@@ -27,10 +29,13 @@ export interface Call {
   child: number;
 }
 
+/** A remote call that is open or winds down. */
+export type RemoteCall = Pick<Call, 'id' | 'appendMs' | 'shard'>;
+
 /** Identifies a call in the whole cluster. */
 export type CallId = Pick<taskd.CallId, 'shard' | 'id' | 'appendMs'>;
 
-/** The child of a remote call. It outlasts the child's row, until its caller has the outcome. */
+/** The child of a remote call. It outlasts the child's row, until its call neither is open nor winds down. */
 export interface Guest {
   readonly call: CallId;
   readonly appId: number;
@@ -57,6 +62,7 @@ interface CallState {
   readonly journals: Journals;
   readonly lines: RunLines;
   readonly claims: Claims;
+  readonly windDowns: WindDowns;
   readonly rules: number;
 }
 
@@ -73,8 +79,10 @@ export class Calls {
   readonly guests: Map<string, Guest> = new Map<string, Guest>();
   /** The guests that have not ended, by the child's id. */
   readonly liveGuests: Map<number, Guest> = new Map<number, Guest>();
+  /** The other guests, by the child's id. A child that was adopted can have several. */
+  readonly #endedGuests = new SetMap<number, Guest>();
   /** The remote calls and the guests that have changed. The relay empties both lists. */
-  readonly changedCalls: Call[] = [];
+  readonly changedCalls: RemoteCall[] = [];
   readonly changedGuests: Guest[] = [];
   readonly #loans = new WeakMap<Journal, Loan[]>();
 
@@ -98,20 +106,32 @@ export class Calls {
     this.changedGuests.push(guest);
     this.guests.set(callKey(guest.call), guest);
     if (guest.state === 0) this.liveGuests.set(guest.child, guest);
+    else this.#endedGuests.add(guest.child, guest);
   }
 
   endGuest(guest: Guest, state: taskd.RunState, cause: number): void {
     guest.state = state;
     guest.cause = cause;
     this.liveGuests.delete(guest.child);
+    this.#endedGuests.add(guest.child, guest);
+    this.#state.windDowns.beginLocal(guest.child);
     this.changedGuests.push(guest);
   }
 
   /** Returns the guest, or undefined if the call has none. */
   removeGuest(call: CallId): Guest | undefined {
     const guest = this.guests.get(callKey(call));
-    if (this.guests.delete(callKey(call)) && guest!.state === 0) this.liveGuests.delete(guest!.child);
+    if (guest === undefined) return undefined;
+    this.guests.delete(callKey(call));
+    if (guest.state === 0) this.liveGuests.delete(guest.child);
+    else this.#endedGuests.delete(guest.child, guest);
     return guest;
+  }
+
+  /** Makes the relay compare the remote calls that the wind-down concerns. */
+  windDownChanged(windDown: WindDown): void {
+    if (windDown.shard >= 0) this.changedCalls.push(windDown);
+    else this.changedGuests.push(...this.#endedGuests.get(windDown.id));
   }
 
   /** Ends the app's chosen guests as CANCELLED with the cause 0, also those that have ended in another way. */

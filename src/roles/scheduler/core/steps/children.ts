@@ -2,6 +2,7 @@ import { taskd } from '../../../../net/wire/generated/messages.js';
 import type { ShardState } from '../shard-state.js';
 import type { Journal } from './journal.js';
 import type { StepMachine } from './step-machine.js';
+import type { WindDownMachine } from './wind-down-machine.js';
 
 /** Cancels the run with this id, as `RunMachine.cancelled` does. */
 type CancelRun = (run: number, offset: number, appendMs: number) => void;
@@ -11,15 +12,18 @@ type CancelRun = (run: number, offset: number, appendMs: number) => void;
  *
  * A cancelled caller must not undo while its children work. A local child is *at work* until the lease that the cancel
  * found has ended, and none of its own children is at work. Its compensation doesn't count, as it may never get a worker.
+ * The runs behind the caller do wait for that: see wind-downs.ts.
  */
 export class Children {
   readonly #state: ShardState;
   readonly #steps: StepMachine;
+  readonly #windDowns: WindDownMachine;
   readonly #cancelRun: CancelRun;
 
-  constructor(state: ShardState, steps: StepMachine, cancelRun: CancelRun) {
+  constructor(state: ShardState, steps: StepMachine, windDowns: WindDownMachine, cancelRun: CancelRun) {
     this.#state = state;
     this.#steps = steps;
+    this.#windDowns = windDowns;
     this.#cancelRun = cancelRun;
   }
 
@@ -35,6 +39,7 @@ export class Children {
       journal.stoppingChildren = 0;
       this.stopped(row, appendMs);
     }
+    this.#windDowns.runEnded(row);
     if (calls.open.size + calls.liveGuests.size === 0) return;
     const id = runs.id.get(row);
     const state = runs.state.get(row);
@@ -42,6 +47,7 @@ export class Children {
     if (guest !== undefined) calls.endGuest(guest, state, cause);
     const call = calls.removeCall(id);
     if (call !== undefined) {
+      if (!this.#state.windDowns.isOver(id)) this.#windDowns.leftBehind(call);
       // The record that cancels a child may look like a success, or be about another run. So the entry names the CALL.
       const at = state === taskd.RunState.CANCELLED ? id : cause;
       this.#steps.add(runs.find(call.journal.run), { at, closes: id, appendMs });
@@ -54,6 +60,7 @@ export class Children {
    * open, and the children's ends won't close them: the worker does, with the failure of a cancel.
    */
   cancelOpen(journal: Journal | undefined, offset: number, appendMs: number): void {
+    this.#windDowns.beginOpen(journal);
     for (const id of journal?.waits?.keys() ?? []) this.cancel(id, offset, appendMs);
   }
 
@@ -61,8 +68,10 @@ export class Children {
   cancel(id: number, offset: number, appendMs: number): void {
     const { runs, calls, journals, hasResumptions } = this.#state;
     const call = calls.removeCall(id);
+    if (call === undefined) return;
+    this.#windDowns.begin([call]);
     // The owner of a remote child's shard sees that the call is gone.
-    if (call === undefined || call.shard >= 0) return;
+    if (call.shard >= 0) return;
     this.#cancelRun(call.child, offset, appendMs);
     const caller = runs.find(call.journal.run);
     const child = runs.find(call.child);

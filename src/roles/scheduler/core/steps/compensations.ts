@@ -6,18 +6,13 @@
  * deletion of its app. At the time limit it becomes a dead letter, whose replay goes on compensating.
  * A pause postpones that limit.
  */
-import { compensationMsMax } from '../../../../model/steps.js';
-import type { ReadyQueues } from '../dispatch/ready-queue.js';
-import type { LogClock } from '../runs/rate-window.js';
-import { type RunTable, Trait } from '../runs/run-table.js';
+import { Trait } from '../runs/run-table.js';
 import type { Journals } from './journal.js';
+import { type LimitState, UndoLimits } from './undo-limits.js';
 
 /** What `Compensations` uses of `ShardState`. */
-interface CompensationState {
-  readonly runs: RunTable;
-  readonly queues: ReadyQueues;
+interface CompensationState extends LimitState {
   readonly journals: Journals;
-  readonly logClock: LogClock;
 }
 
 /** The unfinished runs of a shard that compensate, and their time limits. */
@@ -25,11 +20,11 @@ export class Compensations {
   readonly #state: CompensationState;
   /** Their rows, by the app's id. */
   readonly #byApp = new Map<number, Set<number>>();
-  /** When each run's time is up, by its row, earliest first. Monotonic clock. Only the owner has this map. */
-  #limits: Map<number, number> | undefined;
+  readonly limits: UndoLimits;
 
   constructor(state: CompensationState) {
     this.#state = state;
+    this.limits = new UndoLimits(state);
   }
 
   /** The rows of the app's runs that compensate, or undefined if there are none. */
@@ -49,7 +44,7 @@ export class Compensations {
     const journal = this.#state.journals.ensure(row);
     if (journal.compensatesSinceMs !== 0) return;
     journal.compensatesSinceMs = appendMs;
-    this.#limits?.set(row, this.#state.logClock.monoMs + compensationMsMax);
+    this.limits.begin(row);
   }
 
   /** The run keeps its trait, so that the replay of a dead letter goes on compensating. */
@@ -58,43 +53,18 @@ export class Compensations {
     const rows = this.#byApp.get(appId)!;
     rows.delete(row);
     if (rows.size === 0) this.#byApp.delete(appId);
-    this.#limits?.delete(row);
+    this.limits.cancel(row);
   }
 
-  /** Call this when this process acquires the shard. Treats a clock that was set back as run-waits.ts does. */
+  /** Call this when this process acquires the shard. */
   activate(monoMs: number, logMs: number): void {
-    const limits: [row: number, dueMs: number][] = [];
+    const begun: [row: number, sinceMs: number][] = [];
     for (const rows of this.#byApp.values()) {
       for (const row of rows) {
         const sinceMs = this.#state.journals.of(row)?.compensatesSinceMs ?? 0;
-        if (sinceMs !== 0) limits.push([row, monoMs + compensationMsMax - Math.max(0, logMs - sinceMs)]);
+        if (sinceMs !== 0) begun.push([row, sinceMs]);
       }
     }
-    this.#limits = new Map(limits.sort(([, a], [, b]) => a - b));
-  }
-
-  /** Call this when this process loses the shard. */
-  drop(): void {
-    this.#limits = undefined;
-  }
-
-  /** The monotonic time at which the next run's time is up. Infinite if there is none. */
-  get nextDueMs(): number {
-    return this.#limits?.size ? this.#limits.values().next().value! : Number.POSITIVE_INFINITY;
-  }
-
-  /**
-   * Returns the id of the run that `nextDueMs` is about. The caller must write its CompensationExpired. If the run was
-   * paused for any of its time, gives it the whole time again, which keeps `#limits` in order, and returns undefined.
-   */
-  takeNext(): number | undefined {
-    const { runs, queues, logClock } = this.#state;
-    const row = this.#limits!.keys().next().value!;
-    this.#limits!.delete(row);
-    const { app, processor } = queues.of(row);
-    const openSinceMs = app.pauses?.openSinceMs(processor) ?? 0;
-    if (openSinceMs === 0 || logClock.nowMs - openSinceMs >= compensationMsMax) return runs.id.get(row);
-    this.#limits!.set(row, logClock.monoMs + compensationMsMax);
-    return undefined;
+    this.limits.activate(begun, monoMs, logMs);
   }
 }

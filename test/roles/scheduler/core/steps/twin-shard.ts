@@ -103,6 +103,7 @@ export class TwinShard extends Harness {
 
 function summary(core: ShardCore): unknown {
   const journals = Array.from({ length: core.nextOffset }, (_, id) => core.views.journal(id, 0, 1_000));
-  const saved = taskd.SavedStates.decode(Buffer.concat(core.checkpoints.save())).parts.flatMap((part) => part.journals);
+  const { parts } = taskd.SavedStates.decode(Buffer.concat(core.checkpoints.save()));
+  const saved = [parts.flatMap((part) => part.journals), parts.flatMap((part) => part.windDowns)];
   return [canonical(core), journals, JSON.stringify(saved)];
 }

@@ -1,0 +1,94 @@
+import { replayRulesTogether } from '../../../../model/replay-rules.js';
+import { taskd } from '../../../../net/wire/generated/messages.js';
+import { Mark } from '../runs/run-table.js';
+import type { RunWaiting } from '../runs/run-waiting.js';
+import type { ShardState } from '../shard-state.js';
+import type { Call } from './calls.js';
+import type { Journal } from './journal.js';
+import { descendantOf, type WindDown } from './wind-downs.js';
+
+/** Begins and ends wind-downs, and moves the runs that wait for them. See wind-downs.ts. */
+export class WindDownMachine {
+  readonly #state: ShardState;
+  readonly #waiting: RunWaiting;
+
+  constructor(state: ShardState, waiting: RunWaiting) {
+    this.#state = state;
+    this.#waiting = waiting;
+  }
+
+  /** Call this before the journal's open calls are cancelled, while its run still has its keys. */
+  beginOpen(journal: Journal | undefined): void {
+    if (journal?.waits === undefined) return;
+    this.begin([...journal.waits.keys()].flatMap((id) => this.#state.calls.open.get(id) ?? []));
+  }
+
+  /** Begins the wind-downs that these calls of one run lack. */
+  begin(calls: readonly Call[]): void {
+    const { runs, windDowns, rules } = this.#state;
+    const added = calls.filter(({ id }) => !windDowns.byId.has(id));
+    if (rules < replayRulesTogether || added.length === 0) return;
+    const row = runs.find(added[0]!.journal.run);
+    const holder = windDowns.holderOf(row);
+    for (const call of added) {
+      if (call.shard < 0) windDowns.beginLocal(call.child, holder);
+      else windDowns.beginRemote(call, call.child, holder);
+    }
+    // A dead letter has freed its places, and takes them again when it is purged.
+    for (const next of windDowns.nextAfter(row)) {
+      const isQueued =
+        next !== 0 && runs.state.get(next) === taskd.RunState.READY && !runs.hasMark(next, Mark.OFF_QUEUE);
+      if (isQueued && !windDowns.ahead(next).next().done) this.#waiting.reconsider(next);
+    }
+  }
+
+  /** Call this when a call's child has ended, and has left cancelled descendants. A dead letter keeps no place for them. */
+  leftBehind(call: Call): void {
+    const { runs } = this.#state;
+    if (runs.isLive(runs.find(call.journal.run))) this.begin([call]);
+  }
+
+  /** Call this when any run has ended, after `beginOpen`. */
+  runEnded(row: number): void {
+    const { runs, windDowns } = this.#state;
+    if (windDowns.byId.size === 0) return;
+    windDowns.limits.cancel(row);
+    this.#passUp(runs.id.get(row));
+  }
+
+  /** WindDownChanged. */
+  changed({ id, awaited }: taskd.WindDownChanged): boolean {
+    const windDown = this.#state.windDowns.byId.get(id);
+    if (windDown === undefined) return false;
+    if (awaited == null) this.#end(windDown);
+    else {
+      windDown.remote = descendantOf(awaited);
+      this.#passUp(windDown.caller);
+    }
+    return true;
+  }
+
+  /** Ends the wind-downs of a run's calls. Its descendants go on undoing. */
+  giveUp(caller: number): void {
+    for (const windDown of this.#state.windDowns.byCaller.get(caller)) this.#end(windDown);
+  }
+
+  /** Call this when the run with this id has ended, or a wind-down of one of its calls has changed. */
+  #passUp(run: number): void {
+    const { calls, windDowns } = this.#state;
+    const windDown = windDowns.byId.get(run);
+    if (windDown === undefined) return;
+    if (windDowns.isOver(run)) this.#end(windDown);
+    else {
+      calls.windDownChanged(windDown);
+      this.#passUp(windDown.caller);
+    }
+  }
+
+  #end(windDown: WindDown): void {
+    const { calls, windDowns } = this.#state;
+    for (const row of windDowns.remove(windDown)) this.#waiting.reconsider(row);
+    calls.windDownChanged(windDown);
+    this.#passUp(windDown.caller);
+  }
+}

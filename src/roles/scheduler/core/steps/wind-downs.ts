@@ -1,0 +1,207 @@
+/**
+ * A closed call *winds down* while its child is unfinished, or has calls that wind down. That happens if the call was
+ * cancelled, or if its child has ended and left cancelled children behind.
+ *
+ * A wind-down keeps its caller's *places*: in its lines (run-lines.ts), at its debounce key, and its job's turn. The run
+ * that is next in such a place is held, without a permit of its gate, so it takes nothing that the descendants need.
+ *
+ * A wind-down has only ids and hashes, so it doesn't matter whether its caller is erased or forgotten. It ends early if
+ * its child has not begun to undo within the limit for undoing, or if a client cancels its caller a second time.
+ *
+ * A remote call has a wind-down in each shard. That of the guest has the time limit, and shard/call-relay.ts makes that
+ * of the caller follow it. `WindDownMachine` applies the changes.
+ */
+import { replayRulesTogether } from '../../../../model/replay-rules.js';
+import type { taskd } from '../../../../net/wire/generated/messages.js';
+import { keyHash } from '../erasure/key-hash.js';
+import type { JobTable } from '../jobs/job-table.js';
+import type { Debounces } from '../runs/debounces.js';
+import type { RunRelations } from '../runs/part-group.js';
+import type { RunLines } from '../runs/run-lines.js';
+import { Trait } from '../runs/run-table.js';
+import type { Journals } from './journal.js';
+import { SetMap } from './set-map.js';
+import { type LimitState, UndoLimits } from './undo-limits.js';
+
+/** An unfinished descendant. `shard` is -1 for this shard, and `run` is null until the other shard has answered. */
+export interface Descendant {
+  readonly shard: number;
+  readonly run: number | null;
+}
+
+/** See `SavedWindDown`. */
+export interface WindDown {
+  readonly id: number;
+  readonly appendMs: number;
+  readonly shard: number;
+  readonly caller: number;
+  readonly places: readonly string[];
+  remote?: Descendant;
+}
+
+/** What `WindDowns` uses of `ShardState`. */
+interface WindDownState extends LimitState {
+  readonly jobs: JobTable;
+  readonly relations: RunRelations;
+  readonly journals: Journals;
+  readonly lines: RunLines;
+  readonly debounces: Debounces;
+  readonly rules: number;
+  readonly appendMs: number;
+}
+
+type Holder = Pick<WindDown, 'caller' | 'places'>;
+
+const noHolder: Holder = { caller: -1, places: [] };
+const orNull = (value: number): number | null => (value < 0 ? null : value);
+
+export const descendantOf = ({ shard, run }: taskd.AwaitedDescendant.$Properties): Descendant => ({
+  shard: shard!,
+  run: run ?? null,
+});
+
+export class WindDowns {
+  readonly #state: WindDownState;
+  readonly byId: Map<number, WindDown> = new Map<number, WindDown>();
+  readonly byCaller: SetMap<number, WindDown> = new SetMap<number, WindDown>();
+  readonly #byPlace = new SetMap<string, WindDown>();
+  /** The due runs that wait for a wind-down, by their rows. */
+  readonly held: Map<number, WindDown> = new Map<number, WindDown>();
+  readonly #heldRows = new SetMap<WindDown, number>();
+  /** By the rows of the unfinished children. */
+  readonly limits: UndoLimits;
+
+  constructor(state: WindDownState) {
+    this.#state = state;
+    this.limits = new UndoLimits(state);
+  }
+
+  /** True if the run with this id has ended, and none of its calls winds down. */
+  isOver(run: number): boolean {
+    return this.#liveRow(run) === 0 && !this.byCaller.has(run);
+  }
+
+  /** Describes the run in `row` for the wind-downs of its calls. A part's parent holds the places for it. */
+  holderOf(row: number): Holder {
+    const { runs, relations, lines } = this.#state;
+    const caller = relations.parts.get(row)?.group.parent ?? runs.id.get(row);
+    return { caller, places: [...lines.heldBy(row), ...this.#debouncePlace(row), ...this.#jobPlace(row)] };
+  }
+
+  /** Begins the wind-down of a child in this shard, if it needs one. A guest has no holder here. */
+  beginLocal(child: number, holder: Holder = noHolder): void {
+    if (this.#state.rules < replayRulesTogether || this.byId.has(child) || this.isOver(child)) return;
+    this.#add({ id: child, appendMs: this.#state.appendMs, shard: -1, ...holder });
+    const row = this.#liveRow(child);
+    if (row !== 0) this.limits.begin(row);
+  }
+
+  beginRemote({ id, appendMs, shard }: Pick<WindDown, 'id' | 'appendMs' | 'shard'>, run: number, holder: Holder): void {
+    this.#add({ id, appendMs, shard, ...holder, remote: { shard, run: orNull(run) } });
+  }
+
+  /** Returns the rows of the runs that it has held. */
+  remove(windDown: WindDown): number[] {
+    this.byId.delete(windDown.id);
+    this.byCaller.delete(windDown.caller, windDown);
+    for (const place of windDown.places) this.#byPlace.delete(place, windDown);
+    this.limits.cancel(this.#liveRow(windDown.id));
+    return [...this.#heldRows.get(windDown)];
+  }
+
+  /** Yields the wind-downs that must end before the run in `row` starts. A run that is underway waits for none. */
+  *ahead(row: number): Generator<WindDown, undefined> {
+    const { runs, journals, relations, lines } = this.#state;
+    if (journals.isUnderway(row) || runs.hasTrait(row, Trait.PART)) return;
+    if (runs.hasTrait(row, Trait.PARENT) && relations.groups.get(row)?.unborn.size === 0) return;
+    const id = runs.id.get(row);
+    for (const place of [...lines.neededBy(row), ...this.#debouncePlace(row)]) {
+      for (const windDown of this.#byPlace.get(place)) if (windDown.caller < id) yield windDown;
+    }
+    // A job's turn doesn't follow the order of ids: an earlier run needs it again for a retry.
+    for (const place of this.#jobPlace(row)) {
+      for (const windDown of this.#byPlace.get(place)) if (windDown.caller !== id) yield windDown;
+    }
+  }
+
+  /** The rows of the runs that may be next in the places of the run in `row`. Some may be 0. */
+  nextAfter(row: number): number[] {
+    const { runs, jobs, lines, debounces } = this.#state;
+    const turn = runs.job.get(row) === 0 ? 0 : runs.find(jobs.at(runs.job.get(row)).turn);
+    return [...lines.firsts(row), debounces.newest(debounces.of(row)?.scope ?? ''), turn];
+  }
+
+  /** Adds a due run to `held` and returns true if a wind-down is ahead of it. */
+  hold(row: number): boolean {
+    if (this.#byPlace.size === 0) return false;
+    const { runs, debounces } = this.#state;
+    if (runs.policy.get(row) === 0 && runs.job.get(row) === 0 && debounces.of(row) === undefined) return false;
+    const windDown = this.ahead(row).next().value;
+    if (windDown === undefined) return false;
+    this.held.set(row, windDown);
+    this.#heldRows.add(windDown, row);
+    return true;
+  }
+
+  stopHolding(row: number): void {
+    const windDown = this.held.get(row);
+    if (this.held.delete(row)) this.#heldRows.delete(windDown!, row);
+  }
+
+  /** One of the unfinished runs because of which the wind-down lasts. */
+  awaited({ id, remote }: WindDown): Descendant {
+    if (remote !== undefined) return remote;
+    const [below] = this.#liveRow(id) === 0 ? this.byCaller.get(id) : [];
+    return below === undefined ? { shard: -1, run: id } : this.awaited(below);
+  }
+
+  /** Call this when this process acquires the shard. */
+  activate(monoMs: number, logMs: number): void {
+    const all = Array.from(this.byId.values(), ({ id, appendMs }) => [this.#liveRow(id), appendMs] as const);
+    const unfinished = all.filter(([row]) => row !== 0);
+    this.limits.activate(unfinished, monoMs, logMs);
+  }
+
+  /**
+   * Takes the next timer of `limits`. Returns the id of its wind-down if the owner must end that. A child that has begun
+   * to undo ends by its own limit: see compensations.ts.
+   */
+  takeExpired(): number | undefined {
+    const id = this.limits.takeNext();
+    return id === undefined || this.#state.journals.of(this.#liveRow(id))?.compensatesSinceMs ? undefined : id;
+  }
+
+  *saved(): Generator<taskd.SavedWindDown.$Properties> {
+    for (const { id, appendMs, shard, caller, places, remote } of this.byId.values()) {
+      yield { id, appendMs, shard: orNull(shard), caller: orNull(caller), places: [...places], remote: remote ?? null };
+    }
+  }
+
+  restore({ id, appendMs, shard, caller, places, remote }: taskd.SavedWindDown): void {
+    const windDown: WindDown = { id, appendMs, shard: shard ?? -1, caller: caller ?? -1, places };
+    if (remote != null) windDown.remote = descendantOf(remote);
+    this.#add(windDown);
+  }
+
+  #add(windDown: WindDown): void {
+    this.byId.set(windDown.id, windDown);
+    this.byCaller.add(windDown.caller, windDown);
+    for (const place of windDown.places) this.#byPlace.add(place, windDown);
+  }
+
+  #liveRow(run: number): number {
+    const row = this.#state.runs.find(run);
+    return row !== 0 && this.#state.runs.isLive(row) ? row : 0;
+  }
+
+  #debouncePlace(row: number): string[] {
+    const scope = this.#state.debounces.of(row)?.scope;
+    return scope === undefined ? [] : [keyHash(`debounce ${scope}`)];
+  }
+
+  #jobPlace(row: number): string[] {
+    const { runs, jobs } = this.#state;
+    if (runs.job.get(row) === 0 || runs.hasTrait(row, Trait.CONCURRENT)) return [];
+    return [`job ${jobs.at(runs.job.get(row)).generation}`];
+  }
+}
