@@ -97,6 +97,13 @@ export class Known {
     return this.replayOf?.origin ?? this;
   }
 
+  /** True if a client's cancel may have come when the run was cancelled already. */
+  get mayBeCancelledTwice(): boolean {
+    const hasOtherCause =
+      this.above !== undefined || this.has('key') || this.has('jobs') || this.actions.includes('bulk cancel');
+    return this.actions.filter((action) => action === 'cancel').length + Number(hasOtherCause) >= 2;
+  }
+
   has(feature: Feature): boolean {
     return this.recipe?.features.has(feature) ?? false;
   }

@@ -49,10 +49,7 @@ function replaces(newer: Known, run: Known): boolean {
 export function* checkUndoing({ runs }: Ledger): Generator<string> {
   for (const run of runs) {
     if (run.view?.state !== 'CANCELLED' || !run.did.has('write') || run.did.has('undo')) continue;
-    const cancels = run.actions.filter((action) => action === 'cancel').length;
-    const mayBeCancelledOtherwise =
-      run.above !== undefined || run.has('key') || run.has('jobs') || run.actions.includes('bulk cancel');
-    if (cancels + Number(mayBeCancelledOtherwise) < 2 && !run.path.some(({ actions }) => actions.includes('erase')))
+    if (!run.mayBeCancelledTwice && !run.path.some(({ actions }) => actions.includes('erase')))
       yield `undoing: ${run} did none`;
   }
 }

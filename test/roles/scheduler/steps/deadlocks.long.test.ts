@@ -84,6 +84,14 @@ const deadlocks: Record<string, Situation> = {
     const newest = { processor: 'undoes', key: 'x', overlap: 'cancel-previous' };
     return submit(stage, calling(newest, ordered('y')), calling(ordered('y'), newest));
   },
+  'the undoing of a cancelled child': async (stage) => {
+    const child = { processor: 'undoes', arguments: { processor: 'leaf', ...ordered('y') } };
+    const [caller] = await submit(stage, calling(ordered('x'), child));
+    const ids = await submit(stage, calling(ordered('y'), ordered('x')));
+    await stage.elapse(5_000);
+    await stage.client.runs.cancel(caller!);
+    return ids;
+  },
   "a job's turn": async (stage) => {
     await stage.client.jobs.put('a', 'j', calling({}, ordered('x')) as never);
     const first = await stage.client.jobs.run('a', 'j');

@@ -29,7 +29,7 @@ export type AwaitsInStep = (lease: { shard: number; token: number; appId: number
 
 /** Undefined, or no `runs`, if the run has ended or no run blocks it. */
 export function blockersOf(state: ShardState, address: RunAddress, awaitsInStep: AwaitsInStep): Blockers | undefined {
-  const { runs, journals, relations, lines, debounces, gates } = state;
+  const { runs, journals, relations, lines, debounces, windDowns, gates } = state;
   const { shard, run } = address;
   const row = run < 0 ? 0 : runs.find(run);
   if (row === 0 || !runs.isLive(row) || endsByItself(state, row)) return undefined;
@@ -42,6 +42,11 @@ export function blockersOf(state: ShardState, address: RunAddress, awaitsInStep:
   const debounced = debounces.predecessor(row);
   const earlier = lines.waitReason(row)?.run ?? (debounced === 0 ? turnHolder(state, row) : runs.id.get(debounced));
   if (earlier >= 0) return { runs: [{ shard, run: earlier }] };
+  const windDown = windDowns.byId.size === 0 ? undefined : windDowns.ahead(row).next().value;
+  if (windDown !== undefined) {
+    const awaited = windDowns.awaited(windDown);
+    return { runs: [{ shard: awaited.shard < 0 ? shard : awaited.shard, run: awaited.run ?? -1 }] };
+  }
   if (runs.hasTrait(row, Trait.PARENT)) {
     const group = relations.groups.get(row);
     return group && { runs: unfinishedParts(shard, group) };

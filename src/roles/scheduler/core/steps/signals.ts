@@ -1,6 +1,6 @@
 /**
  * Applies RunSignal. A signal closes the oldest open wait for its name, or else goes into the run's inbox. So an inbox
- * never has a signal for which a wait is open.
+ * never has a signal for which a wait is open, unless its run compensates.
  */
 import { digestTextLength } from '../../../../base/digest.js';
 import { ErrorCode } from '../../../../base/errors.js';
@@ -55,7 +55,7 @@ export function applySignal(
     const message = `the run is already ${RunState[runs.state.get(row)]}: only unfinished runs and dead letters take signals`;
     return { code: ErrorCode.CONFLICT, message };
   }
-  const wait = oldestWaitFor(before, name);
+  const wait = steps.waitsGetCancel(row) ? undefined : oldestWaitFor(before, name);
   const problem = before === undefined ? '' : limitProblem(before, value.length, wait === undefined);
   if (problem !== '') return { code: ErrorCode.QUOTA, message: problem };
   const journal = journals.ensure(row);

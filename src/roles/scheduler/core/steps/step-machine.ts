@@ -1,5 +1,7 @@
+import { replayRulesTogether } from '../../../../model/replay-rules.js';
 import { taskd } from '../../../../net/wire/generated/messages.js';
 import { stopsMax } from '../runs/retry-policy.js';
+import { Trait } from '../runs/run-table.js';
 import type { RunWaiting } from '../runs/run-waiting.js';
 import type { ShardState } from '../shard-state.js';
 import type { Entry, Journal, Wait } from './journal.js';
@@ -45,13 +47,24 @@ export class StepMachine {
     return true;
   }
 
-  /** StepDue: void if the wait is closed, or the run has ended. */
+  /** StepDue: void if the wait is closed or gets the cancel, or the run has ended. */
   due({ run, wait }: taskd.StepDue, offset: number, appendMs: number): boolean {
     const { runs, journals } = this.#state;
     const row = runs.find(run);
-    if (row === 0 || !runs.isLive(row) || (journals.of(row)?.waits?.get(wait)?.dueMs ?? -1) < 0) return false;
+    const open = row === 0 || !runs.isLive(row) ? undefined : journals.of(row)?.waits?.get(wait);
+    if (open === undefined || open.dueMs < 0) return false;
+    if (open.kind !== StepKind.STEP_KIND_RETRY && this.waitsGetCancel(row)) return false;
     this.add(row, { at: offset, closes: wait, appendMs });
     return true;
+  }
+
+  /**
+   * True if only the cancel may close the run's sleeps and waits for signals. Otherwise one of them could win a race while
+   * the worker stores the cancel. Only the losers would throw then, and the flow would go on without undoing anything.
+   */
+  waitsGetCancel(row: number): boolean {
+    const { runs, rules } = this.#state;
+    return runs.hasTrait(row, Trait.COMPENSATES) && rules >= replayRulesTogether;
   }
 
   /** RunWoken. It may come before the report of the suspension, or during a later lease that lacks its `busyMs`. */

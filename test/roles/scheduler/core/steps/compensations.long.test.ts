@@ -35,6 +35,25 @@ t.test('a suspended run compensates, also if it has one attempt, and a repeated 
   t.end();
 });
 
+t.test(
+  'no signal or time closes a wait of a run that compensates, so that the cancel reaches each one in a race',
+  (t) => {
+    const h = new TwinShard();
+    const lease = h.start();
+    h.wait(lease, 'paid');
+    h.step(lease, 'limit', { kind: taskd.StepKind.STEP_KIND_SLEEP, delayMs: 1_000 });
+    h.suspend(lease);
+    h.cancel(lease.run);
+    const { run, token } = h.dispatch();
+    h.signal(run, 'paid');
+    h.pass(2_000, [h.session]);
+    h.core.returned(h.session, [run], [token]);
+    h.pass(2_000, [h.session]);
+    t.match(h.dispatch(), { journal: { length: 2, isCancelled: true } });
+    t.end();
+  },
+);
+
 t.test('a run that waits for a retry or for a worker compensates at once, and one without steps just ends', (t) => {
   const h = new TwinShard();
   const [retrying, plain, ready] = [h.start(), h.start(), h.start()];
