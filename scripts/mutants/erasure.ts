@@ -14,7 +14,7 @@ export const erasureMutants: MutantList = {
     },
     {
       name: 'children and parts are not erased',
-      edits: [['client/jobs/run-eraser.js', 'this.#children(level.map((run) => run.id)', 'this.#children([]']],
+      edits: [['client/jobs/run-eraser.js', 'this.#search([...new Set(ids)])', '[]']],
     },
     {
       name: 'the audit trail keeps the signals of an erased run',

@@ -27,8 +27,8 @@ const rules: Record<string, Edit[]> = {
   'pending leases count for the rate of an app': edit('dispatch/ready-queue', '<= this.leasing', '<= 0'),
   'pending leases are forgotten with the shard': edit('owner', 'app.leasing = 0;', ';'),
 
-  'an unfinished run holds its idempotency key': edit('runs/idempotency-keys', 'this.#runs.isLive(row)', 'false'),
-  'an ended run frees its idempotency key': edit('runs/idempotency-keys', 'this.#runs.isLive(row)', 'true'),
+  'an unfinished run holds its idempotency key': edit('runs/idempotency-keys', 'this.#runs.isLive(row);', 'false;'),
+  'an ended run frees its idempotency key': edit('runs/idempotency-keys', 'this.#runs.isLive(row);', 'true;'),
   'a key is held for its period': edit('runs/idempotency-keys', 'atMs < untilMs', 'false'),
   "a duplicate's caller gets the earlier run": edit('runs/run-creator', 'add(offset, earlier)', 'add(offset, offset)'),
 

@@ -1,4 +1,4 @@
-/** The limits of erasure and retention. See proto/erasure.proto. Replay depends on them. */
+/** What an erasure keeps, and the limits of erasure and retention, on which replay depends. See proto/erasure.proto. */
 import type { taskd } from '../net/wire/generated/messages.js';
 
 /** Maximum number of runs in one RunErase. */
@@ -16,4 +16,10 @@ export function retentionProblem(retention: Pick<taskd.Retention, 'succeededMs' 
     }
   }
   return '';
+}
+
+/** The links that an erased run keeps, in its shard and in the history. A new field is erased by default. @internal */
+export function erasedLinks(links: taskd.RunLinks.$Properties): taskd.RunLinks.$Properties {
+  const { parent, part, parts, inputs, fireMs, caller, callerShard, ancestors, originals } = links as taskd.RunLinks;
+  return { parent, part, parts, inputs, fireMs, caller, callerShard, ancestors, originals } as taskd.RunLinks;
 }

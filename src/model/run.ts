@@ -77,6 +77,8 @@ export interface Run extends RunLinks {
   readonly error: string;
   /** Id of the dead run that this run replays. */
   readonly replayOf?: string;
+  /** The ids of the earlier runs whose children or parts this run may have taken over. @internal */
+  readonly originals?: readonly string[];
   /**
    * Set if the run's job has the setting `after`, so that it runs after other jobs. Maps the name of each of those jobs
    * to the id of the run that this run followed.
@@ -206,6 +208,9 @@ export function runOf(view: taskd.RunView): Run {
     ...(view.argumentsArtifact ? { argumentsArtifact: view.argumentsArtifact } : {}),
     ...(view.resultArtifact ? { resultArtifact: view.resultArtifact } : {}),
     ...(view.replayOf == null ? {} : { replayOf: formatRunId(view.shard, view.replayOf) }),
+    ...(view.links?.originals?.some((run) => run !== view.replayOf)
+      ? { originals: view.links.originals.map((run) => formatRunId(view.shard, run)) }
+      : undefined),
     ...(view.outputCount ? { outputCount: view.outputCount } : undefined),
     ...(view.isErased ? { isErased: true as const } : undefined),
     ...linksOf(view.shard, view.links),
@@ -249,6 +254,11 @@ export interface Submitted<P extends string = string> {
    * of that run, which is unchanged.
    */
   readonly isDuplicate?: true;
+  /**
+   * For a duplicate: how the earlier run has ended. It is set if that run has expired, so that `runs.result` can't tell
+   * you. It may also be set for an old run that only the history has.
+   */
+  readonly state?: FinalState;
 }
 
 /** How many of a run's parts have ended. @internal */

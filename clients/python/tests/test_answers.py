@@ -152,3 +152,12 @@ def test_errors(ask: Ask, kind: type[Exception], refusals: dict[str, int]) -> No
                 ask(lambda client: client.submit_many("a", [{"processor": "p"}]), answer)
             errors += many.value.outcomes
         assert [(type(each), each.code, str(each)) for each in errors] == [(kind, code, "why")] * 3
+
+
+def test_the_id_of_an_expired_run_has_its_state(ask: Ask) -> None:
+    expired = {"id": "3:7", "isDuplicate": True, "state": "DEAD"}
+    one = ask(lambda client: client.submit("a", "p", idempotency_key="k"), expired)
+    outcomes = {"outcomes": [expired, {"id": "3:8"}]}
+    first, second = ask(lambda client: client.submit_many("a", [{"processor": "p"}] * 2), outcomes)
+    assert (one, one.state, first, first.state) == ("3:7", "DEAD", "3:7", "DEAD")
+    assert (type(one), type(second)) == (taskd.EndedRunId, str)

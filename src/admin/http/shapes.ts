@@ -186,6 +186,10 @@ export const jobChange: z.ZodType<JobChangeBody> = namedObject('JobChange', {
 
 export const newRun: z.ZodType = namedObject('NewRun', { id: text.describe('Id of the new run, such as 3:1742') });
 
+export const duplicateState: z.ZodType = runState
+  .optional()
+  .describe('For a duplicate whose earlier run has expired, or is only in the history: how that run has ended');
+
 export const submitted: z.ZodType = namedObject('Submitted', {
   id: text.describe('Id of the run, such as 3:1742'),
   isDuplicate: z
@@ -194,6 +198,7 @@ export const submitted: z.ZodType = namedObject('Submitted', {
     .describe(
       'Set if an earlier run has the idempotency key, or made "overlap" skip this one. "id" then refers to that run',
     ),
+  state: duplicateState,
 });
 
 const reason = z.looseObject({ code: text }).meta({

@@ -299,6 +299,7 @@ export class Apps<T extends TaskMap<T> = AnyTasks> {
     checkBoolean(erase, 'erase');
     const what = erase ? 'the erasure of the app' : 'the deletion of the app';
     const rules = erase ? replayRulesErasure : replayRulesPolicies;
+    const deletedAt = new Map<number, number>();
     await this.#schedulers.changeApp(appName, { verb: 'manage' }, async (app, deadline) => {
       const value = taskd.AppDelete.encode({ appId: app.appId, ...(erase && { erase }) }).finish();
       await this.#schedulers.awaitRules(app, rules, what, deadline);
@@ -312,10 +313,11 @@ export class Apps<T extends TaskMap<T> = AnyTasks> {
       for (const shard of [...extraShards, app.shard]) {
         const place = { ...app, shard };
         const { stored } = await this.#log.command(place, what, taskd.RecordType.APP_DELETE, value, deadline);
+        deletedAt.set(shard, stored.offset);
         if (erase) await this.#log.obeyed(place, what, stored, deadline);
       }
     });
-    if (erase) await this.#runs.erasing((eraser) => eraser.eraseChildrenOf(appName));
+    if (erase) await this.#runs.erasing((eraser) => eraser.eraseChildrenOf(appName, deletedAt));
   }
 
   /**

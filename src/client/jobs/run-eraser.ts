@@ -5,7 +5,10 @@
  * 2. Cancel the runs that have begun, and wait a limited time while they compensate. Find the descendants again.
  * 3. Erase the descendants, then the runs. If that is interrupted, the same selector still leads to what is left.
  * 4. Erase the children that unfinished runs have created since they were last looked for.
+ *
+ * A run that has expired hides none of its descendants, because these have stubs of the runs above them.
  */
+
 import { doubledMs } from '../../base/doubling.js';
 import { ErrorCode, isTaskdError, TaskdError } from '../../base/errors.js';
 import type { Deadline } from '../../link/deadline.js';
@@ -14,7 +17,8 @@ import { erasedRunsMax } from '../../model/erasure.js';
 import { replayRulesErasure } from '../../model/replay-rules.js';
 import { finalStates, type Run, type RunState } from '../../model/run.js';
 import { parentsMax } from '../../model/run-filter.js';
-import { parseRunId } from '../../model/run-id.js';
+import { formatRunId, parseRunId } from '../../model/run-id.js';
+import { needing } from '../../net/rpc/access.js';
 import { taskd } from '../../net/wire/generated/messages.js';
 import { pageSize } from '../../runtime/paging.js';
 import { elapse } from '../../runtime/waiting.js';
@@ -35,16 +39,28 @@ export interface Target {
   readonly state: RunState;
   readonly parent: string | undefined;
   readonly replayOf: string | undefined;
+  readonly originals?: readonly string[] | undefined;
   /** The run may have done something that it would undo if it were cancelled. */
   readonly hasBegun: boolean;
   readonly isErased: boolean;
 }
 
 /** @internal */
-export function targetOf({ id, app, state, part, parts, caller, replayOf, startedMs, isErased }: Run): Target {
+export function targetOf({
+  id,
+  app,
+  state,
+  part,
+  parts,
+  caller,
+  replayOf,
+  originals,
+  startedMs,
+  isErased,
+}: Run): Target {
   const isWaiting = state === 'SCHEDULED' || state === 'READY';
   const hasBegun = !isWaiting || startedMs > 0 || parts !== undefined || replayOf !== undefined;
-  return { id, app, state, parent: part?.parent ?? caller, replayOf, hasBegun, isErased: isErased === true };
+  return { id, app, state, parent: part?.parent ?? caller, replayOf, originals, hasBegun, isErased: isErased === true };
 }
 
 /** @internal */
@@ -64,6 +80,21 @@ export class RunEraser {
     this.#sources = sources;
     this.#log = log;
     this.#own = own;
+  }
+
+  /** Finds a run, or its stub if it has expired. Rejects with NOT_FOUND if there is neither. */
+  async find(id: string): Promise<Target> {
+    try {
+      return targetOf(await needing('manage', new RunLookup(this.#sources, id).find(this.deadline)));
+    } catch (error) {
+      if (!isTaskdError(error, ErrorCode.NOT_FOUND)) throw error;
+      for await (const [found] of this.#below([parseRunId(id)])) {
+        if (found === undefined) continue;
+        const app = appOfAncestor(found, id);
+        return { id, app, state: 'CANCELLED', parent: undefined, replayOf: undefined, hasBegun: true, isErased: true };
+      }
+      throw error;
+    }
   }
 
   /** `read` returns the runs to erase, in their current state. It is called again while they compensate. */
@@ -103,13 +134,24 @@ export class RunEraser {
     }
   }
 
-  /** Call this after an `AppDelete` has erased the runs of an app. Erases their children in other apps. */
-  async eraseChildrenOf(app: string): Promise<void> {
+  /**
+   * Call this after the runs of an app were erased. `deletedAt` has the offset of the `AppDelete` in each of its shards.
+   * Erases their descendants in other apps.
+   */
+  async eraseChildrenOf(app: string, deletedAt: ReadonlyMap<number, number>): Promise<void> {
     this.#own.clear();
     for await (const page of searchPages(this.#sources, { filter: { app } }, this.deadline)) {
       // The others were submitted after the deletion.
       const erased = page.runs.map(foundRunOf).flatMap((run) => (run.isErased ? run.id : []));
       await this.erase(async () => (await this.#children(erased)).filter((run) => run.app !== app || !run.isErased));
+    }
+    // What is left descends from runs that have expired.
+    const isDeleted = (stub: Stub): boolean =>
+      stub.app === app && stub.run < (deletedAt.get(stub.shard) ?? Number.POSITIVE_INFINITY);
+    for await (const page of this.#below([{ app }])) {
+      const stubs = page.flatMap((found) => (found.run!.isErased ? [] : stubsOf(found).filter(isDeleted)));
+      const ids = [...new Set(stubs.map(({ shard, run }) => formatRunId(shard, run)))];
+      await this.erase(() => this.#children(ids));
     }
   }
 
@@ -138,13 +180,17 @@ export class RunEraser {
     let found: Target[] = [];
     for (let level = runs; level.length > 0; found = found.concat(level)) {
       const originals = await Promise.all(level.flatMap((run) => (run.replayOf ? this.#originals(run, seen) : [])));
-      const children = await this.#children(level.map((run) => run.id).concat(originals.flat()));
+      const ids = level.flatMap((run) => [run.id, ...(run.originals ?? [])]).concat(originals.flat());
+      const children = await this.#search([...new Set(ids)]);
       level = children.filter((child) => !seen.has(child.id) && seen.add(child.id));
     }
     return found;
   }
 
-  /** A replay takes over the children of the runs before it, but these children still name those runs. */
+  /**
+   * A replay takes over the children of the runs before it, but these children still name those runs.
+   * This finds the runs that `Target.originals` lacks, such as those from before replay rules 23.
+   */
   async #originals({ replayOf }: Target, seen: ReadonlySet<string>): Promise<string[]> {
     const ids: string[] = [];
     try {
@@ -158,17 +204,31 @@ export class RunEraser {
     return ids;
   }
 
+  /** The topmost descendants that are kept. */
   async #children(ids: readonly string[]): Promise<Target[]> {
+    const found = new Map((await this.#search(ids)).map((run) => [run.id, run]));
+    const given = new Set(ids);
+    return [...found.values()].filter(({ parent = '' }) => given.has(parent) || !found.has(parent));
+  }
+
+  /** The children and parts of these runs, and the runs that have stubs of them. A run may come twice. */
+  async #search(ids: readonly string[]): Promise<Target[]> {
     const children: Target[] = [];
     const size = pageSize(this.#sources.schedulers, parentsMax);
     for (let from = 0; from < ids.length; from += size) {
-      const filter = { parents: ids.slice(from, from + size).map(parseRunId) };
-      for await (const { runs, hasHidden } of searchPages(this.#sources, { filter }, this.deadline)) {
-        if (hasHidden) throw hiddenChild();
+      for await (const runs of this.#below(ids.slice(from, from + size).map(parseRunId))) {
         for (const found of runs) children.push(targetOf(foundRunOf(found)));
       }
     }
     return children;
+  }
+
+  async *#below(parents: taskd.RunName.$Properties[]): AsyncGenerator<readonly taskd.FoundRun[], void, undefined> {
+    const filter = { parents, withDescendants: true };
+    for await (const { runs, hasHidden } of searchPages(this.#sources, { filter }, this.deadline)) {
+      if (hasHidden) throw hiddenChild();
+      yield runs;
+    }
   }
 
   /** The record changes nothing for a run that has ended meanwhile, or that is already compensating. */
@@ -203,6 +263,24 @@ export class RunEraser {
     const stored = await this.#log.append(app, taskd.RecordType.RUN_ERASE, value, this.deadline);
     await this.#log.obeyed(app, 'the erasure', stored, this.deadline);
   }
+}
+
+interface Stub {
+  readonly shard: number;
+  readonly run: number;
+  readonly app: string;
+}
+
+function stubsOf({ run: view }: taskd.FoundRun): Stub[] {
+  const ancestors = (view!.links?.ancestors ?? []) as taskd.Ancestor[];
+  return ancestors.map(({ shard, run, app }) => ({ shard: shard ?? view!.shard!, run, app }));
+}
+
+/** A stub names its app only where the app changes on the way down. */
+function appOfAncestor(descendant: taskd.FoundRun, id: string): string {
+  const stubs = stubsOf(descendant);
+  const index = stubs.findIndex(({ shard, run }) => formatRunId(shard, run) === id);
+  return stubs.find(({ app }, i) => index >= 0 && i >= index && app !== '')?.app ?? descendant.run!.app!;
 }
 
 function hiddenChild(): TaskdError {

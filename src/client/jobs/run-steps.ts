@@ -136,7 +136,10 @@ export class RunSteps {
         // The run that had the key has ended. If that has freed the key, the signal goes to a new run.
         const ended = run.id;
         run = await submit();
-        if (run.id === ended) throw error;
+        if (run.id !== ended) continue;
+        if (run.state === undefined) throw error;
+        const problem = `run ${ended} has ended as ${run.state}, and still has the idempotency key`;
+        throw new TaskdError(error.code, `${problem}: use another key to start a new run`, { cause: error });
       }
     }
   }

@@ -34,7 +34,7 @@ import { KeyTurns } from './key-turns.js';
 import { OwnResults } from './own-results.js';
 import { retryNow } from './retry-now.js';
 import { type Chart, type ChartOptions, runChart } from './run-chart.js';
-import { RunEraser, targetOf } from './run-eraser.js';
+import { RunEraser } from './run-eraser.js';
 import { RunFolders } from './run-folders.js';
 import {
   type HistoryFilter,
@@ -298,7 +298,7 @@ export class Runs<T extends TaskMap<T> = AnyTasks> {
     }) as AsyncIterable<Part<ValueOf<T, P>>>;
   }
 
-  /** Returns the run that currently holds this idempotency key, or undefined if no run does. */
+  /** Returns the run that currently holds this idempotency key, or undefined if no run does or if it has expired. */
   async withKey(appName: string, idempotencyKey: string): Promise<Run | undefined> {
     checkedText(idempotencyKey, 'the idempotency key');
     try {
@@ -443,12 +443,11 @@ export class Runs<T extends TaskMap<T> = AnyTasks> {
    * a day, or with `apps.wipe`.
    *
    * An unfinished run is cancelled first, and has 10 s to compensate. The token needs `manage` for the app of the run and
-   * for those of its children. If the call fails, repeat it. Rejects with NOT_FOUND if the run is unknown.
+   * for those of its children. If the call fails, repeat it. If the run has expired, this erases the descendants that
+   * are still kept. Rejects with NOT_FOUND if the run is unknown and has none.
    */
   async erase(id: string): Promise<void> {
-    await this.erasing((eraser) =>
-      eraser.erase(async () => [targetOf(await needing('manage', this.find(id, eraser.deadline)))]),
-    );
+    await this.erasing((eraser) => eraser.erase(async () => [await eraser.find(id)]));
   }
 
   /** Drops the arguments that this client keeps of its submissions. @internal */

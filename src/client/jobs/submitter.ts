@@ -4,7 +4,7 @@ import type { App, Schedulers, Stored } from '../../link/schedulers.js';
 import type { Submission } from '../../model/job-definition.js';
 import { rulesFor } from '../../model/needed-rules.js';
 import { replayRulesTiming } from '../../model/replay-rules.js';
-import type { Submitted } from '../../model/run.js';
+import type { FinalState, Submitted } from '../../model/run.js';
 import { formatRunId, parseRunId } from '../../model/run-id.js';
 import { FieldWriter, fieldBytesMax, textBytesMax } from '../../net/wire/fields.js';
 import { taskd } from '../../net/wire/generated/messages.js';
@@ -311,8 +311,9 @@ export class Submitter {
     deadline: Deadline,
   ): Promise<Submitted> {
     if (isAnswered(record, stored)) return this.#outcome(app, record, stored, stored.run);
-    const { run, isUpdate } = await this.#finder.find(app, stored, deadline);
-    return this.#outcome(app, record, stored, run!, Boolean(isUpdate));
+    const { run, isUpdate, state } = await this.#finder.find(app, stored, deadline);
+    const submitted = this.#outcome(app, record, stored, run!, Boolean(isUpdate));
+    return state ? { ...submitted, state: taskd.RunState[state] as FinalState } : submitted;
   }
 
   async #store(app: App, record: taskd.RunSubmit.$Properties, deadline: Deadline, turn?: Turn): Promise<Stored> {

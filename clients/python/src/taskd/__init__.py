@@ -29,7 +29,7 @@ from ._model import Job, Run, RunKey
 from ._pool.processes import ProcessPool
 from ._processor import Processor
 from ._retry import Retry
-from ._submissions import Submission, SubmitManyFailed
+from ._submissions import EndedRunId, Submission, SubmitManyFailed
 from ._watch import RunEvent
 from ._worker import Worker
 
@@ -43,6 +43,7 @@ __all__ = [
     "Client",
     "Conflict",
     "Context",
+    "EndedRunId",
     "Interrupted",
     "InvalidRequest",
     "Job",

@@ -44,7 +44,7 @@ from ._model import (
     run_of,
     seconds,
 )
-from ._submissions import ManySubmissions, Submission, body_of
+from ._submissions import ManySubmissions, Submission, body_of, submitted_id
 from ._watch import RunEvent, watch
 
 if TYPE_CHECKING:
@@ -84,8 +84,9 @@ class Client:
         """Returns the id of the new run once it is on disk, or of the run that has the `idempotency_key` already.
 
         With `overlap="skip"`, returns the id of the key's unfinished run, if there is one.
+        If the run with the `idempotency_key` has expired, the id is an `EndedRunId`, which has its `state`.
         """
-        return str(self._send(_submit(app, processor, arguments, idempotency_key, options))["id"])
+        return submitted_id(self._send(_submit(app, processor, arguments, idempotency_key, options)))
 
     def submit_many(self, app: str, runs: Iterable[Submission]) -> list[str]:
         """Submits any number of runs in order, in few requests, and returns their ids.
@@ -256,10 +257,10 @@ class AsyncClient:
     ) -> str:
         request = _submit(app, processor, arguments, idempotency_key, options)
         if not (options.get("ordered") or options.get("overlap")):
-            return str((await self._send(request))["id"])
+            return submitted_id(await self._send(request))
         # Requests on separate connections can overtake each other, so those of one key take turns.
         async with self._turns.setdefault((asyncio.get_running_loop(), app, str(options.get("key"))), asyncio.Lock()):
-            return str((await self._send(request))["id"])
+            return submitted_id(await self._send(request))
 
     async def submit_many(self, app: str, runs: Iterable[Submission]) -> list[str]:
         many = ManySubmissions(app, runs)

@@ -34,6 +34,21 @@ class Submission(_Optional):
     processor: str
 
 
+class EndedRunId(str):
+    """The id that a repeated submission returns if its run has expired, or is only in the history."""
+
+    state: str
+    """How the run has ended, as in `Run.state`."""
+
+
+def submitted_id(answer: Json) -> str:
+    if "state" not in answer:
+        return str(answer["id"])
+    run_id = EndedRunId(answer["id"])
+    run_id.state = answer["state"]
+    return run_id
+
+
 class SubmitManyFailed(TaskdError):
     """`submit_many` has failed for at least one run. `outcomes` has the id or the error of each run, in order."""
 
@@ -93,7 +108,7 @@ class ManySubmissions:
                 self._outcomes[index] = error = _ERRORS.get(refusal["code"], Unavailable)(explained(refusal["message"]))
                 error.code = refusal["code"]
             else:
-                self._outcomes[index] = outcome["id"]
+                self._outcomes[index] = submitted_id(outcome)
 
     def failed(self, error: TaskdError) -> None:
         for index in self._batches.pop(0):

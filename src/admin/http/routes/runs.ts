@@ -9,7 +9,16 @@ import { runJson } from '../../operations/runs.js';
 import { namedObject } from '../named-shapes.js';
 import { HttpProblem } from '../problems.js';
 import { type Route, route } from '../route.js';
-import { errorDetail, newRun, run, singleSubmission, submission, submitted, waitMs } from '../shapes.js';
+import {
+  duplicateState,
+  errorDetail,
+  newRun,
+  run,
+  singleSubmission,
+  submission,
+  submitted,
+  waitMs,
+} from '../shapes.js';
 import { withStandIns } from '../stand-ins.js';
 import { submissionOf, submitEach } from '../submissions.js';
 
@@ -43,6 +52,7 @@ const outcome = namedObject('SubmitOutcome', {
     .boolean()
     .optional()
     .describe('Set if an earlier run has the idempotency key, or made "overlap" skip this one'),
+  state: duplicateState,
   error: errorDetail.optional().describe('Why the run was refused'),
 });
 

@@ -77,7 +77,7 @@ async function selectIds({ client }: CommandContext, given: readonly string[]): 
   const ids = [...new Set(given)];
   const size = pageSize(client, parallelMax);
   const steps = Array.from({ length: Math.ceil(ids.length / size) }, (_, i) => ids.slice(i * size, (i + 1) * size));
-  for (const id of ids) await needing('manage', client.runs.get(id));
+  for (const id of ids) await client.runs.erasing(async (eraser) => void (await eraser.find(id)));
   const apply: Selection['apply'] = async ({ signal, onProgress } = {}) => {
     const progress = { total: ids.length, done: 0, skipped: 0 };
     for (const step of steps) {

@@ -1,6 +1,6 @@
 import { Argument, type Command } from 'commander';
 import { runJson } from '../../../admin/operations/runs.js';
-import { ErrorCode, TaskdError } from '../../../base/errors.js';
+import { ErrorCode, isTaskdError, TaskdError } from '../../../base/errors.js';
 import type { Debounce } from '../../../model/debounce.js';
 import { aheadMsMax } from '../../../model/job-definition.js';
 import { debounceMsMax } from '../../../model/policy-rules.js';
@@ -283,12 +283,13 @@ const explainWaitMs = 2_000;
  */
 export async function showSubmitted(
   { client, output, nowMs }: CommandContext,
-  { id, isDuplicate }: Submitted,
+  { id, isDuplicate, state }: Submitted,
   wait: number | true | undefined,
   duplicateCause: string = hasKey,
 ): Promise<ExitCode | undefined> {
-  const duplicate = isDuplicate ? { isDuplicate } : {};
+  const duplicate = isDuplicate ? { isDuplicate, ...(state && { state }) } : {};
   if (isDuplicate) output.understood(`the earlier run ${id} ${duplicateCause}, so no new run was created`);
+  if (state !== undefined) output.understood(`that run has ended as ${state}`);
   if (wait === undefined) {
     output.done(id, { id, ...duplicate });
     return undefined;
@@ -299,9 +300,18 @@ export async function showSubmitted(
   };
   // Ignore errors of `get`, because `result` below reports the same errors.
   const timer = setTimeout(() => client.runs.get(id).then(explain, () => {}), explainWaitMs);
-  const run = await client.runs.result(id, wait === true ? 60_000 : wait).finally(() => clearTimeout(timer));
-  output.one(output.isJson ? { ...runJson(run), ...duplicate } : runFields(run, nowMs + performance.now() - startedMs));
-  return run.state === 'SUCCEEDED' ? undefined : ExitCode.RUN_FAILED;
+  const run = await client.runs
+    .result(id, wait === true ? 60_000 : wait)
+    .catch((error: unknown) => {
+      if (state === undefined || !isTaskdError(error, ErrorCode.NOT_FOUND)) throw error;
+    })
+    .finally(() => clearTimeout(timer));
+  if (!run) output.done(id, { id, ...duplicate });
+  else
+    output.one(
+      output.isJson ? { ...runJson(run), ...duplicate } : runFields(run, nowMs + performance.now() - startedMs),
+    );
+  return (run ? run.state : state) === 'SUCCEEDED' ? undefined : ExitCode.RUN_FAILED;
 }
 
 export function runIdArgument(name = '<id>'): Argument {

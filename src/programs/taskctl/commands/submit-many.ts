@@ -55,7 +55,10 @@ Examples:
             if ('id' in outcome) submitted++;
             else isOutage ||= outages.has(outcome.error.code);
             if (output.isJson) output.jsonLine({ line, ...outcome });
-            else if ('id' in outcome) output.text(`${line}: ${outcome.id}${outcome.isDuplicate ? ' (duplicate)' : ''}`);
+            else if ('id' in outcome)
+              output.text(
+                `${line}: ${outcome.id}${outcome.isDuplicate ? ` (duplicate${outcome.state ? `, ${outcome.state}` : ''})` : ''}`,
+              );
             else output.text(`${line}: error: ${outcome.error.message}`);
           }
         }

@@ -1,14 +1,14 @@
 import { clear, FieldReader, type Range, range } from '../../../net/wire/fields.js';
 import type { taskd } from '../../../net/wire/generated/messages.js';
-import { keyTerm, labelTerm, parentTerm } from './terms.js';
+import { ancestorAppTerm, ancestorTerm, keyTerm, labelTerm, parentTerm } from './terms.js';
 
 /** A literal, so that the thread that runs entry-scan.ts need not load the generated messages. */
 const cancelled: taskd.RunState.CANCELLED = 7;
 
 const reader = new FieldReader();
 const view = range();
-const labelReader = new FieldReader();
-const [field, labelName, labelValue] = [range(), range(), range()];
+const innerReader = new FieldReader();
+const [field, labelName, labelValue, ancestorApp] = [range(), range(), range(), range()];
 const utf8 = new TextDecoder();
 
 /**
@@ -72,7 +72,7 @@ export class Entry {
     return reader.isWhole && view.end > 0 && this.#readView();
   }
 
-  /** Appends the terms of the run's key, labels, parent and caller to `terms`. */
+  /** Appends the terms of the run's key, labels, parent, caller and ancestors to `terms`. */
   addTerms(terms: number[]): void {
     const { value, links } = this;
     if (links.start === links.end) return;
@@ -81,11 +81,12 @@ export class Entry {
     reader.begin(value, links.start, links.end);
     while (reader.hasMore) {
       const tag = reader.number();
-      if (tag === 0x0a || tag === 0x4a) {
+      if (tag === 0x0a || tag === 0x4a || tag === 0x72) {
         reader.range(field);
         // A malformed field ends far beyond the message.
         if (field.end > links.end) return;
-        terms.push(tag === 0x0a ? keyTerm(value, field) : readLabelTerm(value, field));
+        if (tag === 0x72) addAncestorTerms(value, field, this.shard, terms);
+        else terms.push(tag === 0x0a ? keyTerm(value, field) : readLabelTerm(value, field));
       } else if (tag === 0x10) terms.push(parentTerm(this.shard, reader.number()));
       else if (tag === 0x38) caller = reader.number();
       else if (tag === 0x40) callerShard = reader.number();
@@ -136,14 +137,30 @@ export class Entry {
 function readLabelTerm(value: Uint8Array, label: Range): number {
   clear(labelName);
   clear(labelValue);
-  labelReader.begin(value, label.start, label.end);
-  while (labelReader.hasMore) {
-    const tag = labelReader.number();
-    if (tag === 0x0a) labelReader.range(labelName);
-    else if (tag === 0x12) labelReader.range(labelValue);
-    else labelReader.skip(tag);
+  innerReader.begin(value, label.start, label.end);
+  while (innerReader.hasMore) {
+    const tag = innerReader.number();
+    if (tag === 0x0a) innerReader.range(labelName);
+    else if (tag === 0x12) innerReader.range(labelValue);
+    else innerReader.skip(tag);
   }
-  return labelReader.isWhole ? labelTerm(value, labelName, labelValue) : 0;
+  return innerReader.isWhole ? labelTerm(value, labelName, labelValue) : 0;
+}
+
+function addAncestorTerms(value: Uint8Array, ancestor: Range, ownShard: number, terms: number[]): void {
+  let [shard, run] = [ownShard, 0];
+  clear(ancestorApp);
+  innerReader.begin(value, ancestor.start, ancestor.end);
+  while (innerReader.hasMore) {
+    const tag = innerReader.number();
+    if (tag === 0x08) shard = innerReader.number();
+    else if (tag === 0x10) run = innerReader.number();
+    else if (tag === 0x1a) innerReader.range(ancestorApp);
+    else innerReader.skip(tag);
+  }
+  if (!innerReader.isWhole) return;
+  terms.push(ancestorTerm(shard, run));
+  if (ancestorApp.end > ancestorApp.start) terms.push(ancestorAppTerm(value, ancestorApp));
 }
 
 /** Tells which piece of which run an encoded `RunDetail` is. Returns undefined if it is malformed. */

@@ -5,7 +5,9 @@
  * The ids of erased runs are the only part that can be large. A *sweep* (sweeper.ts) replaces their entries with stubs,
  * and then forgets them.
  */
+
 import { digestAt, digestBytes, hexOf } from '../../../base/digest.js';
+import { erasedLinks } from '../../../model/erasure.js';
 import { taskd } from '../../../net/wire/generated/messages.js';
 import { type BlockSummary, mayHaveRuns } from './block-lookup.js';
 import type { Entry } from './entry.js';
@@ -69,10 +71,7 @@ export function stubOf(ended: taskd.EndedRun): taskd.EndedRun {
   stub.delaysMs = view.delaysMs;
   stub.isErased = true;
   if (view.replayOf != null) stub.replayOf = view.replayOf;
-  if (view.links != null) {
-    const { parent, part, parts, inputs, fireMs, caller, callerShard } = view.links as taskd.RunLinks;
-    stub.links = new taskd.RunLinks({ parent, part, parts, inputs, fireMs, caller, callerShard } as taskd.RunLinks);
-  }
+  if (view.links != null) stub.links = new taskd.RunLinks(erasedLinks(view.links));
   return new taskd.EndedRun({ run: stub, cause: ended.cause, detailPieces: 0 });
 }
 

@@ -24,7 +24,7 @@ import {
   shownRun,
   withPayloads,
 } from './search.js';
-import { keyTerm, labelTerm, mayHaveTerm, parentTerm } from './terms.js';
+import { ancestorAppTerm, ancestorTerm, keyTerm, labelTerm, mayHaveTerm, parentTerm } from './terms.js';
 
 /** Each round of a page takes four times as many candidates as the one before, up to this number. */
 const candidatesMax = 4_096;
@@ -69,7 +69,7 @@ class RunSearch {
   readonly #pace: Pace;
   /** A run must have a term from each of these lists. */
   readonly #terms: readonly (readonly number[])[];
-  /** As `shard:run`. */
+  /** As `shard:run`, or as `app name`. */
   readonly #parents: ReadonlySet<string>;
   /** The blocks that can have a match, by their newest run, newest first. */
   readonly #blocks: Set<SearchedBlock>;
@@ -85,7 +85,7 @@ class RunSearch {
     this.#conditions = app === '' && parents.length > 0 ? { ...query, maySee: () => true } : query;
     this.#pace = new Pace(clock);
     this.#terms = termsOf(filter);
-    this.#parents = new Set(parents.map(({ shard, run }) => `${shard}:${run}`));
+    this.#parents = new Set(parents.map((each) => (each.app ? `app ${each.app}` : `${each.shard}:${each.run}`)));
     const mayMatch = ({ apps, summary: { createdUntilMs, terms } }: SearchedBlock): boolean =>
       createdUntilMs >= (filter.sinceMs ?? 0) &&
       (terms === undefined || this.#terms.every((list) => list.some((term) => mayHaveTerm(terms, term)))) &&
@@ -204,14 +204,17 @@ class RunSearch {
 
   #matches({ shard, processor, links }: taskd.RunView): boolean {
     const { filter } = this.#query;
-    const { key, labels, parent, caller, callerShard } = (links ?? new taskd.RunLinks()) as taskd.RunLinks;
+    const { key, labels, parent, caller, callerShard, ancestors } = (links ?? new taskd.RunLinks()) as taskd.RunLinks;
+    const isWanted = (each: taskd.Ancestor.$Properties): boolean =>
+      this.#parents.has(`${each.shard ?? shard}:${each.run}`) || this.#parents.has(`app ${each.app}`);
     return (
       (filter.processor === '' || processor === filter.processor) &&
       (filter.key === '' || key === filter.key) &&
       filter.labels.every(({ name, value }) => labels.some((label) => label.name === name && label.value === value)) &&
       (this.#parents.size === 0 ||
         this.#parents.has(`${shard}:${parent}`) ||
-        this.#parents.has(`${callerShard ?? shard}:${caller}`))
+        this.#parents.has(`${callerShard ?? shard}:${caller}`) ||
+        (filter.withDescendants && ancestors.some(isWanted)))
     );
   }
 
@@ -245,13 +248,17 @@ class Best {
   }
 }
 
-function termsOf({ labels, key, parents }: taskd.RunFilter): number[][] {
+function termsOf({ labels, key, parents, withDescendants }: taskd.RunFilter): number[][] {
   const lists = (labels as taskd.Label[]).map(({ name, value }) => {
     const [bytes, end] = [Buffer.from(name + value), Buffer.byteLength(name)];
     return [labelTerm(bytes, { start: 0, end }, { start: end, end: bytes.length })];
   });
   if (key !== '') lists.push([keyTerm(Buffer.from(key), { start: 0, end: Buffer.byteLength(key) })]);
-  if (parents.length > 0) lists.push((parents as taskd.RunName[]).map(({ shard, run }) => parentTerm(shard, run)));
+  const below = ({ shard, run, app }: taskd.RunName): number[] => {
+    if (app) return [ancestorAppTerm(Buffer.from(app), { start: 0, end: Buffer.byteLength(app) })];
+    return withDescendants ? [parentTerm(shard, run), ancestorTerm(shard, run)] : [parentTerm(shard, run)];
+  };
+  if (parents.length > 0) lists.push((parents as taskd.RunName[]).flatMap(below));
   return lists;
 }
 

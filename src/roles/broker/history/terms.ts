@@ -1,5 +1,5 @@
 /**
- * A *term* is the 32-bit hash of a run's label, key or parent. Each block lists the terms of its runs, and its head has
+ * A *term* is the 32-bit hash of a run's label, key, parent or ancestor. Each block lists the terms of its runs, and its head has
  * a Bloom filter of them. So a search reads only the blocks that have a match. Different values can have the same term,
  * so a search must compare the values themselves too. The hashes are part of the file format.
  */
@@ -34,6 +34,12 @@ export function labelTerm(bytes: Uint8Array, name: Range, value: Range): number 
 
 export function parentTerm(shard: number, run: number): number {
   return mixed(mixed(mixed(shard + 1) ^ Math.floor(run / 2 ** 32)) ^ run);
+}
+
+export const ancestorTerm = (shard: number, run: number): number => ~parentTerm(shard, run);
+
+export function ancestorAppTerm(bytes: Uint8Array, app: Range): number {
+  return hashed(0x4150_5031, bytes, app);
 }
 
 const bitOf = (term: number, step: number, probe: number, bits: number): number =>

@@ -210,6 +210,8 @@ export class ShardState {
   readonly calls: Calls = new Calls(this);
   readonly windDowns: WindDowns = new WindDowns(this);
   readonly duplicates: Duplicates = new Duplicates();
+  /** Has final states instead of ids, for the duplicates of runs that this process had forgotten. Replay must not read it. */
+  readonly duplicateStates: Duplicates = new Duplicates();
   readonly stats: RunStats = new RunStats(this.runs, this.queues, this.jobs);
   /** The replay rules in force. */
   rules: number = replayRulesFirst;

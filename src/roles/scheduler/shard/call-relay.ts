@@ -222,7 +222,10 @@ export class CallRelay {
     if (own === to && call !== undefined && guest === undefined) {
       const record = await from.records.undamagedAt(id.id);
       if (openCall(from, link) === undefined) return undefined;
-      const { appId: callerAppId, caller } = from.core.calls.callerOf(call.journal);
+      const callerAppId = from.core.calls.callerOf(call.journal).appId;
+      const app = callerAppId === call.appId ? '' : this.#apps.nameOf(callerAppId);
+      if (app === '' && callerAppId !== call.appId) throw new Error("a caller's app is not in the list of apps yet");
+      const { caller } = from.core.calls.callerOf(call.journal, { shard: id.shard, app });
       const child = (record && childIn(record)) ?? null;
       // Shards take up new rules one by one. Labels need none.
       const newer = settingBeyond(child?.policy, Math.max(own.core.rules, replayRulesErasure));

@@ -5,7 +5,7 @@ import { applyJobs } from '../../../../src/programs/taskctl/apply-jobs.js';
 import { control } from '../../../../src/programs/taskctl/control.js';
 import { parseJobFile } from '../../../../src/programs/taskctl/job-file.js';
 import { nodeRuntime } from '../../../../src/runtime/node/node-runtime.js';
-import { NonRetryable } from '../../../../src/worker/worker.js';
+import { NonRetryable, type ProcessorContext } from '../../../../src/worker/worker.js';
 import { onStage, type Stage } from '../../../roles/scheduler/policy-world.js';
 import { lines } from '../../../support/fake-control-client.js';
 import { noNameServers } from '../../../support/fake-name-servers.js';
@@ -163,5 +163,19 @@ t.test("a job's labels stay text in a file, and a crontab's export names their l
     t.match((await taskctl(stage, 'export crontab a --user me --zone UTC')).err, /DIFFERS: a\/j: cron has no labels/);
     await taskctl(stage, 'jobs put a j --label none');
     t.equal((await stage.client.jobs.get('a', 'j')).labels, undefined);
+  }),
+);
+
+t.test('an expired run tells its state to a duplicate, and its id erases its child', (t) =>
+  onStage(async (stage) => {
+    const flow = (_: unknown, { call }: ProcessorContext) => call('c', { processor: 'fail' }).catch(() => 0);
+    await stage.worker({ ...processors, flow });
+    const id = await submit(stage, 'flow --idempotency-key k');
+    await stage.client.apps.setRetention('a', { succeededMs: 60_000 });
+    await stage.elapse(90_000);
+    const { code, out } = await taskctl(stage, 'runs submit a flow --idempotency-key k --wait --json');
+    t.same([code, out && JSON.parse(out)], [0, { id, isDuplicate: true, state: 'SUCCEEDED' }]);
+    await taskctl(stage, `runs erase ${id} --yes`);
+    t.match((await stage.client.runs.searchPage()).runs, [{ processor: 'fail', isErased: true }]);
   }),
 );

@@ -1,7 +1,8 @@
 import { ErrorCode } from '../../../../src/base/errors.js';
 import { authorHeaders } from '../../../../src/model/audit.js';
-import { replayRulesResumptions } from '../../../../src/model/replay-rules.js';
+import { replayRulesBudgets, replayRulesResumptions } from '../../../../src/model/replay-rules.js';
 import { taskd } from '../../../../src/net/wire/generated/messages.js';
+import { stubOf } from '../../../../src/roles/broker/history/erasures.js';
 import { bytesOf } from '../../../../src/roles/scheduler/core/audit/audit-trail.js';
 import { unrelayedMax } from '../../../../src/roles/scheduler/core/erasure/erasures.js';
 import { ShardCore, type ShardCoreOptions } from '../../../../src/roles/scheduler/core/shard-core.js';
@@ -389,3 +390,124 @@ t.test('the late report of an erased part is not its outcome', (t) => {
   t.match(h.core.views.group(parent)!.parts[0], { run, state: RunState.CANCELLED, cause: -1 });
   t.end();
 });
+
+/** A new field of the message fails the type check until the test gives it a value. */
+type Filled<Message> = Required<Omit<Message, `$${string}`>>;
+
+const fullPolicy: Filled<taskd.RunPolicy.$Properties> = {
+  ...policy,
+  ...{ share: 2, strategy: 'consistent-hash', tags: [secret], worker: secret, workerZone: secret },
+  ...{ parts: 0, broadcast: false, map: false, summary: '', ordered: false, overlap: 0, uses: [] },
+};
+const fullSettings = {
+  ...{ appId, processor: 'p', arguments: bytes, argumentsArtifact: '', policy: fullPolicy },
+  ...{ priority: 3, retry: { attemptsMax: 2 }, timeoutMs: 5_000 },
+};
+
+t.test('nothing is left of a run and a removed job with all their settings', (t) => {
+  const submit: Filled<taskd.RunSubmit.$Properties> = {
+    ...keyed,
+    ...fullSettings,
+    ...{ traceparent: secret, itemsDigest: bytes, debounce: null },
+    ...{ runAtMs: null, delayMs: null, parent: null, part: 0, outboxRow: null },
+  };
+  const put: Filled<taskd.JobPut.$Properties> = {
+    ...fullSettings,
+    ...{ name: 'j', description: secret, owner: secret, externalId: secret, jobPolicy: { sharedWith: [secret] } },
+    ...{ cron: '', zone: '', dialect: 0, paused: false, expectedVersion: null },
+    ...{ isPausedCopied: false, knowsLabels: true, knowsRules: 0 },
+  };
+  for (const isWholeApp of [false, true]) {
+    const h = new Shard();
+    h.client(encode.put(put));
+    const runs = [h.client(encode.run()), h.client(byHand(encode.submit(submit)))];
+    t.strictSame(
+      runs.map((run) => h.state(run)),
+      [RunState.READY, RunState.READY],
+    );
+    if (isWholeApp) h.client(eraseApp);
+    else {
+      h.client(encode.remove());
+      h.client(record(RecordType.RUN_ERASE, taskd.RunErase.encode({ appId, runs, removedJobs: { labels } })));
+    }
+    t.strictSame(h.leaks(), []);
+    t.notMatch(JSON.stringify(runs.map((run) => h.core.views.run(run))), secret);
+  }
+  t.end();
+});
+
+t.test('the history keeps only the listed fields of an erased run', (t) => {
+  const filled = <T extends object>(message: T): T => {
+    for (const name in message) if (typeof message[name] !== 'function') Object.assign(message, { [name]: secret });
+    return message;
+  };
+  const left = (message: object): string =>
+    Object.entries(message)
+      .flatMap(([name, value]) => (value === secret ? name : []))
+      .sort()
+      .join(' ');
+  const run = Object.assign(filled(new taskd.RunView()), { links: filled(new taskd.RunLinks()) });
+  const stub = stubOf(Object.assign(filled(new taskd.EndedRun()), { run }));
+  t.strictSame([stub, stub.run!, stub.run!.links!].map(left), [
+    'cause',
+    'app attempt attemptsMax createdMs delaysMs dueMs endedMs job lost priority processor replayOf run shard startedMs state stops timeoutMs workerId',
+    'ancestors caller callerShard fireMs inputs originals parent part parts',
+  ]);
+  t.end();
+});
+
+const once = { idempotencyKey: 'once', idempotencyMs: 3_600_000 };
+/** Each story returns an unfinished run that holds the key of `once`. */
+const holders: Record<string, (h: Shard) => number> = {
+  'its own run': (h) => h.client(encode.submit({ ...once, processor: 'idle' })),
+  'the run that made it skip': (h) => {
+    const skipping = { processor: 'idle', policy: { key: 'k', overlap: taskd.Overlap.OVERLAP_SKIP } };
+    h.client(encode.submit(skipping));
+    return h.core.views.original(h.client(encode.submit({ ...skipping, ...once })));
+  },
+  'the debounced run that it has updated': (h) => {
+    const debounced = { ...once, debounce: { key: 'k', delayMs: 60_000 } };
+    h.client(encode.submit({ ...debounced, idempotencyKey: 'first' }));
+    return h.core.views.original(h.client(encode.submit(debounced)));
+  },
+  'a replay': (h) => {
+    const dead = h.client(encode.submit(once));
+    h.fail();
+    h.client(record(RecordType.APP_PAUSE, taskd.AppPause.encode({ appId, pause: true })));
+    return h.client(encode.replay(dead));
+  },
+  'the run that has taken its hash': (h) => {
+    const first = h.client(encode.submit({ ...once, idempotencyMs: 0 }));
+    h.finish();
+    h.client(erase([first]));
+    return holders['its own run']!(h);
+  },
+};
+
+function restarted(h: Harness, rules?: number): Harness {
+  const next = new Harness({ endedRunsMax: 1 });
+  next.core.checkpoints.load(Buffer.concat(h.core.checkpoints.save()), next.nowMs);
+  next.nextOffset = h.nextOffset;
+  next.acquire('next', rules);
+  return next;
+}
+
+for (const [name, story] of Object.entries(holders)) {
+  t.test(`a key keeps the final state of ${name}, except under older rules`, (t) => {
+    for (const rules of [undefined, replayRulesBudgets]) {
+      const first = new Shard({ endedRunsMax: 1 }, rules);
+      const run = story(first);
+      for (const h of [first, restarted(first, rules)]) {
+        h.client(encode.cancel(run));
+        h.client(encode.cancel(h.client(encode.submit({ processor: 'idle' }))));
+        const duplicate = h.client(encode.submit(once));
+        const { views } = restarted(h, rules).core;
+        t.strictSame(
+          [views.original(duplicate), views.originalState(duplicate)],
+          [run, rules ? undefined : RunState.CANCELLED],
+        );
+      }
+    }
+    t.end();
+  });
+}

@@ -20,6 +20,9 @@ const largeBytes = trailBytesMax / 16;
 /** Entries are dropped in steps of this size, because each step sorts the series. */
 const stepBytes = trailBytesMax / 64;
 
+/** What a bare entry keeps. A new field is erased by default. */
+const bareFields: ReadonlySet<string> = new Set(['sequence', 'timeMs', 'author', 'action', 'appId', 'name', 'run']);
+
 /** An entry, with the fields that searches need. */
 export interface KeptEntry {
   readonly sequence: number;
@@ -189,7 +192,8 @@ export class AuditTrail {
     this.#bytes[series.topic] -= sizeOf(entry);
     this.#size--;
     if (series.isBare) return undefined;
-    const bare = { ...taskd.AuditEntry.decode(bytesOf(entry)), before: null, after: null, valuesDropped: true };
+    const kept = Object.entries(taskd.AuditEntry.decode(bytesOf(entry))).filter(([field]) => bareFields.has(field));
+    const bare = { ...Object.fromEntries(kept), valuesDropped: true };
     return this.#keep(bare, taskd.AuditEntry.encode(bare).finish());
   }
 }

@@ -11,7 +11,7 @@ import { FieldReader, range, readBytesMax } from '../../../../net/wire/fields.js
 import { taskd } from '../../../../net/wire/generated/messages.js';
 import { jobSection } from '../jobs/saved-jobs.js';
 import type { RunWaiting } from '../runs/run-waiting.js';
-import { groupSection, inputSection, runKeySection } from '../runs/saved-relations.js';
+import { groupSection, inputSection, originalSection, runKeySection } from '../runs/saved-relations.js';
 import {
   type Forgettable,
   forgettable,
@@ -30,7 +30,7 @@ import { inParts, type Loading, type Section, textSection } from './section.js';
 /** The state is encoded in parts, to limit memory use. This is the default of `Section.partEntriesMax`. */
 const partEntriesMax = 256;
 /** An entry of these sections is the whole value of their field. The other fields are lists of entries. */
-const wholeFields = ['shard', 'runs', 'debounceUpdates', 'calls', 'order'] as const;
+const wholeFields = ['shard', 'runs', 'debounceUpdates', 'duplicateStates', 'calls', 'order'] as const;
 const isWhole = (field: Field): boolean => (wholeFields as readonly Field[]).includes(field);
 
 type Part = Required<Omit<taskd.SavedState.$Properties, '$unknowns'>>;
@@ -65,6 +65,8 @@ function sectionsOf(state: ShardState, waiting: RunWaiting): { [F in Field]: Sec
     notes: state.notes,
     groups: groupSection(state),
     inputs: inputSection(state),
+    originals: originalSection(state),
+    duplicateStates: state.duplicateStates,
     runKeys: runKeySection(state),
     attempts: state.pastAttempts,
     outputs: state.outputs,

@@ -485,6 +485,11 @@ export class ReadyQueues {
     if (!heldBy(route)?.includes(budget)) this.#reroute(row, withThrottledBudget(route, budget));
   }
 
+  /** Gives an ended run the queue that tells only its app and its processor. */
+  dropRoute(row: number): void {
+    if (this.of(row).route !== undefined) this.#reroute(row, undefined);
+  }
+
   #reroute(row: number, route: Route | undefined): void {
     const { index, app, processor, needsArtifacts } = this.of(row);
     this.#runs.queue.set(row, this.internName(app.id, processor, needsArtifacts, route));

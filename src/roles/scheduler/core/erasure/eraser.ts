@@ -74,7 +74,7 @@ export class Eraser {
     ids.sort((a, b) => a - b);
     this.#erase(entry, ids, (run) => run < offset);
     // The arguments and labels of a job are those of its runs. A deleted job stays as long as the shard has one of them.
-    for (const job of jobs.all()) if (job.appId === appId) jobs.dropValues(job);
+    for (const job of jobs.all()) if (job.appId === appId) jobs.dropValues(job, this.#state.rules);
     dropJobEntries(this.#state, entry, ({ action }) => action.startsWith('job.'));
     return true;
   }

@@ -37,7 +37,7 @@ export function eraseRemovedJobs(state: ShardState, erasure: Unrelayed, selector
   const entries = new Set(removedJobsIn(state, appId, selector).flat());
   dropJobEntries(state, erasure, (entry) => entries.has(entry));
   // A deleted job stays as long as the shard has one of its runs, and needs no values.
-  for (const job of jobs.all()) if (job.appId === appId && job.isDeleted) jobs.dropValues(job);
+  for (const job of jobs.all()) if (job.appId === appId && job.isDeleted) jobs.dropValues(job, state.rules);
 }
 
 /** Drops the values of audit entries, and releases their artifacts: nothing else knows those of a job's old versions. */

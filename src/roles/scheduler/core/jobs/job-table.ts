@@ -1,6 +1,7 @@
 import { murmur2 } from '../../../../base/murmur2.js';
 import { searchText } from '../../../../base/search-text.js';
 import { SortedSet } from '../../../../base/sorted-set.js';
+import { replayRulesTogether } from '../../../../model/replay-rules.js';
 import { taskd } from '../../../../net/wire/generated/messages.js';
 import { noBytes } from '../hot-records.js';
 import type { RunList } from '../runs/run-list.js';
@@ -341,10 +342,20 @@ export class JobTable {
     }
   }
 
-  /** Drops the arguments, key and labels of a job that is deleted, or is about to be. */
-  dropValues(job: Job): void {
-    job.arguments = noBytes;
-    if (job.put !== undefined) job.put = new taskd.JobPut({ ...job.put, policy: null, argumentsArtifact: '' });
+  /** Erases a job that is deleted, or is about to be. It keeps only the settings that its remaining runs need. */
+  dropValues(job: Job, rules: number): void {
+    if (job.put === undefined) return;
+    if (rules < replayRulesTogether) {
+      job.arguments = noBytes;
+      job.put = new taskd.JobPut({ ...job.put, policy: null, argumentsArtifact: '' });
+      return;
+    }
+    const { overlap, queueMax } = job.policy;
+    const kept = { processor: job.put.processor, jobPolicy: new taskd.JobPolicy({ overlap, queueMax }) };
+    // A put that lacks these fields would leave their old values.
+    const cleared = { description: '', owner: '', externalId: '', knowsLabels: true };
+    this.define(job, new taskd.JobPut({ ...kept, ...cleared }), job.version);
+    job.refusal = '';
   }
 
   /** True if a job runs after a job with this name, in any app. */

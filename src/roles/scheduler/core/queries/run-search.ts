@@ -63,11 +63,13 @@ export class RunSearch {
   }
 
   /** Returns the filter's indexed conditions. A run meets one if it has any of its terms. */
-  #conditions({ labels, key, parents }: taskd.RunFilter, shard: number): Set<number>[] {
+  #conditions({ labels, key, parents, withDescendants }: taskd.RunFilter, shard: number): Set<number>[] {
     const { terms } = this.#state.runs;
     const conditions = labels.map((label) => [terms.findLabel(label)]);
     if (key !== '') conditions.push([terms.findKey(key)]);
-    if (parents.length > 0) conditions.push(parents.flatMap((each) => terms.findParent(each as taskd.RunName, shard)));
+    const below = (name: taskd.RunName): number[] =>
+      terms.findParent(name, shard).concat(withDescendants ? terms.findAncestor(name, shard) : []);
+    if (parents.length > 0) conditions.push((parents as taskd.RunName[]).flatMap(below));
     return conditions.map((each) => new Set(each));
   }
 

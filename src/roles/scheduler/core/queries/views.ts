@@ -7,6 +7,7 @@ import type { App } from '../dispatch/ready-queue.js';
 import type { Unconfirmed } from '../dispatch/recalls.js';
 import type { ThrottleScope } from '../dispatch/throttle.js';
 import { heldBack } from '../dispatch/worker-health.js';
+import { erasedSnapshot } from '../erasure/erased-snapshot.js';
 import { auditedRuns, type ExpiryQuery, expiredRuns } from '../erasure/expiry.js';
 import { backfillEndMs } from '../jobs/backfills.js';
 import type { Dependencies, FoundSuccess } from '../jobs/dependencies.js';
@@ -350,6 +351,11 @@ export class Views {
     return this.#state.duplicates.find(offset) ?? this.#state.debounces.updates.find(offset) ?? offset;
   }
 
+  /** If the record at `offset` is a recent duplicate of a run that the shard had forgotten: how that run has ended. */
+  originalState(offset: number): taskd.RunState | undefined {
+    return this.#state.duplicateStates.find(offset);
+  }
+
   /** True if the record at `offset` has recently updated a debounced run. `original` returns that run. */
   isUpdate(offset: number): boolean {
     return this.#state.debounces.updates.find(offset) !== undefined;
@@ -571,11 +577,11 @@ export class Views {
     const worker = runs.worker.get(row);
     const isLive = runs.isLive(row);
     const isErased = runs.isErased(row);
-    const related = this.#state.relations.links(runs, row);
-    const uses = isErased ? undefined : runs.policyOf(row)?.uses;
+    const related = this.#state.relations.linksWithStubs(runs, row);
+    const uses = runs.policyOf(row)?.uses;
     const links = uses?.length ? { ...related, uses } : related;
     const { attemptsMax, delaysMs, timeoutMs } = specs.at(runs.spec.get(row));
-    return {
+    const run: RunSnapshot = {
       run: runs.id.get(row),
       appId: queue.app.id,
       job: jobs.nameAt(runs.job.get(row)),
@@ -598,13 +604,14 @@ export class Views {
       isReplaced: runs.hasTrait(row, Trait.REPLACED) && runs.job.get(row) === 0,
       isOverlapped: runs.hasTrait(row, Trait.OVERLAPPED) && runs.job.get(row) === 0,
       isErased,
-      argumentsAt: isErased ? -1 : runs.argumentsAt(row),
+      argumentsAt: runs.argumentsAt(row),
       causeAt: runs.cause.get(row),
       waitReason: isLive && !isErased ? this.#waitReason(row) : undefined,
-      links: isErased && links !== null ? { ...links, key: '', labels: [] } : links,
-      outputLeases: isErased ? undefined : this.#state.outputs.leasesOf(row),
+      links,
+      outputLeases: this.#state.outputs.leasesOf(row),
       lacksItems: isLive && (this.#state.relations.groups.get(row)?.missing ?? 0) > 0,
     };
+    return isErased ? erasedSnapshot(run) : run;
   }
 
   #waitReason(row: number): OwnReason | undefined {

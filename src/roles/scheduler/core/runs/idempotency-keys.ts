@@ -1,7 +1,7 @@
 import type { taskd } from '../../../../net/wire/generated/messages.js';
 import { packNumbers, unpackNumbers } from '../checkpoints/packed-numbers.js';
 import { isKeyHash, keyHash } from '../erasure/key-hash.js';
-import { DoubleColumn, minusOnes, OptionalColumn, WordColumn } from './columns.js';
+import { ByteColumn, DoubleColumn, minusOnes, OptionalColumn, WordColumn } from './columns.js';
 import { KeyTable } from './key-table.js';
 import type { RunTable } from './run-table.js';
 
@@ -31,14 +31,18 @@ export class IdempotencyStore {
    * time is 0 too.
    */
   readonly untilMs: DoubleColumn = new DoubleColumn();
+  /** The final state of `run`, which outlasts its row. 0 until it ends, and if it ended before `replayRulesTogether`. */
+  readonly state: ByteColumn = new ByteColumn();
   /** The next key in the app's list, or 0. */
   readonly next: WordColumn = new WordColumn();
   readonly table: KeyTable;
   readonly #slotByRow = new OptionalColumn();
+  /** By the row of an unfinished run: the slots that it holds besides its own key's, such as those of skipped submissions. */
+  readonly #otherSlots = new Map<number, number[]>();
   readonly #scopes = new Map<number, number>();
 
   constructor(seed: number) {
-    this.table = new KeyTable(seed, [this.run, this.untilMs, this.next]);
+    this.table = new KeyTable(seed, [this.run, this.untilMs, this.state, this.next]);
   }
 
   /** The app's scope in `table`. An app's id may have too many bits for that. */
@@ -57,6 +61,21 @@ export class IdempotencyStore {
   /** The run must have no key yet. */
   set(row: number, appId: number, key: string): void {
     this.#slotByRow.set(row, this.table.intern(this.scopeOf(appId), key));
+  }
+
+  /** Makes `ended` find this slot, which the unfinished run in `row` holds. */
+  track(row: number, slot: number): void {
+    if (this.#slotByRow.get(row) === slot) return;
+    if (this.#otherSlots.get(row)?.push(slot) === undefined) this.#otherSlots.set(row, [slot]);
+  }
+
+  /** Stores `state` with each key that the run holds. */
+  ended(row: number, run: number, state: number): void {
+    const own = this.#slotByRow.get(row);
+    if (own !== undefined && this.run.get(own) === run) this.state.set(own, state);
+    if (this.#otherSlots.size === 0) return;
+    for (const slot of this.#otherSlots.get(row) ?? []) if (this.run.get(slot) === run) this.state.set(slot, state);
+    this.#otherSlots.delete(row);
   }
 
   delete(row: number): void {
@@ -101,6 +120,11 @@ export class IdempotencyKeys {
     return slot !== 0 && this.#isHeld(slot, atMs) ? this.#store.run.get(slot) : undefined;
   }
 
+  /** See `IdempotencyStore.state`. The key must be in the list. */
+  finalState(key: string): number {
+    return this.#store.state.get(this.#listed(key));
+  }
+
   /** True if the list has only the hash of the key. */
   isHashed(key: string): boolean {
     return this.#slotOf(key) === 0 && this.#listed(key) !== 0;
@@ -122,7 +146,7 @@ export class IdempotencyKeys {
   handOver(key: string, run: number, appendMs: number, sizeMax?: number): void {
     const slot = this.#listed(key);
     if (slot === 0) this.add(key, run, appendMs, 0, sizeMax);
-    else this.#store.run.set(slot, run);
+    else this.#give(slot, run, 0);
   }
 
   /** Gives a free key to a run. Returns false if the app has `sizeMax` keys. */
@@ -143,19 +167,19 @@ export class IdempotencyKeys {
       } else this.#removeAfter(this.#cursor);
     }
     if (this.size >= sizeMax) return false;
-    this.#set(key, run, periodMs === 0 ? 0 : appendMs + periodMs);
+    this.#set(key, run, periodMs === 0 ? 0 : appendMs + periodMs, 0);
     return true;
   }
 
   /** Replaces the keys of the chosen runs by their hashes. Such a key still holds, and keeps its place in the list. */
   hash(isChosen: (run: number) => boolean): void {
-    const { table, run, untilMs } = this.#store;
+    const { table, run, untilMs, state } = this.#store;
     for (let before = 0, slot = this.#head; slot !== 0; before = this.#after(before), slot = this.#after(before)) {
       const key = isChosen(run.get(slot)) ? table.text(slot) : undefined;
       // A client may have used the hash itself as a key.
       if (key === undefined || isKeyHash(key) || this.#slotOf(keyHash(key)) !== 0) continue;
       const hashed = table.intern(this.#scope, keyHash(key));
-      run.set(hashed, run.get(slot));
+      this.#give(hashed, run.get(slot), state.get(slot));
       untilMs.set(hashed, untilMs.get(slot));
       this.#link(hashed, this.#after(slot));
       this.#link(before, hashed);
@@ -173,15 +197,17 @@ export class IdempotencyKeys {
   }
 
   *saved(appId: number): Generator<taskd.SavedIdempotencyKeys.$Properties> {
-    const { table, run, untilMs } = this.#store;
+    const { table, run, untilMs, state } = this.#store;
     for (let next = this.#head; next !== 0; ) {
       const slots: number[] = [];
       for (; next !== 0 && slots.length < savedKeysMax; next = this.#after(next)) slots.push(next);
+      const states = slots.map((slot) => state.get(slot));
       yield {
         appId,
         keys: slots.map((slot) => table.text(slot)),
         runs: packNumbers(slots.map((slot) => run.get(slot))),
         untilMs: packNumbers(slots.map((slot) => untilMs.get(slot))),
+        states: states.some((each) => each !== 0) ? packNumbers(states) : null,
         passed: next === 0 ? this.#passed : 0,
       };
     }
@@ -190,9 +216,26 @@ export class IdempotencyKeys {
   restore(saved: taskd.SavedIdempotencyKeys): void {
     const runs = unpackNumbers(saved.runs);
     const untilMs = unpackNumbers(saved.untilMs);
+    const states = unpackNumbers(saved.states);
     this.#mayHaveHashes ||= saved.keys.some(isKeyHash);
-    for (const [i, key] of saved.keys.entries()) this.#set(key, runs[i]!, untilMs[i]!);
+    for (const [i, key] of saved.keys.entries()) this.#set(key, runs[i]!, untilMs[i]!, states[i] ?? 0);
     for (; this.#passed < saved.passed; this.#passed++) this.#cursor = this.#after(this.#cursor);
+  }
+
+  /** Call this when the runs are restored too. */
+  loaded(): void {
+    for (let slot = this.#head; slot !== 0; slot = this.#after(slot)) this.#track(slot);
+  }
+
+  #give(slot: number, run: number, state: number): void {
+    this.#store.run.set(slot, run);
+    this.#store.state.set(slot, state);
+    this.#track(slot);
+  }
+
+  #track(slot: number): void {
+    const row = this.#store.state.get(slot) === 0 ? this.#runs.find(this.#store.run.get(slot)) : 0;
+    if (row !== 0 && this.#runs.isLive(row)) this.#store.track(row, slot);
   }
 
   /** Returns the slot of the key or of its hash, if one is in the list. Otherwise returns 0. */
@@ -206,7 +249,7 @@ export class IdempotencyKeys {
   }
 
   /** A key that is in the list keeps its place. */
-  #set(key: string, run: number, untilMs: number): void {
+  #set(key: string, run: number, untilMs: number, state: number): void {
     let slot = this.#listed(key);
     if (slot === 0) {
       slot = this.#store.table.intern(this.#scope, key);
@@ -214,7 +257,7 @@ export class IdempotencyKeys {
       this.#link(slot, 0);
       this.#size++;
     }
-    this.#store.run.set(slot, run);
+    this.#give(slot, run, state);
     this.#store.untilMs.set(slot, untilMs);
   }
 

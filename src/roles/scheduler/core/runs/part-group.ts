@@ -152,6 +152,8 @@ export class RunRelations {
   readonly keys: IdempotencyStore;
   /** For each child, and its parts and replays: the run that has called it. See steps/calls.ts. */
   readonly callers: Map<number, taskd.Caller> = new Map<number, taskd.Caller>();
+  /** For a replay: see `RunLinks.originals`. */
+  readonly originals: Map<number, readonly number[]> = new Map<number, readonly number[]>();
   /** The row of each call's latest run, by `Caller.originRun`. Replay must not read it, because it has ended runs. */
   readonly latestChildren: Map<number, number> = new Map<number, number>();
 
@@ -217,6 +219,7 @@ export class RunRelations {
     this.keys.delete(row);
     if (this.parts.size > 0) this.parts.delete(row);
     if (this.inputs.size > 0) this.inputs.delete(row);
+    if (this.originals.size > 0) this.originals.delete(row);
     if (this.callers.size > 0) this.#evictChild(row);
     this.fireMs.delete(row);
   }
@@ -225,7 +228,10 @@ export class RunRelations {
   erase(row: number): void {
     this.keys.delete(row);
     const caller = this.callers.get(row);
-    if (caller?.heldKeys.length) this.callers.set(row, new taskd.Caller({ ...caller, heldKeys: [] }));
+    if (caller !== undefined) {
+      const { shard = null, run, depth, originRun, originMs, ancestors } = caller;
+      this.callers.set(row, new taskd.Caller({ shard, run, depth, originRun, originMs, ancestors }));
+    }
     if (this.formerParts.has(row)) this.takeFormer(this.parts.get(row)!);
   }
 
@@ -253,6 +259,15 @@ export class RunRelations {
     if (inputs !== undefined) this.inputs.set(to, inputs);
     const caller = this.callers.get(from);
     if (caller !== undefined) this.callers.set(to, caller);
+  }
+
+  /** Like `links`, with what an erasure needs: see ../erasure/ancestors.ts. */
+  linksWithStubs(runs: RunTable, row: number): taskd.RunLinks.$Properties | null {
+    const links = this.links(runs, row);
+    const ancestors = links?.caller == null ? undefined : this.callers.get(row)!.ancestors;
+    if (ancestors?.length) links!.ancestors = ancestors;
+    const originals = this.originals.size === 0 ? undefined : this.originals.get(row);
+    return originals === undefined ? links : { ...links, originals: [...originals] };
   }
 
   /** Returns what users and workers see of a run's key, labels and relations; null if it has none. */

@@ -12,6 +12,7 @@ import {
 import { taskd } from '../../../../net/wire/generated/messages.js';
 import type { StoredRecord } from '../../../../storage/batch/record.js';
 import { routeOf } from '../dispatch/route.js';
+import { addOriginal } from '../erasure/ancestors.js';
 import { newSubmitFields, noBytes, readSubmit, type SubmitFields, tryDecode } from '../hot-records.js';
 import { isFireTaken, liveRunOfFire } from '../jobs/backfills.js';
 import { replacePrevious } from '../jobs/cancel-previous.js';
@@ -91,6 +92,7 @@ export class RunCreator {
     const hasKeys = isRead && hasPolicies && fields.policy.end + idempotencyKey.end > 0;
     const key = hasKeys ? fromUtf8.decode(value.subarray(idempotencyKey.start, idempotencyKey.end)) : '';
     if (key !== '' && this.#isDuplicate(record.offset, queues.app(fields.appId).idempotencyKeys?.find(key, appendMs))) {
+      this.#noteOutcome(record.offset, key);
       this.#noteDuplicate(record, key, appendMs);
       return false;
     }
@@ -200,6 +202,13 @@ export class RunCreator {
     if (key === '') return true;
     const keys = this.#state.idempotencyKeysOf(this.#state.queues.app(appId));
     return keys.add(key, run, appendMs, idempotencyMs, this.#state.idempotencyKeysMax);
+  }
+
+  /** If the shard has forgotten the run of the duplicate at `offset`, only its key can tell the client how it ended. */
+  #noteOutcome(offset: number, key: string): void {
+    const { runs, queues, duplicates, duplicateStates } = this.#state;
+    const state = queues.app(this.#submit.appId).idempotencyKeys!.finalState(key);
+    if (state !== 0 && runs.find(duplicates.find(offset)!) === 0) duplicateStates.add(offset, state);
   }
 
   /** The artifacts of a duplicate are released with those of its run, or now if that is erased or has expired. */
@@ -341,6 +350,9 @@ export class RunCreator {
     if (caller !== undefined) relations.setCaller(runs, row, caller);
     const part = relations.parts.get(dead);
     const group = relations.groups.get(dead);
+    if (group !== undefined || this.#state.journals.hasEntries(dead) || relations.originals.has(dead)) {
+      addOriginal(this.#state, row, dead, runs.id.get(dead));
+    }
     if (part !== undefined) {
       part.group.reopen(part);
       relations.start(part, row, id);
@@ -403,6 +415,7 @@ export class RunCreator {
     const row = this.#createPart(parent, part, id, appendMs);
     if (part.argumentsAt >= 0) this.#state.runs.setArgumentsAt(row, part.argumentsAt);
     const former = this.#state.relations.takeFormer(part);
+    if (former !== 0) addOriginal(this.#state, row, former, this.#state.runs.id.get(former));
     if (former !== 0) handOver(this.#state, this.#machine.children, former, row);
     this.#waiting.startSoon(row, this.#state.runs.due.get(parent));
     return true;
@@ -493,8 +506,11 @@ export class RunCreator {
     }
     let refusal = asInvalid(problem);
     if (refusal === undefined && key !== '') {
-      if (!this.#addKey(key, runs.id.get(row), appendMs)) refusal = tooManyKeys;
-      else if (this.#state.keepsDecisions) this.#state.relations.keys.set(row, app.id, key);
+      if (this.#state.keepsDecisions) this.#state.relations.keys.set(row, app.id, key);
+      if (!this.#addKey(key, runs.id.get(row), appendMs)) {
+        refusal = tooManyKeys;
+        this.#state.relations.keys.delete(row);
+      }
     }
     if (index === 0) return refusal;
     if (refusal === undefined) this.#setPolicy(row, index);

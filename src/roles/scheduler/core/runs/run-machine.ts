@@ -35,6 +35,7 @@ import {
   replayRulesGateway,
   replayRulesStops,
   replayRulesTiming,
+  replayRulesTogether,
 } from '../../../../model/replay-rules.js';
 import { taskd } from '../../../../net/wire/generated/messages.js';
 import type { StoredRecord } from '../../../../storage/batch/record.js';
@@ -655,6 +656,7 @@ export class RunMachine {
     runs.timer.set(row, appendMs);
     runs.clearFlag(row, Flag.TIMED_OUT);
     this.#freeArguments(row);
+    this.#state.relations.keys.ended(row, runs.id.get(row), this.#state.rules >= replayRulesTogether ? state : 0);
     this.steps.runEnded(row);
     const journal = this.#state.journals.of(row);
     if (journal !== undefined && !runs.isDeadLetter(row)) this.windDowns.beginOpen(journal);
@@ -695,6 +697,7 @@ export class RunMachine {
     pastAttempts.evict(row);
     relations.erase(row);
     this.#state.claims.release(row);
+    if (this.#state.rules >= replayRulesTogether) queues.dropRoute(row);
     runs.terms.setLabels(row, []);
     const policy = runs.policy.get(row);
     if (policy !== 0) {

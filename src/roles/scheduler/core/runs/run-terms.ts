@@ -1,5 +1,5 @@
 /**
- * The index of a shard's runs. A *term* is something by which a search finds runs: a label, a key, a parent or a caller.
+ * The index of a shard's runs. A *term* is something by which a search finds runs: a label, a key, or a run above them.
  * Each run has a chain of *links* to its terms, and each term has its runs in the order of a search. Texts and links are
  * outside the heap, and a run without terms takes no memory here.
  *
@@ -15,7 +15,9 @@ import { KeyTable } from './key-table.js';
 import { comparePositions, OrderedRows, type Position, type PositionColumns, positionOf } from './run-order.js';
 
 /** The kinds of terms. Each is a scope of the key table. */
-const Kind = { LABEL: 1, KEY: 2, PARENT: 3, CALLER: 4 } as const;
+const Kind = { LABEL: 1, KEY: 2, PARENT: 3, CALLER: 4, ANCESTOR: 5, ANCESTOR_APP: 6 } as const;
+
+const inheritedKinds = [Kind.LABEL, Kind.CALLER, Kind.ANCESTOR, Kind.ANCESTOR_APP];
 
 const linkBytes = 8;
 /** A part of a checkpoint ends with the first run that makes it have this many labels. */
@@ -86,15 +88,25 @@ export class RunTerms {
     this.#link(row, this.#intern(row, Kind.PARENT, String(parent)));
   }
 
-  setCaller(row: number, { run, shard }: taskd.Caller): void {
+  setCaller(row: number, { run, shard, ancestors }: taskd.Caller): void {
     this.#unlink(row, Kind.CALLER);
     this.#link(row, this.#intern(row, Kind.CALLER, callerText(run, shard)));
+    this.#replace(
+      row,
+      Kind.ANCESTOR,
+      ancestors.map((each) => callerText(each.run!, each.shard)),
+    );
+    this.#replace(
+      row,
+      Kind.ANCESTOR_APP,
+      ancestors.flatMap(({ app }) => app || []),
+    );
   }
 
-  /** Gives a new run the labels and the caller of the run in the row `model`. */
+  /** Gives a new run the labels, the caller and the ancestors of the run in the row `model`. */
   inherit(row: number, model: number): void {
     if (this.#runs.firstLink.get(model) === 0) return;
-    for (const term of [...this.#termsOf(model, Kind.LABEL), ...this.#termsOf(model, Kind.CALLER)].reverse()) {
+    for (const term of inheritedKinds.flatMap((kind) => this.#termsOf(model, kind)).reverse()) {
       this.#table.retain(term);
       this.#link(row, term);
     }
@@ -125,6 +137,14 @@ export class RunTerms {
     const table = this.#table;
     const terms = [table.find(Kind.CALLER, callerText(run, shard))];
     if (shard === ownShard) terms.push(table.find(Kind.CALLER, callerText(run)), table.find(Kind.PARENT, String(run)));
+    return terms.filter((term) => term !== 0);
+  }
+
+  /** Like `findParent`, for the runs that have a stub of the run, or of a run of the app. */
+  findAncestor({ shard, run, app }: taskd.RunName, ownShard: number): number[] {
+    const table = this.#table;
+    const terms = [app ? table.find(Kind.ANCESTOR_APP, app) : table.find(Kind.ANCESTOR, callerText(run, shard))];
+    if (!app && shard === ownShard) terms.push(table.find(Kind.ANCESTOR, callerText(run)));
     return terms.filter((term) => term !== 0);
   }
 
@@ -210,6 +230,12 @@ export class RunTerms {
       if (this.#kind.get(term) === kind) terms.push(term);
     }
     return terms;
+  }
+
+  #replace(row: number, kind: number, texts: readonly string[]): void {
+    this.#unlink(row, kind);
+    for (const [i, text] of texts.entries())
+      if (texts.indexOf(text) === i) this.#link(row, this.#intern(row, kind, text));
   }
 
   #intern(row: number, kind: number, text: string): number {

@@ -19,6 +19,15 @@ export function inputSection(state: ShardState): Section<taskd.SavedInputs.$Prop
   };
 }
 
+export function originalSection({ runs, relations }: ShardState): Section<taskd.SavedOriginals.$Properties> {
+  return {
+    *saved() {
+      for (const [row, originals] of relations.originals) yield { run: runs.id.get(row), originals: [...originals] };
+    },
+    restore: ({ run, originals }: taskd.SavedOriginals) => relations.originals.set(runs.find(run), originals),
+  };
+}
+
 export function runKeySection({ runs, queues, relations: { keys } }: ShardState): Section<taskd.SavedText.$Properties> {
   return {
     *saved(rows) {

@@ -3,11 +3,13 @@
  * record also creates the *child*, which then has the same id. A *remote* call has its child in another shard or app,
  * where the child is a *guest*: see calls.proto and shard/call-relay.ts.
  */
+
 import { digestOf } from '../../../../base/digest.js';
 import { replayRulesBudgets } from '../../../../model/replay-rules.js';
 import { taskd } from '../../../../net/wire/generated/messages.js';
 import { inParts } from '../checkpoints/section.js';
 import type { ReadyQueues } from '../dispatch/ready-queue.js';
+import { ancestorsOfChild, type CallerPlace } from '../erasure/ancestors.js';
 import type { Claims } from '../runs/claims.js';
 import type { RunRelations } from '../runs/part-group.js';
 import type { RunLines } from '../runs/run-lines.js';
@@ -148,7 +150,10 @@ export class Calls {
   }
 
   /** Describes the run that has `journal`, for a child that it calls. */
-  callerOf({ run }: Journal): { readonly appId: number; readonly caller: taskd.Caller.$Properties } {
+  callerOf(
+    { run }: Journal,
+    place?: CallerPlace,
+  ): { readonly appId: number; readonly caller: taskd.Caller.$Properties } {
     const { runs, queues, relations } = this.#state;
     const row = runs.find(run);
     const appId = queues.of(row).app.id;
@@ -157,7 +162,11 @@ export class Calls {
     const hasPlace = key !== '' && (concurrency > 0 || rate != null);
     const own = key !== '' && this.#state.rules >= replayRulesBudgets ? this.#state.lines.heldBy(row) : [];
     if (hasPlace) own.push(heldKey(appId, key));
-    return { appId, caller: { run, depth: depth + 1, heldKeys: own.length > 0 ? [...heldKeys, ...own] : heldKeys } };
+    const ancestors = ancestorsOfChild(this.#state, row, run, place);
+    return {
+      appId,
+      caller: { run, depth: depth + 1, ancestors, heldKeys: own.length > 0 ? [...heldKeys, ...own] : heldKeys },
+    };
   }
 
   /**

@@ -104,7 +104,7 @@ function firstDifference(seed: number): string | undefined {
       app.keys.clear();
       app.keys = new IdempotencyKeys(runs, store, app.id);
       if (choice === 199) app.model = new Model(live);
-      else for (const part of parts) app.keys.restore(part);
+      else for (const part of parts) app.keys.restore(new taskd.SavedIdempotencyKeys(part));
     }
   }
   for (const { keys } of apps) keys.clear();
@@ -120,7 +120,7 @@ t.test('a checkpoint of several messages restores the position of the sweep', as
   const [keys, loaded] = [1, 2].map((seed) => new IdempotencyKeys(new RunTable(), new IdempotencyStore(seed), 1));
   const model = new Model(new Set());
   for (let n = 0; n < 2 * 8_192; n++) for (const each of [keys!, model]) each.add(uuid(n), n, 0, 1 + (n % 2));
-  for (const part of savedOf(keys!)) loaded!.restore(part);
+  for (const part of savedOf(keys!)) loaded!.restore(new taskd.SavedIdempotencyKeys(part));
   for (let n = 0; n < 1_000; n++) for (const each of [loaded!, model]) each.add(`new ${n}`, n, 1, 5);
   t.ok(isSavedLike(loaded!, model));
 });
