@@ -59,6 +59,7 @@ import { splitMutants } from './split.js';
 import { stepsMutants } from './steps.js';
 import { stopsMutants } from './stops.js';
 import { takeoverMutants } from './takeover.js';
+import { togetherMutants } from './together.js';
 import { topicsMutants } from './topics.js';
 import { wipeMutants } from './wipe.js';
 
@@ -98,6 +99,7 @@ const lists: readonly MutantList[] = [
   batchMutants,
   outputMutants,
   stepsMutants,
+  ...togetherMutants,
   policiesMutants,
   badWorkersMutants,
   adoptionMutants,

@@ -10,7 +10,10 @@ import { clockSteps, runClockStep } from '../../test/sim/clock-steps.js';
 import { runConsumeSeed } from '../../test/sim/consume-scenario.js';
 import { runHostSuspension } from '../../test/sim/host-suspension.js';
 import { growingSeeds, runReplicasSeed } from '../../test/sim/replicas-scenario.js';
+import { type Feature, seedWith } from '../../test/sim/together/features.js';
+import { runTogetherSeed } from '../../test/sim/together-scenario.js';
 import { worlds } from '../../test/sim/worlds.js';
+import { togetherMutants } from './together.js';
 
 /** Runs one seed. Resolves with what went wrong, or with undefined. */
 export type Simulation = (seed: number) => Promise<string | undefined>;
@@ -29,6 +32,7 @@ export const simulations: ReadonlyMap<string, Simulation> = new Map<string, Simu
   ['budgets-throttles', budgetsWith('budgets', 'plain runs', 'splits')],
   ['budgets-batches', budgetsWith('batches')],
   ['budgets-output', budgetsWith('output')],
+  ...togetherMutants.map(({ simulation }) => [simulation, togetherWith(simulation)] as const),
   ['budgets-tests', testsIn('roles/scheduler/core/budgets/budgets.test.js')],
   ['slow-release', runSlowRelease],
   ['returning-broker', runReturningBroker],
@@ -43,6 +47,12 @@ export const simulations: ReadonlyMap<string, Simulation> = new Map<string, Simu
 
 function budgetsWith(...parts: LoadPart[]): Simulation {
   return async (seed) => (await runBudgetsSeed(seed, {}, parts)).problem?.message;
+}
+
+/** `together:A,B` has only those seeds of the world `together` that draw the features A and B. */
+function togetherWith(name: string): Simulation {
+  const features = name.split(/[:,]/).slice(1) as Feature[];
+  return async (count) => (await runTogetherSeed(seedWith(features, count))).problem?.message;
 }
 
 /** For a situation that seeds rarely reach: the tests of one file, which build it directly. */

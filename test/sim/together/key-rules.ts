@@ -19,12 +19,14 @@ function waitsFor(later: Known, earlier: Known): boolean {
 
 /**
  * Once a run has started, those that it had to wait for do no more work, and neither do their descendants. A dead letter
- * frees its place: its children go on, and a replay is a run of its own.
+ * frees its place: its children go on, and a replay is a run of its own. A second cancel frees it too.
  */
 export function* checkPlaces({ works, runs }: Ledger): Generator<string> {
   for (const { call, what, toMs } of works) {
     const { path } = call.run;
-    const free = path.findIndex((run, i) => i > 0 && (run.isDead || path[i - 1]!.replayOf !== undefined));
+    const free = path.findIndex(
+      (run, i) => i > 0 && (run.isDead || run.mayBeCancelledTwice || path[i - 1]!.replayOf !== undefined),
+    );
     for (const holder of free < 0 ? path : path.slice(0, free)) {
       const next = runs.find((run) => run.calls[0]?.atMs! < toMs && waitsFor(run, holder) && !path.includes(run));
       if (next !== undefined)
@@ -48,7 +50,8 @@ export function* checkNewest({ runs, submits }: Ledger): Generator<string> {
     const replaces = (run: Known) =>
       replay.has('debounce') ? run.recipe === replay.recipe : run.has('cancel-previous') && areRivals(run, replay);
     const newer = runs.find(
-      (run) => replaces(run) && replay.origin.isBefore(run.origin) && run.isBefore(replay) && run.view?.state === 'SUCCEEDED',
+      (run) =>
+        replaces(run) && replay.origin.isBefore(run.origin) && run.isBefore(replay) && run.view?.state === 'SUCCEEDED',
     );
     if (newer !== undefined) yield `the newest wins: ${replay} was accepted after ${newer}`;
   }
@@ -78,14 +81,13 @@ export function* checkJobs({ runs, works, fires }: Ledger): Generator<string> {
   for (const { view, isPart, replayOf } of runs) {
     if (view?.fireMs !== undefined && !isPart && !replayOf) fires.fired(view.job, view.fireMs, view.id);
   }
-  const wholeOf = (run: Known): Known => (run.isPart ? run.above! : run);
   const inTurn = works.filter(
     ({ call: { run } }) => run.has('jobs') && run.settings.overlap !== 'allow' && !(run.isPart && run.replayOf),
   );
   for (const ofJob of groupBy(inTurn, ({ call }) => call.task.recipe).values()) {
     for (const open of concurrent(ofJob)) {
       const [first, last] = [open[0]!.call, open.at(-1)!.call];
-      if (wholeOf(first.run) !== wholeOf(last.run)) yield `turns: ${described(first)} and ${described(last)} overlap`;
+      if (first.run.whole !== last.run.whole) yield `turns: ${described(first)} and ${described(last)} overlap`;
     }
   }
 }

@@ -92,6 +92,11 @@ export class Known {
     return [this, ...(this.above?.path ?? [])];
   }
 
+  /** Its parent if it is a part, or else this run. */
+  get whole(): Known {
+    return this.isPart ? this.above! : this;
+  }
+
   /** The run that this one replays, through all replays, or else this one. */
   get origin(): Known {
     return this.replayOf?.origin ?? this;

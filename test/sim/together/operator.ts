@@ -89,8 +89,12 @@ export class Operator extends User {
     for (const run of expiring) run.actions.push('retention');
     await this.wait(minuteMs + 1_000);
     for (const app of apps) await this.persist(() => this.client.apps.wipe(app));
-    // A job's result stays for the job that runs after it.
-    for (const run of expiring.filter((each) => !(each.has('jobs') && this.ledger.has('after')))) {
+    // A job's result stays for the job that runs after it, and a parent with its parts for the replay of a dead one.
+    const isNeeded = (run: Known): boolean =>
+      (run.has('jobs') && this.ledger.has('after')) ||
+      ((run.isPart || run.view!.parts !== undefined) &&
+        this.ledger.runs.some((other) => other.isDead && other.whole.origin === run.whole.origin));
+    for (const run of expiring.filter((each) => !isNeeded(each))) {
       const kept = await this.persist(() => this.client.runs.get(run.id).catch(ifNotFound));
       if (kept !== undefined && !this.ledger.has('wrong clocks')) this.ledger.broken(`retention: ${run} is still kept`);
     }

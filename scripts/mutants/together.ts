@@ -1,0 +1,44 @@
+import type { Feature } from '../../test/sim/together/features.js';
+import type { Edit, MutantList } from './mutant.js';
+
+const core = 'roles/scheduler/core';
+
+/** To save time, the world `together` tries only those of its seeds that draw `features`. */
+function among(features: readonly Feature[], name: string, ...edits: Edit[]): MutantList {
+  return { subject: 'together', simulation: `together:${features}`, seeds: 40, mutants: [{ name, edits }] };
+}
+
+/** The rules that hold where features meet. */
+export const togetherMutants: readonly MutantList[] = [
+  among(['cancel-previous', 'children'], "a run's place waits for its cancelled descendants", [
+    `${core}/steps/wind-downs.js`,
+    'this.#byPlace.size === 0',
+    'true',
+  ]),
+  among(['rate'], 'each period of a key has its own window', [`${core}/runs/gates.js`, 'each.perMs === perMs', 'true']),
+  among(['retention', 'erase', 'children', 'failures'], 'an erasure passes expired runs', [
+    'client/jobs/run-eraser.js',
+    'withDescendants: true',
+    'withDescendants: false',
+  ]),
+  among(['retention', 'idempotencyKey'], 'the duplicate of an expired run has its state', [
+    `${core}/runs/run-creator.js`,
+    'duplicateStates.add(offset, state);',
+    ';',
+  ]),
+  among(['three brokers', 'returning owner', 'output'], 'the cache serves only output that counts', [
+    'roles/scheduler/output/output-service.js',
+    'isCounted: false',
+    'isCounted: true',
+  ]),
+  among(['cancel-previous', 'replay'], 'a replay brings back no replaced run', [
+    `${core}/runs/run-creator.js`,
+    'this.#state.claims.conflict(dead)',
+    'undefined',
+  ]),
+  among(["children on their callers' keys", 'ordered'], 'runs in a deadlock say so', [
+    `${core}/queries/views.js`,
+    'deadlock === undefined',
+    'true',
+  ]),
+];

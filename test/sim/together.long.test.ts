@@ -1,0 +1,14 @@
+import t from '../support/tap.js';
+import { runTogetherSeed } from './together-scenario.js';
+
+const seeds = 12;
+
+await t.test('features that meet keep their promises', async (t) => {
+  let lastDigest = 0;
+  for (let seed = 2; seed <= seeds; seed++) {
+    const { problem, digest } = await runTogetherSeed(seed);
+    t.equal(problem, undefined, `again: npm run sim -- --world together --seed ${seed}`);
+    lastDigest = digest;
+  }
+  t.equal((await runTogetherSeed(seeds)).digest, lastDigest, 'the same seed gives the same log');
+});
