@@ -11,7 +11,8 @@ export function areRivals(a: Known, b: Known): boolean {
 }
 
 function waitsFor(later: Known, earlier: Known): boolean {
-  if (!earlier.isBefore(later)) return false;
+  // A parent has the place for its parts.
+  if (!earlier.isBefore(later) || earlier.isPart) return false;
   if (later.has('ordered') && earlier.has('ordered') && shareKey(later, earlier)) return true;
   if (later.has('debounce') && later.recipe === earlier.recipe) return true;
   return later.settings.overlap !== undefined && areRivals(later, earlier);
@@ -28,7 +29,9 @@ export function* checkPlaces({ works, runs }: Ledger): Generator<string> {
       (run, i) => i > 0 && (run.isDead || run.mayBeCancelledTwice || path[i - 1]!.replayOf !== undefined),
     );
     for (const holder of free < 0 ? path : path.slice(0, free)) {
-      const next = runs.find((run) => run.calls[0]?.atMs! < toMs && waitsFor(run, holder) && !path.includes(run));
+      const next = runs.find(
+        (run) => (run.calls[0]?.atMs ?? toMs) < toMs && waitsFor(run, holder) && !path.includes(run),
+      );
       if (next !== undefined)
         yield `places: ${described(next.calls[0]!)} is behind ${holder}, but ${call.run} does "${what}" until ${toMs.toFixed(0)} ms`;
     }
@@ -58,7 +61,11 @@ export function* checkNewest({ runs, submits }: Ledger): Generator<string> {
   const updates = submits.filter(({ recipe, isDuplicate }) => recipe.features.has('debounce') && !isDuplicate);
   for (const ofKey of groupBy(updates, ({ recipe }) => recipe.name).values()) {
     const { run, number } = ofKey.at(-1)!;
-    if (ofKey.every((each) => each.run) && run!.calls.some(({ task }) => task.number !== number))
+    if (
+      ofKey.every((each) => each.run) &&
+      run!.view?.state === 'SUCCEEDED' &&
+      run!.calls.at(-1)!.task.number !== number
+    )
       yield `the newest wins: ${run} lacks the last update, number ${number}`;
   }
 }

@@ -206,6 +206,13 @@ export class Ledger {
     return run;
   }
 
+  /** An erasure reaches descendants. A run and its replays share theirs. */
+  mayBeErased({ path }: Known): boolean {
+    return this.runs.some(
+      ({ actions, origin }) => actions.includes('erase') && path.some((run) => run.origin === origin),
+    );
+  }
+
   /** True only the first time for each `what`. */
   isFirst(what: string): boolean {
     return this.#done.size < this.#done.add(what).size;

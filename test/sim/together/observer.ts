@@ -107,7 +107,7 @@ export class Observer extends User {
   /** A watch delivers all that is stored. After a success, that is each value once. */
   async #checkOutput(run: Known): Promise<void> {
     const outputs: { value?: unknown; passage: number; cursor: string }[] = [];
-    const isErased = () => run.path.some(({ actions }) => actions.includes('erase'));
+    const isErased = () => this.ledger.mayBeErased(run);
     const read = async (): Promise<boolean> => {
       const after = outputs.at(-1)?.cursor;
       for await (const event of this.client.runs.watch(run.id, after ? { after } : {})) {

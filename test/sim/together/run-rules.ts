@@ -26,7 +26,8 @@ function hasCause(ledger: Ledger, run: Known): boolean {
     case 'CANCELLED':
       return (
         (run.above !== undefined && (!run.isPart || run.above.view?.state === 'CANCELLED')) ||
-        run.actions.some((action) => ['cancel', 'bulk cancel', 'erase'].includes(action)) ||
+        run.actions.some((action) => action === 'cancel' || action === 'bulk cancel') ||
+        ledger.mayBeErased(run) ||
         (run.has('jobs') && (settings.overlap === 'cancel-previous' || ledger.has('remove job'))) ||
         (run.replayOf !== undefined && run.has('steps') && run.did.has('undo')) ||
         ledger.runs.some((newer) => run.isBefore(newer) && replaces(newer, run))
@@ -46,11 +47,10 @@ function replaces(newer: Known, run: Known): boolean {
 }
 
 /** A cancelled flow undoes its stored step. A second cancel or an erasure may cut that short. */
-export function* checkUndoing({ runs }: Ledger): Generator<string> {
-  for (const run of runs) {
+export function* checkUndoing(ledger: Ledger): Generator<string> {
+  for (const run of ledger.runs) {
     if (run.view?.state !== 'CANCELLED' || !run.did.has('write') || run.did.has('undo')) continue;
-    if (!run.mayBeCancelledTwice && !run.path.some(({ actions }) => actions.includes('erase')))
-      yield `undoing: ${run} did none`;
+    if (!run.mayBeCancelledTwice && !ledger.mayBeErased(run)) yield `undoing: ${run} did none`;
   }
 }
 

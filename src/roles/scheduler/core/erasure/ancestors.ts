@@ -3,14 +3,17 @@
  * runs above it, and each replay the ids of the runs before it. They go wherever that run goes, also to the history, and
  * vanish with it. No shard has to know whether another one still needs a stub.
  */
+
 import { replayRulesTogether } from '../../../../model/replay-rules.js';
 import type { taskd } from '../../../../net/wire/generated/messages.js';
 import type { RunRelations } from '../runs/part-group.js';
+import type { RunTable } from '../runs/run-table.js';
 
 /** Never change this limit: replay depends on it. An erasure finds later originals only while they are kept. */
 const originalsMax = 1_000;
 
 interface State {
+  readonly runs: RunTable;
   readonly relations: RunRelations;
   readonly rules: number;
 }
@@ -43,6 +46,7 @@ export function ancestorsOfChild(
 }
 
 /** Call this when the run in `row` takes over the steps or the parts of `run`, which is in the row `dead`. */
-export function addOriginal({ relations: { originals }, rules }: State, row: number, dead: number, run: number): void {
-  if (rules >= replayRulesTogether) originals.set(row, [...(originals.get(dead) ?? []), run].slice(0, originalsMax));
+export function addOriginal({ runs, relations, rules }: State, row: number, dead: number, run: number): void {
+  if (rules < replayRulesTogether) return;
+  relations.setOriginals(runs, row, [...(relations.originals.get(dead) ?? []), run].slice(0, originalsMax));
 }

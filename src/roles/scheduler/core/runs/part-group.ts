@@ -15,6 +15,7 @@
  * of them succeeds, the group is *repaired*, and the owner replays the parent (ParentReplay).
  */
 
+import { hasParts } from '../../../../model/policy-rules.js';
 import { taskd } from '../../../../net/wire/generated/messages.js';
 import { OptionalColumn } from './columns.js';
 import type { IdempotencyStore } from './idempotency-keys.js';
@@ -267,7 +268,15 @@ export class RunRelations {
     const ancestors = links?.caller == null ? undefined : this.callers.get(row)!.ancestors;
     if (ancestors?.length) links!.ancestors = ancestors;
     const originals = this.originals.size === 0 ? undefined : this.originals.get(row);
-    return originals === undefined ? links : { ...links, originals: [...originals] };
+    if (originals === undefined) return links;
+    const formerParents = isParent(runs, row) ? originals.map((run) => ({ run })) : [];
+    return { ...links, ancestors: [...(ancestors ?? []), ...formerParents], originals: [...originals] };
+  }
+
+  /** The replay of a parent takes its parts. So for an erasure, it is a descendant of the parents before it. */
+  setOriginals(runs: RunTable, row: number, originals: readonly number[]): void {
+    this.originals.set(row, originals);
+    if (isParent(runs, row)) runs.terms.setFormerParents(row, originals);
   }
 
   /** Returns what users and workers see of a run's key, labels and relations; null if it has none. */
@@ -293,4 +302,10 @@ export class RunRelations {
       ...(caller && { caller: caller.run, callerShard: caller.shard ?? null }),
     };
   }
+}
+
+/** Unlike the trait PARENT, this stays true while the summary runs, and after the run's end. */
+function isParent(runs: RunTable, row: number): boolean {
+  const policy = runs.policyOf(row);
+  return policy !== undefined && hasParts(policy) && !runs.hasTrait(row, Trait.PART);
 }

@@ -15,7 +15,7 @@ import { KeyTable } from './key-table.js';
 import { comparePositions, OrderedRows, type Position, type PositionColumns, positionOf } from './run-order.js';
 
 /** The kinds of terms. Each is a scope of the key table. */
-const Kind = { LABEL: 1, KEY: 2, PARENT: 3, CALLER: 4, ANCESTOR: 5, ANCESTOR_APP: 6 } as const;
+const Kind = { LABEL: 1, KEY: 2, PARENT: 3, CALLER: 4, ANCESTOR: 5, ANCESTOR_APP: 6, FORMER_PARENT: 7 } as const;
 
 const inheritedKinds = [Kind.LABEL, Kind.CALLER, Kind.ANCESTOR, Kind.ANCESTOR_APP];
 
@@ -112,6 +112,11 @@ export class RunTerms {
     }
   }
 
+  /** For the replay of a parent: the runs whose parts it has taken over. */
+  setFormerParents(row: number, runs: readonly number[]): void {
+    this.#replace(row, Kind.FORMER_PARENT, runs.map(String));
+  }
+
   /** Gives the parts of the run `from` to the run `to`. */
   moveParts(from: number, to: number): void {
     const rows = [...this.below(this.#table.find(Kind.PARENT, String(from)), aboveAll)];
@@ -144,7 +149,8 @@ export class RunTerms {
   findAncestor({ shard, run, app }: taskd.RunName, ownShard: number): number[] {
     const table = this.#table;
     const terms = [app ? table.find(Kind.ANCESTOR_APP, app) : table.find(Kind.ANCESTOR, callerText(run, shard))];
-    if (!app && shard === ownShard) terms.push(table.find(Kind.ANCESTOR, callerText(run)));
+    if (!app && shard === ownShard)
+      terms.push(table.find(Kind.ANCESTOR, callerText(run)), table.find(Kind.FORMER_PARENT, String(run)));
     return terms.filter((term) => term !== 0);
   }
 

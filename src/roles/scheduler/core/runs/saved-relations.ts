@@ -24,7 +24,7 @@ export function originalSection({ runs, relations }: ShardState): Section<taskd.
     *saved() {
       for (const [row, originals] of relations.originals) yield { run: runs.id.get(row), originals: [...originals] };
     },
-    restore: ({ run, originals }: taskd.SavedOriginals) => relations.originals.set(runs.find(run), originals),
+    restore: ({ run, originals }: taskd.SavedOriginals) => relations.setOriginals(runs, runs.find(run), originals),
   };
 }
 
