@@ -94,9 +94,9 @@ export class Observer extends User {
     return run.actions.includes('retention') || this.ledger.has('full disk') || this.ledger.has('wrong clocks');
   }
 
-  /** Follows the output of a new run. */
+  /** Follows the output of a new run. A shard that remembers only a few runs can forget it before the history has it. */
   watch(run: Known): void {
-    if (run.has('output')) this.#watchers.push(this.#checkOutput(run));
+    if (run.has('output') && !this.ledger.has('short memory')) this.#watchers.push(this.#checkOutput(run));
   }
 
   async checkOutputs(): Promise<void> {

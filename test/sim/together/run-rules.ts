@@ -17,21 +17,14 @@ export function* checkEnds(ledger: Ledger): Generator<string> {
 
 function hasCause(ledger: Ledger, run: Known): boolean {
   const { state, parts, isErased, value } = run.view as RunWithValue;
-  const { settings, calls } = run;
+  const { calls } = run;
   const hasFailedPart = parts !== undefined && parts.succeeded < parts.total;
   switch (state) {
     case 'SUCCEEDED':
       if (parts !== undefined && !run.has('summary')) return !hasFailedPart;
       return isErased || (run.did.has('return') && (value === undefined || value === resultOf(calls.at(-1)!.task)));
     case 'CANCELLED':
-      return (
-        (run.above !== undefined && (!run.isPart || run.above.view?.state === 'CANCELLED')) ||
-        run.actions.some((action) => action === 'cancel' || action === 'bulk cancel') ||
-        ledger.mayBeErased(run) ||
-        (run.has('jobs') && (settings.overlap === 'cancel-previous' || ledger.has('remove job'))) ||
-        (run.replayOf !== undefined && run.has('steps') && run.did.has('undo')) ||
-        ledger.runs.some((newer) => run.isBefore(newer) && replaces(newer, run))
-      );
+      return mayBeCancelled(ledger, run);
     case 'TIMED_OUT':
       return run.has('timeoutMs') || run.has('startWithinMs');
     case 'REFUSED':
@@ -39,6 +32,18 @@ function hasCause(ledger: Ledger, run: Known): boolean {
     default:
       return run.did.has('fail') || hasFailedPart || (run.has('after') && ledger.has('erase')) || !ledger.isCalm();
   }
+}
+
+function mayBeCancelled(ledger: Ledger, run: Known): boolean {
+  return (
+    (run.above !== undefined && (!run.isPart || mayBeCancelled(ledger, run.above))) ||
+    run.actions.some((action) => action === 'cancel' || action === 'bulk cancel') ||
+    ledger.mayBeErased(run) ||
+    (run.has('jobs') && (run.settings.overlap === 'cancel-previous' || ledger.has('remove job'))) ||
+    // The replay of a cancelled run goes on undoing.
+    (run.replayOf !== undefined && run.has('steps') && mayBeCancelled(ledger, run.replayOf)) ||
+    ledger.runs.some((newer) => run.isBefore(newer) && replaces(newer, run))
+  );
 }
 
 function replaces(newer: Known, run: Known): boolean {
