@@ -423,8 +423,11 @@ export class Replayer {
       }
       case RecordType.ERASURES_DONE: {
         const message = this.#decision(taskd.ErasuresDone, value);
-        if (message !== undefined) state.erasures.done(message, appendMs);
-        return message !== undefined;
+        if (message === undefined) return false;
+        state.erasures.done(message, appendMs);
+        // Not with the erasure itself, so that a client that was refused just before it still gets its reason.
+        if (state.rules >= replayRulesTogether) state.verdicts.dropMessages(message.relayedBefore);
+        return true;
       }
       // The shard and its log.
       case RecordType.WORKER_ALIVE:

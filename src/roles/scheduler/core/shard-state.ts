@@ -120,6 +120,7 @@ const fromUtf8 = new TextDecoder();
 
 const verdictsMax = 10_000;
 const acceptance: Verdict = { accepted: true, code: 0, message: '' };
+const erasedRefusal = 'the call was refused, and an erasure or expiry has removed the reason: call again to see it';
 
 /**
  * Remembers whether recent changes, for example to a job or an app, were accepted or refused, so that the clients that
@@ -147,6 +148,14 @@ class Verdicts {
     for (const [offset, verdict] of this.#verdicts) {
       if (verdict.code !== ErrorCode.CONFLICT) continue;
       this.#verdicts.set(offset, { ...verdict, message: verdict.message.replace(/".*"/s, '[erased]') });
+    }
+  }
+
+  /** A refusal can quote any value of a run or job, and doesn't say whose. Only its code and its hint stay. */
+  dropMessages(before: number): void {
+    for (const [offset, { accepted, code, message, hint }] of this.#verdicts) {
+      if (accepted || offset >= before || message === erasedRefusal) continue;
+      this.#verdicts.set(offset, { accepted, code, message: erasedRefusal, ...(hint && { hint }) });
     }
   }
 

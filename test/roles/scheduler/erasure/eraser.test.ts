@@ -381,6 +381,25 @@ t.test('the key of a run that was forgotten before it expired becomes a hash too
   t.end();
 });
 
+t.test('what a refusal quotes goes with an erasure or an expiry, after its client could read it', (t) => {
+  for (const isExpiry of [false, true]) {
+    const h = new Shard();
+    const runs = stories['debounced runs, and a refused replay']!(h);
+    const refused = h.client(encode.submit({ policy: { uses: [{ name: secret, cost: 1 }] } }));
+    runs.push(refused);
+    if (isExpiry) h.own(RecordType.RUNS_EXPIRED, taskd.RunsExpired.encode({ epoch: h.core.epoch, appId, runs }));
+    else h.client(erase(runs));
+    const later = h.client(encode.remove('later'));
+    const done = { epoch: h.core.epoch, relayedBefore: later };
+    t.match(h.core.views.verdict(refused)!.message, secret);
+    h.own(RecordType.ERASURES_DONE, taskd.ErasuresDone.encode(done));
+    t.match(h.core.views.verdict(later)!.message, 'no job later');
+    t.strictSame(h.leaks(), []);
+    t.match(h.loaded().views.verdict(refused), { accepted: false, code: ErrorCode.INVALID });
+  }
+  t.end();
+});
+
 t.test('the late report of an erased part is not its outcome', (t) => {
   const h = new Shard();
   const parent = h.client(encode.submit({ policy: { parts: 2 } }));
