@@ -137,9 +137,11 @@ const others = {
   // The error of an alarm.
   deadlockAlarm: 'deadlock: the runs {runs}[ and {more} more] wait for each other, so cancel one of them',
 
-  // Why a replay is refused. Both errors have the `hint` 'superseded'.
+  // Why a replay is refused. These errors have the `hint` 'superseded'.
   superseded:
     'this dead letter is superseded by a newer run with the debounce key {"key"}: purge it, or submit its arguments again if they are still right',
+  supersededAbove:
+    'this dead letter is superseded by a newer run with the key of its parent or of a caller: purge it, or submit its arguments again if they are still right',
   supersededByRival:
     'this dead letter is superseded by a newer run with the key {"key"}: purge it, or submit its arguments again if they are still right',
 } as const;

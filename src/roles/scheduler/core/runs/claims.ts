@@ -11,10 +11,12 @@
  *
  * Most runs need no claim. A run gets its own when it dies, gets a part or a child, or meets 'cancel-previous'.
  */
+
 import { flatText } from '../../../../base/flat-text.js';
 import { replayRulesTogether } from '../../../../model/replay-rules.js';
 import { taskd } from '../../../../net/wire/generated/messages.js';
 import type { ReadyQueues } from '../dispatch/ready-queue.js';
+import { keyHash } from '../erasure/key-hash.js';
 import type { Debounces } from './debounces.js';
 import type { RunRelations } from './part-group.js';
 import type { RunLines } from './run-lines.js';
@@ -35,7 +37,7 @@ interface ClaimState {
 
 interface Claim {
   readonly kind: taskd.ClaimKind;
-  /** As in `Debounced`. */
+  /** The hash of a scope as in `Debounced`. A claim can outlast the run with the key, which may expire. */
   readonly scope: string;
   /** The id of the submitted run, or of its latest replay. */
   run: number;
@@ -44,6 +46,8 @@ interface Claim {
   /** The number of runs that have the claim. */
   holders: number;
 }
+
+type Conflict = { code: 'superseded' | 'supersededByRival'; key: string } | { code: 'supersededAbove' };
 
 const noClaims: readonly Claim[] = [];
 const partsOf = (scope: string): [appId: number, processor: string, key: string] => JSON.parse(scope);
@@ -57,16 +61,21 @@ export class Claims {
     [CLAIM_CANCEL_PREVIOUS]: new Map(),
     [CLAIM_RIVAL]: new Map(),
   };
+  /** The unhashed scope of a set in `#listed`. It is never saved, but known whenever an unfinished submission has it. */
+  readonly #plainScopes = new WeakMap<Set<Claim>, string>();
 
   constructor(state: ClaimState) {
     this.#state = state;
   }
 
   /** Returns the reason if the run, its parent or one of its callers is superseded. */
-  conflict(row: number): { code: 'superseded' | 'supersededByRival'; key: string } | undefined {
+  conflict(row: number): Conflict | undefined {
     const claim = this.#of(row).find((each) => this.#isSuperseded(each));
     if (claim === undefined) return undefined;
-    return { code: claim.kind === CLAIM_DEBOUNCE ? 'superseded' : 'supersededByRival', key: partsOf(claim.scope)[2] };
+    const { runs, debounces } = this.#state;
+    const key = claim.kind === CLAIM_DEBOUNCE ? debounces.keyOf(row) : runs.policyOf(row)?.key;
+    if (key === undefined || claim.run !== runs.id.get(row)) return { code: 'supersededAbove' };
+    return { code: claim.kind === CLAIM_DEBOUNCE ? 'superseded' : 'supersededByRival', key };
   }
 
   /** True if the run is superseded in its own key. */
@@ -76,6 +85,7 @@ export class Claims {
 
   /** Call this when a submitted run has cancelled its rivals. It may end before those that are still stopping. */
   submitted(row: number): void {
+    this.#noteScopes(row);
     if (!this.#cancelsPrevious(row) || !this.#hasRivals) return;
     for (const rival of this.#rivals(this.#state.lines.rivalScope(row)!)) this.#ensure(rival);
   }
@@ -168,6 +178,30 @@ export class Claims {
     for (const id of holders) this.#hold(this.#state.runs.find(id), claim);
   }
 
+  loaded(): void {
+    const { runs } = this.#state;
+    if (this.#byRow.size === 0) return;
+    runs.each((row) => {
+      if (runs.isLive(row)) this.#noteScopes(row);
+    });
+  }
+
+  #noteScopes(row: number): void {
+    const { debounces, lines } = this.#state;
+    this.#noteScope(CLAIM_DEBOUNCE, debounces.of(row)?.scope);
+    if (this.#listed[CLAIM_CANCEL_PREVIOUS].size > 0) this.#noteScope(CLAIM_CANCEL_PREVIOUS, lines.rivalScope(row));
+  }
+
+  #noteScope(kind: taskd.ClaimKind, plainScope: string | undefined): void {
+    const claims = this.#listedFor(kind, plainScope);
+    if (claims !== undefined) this.#plainScopes.set(claims, flatText(plainScope!));
+  }
+
+  #listedFor(kind: taskd.ClaimKind, plainScope: string | undefined): Set<Claim> | undefined {
+    const byScope = this.#listed[kind];
+    return plainScope === undefined || byScope.size === 0 ? undefined : byScope.get(keyHash(plainScope));
+  }
+
   #of(row: number): readonly Claim[] {
     return this.#byRow.get(row) ?? noClaims;
   }
@@ -187,11 +221,13 @@ export class Claims {
     const { kind, scope } = claim;
     const supersedes = (row: number): boolean => row !== 0 && runs.isLive(row) && this.#isNewer(row, claim);
     if (claim.isLost) return true;
-    if (kind === CLAIM_DEBOUNCE) return supersedes(debounces.newest(scope));
     if (kind === CLAIM_RIVAL) {
       return [...(this.#listed[CLAIM_CANCEL_PREVIOUS].get(scope) ?? [])].some(({ run }) => supersedes(runs.find(run)));
     }
-    for (const row of this.#rivals(scope)) if (supersedes(row)) return true;
+    const plainScope = this.#plainScopes.get(this.#listed[kind].get(scope)!);
+    if (plainScope === undefined) return false;
+    if (kind === CLAIM_DEBOUNCE) return supersedes(debounces.newest(plainScope));
+    for (const row of this.#rivals(plainScope)) if (supersedes(row)) return true;
     return false;
   }
 
@@ -202,9 +238,8 @@ export class Claims {
 
   /** Marks the claims that are older than the ended run in `row`. */
   #supersede(kind: taskd.ClaimKind, scope: string | undefined, row: number): void {
-    if (scope === undefined) return;
     const { runs } = this.#state;
-    for (const claim of this.#listed[kind].get(scope) ?? noClaims) {
+    for (const claim of this.#listedFor(kind, scope) ?? noClaims) {
       if (!this.#isNewer(row, claim)) continue;
       claim.isLost = true;
       const older = runs.find(claim.run);
@@ -223,14 +258,15 @@ export class Claims {
   #add(kind: taskd.ClaimKind, scope: string | undefined, row: number): void {
     const run = this.#state.runs.id.get(row);
     if (scope === undefined || this.#of(row).some((claim) => claim.run === run && claim.kind === kind)) return;
-    this.#hold(row, this.#list({ kind, scope: flatText(scope), run, isLost: false, holders: 0 }));
+    this.#hold(row, this.#list({ kind, scope: flatText(keyHash(scope)), run, isLost: false, holders: 0 }));
+    if (kind !== CLAIM_RIVAL) this.#noteScope(kind, scope);
   }
 
   #hold(row: number, claim: Claim): void {
     claim.holders++;
-    // Sorted, so that `conflict` names the same key after a checkpoint.
+    // Sorted, so that `conflict` gives the same reason after a checkpoint.
     const claims = this.#of(row).concat(claim);
-    claims.sort((a, b) => a.kind - b.kind || Number(a.scope > b.scope) - Number(a.scope < b.scope));
+    claims.sort((a, b) => a.kind - b.kind || Number(a.scope > b.scope) - Number(a.scope < b.scope) || b.run - a.run);
     this.#byRow.set(row, claims);
   }
 

@@ -163,8 +163,8 @@ export class RunCreator {
       const firstDueMs = Math.min(dueMs, Math.max(0, fields.runAtMs, dueMs - lateMs));
       this.#state.deadlines.begin(row, firstDueMs, fields.runAtMs > appendMs ? 'wall' : 'log');
       cancelRivals(this.#state, this.#machine, row, appendMs);
-      this.#state.claims.submitted(row);
     }
+    if ((hasKeys || debounce !== undefined) && refusal === undefined) this.#state.claims.submitted(row);
     return true;
   }
 

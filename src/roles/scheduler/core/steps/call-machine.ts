@@ -5,7 +5,7 @@ import type { RunCreator } from '../runs/run-creator.js';
 import { callerConflict } from '../runs/run-lines.js';
 import type { RunMachine } from '../runs/run-machine.js';
 import type { ShardState } from '../shard-state.js';
-import { type CallId, callKey, type Guest, heldKey } from './calls.js';
+import { type CallId, callKey, type Guest, heldKeyForms } from './calls.js';
 
 const superseded =
   'the earlier child of this call is superseded by a newer run with its key: if its arguments are still right, replay from this step';
@@ -170,7 +170,9 @@ export class CallMachine {
       return "a child can't be skipped, because each call has a child of its own: submit the run in a step";
     const conflict = callerConflict(child, heldKeys);
     if (conflict !== '') return conflict;
-    if (policy?.key && (policy.concurrency || policy.rate != null) && heldKeys.includes(heldKey(appId, policy.key))) {
+    const isHeld = (key: string): boolean =>
+      heldKeyForms(appId, key, this.#state.rules).some((form) => heldKeys.includes(form));
+    if (policy?.key && (policy.concurrency || policy.rate != null) && isHeld(policy.key)) {
       const key = JSON.stringify(policy.key);
       return `the child could wait for ever for a place of the key ${key}, because its caller keeps one while it waits: give the child another key, or neither concurrency nor rate`;
     }

@@ -5,11 +5,12 @@
  */
 
 import { digestOf } from '../../../../base/digest.js';
-import { replayRulesBudgets } from '../../../../model/replay-rules.js';
+import { replayRulesBudgets, replayRulesTogether } from '../../../../model/replay-rules.js';
 import { taskd } from '../../../../net/wire/generated/messages.js';
 import { inParts } from '../checkpoints/section.js';
 import type { ReadyQueues } from '../dispatch/ready-queue.js';
 import { ancestorsOfChild, type CallerPlace } from '../erasure/ancestors.js';
+import { keyHash } from '../erasure/key-hash.js';
 import type { Claims } from '../runs/claims.js';
 import type { RunRelations } from '../runs/part-group.js';
 import type { RunLines } from '../runs/run-lines.js';
@@ -161,7 +162,7 @@ export class Calls {
     const { key = '', concurrency = 0, rate } = runs.policyOf(row) ?? {};
     const hasPlace = key !== '' && (concurrency > 0 || rate != null);
     const own = key !== '' && this.#state.rules >= replayRulesBudgets ? this.#state.lines.heldBy(row) : [];
-    if (hasPlace) own.push(heldKey(appId, key));
+    if (hasPlace) own.push(heldKeyForms(appId, key, this.#state.rules)[0]);
     const ancestors = ancestorsOfChild(this.#state, row, run, place);
     return {
       appId,
@@ -260,5 +261,8 @@ export class Calls {
   }
 }
 
-/** An entry of `Caller.held_keys`. */
-export const heldKey = (appId: number, key: string): string => `${appId} ${key}`;
+/** How `Caller.held_keys` may name a key. New entries get the first form: a hash, since a child can outlast its caller. */
+export function heldKeyForms(appId: number, key: string, rules: number): [string, ...string[]] {
+  const plain = `${appId} ${key}`;
+  return rules < replayRulesTogether ? [plain] : [keyHash(`limit ${plain}`), plain];
+}

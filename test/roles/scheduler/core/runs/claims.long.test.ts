@@ -173,6 +173,27 @@ t.test('a checkpoint has the refusal, and no key after an erasure', async (t) =>
   t.notOk(h.checkpoint.includes(key));
 });
 
+t.test('a child has no key of its expired caller, but is still superseded with it', async (t) => {
+  for (const [older, newer] of [
+    [{ policy: { key, concurrency: 1 } }, newest],
+    [newest, keyed],
+    [debounced, debounced],
+  ]) {
+    const h = new Shard();
+    const top = h.start(older);
+    const child = h.call(top, 'child');
+    h.die(h.dispatch());
+    h.end(top, succeeded);
+    const value = taskd.RunsExpired.encode({ epoch: h.core.epoch, appId, runs: [top.run] }).finish();
+    h.append([{ type: RecordType.RUNS_EXPIRED, value }], BatchClass.OWNER);
+    t.notOk(h.checkpoint.includes(key));
+    // In one batch, so that the twin loads no checkpoint in between.
+    const next = h.append([encode.submit(newer!), encode.replay(child)], BatchClass.CLIENT);
+    t.equal(h.answer(child), 'superseded');
+    t.notMatch(h.core.views.verdict(next + 1)!.message, key);
+  }
+});
+
 t.test('older rules refuse only debounced replays, and their dead letters count after an upgrade', async (t) => {
   const h = new Shard({}, replayRulesBudgets);
   const [a, b, c, d, e] = [newest, newest, newest, debounced, debounced].map((fields) => h.dead(fields));
