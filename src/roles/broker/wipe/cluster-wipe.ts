@@ -8,6 +8,8 @@
  * 5. For each log, the leader finds the records to blank. Each broker blanks them, and all below the log's start. The leader
  *    is first, because the others may be rebuilt from its log.
  *
+ * Each wipe takes all steps, even without a new erasure: a former owner's append can reach any of these logs late.
+ *
  * If a step fails for one shard, log or broker, the rest is still done, and the wipe then fails with all reasons.
  */
 import { ErrorCode, TaskdError } from '../../../base/errors.js';
@@ -59,14 +61,14 @@ export class ClusterWipe implements WipeWork {
     return this.#away.some((peer) => peer.isUp());
   }
 
-  async wipe({ isRepetition, isAutomatic, stopping }: WipeOccasion): Promise<string[]> {
+  async wipe({ isAutomatic, stopping }: WipeOccasion): Promise<string[]> {
     const round = new Round(this.#runtime, this.#parts, stopping);
     const withBlanked = !this.#hasSucceeded;
     this.#hasSucceeded = false;
     this.#away = [];
     await round.sweepShards();
-    if (!isRepetition) await round.wipeFiles({ isAutomatic });
-    await round.blankLogs({ searches: !isRepetition, withBlanked });
+    await round.wipeFiles({ isAutomatic });
+    await round.blankLogs({ withBlanked });
     this.#away = round.away;
     const left = round.outcome();
     this.#hasSucceeded = true;
@@ -131,7 +133,7 @@ class Round {
     await this.#try('the history', () => storage.partitions.get(topicId, 0).trimBefore(start));
   }
 
-  async blankLogs({ searches, withBlanked }: { searches: boolean; withBlanked: boolean }): Promise<void> {
+  async blankLogs({ withBlanked }: { withBlanked: boolean }): Promise<void> {
     const { cluster, storage, folder } = this.#parts;
     const signal = this.#stopping;
     const search = {
@@ -141,7 +143,7 @@ class Round {
     };
     for (const topic of [jobsTopicName, historyTopicName, runLogsTopicName, alarmsTopicName]) {
       const { topicId = 0, partitions = 0 } = cluster.shard.topicNamed(topic) ?? {};
-      const ownerOf = searches ? ownersByTopic.get(topic) : undefined;
+      const ownerOf = ownersByTopic.get(topic);
       for (let partition = 0; partition < partitions; partition++) {
         const name = `partition ${partition} of ${topic}`;
         const order = await this.#try(name, async (): Promise<LogOrder> => {

@@ -41,7 +41,7 @@ export class Wipes {
   readonly #stopping = new AbortController();
   /** The offset of the latest erasure that is wiped. Undefined after a failure. */
   #wipedOffset: number | undefined;
-  /** True if the last wipe was an automatic repetition. One follows every other wipe, to remove the late reports of erased runs. */
+  /** True if the last wipe was an automatic repetition. One follows every other wipe, to remove the late records of erased runs. */
   #isSettled = false;
   #failures = 0;
   #running: Promise<unknown> = Promise.resolve();
