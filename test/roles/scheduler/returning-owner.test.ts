@@ -104,6 +104,34 @@ t.test('a value has the passage that counts, and not that of a late part', async
   t.equal(await former.read(), 'a1 b2');
 });
 
+t.test("a search skips a former owner's part that lies before the one that counts", async (t) => {
+  const { shard, log, lease, former, next } = emitting();
+  await former.store(0, 'a');
+  const { append } = log;
+  log.append = () => Promise.reject(new Error('cut off'));
+  await t.rejects(former.store(1, 'b'), /cut off/);
+  log.append = append;
+  shard.acquire();
+  shard.step(lease, 'ends the passage');
+  await next.store(1, 'b');
+  t.same([await former.read(), await next.read()], ['a1 b2', 'a1 b2']);
+});
+
+for (const stored of ['', 'b']) {
+  t.test(`a former owner's part adds nothing when the next owner has stored "${stored}"`, async (t) => {
+    const { shard, lease, former, next } = emitting();
+    await former.store(0, 'a');
+    const thaw = former.freeze();
+    const late = former.store(1, 'bc');
+    shard.acquire();
+    shard.step(lease, 'ends the passage');
+    await next.store(1, stored);
+    await Promise.all([thaw(), late]);
+    await next.store(1, 'bc');
+    t.equal(await former.read(), 'a1 b2 c2');
+  });
+}
+
 t.test('parts that count are read from memory, also before their store is answered, until an erasure', async (t) => {
   const { shard, log, lease, former, clock } = emitting();
   former.runLogs.logOf = () => Promise.reject(new Error('the log was searched'));
@@ -121,7 +149,7 @@ t.test("the time under another owner doesn't count as time without a worker", as
   const { clock, runtime, logs, shard, fake, driver } = stage();
   const sent: string[] = [];
   const rules = [{ apps: ['*'], jobs: ['*'], limits: { noWorker: 60_000 }, receivers: ['chat'] }];
-  const alarms = new Alarms(runtime, logs, [driver], apps, {
+  const alarms = new Alarms(runtime, logs, [driver], apps, { steps: 0 } as never, {
     outlet: { settings: { receivers: ['chat'], rules }, send: async (_, { kind }) => void sent.push(kind) },
   });
   shard.client(encode.submit({ processor: 'unserved' }));

@@ -206,7 +206,7 @@ export class ShardState {
   readonly deadlines: StartDeadlines = new StartDeadlines(this);
   readonly traces: Traces = new Traces();
   readonly pastAttempts: PastAttempts = new PastAttempts(this.runs, (row) => this.#keepTimeline(row));
-  readonly outputs: RunOutputs = new RunOutputs(this.runs);
+  readonly outputs: RunOutputs = new RunOutputs(this);
   readonly logClock: LogClock = new LogClock();
   /** True on a test server, from before its first run. No other server ever replays its log. */
   skipsTime = false;

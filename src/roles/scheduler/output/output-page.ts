@@ -45,8 +45,8 @@ export class OutputPage {
     const { attempt, output } = taskd.RunLogPart.decode(bytes);
     if (output?.token !== this.#lease.token) return true;
     const { index, values } = output as taskd.OutputPart;
-    // A discard has taken the index of this part, so its values were stored again.
-    if (index < this.#leaseIndex) return true;
+    // A discard or another part has taken the index of this part, so its values were stored again.
+    if (index < this.#leaseIndex || (index === this.#leaseIndex && offset > this.#lease.offset)) return true;
     if (index > this.index) return false;
     for (const { value = null, step, passage = null } of values.slice(this.index - index, this.#lease.end - index)) {
       const found = { value, step: step || null, passage, attempt, offset };

@@ -4,6 +4,8 @@
  *
  * - A value counts when a `RunOutput` of the run's current lease is replayed. So a stale lease adds nothing, and no value
  *   is added after the record that ends the run.
+ * - Only the current owner's records count, and its first part begins a new `OutputLease`. So readers skip the parts that
+ *   a former owner has left uncounted, which may give the same values another passage.
  * - A lease numbers its values, and each number is taken once.
  * - Each value belongs to a *passage*, which is open until it is kept or discarded. A discard takes an index, like a value.
  * - The passage of a step's try is kept when the step's result is stored, and discarded when its failure is.
@@ -13,6 +15,7 @@
  */
 import { crc32 } from '../../../../base/crc32.js';
 import { ErrorCode } from '../../../../base/errors.js';
+import { replayRulesTogether } from '../../../../model/replay-rules.js';
 import {
   type OutputValue,
   outputBytes,
@@ -43,6 +46,13 @@ interface Output {
   outsideAtSuspension: number;
   /** The passage that the suspension has kept, until the next lease. */
   resting: OutsidePassage | undefined;
+}
+
+/** What `RunOutputs` uses of `ShardState`. */
+interface OutputState {
+  readonly runs: RunTable;
+  readonly rules: number;
+  readonly ownership: { readonly epoch: number };
 }
 
 type OutsidePassage = taskd.OutsidePassage;
@@ -77,11 +87,13 @@ export function outputCount(leases: readonly OutputLease[] | undefined): number 
 
 export class RunOutputs {
   readonly partEntriesMax = 16;
+  readonly #state: OutputState;
   readonly #runs: RunTable;
   readonly #byRow = new Map<number, Output>();
 
-  constructor(runs: RunTable) {
-    this.#runs = runs;
+  constructor(state: OutputState) {
+    this.#state = state;
+    this.#runs = state.runs;
   }
 
   /** Calls `visit` for each run with output, with about the memory that this takes. */
@@ -118,6 +130,7 @@ export class RunOutputs {
       outside: null,
       steps: [],
     });
+    if (this.#state.rules >= replayRulesTogether) record.epoch = this.#state.ownership.epoch;
     if (last.token !== token) record.leaseOutside = 0;
     const open = new Map((last.steps as taskd.StepPassage[]).map(({ step, passage }) => [step, passage]));
     const added: OutputValue[] = [];
@@ -161,7 +174,8 @@ export class RunOutputs {
   /** Replays a RunOutput. */
   stored(record: taskd.RunOutput): boolean {
     const runs = this.#runs;
-    const { run, token, count } = record;
+    const { run, token, count, epoch } = record;
+    if (this.#state.rules >= replayRulesTogether && epoch !== this.#state.ownership.epoch) return false;
     const row = runs.find(run);
     if (!this.#holds(row, token) || runs.isErased(row)) return false;
     const output = this.#byRow.get(row) ?? { ...none, leases: [] };
@@ -169,7 +183,7 @@ export class RunOutputs {
     // After a repair, `from` and `index` may be higher. The counts still hold, because they are totals.
     if ((last.token === token && record.from < last.taken) || record.index < last.count) return false;
     if (count > last.count) {
-      const { offset } = leases.at(-1)?.token === token ? leases.pop()! : record;
+      const { offset } = leases.at(-1)?.token === token && last.epoch === epoch ? leases.pop()! : record;
       leases.push({ token, end: count, offset, discards: 0 });
     }
     // If a step was stored since the plan, this opens the passage again that the step has kept.
