@@ -57,6 +57,8 @@ export function recipesOf(dice: Dice, features: readonly Feature[]): Recipe[] {
     );
     const has = chooseFrom(possible, own);
     if (holder === 'job') has.add('jobs');
+    // Settings that exclude each other can meet only on a key.
+    if (features.includes('key') && own.unit('meets') < 0.5) has.add('key');
     const childApp = has.has('children in another app') ? apps.find((each) => each !== app)! : app;
     const childKeys = has.has("children on their callers' keys") ? keys : `${keys}-child`;
     const names = has.has('children') ? own.for('children').pick(['a'], ['a'], ['a', 'b']) : [];
@@ -85,7 +87,7 @@ function settingsOf(name: string, has: ReadonlySet<Feature>, keys: string, dice:
     const { values, sets = feature } = table[feature];
     if (values !== undefined) all[sets] = dice.for(feature).pick(...values);
   }
-  if (has.has('key')) all.key = `${keys}-${dice.for('key').pick(1, 1, 2)}`;
+  if (has.has('key')) all.key = `${keys}-${dice.for('key').pick(1, 1, 1, 1, 2)}`;
   if (has.has('debounce')) all.debounce = { key: name, delayMs: dice.for('debounce').pick(0, 400), maxDelayMs: 900 };
   if (has.has('after')) all.after = [name === 'j1' ? 'j0' : 'j1'];
   if (has.has('queueMax')) all.overlap = dice.for('queueMax').pick('allow', 'queue-all');
