@@ -50,8 +50,8 @@ class Gate {
   readonly waiting: RunList = new RunList();
   /** The recent starts, in one window for each period. */
   windows: readonly RateWindow[] = none;
-  /** The different limits of the runs that got a permit since all permit holders last had a lease, or rested. */
-  admitted: readonly taskd.RunPolicy[] = none;
+  /** The runs that got a permit and still wait for their lease, grouped by their limits. */
+  admitted: readonly { readonly limits: taskd.RunPolicy; readonly rows: SmallMap<number> }[] = none;
   /** Number of runs that hold a permit. */
   permits = 0;
   /** Number of permit holders that are leased. */
@@ -70,6 +70,23 @@ class Gate {
 
   constructor(name: string) {
     this.name = name;
+  }
+
+  addAdmitted(row: number, limits: taskd.RunPolicy): void {
+    let group = this.admitted.find((each) => haveSameLimits(each.limits, limits));
+    if (group === undefined) {
+      group = { limits, rows: new SmallMap<number>() };
+      this.admitted = this.admitted.concat(group);
+    }
+    group.rows.set(row, row);
+    this.newest = row;
+  }
+
+  removeAdmitted(row: number): void {
+    if (this.newest === row) this.newest = 0;
+    for (const { rows } of this.admitted) {
+      if (rows.delete(row) && rows.size === 0) this.admitted = this.admitted.filter((each) => each.rows !== rows);
+    }
   }
 
   windowOf({ perMs }: taskd.Rate): RateWindow | undefined {
@@ -187,7 +204,7 @@ export class Gates {
     this.#state.runs.clearPlace(row, Place.PERMIT);
     this.stopResting(row);
     gate.permits--;
-    if (gate.newest === row) gate.newest = 0;
+    gate.removeAdmitted(row);
   }
 
   /**
@@ -218,7 +235,7 @@ export class Gates {
     this.stopResting(row);
     gate.leased++;
     (gate.underway ??= new SmallMap()).set(row, row);
-    if (gate.newest === row) gate.newest = 0;
+    gate.removeAdmitted(row);
     this.#admit(gate);
   }
 
@@ -246,6 +263,7 @@ export class Gates {
     if (!runs.hasPlace(row, Place.PERMIT)) gate.permits++;
     runs.setPlace(row, Place.PERMIT | Place.RESTING);
     gate.resting++;
+    gate.removeAdmitted(row);
     (gate.underway ??= new SmallMap()).set(row, row);
   }
 
@@ -434,23 +452,20 @@ export class Gates {
   #reachedLimits(gate: Gate): taskd.RunPolicy | undefined {
     const own = this.#state.runs.policyOf(gate.waiting.head)!;
     if (!this.#allows(gate, own, gate.permits)) return own;
-    return gate.admitted.find((each) => !this.#allows(gate, each, gate.permits));
+    return gate.admitted.find(({ limits }) => !this.#allows(gate, limits, gate.permits))?.limits;
   }
 
   #admit(gate: Gate): void {
     const { runs, queues, logClock } = this.#state;
-    if (gate.permits === gate.leased + gate.resting) gate.admitted = none;
     let reached: taskd.RunPolicy | undefined;
     for (let row = gate.waiting.head; row !== 0; row = gate.waiting.head) {
       reached = this.#reachedLimits(gate);
       if (reached !== undefined) break;
-      const policy = runs.policyOf(row)!;
-      if (!gate.admitted.some((each) => haveSameLimits(each, policy))) gate.admitted = gate.admitted.concat(policy);
       gate.waiting.remove(runs, row);
       runs.clearPlace(row, Place.AT_GATE);
       runs.setPlace(row, Place.PERMIT);
       gate.permits++;
-      gate.newest = row;
+      gate.addAdmitted(row, runs.policyOf(row)!);
       queues.of(row).push(runs, row);
     }
     if (reached?.rate == null || this.#wheel === undefined) return;

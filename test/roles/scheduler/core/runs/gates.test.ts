@@ -58,3 +58,13 @@ for (const [strict, loose] of [
     t.same(submit(h, strict, ...Array(9).fill(loose)), finish(h));
   });
 }
+
+t.test('the limit of a run that has ended binds no later run, even while another waits for a worker', async (t) => {
+  const h = new TwinShard();
+  const start = (concurrency: number, processor = 'p'): number =>
+    h.client(encode.submit({ processor, policy: { key: 'acme', concurrency } }));
+  start(5, 'unserved');
+  t.same([start(2)], finish(h));
+  for (let i = 0; i < 5; i++) start(5);
+  t.equal(h.take('dispatch').length, 4);
+});
