@@ -9,6 +9,9 @@
  * submission has a *claim* to be the newest of its key, and the end of a newer run marks that claim. All runs that do the
  * submission's work share the claim: its replays, its parts, and its descendants in the same app.
  *
+ * Some of that work is out of the reach of a cancel of the submitted run: the children of a dead letter, and a part or
+ * child that was replayed alone. Such dead letters and replays are *strays*, and a newer submission stops their work.
+ *
  * Most runs need no claim. A run gets its own when it dies, gets a part or a child, or meets 'cancel-previous'.
  */
 
@@ -17,12 +20,14 @@ import { replayRulesTogether } from '../../../../model/replay-rules.js';
 import { taskd } from '../../../../net/wire/generated/messages.js';
 import type { ReadyQueues } from '../dispatch/ready-queue.js';
 import { keyHash } from '../erasure/key-hash.js';
+import type { Journals } from '../steps/journal.js';
+import { SetMap } from '../steps/set-map.js';
 import type { Debounces } from './debounces.js';
 import type { RunRelations } from './part-group.js';
 import type { RunLines } from './run-lines.js';
-import { Flag, type RunTable } from './run-table.js';
+import { Flag, type RunTable, Trait } from './run-table.js';
 
-const { Overlap, RunState } = taskd;
+const { Overlap, RunState, StepKind } = taskd;
 const { CLAIM_DEBOUNCE, CLAIM_CANCEL_PREVIOUS, CLAIM_RIVAL } = taskd.ClaimKind;
 
 /** What `Claims` uses of `ShardState`. */
@@ -32,6 +37,7 @@ interface ClaimState {
   readonly relations: RunRelations;
   readonly debounces: Debounces;
   readonly lines: RunLines;
+  readonly journals: Journals;
   readonly rules: number;
 }
 
@@ -63,6 +69,8 @@ export class Claims {
   };
   /** The unhashed scope of a set in `#listed`. It is never saved, but known whenever an unfinished submission has it. */
   readonly #plainScopes = new WeakMap<Set<Claim>, string>();
+  /** By the scopes of their claims. Has at least the rows of all strays. */
+  readonly #strays = new SetMap<string, number>();
 
   constructor(state: ClaimState) {
     this.#state = state;
@@ -90,6 +98,31 @@ export class Claims {
     for (const rival of this.#rivals(this.#state.lines.rivalScope(row)!)) this.#ensure(rival);
   }
 
+  /**
+   * The ids of the strays whose work the debounced or 'cancel-previous' run in `row` replaces, in ascending order. Each
+   * comes with the id of the run that it belongs to.
+   */
+  straysBefore(row: number): [stray: number, submitted: number][] {
+    if (this.#strays.size === 0) return [];
+    const { runs, debounces, lines } = this.#state;
+    const debounced = debounces.of(row)?.scope;
+    const plainScope = debounced ?? (this.#cancelsPrevious(row) ? lines.rivalScope(row) : undefined);
+    if (plainScope === undefined) return [];
+    const scope = keyHash(plainScope);
+    const isReplaced = (claim: Claim): boolean =>
+      claim.scope === scope &&
+      (claim.kind === CLAIM_DEBOUNCE) === (debounced !== undefined) &&
+      this.#isNewer(row, claim);
+    const found: [number, number][] = [];
+    for (const stray of this.#strays.get(scope)) {
+      const claims = this.#of(stray).filter((claim) => this.#isStray(stray, claim));
+      if (claims.length === 0) this.#strays.delete(scope, stray);
+      const older = claims.filter(isReplaced).map(({ run }) => run);
+      if (older.length > 0) found.push([runs.id.get(stray), Math.min(...older)]);
+    }
+    return found.sort(([a], [b]) => a - b);
+  }
+
   /** Gives a new part, child or replay in `row` the claims of the run in the row `from`. */
   share(from: number, row: number): void {
     if (!this.#hasRivals) return;
@@ -104,6 +137,7 @@ export class Claims {
   replayed(former: number, row: number): void {
     const { id } = this.#state.runs;
     for (const claim of this.#of(row)) if (claim.run === id.get(former)) claim.run = id.get(row);
+    this.#noteStray(row);
     this.release(former);
   }
 
@@ -113,6 +147,7 @@ export class Claims {
     const isDead = runs.isDeadLetter(row);
     if (isDead) this.#ensure(row);
     if (this.#byRow.size === 0) return;
+    if (isDead) this.#noteStray(row);
     if (isDead || runs.state.get(row) === RunState.SUCCEEDED) {
       this.#supersede(CLAIM_DEBOUNCE, debounces.of(row)?.scope, row);
       const scope = this.#listed[CLAIM_CANCEL_PREVIOUS].size > 0 ? this.#state.lines.rivalScope(row) : undefined;
@@ -129,7 +164,10 @@ export class Claims {
 
   release(row: number): void {
     if (this.#byRow.size === 0) return;
-    for (const claim of this.#of(row)) if (--claim.holders === 0) this.#unlist(claim);
+    for (const claim of this.#of(row)) {
+      this.#strays.delete(claim.scope, row);
+      if (--claim.holders === 0) this.#unlist(claim);
+    }
     this.#byRow.delete(row);
   }
 
@@ -143,6 +181,7 @@ export class Claims {
       if (above !== undefined && isKept(runs.find(above))) this.share(runs.find(above), row);
       if (runs.isDeadLetter(row)) this.ended(row);
       else if (this.#cancelsPrevious(row) || runs.isCancelled(row)) this.#ensure(row);
+      this.#noteStray(row);
     }
   }
 
@@ -175,7 +214,25 @@ export class Claims {
 
   restore({ kind, scope, run, isLost, holders }: taskd.SavedClaim): void {
     const claim = this.#list({ kind, scope, run, isLost, holders: 0 });
-    for (const id of holders) this.#hold(this.#state.runs.find(id), claim);
+    for (const id of holders) {
+      const row = this.#state.runs.find(id);
+      this.#hold(row, claim);
+      this.#noteStray(row);
+    }
+  }
+
+  #noteStray(row: number): void {
+    if (!this.#hasRivals) return;
+    for (const claim of this.#of(row)) if (this.#isStray(row, claim)) this.#strays.add(claim.scope, row);
+  }
+
+  /** A run that has died while it compensated is no stray: its children undo its work, and must finish that. */
+  #isStray(row: number, claim: Claim): boolean {
+    const { runs, journals } = this.#state;
+    if (runs.isLive(row)) return runs.hasFlag(row, Flag.IS_REPLAY) && claim.run !== runs.id.get(row);
+    if (!runs.isDeadLetter(row) || runs.hasTrait(row, Trait.COMPENSATES)) return false;
+    for (const { kind } of journals.of(row)?.waits?.values() ?? []) if (kind === StepKind.STEP_KIND_CALL) return true;
+    return false;
   }
 
   loaded(): void {

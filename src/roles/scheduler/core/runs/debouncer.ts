@@ -1,6 +1,7 @@
 import { replayRulesResumptions } from '../../../../model/replay-rules.js';
 import { taskd } from '../../../../net/wire/generated/messages.js';
 import type { ShardState } from '../shard-state.js';
+import type { Children } from '../steps/children.js';
 import { Mark, Trait } from './run-table.js';
 import type { RunWaiting } from './run-waiting.js';
 
@@ -12,17 +13,20 @@ type Cancel = (run: number, offset: number, appendMs: number) => void;
 export class Debouncer {
   readonly #state: ShardState;
   readonly #waiting: RunWaiting;
+  readonly #children: Children;
   readonly #cancel: Cancel;
 
-  constructor(state: ShardState, waiting: RunWaiting, cancel: Cancel) {
+  constructor(state: ShardState, waiting: RunWaiting, children: Children, cancel: Cancel) {
     this.#state = state;
     this.#waiting = waiting;
+    this.#children = children;
     this.#cancel = cancel;
   }
 
   /** Gives a new run its key, and begins its wait. */
   begin(row: number, scope: string, { delayMs, maxDelayMs }: taskd.Debounce, appendMs: number): void {
     this.#state.debounces.add(row, { scope, sinceMs: appendMs, leftMs: maxDelayMs ?? Number.POSITIVE_INFINITY });
+    if (this.#state.debounces.predecessor(row) === 0) this.#children.cancelStrays(row, appendMs);
     this.#waiting.waitFor(row, RunState.SCHEDULED, delayMs, appendMs);
     this.replaceOutdated(row, this.#state.runs.id.get(row), appendMs);
   }
@@ -70,6 +74,7 @@ export class Debouncer {
     const next = debounces.ended(row);
     if (next === 0) return;
     this.#waiting.stopWaiting(next);
+    this.#children.cancelStrays(next, appendMs);
     this.#wait(next, runs.due.get(next) - Math.max(appendMs, debounces.of(next)!.sinceMs), appendMs);
   }
 

@@ -147,7 +147,10 @@ export class RunCreator {
       const labelled = this.#applyLabels(row, value);
       refusal ??= asInvalid(keysProblem(fields)) ?? this.#applyKeys(row, value, labelled?.rest, key, appendMs);
     }
-    if (hasKeys && refusal === undefined) this.#state.lines.join(row);
+    if (hasKeys && refusal === undefined) {
+      this.#state.lines.join(row);
+      this.#machine.children.cancelStrays(row, appendMs);
+    }
     if (refusal !== undefined) {
       runs.setFlag(row, Flag.INVALID);
       this.#state.bad.set(record.offset, refusal);

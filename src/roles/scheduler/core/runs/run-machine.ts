@@ -86,7 +86,7 @@ export class RunMachine {
       this.cancelled(run, offset, appendMs),
     );
     this.#turns = this.waiting.turns;
-    this.debouncer = new Debouncer(state, this.waiting, (run, offset, appendMs) =>
+    this.debouncer = new Debouncer(state, this.waiting, this.children, (run, offset, appendMs) =>
       this.cancelled(run, offset, appendMs),
     );
   }

@@ -3,6 +3,7 @@ import type { ShardState } from '../shard-state.js';
 import type { Journal } from './journal.js';
 import type { StepMachine } from './step-machine.js';
 import type { WindDownMachine } from './wind-down-machine.js';
+import type { Holder } from './wind-downs.js';
 
 /** Cancels the run with this id, as `RunMachine.cancelled` does. */
 type CancelRun = (run: number, offset: number, appendMs: number) => void;
@@ -64,12 +65,38 @@ export class Children {
     for (const id of journal?.waits?.keys() ?? []) this.cancel(id, offset, appendMs);
   }
 
+  /**
+   * Call this before a submitted run begins to wait. Cancels the work of the strays that it replaces (see claims.ts),
+   * and makes it wait for the end of that work.
+   */
+  cancelStrays(row: number, appendMs: number): void {
+    const { runs, calls, claims, journals, windDowns } = this.#state;
+    const offset = runs.id.get(row);
+    for (const [run, caller] of claims.straysBefore(row)) {
+      const earlier = { caller, places: windDowns.holderOf(row).places };
+      const stray = runs.find(run);
+      // A replay that a call has adopted is cancelled with that call.
+      if (stray === 0 || calls.liveGuests.has(run)) continue;
+      if (runs.isLive(stray)) {
+        windDowns.beginLocal(run, earlier);
+        this.#cancelRun(run, offset, appendMs);
+      } else if (runs.isDeadLetter(stray)) {
+        for (const id of journals.of(stray)?.waits?.keys() ?? []) {
+          if (!calls.open.has(id)) continue;
+          this.cancel(id, offset, appendMs, earlier);
+          // The dead letter can still be replayed if the newer run is cancelled, and must not wait for this child then.
+          this.#steps.add(stray, { at: id, closes: id, appendMs });
+        }
+      }
+    }
+  }
+
   /** Like `cancelOpen`, for the wait with this id. Does nothing unless it is an open call. */
-  cancel(id: number, offset: number, appendMs: number): void {
+  cancel(id: number, offset: number, appendMs: number, earlier?: Holder): void {
     const { runs, calls, journals, hasResumptions } = this.#state;
     const call = calls.removeCall(id);
     if (call === undefined) return;
-    this.#windDowns.begin([call]);
+    this.#windDowns.begin([call], earlier);
     // The owner of a remote child's shard sees that the call is gone.
     if (call.shard >= 0) return;
     this.#cancelRun(call.child, offset, appendMs);

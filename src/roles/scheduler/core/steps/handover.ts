@@ -15,7 +15,8 @@ export function handOver(state: ShardState, children: Children, dead: number, ro
   const journal = journals.move(dead, row);
   const redone = stepsToRedo(journal);
   const waits = dropSteps(journal, (step) => (fromStep === undefined ? redone.has(step) : step >= fromStep));
-  for (const wait of waits) children.cancel(wait, journal.run, appendMs);
+  // These children are the dead letter's, so the replay waits for them like any later run of its key.
+  for (const wait of waits) children.cancel(wait, journal.run, appendMs, { caller: runs.id.get(dead), places: [] });
   if (fromStep !== undefined) {
     journal.originRun = journal.run;
     journal.originMs = runs.created.get(row);

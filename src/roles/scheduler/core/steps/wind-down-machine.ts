@@ -5,7 +5,7 @@ import type { RunWaiting } from '../runs/run-waiting.js';
 import type { ShardState } from '../shard-state.js';
 import type { Call } from './calls.js';
 import type { Journal } from './journal.js';
-import { descendantOf, type WindDown } from './wind-downs.js';
+import { descendantOf, type Holder, type WindDown } from './wind-downs.js';
 
 /** Begins and ends wind-downs, and moves the runs that wait for them. See wind-downs.ts. */
 export class WindDownMachine {
@@ -23,13 +23,17 @@ export class WindDownMachine {
     this.begin([...journal.waits.keys()].flatMap((id) => this.#state.calls.open.get(id) ?? []));
   }
 
-  /** Begins the wind-downs that these calls of one run lack. */
-  begin(calls: readonly Call[]): void {
+  /** Begins the wind-downs that these calls of one run lack. They also keep the places of an `earlier` run. */
+  begin(calls: readonly Call[], earlier?: Holder): void {
     const { runs, windDowns, rules } = this.#state;
     const added = calls.filter(({ id }) => !windDowns.byId.has(id));
     if (rules < replayRulesTogether || added.length === 0) return;
     const row = runs.find(added[0]!.journal.run);
-    const holder = windDowns.holderOf(row);
+    let holder = windDowns.holderOf(row);
+    if (earlier !== undefined) {
+      const places = [...new Set([...holder.places, ...earlier.places])];
+      holder = { caller: Math.min(holder.caller, earlier.caller), places };
+    }
     for (const call of added) {
       if (call.shard < 0) windDowns.beginLocal(call.child, holder);
       else windDowns.beginRemote(call, call.child, holder);

@@ -50,7 +50,7 @@ interface WindDownState extends LimitState {
   readonly appendMs: number;
 }
 
-type Holder = Pick<WindDown, 'caller' | 'places'>;
+export type Holder = Pick<WindDown, 'caller' | 'places'>;
 
 const noHolder: Holder = { caller: -1, places: [] };
 const orNull = (value: number): number | null => (value < 0 ? null : value);

@@ -157,8 +157,9 @@ t.test('a part is superseded with its parent, and a repair does not replay that 
   const other = h.dead({ policy: { key, parts: 1 } });
   h.replay(part.run);
   const repair = h.dispatch();
-  h.end(h.start(newest), succeeded);
+  h.client(encode.submit(newest));
   h.end(repair, succeeded);
+  h.end(h.dispatch(), succeeded);
   t.same([h.answer(other), h.answer(parent)], ['superseded', 'superseded']);
 });
 

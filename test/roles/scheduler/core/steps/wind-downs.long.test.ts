@@ -246,3 +246,67 @@ t.test('earlier replay rules store no wind-down', async (t) => {
   t.ok(h.lease(next));
   t.equal(h.core.windDowns.byId.size, 0);
 });
+
+/** Each ends a run, and returns a descendant that goes on without it. */
+const strays: Record<string, (h: Shard, run: number) => number> = {
+  'the child of a dead letter'(h, run) {
+    const child = h.sleeper(run);
+    h.die(h.lease(run));
+    return child;
+  },
+  'the child of a dead child'(h, run) {
+    const child = h.child(run);
+    const grandchild = h.sleeper(child);
+    h.die(h.lease(child));
+    h.finish(run, OUTCOME_SUCCEEDED);
+    return grandchild;
+  },
+  'the replay of a child'(h, run) {
+    const child = h.child(run);
+    for (const each of [child, run]) h.die(h.lease(each));
+    return h.replay(child);
+  },
+};
+
+for (const place of ['cancel-previous', 'debounce'] as const) {
+  for (const [name, leave] of Object.entries(strays)) {
+    t.test(`${place}: a new run cancels ${name}, and waits for it`, async (t) => {
+      const h = new Shard();
+      const first = h.client(places[place][0]);
+      h.pass(1, [h.session]);
+      const stray = leave(h, first);
+      h.client(place === 'debounce' ? places['cancel-previous'][1] : debounced);
+      t.not(h.state(stray), RunState.CANCELLING, 'a debounce key and a key are unrelated');
+      const next = h.client(places[place][1]);
+      h.pass(1, [h.session]);
+      t.same([h.state(stray), h.awaited(next)], [RunState.CANCELLING, [stray]]);
+      h.finish(stray);
+      t.ok(h.lease(next));
+    });
+  }
+}
+
+t.test('a debounced run keeps its child until it dies, and a later replay does not wait for that child', async (t) => {
+  const h = new Shard();
+  const first = h.client(debounced);
+  h.pass(1, [h.session]);
+  const next = h.client(debounced);
+  const child = h.sleeper(first);
+  h.pass(1, [h.session]);
+  t.equal(h.state(child), RunState.SCHEDULED);
+  h.die(h.lease(first));
+  t.same(h.awaited(next), [child]);
+  h.cancel(next);
+  t.same(h.entries(h.replay(first)), [child, child], 'the call and its end');
+});
+
+t.test('an ordered replay from a step waits for the children that it has cancelled', async (t) => {
+  const h = new Shard();
+  const first = h.submit(inOrder);
+  const child = h.sleeper(first);
+  h.die(h.lease(first));
+  const replay = h.replay(first, child);
+  t.same(h.awaited(replay), [child]);
+  h.finish(child);
+  t.ok(h.lease(replay));
+});
