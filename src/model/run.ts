@@ -79,6 +79,8 @@ export interface Run extends RunLinks {
   readonly replayOf?: string;
   /** The ids of the earlier runs whose children or parts this run may have taken over. @internal */
   readonly originals?: readonly string[];
+  /** Set if a newer run supersedes one of this dead run's callers in another app. @internal */
+  readonly hasSupersededCaller?: true;
   /**
    * Set if the run's job has the setting `after`, so that it runs after other jobs. Maps the name of each of those jobs
    * to the id of the run that this run followed.
@@ -212,6 +214,7 @@ export function runOf(view: taskd.RunView): Run {
       ? { originals: view.links.originals.map((run) => formatRunId(view.shard, run)) }
       : undefined),
     ...(view.outputCount ? { outputCount: view.outputCount } : undefined),
+    ...(view.hasSupersededCaller ? { hasSupersededCaller: true as const } : undefined),
     ...(view.isErased ? { isErased: true as const } : undefined),
     ...linksOf(view.shard, view.links),
     ...(view.links?.ordered ? { ordered: true as const } : undefined),

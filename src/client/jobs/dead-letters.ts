@@ -1,5 +1,6 @@
 import { ErrorCode, isTaskdError, TaskdError } from '../../base/errors.js';
 import { checkOptions, type OptionNames } from '../../base/options.js';
+import { inEnglish } from '../../base/reason-sentences.js';
 import type { Schedulers } from '../../link/schedulers.js';
 import { deadStates, type Run } from '../../model/run.js';
 import { formatRunId, parseRunId } from '../../model/run-id.js';
@@ -76,7 +77,7 @@ export class DeadLetters {
    * unfinished run has its idempotency key. Otherwise the new run takes over that key.
    *
    * With `debounce` or `overlap: 'cancel-previous'`, it rejects with CONFLICT and the hint 'superseded' if the key has a
-   * newer run that hasn't ended as CANCELLED. So does the replay of the older run's parts, and its descendants in its app.
+   * newer run that hasn't ended as CANCELLED. So does the replay of the older run's parts and descendants.
    *
    * The replay of a parent runs its failed parts again, except those that were cancelled or purged. When the replay of
    * a parent's last dead part succeeds, the scheduler replays the parent too, unless that was cancelled or purged. This
@@ -93,6 +94,8 @@ export class DeadLetters {
     const deadline = this.#schedulers.changeDeadline();
     const storing = this.#schedulers.current(async () => {
       const letter = dead(await needing('submit', this.#runs.find(id, deadline)));
+      if (letter.hasSupersededCaller)
+        throw new TaskdError(ErrorCode.CONFLICT, inEnglish({ code: 'supersededAbove' }), { hint: 'superseded' });
       const app = await this.#schedulers.app(letter.app, { deadline });
       const fromStep = name === undefined ? null : await this.#runs.stepId(id, name, deadline);
       const value = taskd.RunReplay.encode({ run, fromStep, traceparent }).finish();

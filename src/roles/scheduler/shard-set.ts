@@ -151,7 +151,7 @@ export class ShardSet {
     );
     this.drivers = drivers;
     memory?.watch(drivers);
-    this.queries = new QueryService(runtime.clock, apps);
+    this.queries = new QueryService(runtime.clock, apps, drivers);
     this.failures = new FailureService(runtime.clock, apps, this.queries);
     this.commands = new CommandService(deps, jobsTopicId, apps, this.queries, memory);
     this.audit = new AuditService(apps, drivers, this.queries, runtime);

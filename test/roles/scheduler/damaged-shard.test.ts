@@ -101,7 +101,7 @@ t.test('damage is logged once, and ends when the log can be read again, also wit
 t.test("if a shard's Acquire can't be written, queries are answered while its log can be checked", async (t) => {
   const clock = new ManualClock();
   const { driver, reader, lines } = driverOn(() => new Promise(() => {}), clock);
-  const queries = new QueryService(clock, {} as AppDirectory);
+  const queries = new QueryService(clock, {} as AppDirectory, []);
   const ask = (): Promise<unknown> =>
     new Promise((fail) =>
       queries.whenApplied(driver, undefined, { fail } as ServerCall<unknown>, () => fail('answer')),
@@ -131,7 +131,7 @@ t.test('the audit trail names a shard whose log is silent or damaged', async (t)
     find: () => undefined,
     splits: { audit: new AuditTrail() },
   } as unknown as AppDirectory;
-  const audit = new AuditService(apps, [driver], new QueryService(clock, apps));
+  const audit = new AuditService(apps, [driver], new QueryService(clock, apps, [driver]));
   const gaps = (filter: taskd.ReadAuditRequest.$Properties = {}): Promise<unknown> =>
     new Promise((resolve) => {
       const call = { peer: {}, reply: ({ gaps }: taskd.IReadAuditResponse) => resolve(gaps) };

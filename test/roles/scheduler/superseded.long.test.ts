@@ -68,3 +68,32 @@ t.test("a caller's replay does not replay a child whose cost no longer fits its 
     t.match(await client.runs.result(id, { timeoutMs: 10_000 }), { state: 'DEAD', error: /the cost 5/ });
   }),
 );
+
+for (const fate of ['is dead', 'was purged', 'has caught the failure']) {
+  t.test(`a child in another app is superseded with its caller, which ${fate}`, (t) =>
+    onStage(async ({ client, worker, elapse, outage }) => {
+      const page = new Page();
+      const edit = (version: number, { call }: ProcessorContext) => {
+        const child = call('write', { app: 'b', processor: 'write', arguments: version });
+        return fate === 'has caught the failure' ? child.catch(() => {}) : child;
+      };
+      await worker({ edit });
+      await worker({ write: page.write }, { app: 'b' });
+      for (const version of [1, 2]) {
+        const { id } = await client.runs.submit('a', { processor: 'edit', arguments: version, ...newest });
+        await client.runs.result(id);
+        if (fate === 'was purged') await client.dead.purge(id);
+      }
+      // The wipe after an erasure makes the server start from a checkpoint.
+      await client.runs.erase((await client.runs.submit('a', { processor: 'none' })).id);
+      await client.apps.wipe('a');
+      await outage(100);
+      page.isDown = false;
+      const older = (await client.dead.list('b')).at(-1)!;
+      await t.rejects(client.dead.replay(older.id), { code: ErrorCode.CONFLICT, hint: 'superseded' });
+      await (await client.bulk.runs('b', 'replay')).apply();
+      await elapse(5_000);
+      t.same(page.versions, [2]);
+    }),
+  );
+}

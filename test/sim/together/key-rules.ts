@@ -48,13 +48,21 @@ export function* checkCallOrder({ submits }: Ledger): Generator<string> {
 }
 
 /** Where the newest submission wins, no replay brings back an older one, and the last update isn't dropped. */
-export function* checkNewest({ runs, submits }: Ledger): Generator<string> {
+export function* checkNewest(ledger: Ledger): Generator<string> {
+  const { runs, submits } = ledger;
+  const mayForget = ledger.has('children in another app') && (ledger.has('short memory') || ledger.has('retention'));
   for (const replay of runs.filter(({ replayOf, created }) => replayOf && created)) {
-    const replaces = (run: Known) =>
-      replay.has('debounce') ? run.recipe === replay.recipe : run.has('cancel-previous') && areRivals(run, replay);
+    const replaces = (run: Known, older: Known) =>
+      older.origin.isBefore(run.origin) &&
+      (older.has('debounce') ? run.recipe === older.recipe : run.has('cancel-previous') && areRivals(run, older));
+    // A caller in another app counts only while its shard remembers it.
+    const olders = replay.path.filter((run) => !run.isPart && (run === replay || !mayForget));
     const newer = runs.find(
       (run) =>
-        replaces(run) && replay.origin.isBefore(run.origin) && run.isBefore(replay) && run.view?.state === 'SUCCEEDED',
+        !run.isPart &&
+        run.view?.state === 'SUCCEEDED' &&
+        run.seenMs < replay.created!.fromMs &&
+        olders.some((older) => replaces(run, older)),
     );
     if (newer !== undefined) yield `the newest wins: ${replay} was accepted after ${newer}`;
   }

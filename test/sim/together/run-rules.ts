@@ -19,6 +19,8 @@ function hasCause(ledger: Ledger, run: Known): boolean {
   const { state, parts, isErased, value } = run.view as RunWithValue;
   const { calls } = run;
   const hasFailedPart = parts !== undefined && parts.succeeded < parts.total;
+  // A replay changes the counts.
+  const hadFailedPart = ledger.runs.some((part) => part.isPart && part.isDead && part.whole.origin === run.origin);
   switch (state) {
     case 'SUCCEEDED':
       if (parts !== undefined && !run.has('summary')) return !hasFailedPart;
@@ -30,7 +32,13 @@ function hasCause(ledger: Ledger, run: Known): boolean {
     case 'REFUSED':
       return run.has('jobs') || run.above !== undefined;
     default:
-      return run.did.has('fail') || hasFailedPart || (run.has('after') && ledger.has('erase')) || !ledger.isCalm();
+      return (
+        run.did.has('fail') ||
+        hasFailedPart ||
+        hadFailedPart ||
+        (run.has('after') && ledger.has('erase')) ||
+        !ledger.isCalm()
+      );
   }
 }
 

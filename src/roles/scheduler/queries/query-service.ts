@@ -33,8 +33,10 @@ const pageTextLengthMax = 128 * 1024;
 export class QueryService {
   readonly clock: Clock;
   readonly #apps: AppDirectory;
+  readonly #drivers: readonly ShardDriver[];
 
-  constructor(clock: Clock, apps: AppDirectory) {
+  constructor(clock: Clock, apps: AppDirectory, drivers: readonly ShardDriver[]) {
+    this.#drivers = drivers;
     this.clock = clock;
     this.#apps = apps;
   }
@@ -108,7 +110,10 @@ export class QueryService {
       this.checkMayView(run.appId, call.peer);
       const app = this.#apps.nameOf(run.appId);
       wholeRunView(driver.shard, app, run, (offset) => driver.records.undamagedAt(offset)).then(
-        (view) => call.reply({ run: view, applied: driver.core.nextOffset - 1, cause: Math.max(0, run.causeAt) }),
+        (view) => {
+          if (this.#hasSupersededCaller(view)) view.hasSupersededCaller = true;
+          call.reply({ run: view, applied: driver.core.nextOffset - 1, cause: Math.max(0, run.causeAt) });
+        },
         (error: unknown) => call.fail(error),
       );
     };
@@ -119,6 +124,12 @@ export class QueryService {
       else if (request.seenState) this.#changed(driver, request, call, answer);
       else this.#ended(driver, request.run, call, answer);
     });
+  }
+
+  #hasSupersededCaller({ state, links }: taskd.IRunView): boolean {
+    if (links?.caller == null || (state !== taskd.RunState.DEAD && state !== taskd.RunState.TIMED_OUT)) return false;
+    const callers = [...(links.ancestors ?? []), { shard: links.callerShard, run: links.caller }];
+    return callers.some(({ shard, run }) => shard != null && this.#drivers[shard]?.core.views.isSuperseded(run!));
   }
 
   listRuns(driver: ShardDriver, request: taskd.ListRunsRequest, call: ServerCall<taskd.IListRunsResponse>): void {

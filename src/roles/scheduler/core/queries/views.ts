@@ -351,6 +351,11 @@ export class Views {
     return this.#state.duplicates.find(offset) ?? this.#state.debounces.updates.find(offset) ?? offset;
   }
 
+  /** See claims.ts. */
+  isSuperseded(run: number): boolean {
+    return this.#state.claims.conflict(this.#state.runs.find(run)) !== undefined;
+  }
+
   /** If the record at `offset` is a recent duplicate of a run that the shard had forgotten: how that run has ended. */
   originalState(offset: number): taskd.RunState | undefined {
     return this.#state.duplicateStates.find(offset);

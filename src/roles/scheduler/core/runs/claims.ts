@@ -12,6 +12,9 @@
  * Some of that work is out of the reach of a cancel of the submitted run: the children of a dead letter, and a part or
  * child that was replayed alone. Such dead letters and replays are *strays*, and a newer submission stops their work.
  *
+ * A descendant in another app can't share a claim, because replay sees one shard. So its callers keep theirs for as long
+ * as their shard remembers them, and a client asks about them before it replays that descendant.
+ *
  * Most runs need no claim. A run gets its own when it dies, gets a part or a child, or meets 'cancel-previous'.
  */
 
@@ -49,6 +52,8 @@ interface Claim {
   run: number;
   /** A newer run has succeeded or died. */
   isLost: boolean;
+  /** A holder has called a child in another app or shard. */
+  hasGuests: boolean;
   /** The number of runs that have the claim. */
   holders: number;
 }
@@ -133,12 +138,19 @@ export class Claims {
     if (this.#byRow.get(row)?.length === claims.length) this.#byRow.set(row, claims);
   }
 
+  /** Call this when the run has called a child in another app or shard. */
+  calledGuest(row: number): void {
+    if (!this.#hasRivals) return;
+    this.#ensure(row);
+    for (const claim of this.#of(row)) claim.hasGuests = true;
+  }
+
   /** Call this after `share`. The replay in `row` takes the place of the run in the row `former`. */
   replayed(former: number, row: number): void {
     const { id } = this.#state.runs;
     for (const claim of this.#of(row)) if (claim.run === id.get(former)) claim.run = id.get(row);
     this.#noteStray(row);
-    this.release(former);
+    this.#retire(former);
   }
 
   /** Call this when a run has ended, and still has its debounce key. */
@@ -154,12 +166,17 @@ export class Claims {
       this.#supersede(CLAIM_CANCEL_PREVIOUS, scope, row);
       if (this.#cancelsPrevious(row)) this.#supersede(CLAIM_RIVAL, scope, row);
     }
-    if (!isDead && !relations.mayRepeat(runs, row)) this.release(row);
+    if (!isDead && !relations.mayRepeat(runs, row)) this.#retire(row);
   }
 
   /** Call this when a run stops being a dead letter. A purged child keeps its claims: see `Calls.earlierChild`. */
   unlisted(row: number): void {
-    if (!this.#state.relations.callers.has(row)) this.release(row);
+    if (!this.#state.relations.callers.has(row)) this.#retire(row);
+  }
+
+  /** For a run that can't be replayed any more. */
+  #retire(row: number): void {
+    if (!this.#of(row).some(({ hasGuests }) => hasGuests)) this.release(row);
   }
 
   release(row: number): void {
@@ -212,8 +229,8 @@ export class Claims {
     for (const [claim, ids] of holders) yield { ...claim, holders: ids };
   }
 
-  restore({ kind, scope, run, isLost, holders }: taskd.SavedClaim): void {
-    const claim = this.#list({ kind, scope, run, isLost, holders: 0 });
+  restore({ kind, scope, run, isLost, hasGuests, holders }: taskd.SavedClaim): void {
+    const claim = this.#list({ kind, scope, run, isLost, hasGuests, holders: 0 });
     for (const id of holders) {
       const row = this.#state.runs.find(id);
       this.#hold(row, claim);
@@ -315,7 +332,10 @@ export class Claims {
   #add(kind: taskd.ClaimKind, scope: string | undefined, row: number): void {
     const run = this.#state.runs.id.get(row);
     if (scope === undefined || this.#of(row).some((claim) => claim.run === run && claim.kind === kind)) return;
-    this.#hold(row, this.#list({ kind, scope: flatText(keyHash(scope)), run, isLost: false, holders: 0 }));
+    this.#hold(
+      row,
+      this.#list({ kind, scope: flatText(keyHash(scope)), run, isLost: false, hasGuests: false, holders: 0 }),
+    );
     if (kind !== CLAIM_RIVAL) this.#noteScope(kind, scope);
   }
 

@@ -37,6 +37,7 @@ export class CallMachine {
     const journal = journals.ensure(runs.find(message.run));
     if (step.childShard != null) {
       calls.addCall({ id, appendMs, journal, appId: step.child?.appId ?? 0, shard: step.childShard, child: -1 });
+      this.#state.claims.calledGuest(runs.find(message.run));
       return;
     }
     const { appId, caller } = calls.callerOf(journal);
