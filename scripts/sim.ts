@@ -10,11 +10,12 @@
  * the failing seeds with their problems. Exits with 1 if a seed failed.
  * In the world `together`, --features A,B replaces the features that a seed draws.
  */
-import { allPairs } from '../test/sim/together/pairs.js';
-import { allFeatures, table } from '../test/sim/together/features.js';
+
 import { performance } from 'node:perf_hooks';
 import { parseArgs } from 'node:util';
 import { runDelayedCrashPoint, runManyDelayed } from '../test/sim/delayed-scenario.js';
+import { allFeatures, table } from '../test/sim/together/features.js';
+import { allPairs } from '../test/sim/together/pairs.js';
 import type { WorldResult } from '../test/sim/world-result.js';
 import { type World, worlds } from '../test/sim/worlds.js';
 

@@ -1,4 +1,3 @@
-import { runTogetherSeed } from './together-scenario.js';
 import { runAdoptionSeed } from './adoption-scenario.js';
 import { runArtifactsSeed } from './artifacts-scenario.js';
 import { runBadWorkersSeed } from './bad-workers-scenario.js';
@@ -22,6 +21,7 @@ import { runCleanerSeed, runLeadersSeed, runSeed, runTakeoverSeed } from './scen
 import { runSplitSeed } from './split-scenario.js';
 import { runStepsSeed } from './steps-scenario.js';
 import { runTimingSeed } from './timing-scenario.js';
+import { runTogetherSeed } from './together-scenario.js';
 import { runTopicsSeed } from './topics-scenario.js';
 import type { ScenarioOptions, WorldResult } from './world-result.js';
 

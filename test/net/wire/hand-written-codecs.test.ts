@@ -148,8 +148,8 @@ t.test('history-entry.ts writes EndedRun and RunView', async (t) => {
   const { run }: Fields = typeOf('EndedRun').decode(entryOf(view));
   t.strictSame(
     notWritten('RunView', encode('RunView', run), view),
-    ['waitsFor', 'itemsDigest', 'waitReason'],
-    'a run that has ended has none of these',
+    ['waitsFor', 'itemsDigest', 'waitReason', 'hasSupersededCaller'],
+    'a run in the history has none of these',
   );
 
   const digests = `sha256:${'a'.repeat(64)}`;
@@ -172,8 +172,8 @@ t.test('entry.ts reads the fields of EndedRun and RunView that the index needs',
   // biome-ignore format: one line for each field would hide the test
   t.strictSame(notRead('RunView', bytes, { ...entry, workerId: entry.worker }), [
     'attempt', 'attemptsMax', 'lost', 'dueMs', 'startedMs', 'priority', 'waitsFor', 'timeoutMs',
-    'delaysMs', 'argumentsArtifact', 'resultArtifact', 'itemsDigest', 'stops', 'waitReason', 'outputCount',
-    'outputLeases',
+    'delaysMs', 'argumentsArtifact', 'resultArtifact', 'itemsDigest', 'stops', 'waitReason',
+    'hasSupersededCaller', 'outputCount', 'outputLeases',
   ]);
 });
 

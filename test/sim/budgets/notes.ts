@@ -1,6 +1,7 @@
 /** What processors, clients and watchers observe. The checkers know nothing else. All notes can be stored as JSON. */
-import { leaseSureMs } from '../no-double-start.js';
+
 import { parseRunId } from '../../../src/model/run-id.js';
+import { leaseSureMs } from '../no-double-start.js';
 import type { Task, Word } from './tasks.js';
 
 export interface Output {
