@@ -66,15 +66,17 @@ export class HttpSteps {
   async load(): Promise<ToldStep[]> {
     await this.#readTo(this.#start.length);
     const names = (): string[] => [...this.#byName.keys()];
-    if (this.#start.isCancelled && !names().some((name) => this.#get(name).step.state === 'cancelled')) {
-      const open = names().filter((name) => this.#get(name).step.state === 'waiting');
-      for (const name of open) {
+    if (this.#start.isCancelled) {
+      const hasCancel = (): boolean => names().some((name) => this.#get(name).step.state === 'cancelled');
+      const isFirst = !hasCancel();
+      for (const name of names()) {
+        const { state, kind } = this.#get(name).step;
+        // An interrupted execution may have left a sleep or a wait for a signal open, and only the cancel can close it.
+        if (state !== 'waiting' || !(isFirst || kind === 'sleep' || kind === 'waitFor')) continue;
         // A step whose next try is due has no wait to close.
         await this.#store({ ...cancelled, name, closes: this.#byName.get(name)!.at(-1)!.id || null });
       }
-      if (!names().some((name) => this.#get(name).step.state === 'cancelled')) {
-        await this.#store({ ...cancelled, name: cancelName });
-      }
+      if (!hasCancel()) await this.#store({ ...cancelled, name: cancelName });
     }
     for (const name of names()) if (name !== cancelName) this.#ahead.add(name);
     return names().map((name) => this.tell(name));

@@ -8,14 +8,14 @@ const { STEP_KIND_RESULT, STEP_KIND_RETRY, STEP_KIND_DUE, STEP_KIND_SLEEP } = ta
 const result = (name: string) => ({ kind: STEP_KIND_RESULT, name });
 
 /** The ids of the entries count from 1. */
-function stepsOf(journal: Step[], refusal?: object): HttpSteps {
+function stepsOf(journal: Step[], refusal?: object, isCancelled = false): HttpSteps {
   const link = {
     read: async (from: number) => ({ entries: journal.map((step, i) => ({ id: i + 1, step })).slice(from) }),
     store: async (steps: Step[]) => ({ ids: [journal.push(...steps)], length: journal.length, refusal }),
   };
   return new HttpSteps(
     link as never,
-    { shard: 1, originRun: 2, originMs: 3, length: journal.length } as never,
+    { shard: 1, originRun: 2, originMs: 3, length: journal.length, isCancelled } as never,
     () => {},
   );
 }
@@ -48,6 +48,17 @@ t.test('a worker knows the journal up to the first entry that it has missed', as
     (await stepsOf(journal).load()).map(({ step }) => step.name),
     ['b', 'a', 'c'],
     'steps are listed as they ended',
+  );
+});
+
+t.test('a cancel that was stored for only some sleeps reaches the others in the next execution', async (t) => {
+  const journal: Step[] = ['a', 'b'].map((name) => ({ kind: STEP_KIND_SLEEP, name, delayMs: 5 }));
+  journal.push({ kind: taskd.StepKind.STEP_KIND_FAILURE, name: 'a', isCancel: true, closes: 1 });
+  journal.push({ kind: STEP_KIND_RETRY, name: 'undo', error: 'no', delayMs: 5 });
+  const told = await stepsOf(journal, undefined, true).load();
+  t.same(
+    told.map(({ step }) => `${step.name} ${step.state}`),
+    ['a cancelled', 'undo waiting', 'b cancelled'],
   );
 });
 

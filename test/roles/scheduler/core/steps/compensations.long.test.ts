@@ -245,11 +245,12 @@ t.test("neither the next fires of 'cancel-previous' nor the job's deletion inter
   h.client(encode.run());
   const lease = h.dispatch();
   t.match(lease, { run: first.run, journal: { isCancelled: true } }, 'it keeps the turn');
+  h.step(lease, 'undo', { kind: taskd.StepKind.STEP_KIND_RETRY, delayMs: 1_000 });
   h.suspend(lease);
   h.client(encode.run());
   h.client(encode.remove());
   t.equal(h.state(first.run), RunState.CANCELLING);
-  h.signal(first.run, 'packed');
+  h.pass(1_100, [h.session]);
   h.end(h.dispatch(), OUTCOME_CANCELLED);
   t.equal(h.state(first.run), RunState.CANCELLED);
   t.end();
