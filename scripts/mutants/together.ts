@@ -26,11 +26,14 @@ export const togetherMutants: readonly MutantList[] = [
     'duplicateStates.add(offset, state);',
     ';',
   ]),
-  among(['three brokers', 'returning owner', 'output'], 'the cache serves only output that counts', [
-    'roles/scheduler/output/output-service.js',
-    'isCounted: false',
-    'isCounted: true',
-  ]),
+  among(
+    ['three brokers', 'returning owner', 'output'],
+    "readers skip a former owner's output that doesn't count",
+    ['roles/scheduler/output/output-service.js', 'isCounted: false', 'isCounted: true'],
+    // From replay rules 23 on, the epoch of a part protects readers too.
+    [`${core}/runs/run-outputs.js`, ' && last.epoch === epoch', ''],
+    ['roles/scheduler/output/output-page.js', 'offset > this.#lease.offset', 'false'],
+  ),
   among(['cancel-previous', 'replay'], 'a replay brings back no replaced run', [
     `${core}/runs/run-creator.js`,
     'this.#state.claims.conflict(dead)',
