@@ -36,7 +36,7 @@ export const togetherMutants: readonly MutantList[] = [
   ),
   among(['cancel-previous', 'replay'], 'a replay brings back no replaced run', [
     `${core}/runs/run-creator.js`,
-    'this.#state.claims.conflict(dead)',
+    'this.#state.recencies.conflict(dead)',
     'undefined',
   ]),
   among(["children on their callers' keys", 'ordered'], 'runs in a deadlock say so', [

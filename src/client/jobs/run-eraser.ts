@@ -6,7 +6,7 @@
  * 3. Erase the descendants, then the runs. If that is interrupted, the same selector still leads to what is left.
  * 4. Erase the children that unfinished runs have created since they were last looked for.
  *
- * A run that has expired hides none of its descendants, because these have stubs of the runs above them.
+ * A run that has expired hides none of its descendants, because these have the ids of the runs above them.
  */
 
 import { doubledMs } from '../../base/doubling.js';
@@ -82,7 +82,7 @@ export class RunEraser {
     this.#own = own;
   }
 
-  /** Finds a run, or its stub if it has expired. Rejects with NOT_FOUND if there is neither. */
+  /** Finds a run, also an expired one that has a kept descendant. Otherwise rejects with NOT_FOUND. */
   async find(id: string): Promise<Target> {
     try {
       return targetOf(await needing('manage', new RunLookup(this.#sources, id).find(this.deadline)));
@@ -146,11 +146,11 @@ export class RunEraser {
       await this.erase(async () => (await this.#children(erased)).filter((run) => run.app !== app || !run.isErased));
     }
     // What is left descends from runs that have expired.
-    const isDeleted = (stub: Stub): boolean =>
-      stub.app === app && stub.run < (deletedAt.get(stub.shard) ?? Number.POSITIVE_INFINITY);
+    const isDeleted = (ancestor: Ancestor): boolean =>
+      ancestor.app === app && ancestor.run < (deletedAt.get(ancestor.shard) ?? Number.POSITIVE_INFINITY);
     for await (const page of this.#below([{ app }])) {
-      const stubs = page.flatMap((found) => (found.run!.isErased ? [] : stubsOf(found).filter(isDeleted)));
-      const ids = [...new Set(stubs.map(({ shard, run }) => formatRunId(shard, run)))];
+      const ancestors = page.flatMap((found) => (found.run!.isErased ? [] : ancestorsOf(found).filter(isDeleted)));
+      const ids = [...new Set(ancestors.map(({ shard, run }) => formatRunId(shard, run)))];
       await this.erase(() => this.#children(ids));
     }
   }
@@ -211,7 +211,7 @@ export class RunEraser {
     return [...found.values()].filter(({ parent = '' }) => given.has(parent) || !found.has(parent));
   }
 
-  /** The children and parts of these runs, and the runs that have stubs of them. A run may come twice. */
+  /** The children and parts of these runs, and the runs that have them as ancestors. A run may come twice. */
   async #search(ids: readonly string[]): Promise<Target[]> {
     const children: Target[] = [];
     const size = pageSize(this.#sources.schedulers, parentsMax);
@@ -265,22 +265,22 @@ export class RunEraser {
   }
 }
 
-interface Stub {
+interface Ancestor {
   readonly shard: number;
   readonly run: number;
   readonly app: string;
 }
 
-function stubsOf({ run: view }: taskd.FoundRun): Stub[] {
+function ancestorsOf({ run: view }: taskd.FoundRun): Ancestor[] {
   const ancestors = (view!.links?.ancestors ?? []) as taskd.Ancestor[];
   return ancestors.map(({ shard, run, app }) => ({ shard: shard ?? view!.shard!, run, app }));
 }
 
-/** A stub names its app only where the app changes on the way down. */
+/** An ancestor names its app only where the app changes on the way down. */
 function appOfAncestor(descendant: taskd.FoundRun, id: string): string {
-  const stubs = stubsOf(descendant);
-  const index = stubs.findIndex(({ shard, run }) => formatRunId(shard, run) === id);
-  return stubs.find(({ app }, i) => index >= 0 && i >= index && app !== '')?.app ?? descendant.run!.app!;
+  const ancestors = ancestorsOf(descendant);
+  const index = ancestors.findIndex(({ shard, run }) => formatRunId(shard, run) === id);
+  return ancestors.find(({ app }, i) => index >= 0 && i >= index && app !== '')?.app ?? descendant.run!.app!;
 }
 
 function hiddenChild(): TaskdError {

@@ -19,7 +19,7 @@ const processors = {
   async hop([next, ...rest]: Hop[], { call }: ProcessorContext) {
     if (next) await call('next', { ...next, processor: 'hop', arguments: rest, labels: { tenant: 'shared' } });
   },
-  async stubborn(path: Hop[], context: ProcessorContext) {
+  async ancestorborn(path: Hop[], context: ProcessorContext) {
     await processors.hop(path, context);
     throw new NonRetryable('no');
   },
@@ -93,7 +93,7 @@ t.test('the erasure of a replay reaches the children of dead letters that have e
   onStage(async (stage) => {
     const { runs, dead, apps } = stage.client;
     await begin(stage);
-    let id: string = (await runs.submit('short', { processor: 'stubborn', arguments: [{ app: 'last' }] })).id;
+    let id: string = (await runs.submit('short', { processor: 'ancestorborn', arguments: [{ app: 'last' }] })).id;
     for (let i = 0; i < 3; i++) {
       await runs.result(id);
       if (i === 2) await apps.pause('short');
@@ -110,7 +110,7 @@ t.test('a duplicate tells how its expired run has ended', (t) =>
   onStage(async (stage) => {
     const { runs } = stage.client;
     await begin(stage);
-    const failing = { processor: 'stubborn', arguments: [], idempotencyKey: 'failing' };
+    const failing = { processor: 'ancestorborn', arguments: [], idempotencyKey: 'failing' };
     const plain = { processor: 'hop', arguments: [], idempotencyKey: 'plain' };
     const map = { processor: 'hop', items: [[]], idempotencyKey: 'map' };
     const submit = () =>

@@ -72,7 +72,7 @@ export class Submitter extends User {
         : client.runs.submit(app, { ...settings, arguments: task }),
     );
     if (answer === undefined) return undefined;
-    const { id, isDuplicate = false, state } = answer.value as typeof answer.value & { state?: string };
+    const { id, isDuplicate = false, state } = answer.value;
     const run = ledger.run(id);
     Object.assign(submit, { run, isDuplicate, toMs: ledger.nowMs });
     ledger.note(`submission ${number} of ${recipe.name} ${isDuplicate ? 'is a duplicate of' : 'has'} run ${id}`);

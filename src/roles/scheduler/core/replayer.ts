@@ -535,9 +535,9 @@ export class Replayer {
     if (message === undefined || message.generation !== ownership.generation + 1) return false;
     if (message.rules > this.#state.rules) {
       const wasFirst = this.#state.rules === replayRulesFirst;
-      const getsClaims = this.#state.rules < replayRulesTogether && message.rules >= replayRulesTogether;
+      const getsRecencies = this.#state.rules < replayRulesTogether && message.rules >= replayRulesTogether;
       this.#state.rules = message.rules;
-      if (getsClaims) this.#state.claims.rulesChanged(rowsById(this.#state.runs));
+      if (getsRecencies) this.#state.recencies.rulesChanged(rowsById(this.#state.runs));
       if (wasFirst) this.runs.rulesChanged();
     }
     ownership.epoch = offset;

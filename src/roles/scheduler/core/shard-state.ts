@@ -28,7 +28,6 @@ import { JobTable } from './jobs/job-table.js';
 import type { Verdict } from './queries/snapshots.js';
 import { RequestIds } from './request-ids.js';
 import { ArgumentsCache } from './runs/arguments-cache.js';
-import { Claims } from './runs/claims.js';
 import { DeadLetters } from './runs/dead-letters.js';
 import { Debounces } from './runs/debounces.js';
 import { EndedRuns } from './runs/ended-runs.js';
@@ -37,6 +36,7 @@ import { Duplicates, IdempotencyKeys, IdempotencyStore, idempotencyKeysMax } fro
 import { RunRelations } from './runs/part-group.js';
 import { PastAttempts } from './runs/past-attempts.js';
 import { LogClock } from './runs/rate-window.js';
+import { Recencies } from './runs/recencies.js';
 import { type RunSpec, runSpec } from './runs/retry-policy.js';
 import { RunLines } from './runs/run-lines.js';
 import { RunList } from './runs/run-list.js';
@@ -198,8 +198,8 @@ export class ShardState {
   readonly wheel: TimingWheel;
   readonly waits: RunWaits = new RunWaits(this.runs);
   readonly journals: Journals = new Journals(this.runs, (row) => this.#keepTimeline(row));
-  readonly claims: Claims = new Claims(this);
-  readonly debounces: Debounces = new Debounces(this.runs, this.journals, this.claims);
+  readonly recencies: Recencies = new Recencies(this);
+  readonly debounces: Debounces = new Debounces(this.runs, this.journals, this.recencies);
   readonly lines: RunLines = new RunLines(this);
   readonly compensations: Compensations = new Compensations(this);
   readonly waitTimers: WaitTimers = new WaitTimers();

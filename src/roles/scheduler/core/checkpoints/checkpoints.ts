@@ -58,7 +58,7 @@ function sectionsOf(state: ShardState, waiting: RunWaiting): { [F in Field]: Sec
     journals: journalSection(state),
     debounces: state.debounces,
     debounceUpdates: state.debounces.updates,
-    claims: state.claims,
+    recencies: state.recencies,
     calls: state.calls,
     windDowns: state.windDowns,
     deadlines: state.deadlines,

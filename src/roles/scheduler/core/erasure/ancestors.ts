@@ -1,7 +1,7 @@
 /**
- * An erasure must reach a run's descendants even if the runs in between have expired. So each run carries *stubs* of the
+ * An erasure must reach a run's descendants even if the runs in between have expired. So each run carries the ids of the
  * runs above it, and each replay the ids of the runs before it. They go wherever that run goes, also to the history, and
- * vanish with it. No shard has to know whether another one still needs a stub.
+ * vanish with it. No shard has to know whether another one still needs them.
  */
 
 import { replayRulesTogether } from '../../../../model/replay-rules.js';

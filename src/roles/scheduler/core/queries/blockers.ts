@@ -75,8 +75,8 @@ function isHeldInStep(state: ShardState, shard: number, row: number, awaitsInSte
 }
 
 /**
- * The code may be racing its waits, so any of them can let it go on. A signal without a timeout doesn't count: like a
- * cancel, it comes only if somebody acts.
+ * The code may be racing its waits, so any of them can let it go on. A signal without a timeout doesn't count, because it
+ * may never be sent.
  */
 function* awaitedChildren(state: ShardState, shard: number, { waits }: Journal): Generator<RunAddress> {
   for (const { id, dueMs } of waits!.values()) {

@@ -351,9 +351,9 @@ export class Views {
     return this.#state.duplicates.find(offset) ?? this.#state.debounces.updates.find(offset) ?? offset;
   }
 
-  /** See claims.ts. */
+  /** See recencies.ts. */
   isSuperseded(run: number): boolean {
-    return this.#state.claims.conflict(this.#state.runs.find(run)) !== undefined;
+    return this.#state.recencies.conflict(this.#state.runs.find(run)) !== undefined;
   }
 
   /** If the record at `offset` is a recent duplicate of a run that the shard had forgotten: how that run has ended. */
@@ -582,7 +582,7 @@ export class Views {
     const worker = runs.worker.get(row);
     const isLive = runs.isLive(row);
     const isErased = runs.isErased(row);
-    const related = this.#state.relations.linksWithStubs(runs, row);
+    const related = this.#state.relations.linksWithAncestors(runs, row);
     const uses = runs.policyOf(row)?.uses;
     const links = uses?.length ? { ...related, uses } : related;
     const { attemptsMax, delaysMs, timeoutMs } = specs.at(runs.spec.get(row));

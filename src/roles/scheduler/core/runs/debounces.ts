@@ -9,7 +9,7 @@
  * A successor *replaces* a run that only waits for a retry and has no stored steps: that run is cancelled, because its
  * arguments are outdated. A run with steps must finish, or its work would stay half done. Failed tries don't count.
  *
- * claims.ts decides which dead letters of a key can be replayed.
+ * recencies.ts decides which dead letters of a key can be replayed.
  */
 
 import { flatText } from '../../../../base/flat-text.js';
@@ -31,14 +31,14 @@ export interface Debounced {
 export const scopeOf = (appId: number, processor: string, key: string): string =>
   JSON.stringify([appId, processor, key]);
 
-/** What `Debounces` uses of `Claims`, for `SavedDebounce.is_last_dead`. */
-interface DeadClaims {
+/** What `Debounces` uses of `Recencies`, for `SavedDebounce.is_last_dead`. */
+interface DeadRecencies {
   isLastDead(row: number): boolean;
   restoreLastDead(row: number, isLastDead: boolean): void;
 }
 
 export class Debounces {
-  readonly #claims: DeadClaims;
+  readonly #recencies: DeadRecencies;
   readonly #runs: RunTable;
   readonly #journals: Journals;
   readonly #byRow = new Map<number, Debounced>();
@@ -47,8 +47,8 @@ export class Debounces {
   /** Maps the offsets of recent updates to their runs. */
   readonly updates: Duplicates = new Duplicates();
 
-  constructor(runs: RunTable, journals: Journals, claims: DeadClaims) {
-    this.#claims = claims;
+  constructor(runs: RunTable, journals: Journals, recencies: DeadRecencies) {
+    this.#recencies = recencies;
     this.#runs = runs;
     this.#journals = journals;
   }
@@ -134,7 +134,7 @@ export class Debounces {
         scope,
         sinceMs,
         leftMs: Number.isFinite(leftMs) ? leftMs : null,
-        isLastDead: this.#claims.isLastDead(row),
+        isLastDead: this.#recencies.isLastDead(row),
       };
     }
   }
@@ -142,6 +142,6 @@ export class Debounces {
   restore({ run, scope, sinceMs, leftMs, isLastDead }: taskd.SavedDebounce): void {
     const row = this.#runs.find(run);
     this.add(row, { scope, sinceMs, leftMs: leftMs ?? Number.POSITIVE_INFINITY });
-    this.#claims.restoreLastDead(row, isLastDead);
+    this.#recencies.restoreLastDead(row, isLastDead);
   }
 }

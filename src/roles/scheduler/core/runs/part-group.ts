@@ -263,7 +263,7 @@ export class RunRelations {
   }
 
   /** Like `links`, with what an erasure needs: see ../erasure/ancestors.ts. */
-  linksWithStubs(runs: RunTable, row: number): taskd.RunLinks.$Properties | null {
+  linksWithAncestors(runs: RunTable, row: number): taskd.RunLinks.$Properties | null {
     const links = this.links(runs, row);
     const ancestors = links?.caller == null ? undefined : this.callers.get(row)!.ancestors;
     if (ancestors?.length) links!.ancestors = ancestors;

@@ -167,7 +167,7 @@ export class RunCreator {
       this.#state.deadlines.begin(row, firstDueMs, fields.runAtMs > appendMs ? 'wall' : 'log');
       cancelRivals(this.#state, this.#machine, row, appendMs);
     }
-    if ((hasKeys || debounce !== undefined) && refusal === undefined) this.#state.claims.submitted(row);
+    if ((hasKeys || debounce !== undefined) && refusal === undefined) this.#state.recencies.submitted(row);
     return true;
   }
 
@@ -278,7 +278,7 @@ export class RunCreator {
       verdicts.set(id, { accepted: false, code: ErrorCode.NOT_FOUND, message });
       return false;
     }
-    const conflict = this.#state.claims.conflict(dead);
+    const conflict = this.#state.recencies.conflict(dead);
     if (conflict !== undefined) {
       const message = inEnglish(conflict);
       verdicts.set(id, { accepted: false, code: ErrorCode.CONFLICT, message, hint: 'superseded' });
@@ -323,7 +323,7 @@ export class RunCreator {
     // If another run has the key or the fire, that run does the work again. The owner must not repeat this record.
     relations.groups.get(row)!.repairedAt = -1;
     if (this.#takenKey(row) !== undefined || isFireTaken(this.#state, row)) return false;
-    if (this.#state.claims.conflict(row) !== undefined) return false;
+    if (this.#state.recencies.conflict(row) !== undefined) return false;
     this.#replay(row, id, appendMs);
     return true;
   }
@@ -346,7 +346,7 @@ export class RunCreator {
     queues.retain(runs.queue.get(dead));
     const row = this.#createLike(dead, id, runs.queue.get(dead), appendMs);
     runs.setFlag(row, Flag.IS_REPLAY);
-    this.#state.claims.replayed(dead, row);
+    this.#state.recencies.replayed(dead, row);
     runs.setTrait(row, runs.traits.get(dead) & (Trait.CONCURRENT | Trait.PART));
     this.#machine.changes.replayed(row, dead);
     const caller = relations.callers.get(row);
@@ -625,7 +625,7 @@ export class RunCreator {
     runs.setPolicy(row, runs.policy.get(model));
     if (runs.policy.get(row) !== 0) runs.policies.retain(runs.policy.get(row));
     relations.copy(model, row);
-    this.#state.claims.share(model, row);
+    this.#state.recencies.share(model, row);
     return row;
   }
 

@@ -667,7 +667,7 @@ export class RunMachine {
     if (runs.policy.get(row) !== 0 || runs.job.get(row) !== 0) this.#tellRelations(row, state, cause, appendMs);
     this.waiting.scheduleNext(this.#turns.leave(row));
     if (runs.policy.get(row) !== 0) this.waiting.leaveLines(row);
-    this.#state.claims.ended(row);
+    this.#state.recencies.ended(row);
     this.debouncer.ended(row, appendMs);
     observer.ended(row);
     this.children.runEnded(row, cause, appendMs);
@@ -696,7 +696,7 @@ export class RunMachine {
     this.#state.outputs.evict(row);
     pastAttempts.evict(row);
     relations.erase(row);
-    this.#state.claims.release(row);
+    this.#state.recencies.release(row);
     if (this.#state.rules >= replayRulesTogether) queues.dropRoute(row);
     runs.terms.setLabels(row, []);
     const policy = runs.policy.get(row);
@@ -795,7 +795,7 @@ export class RunMachine {
     app.counts[runs.state.get(dead)]!--;
     runs.setFlag(dead, why);
     this.#state.debounces.forget(dead);
-    this.#state.claims.unlisted(dead);
+    this.#state.recencies.unlisted(dead);
     this.#rememberEnded(dead);
   }
 
@@ -853,7 +853,7 @@ export class RunMachine {
     if (runs.job.get(row) !== 0) jobs.release(jobs.at(runs.job.get(row)));
     if (runs.policy.get(row) !== 0) runs.policies.release(runs.policy.get(row));
     relations.evict(row);
-    this.#state.claims.release(row);
+    this.#state.recencies.release(row);
     this.#state.journals.remove(row);
     this.#state.pastAttempts.evict(row);
     this.#state.outputs.evict(row);

@@ -145,7 +145,7 @@ export class RunTerms {
     return terms.filter((term) => term !== 0);
   }
 
-  /** Like `findParent`, for the runs that have a stub of the run, or of a run of the app. */
+  /** Like `findParent`, for the runs that descend from the run, or from a run of the app. */
   findAncestor({ shard, run, app }: taskd.RunName, ownShard: number): number[] {
     const table = this.#table;
     const terms = [app ? table.find(Kind.ANCESTOR_APP, app) : table.find(Kind.ANCESTOR, callerText(run, shard))];

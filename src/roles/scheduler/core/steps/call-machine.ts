@@ -37,14 +37,14 @@ export class CallMachine {
     const journal = journals.ensure(runs.find(message.run));
     if (step.childShard != null) {
       calls.addCall({ id, appendMs, journal, appId: step.child?.appId ?? 0, shard: step.childShard, child: -1 });
-      this.#state.claims.calledGuest(runs.find(message.run));
+      this.#state.recencies.calledGuest(runs.find(message.run));
       return;
     }
     const { appId, caller } = calls.callerOf(journal);
     calls.addCall({ id, appendMs, journal, appId, shard: -1, child: id });
     const origin = calls.originOf(message.run, step.name, -1);
     this.#create(id, { ...step.child, appId }, new taskd.Caller({ ...caller, ...origin }), '', appendMs);
-    this.#state.claims.share(runs.find(message.run), runs.find(id));
+    this.#state.recencies.share(runs.find(message.run), runs.find(id));
   }
 
   taken({ call, caller, callerAppId, child, earlier }: taskd.CallTaken, id: number, appendMs: number): boolean {
@@ -77,7 +77,7 @@ export class CallMachine {
     child: taskd.RunSubmit.$Properties,
     appendMs: number,
   ): boolean {
-    const { runs, calls, relations, erasures, claims, budgets, queues, rules } = this.#state;
+    const { runs, calls, relations, erasures, recencies, budgets, queues, rules } = this.#state;
     if (erasures.covers(guest.appId, run)) return false;
     if (state !== 0) {
       calls.addGuest({ ...guest, child: run, state, cause });
@@ -98,7 +98,7 @@ export class CallMachine {
       return true;
     }
     if (runs.isLive(row)) return refuse(heldUp);
-    if (claims.isSuperseded(row)) return refuse(superseded);
+    if (recencies.isSuperseded(row)) return refuse(superseded);
     const misfit = rules >= replayRulesTogether ? budgets.problem(queues.of(row).app, runs.policyOf(row)) : '';
     if (misfit !== '') return refuse(misfit);
     if (!this.#creator.childReplayed(id, row, appendMs)) return refuse(heldUp);

@@ -11,8 +11,8 @@ import { inParts } from '../checkpoints/section.js';
 import type { ReadyQueues } from '../dispatch/ready-queue.js';
 import { ancestorsOfChild, type CallerPlace } from '../erasure/ancestors.js';
 import { keyHash } from '../erasure/key-hash.js';
-import type { Claims } from '../runs/claims.js';
 import type { RunRelations } from '../runs/part-group.js';
+import type { Recencies } from '../runs/recencies.js';
 import type { RunLines } from '../runs/run-lines.js';
 import { Flag, type RunTable } from '../runs/run-table.js';
 import type { Journal, Journals } from './journal.js';
@@ -64,7 +64,7 @@ interface CallState {
   readonly relations: RunRelations;
   readonly journals: Journals;
   readonly lines: RunLines;
-  readonly claims: Claims;
+  readonly recencies: Recencies;
   readonly windDowns: WindDowns;
   readonly rules: number;
 }
@@ -193,7 +193,7 @@ export class Calls {
     const run = runs.id.get(row);
     if (runs.hasFlag(row, Flag.DROPPED)) {
       // A new child would cancel or overwrite the newer run.
-      return this.#state.claims.isSuperseded(row) ? { run, isSuperseded: true } : undefined;
+      return this.#state.recencies.isSuperseded(row) ? { run, isSuperseded: true } : undefined;
     }
     if (runs.isLive(row) || runs.isDeadLetter(row)) return { run };
     const state = runs.state.get(row);

@@ -66,13 +66,13 @@ export class Children {
   }
 
   /**
-   * Call this before a submitted run begins to wait. Cancels the work of the strays that it replaces (see claims.ts),
+   * Call this before a submitted run begins to wait. Cancels the work of the strays that it replaces (see recencies.ts),
    * and makes it wait for the end of that work.
    */
   cancelStrays(row: number, appendMs: number): void {
-    const { runs, calls, claims, journals, windDowns } = this.#state;
+    const { runs, calls, recencies, journals, windDowns } = this.#state;
     const offset = runs.id.get(row);
-    for (const [run, caller] of claims.straysBefore(row)) {
+    for (const [run, caller] of recencies.straysBefore(row)) {
       const earlier = { caller, places: windDowns.holderOf(row).places };
       const stray = runs.find(run);
       // A replay that a call has adopted is cancelled with that call.

@@ -38,8 +38,8 @@ class Shard extends TwinShard {
     return Buffer.concat(this.core.checkpoints.save());
   }
 
-  get claims(): unknown[] {
-    return taskd.SavedStates.decode(this.checkpoint).parts.flatMap((part) => part.claims ?? []);
+  get recencies(): unknown[] {
+    return taskd.SavedStates.decode(this.checkpoint).parts.flatMap((part) => part.recencies ?? []);
   }
 }
 
@@ -145,7 +145,7 @@ t.test('a descendant is superseded with its caller, also after that was purged',
     h.end(next, succeeded);
     t.equal(h.answer(grandchild), 'superseded');
     h.erase(grandchild);
-    t.same(h.claims, []);
+    t.same(h.recencies, []);
   }
 });
 
@@ -200,7 +200,7 @@ t.test('older rules refuse only debounced replays, and their dead letters count 
   const [a, b, c, d, e] = [newest, newest, newest, debounced, debounced].map((fields) => h.dead(fields));
   const replay = h.replay(a!);
   h.die(h.dispatch());
-  t.same([h.state(replay), h.answer(d!), h.claims], [RunState.DEAD, 'superseded', []]);
+  t.same([h.state(replay), h.answer(d!), h.recencies], [RunState.DEAD, 'superseded', []]);
   h.acquire();
   t.same(
     [b, c, d, e].map((run) => h.answer(run!)),

@@ -6,16 +6,16 @@
  * newer submission, so it supersedes nothing.
  *
  * Replay can't look for newer runs that have ended, because schedulers differ in which of them they remember. So a
- * submission has a *claim* to be the newest of its key, and the end of a newer run marks that claim. All runs that do the
- * submission's work share the claim: its replays, its parts, and its descendants in the same app.
+ * submission has a *recency*, which says whether it is still the newest of its key. All runs that do the
+ * submission's work share the recency: its replays, its parts, and its descendants in the same app.
  *
  * Some of that work is out of the reach of a cancel of the submitted run: the children of a dead letter, and a part or
  * child that was replayed alone. Such dead letters and replays are *strays*, and a newer submission stops their work.
  *
- * A descendant in another app can't share a claim, because replay sees one shard. So its callers keep theirs for as long
+ * A descendant in another app can't share a recency, because replay sees one shard. So its callers keep theirs for as long
  * as their shard remembers them, and a client asks about them before it replays that descendant.
  *
- * Most runs need no claim. A run gets its own when it dies, gets a part or a child, or meets 'cancel-previous'.
+ * Most runs need no recency. A run gets its own when it dies, gets a part or a child, or meets 'cancel-previous'.
  */
 
 import { flatText } from '../../../../base/flat-text.js';
@@ -31,10 +31,10 @@ import type { RunLines } from './run-lines.js';
 import { Flag, type RunTable, Trait } from './run-table.js';
 
 const { Overlap, RunState, StepKind } = taskd;
-const { CLAIM_DEBOUNCE, CLAIM_CANCEL_PREVIOUS, CLAIM_RIVAL } = taskd.ClaimKind;
+const { RECENCY_DEBOUNCE, RECENCY_CANCEL_PREVIOUS, RECENCY_RIVAL } = taskd.RecencyKind;
 
-/** What `Claims` uses of `ShardState`. */
-interface ClaimState {
+/** What `Recencies` uses of `ShardState`. */
+interface RecencyState {
   readonly runs: RunTable;
   readonly queues: ReadyQueues;
   readonly relations: RunRelations;
@@ -44,9 +44,9 @@ interface ClaimState {
   readonly rules: number;
 }
 
-interface Claim {
-  readonly kind: taskd.ClaimKind;
-  /** The hash of a scope as in `Debounced`. A claim can outlast the run with the key, which may expire. */
+interface Recency {
+  readonly kind: taskd.RecencyKind;
+  /** The hash of a scope as in `Debounced`. A recency can outlast the run with the key, which may expire. */
   readonly scope: string;
   /** The id of the submitted run, or of its latest replay. */
   run: number;
@@ -54,46 +54,46 @@ interface Claim {
   isLost: boolean;
   /** A holder has called a child in another app or shard. */
   hasGuests: boolean;
-  /** The number of runs that have the claim. */
+  /** The number of runs that have the recency. */
   holders: number;
 }
 
 type Conflict = { code: 'superseded' | 'supersededByRival'; key: string } | { code: 'supersededAbove' };
 
-const noClaims: readonly Claim[] = [];
+const noRecencies: readonly Recency[] = [];
 const partsOf = (scope: string): [appId: number, processor: string, key: string] => JSON.parse(scope);
 
-export class Claims {
-  readonly #state: ClaimState;
-  readonly #byRow = new Map<number, readonly Claim[]>();
-  /** By kind and scope. Has at least the claims that aren't lost, and those of unfinished runs. */
-  readonly #listed: Record<taskd.ClaimKind, Map<string, Set<Claim>>> = {
-    [CLAIM_DEBOUNCE]: new Map(),
-    [CLAIM_CANCEL_PREVIOUS]: new Map(),
-    [CLAIM_RIVAL]: new Map(),
+export class Recencies {
+  readonly #state: RecencyState;
+  readonly #byRow = new Map<number, readonly Recency[]>();
+  /** By kind and scope. Has at least the recencies that aren't lost, and those of unfinished runs. */
+  readonly #listed: Record<taskd.RecencyKind, Map<string, Set<Recency>>> = {
+    [RECENCY_DEBOUNCE]: new Map(),
+    [RECENCY_CANCEL_PREVIOUS]: new Map(),
+    [RECENCY_RIVAL]: new Map(),
   };
   /** The unhashed scope of a set in `#listed`. It is never saved, but known whenever an unfinished submission has it. */
-  readonly #plainScopes = new WeakMap<Set<Claim>, string>();
-  /** By the scopes of their claims. Has at least the rows of all strays. */
+  readonly #plainScopes = new WeakMap<Set<Recency>, string>();
+  /** By the scopes of their recencies. Has at least the rows of all strays. */
   readonly #strays = new SetMap<string, number>();
 
-  constructor(state: ClaimState) {
+  constructor(state: RecencyState) {
     this.#state = state;
   }
 
   /** Returns the reason if the run, its parent or one of its callers is superseded. */
   conflict(row: number): Conflict | undefined {
-    const claim = this.#of(row).find((each) => this.#isSuperseded(each));
-    if (claim === undefined) return undefined;
+    const recency = this.#of(row).find((each) => this.#isSuperseded(each));
+    if (recency === undefined) return undefined;
     const { runs, debounces } = this.#state;
-    const key = claim.kind === CLAIM_DEBOUNCE ? debounces.keyOf(row) : runs.policyOf(row)?.key;
-    if (key === undefined || claim.run !== runs.id.get(row)) return { code: 'supersededAbove' };
-    return { code: claim.kind === CLAIM_DEBOUNCE ? 'superseded' : 'supersededByRival', key };
+    const key = recency.kind === RECENCY_DEBOUNCE ? debounces.keyOf(row) : runs.policyOf(row)?.key;
+    if (key === undefined || recency.run !== runs.id.get(row)) return { code: 'supersededAbove' };
+    return { code: recency.kind === RECENCY_DEBOUNCE ? 'superseded' : 'supersededByRival', key };
   }
 
   /** True if the run is superseded in its own key. */
   isSuperseded(row: number): boolean {
-    return this.#of(row).some((claim) => claim.run === this.#state.runs.id.get(row) && this.#isSuperseded(claim));
+    return this.#of(row).some((recency) => recency.run === this.#state.runs.id.get(row) && this.#isSuperseded(recency));
   }
 
   /** Call this when a submitted run has cancelled its rivals. It may end before those that are still stopping. */
@@ -114,41 +114,41 @@ export class Claims {
     const plainScope = debounced ?? (this.#cancelsPrevious(row) ? lines.rivalScope(row) : undefined);
     if (plainScope === undefined) return [];
     const scope = keyHash(plainScope);
-    const isReplaced = (claim: Claim): boolean =>
-      claim.scope === scope &&
-      (claim.kind === CLAIM_DEBOUNCE) === (debounced !== undefined) &&
-      this.#isNewer(row, claim);
+    const isReplaced = (recency: Recency): boolean =>
+      recency.scope === scope &&
+      (recency.kind === RECENCY_DEBOUNCE) === (debounced !== undefined) &&
+      this.#isNewer(row, recency);
     const found: [number, number][] = [];
     for (const stray of this.#strays.get(scope)) {
-      const claims = this.#of(stray).filter((claim) => this.#isStray(stray, claim));
-      if (claims.length === 0) this.#strays.delete(scope, stray);
-      const older = claims.filter(isReplaced).map(({ run }) => run);
+      const recencies = this.#of(stray).filter((recency) => this.#isStray(stray, recency));
+      if (recencies.length === 0) this.#strays.delete(scope, stray);
+      const older = recencies.filter(isReplaced).map(({ run }) => run);
       if (older.length > 0) found.push([runs.id.get(stray), Math.min(...older)]);
     }
     return found.sort(([a], [b]) => a - b);
   }
 
-  /** Gives a new part, child or replay in `row` the claims of the run in the row `from`. */
+  /** Gives a new part, child or replay in `row` the recencies of the run in the row `from`. */
   share(from: number, row: number): void {
     if (!this.#hasRivals) return;
     this.#ensure(from);
-    const claims = this.#of(from);
-    for (const claim of claims) this.#hold(row, claim);
+    const recencies = this.#of(from);
+    for (const recency of recencies) this.#hold(row, recency);
     // One list for all parts of a map.
-    if (this.#byRow.get(row)?.length === claims.length) this.#byRow.set(row, claims);
+    if (this.#byRow.get(row)?.length === recencies.length) this.#byRow.set(row, recencies);
   }
 
   /** Call this when the run has called a child in another app or shard. */
   calledGuest(row: number): void {
     if (!this.#hasRivals) return;
     this.#ensure(row);
-    for (const claim of this.#of(row)) claim.hasGuests = true;
+    for (const recency of this.#of(row)) recency.hasGuests = true;
   }
 
   /** Call this after `share`. The replay in `row` takes the place of the run in the row `former`. */
   replayed(former: number, row: number): void {
     const { id } = this.#state.runs;
-    for (const claim of this.#of(row)) if (claim.run === id.get(former)) claim.run = id.get(row);
+    for (const recency of this.#of(row)) if (recency.run === id.get(former)) recency.run = id.get(row);
     this.#noteStray(row);
     this.#retire(former);
   }
@@ -161,15 +161,15 @@ export class Claims {
     if (this.#byRow.size === 0) return;
     if (isDead) this.#noteStray(row);
     if (isDead || runs.state.get(row) === RunState.SUCCEEDED) {
-      this.#supersede(CLAIM_DEBOUNCE, debounces.of(row)?.scope, row);
-      const scope = this.#listed[CLAIM_CANCEL_PREVIOUS].size > 0 ? this.#state.lines.rivalScope(row) : undefined;
-      this.#supersede(CLAIM_CANCEL_PREVIOUS, scope, row);
-      if (this.#cancelsPrevious(row)) this.#supersede(CLAIM_RIVAL, scope, row);
+      this.#supersede(RECENCY_DEBOUNCE, debounces.of(row)?.scope, row);
+      const scope = this.#listed[RECENCY_CANCEL_PREVIOUS].size > 0 ? this.#state.lines.rivalScope(row) : undefined;
+      this.#supersede(RECENCY_CANCEL_PREVIOUS, scope, row);
+      if (this.#cancelsPrevious(row)) this.#supersede(RECENCY_RIVAL, scope, row);
     }
     if (!isDead && !relations.mayRepeat(runs, row)) this.#retire(row);
   }
 
-  /** Call this when a run stops being a dead letter. A purged child keeps its claims: see `Calls.earlierChild`. */
+  /** Call this when a run stops being a dead letter. A purged child keeps its recencies: see `Calls.earlierChild`. */
   unlisted(row: number): void {
     if (!this.#state.relations.callers.has(row)) this.#retire(row);
   }
@@ -181,9 +181,9 @@ export class Claims {
 
   release(row: number): void {
     if (this.#byRow.size === 0) return;
-    for (const claim of this.#of(row)) {
-      this.#strays.delete(claim.scope, row);
-      if (--claim.holders === 0) this.#unlist(claim);
+    for (const recency of this.#of(row)) {
+      this.#strays.delete(recency.scope, row);
+      if (--recency.holders === 0) this.#unlist(recency);
     }
     this.#byRow.delete(row);
   }
@@ -202,7 +202,7 @@ export class Claims {
     }
   }
 
-  /** Earlier rules have only the claims of debounced dead letters, and save them as `SavedDebounce.is_last_dead`. */
+  /** Earlier rules have only the recencies of debounced dead letters, and save them as `SavedDebounce.is_last_dead`. */
   get #hasRivals(): boolean {
     return this.#state.rules >= replayRulesTogether;
   }
@@ -217,36 +217,36 @@ export class Claims {
     this.#of(row)[0]!.isLost = !isLastDead;
   }
 
-  *saved(rows: Uint32Array): Generator<taskd.SavedClaim.$Properties> {
+  *saved(rows: Uint32Array): Generator<taskd.SavedRecency.$Properties> {
     if (!this.#hasRivals || this.#byRow.size === 0) return;
-    const holders = new Map<Claim, number[]>();
+    const holders = new Map<Recency, number[]>();
     for (const row of rows) {
-      for (const claim of this.#of(row)) {
-        if (!holders.has(claim)) holders.set(claim, []);
-        holders.get(claim)!.push(this.#state.runs.id.get(row));
+      for (const recency of this.#of(row)) {
+        if (!holders.has(recency)) holders.set(recency, []);
+        holders.get(recency)!.push(this.#state.runs.id.get(row));
       }
     }
-    for (const [claim, ids] of holders) yield { ...claim, holders: ids };
+    for (const [recency, ids] of holders) yield { ...recency, holders: ids };
   }
 
-  restore({ kind, scope, run, isLost, hasGuests, holders }: taskd.SavedClaim): void {
-    const claim = this.#list({ kind, scope, run, isLost, hasGuests, holders: 0 });
+  restore({ kind, scope, run, isLost, hasGuests, holders }: taskd.SavedRecency): void {
+    const recency = this.#list({ kind, scope, run, isLost, hasGuests, holders: 0 });
     for (const id of holders) {
       const row = this.#state.runs.find(id);
-      this.#hold(row, claim);
+      this.#hold(row, recency);
       this.#noteStray(row);
     }
   }
 
   #noteStray(row: number): void {
     if (!this.#hasRivals) return;
-    for (const claim of this.#of(row)) if (this.#isStray(row, claim)) this.#strays.add(claim.scope, row);
+    for (const recency of this.#of(row)) if (this.#isStray(row, recency)) this.#strays.add(recency.scope, row);
   }
 
   /** A run that has died while it compensated is no stray: its children undo its work, and must finish that. */
-  #isStray(row: number, claim: Claim): boolean {
+  #isStray(row: number, recency: Recency): boolean {
     const { runs, journals } = this.#state;
-    if (runs.isLive(row)) return runs.hasFlag(row, Flag.IS_REPLAY) && claim.run !== runs.id.get(row);
+    if (runs.isLive(row)) return runs.hasFlag(row, Flag.IS_REPLAY) && recency.run !== runs.id.get(row);
     if (!runs.isDeadLetter(row) || runs.hasTrait(row, Trait.COMPENSATES)) return false;
     for (const { kind } of journals.of(row)?.waits?.values() ?? []) if (kind === StepKind.STEP_KIND_CALL) return true;
     return false;
@@ -262,22 +262,22 @@ export class Claims {
 
   #noteScopes(row: number): void {
     const { debounces, lines } = this.#state;
-    this.#noteScope(CLAIM_DEBOUNCE, debounces.of(row)?.scope);
-    if (this.#listed[CLAIM_CANCEL_PREVIOUS].size > 0) this.#noteScope(CLAIM_CANCEL_PREVIOUS, lines.rivalScope(row));
+    this.#noteScope(RECENCY_DEBOUNCE, debounces.of(row)?.scope);
+    if (this.#listed[RECENCY_CANCEL_PREVIOUS].size > 0) this.#noteScope(RECENCY_CANCEL_PREVIOUS, lines.rivalScope(row));
   }
 
-  #noteScope(kind: taskd.ClaimKind, plainScope: string | undefined): void {
-    const claims = this.#listedFor(kind, plainScope);
-    if (claims !== undefined) this.#plainScopes.set(claims, flatText(plainScope!));
+  #noteScope(kind: taskd.RecencyKind, plainScope: string | undefined): void {
+    const recencies = this.#listedFor(kind, plainScope);
+    if (recencies !== undefined) this.#plainScopes.set(recencies, flatText(plainScope!));
   }
 
-  #listedFor(kind: taskd.ClaimKind, plainScope: string | undefined): Set<Claim> | undefined {
+  #listedFor(kind: taskd.RecencyKind, plainScope: string | undefined): Set<Recency> | undefined {
     const byScope = this.#listed[kind];
     return plainScope === undefined || byScope.size === 0 ? undefined : byScope.get(keyHash(plainScope));
   }
 
-  #of(row: number): readonly Claim[] {
-    return this.#byRow.get(row) ?? noClaims;
+  #of(row: number): readonly Recency[] {
+    return this.#byRow.get(row) ?? noRecencies;
   }
 
   #cancelsPrevious(row: number): boolean {
@@ -290,72 +290,74 @@ export class Claims {
     for (const row of lines.rivals(queues.app(appId), processor, key)) if (runs.isLive(row)) yield row;
   }
 
-  #isSuperseded(claim: Claim): boolean {
+  #isSuperseded(recency: Recency): boolean {
     const { runs, debounces } = this.#state;
-    const { kind, scope } = claim;
-    const supersedes = (row: number): boolean => row !== 0 && runs.isLive(row) && this.#isNewer(row, claim);
-    if (claim.isLost) return true;
-    if (kind === CLAIM_RIVAL) {
-      return [...(this.#listed[CLAIM_CANCEL_PREVIOUS].get(scope) ?? [])].some(({ run }) => supersedes(runs.find(run)));
+    const { kind, scope } = recency;
+    const supersedes = (row: number): boolean => row !== 0 && runs.isLive(row) && this.#isNewer(row, recency);
+    if (recency.isLost) return true;
+    if (kind === RECENCY_RIVAL) {
+      return [...(this.#listed[RECENCY_CANCEL_PREVIOUS].get(scope) ?? [])].some(({ run }) =>
+        supersedes(runs.find(run)),
+      );
     }
     const plainScope = this.#plainScopes.get(this.#listed[kind].get(scope)!);
     if (plainScope === undefined) return false;
-    if (kind === CLAIM_DEBOUNCE) return supersedes(debounces.newest(plainScope));
+    if (kind === RECENCY_DEBOUNCE) return supersedes(debounces.newest(plainScope));
     for (const row of this.#rivals(plainScope)) if (supersedes(row)) return true;
     return false;
   }
 
-  #isNewer(row: number, claim: Claim): boolean {
+  #isNewer(row: number, recency: Recency): boolean {
     const { runs } = this.#state;
-    return runs.id.get(row) > claim.run && !runs.hasFlag(row, Flag.IS_REPLAY) && !this.#of(row).includes(claim);
+    return runs.id.get(row) > recency.run && !runs.hasFlag(row, Flag.IS_REPLAY) && !this.#of(row).includes(recency);
   }
 
-  /** Marks the claims that are older than the ended run in `row`. */
-  #supersede(kind: taskd.ClaimKind, scope: string | undefined, row: number): void {
+  /** Marks the recencies that are older than the ended run in `row`. */
+  #supersede(kind: taskd.RecencyKind, scope: string | undefined, row: number): void {
     const { runs } = this.#state;
-    for (const claim of this.#listedFor(kind, scope) ?? noClaims) {
-      if (!this.#isNewer(row, claim)) continue;
-      claim.isLost = true;
-      const older = runs.find(claim.run);
-      if (older === 0 || !runs.isLive(older)) this.#unlist(claim);
+    for (const recency of this.#listedFor(kind, scope) ?? noRecencies) {
+      if (!this.#isNewer(row, recency)) continue;
+      recency.isLost = true;
+      const older = runs.find(recency.run);
+      if (older === 0 || !runs.isLive(older)) this.#unlist(recency);
     }
   }
 
-  /** Gives the run the claims for its own keys, unless it has them. */
+  /** Gives the run the recencies for its own keys, unless it has them. */
   #ensure(row: number): void {
     const { debounces, lines } = this.#state;
-    this.#add(CLAIM_DEBOUNCE, debounces.of(row)?.scope, row);
+    this.#add(RECENCY_DEBOUNCE, debounces.of(row)?.scope, row);
     if (!this.#hasRivals) return;
-    this.#add(this.#cancelsPrevious(row) ? CLAIM_CANCEL_PREVIOUS : CLAIM_RIVAL, lines.rivalScope(row), row);
+    this.#add(this.#cancelsPrevious(row) ? RECENCY_CANCEL_PREVIOUS : RECENCY_RIVAL, lines.rivalScope(row), row);
   }
 
-  #add(kind: taskd.ClaimKind, scope: string | undefined, row: number): void {
+  #add(kind: taskd.RecencyKind, scope: string | undefined, row: number): void {
     const run = this.#state.runs.id.get(row);
-    if (scope === undefined || this.#of(row).some((claim) => claim.run === run && claim.kind === kind)) return;
+    if (scope === undefined || this.#of(row).some((recency) => recency.run === run && recency.kind === kind)) return;
     this.#hold(
       row,
       this.#list({ kind, scope: flatText(keyHash(scope)), run, isLost: false, hasGuests: false, holders: 0 }),
     );
-    if (kind !== CLAIM_RIVAL) this.#noteScope(kind, scope);
+    if (kind !== RECENCY_RIVAL) this.#noteScope(kind, scope);
   }
 
-  #hold(row: number, claim: Claim): void {
-    claim.holders++;
+  #hold(row: number, recency: Recency): void {
+    recency.holders++;
     // Sorted, so that `conflict` gives the same reason after a checkpoint.
-    const claims = this.#of(row).concat(claim);
-    claims.sort((a, b) => a.kind - b.kind || Number(a.scope > b.scope) - Number(a.scope < b.scope) || b.run - a.run);
-    this.#byRow.set(row, claims);
+    const recencies = this.#of(row).concat(recency);
+    recencies.sort((a, b) => a.kind - b.kind || Number(a.scope > b.scope) - Number(a.scope < b.scope) || b.run - a.run);
+    this.#byRow.set(row, recencies);
   }
 
-  #list(claim: Claim): Claim {
-    const byScope = this.#listed[claim.kind];
-    byScope.set(claim.scope, (byScope.get(claim.scope) ?? new Set<Claim>()).add(claim));
-    return claim;
+  #list(recency: Recency): Recency {
+    const byScope = this.#listed[recency.kind];
+    byScope.set(recency.scope, (byScope.get(recency.scope) ?? new Set<Recency>()).add(recency));
+    return recency;
   }
 
-  #unlist(claim: Claim): void {
-    const byScope = this.#listed[claim.kind];
-    const claims = byScope.get(claim.scope);
-    if (claims?.delete(claim) && claims.size === 0) byScope.delete(claim.scope);
+  #unlist(recency: Recency): void {
+    const byScope = this.#listed[recency.kind];
+    const recencies = byScope.get(recency.scope);
+    if (recencies?.delete(recency) && recencies.size === 0) byScope.delete(recency.scope);
   }
 }
