@@ -316,8 +316,11 @@ t.test('steps and signals are answered as described', async (t) => {
 });
 
 t.test('alarms are answered as described', async (t) => {
-  await poll(async () => (await call('listAlarms')).body.alarms.length > 0);
-  const list = (await call('listAlarms')).body;
+  // The app `flow` has had a dead letter for a moment, and may have an alarm too.
+  const isOfShop = ({ app }: { app: string }) => app === 'shop';
+  await poll(async () => (await call('listAlarms')).body.alarms.some(isOfShop));
+  const { body } = await call('listAlarms');
+  const list = { ...body, alarms: body.alarms.filter(isOfShop) };
   t.match(list, { alarms: [{ kind: 'dead', app: 'shop', error: /always/ }], more: 0, receivers: [{ name: 'chat' }] });
   await call('testReceiver', { receiver: 'chat' });
 });
