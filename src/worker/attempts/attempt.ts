@@ -15,6 +15,7 @@ import {
   followEmittingCode,
   isEmittingCodeFollowed,
 } from '../../runtime/node/emitting-code.js';
+import { type HandlerScope, inScope } from '../../runtime/node/scope.js';
 import { isTracing, Span } from '../../runtime/node/tracing.js';
 import { HeldLease } from '../lease-core.js';
 import { Emitter, tooLateToEmit } from '../output/emitter.js';
@@ -101,6 +102,8 @@ export class Attempt extends HeldLease {
   readonly shard: number;
   /** The digest of the artifact that contains the arguments, or empty. */
   readonly argumentsArtifact: string;
+  /** The scope of the processor's code outside steps. */
+  readonly scope: HandlerScope = { handler: this };
   #text = '';
   #bytes: Uint8Array = noBytes;
   #controller: AbortController | undefined;
@@ -527,9 +530,9 @@ export class Attempt extends HeldLease {
    * Warnings about the arguments go to the run's log, and to `logger`.
    */
   call(span = '', logger?: Logger): unknown {
-    if (span === '' && !isTracing()) return this.#call(logger);
+    if (span === '' && !isTracing()) return inScope(this.scope, () => this.#call(logger));
     this.span = span === '' ? this.#startSpan() : Span.remote(span);
-    return this.span.around(() => this.#call(logger));
+    return this.span.around(() => inScope(this.scope, () => this.#call(logger)));
   }
 
   #startSpan(): Span {

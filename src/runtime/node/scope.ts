@@ -1,0 +1,37 @@
+/**
+ * The one async context of the library. It says which of the user's functions is executing: a processor, a consumer's
+ * handler, or a part of one, such as a step. Promises, timers and callbacks keep the scope in which they were made.
+ *
+ * A scope says who calls, not who awaits. A connection or a queue that several handlers share may call back in the scope
+ * of the one that has opened it.
+ */
+import { AsyncLocalStorage } from 'node:async_hooks';
+import { sharedValue } from '../../base/package-copies.js';
+
+/** One call of a processor or handler. A socket may keep its scope for long, so clear `handler` when the call has ended. */
+export interface HandlerScope {
+  handler: object | undefined;
+}
+
+export interface PartScope {
+  readonly outer: HandlerScope;
+}
+
+export type Scope = HandlerScope | PartScope;
+
+/** A handler may use a client of another copy of this library. */
+const scopes = sharedValue('scopes', new AsyncLocalStorage<Scope>());
+
+export function inScope<R>(scope: Scope, call: () => R): R {
+  return scopes.run(scope, call);
+}
+
+export function currentScope(): Scope | undefined {
+  return scopes.getStore();
+}
+
+/** The object that stands for the running processor or handler whose code this is, such as an `Attempt`. */
+export function callingHandler(): object | undefined {
+  const scope = scopes.getStore();
+  return scope !== undefined && 'outer' in scope ? scope.outer.handler : scope?.handler;
+}
